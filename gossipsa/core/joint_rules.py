@@ -67,10 +67,10 @@ class JointRules(FailoverComponent):
             self._ceilings.use_known(case, now_ns)  # J2
             rival = case.whereabouts.to_ask
             if rival is not None and case.in_takeover is None:  # J3
-                case.whereabouts.check_started()
+                case.whereabouts.to_ask = None
                 self._reclaim.ask(case, rival, now_ns=now_ns)
             if case.claims is not None and not self._is_of_copy(case.client, case.claims):
-                case.forget_claims()
+                case.claims = None
             self._contexts.close_if_over(case)  # J9
 
     def before_copies(self, *, now_ns: int) -> None:

@@ -5,8 +5,8 @@ cite. This package does no IO. Its components receive inputs and the current tim
 messages and events into the `Outbox`. `core/parts.py` constructs them.
 
 Start with `states.py`. Each client has a state machine, whose data is in `client_context.py`. A component
-calls `ClientContexts.fire(context, event)`. `states.TRANSITIONS` gives the next state, and `states.ACTIONS`
-names the method that runs next.
+calls `ClientContexts.fire(context, event)`. `states.TRANSITIONS` gives the next state, and the method that a
+component has bound to that state with `when_entered` runs next.
 
 A takeover at the standby, with the event that each step logs:
 
@@ -25,7 +25,7 @@ A takeover at the standby, with the event that each step logs:
 The modules, by topic:
 
     State machine
-        states                 states, events, transitions and actions
+        states                 states, events and transitions
         client_context         all state of one client
         client_contexts        runs the state machine and the per-client timers
         part                   the components' base class and shared objects
@@ -46,8 +46,8 @@ The modules, by topic:
         redirect               the MOBIKE address update and its response
         advertised_addresses   which gateway addresses a client is given
         pinholes               NAT pinholes that the client agent keeps open
-        used_message_ids       keeps the IKE daemon clear of message IDs that gossipsa has used
-        message_id_sync        realigns the message IDs of client and IKE daemon
+        used_message_ids       brings a client to the message ID of the IKE daemon's next request
+        message_id_sync        makes the IKE daemon accept the client's next request
         _relays                finds a client that roamed while it had no owner
         _last_resort           tells a client to reconnect (RFC 5685)
     Records and ownership

@@ -278,7 +278,7 @@ class Adoption(FailoverComponent):
         """
         context = self._contexts.ours(client)
         if context is not None and context.record.epoch == epoch:
-            context.installed.lose()
+            context.installed.is_lost = True
             self.release_if_lost(context)
             if is_here and not self._replicator.keeps_copies:
                 self._orphans[client] = None

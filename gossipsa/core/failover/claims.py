@@ -51,7 +51,8 @@ class Claims(FailoverComponent):
         """Each replica's last answer time. It lengthens the next wait, so a slow replica is not skipped."""
         self._busy_until_ns: dict[GatewayName, int] = {}
         """Until when each replica with many takeovers counts as busy."""
-        self._contexts.attach(self, "claims")
+        self._contexts.when_entered(State.CLAIMING, self._claim)
+        self._contexts.when_waited(State.CLAIMING, self._claim_timed_out)
 
     # This gateway's claims
 
@@ -65,7 +66,7 @@ class Claims(FailoverComponent):
         address = record.state.ike_sa.local.address
         local_address = address if self._advertised_addresses.is_address_here(address) else None
         self._numbers.choose(attempt, record)
-        attempt.claim(self._gateways_to_ask(attempt, record), with_address=local_address)
+        attempt.asked, attempt.with_address = self._gateways_to_ask(attempt, record), local_address
         if not attempt.asked:
             self._contexts.fire(context, Event.CLAIM_WON, now_ns=now_ns)
             return
@@ -77,7 +78,7 @@ class Claims(FailoverComponent):
             # A round trip that was measured across a stall can be seconds long.
             round_trip_ns = min(self._peers.round_trip_ns(name), _ANSWER_MAX_NS)
             longest_ns = max(longest_ns, round_trip_ns, self._answer_ns.get(name, 0))
-        attempt.claim_sent(now_ns)
+        attempt.claimed_ns = now_ns
         self._contexts.wait(context, until_ns=now_ns + 2 * longest_ns + self._settings.claim_wait_ns)
 
     def _gateways_to_ask(self, attempt: Attempt, record: ClientRecord) -> dict[GatewayName, None]:
@@ -165,7 +166,7 @@ class Claims(FailoverComponent):
         self._busy_until_ns.pop(name, None)
         for context in self._contexts.takeovers():
             if context.attempt.rival == name:
-                context.attempt.rival_lost()
+                context.attempt.has_lost_rival = True
                 self._take_turn_again(context, now_ns)
 
     def _take_turn_again(self, context: ClientContext, now_ns: int) -> None:

@@ -1,4 +1,4 @@
-"""The state that this gateway keeps for one client, and the only code that changes it.
+"""The state that this gateway keeps for one client.
 
 A `ClientContext` is divided into regions, each a class that answers one question:
 
@@ -8,15 +8,12 @@ A `ClientContext` is divided into regions, each a class that answers one questio
     What is installed locally?         `installed`
     Which IKE requests are expected?   `ike_window`
 
-Any component may read the fields, but only a region's own methods assign them
-(tests/core/failover/test_writers.py checks this). The state of a takeover, a move or an ownership is reset
-here when that ends, so no other component has to clean up. A copy with no pending work has no context; it
-stays packed in the store.
+Only `ClientContexts` changes `state`. The data of a takeover, a move or an ownership is reset here when that
+ends, so no other component has to clean up. A copy with no pending work has no context; it stays packed in
+the store.
 """
 
 from __future__ import annotations
-
-from collections.abc import Iterable
 
 import msgspec
 
@@ -98,9 +95,9 @@ class Attempt(msgspec.Struct, eq=False):
     quiet_ns: int = 0
     """When `is_quiet` was set."""
     spis: tuple[IkeSpis, ...] = ()
-    """The IKE_SAs whose incoming messages are passed to this takeover."""
+    """The IKE_SAs whose incoming messages are passed to this takeover. Set by `ClientContexts.listen`."""
     inbound_spis: tuple[int, ...] = ()
-    """The inbound SPIs of the CHILD_SAs that this takeover installed last."""
+    """The inbound SPIs of the CHILD_SAs that this takeover installed last. `ClientContexts` indexes them."""
     redirect: Redirect | None = None
     remote: Endpoint | None = None
     """The source of the client's last authentic request during this takeover."""
@@ -152,15 +149,6 @@ class Attempt(msgspec.Struct, eq=False):
     def use_numbers(self, ranges: dict[int, NumberRange]) -> None:
         self.ranges = ranges
 
-    def use_record(self, record: ClientRecord) -> None:
-        self.record = record
-
-    def claim(self, replicas: dict[GatewayName, None], *, with_address: IpAddress | None) -> None:
-        self.asked, self.with_address = replicas, with_address
-
-    def claim_sent(self, now_ns: int) -> None:
-        self.claimed_ns = now_ns
-
     def stop_waiting_for(self, replica: GatewayName) -> bool:
         """Return True if it was the last replica whose answer to the claim was missing."""
         if replica not in self.asked:
@@ -171,12 +159,6 @@ class Attempt(msgspec.Struct, eq=False):
     def yield_to(self, rival: GatewayName, epoch: Epoch) -> None:
         self.rival, self.promised = rival, max(self.promised, epoch)
 
-    def rival_lost(self) -> None:
-        self.has_lost_rival = True
-
-    def forget_rival(self) -> None:
-        self.rival = None
-
     @property
     def is_owner_aware(self) -> bool:
         """True if the owner offered the client, or released it with its service address.
@@ -185,38 +167,12 @@ class Attempt(msgspec.Struct, eq=False):
         """
         return self.consented or (self.released and self.with_address is not None)
 
-    def owner_released(self) -> None:
-        self.released = True
-
-    def end_consent(self) -> None:
-        self.consented = False
-
-    def supersede(self) -> None:
-        self.over = True
-
-    def fail(self, reason: str) -> None:
-        self.failure = reason
-
-    def forget_failure(self) -> None:
-        self.failure = ""
-
     def defer_install(self, now_ns: int) -> None:
         self.is_quiet, self.quiet_ns = True, now_ns
-
-    def listen_on(self, spis: tuple[IkeSpis, ...]) -> None:
-        """Only for `ClientContexts.listen`, which also keeps the index."""
-        self.spis = spis
-
-    def note_inbound_spis(self, spis: tuple[int, ...]) -> None:
-        """Only for `ClientContexts.note_inbound_spis`, which also keeps the index."""
-        self.inbound_spis = spis
 
     def prepare(self, record: ClientRecord, redirect: Redirect) -> None:
         """Start a new round of redirects, built from `record`."""
         self.record, self.redirect, self.sendings = record, redirect, 0
-
-    def plan_forwarding(self, *, is_early: bool) -> None:
-        self.forwards_early = is_early
 
     def begin_forwarding(self) -> None:
         self.is_forwarding = self.has_forwarded = self.told = True
@@ -226,9 +182,6 @@ class Attempt(msgspec.Struct, eq=False):
 
     def redirect_began(self, now_ns: int) -> None:
         self.told, self.called_ns = True, now_ns
-
-    def count_sending(self) -> None:
-        self.sendings += 1
 
     def heard_at(self, source: Endpoint) -> None:
         """Send further redirects to `source`, from which an authentic request came."""
@@ -282,28 +235,10 @@ class ClientHandover(msgspec.Struct, eq=False):
         if self.rival is not None and self.rival.holder == gateway:
             self.rival = None
 
-    def begin(self, now_ns: int) -> None:
-        self.began_ns = now_ns
-
-    def offer(self, epoch: Epoch) -> None:
-        self.epoch = epoch
-
-    def target_serves(self) -> None:
-        self.serves = True
-
-    def taken_by(self, target: Rival, last_record: ClientRecord) -> None:
-        self.left = (last_record, target)
-
-    def note_next_message_id(self, message_id: int) -> None:
-        self.next_message_id = message_id
-
     def meet(self, rival: Rival) -> None:
         """Record a rival. Of several, the one with the highest epoch gets a client that does not answer."""
         if self.rival is None or self.rival.epoch < rival.epoch:
             self.rival = rival
-
-    def reclaim_with(self, redirect: Redirect | None) -> None:
-        self.redirect = redirect
 
 
 class Contest(msgspec.Struct, frozen=True):
@@ -342,12 +277,6 @@ class OwnershipEvidence(msgspec.Struct, gc=False):
         """True if authentic traffic from the client arrived after `since_ns`."""
         return self.heard_ns is not None and self.heard_ns > since_ns
 
-    def hear(self, now_ns: int) -> None:
-        self.heard_ns = now_ns
-
-    def note_heard_beside(self, connection: ClientId | None) -> None:
-        self.heard_beside = connection
-
     def taken_over(self, record: ClientRecord, now_ns: int) -> None:
         """Record that the client has answered a redirect. `record` is the former owner's."""
         self.taken, self.former, self.heard_ns = (
@@ -356,39 +285,12 @@ class OwnershipEvidence(msgspec.Struct, gc=False):
             now_ns,
         )
 
-    def former_owner_reported(self) -> None:
-        self.former = None
-
     def contest_with(self, rival: Rival, since_ns: int) -> None:
         self.contest = Contest(rival, since_ns)
-
-    def end_contest(self) -> None:
-        self.contest = None
 
     def end_contest_in_silence(self) -> None:
         """End a conflict during which the client sent nothing. Its earlier traffic no longer counts."""
         self.contest = self.heard_ns = None
-
-    def queue_check(self, rival: Rival) -> None:
-        self.to_ask = rival
-
-    def check_started(self) -> None:
-        self.to_ask = None
-
-    def note_older(self, connections: Iterable[ClientId]) -> None:
-        self.older = frozenset(connections)
-
-    def note_beside(self, connections: Iterable[ClientId]) -> None:
-        self.beside = frozenset(connections)
-
-    def reclaimed(self, now_ns: int) -> None:
-        self.called_ns = now_ns
-
-    def stayed(self, now_ns: int) -> None:
-        self.stayed_ns = now_ns
-
-    def note_source(self, source: Endpoint, *, recorded: Endpoint) -> None:
-        self.heard_at = (source, recorded)
 
 
 class ForeignRedirect(msgspec.Struct, frozen=True):
@@ -487,39 +389,12 @@ class Installed(msgspec.Struct, gc=False):
     unheard: SentRequest | None = None
     """The client's last request that arrived during a takeover, before the IKE daemon could answer it."""
 
-    def note_unheard(self, request: SentRequest | None) -> None:
-        self.unheard = request
-
     def install(self, state: ClientState) -> None:
         self.provisional, self.lost_by_ike_daemon = state, False
-
-    def uninstall(self) -> None:
-        self.provisional = None
-
-    def install_late(self) -> None:
-        self.is_late = True
-
-    def late_install_done(self) -> None:
-        self.is_late = False
-
-    def ike_daemon_restarted(self) -> None:
-        self.lost_by_ike_daemon = True
 
     def end_takeover(self) -> None:
         self.provisional = None
         self.is_late = self.lost_by_ike_daemon = False
-
-    def lose(self) -> None:
-        self.is_lost = True
-
-    def block_keys(self, outbound_spis: Iterable[int]) -> None:
-        self.unusable = frozenset(outbound_spis)
-
-    def unblock_keys(self) -> None:
-        self.unusable = frozenset()
-
-    def wait_for_rekey(self, wait_ns: int) -> None:
-        self.rekey_wait_ns = wait_ns
 
     def count_rekey_requests(self, counts: dict[int, int]) -> None:
         self.rekeys_asked = counts or None
@@ -544,9 +419,6 @@ class Installed(msgspec.Struct, gc=False):
 
     def activated(self) -> None:
         self.passive, self.activations_failed = None, 0
-
-    def leave_to(self, successor: Rival) -> None:
-        self.successor = successor
 
     def release(self, record: ClientRecord) -> None:
         self.released = Released(record.epoch, record.state.ike_sa.message_id_initiator)
@@ -694,7 +566,7 @@ class ClientContext(msgspec.Struct, eq=False, gc=False):
 
     def note_heard_at(self, source: Endpoint) -> None:
         """Use `source` as the client's address until the IKE daemon reports another one."""
-        self.whereabouts.note_source(source, recorded=self.ike_sa.remote)
+        self.whereabouts.heard_at = (source, self.ike_sa.remote)
 
     @property
     def window(self) -> MessageIds | None:
@@ -761,26 +633,6 @@ class ClientContext(msgspec.Struct, eq=False, gc=False):
         self.whereabouts = OwnershipEvidence()
         self.installed.end_ownership()
 
-    def enter(self, state: State, cause: Event) -> None:
-        """Only for `ClientContexts`, which follows the transition table. The same holds for the next three
-        methods."""
-        self.state, self.cause = state, cause
-
-    def begin_takeover(self, attempt: Attempt) -> None:
-        self.in_takeover = attempt
-
-    def begin_move(self, handover: ClientHandover) -> None:
-        self.in_move = handover
-
-    def begin_ownership(self, owned: OwnedRecord) -> None:
-        self.in_ownership = owned
-
-    def note_open_call(self, call: ForeignRedirect | None) -> None:
-        self.open_call = call
-
-    def note_ended_call(self, call: ForeignRedirect) -> None:
-        self.ended_call = call
-
     def take_ended_call(self) -> ForeignRedirect | None:
         call, self.ended_call = self.ended_call, None
         return call
@@ -792,9 +644,6 @@ class ClientContext(msgspec.Struct, eq=False, gc=False):
 
     def forget_claims(self) -> None:
         self.claims = None
-
-    def note_twin(self, record: ClientRecord) -> None:
-        self.twin = record
 
     def take_twin(self) -> ClientRecord | None:
         twin, self.twin = self.twin, None

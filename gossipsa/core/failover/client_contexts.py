@@ -1,7 +1,7 @@
 """Runs the state machine of `states.py` for every client, and tracks their deadlines and changes.
 
 A component that learns something about a client fires an event. `ClientContexts` makes the transition and
-calls the actions that `states.ACTIONS` lists. At the end of the run, `core/joint_rules.py` examines every
+calls the actions that components have bound. At the end of the run, `core/joint_rules.py` examines every
 context that changed.
 """
 
@@ -9,10 +9,9 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator
 from enum import IntEnum, auto
-from typing import Any
 
 from gossipsa.core.failover.client_context import Attempt, ClientContext, ClientHandover
-from gossipsa.core.failover.states import ACTIONS, IN_MOVE, IN_TAKEOVER, INSTALLED, TRANSITIONS, Event, State
+from gossipsa.core.failover.states import IN_MOVE, IN_TAKEOVER, INSTALLED, TRANSITIONS, Event, State
 from gossipsa.core.model.record import ClientRecord
 from gossipsa.core.replication.client_index import ClientIndex
 from gossipsa.core.replication.owned_record import OwnedRecord
@@ -35,7 +34,7 @@ class Due(IntEnum):
     """The kinds of per-client deadline."""
 
     STATE = auto()
-    """The timeout of the client's state: see `states.ACTIONS`."""
+    """The timeout of the client's state: see `ClientContexts.when_waited`."""
     CONTEST = auto()
     """conflict.py: yield a contested client that has stayed silent."""
     CALL_BACK = auto()
@@ -121,34 +120,16 @@ class ClientContexts:
 
     # Actions
 
-    def attach(self, part: object, name: str) -> None:
-        """Bind the actions that `states.ACTIONS` lists under `name` to the methods of `part`."""
-        prefix = f"{name}."
-
-        def method(action: str | None) -> Any:
-            return (
-                getattr(part, action.removeprefix(prefix)) if action and action.startswith(prefix) else None
-            )
-
-        for state, actions in ACTIONS.items():
-            for before, action in ((None, actions.enter), *actions.enter_from.items()):
-                if enter := method(action):
-                    self.when_entered(state, enter, since=(before,))
-            if timeout := method(actions.timeout):
-                self.when_waited(state, timeout)
-            if leave := method(actions.leave):
-                self.when_left(state, leave)
-
     def when_entered(self, state: State, action: Action, *, since: Iterable[State | None] = (None,)) -> None:
-        """Set `Actions.enter`, or `Actions.enter_from` for the previous states in `since`."""
+        """Run `action` on entering `state` from one in `since`. None means any state not bound itself."""
         self._entered.update({(before, state): action for before in since})
 
     def when_waited(self, state: State, action: Action) -> None:
-        """Set `Actions.timeout`."""
+        """Run `action` if a client is still in `state` at the time given to `wait`."""
         self._waited[state] = action
 
     def when_left(self, state: State, action: Callable[[ClientContext], object]) -> None:
-        """Set `Actions.leave`."""
+        """Run `action` on leaving `state`, to free the client's slot or its place in a queue."""
         self._left[state] = action
 
     # Lookup
@@ -204,7 +185,7 @@ class ClientContexts:
     def listen(self, case: ClientContext, *spis: IkeSpis) -> None:
         """Set the IKE_SAs whose incoming messages are passed to this takeover, replacing the earlier ones."""
         self._by_ike_sa.replace(case.client, case.attempt.spis, spis)
-        case.attempt.listen_on(spis)
+        case.attempt.spis = spis
 
     def listening_on(self, spis: IkeSpis) -> list[ClientContext]:
         return [self._contexts[client] for client in self._by_ike_sa.of(spis)]
@@ -212,7 +193,7 @@ class ClientContexts:
     def note_inbound_spis(self, case: ClientContext, *spis: int) -> None:
         """Set the inbound SPIs that this takeover has installed, replacing the earlier ones."""
         self._by_inbound_spi.replace(case.client, case.attempt.inbound_spis, spis)
-        case.attempt.note_inbound_spis(spis)
+        case.attempt.inbound_spis = spis
 
     def states_with_inbound_spi(self, spi: int) -> Iterator[tuple[ClientId, ClientState]]:
         """Yield the clients, owned or being taken over, that have this inbound SPI in the kernel."""
@@ -261,14 +242,14 @@ class ClientContexts:
         """Interrupt any move, and enter `waiting`. The caller must set a timeout or fire an event."""
         context = self.open(client)
         self.fire(context, Event.INTERRUPTED, now_ns=now_ns)
-        context.begin_takeover(attempt)
+        context.in_takeover = attempt
         self.fire(context, Event.BEGUN, now_ns=now_ns)
         return context
 
     def begin_move(self, case: ClientContext, handover: ClientHandover, event: Event, *, now_ns: int) -> None:
         """Start a switchover or a reclaim of a client in the state `ours`."""
         assert case.state is State.OURS
-        case.begin_move(handover)
+        case.in_move = handover
         self.fire(case, event, now_ns=now_ns)
 
     # Transitions
@@ -299,7 +280,7 @@ class ClientContexts:
         self.deadlines.cancel(Due.STATE, context)
         if (left := self._left.get(before)) is not None:
             left(context)
-        context.enter(after, event)
+        context.state, context.cause = after, event
         self._changed[context.client] = context
         if before in _COUNTED:
             self.counts[before] -= 1
@@ -320,7 +301,7 @@ class ClientContexts:
 
     def _note_owned(self, owned: OwnedRecord) -> ClientContext:
         context = self.open(owned.record.client)
-        context.begin_ownership(owned)
+        context.in_ownership = owned
         self._follow_ownership(context)
         return context
 

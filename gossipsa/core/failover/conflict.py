@@ -99,7 +99,7 @@ class Conflicts(FailoverComponent):
         """
         match resolve_owner(case, rival, now_ns=now_ns):
             case ResolvedOwner.TARGETS:
-                case.handover.taken_by(rival, case.record)
+                case.handover.left = (case.record, rival)
                 # Until the target serves the client, it can be reclaimed if the target dies. An owner that
                 # stays in service does not wait, because it must accept the target's copy.
                 if case.handover.serves or not self._peers.is_draining(self._me.gateway):
@@ -111,7 +111,7 @@ class Conflicts(FailoverComponent):
             case ResolvedOwner.UNHEARD:
                 self.give_up(case, rival, now_ns=now_ns)
             case ResolvedOwner.CONNECTED_TWICE:
-                case.whereabouts.note_heard_beside(None)
+                case.whereabouts.heard_beside = None
                 self._queue_liveness_check(case, rival)
             case ResolvedOwner.CONTESTED:
                 self._contest(case, rival, now_ns)
@@ -119,7 +119,7 @@ class Conflicts(FailoverComponent):
 
     def hear(self, case: ClientContext, *, now_ns: int) -> None:
         """Record authentic ESP or IKE from an owned client. Traffic sent during a contest wins it."""
-        case.whereabouts.hear(now_ns)
+        case.whereabouts.heard_ns = now_ns
         contest = case.whereabouts.contest
         if contest is not None and now_ns - contest.since_ns >= FRESH_NS:
             self.overtake(case, contest.rival, now_ns=now_ns)
@@ -189,7 +189,7 @@ class Conflicts(FailoverComponent):
         if rival.connection is None:
             return
         if not rival.is_same:
-            context.whereabouts.note_heard_beside(rival.connection.client)
+            context.whereabouts.heard_beside = rival.connection.client
         ownership = Ownership.under_another_id(rival.connection, context.record)
         self._outbox.send(rival.gateway, AnnounceOwnership(ownerships=(ownership,)))
 
@@ -208,7 +208,7 @@ class Conflicts(FailoverComponent):
         if case.state is State.ACTIVATING:
             # The takeover is still running, and removes its own SAs.
             self._report_yielded(case)
-            case.attempt.supersede()
+            case.attempt.over = True
             self._contexts.fire(case, Event.SUPERSEDED, now_ns=now_ns)
         else:
             self._removals.take_out(case, self.disown(case, successor, now_ns=now_ns), successor)
@@ -252,12 +252,12 @@ class Conflicts(FailoverComponent):
 
     def _queue_liveness_check(self, context: ClientContext, rival: Rival) -> None:
         """Queue a liveness check of the client, sent once no takeover is running (rule J3)."""
-        context.whereabouts.queue_check(rival)
+        context.whereabouts.to_ask = rival
         self._contexts.note_changed(context)
 
     def _end_contest(self, context: ClientContext) -> None:
         """End the contest, if there is one, and cancel its timeout."""
-        context.whereabouts.end_contest()
+        context.whereabouts.contest = None
         self._deadlines.cancel(Due.CONTEST, context)
 
 

@@ -259,9 +259,11 @@ class Connections(FailoverComponent):
         if whereabouts.older or whereabouts.beside:
             return
         if taken is None and context.installed.found_ns is None and context.record.found_ike_sa is None:
-            whereabouts.note_older(other.client for other in others)
+            whereabouts.older = frozenset(other.client for other in others)
         if taken is not None:
-            whereabouts.note_beside(other.client for other in others if other.epoch.boot == taken.epoch.boot)
+            whereabouts.beside = frozenset(
+                other.client for other in others if other.epoch.boot == taken.epoch.boot
+            )
 
     def _rivals_of(self, record: ClientRecord, keys: PeerKeys = ()) -> tuple[ClientRecord, ...]:
         """Return the stored copies that may be an earlier or a later connection in place of `record`."""

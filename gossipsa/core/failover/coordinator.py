@@ -1,7 +1,7 @@
 """The entry point for takeovers: turns inputs into events of the state machine in `states.py`.
 
 The inputs are membership changes, service address moves, mesh messages, results of effects, and clients' IKE
-messages. The actions that the events trigger are listed in `states.ACTIONS`.
+messages. takeovers.py has the actions that the events trigger.
 """
 
 from __future__ import annotations
@@ -344,7 +344,7 @@ class Coordinator(FailoverComponent):
     def installed(self, client: ClientId, epoch: Epoch, *, now_ns: int) -> None:
         if (context := self._in_flight(client, epoch)) is not None:
             if context.state is State.ACTIVATING:
-                context.installed.late_install_done()
+                context.installed.is_late = False
             self.takeovers.installed(context, now_ns=now_ns)
 
     def forwarding_started(self, client: ClientId, epoch: Epoch) -> None:
@@ -405,7 +405,7 @@ class Coordinator(FailoverComponent):
         for context in self._contexts.takeovers():
             if context.state in AWAITING_CLIENT:
                 # mark: lost-by-ike-daemon
-                context.installed.ike_daemon_restarted()
+                context.installed.lost_by_ike_daemon = True
 
     # IKE messages from clients
 
@@ -442,7 +442,7 @@ class Coordinator(FailoverComponent):
         is_elsewhere = attempt.redirect is not None and attempt.redirect.remote != source
         attempt.heard_at(source)
         spis = record.state.ike_sa.spis
-        context.installed.note_unheard(SentRequest(spis=spis, message_id=header.message_id))
+        context.installed.unheard = SentRequest(spis=spis, message_id=header.message_id)
         self._contexts.fire(context, Event.CLIENT_SPOKE, now_ns=now_ns)
         # mark: roamed-client-redirected
         if is_elsewhere and attempt.with_address is not None:

@@ -72,7 +72,14 @@ class Handovers(FailoverComponent):
         self._offers: dict[GatewayName, list[Offer]] = {}
         self._forgotten_ns = 0
 
-        self._contexts.attach(self, "handovers")
+        self._contexts.when_entered(State.KEPT, self._take_out, since=(State.LEAVING,))
+        self._contexts.when_left(State.CHOSEN, self._dequeue)
+        self._contexts.when_entered(State.OFFERED, self._reserve)
+        self._contexts.when_waited(State.OFFERED, self._offer_again)
+        self._contexts.when_entered(State.MOVING, self._await_target)
+        self._contexts.when_waited(State.MOVING, self._lose_target)
+        self._contexts.when_entered(State.LEAVING, self._let_go)
+        self._contexts.when_waited(State.LEAVING, self._lose_target)
 
     def __len__(self) -> int:
         """The number of clients that are queued for a switchover, in one, or still being removed."""
@@ -153,10 +160,10 @@ class Handovers(FailoverComponent):
             case OfferOutcome.REFUSED:
                 self._contexts.fire(context, Event.REFUSED, now_ns=now_ns)
             case OfferOutcome.GAVE_UP:
-                context.handover.note_next_message_id(answer.next_message_id)
+                context.handover.next_message_id = answer.next_message_id
                 self._contexts.fire(context, Event.GAVE_UP, now_ns=now_ns)
             case OfferOutcome.SERVING:
-                context.handover.target_serves()
+                context.handover.serves = True
                 self._contexts.fire(context, Event.SERVING, now_ns=now_ns)
                 self._yield_to_target(context, now_ns)
 
@@ -196,7 +203,7 @@ class Handovers(FailoverComponent):
             # The target lacks the final record.
             self._contexts.wait(context, until_ns=now_ns + _RECORD_NS)
             return
-        handover.offer(record.epoch)
+        handover.epoch = record.epoch
         offer = Offer(client=record.client, epoch=record.epoch, sequence=record.sequence)
         self._offers.setdefault(handover.target.gateway, []).append(offer)
         self._contexts.wait(context, until_ns=now_ns + _OFFER_REPEAT_NS)

@@ -78,7 +78,7 @@ class Installs(FailoverComponent):
         except CallerError as error:
             self._outbox.report("record-unusable", client=case.client, detail=str(error))
             return False
-        case.installed.uninstall()
+        case.installed.provisional = None
         if not attempt.is_quiet:
             self._install_sas(case, record, state)
         return True
@@ -178,7 +178,7 @@ class Installs(FailoverComponent):
             former += self._peers.live()
         self._contexts.own(taken, former=former)
         case.owned.in_use = dict(attempt.ranges)
-        case.installed.block_keys(
+        case.installed.unusable = frozenset(
             key.outbound_spi for key in record.keys if key.outbound_spi not in attempt.ranges
         )
         case.whereabouts.taken_over(record, now_ns)
@@ -212,9 +212,9 @@ class Installs(FailoverComponent):
                 self.uninstall(context)
             if record is newest and record is not attempt.record:
                 # After `uninstall`, which may give up lanes.
-                attempt.use_numbers(self._numbers.free_ranges(newest))
+                attempt.ranges = self._numbers.free_ranges(newest)
             # mark: late-install-failed
-            installed.install_late()
+            installed.is_late = True
             self._install_sas(context, record, state)
 
     # mark: late-rekey-applied
@@ -255,7 +255,7 @@ class Installs(FailoverComponent):
             )
         context.installed.install(state)
         self._contexts.note_inbound_spis(context, *(child.inbound_spi for child in state.children))
-        attempt.use_record(record)
+        attempt.record = record
         self._outbox.do(
             InstallClient(
                 client=context.client,
@@ -332,7 +332,7 @@ class Removals(FailoverComponent):
 
     def _await_numbers(self, context: ClientContext, successor: Rival) -> None:
         self._count += context.installed.successor is None
-        context.installed.leave_to(successor)
+        context.installed.successor = successor
 
     def _close_windows(self, client: ClientId, owner: Rival, counters: tuple[SaCounters, ...]) -> None:
         if counters:

@@ -174,9 +174,9 @@ class LateRekeys(FailoverComponent):
         record = msgspec.structs.replace(ours, state=state, counters=())
         record = msgspec.structs.replace(record, keys=record.as_brought().keys)
         attempt = Attempt.of(record)
-        attempt.owner_released()
+        attempt.released = True
         if self._advertised_addresses.is_address_here(ike_sa.local.address):
-            attempt.claim({}, with_address=ike_sa.local.address)
+            attempt.asked, attempt.with_address = {}, ike_sa.local.address
         self._take_again(context, record, attempt, now_ns)
 
     def _take_again(

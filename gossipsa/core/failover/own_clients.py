@@ -161,7 +161,7 @@ class OwnClients(FailoverComponent):
             if context is None:
                 continue
             if context.whereabouts.former == sender:
-                context.whereabouts.former_owner_reported()
+                context.whereabouts.former = None
             elif sender not in context.owned.copies or not self._advertised_addresses.moves_with_address(
                 context.record
             ):
@@ -202,7 +202,7 @@ class OwnClients(FailoverComponent):
         """Lift the outbound block, if there is one, once the keys without a lane are replaced or deleted."""
         if context.installed.unusable:
             # mark: unusable-keys-replaced
-            context.installed.unblock_keys()
+            context.installed.unusable = frozenset()
             self._outbox.do(UnblockClient(client=context.client, state=context.record.state))
 
 

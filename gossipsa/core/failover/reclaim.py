@@ -24,7 +24,7 @@ from gossipsa.core.failover.client_contexts import Due
 from gossipsa.core.failover.conflict import FRESH_NS, PATIENCE_NS, Conflicts
 from gossipsa.core.failover.numbers import RaisedCeilings
 from gossipsa.core.failover.part import FailoverComponent, FailoverDependencies
-from gossipsa.core.failover.states import Event, State
+from gossipsa.core.failover.states import IN_MOVE, Event, State
 from gossipsa.core.failover.used_message_ids import RESERVED, UsedMessageIds
 from gossipsa.core.model.failover_messages import (
     AcknowledgeOwnership,
@@ -62,7 +62,9 @@ class Reclaim(FailoverComponent):
         """Clients whose due reclaim only repeats our own redirect."""
         self._is_leaving = False
         self._deadlines.on(Due.CALL_BACK, lambda context, _: self._reclaim_now(context))
-        self._contexts.attach(self, "reclaims")
+        self._contexts.when_entered(State.OURS, self._keep, since=IN_MOVE)
+        self._contexts.when_entered(State.RECALLING, self._recall)
+        self._contexts.when_waited(State.RECALLING, self._send_redirect)
 
     @property
     def has_room(self) -> bool:
@@ -76,7 +78,7 @@ class Reclaim(FailoverComponent):
     ) -> None:
         """Handle a gateway's report about its redirect of a client that we did not offer."""
         if answer.outcome is OfferOutcome.CALLED:
-            case.note_open_call(ForeignRedirect(sender, answer.next_message_id))
+            case.open_call = ForeignRedirect(sender, answer.next_message_id)
         elif answer.outcome is OfferOutcome.GAVE_UP:
             self.left_to_us(
                 case.client,
@@ -119,7 +121,7 @@ class Reclaim(FailoverComponent):
             ike_sa = context.ike_sa
             follows_esp = is_encapsulated(ike_sa) and not ike_sa.conditions & NatCondition.CLIENT_BEHIND_NAT
             if follows_esp and not self._uses_service_address(context):
-                context.note_ended_call(ForeignRedirect(sender, 0, ended_ns=now_ns))
+                context.ended_call = ForeignRedirect(sender, 0, ended_ns=now_ns)
                 self._repeats.add(context.client)
                 self._reclaim_now(context)
 
@@ -219,15 +221,15 @@ class Reclaim(FailoverComponent):
         """Note that another gateway's redirect has ended, and schedule the reclaim. Repeats are ignored."""
         self._repeats.discard(context.client)
         known = context.ended_call
-        context.note_open_call(None)
+        context.open_call = None
         if known is None or (call.was_told and not known.was_told):
-            context.note_ended_call(call)
+            context.ended_call = call
             self._deadlines.set(Due.CALL_BACK, context, call.ended_ns + PATIENCE_NS)
         elif call.was_told and call.taker != known.taker:
             # Packets received since the first gateway's redirect prove nothing about this later one.
             # mark: second-redirect-raises-message-id
             next_message_id = max(call.next_message_id, known.next_message_id)
-            context.note_ended_call(msgspec.structs.replace(call, next_message_id=next_message_id))
+            context.ended_call = msgspec.structs.replace(call, next_message_id=next_message_id)
         # mark: redirect-confirmed-later
         elif known.was_told and not call.was_told:
             # The client was redirected and is now sending to another gateway, so do not wait.
@@ -265,7 +267,7 @@ class Reclaim(FailoverComponent):
         # mark: old-ike-sa-message-id-ignored
         if len(state.ike_sas) > 1 and handover.next_message_id > state.ike_sa.message_id_initiator:
             # The other gateway's message ID may refer to the previous IKE_SA.
-            handover.note_next_message_id(0)
+            handover.next_message_id = 0
         self._send_redirect(context, now_ns)
 
     def _send_redirect(self, context: ClientContext, now_ns: int) -> None:
@@ -315,12 +317,12 @@ class Reclaim(FailoverComponent):
             return
         is_repeat = rival is None and not handover.is_called
         if cause is not Event.CANCELLED and not is_repeat:
-            context.whereabouts.stayed(now_ns)
+            context.whereabouts.stayed_ns = now_ns
         if redirect is not None:
             # mark: reclaim-after-failed-check
             if handover.is_called or cause is Event.ANSWERED:
                 # Otherwise we have not tried the message IDs that follow another gateway's redirect.
-                context.whereabouts.reclaimed(now_ns)
+                context.whereabouts.called_ns = now_ns
             if cause is Event.ANSWERED:
                 # The target may have taken the client over without reporting it.
                 target = handover.target

@@ -10,7 +10,7 @@ from gossipsa.core.failover.client_context import Attempt, ClientContext
 from gossipsa.core.failover.installing import Installs
 from gossipsa.core.failover.part import FailoverComponent, FailoverDependencies
 from gossipsa.core.failover.priority import TakeoverPriority
-from gossipsa.core.failover.states import Event
+from gossipsa.core.failover.states import Event, State
 from gossipsa.core.model.failover_messages import OfferOutcome
 
 _REFUSED_NS = 500_000_000
@@ -27,7 +27,12 @@ class TakeoverRetries(FailoverComponent):
         self._priority = priority
         self._installs = installs
 
-        self._contexts.attach(self, "retries")
+        self._contexts.when_entered(State.YIELDED, self._yield)
+        self._contexts.when_waited(State.YIELDED, self._yield_timed_out)
+        self._contexts.when_entered(State.REMOVING, self._remove)
+        self._contexts.when_entered(State.REMOVING, self._disown_and_remove, since=(State.ACTIVATING,))
+        self._contexts.when_entered(State.HELD, self._hold)
+        self._contexts.when_waited(State.HELD, self.retry_or_give_up)
 
     def _yield(self, context: ClientContext, now_ns: int) -> None:
         """Enter `yielded`: wait for the other replica, and retry if it reports no outcome."""
@@ -70,7 +75,7 @@ class TakeoverRetries(FailoverComponent):
         """
         attempt, record = context.attempt, self._store.get(context.client)
         is_served = attempt.consented and self._peers.is_live(attempt.owner)
-        attempt.end_consent()
+        attempt.consented = False
         if is_served or attempt.over or record is None:
             if is_served:
                 self._notices.tell_of_call(context, attempt.owner, OfferOutcome.GAVE_UP)
@@ -117,7 +122,7 @@ class TakeoverRetries(FailoverComponent):
 
     def retry(self, context: ClientContext, now_ns: int) -> None:
         """Start a held or yielded client's takeover again, unless its owner is alive."""
-        context.attempt.forget_failure()
+        context.attempt.failure = ""
         if not self.leave_to_owner(context, now_ns):
             self._contexts.fire(context, Event.RETRY_DUE, now_ns=now_ns)
 

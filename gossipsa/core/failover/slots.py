@@ -50,7 +50,12 @@ class TakeoverSlots(FailoverComponent):
         self._answered_redirect_ns = -1
         """When that client's redirect was first sent."""
 
-        self._contexts.attach(self, "slots")
+        self._contexts.when_left(State.WAITING, self._leave_claim_queue)
+        self._contexts.when_entered(State.QUEUED, self._enqueue)
+        self._contexts.when_left(State.QUEUED, self._dequeue)
+        self._contexts.when_entered(State.READY, self._await_slot)
+        self._contexts.when_left(State.READY, self._leave_ready_queue)
+        self._contexts.when_left(State.REDIRECTING, self._free_slot)
 
     @property
     def is_busy(self) -> bool:

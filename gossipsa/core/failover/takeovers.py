@@ -1,6 +1,6 @@
 """The actions of the takeover states: what happens when a client enters a state or times out in it.
 
-`states.ACTIONS` maps the states to the methods here. A successful takeover runs `begin`, `take_turn`,
+The constructor binds the states to the methods here. A successful takeover runs `begin`, `take_turn`,
 `Claims._claim`, `_install`, `_redirect`, `_commit` and `_serve`. slots.py decides when a client may take the
 next step, and retries.py handles a takeover that does not succeed.
 
@@ -23,7 +23,7 @@ from gossipsa.core.failover.priority import FORMER_OWNER_WAIT_NS, TakeoverPriori
 from gossipsa.core.failover.redirect import SendRedirect
 from gossipsa.core.failover.retries import TakeoverRetries
 from gossipsa.core.failover.slots import TakeoverSlots
-from gossipsa.core.failover.states import AWAITING_CLIENT, INSTALLED, Event, State
+from gossipsa.core.failover.states import AWAITING_CLIENT, IN_TAKEOVER, INSTALLED, Event, State
 from gossipsa.core.model.effects import RestoreClient
 from gossipsa.core.model.failover_messages import OfferOutcome
 from gossipsa.core.model.record import ClientRecord
@@ -66,7 +66,15 @@ class Takeovers(FailoverComponent):
         self._deferred: dict[ClientId, ClientContext] = {}
         """Takeovers whose installation is deferred: see `call_quietly`."""
 
-        self._contexts.attach(self, "takeovers")
+        self._contexts.when_entered(State.KEPT, self._end, since=IN_TAKEOVER)
+        self._contexts.when_entered(State.WAITING, self._wait, since=IN_TAKEOVER)
+        self._contexts.when_waited(State.WAITING, self._wait_timed_out)
+        self._contexts.when_entered(State.INSTALLING, self._install)
+        self._contexts.when_entered(State.REDIRECTING, self._redirect)
+        self._contexts.when_entered(State.REDIRECTING, self._redirect_ready, since=(State.READY,))
+        self._contexts.when_waited(State.REDIRECTING, self._send_redirect)
+        self._contexts.when_entered(State.ACTIVATING, self._commit)
+        self._contexts.when_entered(State.OURS, self._serve, since=IN_TAKEOVER)
 
     # Starting a takeover
 
@@ -120,7 +128,7 @@ class Takeovers(FailoverComponent):
             # mark: client-kept-while-its-address-leaves
             context = self._contexts.begin_takeover(record.client, Attempt.of(record), now_ns=now_ns)
             self._contexts.wait(context, until_ns=now_ns + FORMER_OWNER_WAIT_NS)
-        context.attempt.owner_released()
+        context.attempt.released = True
 
     def replica_failed(self, *, now_ns: int) -> None:
         """Shorten the wait for released clients that have no live replica left."""
@@ -170,7 +178,7 @@ class Takeovers(FailoverComponent):
 
     def _wait(self, context: ClientContext, now_ns: int) -> None:
         """Re-enter `waiting`: set the time of the next claim, unless the owner is alive."""
-        context.attempt.forget_rival()
+        context.attempt.rival = None
         record = self._store.get(context.client)
         if record is None:
             self._contexts.fire(context, Event.SUPERSEDED, now_ns=now_ns)
@@ -220,7 +228,7 @@ class Takeovers(FailoverComponent):
         if attempt.is_quiet and self._is_served_here(record):
             # An IKE_SA can be installed only once: see connections.py.
             # mark: twin-record-noted
-            context.note_twin(record)
+            context.twin = record
             self.failed(
                 context,
                 "the client's IKE_SA is already installed here under another client ID",
@@ -242,7 +250,7 @@ class Takeovers(FailoverComponent):
             return
         known = record.state.ike_sa.remote
         remote = attempt.remote or self._pinholes.seen_at(context.client, known, now_ns=now_ns)
-        attempt.plan_forwarding(is_early=self._forwarding.applies_to(context, record))
+        attempt.forwards_early = self._forwarding.applies_to(context, record)
         is_ahead = attempt.forwards_early and (
             self._slots.has_all_scouts
             or self._advertised_addresses.is_reached(record.state.ike_sa.local.address)
@@ -318,7 +326,7 @@ class Takeovers(FailoverComponent):
             self._contexts.fire(context, Event.UNANSWERED, now_ns=now_ns)
             return
         requests, wait_ns = sending
-        attempt.count_sending()
+        attempt.sendings += 1
         self._slots.transmitted(context)
         remotes = [redirect.remote]
         if pinhole_endpoints := self._pinholes.of(context.client, now_ns=now_ns):
@@ -378,7 +386,7 @@ class Takeovers(FailoverComponent):
     def failed(self, case: ClientContext, reason: str, *, now_ns: int) -> None:
         """Fire FAILED because a step of the takeover could not be carried out."""
         if case.state is State.INSTALLING:
-            case.attempt.fail(reason)
+            case.attempt.failure = reason
         self._contexts.fire(case, Event.FAILED, now_ns=now_ns)
 
     def superseded(
@@ -394,7 +402,7 @@ class Takeovers(FailoverComponent):
         context = self._contexts.being_taken(client)
         if context is None or (epoch is not None and epoch <= context.attempt.base):
             return
-        context.attempt.supersede()
+        context.attempt.over = True
         if by is not None:
             self._notices.leave_called_to(context, by)
         self._contexts.fire(context, Event.SUPERSEDED, now_ns=now_ns)
@@ -418,7 +426,7 @@ class Takeovers(FailoverComponent):
         """Record that the owner is alive but has released the client. Redirect or retry it again at once."""
         attempt = case.attempt
         is_new = not attempt.released
-        attempt.owner_released()
+        attempt.released = True
         if is_new and case.state is State.REDIRECTING and attempt.redirect is not None:
             called, newest = attempt.record, self._store.get(case.client)
             # mark: released-client-roamed
@@ -485,7 +493,7 @@ class Takeovers(FailoverComponent):
                 self._contexts.fire(case, Event.SUPERSEDED, now_ns=now_ns)
                 return
             self._installs.uninstall(case)
-            installed.uninstall()
+            installed.provisional = None
             if case.state is State.READY:
                 self._contexts.fire(case, Event.SLOT_FREE, now_ns=now_ns)
         if not attempt.is_quiet:

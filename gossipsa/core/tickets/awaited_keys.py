@@ -32,14 +32,14 @@ class AwaitedKeys(FailoverComponent):
     def asked(self, case: ClientContext, *, now_ns: int) -> None:
         """Schedule the first reminder after a rekey was requested, if the client has unusable keys."""
         if case.installed.unusable:
-            case.installed.wait_for_rekey(_FIRST_NS)
+            case.installed.rekey_wait_ns = _FIRST_NS
             self._deadlines.set(Due.NEW_KEYS, case, now_ns + _FIRST_NS)
 
     def _ask_again(self, context: ClientContext, now_ns: int) -> None:
         installed = context.installed
         if not installed.unusable or not context.record.keys:
             return
-        installed.wait_for_rekey(2 * installed.rekey_wait_ns)
+        installed.rekey_wait_ns = 2 * installed.rekey_wait_ns
         is_last = installed.rekey_wait_ns > _LONGEST_NS
         why = "it has no sequence numbers left, and was not rekeyed. charon's log shows why the rekey failed"
         if (

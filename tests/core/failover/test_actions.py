@@ -1,26 +1,24 @@
-"""A running gateway has exactly the state actions that the table lists."""
+"""A running gateway has an action for every state in which it must act."""
 
-from gossipsa.core.failover.states import ACTIONS, State
+from gossipsa.core.failover.states import TRANSITIONS, State
 from sim.schedule import parse_schedule
 from sim.standard import run_schedule
 
 
-def test_every_state_has_a_row() -> None:
-    assert list(ACTIONS) == list(State)
-
-
-def test_gateway_binds_every_action_of_the_table_and_no_other() -> None:
+def test_every_state_is_bound() -> None:
     cluster = run_schedule(parse_schedule("g2 c0; 0 stall g2 +1"), 1).cluster
     cases = cluster.hosts["g1"].process.core._clients._parts.cases
-    listed = {}
-    for state, row in ACTIONS.items():
-        listed |= {(None, state): row.enter, ("timeout", state): row.timeout, ("leave", state): row.leave}
-        listed |= {(before, state): action for before, action in row.enter_from.items()}
-    bound = {
-        **cases._entered,
-        **{("timeout", state): method for state, method in cases._waited.items()},
-        **{("leave", state): method for state, method in cases._left.items()},
+    idle = {
+        (before, after)
+        for before, row in TRANSITIONS.items()
+        for after in row.values()
+        if (before, after) not in cases._entered and (None, after) not in cases._entered
     }
-    assert {key: method.__name__ for key, method in bound.items()} == {
-        key: action.partition(".")[2] for key, action in listed.items() if action is not None
+    # Whichever component begins a takeover or a move, or ends an ownership, takes the next step itself.
+    assert all(before in (State.KEPT, State.OURS) or after is State.KEPT for before, after in idle), idle
+    # The installer or a free slot ends the other states.
+    assert set(State) - set(cases._waited) == {
+        *(State.KEPT, State.OURS),
+        *(State.INSTALLING, State.ACTIVATING, State.REMOVING),
+        *(State.QUEUED, State.READY, State.CHOSEN),
     }

@@ -99,6 +99,24 @@ class OutstandingRequests(msgspec.Struct, eq=False):
 
 
 class ClientHandover:
+    def begin(self, now_ns: int) -> None:
+        self.began_ns = now_ns
+
+    def offer(self, epoch: Epoch) -> None:
+        self.epoch = epoch
+
+    def target_serves(self) -> None:
+        self.serves = True
+
+    def taken_by(self, target: Rival, last_record: ClientRecord) -> None:
+        self.left = (last_record, target)
+
+    def note_next_message_id(self, message_id: int) -> None:
+        self.next_message_id = message_id
+
+    def reclaim_with(self, redirect: Redirect | None) -> None:
+        self.redirect = redirect
+
     def reserve(self, reserved: Redirect | None, *, is_applied: bool) -> None:
         """Leave message IDs to the target. `is_applied`: the IKE daemon skips them already."""
         self.reserved, self.is_reserved = reserved, is_applied
@@ -119,6 +137,36 @@ class ClientHandover:
 
 
 class Installed:
+    def note_unheard(self, request: SentRequest | None) -> None:
+        self.unheard = request
+
+    def uninstall(self) -> None:
+        self.provisional = None
+
+    def install_late(self) -> None:
+        self.is_late = True
+
+    def late_install_done(self) -> None:
+        self.is_late = False
+
+    def ike_daemon_restarted(self) -> None:
+        self.lost_by_ike_daemon = True
+
+    def lose(self) -> None:
+        self.is_lost = True
+
+    def block_keys(self, outbound_spis: Iterable[int]) -> None:
+        self.unusable = frozenset(outbound_spis)
+
+    def unblock_keys(self) -> None:
+        self.unusable = frozenset()
+
+    def wait_for_rekey(self, wait_ns: int) -> None:
+        self.rekey_wait_ns = wait_ns
+
+    def leave_to(self, successor: Rival) -> None:
+        self.successor = successor
+
     def adopt(self, ike_sa: IkeSa, now_ns: int) -> None:
         """Record that the client was recovered from the previous instance, with this IKE_SA in its record."""
         self.found_ns = now_ns
@@ -133,6 +181,29 @@ class Installed:
 
 
 class ClientContext:
+    def enter(self, state: State, cause: Event) -> None:
+        """Only for `ClientContexts`, which follows the transition table. The same holds for the next three
+        methods."""
+        self.state, self.cause = state, cause
+
+    def begin_takeover(self, attempt: Attempt) -> None:
+        self.in_takeover = attempt
+
+    def begin_move(self, handover: ClientHandover) -> None:
+        self.in_move = handover
+
+    def begin_ownership(self, owned: OwnedRecord) -> None:
+        self.in_ownership = owned
+
+    def note_open_call(self, call: ForeignRedirect | None) -> None:
+        self.open_call = call
+
+    def note_ended_call(self, call: ForeignRedirect) -> None:
+        self.ended_call = call
+
+    def note_twin(self, record: ClientRecord) -> None:
+        self.twin = record
+
     def track_window(self, window: IkeWindow) -> None:
         from gossipsa.core.failover.client_context import MessageIds
 
@@ -153,3 +224,84 @@ class ClientContext:
     def take_outstanding(self) -> OutstandingRequests | None:
         requests, self.behind = self.behind, None
         return requests
+
+
+class OwnershipEvidence:
+    def hear(self, now_ns: int) -> None:
+        self.heard_ns = now_ns
+
+    def note_heard_beside(self, connection: ClientId | None) -> None:
+        self.heard_beside = connection
+
+    def former_owner_reported(self) -> None:
+        self.former = None
+
+    def end_contest(self) -> None:
+        self.contest = None
+
+    def queue_check(self, rival: Rival) -> None:
+        self.to_ask = rival
+
+    def check_started(self) -> None:
+        self.to_ask = None
+
+    def note_older(self, connections: Iterable[ClientId]) -> None:
+        self.older = frozenset(connections)
+
+    def note_beside(self, connections: Iterable[ClientId]) -> None:
+        self.beside = frozenset(connections)
+
+    def reclaimed(self, now_ns: int) -> None:
+        self.called_ns = now_ns
+
+    def stayed(self, now_ns: int) -> None:
+        self.stayed_ns = now_ns
+
+    def note_source(self, source: Endpoint, *, recorded: Endpoint) -> None:
+        self.heard_at = (source, recorded)
+
+
+class Attempt:
+    def claim(self, replicas: dict[GatewayName, None], *, with_address: IpAddress | None) -> None:
+        self.asked, self.with_address = replicas, with_address
+
+    def owner_released(self) -> None:
+        self.released = True
+
+    def use_record(self, record: ClientRecord) -> None:
+        self.record = record
+
+    def claim_sent(self, now_ns: int) -> None:
+        self.claimed_ns = now_ns
+
+    def rival_lost(self) -> None:
+        self.has_lost_rival = True
+
+    def forget_rival(self) -> None:
+        self.rival = None
+
+    def end_consent(self) -> None:
+        self.consented = False
+
+    def supersede(self) -> None:
+        self.over = True
+
+    def fail(self, reason: str) -> None:
+        self.failure = reason
+
+    def forget_failure(self) -> None:
+        self.failure = ""
+
+    def listen_on(self, spis: tuple[IkeSpis, ...]) -> None:
+        """Only for `ClientContexts.listen`, which also keeps the index."""
+        self.spis = spis
+
+    def note_inbound_spis(self, spis: tuple[int, ...]) -> None:
+        """Only for `ClientContexts.note_inbound_spis`, which also keeps the index."""
+        self.inbound_spis = spis
+
+    def plan_forwarding(self, *, is_early: bool) -> None:
+        self.forwards_early = is_early
+
+    def count_sending(self) -> None:
+        self.sendings += 1
