@@ -92,6 +92,9 @@ class InputRouter:
                 parts.outbox.report("client-not-imported", client=client, detail=reason)
                 if (ours := parts.cases.ours(client)) is not None:
                     parts.adoption.lost(client, ours.record.epoch, is_here=True)
+            case inputs.NumbersSpent(client=client, outbound_spi=outbound_spi):
+                if (ours := parts.cases.ours(client)) is not None:
+                    parts.ceilings.numbers_spent(ours, outbound_spi, now_ns=now_ns)
             case inputs.ClientLeftPassive(client=client):
                 if (ours := parts.cases.ours(client)) is not None:
                     parts.activation_retries.failed(ours, now_ns=now_ns)

@@ -562,8 +562,8 @@ _FAILOVER = (
         "import-failed",
         "warning",
         "could not be imported into charon yet",
-        "charon did not import a client that only the kernel had carried since its takeover. The client has "
-        "no traffic until a later attempt succeeds.",
+        "charon did not import a client that only the kernel carries, after a takeover or a restart of "
+        "charon. gossipsa retries. The client may have no traffic meanwhile.",
         action="Check that charon is running and responsive, and read its log.",
     ),
     EventKind(
@@ -868,7 +868,7 @@ _SEQUENCE_NUMBERS = (
         "move-refused",
         "warning",
         "could not be switched to new sequence numbers",
-        "An SA could not be advanced to another range of sequence numbers. The detail has the reason.",
+        "An SA could not be advanced to another range of sequence numbers. A kernel error is retried.",
         action="If the client has no traffic, rekey it with `swanctl --rekey`.",
     ),
     EventKind(
@@ -965,8 +965,8 @@ _HOST = (
         "client-lost",
         "warning",
         "was lost when charon restarted",
-        "After charon restarted, the kernel no longer had a client's SAs, so the client could not be "
-        "restored. A standby takes it over.",
+        "After charon restarted, a client could not be restored: the kernel no longer had its SAs, or all "
+        "retries failed. A standby takes it over.",
         action="Nothing, if `gossipsa explain CLIENT` shows a new owner. Drain a gateway before you "
         "restart charon.",
     ),

@@ -20,6 +20,7 @@ _RECLAIM = "0 oneway g2 c1 ike +6000; 100 drain g1 +6000"
         ("470 rekey c1 esp; 500 charon g1 +1500", "host-repaired"),
         ("0 refuse g1 numbers ENOMEM 2; 500 charon g1 +1500", "host-repaired"),
         ("0 interrupt any restore 6 hang +3000; 500 charon g1 +100; 500 steps 500 +5000", "client-restored"),
+        ("0 quirk c1 no-rekey; 0 refuse g1 numbers ENOMEM 2; 500 charon g1 +1500", "client-restored"),
         (f"0 refuse g1 numbers ENOMEM 1; {_RECLAIM}", "move-refused"),
     ],
 )

@@ -25,9 +25,9 @@ from gossipsa.backends._reconciler.entry import (
 from gossipsa.backends._reconciler.host import Host, as_import
 from gossipsa.backends._reconciler.numbers import remaining_numbers
 from gossipsa.backends._reconciler.repair import is_replaced
-from gossipsa.backends.install.client_parts import inbound_id, outbound_blocks, sa_ids
+from gossipsa.backends.install.client_parts import inbound_id, outbound_blocks, sa_ids, sa_pairs
 from gossipsa.core.model.effects import Report
-from gossipsa.core.model.inputs import ClientLost, ClientNotImported
+from gossipsa.core.model.inputs import ClientLost, ClientNotImported, NumbersSpent
 from gossipsa.errors import IkeDaemonUnavailableError
 
 BATCH_MAX = 32
@@ -83,10 +83,14 @@ async def _replace_sas(host: Host, group: Batch) -> None:
     await host.import_decoys(group)
     await host.write_keys(group, lambda entry: remaining_numbers(entry.state, _suspended(entry).final))
     for entry in group:
-        entry.phase = Passive(imported_by, _progress(entry))
         if entry.goal == Serving(stays_blocked=True):
             # The core is already replacing these keys.
             entry.unusable = ()
+        for outbound, inbound in sa_pairs(entry.state):
+            # Without the replay window, only a rekey helps.
+            if outbound.spi in entry.unusable and inbound in _suspended(entry).final:
+                host.answers.append(NumbersSpent(client=entry.client, outbound_spi=outbound.spi))
+        entry.phase = Passive(imported_by, _progress(entry))
     resumed = [entry for entry in group.all if isinstance(entry.phase, Passive | KernelOnly)]
     await forward(host, Batch(resumed))
     await host.blocks.set_inbound(Batch(filter(host.blocks.has, resumed)), blocked=False)

@@ -8,6 +8,7 @@ from gossipsa.backends._reconciler.arrival import forward
 from gossipsa.backends._reconciler.calls import Batch
 from gossipsa.backends._reconciler.entry import Entry, Step, Suspended
 from gossipsa.backends._reconciler.host import Host
+from gossipsa.backends._reconciler.repair import note_usable
 from gossipsa.backends._reconciler.requests import effect_of
 from gossipsa.backends.install.client_parts import Sas, sa_pairs
 from gossipsa.backends.install.packet_limits import creator_limit, lane_limit, needs_fence
@@ -57,6 +58,11 @@ async def renumber(host: Host, batch: Batch) -> None:
     await host.calls.kernel(
         jumping, host.kernel.replace_sas, lambda e: keyed_sas(e.state, limits[e], jumps[e])
     )
+    for entry in jumping:
+        moved = {jump.id.spi for jump in jumps[entry]}
+        note_usable(
+            host, entry, [out.spi for out, back in sa_pairs(entry.state) if out.spi in moved and back in sas]
+        )
     await forward(host, Batch(jumping.all))
     for entry in batch:
         entry.moves = ()

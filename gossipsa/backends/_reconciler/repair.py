@@ -1,6 +1,6 @@
 """The steps for CHILD_SAs that carry no traffic, because an SA is gone or has no numbers.
 
-Nothing shows how far a missing SA had counted, so the repair is always a rekey. It is only requested from
+Nothing shows how far a missing SA had counted, so the repair is a rekey. It is only requested from
 the IKE daemon, which refuses it for a session that an operator or the client has ended.
 """
 
@@ -53,7 +53,12 @@ async def replace_keys(host: Host, batch: Batch) -> None:
     """Request the rekeys. The step counts as failed, and so is repeated, until `note_rekeys` sees them."""
 
     async def ask(entry: Entry) -> None:
-        replace = host.ike.delete_child if refuses_child_rekeys(entry.state.ike_sa) else host.ike.rekey_child
+        replace = host.ike.rekey_child
+        if refuses_child_rekeys(entry.state.ike_sa):
+            if host.blocks.has(entry) and not entry.failures(Step.REPLACE_KEYS):
+                # The core may still send a fresh range, which spares the client the deletion.
+                return
+            replace = host.ike.delete_child
         for child in entry.state.children:
             # mark: unusable-child-rekeyed
             if child.outbound_spi in entry.unusable:
@@ -72,14 +77,18 @@ def note_rekeys(host: Host, entry: Entry) -> None:
     state, unusable = entry.state, entry.unusable
     if not unusable or not state.children:
         return
-    entry.unusable = tuple(
+    waiting = {
         child.outbound_spi
         for child in state.children
-        if child.outbound_spi in unusable
-        and all(each.outbound_spi in unusable for each in _successors(state, child))
-    )
+        if all(each.outbound_spi in unusable for each in _successors(state, child))
+    }
+    note_usable(host, entry, set(unusable) - waiting)
+
+
+def note_usable(host: Host, entry: Entry, outbound_spis: Container[int]) -> None:
+    entry.unusable = tuple(spi for spi in entry.unusable if spi not in outbound_spis)
     if not entry.unusable and entry.retries.pop(Step.REPLACE_KEYS, None) is not None:
-        detail = "a CHILD_SA had no usable SA in the kernel, and was replaced"
+        detail = "a CHILD_SA had no usable SA in the kernel, and has got new keys or sequence numbers"
         host.report(Report(event="host-repaired", client=entry.client, detail=detail))
 
 

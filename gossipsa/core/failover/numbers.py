@@ -174,6 +174,12 @@ class RaisedCeilings(FailoverComponent):
         if ceiling >= SHARED_FIRST and not event.hard:
             self._go_above(context, event.outbound_spi, ceiling, now_ns)
 
+    def numbers_spent(self, case: ClientContext, outbound_spi: int, *, now_ns: int) -> None:
+        """Give a fresh range to an SA that has none. This also helps a client that refuses rekeys."""
+        for key in () if case.record.is_brought else case.record.keys:
+            if key.outbound_spi == outbound_spi:
+                self._go_above(case, outbound_spi, key.ceiling, now_ns)
+
     def go_above_target(self, case: ClientContext, *, now_ns: int) -> None:
         """Move all keys above the numbers that a switchover's target may have used in its first range."""
         record = case.record

@@ -93,6 +93,16 @@ class PacketLimitReached(Input, frozen=True):
     hard: bool
 
 
+class NumbersSpent(Input, frozen=True):
+    """An outbound SA was installed again without numbers, because the end of its predecessor is unknown.
+
+    The core answers with `MoveNumbers` if it has a fresh range.
+    """
+
+    client: ClientId
+    outbound_spi: int
+
+
 class ClientInstalled(Input, frozen=True):
     """`InstallClient` is done: the SAs have their packet limits, and outbound traffic is still blocked."""
 

@@ -30,6 +30,7 @@ from gossipsa.core.model.inputs import (
     ClientLost,
     ClientRestored,
     ClientsAdopted,
+    NumbersSpent,
 )
 from gossipsa.errors import IkeDaemonError
 from gossipsa.identifiers import ClientId
@@ -221,9 +222,10 @@ async def test_unfenced_creator_is_restored_below_the_shared_region(
     bench.sad.set_numbers([SetNumbers(id=outbound_id(state, state.children[0]), sent=sent)])
     bench.restart_ike()
 
-    (answer,) = await bench.do(restore_of(client, state))
+    *spent, answer = await bench.do(restore_of(client, state))
 
     assert isinstance(answer, ClientRestored)
+    assert bool(spent) == (sent + SENT_MARGIN >= CREATOR_LAST)
     assert bench.outbound(state).packet_limit == CREATOR_LAST
     assert bench.outbound(state).sent == min(sent + SENT_MARGIN, CREATOR_LAST)
 
@@ -334,7 +336,10 @@ async def test_child_without_its_outbound_sa_is_restored_blocked_and_rekeyed(
     bench.sad.delete_sas([bench.outbound(state).id])
     bench.restart_ike()
 
-    assert await bench.do(restore_of(client, state)) == (ClientRestored(client=client, epoch=EPOCH),)
+    assert await bench.do(restore_of(client, state)) == (
+        NumbersSpent(client=client, outbound_spi=state.children[0].outbound_spi),
+        ClientRestored(client=client, epoch=EPOCH),
+    )
 
     assert not bench.has_traffic(state)
     assert bench.outbound(state).sent == bench.outbound(state).packet_limit
