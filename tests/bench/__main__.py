@@ -12,6 +12,7 @@ failover: gossipsa against the kernel's floor, a VRRP pair and reconnection. Nee
 faults: power cut, reboot, charon's death and pulled cables on an installed pair, against keepalived.
 move: clients moved by gossipsa, against connecting anew. Boots a kernel with ESP and stock strongSwan.
 upkeep: takeover, restarts, drain and return of 1,000 and 4,000 invented clients in that lab.
+sweep: checking the routes and policies of 10,000 clients, and putting the routes back.
 charon: 1,000 and 10,000 IKE_SAs put into a stock charon, found again, and taken out.
 mesh: gossipsa's mesh, against Serf's (Debian's package `serf`). Needs iproute2 and iptables.
 state: the state of many clients, against plain MessagePack and PyNaCl in one process.
@@ -21,7 +22,7 @@ sim: the speed of the simulator, with whole gateways and clients.
 simmesh: membership in simulated meshes over many sites, and Lifeguard's experiment.
 compiled: the core compiled by mypyc, against the same source in Python. Needs gcc and Debian's python3-dev.
 
-The first six need root. Raw results stay in the directory of results.
+The first seven need root. Raw results stay in the directory of results.
 """
 
 from __future__ import annotations
@@ -51,6 +52,7 @@ from tests.bench.move_table import move_table
 from tests.bench.state import measure as state
 from tests.bench.state.measure import RECORDS, RECORDS_MIN
 from tests.bench.state.table import state_table
+from tests.bench.sweep import sweep_table
 from tests.bench.takeover import measure as takeover
 from tests.bench.takeover.table import takeover_table
 from tests.bench.upkeep import upkeep_table
@@ -118,6 +120,10 @@ def _upkeep(options: argparse.Namespace) -> Iterator[Table]:
     yield upkeep_table(options.results.resolve())
 
 
+def _sweep(options: argparse.Namespace) -> Iterator[Table]:
+    yield sweep_table()
+
+
 def _charon(options: argparse.Namespace) -> Iterator[Table]:
     yield beside_charon.charon_table(beside_charon.measure(beside_charon.SIZES))
 
@@ -162,6 +168,7 @@ _TABLES: dict[str, Callable[[argparse.Namespace], Iterator[Table]]] = {
     "faults": _faults,
     "move": _move,
     "upkeep": _upkeep,
+    "sweep": _sweep,
     "charon": _charon,
     "mesh": _mesh,
     "state": _state,

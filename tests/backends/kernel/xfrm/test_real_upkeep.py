@@ -83,12 +83,12 @@ async def install(kernel: XfrmKernel) -> None:
     assert not any(await kernel.block_outbound([BLOCK]))
 
 
-def add_policies(spi: int = OUTBOUND.spi, *, reqid: int = 1, match: str = "") -> None:
+def add_policies(spi: int = OUTBOUND.spi, *, reqid: int = 0, match: str = "") -> None:
     """Add a CHILD_SA's policies as charon does."""
-    tunnel = f"proto esp mode tunnel reqid {reqid}"
-    run(f"ip xfrm policy add dst {INNER} {match} dir out tmpl src {GATEWAY} dst {CLIENT} spi {spi} {tunnel}")
+    add, tunnel = "ip xfrm policy add", f"mode tunnel reqid {reqid}"
+    run(f"{add} dst {INNER} {match} dir out tmpl src {GATEWAY} dst {CLIENT} proto esp spi {spi} {tunnel}")
     for way in ("in", "fwd"):
-        run(f"ip xfrm policy add src {INNER} {match} dir {way} tmpl src {CLIENT} dst {GATEWAY} {tunnel}")
+        run(f"{add} src {INNER} {match} dir {way} tmpl src {CLIENT} dst {GATEWAY} proto esp {tunnel}")
 
 
 def send_like_charon(message: bytearray) -> None:

@@ -3,6 +3,7 @@
 import dataclasses
 from collections.abc import Sequence
 
+from tests.lab.acceptance.matrix import damage
 from tests.lab.acceptance.matrix import injections as inject
 from tests.lab.acceptance.matrix.injections import CHARON, INNER, OUTER, UPGRADE, Injection, typed
 
@@ -34,6 +35,10 @@ def _stopped(unit: str) -> Injection:
     return typed(f"systemctl stop {unit}", f"systemctl start {unit}")
 
 
+def _of_new_owner(name: str, injection: Injection, layouts: Sequence[str] = Fault.layouts) -> Fault:
+    return Fault(name, damage.after_a_move(injection), LOST_S, lasts_s=2, roles=[OWNER], layouts=layouts)
+
+
 FAULTS = (
     Fault("power-cut", inject.power_cut, LOST_S, is_lasting=True),
     Fault("poweroff", inject.poweroff, PLANNED_S, is_lasting=True),
@@ -50,11 +55,14 @@ FAULTS = (
     ),
     Fault("charon-reload", typed(f"systemctl reload {CHARON}"), NO_LOSS, lasts_s=1),
     Fault("charon-kill", inject.killed(CHARON), CHARON_S),
-    Fault("charon-dead", inject.dead_charon, CHARON_S, is_lasting=True, lasts_s=6),
+    Fault("charon-dead", inject.dead(CHARON), CHARON_S, is_lasting=True, lasts_s=6),
     Fault("charon-hang", inject.hung(CHARON), CHARON_S, is_lasting=True, lasts_s=8),
+    Fault("charon-late", damage.late_configuration, CHARON_S, lasts_s=1, roles=[OWNER]),
+    Fault("charon-kill-in-rekey", damage.charon_killed_in_rekey, CHARON_S, roles=[OWNER], layouts=["sites"]),
     Fault("gossipsa-stop", _stopped("gossipsa"), NO_LOSS, is_lasting=True),
     Fault("gossipsa-upgrade", typed(f"{UPGRADE} ./gossipsa_*.deb"), NO_LOSS, lasts_s=1),
     Fault("gossipsa-kill", inject.killed("gossipsa"), NO_LOSS),
+    Fault("gossipsa-kill-and-roam", damage.roam_without_gossipsa, LOST_S, roles=[OWNER], layouts=["sites"]),
     Fault("gossipsa-hang", inject.hung("gossipsa"), NO_LOSS, is_lasting=True),
     Fault("leave-then-cut", inject.power_cut_after_leaving, LOST_S, is_lasting=True),
     Fault("outer-cable", inject.pulled_cable(OUTER), LOST_S, is_lasting=True),
@@ -66,6 +74,13 @@ FAULTS = (
     Fault("mesh-port", inject.blocked_mesh_port, NO_LOSS, is_lasting=True),
     Fault("partition", inject.partition, LOST_S, is_lasting=True),
     Fault("firewall-reload", inject.firewall_reload, NO_LOSS, lasts_s=2),
+    _of_new_owner("networkd-restart", damage.networkd_restart),
+    _of_new_owner("route-flush", typed("ip route flush proto 118")),
+    _of_new_owner("link-bounce", damage.link_bounce, layouts=["pair"]),
+    Fault("policy-flush", damage.policy_flush, LOST_S, lasts_s=1),
+    # The pair has a client that refuses the rekey.
+    Fault("sa-flush", typed("ip xfrm state flush"), LOST_S, lasts_s=2, layouts=["sites"]),
+    Fault("terminate", damage.terminated_session, PLANNED_S, lasts_s=0, roles=[OWNER]),
     Fault("full-disk", inject.full_disk, NO_LOSS, lasts_s=2),
     Fault("full-disk-restart", inject.restart_on_full_disk, PLANNED_S, lasts_s=1),
     Fault("clock-forward", inject.clock_step(3600), NO_LOSS, lasts_s=2),

@@ -97,16 +97,19 @@ def hung(unit: str) -> Injection:
     return inject
 
 
-def dead_charon(mesh: Mesh, victim: Gateway) -> Iterator[None]:
-    unit = mesh.layout.ike_unit
-    drop_in = victim.running_path(f"/run/systemd/system/{unit}.service.d/stay-down.conf")
-    drop_in.parent.mkdir(exist_ok=True)
-    drop_in.write_text("[Service]\nRestart=no\n")
-    mesh.type(victim, "systemctl daemon-reload")
-    victim.signal(unit, signal.SIGKILL)
-    yield
-    drop_in.unlink()
-    mesh.type(victim, f"systemctl daemon-reload && systemctl start {unit}")
+def dead(name: str) -> Injection:
+    def inject(mesh: Mesh, victim: Gateway) -> Iterator[None]:
+        unit = name.format(layout=mesh.layout)
+        drop_in = victim.running_path(f"/run/systemd/system/{unit}.service.d/stay-down.conf")
+        drop_in.parent.mkdir(exist_ok=True)
+        drop_in.write_text("[Service]\nRestart=no\n")
+        mesh.type(victim, "systemctl daemon-reload")
+        victim.signal(unit, signal.SIGKILL)
+        yield
+        drop_in.unlink()
+        mesh.type(victim, f"systemctl daemon-reload && systemctl start {unit}")
+
+    return inject
 
 
 def pulled_cable(port: int) -> Injection:
@@ -148,7 +151,7 @@ def isolated_site(mesh: Mesh, victim: Gateway) -> Iterator[None]:
 
 
 def blocked_mesh_port(mesh: Mesh, victim: Gateway) -> Iterator[None]:
-    yield from _dropped({victim: [f"-p {each} -m multiport --ports {MESH_PORT}" for each in ("tcp", "udp")]})
+    yield from dropped({victim: [f"-p {each} -m multiport --ports {MESH_PORT}" for each in ("tcp", "udp")]})
 
 
 def partition(mesh: Mesh, victim: Gateway) -> Iterator[None]:
@@ -156,7 +159,7 @@ def partition(mesh: Mesh, victim: Gateway) -> Iterator[None]:
         return [f"-s {port.address.partition('/')[0]}" for each in gateways for port in each.node.ports]
 
     others = mesh.others(victim)
-    yield from _dropped({victim: sent_by(*others), **dict.fromkeys(others, sent_by(victim))})
+    yield from dropped({victim: sent_by(*others), **dict.fromkeys(others, sent_by(victim))})
 
 
 def firewall_reload(mesh: Mesh, victim: Gateway) -> Iterator[None]:
@@ -230,7 +233,7 @@ def _move_address(mesh: Mesh) -> None:
     )
 
 
-def _dropped(matches: dict[Gateway, list[str]]) -> Iterator[None]:
+def dropped(matches: dict[Gateway, list[str]]) -> Iterator[None]:
     for gateway, own in matches.items():
         _load_firewall(
             gateway, "*filter\n" + "".join(f"-A INPUT {each} -j DROP\n" for each in own) + "COMMIT\n"

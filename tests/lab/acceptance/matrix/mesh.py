@@ -104,10 +104,16 @@ class Mesh(Testbed):
 
     def admits_newcomer(self, gateway: Gateway) -> bool:
         """Tell whether a new client gets traffic: at the service address, or else at the given gateway."""
-        client = self._newcomers[0 if self.layout.service_address else self.gateways.index(gateway)]
+        client = self._newcomer(gateway)
         is_served = self._reconnects(client) and self._has_traffic(client)
         client.disconnect()
         return is_served
+
+    def connect_newcomer(self, gateway: Gateway) -> Client:
+        """Connect a client whose traffic is not watched."""
+        client = self._newcomer(gateway)
+        self._connect(client)
+        return client
 
     def statuses(self) -> dict[str, Status]:
         return {gateway.name: _status(gateway) for gateway in self.gateways}
@@ -168,6 +174,9 @@ class Mesh(Testbed):
             if is_silent and not (self._reconnects(client) and self._has_traffic(client)):
                 raise RuntimeError(f"{client.name} has no traffic")
         self.wait_ready()
+
+    def _newcomer(self, gateway: Gateway) -> Client:
+        return self._newcomers[0 if self.layout.service_address else self.gateways.index(gateway)]
 
     def _flow(self, client: Client) -> Flow:
         return Flow(f"{client.name} > server", client.name, client.address, self.layout.server)

@@ -1,0 +1,159 @@
+"""Faults in which another program deletes something, or which coincide with a client's own action.
+
+Pings do not show a missing route or IKE_SA everywhere, so these also look at the gateways.
+"""
+
+import signal
+import time
+from collections.abc import Callable, Iterator
+
+from tests.lab.acceptance.clients import Client
+from tests.lab.acceptance.gateway import Gateway
+from tests.lab.acceptance.matrix.injections import OUTER, Injection, dead, dropped
+from tests.lab.acceptance.matrix.mesh import Mesh, comes_true
+from tests.lab.acceptance.network import ip, shell
+from tests.lab.vici_client import Message, ViciClient
+
+_REPAIR_S = 2.0
+_SESSIONS_S = 20.0
+_NETWORK_FILE = "/etc/systemd/network/outer.network"
+_NO_CLEAR_TEXT = "FORWARD -o eth0 -m policy --dir out --pol none -j DROP"
+
+
+def after_a_move(injection: Injection) -> Injection:
+    """Strike the gateway to which the clients have moved, because only moved clients have routes."""
+
+    def inject(mesh: Mesh, victim: Gateway) -> Iterator[None]:
+        _move_away(mesh, victim)
+        before = _routes(*mesh.gateways)
+        _require(lambda: bool(before), 0, "no client has a route")
+        for _ in injection(mesh, max(mesh.gateways, key=lambda each: len(_routes(each)))):
+            _require(lambda: _routes(*mesh.gateways) >= before, _REPAIR_S, "client routes are missing")
+            yield
+            _require(lambda: _routes(*mesh.gateways) >= before, 0, "client routes are missing again")
+
+    return inject
+
+
+def networkd_restart(mesh: Mesh, victim: Gateway) -> Iterator[None]:
+    """With its default settings, networkd deletes the addresses, routes and rules that it does not know."""
+    port, router = victim.node.ports[OUTER], victim.node.routes[0].split()[-1]
+    victim.write(
+        _NETWORK_FILE,
+        f"[Match]\nName={port.interface}\n[Address]\nAddress={port.address}\nBroadcast=no\n"
+        f"[Network]\nGateway={router}\nLinkLocalAddressing=no\nIPv6AcceptRA=no\n",
+    )
+    # networkd cleans up only on a host with udev: /sys is writable, and udev's database has the link.
+    entry = f"/run/udev/data/n$(cat /sys/class/net/{port.interface}/ifindex)"
+    mesh.type(victim, f"mount -o remount,rw /sys && mkdir -p /run/udev/data && echo I:1 > {entry}")
+    mesh.type(victim, "systemctl restart systemd-networkd")
+    _require(lambda: "220:" not in shell(f"ip -n {victim.name} rule"), 10, "networkd has deleted nothing")
+    yield
+    mesh.type(victim, "systemctl stop systemd-networkd.socket systemd-networkd && mount -o remount,ro /sys")
+    victim.path(_NETWORK_FILE).unlink()
+    ip(victim.name, "rule add priority 220 table 220")
+
+
+def link_bounce(mesh: Mesh, victim: Gateway) -> Iterator[None]:
+    link = f"link set {victim.node.ports[OUTER].interface}"
+    ip(victim.name, f"{link} down", f"{link} up", *(f"route replace {each}" for each in victim.node.routes))
+    yield
+
+
+def policy_flush(mesh: Mesh, victim: Gateway) -> Iterator[None]:
+    """Until the policies are back, only the firewall can stop clear text."""
+    shell(f"iptables-legacy -A {_NO_CLEAR_TEXT}", namespace=victim.name)
+    ip(victim.name, "xfrm policy flush")
+    time.sleep(_REPAIR_S)
+    shell(f"iptables-legacy -D {_NO_CLEAR_TEXT}", namespace=victim.name)
+    yield
+
+
+def terminated_session(mesh: Mesh, victim: Gateway) -> Iterator[None]:
+    client = mesh.connect_newcomer(victim)
+    mesh.wait_ready()
+    _move_away(mesh, victim)
+    _require(lambda: bool(_sessions(mesh, client)), _SESSIONS_S, "the client has not moved")
+    ((owner, session),) = _sessions(mesh, client)
+    mesh.type(owner, f"swanctl --terminate --ike-id {session['uniqueid']}")
+    time.sleep(2 * _REPAIR_S)
+    kernels = [shell("ip xfrm state; ip xfrm policy", namespace=each.name) for each in mesh.gateways]
+    if client.session() or _sessions(mesh, client) or client.public_address in "".join(kernels).split():
+        raise RuntimeError("the terminated session is back")
+    _require(lambda: client.address not in _routes(*mesh.gateways), 0, "the terminated client has a route")
+    yield
+
+
+def late_configuration(mesh: Mesh, victim: Gateway) -> Iterator[None]:
+    file = victim.path("/etc/swanctl/swanctl.conf")
+    text = file.read_text()
+    file.write_text("")
+    victim.signal(mesh.layout.ike_unit, signal.SIGKILL)
+    time.sleep(10)
+    file.write_text(text)
+    mesh.type(victim, f"systemctl reload {mesh.layout.ike_unit}")
+    _require_sessions(mesh)
+    yield
+
+
+def charon_killed_in_rekey(mesh: Mesh, victim: Gateway) -> Iterator[None]:
+    """charon installs the new outbound SA only on the client's DELETE, which is shorter than its rekey."""
+    client = mesh.clients[0]
+    before = client.session()["child-sas"].keys()
+    for _ in dropped({victim: [f"-p udp -s {client.public_address} -m length --length 0:140"]}):
+        with client.vici() as vici:
+            vici.request("rekey", {"child": "net"})
+        _require(lambda: bool(client.session()["child-sas"].keys() - before), 3, "the client did not rekey")
+        time.sleep(0.3)
+        victim.signal(mesh.layout.ike_unit, signal.SIGKILL)
+    yield
+    _require_sessions(mesh)
+
+
+def roam_without_gossipsa(mesh: Mesh, victim: Gateway) -> Iterator[None]:
+    client = mesh.clients[0]
+    home, away = client.public_address, f"{client.public_address}0"
+    for _ in dead("gossipsa")(mesh, victim):
+        _roam(client, home, away)
+        time.sleep(3)
+    yield
+    _require_sessions(mesh)
+    _roam(client, away, home)
+
+
+def _roam(client: Client, old: str, new: str) -> None:
+    shell("echo 1 > /proc/sys/net/ipv4/conf/eth0/promote_secondaries", namespace=client.name)
+    ip(client.name, f"address add {new}/24 dev eth0", f"address delete {old}/24 dev eth0")
+
+
+def _move_away(mesh: Mesh, gateway: Gateway) -> None:
+    mesh.type(gateway, "gossipsa drain --wait && gossipsa undrain")
+    mesh.wait_ready()
+
+
+def _routes(*gateways: Gateway) -> set[str]:
+    listed = "".join(shell(f"ip -n {each.name} route show proto 118") for each in gateways)
+    return {line.split()[0] for line in listed.splitlines()}
+
+
+def _sessions(mesh: Mesh, client: Client) -> list[tuple[Gateway, Message]]:
+    """Return the client's established IKE_SAs in the gateways' charons."""
+    found = []
+    for gateway in mesh.gateways:
+        with ViciClient(gateway.running_path("/run/charon.vici")) as vici:
+            sas = [sa for _, sa in vici.list_sas() if sa["state"] == "ESTABLISHED"]
+        found += [(gateway, sa) for sa in sas if sa["remote-id"] == client.name]
+    return found
+
+
+def _require_sessions(mesh: Mesh) -> None:
+    _require(
+        lambda: all(len(_sessions(mesh, each)) == 1 for each in mesh.clients),
+        _SESSIONS_S,
+        "a client does not have exactly one IKE_SA on the gateways",
+    )
+
+
+def _require(condition: Callable[[], bool], within_s: float, otherwise: str) -> None:
+    if not (condition() or comes_true(condition, within_s)):
+        raise RuntimeError(otherwise)
