@@ -14,7 +14,7 @@ from gossipsa.backends._reconciler import host as reconciled
 from gossipsa.backends._reconciler.calls import Batch
 from gossipsa.backends._reconciler.entry import Step
 from gossipsa.backends._reconciler.loop import Loop
-from gossipsa.backends._reconciler.reconciler import Chore, HostEffect, Reconciler
+from gossipsa.backends._reconciler.reconciler import SWEEP_S, Chore, HostEffect, Reconciler
 from gossipsa.core.model import effects
 from gossipsa.core.model.effects import Effect
 from gossipsa.core.model.inputs import Input
@@ -31,6 +31,7 @@ from sim.process import Process
 from sim.virtual_clock import SECOND_NS
 
 _NATT_PORT = 4500
+_SWEEP_MARGIN_S = 0.1
 
 
 async def _refuse_none(_: reconciled.States) -> dict[ClientId, str]:
@@ -97,9 +98,17 @@ class Driver:
             loop.hand_over_wait_s = host.import_delay_max_ns / SECOND_NS
         self.reconciler = _Reconciler(loop, repairs=True)
         loop.driver = self.reconciler.driver = self
+        host.note_deleted_sas = self.reconciler.suspect
         host.hear_ike = self.reconciler.hear
         host.note_ike_daemon = self.reconciler.ike_daemon_started
         runtime.start_soon(self.reconciler.run)
+        runtime.start_soon(self._sweep)
+
+    async def _sweep(self) -> None:
+        """List the SAs as the daemon's `CounterReader` does, which lets the reconciler find lost ones."""
+        while True:
+            await self.reconciled.runtime.sleep(SWEEP_S + _SWEEP_MARGIN_S)
+            await self.reconciler.kernel_sas()
 
     def carry_out(self, effect: Effect) -> None:
         """Start an effect. Its result reaches the core later, as an input."""

@@ -569,6 +569,12 @@ KINDS: Mapping[str, FaultKind] = MappingProxyType(
         "cutoff": FaultKind(weight=3, lasts_ms=(300, 8_000), draw=_cut_off, inflict=_cut_gateway_off),
         "weather": FaultKind(weight=3, lasts_ms=(1_000, 9_000), draw=_weather, inflict=_change_weather),
         "refuse": FaultKind(weight=2, lasts_ms=None, draw=_refusal, inflict=_for_a_node(_refuse)),
+        "flush": FaultKind(
+            weight=0,
+            lasts_ms=None,
+            draw=lambda random, gateways, _: (random.choice(gateways), random.choice(("all", "in", "out"))),
+            inflict=_for_a_node(lambda faults, name, words, _: faults.flush_sas(name, *words)),
+        ),
         "roam": FaultKind(
             weight=2,
             lasts_ms=None,

@@ -157,6 +157,16 @@ class Faults:
         refusals.extend([error] * requests)
         self._tell("kernel-refuses", f"{name} {operation.value} {errno.errorcode[error]} {requests} times")
 
+    def flush_sas(self, name: str, which: str) -> None:
+        """Another program deletes `all` SAs of a gateway, or only the `in` or `out` ones."""
+        host = self._host(name)
+        clients = {client.endpoint.address for client in self._cluster.clients.values()}
+        directions = {"all": (False, True), "in": (False,), "out": (True,)}[which]
+        ids = [each for each in host.kernel.sa_ids() if (each.destination in clients) in directions]
+        host.kernel.delete_sas(ids)
+        host.note_deleted_sas(None if which == "all" else ids)
+        self._tell("sas-flushed", name)
+
     def interrupt(self, names: Iterable[str], interruption: Interruption) -> None:
         """Arm a fault for the first of these gateways on which a procedure reaches the step."""
         for name in names:

@@ -144,6 +144,8 @@ class Host:
         """Shows an IKE message to the driver of the current process."""
         self.note_ike_daemon: Callable[[inputs.IkeDaemonStarted], None] = lambda _: None
         """Tells that driver of the IKE daemon."""
+        self.note_deleted_sas: Callable[[list[SaId] | None], None] = lambda _: None
+        """Passes on the kernel's notification of another program's deletion. None stands for a flush."""
 
     def random_stream(self, *purpose: object) -> Random:
         """Return this host's random stream for a purpose."""
