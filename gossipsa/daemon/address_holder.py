@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import logging
-from collections.abc import Awaitable, Callable, Mapping, Sequence
+from collections.abc import Awaitable, Callable, Collection, Mapping, Sequence
 from contextlib import suppress
 from typing import TYPE_CHECKING
 
@@ -135,7 +135,7 @@ class AddressHolder:
     async def _repair(self) -> Repaired:
         """Take again the held addresses that the host has lost. The next call sees whether they are back."""
         held = self._held.copy()
-        there = {placed.address for placed in await self._means.there(held)} if held else set()
+        there = await self._present(held)
         restored = len(self._missing & there)
         self._missing = {each for each in held.keys() - there if self._held.get(each) is held[each]}
         for address in self._missing.difference(self._busy, self._wanted):
@@ -143,8 +143,11 @@ class AddressHolder:
             self.submit(held[address])
         # The backend's `there` has already tried to restore these.
         companions = {each for address in there for each in self._companions.get(address, ())}
-        lacking = self._missing | (companions.difference(await self._listed()) if companions else set())
+        lacking = self._missing | (companions - await self._present(companions))
         return Repaired(restored, f"cannot add {', '.join(sorted(map(str, lacking)))}" if lacking else "")
+
+    async def _present(self, addresses: Collection[IpAddress]) -> set[IpAddress]:
+        return {placed.address for placed in await self._means.there(addresses)} if addresses else set()
 
     async def _work(self, address: IpAddress, nursery: trio.Nursery) -> None:
         while address in self._wanted:

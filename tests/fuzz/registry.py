@@ -49,6 +49,7 @@ def all_targets() -> dict[str, Target]:
 
 
 NOT_DECODERS = {
+    "gossipsa.backends.kernel.xfrm._notifications:Notifications.read": "passes on what only the kernel sends",
     "gossipsa.backends.radius.session_file:read_state": "calls `decode_state`, which has a target",
     "gossipsa.daemon.doctor.charon_facts:read_charon": "reads by the VICI codec, which has targets",
     "gossipsa.cli.issuing:read_own_trust_list": "calls `read_trust_list`, which has a target",

@@ -44,6 +44,7 @@ class LinkedAddresses:
         self._service = service
         self._linked = linked
         self._links = links
+        self._warned_of: set[IpAddress] = set()
         self._changing: defaultdict[IpAddress, trio.Lock] = defaultdict(trio.Lock)
 
     async def take(self, address: IpAddress, epoch: Epoch) -> None:
@@ -82,12 +83,15 @@ class LinkedAddresses:
     async def _restore(self, placed: PlacedAddress) -> None:
         wanted = self._links.get(placed.address, ())
         present = {each.address for each in await self._linked.there(wanted)}
+        self._warned_of -= present
         for linked in wanted:
             if linked not in present:
                 try:
                     await self._linked.take(linked, Epoch(placed.counter, BootId(bytes(BOOT_ID_BYTES))))
                 except GossipsaError as error:
-                    logger.warning("cannot restore %s, linked to %s: %s", linked, placed.address, error)
+                    if linked not in self._warned_of:
+                        self._warned_of.add(linked)
+                        logger.warning("cannot restore %s, linked to %s: %s", linked, placed.address, error)
 
     async def _remove(self, address: IpAddress) -> None:
         for linked in self._links.get(address, ()):

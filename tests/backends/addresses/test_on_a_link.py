@@ -9,10 +9,12 @@ from ipaddress import ip_address, ip_network
 
 import pytest
 import trio
+import trio.lowlevel
 
 from gossipsa.backends.addresses.command import CommandBackend, CommandFailedError
 from gossipsa.backends.addresses.host import METRIC_FIRST, HostAddresses
 from gossipsa.backends.addresses.lan import LanBackend
+from gossipsa.backends.addresses.linked import LinkedLan
 from gossipsa.backends.addresses.route import RouteBackend
 from gossipsa.backends.kernel.xfrm.kernel import XfrmSettings, open_xfrm_kernel
 from gossipsa.core.model.effects import LeaveAddress, TakeAddress
@@ -253,6 +255,34 @@ async def test_inside_a_notification_brings_an_address_and_its_route_back(link, 
             nursery.cancel_scope.cancel()
     assert str(address) in ip("address")
     assert str(address) in ip(f"-{address.version}", "route", "show", "proto", "118")
+
+
+@inside
+async def test_inside_a_linked_address_is_reported_only_while_it_cannot_be_added(link, host):
+    told, _heard = trio.open_memory_channel(99)
+    links, results = {SERVICE: [ip_address("10.0.0.100")]}, []
+    await LanBackend(host, interface="").take(SERVICE, EPOCH)
+
+    async def listed():
+        return [SERVICE]
+
+    async def keep(repair):
+        results.append(await repair())
+        ip("address", "add", "10.0.0.100/24", "dev", "far")
+        results.append(await repair())
+        scope.cancel()
+
+    with trio.move_on_after(20) as scope:
+        await AddressHolder(
+            LinkedLan(host, interface="", links=links),
+            settings=AddressSettings(own=(SERVICE,)),
+            listed=listed,
+            fixed=frozenset,
+            tell=told.send,
+            keep=keep,
+            companions=links,
+        ).run()
+    assert [each.problem for each in results] == ["cannot add 10.0.0.100", ""]
 
 
 @inside
