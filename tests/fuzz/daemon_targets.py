@@ -12,7 +12,7 @@ from pathlib import Path
 from random import Random
 
 from gossipsa.backends.addresses.client_packets import decode_client_packet
-from gossipsa.backends.kernel.xfrm._policy_ledger import key_of
+from gossipsa.backends.kernel.xfrm._policy_ledger import decode_key
 from gossipsa.backends.kernel.xfrm._sa_copies import decode_sa_copy
 from gossipsa.backends.kernel.xfrm.data_path_shapes import split_listed, split_policy, split_sa
 from gossipsa.backends.kernel.xfrm.data_paths import decode_own_traffic
@@ -222,7 +222,7 @@ def _kernel() -> Iterator[Target]:
             payloads,
             (name_of(decode_own_policy),),
         ),
-        ("kernel-policy-key", key_of, payloads, (name_of(key_of),)),
+        ("kernel-policy-key", decode_key, payloads, (name_of(decode_key),)),
         ("kernel-mark", lambda data: decode_mark(data, 0, len(data)), payloads, (name_of(decode_mark),)),
         (
             "kernel-sa-attributes",

@@ -36,7 +36,7 @@ PolicyKey = tuple[bytes, int, bytes, bytes]
 """What identifies a policy in the kernel: its selector, direction, mark and interface ID."""
 
 
-def key_of(payload: bytes, layout: tuple[int, int] = _INFO) -> PolicyKey:
+def decode_key(payload: bytes, layout: tuple[int, int] = _INFO) -> PolicyKey:
     """Return the key of an encoded policy. Raises NetlinkFormatError."""
     size, direction_at = layout
     if len(payload) < size:
@@ -74,7 +74,7 @@ class PolicyLedger(RequestSocket):
 
         def note(buffer: memoryview, start: int, end: int) -> None:
             payload = bytes(buffer[start:end])
-            found[key_of(payload)] = payload
+            found[decode_key(payload)] = payload
 
         await self.dump(encode(XfrmMessageType.GETPOLICY, UserPolicyId()), note, what="cannot list policies")
         return found
@@ -85,11 +85,11 @@ class PolicyLedger(RequestSocket):
             kind = HEADER.unpack_from(message)[1]
             if kind in ADDITIONS:
                 payload = bytes(message[HEADER.size :])
-                key = key_of(payload)
+                key = decode_key(payload)
                 added.append((index, key, payload, self.policies.get(key)))
                 self.policies[key] = payload
             elif kind == _DELETION:
-                self.policies.pop(key_of(bytes(message[HEADER.size :]), _ID), None)
+                self.policies.pop(decode_key(bytes(message[HEADER.size :]), _ID), None)
         refusals = await super().execute(messages)
         for index, key, payload, before in reversed(added):
             refusal = refusals[index]

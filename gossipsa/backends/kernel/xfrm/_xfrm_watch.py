@@ -16,7 +16,7 @@ from gossipsa.backends.batches import in_turns
 from gossipsa.backends.kernel._repair import Repaired
 from gossipsa.backends.kernel.backend import KernelSa, SaId
 from gossipsa.backends.kernel.xfrm._notifications import Notifications
-from gossipsa.backends.kernel.xfrm._policy_ledger import ADDITIONS, PolicyKey, PolicyLedger, key_of
+from gossipsa.backends.kernel.xfrm._policy_ledger import ADDITIONS, PolicyKey, PolicyLedger, decode_key
 from gossipsa.backends.kernel.xfrm.policies import PolicyRecord, decode_policy_record, is_own_selector
 from gossipsa.backends.kernel.xfrm.sa_record import address_of
 from gossipsa.backends.kernel.xfrm.uapi import (
@@ -89,12 +89,12 @@ class XfrmWatch:
     def _take(self, kind: int, sender: int, payload: memoryview) -> None:
         policies = self._ledger.policies
         if kind in ADDITIONS:
-            key = key_of(policy := bytes(payload))
+            key = decode_key(policy := bytes(payload))
             policies[key] = policy
             self._missing.pop(key, None)
             self._ike_daemon = sender or self._ike_daemon
         elif kind == XfrmMessageType.DELPOLICY:
-            key = key_of(bytes(payload[_DELETED_POLICY_AT:]))
+            key = decode_key(bytes(payload[_DELETED_POLICY_AT:]))
             if sender == self._ike_daemon and not is_own_selector(key[0]):
                 policies.pop(key, None)
             else:
