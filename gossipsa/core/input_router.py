@@ -211,6 +211,7 @@ class InputRouter:
             parts.reclaim.ike_received(case, data, now_ns=now_ns)
             parts.message_id_sync.hear_from(case, header, data, source, now_ns=now_ns)
             parts.message_id_sync.hear(case, header, data, now_ns=now_ns)
+            parts.awaited_keys.ike_received(case, header, data, now_ns=now_ns)
         parts.stray_clients.hear(header, data, source)
         parts.relays.ike_received(header, data, source)
         parts.last_resort.ike_received(header, data)

@@ -820,8 +820,8 @@ _SEQUENCE_NUMBERS = (
         "warning",
         "still uses its keys from before the takeover",
         "A client still uses its old keys a minute after gossipsa asked for a rekey. If those keys have no "
-        "sequence numbers left, this is reported after 45 s, and their CHILD_SAs are deleted. A client "
-        "that supports it is told to reconnect instead.",
+        "sequence numbers left, this is reported after 45 s or a refusal, and their CHILD_SAs are "
+        "deleted. A client that supports it is told to reconnect instead.",
         action="If charon logs `CHILD_SA rekeying failed`, the client refuses the rekey, usually because "
         "`esp_proposals` has a key exchange that it does not accept.",
     ),

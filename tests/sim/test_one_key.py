@@ -168,7 +168,7 @@ def test_lost_answer_is_asked_for_again(monkeypatch: pytest.MonkeyPatch) -> None
     night.assert_survives_a_crash_under_its_first_key()
 
 
-@pytest.mark.parametrize(("quirk", "upgrades", "outage_s"), [(Quirk.WINDOWS, 4, 0), (Quirk.NO_REKEY, 3, 46)])
+@pytest.mark.parametrize(("quirk", "upgrades", "outage_s"), [(Quirk.WINDOWS, 4, 0), (Quirk.NO_REKEY, 3, 3)])
 def test_client_without_numbers_is_unprotected_holds_up_no_drain_and_recovers(
     quirk: Quirk, upgrades: int, outage_s: int
 ) -> None:

@@ -44,3 +44,7 @@ def test_takeover_of_a_client_that_has_responded_is_finished_when_the_owner_retu
 def test_restarted_new_owner_keeps_a_client_of_which_it_has_the_former_owners_copy() -> None:
     trace = served("g2 c1; 0 suspend g1 +2500; 2200 kill g2 +1500; 2600 roam c1")
     assert trace.counts["moved"] == 1
+
+
+def test_client_with_a_ticket_that_refuses_the_rekey_soon_creates_a_child_sa() -> None:
+    served("g3 c2; 0 tickets 0; 0 quirk c2 no-rekey; 0 crash g2 +2000", 7036)

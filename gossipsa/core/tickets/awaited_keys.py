@@ -3,6 +3,8 @@
 A client that is about to rekey its IKE_SA postpones a CHILD_SA rekey (RFC 7296 section 2.25), and the IKE
 daemon would wait a long time before retrying. A client that keeps refusing is told to reconnect,
 or has its CHILD_SA deleted if it does not support that.
+
+The IKE daemon does not report a refusal, but the client's response shows it. Waiting is then pointless.
 """
 
 from __future__ import annotations
@@ -12,13 +14,25 @@ from gossipsa.core.failover.client_context import ClientContext
 from gossipsa.core.failover.client_contexts import Due
 from gossipsa.core.failover.part import FailoverComponent, FailoverDependencies
 from gossipsa.core.model.effects import RekeyChild
+from gossipsa.errors import CallerError
+from gossipsa.ikev2.errors import IkeMessageError
+from gossipsa.ikev2.header import Header
+from gossipsa.ikev2.message import open_message
+from gossipsa.ikev2.notify import Notify
+from gossipsa.ikev2.registry import ExchangeType, NotifyType
 from gossipsa.ikev2.rekey_support import refuses_child_rekeys
+from gossipsa.ikev2.sa_keys import ike_keys_of
+from gossipsa.ipsec.security_association import IkeSa
 
 _FIRST_NS = 3_000_000_000
 """Delay before the first reminder: longer than a rekey takes while many clients fail over at once."""
 _LONGEST_NS = 30_000_000_000
 """The reminders end before the pause exceeds this. If the client refuses, charon repeats each request
 without end, so further reminders would only add to the load."""
+_RETRIED = frozenset(
+    {NotifyType.TEMPORARY_FAILURE, NotifyType.INVALID_KE_PAYLOAD, NotifyType.CHILD_SA_NOT_FOUND}
+)
+"""The errors after which the IKE daemon's next request can succeed."""
 
 
 class AwaitedKeys(FailoverComponent):
@@ -35,9 +49,27 @@ class AwaitedKeys(FailoverComponent):
             case.installed.rekey_wait_ns = _FIRST_NS
             self._deadlines.set(Due.NEW_KEYS, case, now_ns + _FIRST_NS)
 
+    def ike_received(self, case: ClientContext, header: Header, data: bytes, *, now_ns: int) -> None:
+        """Skip the remaining reminders if this message refuses the rekey."""
+        installed = case.installed
+        if not _is_blocked(case) or installed.rekey_wait_ns >= _LONGEST_NS:
+            return
+        if _is_refusal(header, data, case.ike_sa):
+            installed.rekey_wait_ns = _LONGEST_NS
+            self._deadlines.set(Due.NEW_KEYS, case, now_ns + _FIRST_NS)
+            # The client keeps its session if it creates a new CHILD_SA in time. A site without CHILD_SAs is
+            # no longer blocked, and would miss the last resort.
+            if case.record.virtual_addresses:
+                self._replace(case, by_deletion=True)
+
+    def _replace(self, context: ClientContext, *, by_deletion: bool) -> None:
+        client, state = context.client, context.record.state
+        for spi in sorted(context.installed.unusable):
+            self._outbox.do(RekeyChild(client=client, state=state, outbound_spi=spi, by_deletion=by_deletion))
+
     def _ask_again(self, context: ClientContext, now_ns: int) -> None:
         installed = context.installed
-        if not installed.unusable or not context.record.keys:
+        if not installed.unusable or not (context.record.keys or installed.rekey_wait_ns >= _LONGEST_NS):
             return
         installed.rekey_wait_ns = 2 * installed.rekey_wait_ns
         is_last = installed.rekey_wait_ns > _LONGEST_NS
@@ -52,16 +84,8 @@ class AwaitedKeys(FailoverComponent):
             # A client that misses the request gets another one.
             self._deadlines.set(Due.NEW_KEYS, context, now_ns + _LONGEST_NS)
             return
-        by_deletion = is_last or refuses_child_rekeys(context.ike_sa)
-        for outbound_spi in sorted(installed.unusable):
-            self._outbox.do(
-                RekeyChild(
-                    client=context.client,
-                    state=context.record.state,
-                    outbound_spi=outbound_spi,
-                    by_deletion=by_deletion,
-                )
-            )
+        if context.record.keys:
+            self._replace(context, by_deletion=is_last or refuses_child_rekeys(context.ike_sa))
         if not is_last:
             self._deadlines.set(Due.NEW_KEYS, context, now_ns + installed.rekey_wait_ns)
         else:
@@ -70,6 +94,20 @@ class AwaitedKeys(FailoverComponent):
                 "no new ones, reconnect it. charon's log shows why the rekey failed"
             )
             self._outbox.report("rekey-overdue", client=context.client, detail=detail)
+
+
+def _is_refusal(header: Header, data: bytes, ike_sa: IkeSa) -> bool:
+    """True for the client's authentic and final refusal of the IKE daemon's latest CREATE_CHILD_SA."""
+    is_latest = header.is_response and header.message_id >= ike_sa.message_id_initiator - 1
+    if not is_latest or header.exchange != ExchangeType.CREATE_CHILD_SA:
+        return False
+    try:
+        message = open_message(data, ike_keys_of(ike_sa))
+    except (IkeMessageError, CallerError):
+        return False
+    return message.is_initiator != ike_sa.we_initiated and any(
+        isinstance(each, Notify) and each.is_error and each.type not in _RETRIED for each in message.payloads
+    )
 
 
 def _is_blocked(context: ClientContext) -> bool:
