@@ -132,6 +132,7 @@ class IkeSession:
         self._waiting: deque[_Request] = deque(maxlen=16)
         self._in_flight: _UnderWay | None = None
         self._closed = False
+        self._expired: set[int] = set()
         self._closing: set[int] = set()
         """The outbound SPIs of the CHILD_SAs that this side has begun to delete."""
         self._pattern = state.children[-1] if state.children else None
@@ -166,6 +167,11 @@ class IkeSession:
         old = self._child(outbound_spi)
         if old is not None:
             self._ask_for_child(old, is_rekey=True)
+
+    def note_expiry(self, outbound_spi: int) -> None:
+        """Note a hard expiry. charon then creates the CHILD_SA again, so a refused rekey does not stop it."""
+        if self._child(outbound_spi) is not None:
+            self._expired.add(outbound_spi)
 
     def delete_child(self, outbound_spi: int) -> None:
         """Delete a CHILD_SA without replacing it."""
@@ -231,6 +237,10 @@ class IkeSession:
         elif is_rekey and _has_notify(answer, NotifyType.CHILD_SA_NOT_FOUND):
             # RFC 7296 section 2.25.1: the peer has lost the CHILD_SA. charon drops it and creates a new one.
             self._remove_child(pattern.outbound_spi)
+            self._ask_for_child(pattern, is_rekey=False)
+        elif pattern.outbound_spi in self._expired:
+            self._expired.remove(pattern.outbound_spi)
+            self._delete_child(pattern)
             self._ask_for_child(pattern, is_rekey=False)
 
     def rekey_ike(self) -> None:
