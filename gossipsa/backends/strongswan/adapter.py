@@ -44,6 +44,8 @@ from gossipsa.plain_text import plural
 
 logger = logging.getLogger(__name__)
 
+_IMPORTING = ("CONNECTING", PASSIVE)
+"""The states of an imported IKE_SA after its first and its second HA message."""
 _CONNECTIONS_POLL_S = 0.05
 _CHECKS_A_TURN = 50
 """How many clients to check before yielding to other tasks, at about 50 us each."""
@@ -523,10 +525,10 @@ class Charon:
             return {each.sa.spis: error for each in activations}
 
     def _left_passive(self, client: ClientId, listed: Mapping[IkeSpis, ListedIkeSa]) -> ListedIkeSa | None:
-        """Return the client's IKE_SA if it is passive and this instance did not import it."""
+        """Return the client's IKE_SA if an earlier instance began its import, but did not activate it."""
         spis = self._table.ike_sa_of(client)
         sa = None if spis is None else listed.get(spis)
-        return sa if sa is not None and sa.state == PASSIVE and client not in self._passive else None
+        return sa if sa is not None and sa.state in _IMPORTING and client not in self._passive else None
 
     def _is_held(self, client: ClientId, listed: Mapping[IkeSpis, ListedIkeSa], before: Set[IkeSpis]) -> bool:
         """True if charon has the client. An IKE_SA created during the listing may be missing from it."""

@@ -29,6 +29,8 @@ from gossipsa.backends.ike_daemon import (
 )
 from gossipsa.backends.strongswan.adapter import Charon
 from gossipsa.backends.strongswan.errors import CharonRefusedError, CharonUnavailableError
+from gossipsa.backends.strongswan.ha_codec import encode_in_each
+from gossipsa.backends.strongswan.import_plan import import_stages
 from gossipsa.backends.strongswan.listing import CharonListing
 from gossipsa.backends.strongswan.receive_queue import ReceiveQueue
 from gossipsa.backends.strongswan.sa_listing import ListedChild, ListedConnection
@@ -837,6 +839,28 @@ async def test_passive_remains_of_our_earlier_boot_go(gateway: RealCharon, clien
             return list(await sa_states(gateway)) == [state.ike_sa.spis]
 
         await eventually(only_own_is_left)
+
+
+async def test_import_that_ended_after_its_first_message_is_not_adopted(
+    gateway: RealCharon, client: RealCharon
+) -> None:
+    await gateway.start()
+    async with beside(gateway) as follower:
+        await connect(client, 0)
+        name, state = await follower.only_client()
+        (begun,) = copies(state, 1)
+        link = follower.charon._follower
+        formats = link.session.wire_formats
+        await link.sender.send_until_read(
+            encode_in_each(import_stages(begun.state, formats[0])[0][:1], formats)
+        )
+
+        async def is_half_open() -> bool:
+            return (await sa_states(gateway)).get(begun.state.ike_sa.spis) == "CONNECTING"
+
+        await eventually(is_half_open)
+    async with beside(gateway) as follower:
+        assert await follower.charon.adopt_clients([ImportClient(client=name, state=state), begun]) == (name,)
 
 
 async def test_passive_client_that_carries_traffic_is_activated_by_adoption(
