@@ -30,6 +30,8 @@ class SimulatedKernel(MemorySad):
     ) -> None:
         super().__init__(random_bytes=random_bytes)
         self._carries = carries
+        self.decoy_keys: set[str] = set()
+        """The names of the random keys with which the IKE daemon has imported clients."""
         self._blocks: dict[OutboundBlock, None] = {}
         self.own_policies: dict[Network, tuple[Network, int]] = {}
         """gossipsa's policies that no IKE daemon has replaced: local network and reqid by remote network."""
@@ -119,6 +121,9 @@ class SimulatedKernel(MemorySad):
         moved = self._sas[new.id]
         moved.sent, moved.packets, moved.window = sa.sent, sa.packets, sa.window
         moved.soft, moved.hard, moved.is_dying, moved.is_used = sa.soft, sa.hard, sa.is_dying, sa.is_used
+
+    def note_decoys(self, sas: Iterable[NewSa]) -> None:
+        self.decoy_keys.update(_name_of(sa.encryption_key) for sa in sas)
 
     def key_name(self, sa_id: SaId) -> str:
         """Return a digest that identifies an SA's key."""

@@ -76,7 +76,7 @@ class NoSendingBeforeAnswer(Checker):
     """A gateway sends ESP to a client only after the client connected to it, or answered its redirect.
 
     Under rule R10, it is enough that the gateway holds the client's service address, and that a packet of any
-    client has arrived there.
+    client has arrived there. A late import may send under its decoy keys, which no client accepts.
     """
 
     observes = (ClientConnected, ClientMoved, EspSent)
@@ -95,7 +95,8 @@ class NoSendingBeforeAnswer(Checker):
             known = self._known(observation.client, self.cluster.gateway_of(client).name)
             if self.cluster.hosts[observation.gateway].may_forward_early(observation.source):
                 known.add(observation.gateway)
-            if observation.gateway not in known:
+            is_decoy = observation.key in self.cluster.hosts[observation.gateway].kernel.decoy_keys
+            if observation.gateway not in known and not is_decoy:
                 raise self.violated(f"{observation.gateway} sent ESP to {observation.client} too early")
 
     def _known(self, client: str, gateway: str) -> set[str]:

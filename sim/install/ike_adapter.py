@@ -200,6 +200,7 @@ class SimulatedIkeAdapter:
         state = each.state
         if each.with_decoy_keys:
             state = with_decoy_keys(state, self._decoy_random.randbytes)
+            host.kernel.note_decoys(client_sas(state))
         answers = ask_kernel(host, Operation.ADD_SAS, host.kernel.add_sas, client_sas(state))
         if each.with_decoy_keys and any(answers):
             # Like charon, this also deletes an SA that was in the way.
