@@ -197,6 +197,8 @@ def _follow(host: Host, entry: Entry, state: ClientState) -> None:
     if isinstance(entry.phase, Active):
         entry.state = state
         host.served.take(entry.client, state)
+        # The traffic of a client that was found without a record is known only after its rekey.
+        host.blocks.claim_inherited(entry)
         note_rekeys(host, entry)
         if host.routes.is_outdated(entry):
             entry.has_stale_routes = True
