@@ -31,6 +31,8 @@ _RETURN_MIN_MS, _RETURN_MAX_MS = 1_000, 3_600_000
 _INTERRUPTIONS = ("kill", "charon", "crash", "stall", "hang", "fail")
 """What can interrupt a procedure: a failing request, or a fault of the kind with that name."""
 _COPIES_BESIDE_TICKETS = ("0", "1", "2")
+_DRAWN_QUIRKS = (Quirk.WINDOWS, Quirk.NO_REKEY, Quirk.BUSY_ROAMING, Quirk.NO_COOKIE)
+"""The other quirks remove a capability that a redirect or the last resort needs."""
 _OFF = "off"
 _SHIPPED = (Fault(0, "share"), Fault(0, "defer", ("1000",)))
 """The entries that make gateways behave like today's daemon."""
@@ -93,7 +95,7 @@ def _client(random: Random, _: Sequence[str], clients: Sequence[str]) -> Words:
 
 
 def _quirk(random: Random, _: Sequence[str], clients: Sequence[str]) -> Words:
-    return (random.choice(clients), random.choice(list(Quirk)).value)
+    return (random.choice(clients), random.choice(_DRAWN_QUIRKS).value)
 
 
 def _some(random: Random, names: Sequence[str]) -> list[str]:

@@ -485,6 +485,9 @@ class Host:
 
     def _tell_limits(self) -> None:
         for event in self.kernel.take_limit_events():
+            if event.hard:
+                for known in self.ike_daemon or ():
+                    known.session.note_expiry(event.id.spi)
             if self.ike_daemon is not None and self.process is None:
                 # A running gossipsa requests this rekey itself.
                 self.ike_daemon.sa_expires(event.id.spi)
