@@ -88,7 +88,7 @@ def test_campaign_tells_which_seeds_miss_a_line_of_the_core(capsys: pytest.Captu
 
 
 def test_command_draws_one_seed(capsys: pytest.CaptureFixture[str]) -> None:
-    assert main(["--seed", "1"]) == 0
+    assert main(["--seed", "2"]) == 0
     printed = capsys.readouterr().out
     assert "is owner, epoch 1." in printed
     assert "nothing violated" in printed
