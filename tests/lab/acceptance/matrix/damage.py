@@ -9,7 +9,7 @@ from collections.abc import Callable, Iterator
 
 from tests.lab.acceptance.clients import Client
 from tests.lab.acceptance.gateway import Gateway
-from tests.lab.acceptance.matrix.injections import OUTER, Injection, dead, dropped
+from tests.lab.acceptance.matrix.injections import OUTER, Injection, dropped
 from tests.lab.acceptance.matrix.mesh import Mesh, comes_true
 from tests.lab.acceptance.network import ip, shell
 from tests.lab.vici_client import Message, ViciClient
@@ -110,14 +110,16 @@ def charon_killed_in_rekey(mesh: Mesh, victim: Gateway) -> Iterator[None]:
     _require_sessions(mesh)
 
 
-def roam_without_gossipsa(mesh: Mesh, victim: Gateway) -> Iterator[None]:
+def roam_in_power_cut(mesh: Mesh, victim: Gateway) -> Iterator[None]:
+    """The client sends its new address only to its dead gateway, which passes it on once it is back."""
     client = mesh.clients[0]
     home, away = client.public_address, f"{client.public_address}0"
-    for _ in dead("gossipsa")(mesh, victim):
-        _roam(client, home, away)
-        time.sleep(3)
-    yield
+    victim.cut_power()
+    _roam(client, home, away)
+    time.sleep(2)
+    mesh.boot(victim)
     _require_sessions(mesh)
+    yield
     _roam(client, away, home)
 
 

@@ -10,6 +10,8 @@ from tests.lab.acceptance.matrix.injections import CHARON, INNER, OUTER, UPGRADE
 OWNER, STANDBY = "owner", "standby"
 NO_LOSS, PLANNED_S, LOST_S, CHARON_S = 0.0, 1.0, 2.0, 5.0
 """The longest outages allowed: none; for a planned action; a lost host or link; a dead or hung charon."""
+BOOT_S = 60.0
+"""The longest outage of a client that has to wait for its gateway's boot."""
 
 
 @dataclasses.dataclass(frozen=True)
@@ -41,6 +43,7 @@ def _of_new_owner(name: str, injection: Injection, layouts: Sequence[str] = Faul
 
 FAULTS = (
     Fault("power-cut", inject.power_cut, LOST_S, is_lasting=True),
+    Fault("cut-and-roam", damage.roam_in_power_cut, BOOT_S, roles=[OWNER], layouts=["sites"]),
     Fault("poweroff", inject.poweroff, PLANNED_S, is_lasting=True),
     Fault("reboot", inject.reboot, PLANNED_S, lasts_s=0),
     Fault("rolling-reboot", inject.rolling_reboot, PLANNED_S, lasts_s=0, roles=[OWNER]),
@@ -62,7 +65,6 @@ FAULTS = (
     Fault("gossipsa-stop", _stopped("gossipsa"), NO_LOSS, is_lasting=True),
     Fault("gossipsa-upgrade", typed(f"{UPGRADE} ./gossipsa_*.deb"), NO_LOSS, lasts_s=1),
     Fault("gossipsa-kill", inject.killed("gossipsa"), NO_LOSS),
-    Fault("gossipsa-kill-and-roam", damage.roam_without_gossipsa, LOST_S, roles=[OWNER], layouts=["sites"]),
     Fault("gossipsa-hang", inject.hung("gossipsa"), NO_LOSS, is_lasting=True),
     Fault("leave-then-cut", inject.power_cut_after_leaving, LOST_S, is_lasting=True),
     Fault("outer-cable", inject.pulled_cable(OUTER), LOST_S, is_lasting=True),
