@@ -22,6 +22,7 @@ class Fault:
         outage_max_s: applies when it strikes the owner. A fault of a standby may cost no packet.
         is_lasting: protection is impaired until the repair, so `status` must show that.
         lasts_s: the time between striking and observing, in which a late reaction can do harm.
+        strikes_new_owner: that may be the bystander's gateway, so `outage_max_s` applies to all clients.
     """
 
     name: str
@@ -31,6 +32,7 @@ class Fault:
     lasts_s: float = 4.0
     roles: Sequence[str] = (OWNER, STANDBY)
     layouts: Sequence[str] = ("pair", "sites")
+    strikes_new_owner: bool = False
 
 
 def _stopped(unit: str) -> Injection:
@@ -38,7 +40,8 @@ def _stopped(unit: str) -> Injection:
 
 
 def _of_new_owner(name: str, injection: Injection, layouts: Sequence[str] = Fault.layouts) -> Fault:
-    return Fault(name, damage.after_a_move(injection), LOST_S, lasts_s=2, roles=[OWNER], layouts=layouts)
+    moved = damage.after_a_move(injection)
+    return Fault(name, moved, LOST_S, lasts_s=2, roles=[OWNER], layouts=layouts, strikes_new_owner=True)
 
 
 FAULTS = (

@@ -53,9 +53,8 @@ def _outages(cell: Cell, record: Record, others_max_s: float) -> Iterator[str]:
     worst = {}
     repair = record.phases.get("repair")
     for loss in sorted(record.losses, key=lambda each: each.outage_s):
-        limit_s = (
-            cell.fault.outage_max_s if cell.role == OWNER and BYSTANDER not in loss.flow else others_max_s
-        )
+        is_struck = cell.role == OWNER and (BYSTANDER not in loss.flow or cell.fault.strikes_new_owner)
+        limit_s = cell.fault.outage_max_s if is_struck else others_max_s
         if limit_s == NO_LOSS or loss.outage_s > limit_s:
             phase = "repair" if repair and loss.began_s >= repair.began_s else "fault"
             worst[phase] = (
