@@ -2,6 +2,8 @@
 
 import pytest
 
+from gossipsa.core.failover._relays import Relays
+from gossipsa.core.model.failover_messages import RelayRequest
 from sim.fates import Fate
 from sim.scenarios.scenario import with_fates
 from sim.schedule import parse_schedule
@@ -15,3 +17,18 @@ def test_restarted_owner_leads_the_standbys_to_the_client(gateways, down_ms, roa
     outcome = with_fates(run_schedule(schedule, 1))
     assert outcome.violation is None
     assert outcome.fates == {"c1": Fate.SERVED}
+
+
+def test_standby_ignores_a_relayed_request_that_is_not_authentic(monkeypatch):
+    heard, hear = [], Relays.hear
+
+    def damage(relays, message, *, now_ns):
+        heard.append(message)
+        for data in (b"", message.data[:-4] + bytes(4)):
+            hear(relays, RelayRequest(source=message.source, data=data), now_ns=now_ns)
+
+    monkeypatch.setattr(Relays, "hear", damage)
+    outcome = with_fates(run_schedule(parse_schedule("g2 c1; 500 crash g1 +3000; 700 roam c1"), 1))
+    assert heard
+    assert outcome.violation is None
+    assert not outcome.cluster.trace.counts["client-moved"]
