@@ -40,7 +40,7 @@ from gossipsa.backends.strongswan.ha_codec import HaDecodeError, HaMessage, deco
 from gossipsa.backends.strongswan.ha_peer import HaPeer
 from gossipsa.backends.strongswan.ha_sender import HaSender
 from gossipsa.backends.strongswan.ha_socket import BATCH_DATAGRAMS_MAX, HaSocket
-from gossipsa.backends.strongswan.import_plan import resync_message
+from gossipsa.backends.strongswan.import_plan import remote_address_message, resync_message
 from gossipsa.backends.strongswan.listing import CharonListing
 from gossipsa.backends.strongswan.pulse import until_silent
 from gossipsa.backends.strongswan.receive_queue import ReceiveQueue
@@ -53,7 +53,7 @@ from gossipsa.backends.strongswan.sa_listing import (
     ike_sas_in,
 )
 from gossipsa.backends.strongswan.sa_translation import uncarried_child
-from gossipsa.backends.strongswan.segments import SEGMENTS_MAX
+from gossipsa.backends.strongswan.segments import SEGMENTS_MAX, borrowed_address, segment_of
 from gossipsa.backends.strongswan.settings import CharonSettings
 from gossipsa.backends.strongswan.suitability import plugin_obstacle
 from gossipsa.backends.strongswan.vici import ViciCommands, ViciConnection
@@ -229,10 +229,21 @@ class CharonFollower:
                     self.ikev1.notice(sa)
                     local, remote = roamed.get(sa.spis, (sa.local, sa.remote))
                     if local is not None and remote is not None and sa.state == ESTABLISHED:
+                        remote = self._real_remote(sa.spis, remote)
                         self._emit(self.table.endpoints_changed(sa.spis, local=local, remote=remote))
         finally:
             self._roamed = None
         return listed
+
+    def _real_remote(self, spis: IkeSpis, listed: Endpoint) -> Endpoint:
+        """Return a client's endpoint, and correct charon if an interrupted activation left a borrowed one."""
+        count, client = self.segment_count, self.table.client_of(spis)
+        borrowed = borrowed_address(segment_of(listed.address, segment_count=count), segment_count=count)
+        state = self.table.state(client) if client and listed.address == borrowed else None
+        if state is None or state.ike_sa.remote.address == borrowed:
+            return listed
+        self.owe([remote_address_message(state.ike_sa, state.ike_sa.remote)])
+        return state.ike_sa.remote
 
     def want_resync(self) -> None:
         """Schedule a full resync from charon. Resyncs are rate-limited."""

@@ -30,10 +30,11 @@ from gossipsa.backends.ike_daemon import (
 from gossipsa.backends.strongswan.adapter import Charon
 from gossipsa.backends.strongswan.errors import CharonRefusedError, CharonUnavailableError
 from gossipsa.backends.strongswan.ha_codec import encode_in_each
-from gossipsa.backends.strongswan.import_plan import import_stages
+from gossipsa.backends.strongswan.import_plan import import_stages, remote_address_message
 from gossipsa.backends.strongswan.listing import CharonListing
 from gossipsa.backends.strongswan.receive_queue import ReceiveQueue
 from gossipsa.backends.strongswan.sa_listing import ListedChild, ListedConnection
+from gossipsa.backends.strongswan.segments import borrowed_address
 from gossipsa.backends.strongswan.settings import CharonSettings
 from gossipsa.backends.strongswan.suitability import CharonMeans
 from gossipsa.backends.strongswan.vici_codec import ViciMessage
@@ -883,6 +884,25 @@ async def test_passive_client_that_carries_traffic_is_activated_by_adoption(
             return await sa_states(gateway) == expected
 
         await eventually(both_are_established)
+
+
+async def test_adoption_undoes_a_borrowed_address(gateway: RealCharon, client: RealCharon) -> None:
+    """gossipsa died after the segment flip, and before it gave the IKE_SA its own address again."""
+
+    async def is_at(remote: Endpoint) -> bool:
+        return [sa.remote for sa in await gateway.ike_sas()] == [remote]
+
+    await gateway.start()
+    async with beside(gateway) as follower:
+        await connect(client, 0)
+        name, state = await follower.only_client()
+        borrowed = Endpoint(borrowed_address(1, segment_count=SEGMENT_COUNT), state.ike_sa.remote.port)
+        follower.charon._follower.owe([remote_address_message(state.ike_sa, borrowed)])
+        await eventually(lambda: is_at(borrowed))
+    async with beside(gateway) as follower:
+        assert await follower.charon.adopt_clients([ImportClient(client=name, state=state)]) == (name,)
+        assert follower.charon._known(name).ike_sa.remote == state.ike_sa.remote
+        await eventually(lambda: is_at(state.ike_sa.remote))
 
 
 async def test_without_charon_every_request_is_refused(gateway: RealCharon, client: RealCharon) -> None:
