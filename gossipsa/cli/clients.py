@@ -37,7 +37,9 @@ def add_clients(parser: argparse.ArgumentParser) -> None:
         help="also list other gateways' clients for which this gateway is a replica",
     )
     parser.add_argument(
+        "--unprotected",
         "--cannot-be-moved",
+        dest="cannot_be_moved",
         action="store_true",
         help="list only unprotected clients, which would not fail over, with the reasons",
     )

@@ -4,6 +4,8 @@ from __future__ import annotations
 
 from typing import NamedTuple
 
+ADVANCED_SUFFIX = " (advanced)"
+
 
 class Command(NamedTuple):
     """One top-level command.
@@ -19,3 +21,8 @@ class Command(NamedTuple):
     place: str
     text: str
     group: str = "Other commands"
+
+    @property
+    def is_advanced(self) -> bool:
+        """True if most operators never need the command. `gossipsa --help` then gives only its name."""
+        return self.group.endswith(ADVANCED_SUFFIX)

@@ -25,11 +25,13 @@ class CommandParser(argparse.ArgumentParser):
 
     Attributes:
         groups: names of subcommands by heading. If set, the help lists the subcommands in these groups.
+        advanced: further subcommands by heading, of which the help gives only the names.
     """
 
     def __init__(self, **settings: Any) -> None:
         super().__init__(**{**settings, "allow_abbrev": False, "formatter_class": _Formatter})
         self.groups: Mapping[str, Sequence[str]] = {}
+        self.advanced: Mapping[str, Sequence[str]] = {}
         self._typed: Sequence[str] = ()
         if (texts := HELP.get(self.prog.partition(" ")[2])) is not None:
             self.description = f"{self.description or ''}\n\n{texts.details}".strip()
@@ -63,6 +65,10 @@ class CommandParser(argparse.ArgumentParser):
         formatter.add_text(self.description)
         summaries = {each.dest: each for action in self._subcommands() for each in action._choices_actions}
         sections = {title: [summaries[name] for name in names] for title, names in self.groups.items()}
+        sections["Advanced commands"] = [
+            argparse.Action([], dest=f"{title}:", help=", ".join(names))
+            for title, names in self.advanced.items()
+        ]
         sections["Options"] = [action for action in self._actions if action.option_strings]
         for title, actions in sections.items():
             formatter.start_section(title)

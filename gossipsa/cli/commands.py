@@ -12,7 +12,7 @@ from collections.abc import Iterator, Sequence
 from importlib import import_module
 
 from gossipsa.cli.asking import output_format
-from gossipsa.cli.command import Command
+from gossipsa.cli.command import ADVANCED_SUFFIX, Command
 from gossipsa.cli.command_parser import CommandParser
 from gossipsa.daemon.version import release
 from gossipsa.errors import ConfigurationError, GossipsaError
@@ -26,54 +26,64 @@ EXIT_INTERRUPTED = 130
 EXIT_UNREAD = 141
 """The shell's status for a program that SIGPIPE killed."""
 
-_GROUPS = {
+_EVERYDAY = {
     "Get started": (
         ("demo", "demo.command:add_demo", "Show a failover on this machine, without root or strongSwan."),
-        (
-            "authority",
-            "authority_commands:add_authority_commands",
-            "Create a mesh; admit, renew and revoke its gateways.",
-        ),
-        ("init", "init:add_init", "Configure this gateway and print its enrolment request."),
-        ("join", "join:add_join", "Join the mesh with a token from `authority admit`."),
-        ("enrol", "enrol:add_enrol", "Configure and join in one step, with an enrolment key."),
-        ("doctor", "doctor:add_doctor", "Find problems on this gateway and in the mesh."),
     ),
     "Monitor": (
         ("status", "status:add_status", "Show the health of this gateway and the mesh."),
+        ("doctor", "doctor:add_doctor", "Find problems on this gateway and in the mesh."),
         ("members", "members:add_members", "List the gateways of the mesh."),
         ("clients", "clients:add_clients", "List this gateway's clients and their protection."),
         ("explain", "explain:add_explain", "Show one client's gateway, standbys and history."),
         ("events", "events:add_events", "Show recent events from all gateways."),
         ("page", "page:add_page", "Serve a live web page of the mesh."),
-        ("metrics", "metrics:add_metrics", "Print the daemon's metrics in Prometheus text format."),
     ),
     "Test failover and do maintenance": (
-        ("rehearse", "rehearse:add_rehearse", "Show what would happen if a gateway failed now."),
         ("verify", "verify:add_verify", "Send test traffic through every standby."),
         ("drain", "draining:add_drain", "Move all clients to other gateways."),
         ("undrain", "draining:add_undrain", "Put a drained gateway back into service."),
         ("addresses", "addresses:add_addresses", "List, move and pin service addresses (floating IPs)."),
-        ("restart", "restarting:add_restart", "Restart the daemon without interrupting clients."),
-        ("leave", "leaving:add_leave", "Leave the mesh and stop the daemon."),
     ),
-    "Manage keys and mesh identities": (
-        ("renew", "renew:add_renew", "Install renewed mesh identities on all gateways."),
-        ("trust", "trust:add_trust", "Install a new trust list on all gateways."),
-        ("enrolled", "enrolled:add_enrolled", "List the gateways that joined with an enrolment key."),
+}
+_ADVANCED = {
+    "Manual setup": (
+        ("init", "init:add_init", "Configure this gateway and print its enrolment request."),
+        ("join", "join:add_join", "Join the mesh with a token from `authority admit`."),
+        ("enrol", "enrol:add_enrol", "Configure and join in one step, with an enrolment key."),
         ("genkey", "gateway_key:add_genkey", "Create a gateway key and print its enrolment request."),
         ("request", "gateway_key:add_request", "Print the enrolment request for an existing key."),
     ),
-    "On a VPN client": (("client", "client:add_client", "Run the client agent, or show its status."),),
+    "Mesh identities": (
+        (
+            "authority",
+            "authority_commands:add_authority_commands",
+            "Create a mesh; admit, renew and revoke its gateways.",
+        ),
+        ("renew", "renew:add_renew", "Install renewed mesh identities on all gateways."),
+        ("trust", "trust:add_trust", "Install a new trust list on all gateways."),
+        ("enrolled", "enrolled:add_enrolled", "List the gateways that joined with an enrolment key."),
+    ),
+    "Diagnostics": (
+        ("check", "checking:add_check", "Validate the configuration and key files."),
+        ("rehearse", "rehearse:add_rehearse", "Show what would happen if a gateway failed now."),
+        ("metrics", "metrics:add_metrics", "Print the daemon's metrics in Prometheus text format."),
+    ),
     "System": (
         ("run", "running:add_run", "Run the daemon in the foreground."),
-        ("check", "checking:add_check", "Validate the configuration and key files."),
+        ("restart", "restarting:add_restart", "Restart the daemon without interrupting clients."),
+        ("leave", "leaving:add_leave", "Leave the mesh and stop the daemon."),
         ("ha-guard", "ha_guard:add_ha_guard", "Keep other local users from reading clients' keys."),
         ("completion", "completion:add_completion", "Print the completion script for bash or zsh."),
     ),
+    "On a VPN client": (("client", "client:add_client", "Run the client agent, or show its status."),),
 }
+_SPELLINGS = {"enroll": "enrol", "enrollment-key": "enrolment-key"}
 
-COMMANDS = tuple(Command(*row, group=group) for group, rows in _GROUPS.items() for row in rows)
+COMMANDS = (
+    *(Command(*row, group=group) for group, rows in _EVERYDAY.items() for row in rows),
+    *(Command(*row, group=f"{group}{ADVANCED_SUFFIX}") for group, rows in _ADVANCED.items() for row in rows),
+)
 """In the order in which a new user needs them."""
 
 
@@ -101,7 +111,8 @@ def build_parser(*, loaded: frozenset[str] | None = None) -> argparse.ArgumentPa
     """
     parser = CommandParser(prog="gossipsa", description="Failover for IPsec gateways.")
     parser.add_argument("--version", action=_PrintVersion, nargs=0, help="print the version and exit")
-    parser.groups = {group: [name for name, *_ in rows] for group, rows in _GROUPS.items()}
+    parser.groups = {group: [name for name, *_ in rows] for group, rows in _EVERYDAY.items()}
+    parser.advanced = {group: [name for name, *_ in rows] for group, rows in _ADVANCED.items()}
     commands = parser.add_subparsers(title="commands", required=True, metavar="COMMAND")
     for command in COMMANDS:
         added = commands.add_parser(command.name, help=command.text, description=command.text)
@@ -120,6 +131,8 @@ class _PrintVersion(argparse.Action):
 def _main(arguments: Sequence[str]) -> int:
     if arguments and arguments[0] == "help":
         arguments = [*arguments[1:], "--help"]
+    words = 2 if arguments and arguments[0] == "authority" else 1
+    arguments = [*(_SPELLINGS.get(word, word) for word in arguments[:words]), *arguments[words:]]
     options = build_parser(loaded=frozenset(arguments[:1])).parse_args(arguments)
     try:
         with output_format(is_json=getattr(options, "json", False)):

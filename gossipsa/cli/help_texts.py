@@ -52,6 +52,9 @@ SYNONYMS = {
     "ui": "page",
     "dashboard": "page",
     "validate": "check",
+    "test": "verify",
+    "switchover": "drain",
+    "vip": "addresses",
 }
 """Command names of similar tools, each with the command that is suggested for it."""
 
@@ -65,6 +68,8 @@ HELP = {
         ("Create a mesh, on your own machine", "gossipsa authority init --mesh vpn --current-protocol-only"),
         ("Configure a gateway; the output tells you the next steps", "sudo gossipsa init"),
         ("Check that the mesh is healthy and the clients are protected", "sudo gossipsa status"),
+        ("Find out what is wrong, and how to fix it", "sudo gossipsa doctor"),
+        ("Test failover, without touching real clients", "sudo gossipsa verify"),
         ("Move all clients away before maintenance", "sudo gossipsa drain --wait"),
     ),
     "demo": _help(
@@ -209,7 +214,7 @@ HELP = {
         "now. To find a client anywhere in the mesh, use `gossipsa explain`.",
         ("List the clients of this gateway", "sudo gossipsa clients"),
         ("Search by a part of an identity or address", "sudo gossipsa clients alice"),
-        ("List the unprotected clients, with the reasons", "sudo gossipsa clients --cannot-be-moved"),
+        ("List the unprotected clients, with the reasons", "sudo gossipsa clients --unprotected"),
     ),
     "explain": _help(
         "Searches the whole mesh, so you can run it on any gateway. The exit status is 1 if no gateway knows "
@@ -236,7 +241,8 @@ HELP = {
     ),
     "rehearse": _help(
         "Shows how many clients each standby would take over, and why the others would have to reconnect. "
-        "Without --for-real, nothing is moved and no test traffic is sent.",
+        "Without --for-real, nothing is moved and no test traffic is sent. For a routine test of failover, "
+        "use `gossipsa verify`.",
         ("Predict a failure of this gateway", "sudo gossipsa rehearse"),
         ("Predict a failure of another gateway", "sudo gossipsa rehearse gw2"),
         ("Move one client to its standby and back", "sudo gossipsa rehearse --for-real alice@example.org"),

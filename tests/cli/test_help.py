@@ -54,9 +54,12 @@ def test_help_lists_every_command_under_its_task(capsys: pytest.CaptureFixture[s
     assert exit_status("--help") == 0
     shown = capsys.readouterr().out
     sections = dict(section.partition(":\n")[::2] for section in shown.split("\n\n"))
+    advanced = sections["Advanced commands"].replace(",", " ").split()
     for command in COMMANDS:
-        assert f"\n  {command.name} " in f"\n{sections[command.group]}"
-    assert shown.index("  init ") < shown.index("  status ") < shown.index("  ha-guard ")
+        assert (command.name in advanced) == command.is_advanced
+        assert command.is_advanced or f"\n  {command.name} " in f"\n{sections[command.group]}"
+    assert sum(not command.is_advanced for command in COMMANDS) <= 13
+    assert shown.index("  demo ") < shown.index("  status ") < shown.index("ha-guard")
     assert exit_status() == EXIT_USAGE
     assert capsys.readouterr().err == shown
 
@@ -85,6 +88,12 @@ def test_help_is_also_a_command(capsys: pytest.CaptureFixture[str]) -> None:
 def test_usage_error_says_what_to_type(typed: str, advice: str, capsys: pytest.CaptureFixture[str]) -> None:
     assert exit_status(*typed.split()) == EXIT_USAGE
     assert advice in capsys.readouterr().err
+
+
+@pytest.mark.parametrize("typed", ["enroll", "authority enrollment-key"])
+def test_american_spelling_is_accepted(typed: str, capsys: pytest.CaptureFixture[str]) -> None:
+    assert exit_status(*typed.split(), "--help") == 0
+    assert capsys.readouterr().out.startswith(f"usage: gossipsa {typed.replace('ll', 'l')} ")
 
 
 def test_synonyms_lead_to_real_commands() -> None:

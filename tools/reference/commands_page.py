@@ -37,13 +37,20 @@ def commands_page() -> Iterator[str]:
     yield "# Commands"
     yield _INTRODUCTION
     groups = {group: list(commands) for group, commands in groupby(COMMANDS, lambda each: each.group)}
+    everyday = {group: commands for group, commands in groups.items() if not commands[0].is_advanced}
     yield table(
         ("Task", "Command", "Description"),
         (
             ("" if index else group, link_to(f"`{command.name}`"), prose(command.text))
-            for group, commands in groups.items()
+            for group, commands in everyday.items()
             for index, command in enumerate(commands)
         ),
+    )
+    yield "Most deployments rarely need the other commands:"
+    yield "\n".join(
+        f"- {group}: {', '.join(link_to(f'`{command.name}`') for command in commands)}"
+        for group, commands in groups.items()
+        if group not in everyday
     )
     yield "## Exit status"
     yield table(("Status", "Meaning"), ((str(status), prose(text)) for status, text in EXIT_STATUSES))

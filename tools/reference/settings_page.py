@@ -16,8 +16,9 @@ from tools.reference.docstrings import field_text
 from tools.reference.markdown import anchored, link_to, prose, table
 
 _INTRODUCTION = """
-This page lists every setting of the gateway's configuration file, `/etc/gossipsa/gossipsa.toml`, and of the
-[client agent](#client-agent). `gossipsa init` writes the few settings that a gateway needs, and
+The gateway's configuration file is `/etc/gossipsa/gossipsa.toml`. `gossipsa setup` writes it, and the
+[common settings](#common-settings) cover most changes. The [advanced settings](#advanced-settings) and those
+of the [client agent](#client-agent) follow.
 [examples/gossipsa.toml](../../examples/gossipsa.toml) is an annotated sample.
 
 - Only `[gateway] listen` is required. An unknown key is an error.
@@ -51,6 +52,22 @@ _TABLES = {
     "metrics": "The HTTP endpoint for [metrics](metrics.md).",
     "log": "Where and how [events](events.md) are logged.",
 }
+COMMON = {
+    "gateway": ("listen", "advertise", "capacity", "drain_on_stop_ms"),
+    "mesh": ("seeds",),
+    "ike": ("addresses", "public_addresses", "address_pools"),
+    "addresses": ("own", "takes", "by", "interface", "command", "linked"),
+    "kernel": ("announce_own_clients",),
+    "replication": ("replicas",),
+    "connections": ("replicate",),
+    "takeover": ("return_after_ms",),
+    "track": ("interfaces", "routes", "ping", "tcp", "command"),
+    "verify": ("targets", "interval_ms"),
+    "swim": ("profile",),
+    "metrics": ("listen",),
+    "log": ("level", "format", "events_file"),
+}
+"""The settings that describe a deployment. All others, including new ones, are advanced."""
 _SPECIAL_DEFAULTS = {
     "gateway.listen": "required",
     "gateway.advertise": "same as `listen`",
@@ -71,10 +88,17 @@ def settings_page() -> Iterator[str]:
     yield _INTRODUCTION
     yield "Tables: " + ", ".join(link_to(f"`[{name}]`") for name in KEYS)
     defaults = _defaults()
-    for name, keys in KEYS.items():
-        yield f"## `[{name}]`"
+    yield "## Common settings"
+    for name, common in COMMON.items():
+        yield f"### `[{name}]`"
         yield _TABLES[name]
-        yield table(_HEADINGS, (_row(name, key, source, defaults) for key, source in keys.items()))
+        yield table(_HEADINGS, (_row(name, key, KEYS[name][key], defaults) for key in common))
+    yield "## Advanced settings"
+    yield "Change these only when the manual or `gossipsa doctor` advises it."
+    for name, keys in KEYS.items():
+        if advanced := [key for key in keys if key not in COMMON.get(name, ())]:
+            yield f"### `[{name}]` (advanced)" if name in COMMON else f"### `[{name}]`\n\n{_TABLES[name]}"
+            yield table(_HEADINGS, (_row(name, key, keys[key], defaults) for key in advanced))
     yield "## Client agent"
     yield (
         f"The [client agent](../deployments/client-agent.md) reads `{CLIENT_FILE}` if that file exists. The "
