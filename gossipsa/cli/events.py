@@ -13,6 +13,7 @@ import msgspec
 from gossipsa.cli.asking import add_config, ask
 from gossipsa.cli.event_stream import EventStream
 from gossipsa.cli.times import local_time
+from gossipsa.daemon._event_details import detail_in_words
 from gossipsa.plain_text import plain, plain_json
 from gossipsa.status import Happening
 
@@ -94,4 +95,4 @@ def _as_text(unix_s: float, event: Happening) -> Iterator[str]:
     if event.takeover:
         yield f"takeover={event.takeover}"
     if event.detail:
-        yield f"({event.detail})"
+        yield f"({detail_in_words(event.event, event.detail)})"

@@ -78,7 +78,7 @@ def _rehearse(options: argparse.Namespace) -> None:
         print()
         rows = [(count, why_left(reason)) for reason, count in rehearsal.left.items()]
         print_table(("UNPROTECTED", "REASON"), rows, right="UNPROTECTED")
-        print(f"\nRun `gossipsa clients --cannot-be-moved` on {name} to list the unprotected clients.")
+        print(f"\nRun `gossipsa clients --unprotected` on {name} to list the unprotected clients.")
     if rehearsal.drills:
         print("", *render(rehearsal.drills, with_age=True), sep="\n")
     elif rehearsal.carried:

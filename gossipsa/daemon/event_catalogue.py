@@ -235,8 +235,8 @@ _MESH_TRAFFIC = (
         "A packet on the mesh port was malformed or could not be authenticated. The detail gives the "
         "source and the reason. `unknown session`, `old session` and `superseded keys` are normal for a "
         "moment after a restart. `replayed` and `too old` mean duplicated or long-delayed packets. "
-        "`forged hello` and `forged welcome` mean that a handshake failed authentication, and `too many "
-        "hellos` that handshakes were rate-limited.",
+        "A `forged` handshake message failed authentication, and `too many` means that handshakes were "
+        "rate-limited.",
         action="If it persists, find the sender. Allow only gateways to reach the mesh port.",
         is_repeated=True,
     ),
@@ -386,7 +386,7 @@ _REPLICATION = (
         "warning",
         "has unprotected clients",
         "No standby could take these clients over. The detail gives the reason and an example.",
-        action="`gossipsa clients --cannot-be-moved` lists the clients and reasons. See [unprotected "
+        action="`gossipsa clients --unprotected` lists the clients and reasons. See [unprotected "
         "clients](../troubleshooting.md#unprotected-clients).",
     ),
     EventKind(
@@ -522,13 +522,14 @@ _FAILOVER = (
     EventKind(
         "redirect-sent",
         "info",
-        "was sent a redirect from {gateway} to this gateway",
-        "A redirect (a MOBIKE address update) was sent to a client.",
+        "was contacted for its move from {gateway}",
+        "The new owner sent its first IKE request to a client. This is a redirect (a MOBIKE address update), "
+        "unless the client uses a service address.",
     ),
     EventKind(
         "redirect-unsent",
         "error",
-        "could not be sent the redirect away from {gateway}",
+        "could not be contacted for its move from {gateway}",
         "The host refused to send a redirect to a client. It is retried.",
         action="Check the route to the client, the firewall's output chain and `[ike] addresses`.",
     ),
@@ -587,7 +588,7 @@ _FAILOVER = (
     EventKind(
         "client-silent",
         "warning",
-        "did not answer the redirect away from {gateway}",
+        "did not answer during its move from {gateway}",
         "A client did not answer any transmission of the redirect. It may be offline, or behind a NAT or "
         "firewall that drops packets from this gateway.",
         action="If the client was online, protect it with a service address or the client agent.",

@@ -15,6 +15,7 @@ import msgspec
 
 from gossipsa.compat import released_path
 from gossipsa.core.model.effects import Report
+from gossipsa.daemon._event_details import detail_in_words
 from gossipsa.daemon.appended_file import AppendedFile
 from gossipsa.daemon.clock import NS_PER_S, monotonic_ns
 from gossipsa.daemon.config import LogConfiguration
@@ -67,7 +68,7 @@ def format_text(line: EventLine) -> str:
         ("gateway", line.gateway),
         ("client", line.client),
         ("logger", line.logger),
-        ("detail", line.detail),
+        ("detail", detail_in_words(line.event, line.detail)),
     ):
         if value:
             text += f" {name}={_quoted(value)}"

@@ -17,9 +17,7 @@ from gossipsa.status import GatewayStatus, Unserved
 REPLICATION_S = 10.0
 """How long a client may wait for its replicas before that is reported. It normally takes one round trip."""
 
-_LIST_THEM = (
-    "`gossipsa clients --cannot-be-moved` there lists them; docs/troubleshooting.md explains each reason"
-)
+_LIST_THEM = "`gossipsa clients --unprotected` there lists them; docs/troubleshooting.md explains each reason"
 _NO_ANSWER = (
     "gossipsa keeps trying. A client that is offline, or behind a NAT that drops the redirect, "
     "has to reconnect"
