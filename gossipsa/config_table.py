@@ -10,13 +10,15 @@ import re
 import tomllib
 import typing
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from functools import cache
 from pathlib import Path
 from typing import Any, TypeVar
 
 import msgspec
 
+from gossipsa._input_files import CONFIGURATION_BYTES_MAX, file_bytes
+from gossipsa._spellings import host_address, network_or_address
 from gossipsa.errors import CallerError, ConfigurationError
 from gossipsa.identifiers import Endpoint, IpAddress, IpNetwork
 from gossipsa.setting_checks import SettingError
@@ -44,6 +46,14 @@ _SHORT_FORMS = frozenset({"ike", "kernel"})
 _SHOWN_MAX = 80
 """Characters of a wrong value that an error quotes."""
 _SIMILARITY_MIN = 0.75
+_KEY_PARTS_MAX = 16
+_STRING_OR_COMMENT = re.compile(
+    r'"""(?:[^"\\]|\\.|"(?!""))*"*|"(?:[^"\\\n]|\\.)*"?|#[^\n]*'
+    r"|'{3}(?:[^']|'(?!''))*'*|'[^'\n]*'?",
+    re.DOTALL,
+)
+_DURATION = re.compile(r"([0-9]{1,9}(?:\.[0-9]{1,9})?) ?(ms|s|sec|m|min|h|d)")
+_UNITS_MS = {"ms": 1, "s": 1_000, "sec": 1_000, "m": 60_000, "min": 60_000, "h": 3_600_000, "d": 86_400_000}
 
 KnownKeys = Callable[[], Mapping[str, Collection[str]]]
 """Returns the keys of the file by table, with "" for the top level. Called only to explain an error."""
@@ -52,15 +62,21 @@ KnownKeys = Callable[[], Mapping[str, Collection[str]]]
 def read_toml(file: Path) -> dict[str, Any]:
     """Reads a TOML file as it was saved. Raises ConfigurationError, with line, cause and remedy."""
     try:
-        data = file.read_bytes()
+        data = file_bytes(file, CONFIGURATION_BYTES_MAX)
     except OSError as error:
         raise ConfigurationError(f"{file}: cannot be read: {error.strerror}") from None
+    return toml_values(data, file=file)
+
+
+def toml_values(data: bytes, *, file: Path) -> dict[str, Any]:
+    """Like `read_toml`, for content that has been read already."""
     try:
         is_wide = data.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE))
         text = data.decode("utf-16" if is_wide else "utf-8-sig").replace("\r\n", "\n").replace("\r", "\n")
     except UnicodeDecodeError as error:
         line = data.count(b"\n", 0, error.start) + 1
         raise ConfigurationError(f"{file}: line {line}: is not valid UTF-8; save the file as UTF-8") from None
+    _refuse_long_keys(file, text)
     try:
         return tomllib.loads(text)
     except RecursionError:
@@ -68,6 +84,17 @@ def read_toml(file: Path) -> dict[str, Any]:
     except ValueError as error:
         # Not only TOMLDecodeError: an integer with thousands of digits raises a plain ValueError.
         raise ConfigurationError(f"{file}: invalid TOML: {error}{_explain(text, str(error))}") from None
+
+
+def _refuse_long_keys(file: Path, text: str) -> None:
+    """The parser's time and memory grow with the square of the number of parts in a dotted key."""
+    bare = _STRING_OR_COMMENT.sub(lambda found: "\n" * found[0].count("\n"), text)
+    for number, line in enumerate(bare.split("\n"), 1):
+        if "." in line and any(part.count(".") >= _KEY_PARTS_MAX for part in re.split("[=,]", line)):
+            raise ConfigurationError(
+                f"{file}: line {number}: a key has more than {_KEY_PARTS_MAX} dotted parts; check that it is "
+                "the right file, and that addresses are in quotes"
+            )
 
 
 def _explain(text: str, complaint: str) -> str:
@@ -120,7 +147,7 @@ class ConfigTable:
         value = self._left.pop(key)
         # bool is an int to Python, and never meant as one here.
         if not isinstance(value, kind) or (isinstance(value, bool) and kind is not bool):
-            raise self.error(key, _wrong_type(value, _NAMES[kind]))
+            raise self.error(key, _wrong_type(value, _NAMES[kind]) + _respelling(key, value, kind))
         return value
 
     def take_number(self, key: str, default: int, *, lowest: int, highest: int) -> int:
@@ -144,11 +171,13 @@ class ConfigTable:
             raise self.error(key, "contains a NUL character, which a path must not")
         return self.file.parent / text
 
-    def take_endpoint(self, key: str, default: Endpoint | None = None) -> Endpoint:
+    def take_endpoint(
+        self, key: str, default: Endpoint | None = None, *, default_port: int | None = None
+    ) -> Endpoint:
         if key not in self._left and default is not None:
             return default
         try:
-            return parse_endpoint(self.take(key, str))
+            return parse_endpoint(self.take(key, str), default_port=default_port)
         except ValueError as error:
             raise self.error(key, str(error)) from None
 
@@ -244,24 +273,15 @@ class ConfigTable:
 
     def _address(self, key: str, value: object) -> IpAddress:
         try:
-            # `ip_address` would also accept a number.
-            return ipaddress.ip_address(str(value))
-        except ValueError:
-            complaint = (
-                f'{_shown(value)} is not an IP address; write one such as "192.0.2.10", without a prefix'
-            )
-            raise self.error(key, complaint) from None
+            return host_address(str(value))
+        except ValueError as error:
+            raise self.error(key, f"{_shown(value)} {error}") from None
 
     def _network(self, key: str, value: object) -> IpNetwork:
         try:
-            interface = ipaddress.ip_interface(str(value))
-        except ValueError:
-            raise self.error(
-                key, f'{_shown(value)} is not a network; write one such as "192.0.2.0/24"'
-            ) from None
-        if int(interface.ip) != int(interface.network.network_address):
-            raise self.error(key, f'{_shown(value)} has host bits set; write "{interface.network}"')
-        return interface.network
+            return network_or_address(str(value))
+        except ValueError as error:
+            raise self.error(key, f"{_shown(value)} {error}") from None
 
     def _take_field(self, key: str, name: str, kind: Any) -> object:
         if typing.get_origin(kind) is tuple:
@@ -278,7 +298,8 @@ class ConfigTable:
     def _convert(self, key: str, name: str, value: object) -> int | float:
         may_be_fraction = name.endswith(("_ns", "_s"))
         if isinstance(value, bool) or not isinstance(value, int | float if may_be_fraction else int):
-            raise self.error(key, _wrong_type(value, "a number" if may_be_fraction else _NAMES[int]))
+            complaint = _wrong_type(value, "a number" if may_be_fraction else _NAMES[int])
+            raise self.error(key, complaint + _respelling(key, value, int))
         if not abs(value) <= _LARGEST:
             shown = value if isinstance(value, float) else "too large"
             raise self.error(key, f"is {shown}, but must be a number of at most 15 digits")
@@ -300,16 +321,22 @@ def settings_fields(settings: object) -> frozenset[str]:
     return frozenset(field.name for field in dataclasses.fields(settings))
 
 
-def parse_endpoint(text: str) -> Endpoint:
-    """Reads `192.0.2.1:7946` or `[2001:db8::1]:7946`.
+def parse_endpoint(text: str, *, default_port: int | None = None) -> Endpoint:
+    """Reads `192.0.2.1:7946` or `[2001:db8::1]:7946`, or an address alone if there is a default port.
 
     Raises:
         ValueError: anything else; names are not looked up.
     """
     host, colon, port = text.rpartition(":")
+    # An IPv6 address that seems to end in a port needs its brackets.
+    if default_port is not None and not _looks_like_port(host, port):
+        with suppress(ValueError):
+            return Endpoint(host_address(text.removeprefix("[").removesuffix("]")), default_port)
     is_bracketed = host.startswith("[") and host.endswith("]")
-    if not colon or not port.isascii() or not port.isdigit() or not 0 <= int(port) <= 65_535:
-        raise ValueError(f'"{text}" is not address:port; write it as in "192.0.2.10:7946"')
+    if not colon or not host or not port.isascii() or not port.isdigit() or not 0 <= int(port) <= 65_535:
+        raise ValueError(
+            f'"{text}" is not address:port; write it as in "192.0.2.10:{default_port or "PORT"}"'
+        )
     try:
         address = ipaddress.ip_address(host[1:-1] if is_bracketed else host)
     except ValueError:
@@ -319,6 +346,10 @@ def parse_endpoint(text: str) -> Endpoint:
     if (address.version == 6) != is_bracketed:
         raise ValueError(f'"{text}" must be written as "{Endpoint(address, int(port))}"')
     return Endpoint(address, int(port))
+
+
+def _looks_like_port(host: str, port: str) -> bool:
+    return "::" in host and port.isdigit()
 
 
 _NAMES = {
@@ -333,6 +364,19 @@ _NAMES = {
 
 def _wrong_type(value: object, wanted: str) -> str:
     return f"is {_shown(value)}, but must be {wanted}"
+
+
+def _respelling(key: str, value: object, kind: type) -> str:
+    """Says how to write a string whose meaning is clear but whose type is wrong; otherwise empty."""
+    if not isinstance(value, str):
+        return ""
+    if kind is list and re.fullmatch(r"[\w.:/-]{1,80}", value):
+        return f'; write ["{value}"]'
+    if (kind is int and value.isdecimal()) or (kind is bool and value in ("true", "false")):
+        return "; remove the quotes"
+    if kind is int and "_ms" in key and (found := _DURATION.fullmatch(value)):
+        return f"; write {round(float(found[1]) * _UNITS_MS[found[2]])}, in milliseconds"
+    return ""
 
 
 def _shown(value: object) -> str:

@@ -3,10 +3,12 @@
 from __future__ import annotations
 
 import argparse
+from contextlib import suppress
 from pathlib import Path
 
 import msgspec
 
+from gossipsa._spellings import host_address
 from gossipsa.cli._address_move import move, take
 from gossipsa.cli.asking import add_config, add_json, ask, ask_summary, print_json
 from gossipsa.cli.text_table import print_table
@@ -113,6 +115,8 @@ def _ask(config: Path) -> _Known:
 
 
 def _find(known: _Known, address: str) -> AddressStatus:
+    with suppress(ValueError):
+        address = str(host_address(address))
     status = next((each for each in known.addresses if each.address == address), None)
     if status is None:
         raise GossipsaError(f"{plain(address)} is not a service address. `gossipsa addresses` lists them")

@@ -8,18 +8,20 @@ import sys
 from collections.abc import Iterator
 from contextlib import contextmanager
 from contextvars import ContextVar
+from functools import cache
 from pathlib import Path
 from typing import Any
 
+from gossipsa._input_files import CONFIGURATION_BYTES_MAX, file_bytes
 from gossipsa.errors import ConfigurationError
-from gossipsa.plain_text import plain_json, plain_values
+from gossipsa.plain_text import plain, plain_json, plain_values
 
 CONFIG_FILE = Path("/etc/gossipsa/gossipsa.toml")
 ADMIN_SOCKET = Path("/run/gossipsa/admin.sock")
 """Both repeat `config.py`, because importing that module would load most of the daemon."""
 
 _PRINTS_JSON = ContextVar("prints_json", default=False)
-_TABLE = re.compile(r"^\s*\[\s*([^\]]*?)\s*\]")
+_TABLE = re.compile(r"^\s*\[([^\]]*)\]")
 _SOCKET = re.compile(r"""^\s*socket\s*=\s*(["'])([^"'\\]+)\1\s*(#.*)?$""")
 
 
@@ -93,7 +95,7 @@ def admin_socket(config: Path) -> Path:
         ConfigurationError: the file is missing or unreadable.
     """
     try:
-        text = config.read_text(encoding="utf-8-sig", errors="replace")
+        data = file_bytes(config, CONFIGURATION_BYTES_MAX)
     except FileNotFoundError:
         remedy = (
             "This host is not set up as a gateway: run `gossipsa init`, or name another file with --config"
@@ -107,20 +109,22 @@ def admin_socket(config: Path) -> Path:
         ) from None
     except OSError as error:
         raise ConfigurationError(f"{config}: cannot be read: {error.strerror}") from None
-    lines = [line for line in text.splitlines() if not line.lstrip().startswith("#")]
-    named = _socket_line(lines)
-    if named is not None:
-        return config.parent / named
-    if not any("admin" in line for line in lines):
-        return ADMIN_SOCKET
-    # An unusual TOML form, such as an inline table, needs the full parser.
-    from gossipsa.daemon.config import admin_socket_of  # noqa: PLC0415
+    from gossipsa.config_table import ConfigTable, toml_values  # noqa: PLC0415
 
     try:
-        return admin_socket_of(config)
+        table = ConfigTable(toml_values(data, file=config), file=config).take_table("admin")
+        return table.take_path("socket", ADMIN_SOCKET)
     except ConfigurationError as error:
-        print(f"gossipsa: warning: {error}. Trying the default admin socket, {ADMIN_SOCKET}", file=sys.stderr)
-        return ADMIN_SOCKET
+        named = _socket_line(data.decode("utf-8-sig", errors="replace").splitlines())
+        socket = ADMIN_SOCKET if named is None else config.parent / named
+        _warn_once(f"{error}. Trying the {'' if named else 'default '}admin socket, {socket}")
+        return socket
+
+
+@cache
+def _warn_once(text: str) -> None:
+    """Some commands send a request every second."""
+    print(f"gossipsa: warning: {plain(text)}", file=sys.stderr)
 
 
 def _socket_line(lines: list[str]) -> str | None:
@@ -128,7 +132,7 @@ def _socket_line(lines: list[str]) -> str | None:
     table = ""
     for line in lines:
         if begun := _TABLE.match(line):
-            table = begun[1]
+            table = begun[1].strip()
         elif table == "admin" and (found := _SOCKET.match(line)):
             return found[2]
     return None

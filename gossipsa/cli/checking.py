@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import argparse
+import shutil
 import socket
 import sys
 import time
@@ -109,6 +110,7 @@ def _describe(checked: Checked) -> Iterator[str]:
 
 def _complaints(configuration: Configuration, keyring: Keyring) -> Iterator[str]:
     yield from address_complaints(configuration)
+    yield from _absent_from_host(configuration)
     if configuration.xfrm is not None:
         yield from _kernel_complaints()
     if keyring.calendar.is_implausible:
@@ -118,6 +120,23 @@ def _complaints(configuration: Configuration, keyring: Keyring) -> Iterator[str]
             f"the mesh identity expires within {WARN_DAYS} days. Run `gossipsa authority renew` on the "
             "authority's machine, then `gossipsa renew FILE` on one gateway"
         )
+
+
+def _absent_from_host(configuration: Configuration) -> Iterator[str]:
+    """Interfaces and programs that this host lacks. They may appear later, so the file is still valid."""
+    track, addresses = configuration.track, configuration.address_means
+    for key, names in (
+        ("track.interfaces", track.interfaces),
+        ("addresses.interface", (addresses.interface,)),
+    ):
+        for name in filter(None, names):
+            try:
+                socket.if_nametoindex(name)
+            except (OSError, ValueError):
+                yield f'{key}: this host has no interface "{plain(name)}". `ip link` lists the names'
+    for key, command in (("track.command", track.command), ("addresses.command", addresses.command)):
+        if command and shutil.which(command[0]) is None:
+            yield f'{key}: "{plain(command[0])}" is missing or not executable. Check its path and mode'
 
 
 def _kernel_complaints() -> Iterator[str]:

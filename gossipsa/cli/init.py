@@ -9,10 +9,10 @@ import socket
 from collections.abc import Callable
 from contextlib import suppress
 from dataclasses import dataclass
-from ipaddress import ip_address, ip_network
 from pathlib import Path
 from typing import NamedTuple, TypeVar
 
+from gossipsa._spellings import host_address, network_or_address
 from gossipsa.backends.addresses.settings import KINDS
 from gossipsa.backends.strongswan.configuration_file import find_file
 from gossipsa.cli.advice import advise
@@ -85,7 +85,7 @@ def add_setup_options(parser: argparse.ArgumentParser) -> None:
     add_config(parser)
     parser.add_argument("--name", help="this gateway's name, unique in the mesh (default: the host name)")
     parser.add_argument("--site", help="this gateway's location; replicas at other sites are preferred")
-    parser.add_argument("--zone", help="this gateway's failure domain, such as a rack")
+    parser.add_argument("--zone", help="this gateway's failure domain, such as a provider or country")
     parser.add_argument(
         "--listen",
         metavar="ADDRESS[:PORT]",
@@ -279,9 +279,11 @@ def _setup_options(arguments: argparse.Namespace) -> SetupOptions:
         advertise=advertise,
         vici=arguments.vici,
         service_addresses=tuple(
-            _parsed("--service-address", each, ip_address) for each in arguments.service_address
+            _parsed("--service-address", each, host_address) for each in arguments.service_address
         ),
-        standby_for=tuple(_parsed("--standby-for", each, ip_network) for each in arguments.standby_for),
+        standby_for=tuple(
+            _parsed("--standby-for", each, network_or_address) for each in arguments.standby_for
+        ),
         linked=tuple(_parsed("--linked-address", each, _link) for each in arguments.linked_address),
         address_method=arguments.address_method,
         address_command=words,
@@ -300,16 +302,16 @@ def _parsed(option: str, text: str, parse: Callable[[str], Parsed]) -> Parsed:
 def _endpoint(text: str) -> Endpoint:
     """An address with or without a port."""
     try:
-        return Endpoint(ip_address(text.strip("[]")), MESH_PORT)
+        return Endpoint(host_address(text.strip("[]")), MESH_PORT)
     except ValueError:
-        return parse_endpoint(text)
+        return parse_endpoint(text, default_port=MESH_PORT)
 
 
 def _link(text: str) -> tuple[IpAddress, IpAddress]:
     service, equals, address = text.partition("=")
     if not equals:
         raise ValueError("expected SERVICE=ADDRESS, such as 192.0.2.100=10.0.0.100")
-    return ip_address(service), ip_address(address)
+    return host_address(service), host_address(address)
 
 
 def _program(text: str) -> tuple[str, ...]:

@@ -10,6 +10,7 @@ import logging
 from dataclasses import dataclass
 from pathlib import Path
 
+from gossipsa._input_files import RECORDS_BYTES_MAX, file_bytes
 from gossipsa.errors import PeerError
 from gossipsa.key_files import append_to_file
 from gossipsa.wire.codec import encode
@@ -60,7 +61,7 @@ def issued_under(trust_file: Path, trust: TrustList) -> IssuedIdentities:
     """Reads the record. Damaged parts are skipped with a warning, so that they cannot block a revocation."""
     file = issued_file(trust_file)
     try:
-        lines = saved_text(file.read_bytes()).splitlines()
+        lines = saved_text(file_bytes(file, RECORDS_BYTES_MAX)).splitlines()
     except FileNotFoundError:
         return IssuedIdentities((), is_complete=False)
     except OSError as error:

@@ -8,6 +8,7 @@ from __future__ import annotations
 import logging
 from pathlib import Path
 
+from gossipsa._input_files import file_bytes
 from gossipsa.config_table import parse_endpoint
 from gossipsa.identifiers import Endpoint
 from gossipsa.key_files import append_to_file
@@ -31,7 +32,7 @@ def known_places(trust_file: Path) -> list[tuple[str, Endpoint]]:
     file = places_file(trust_file)
     places: dict[str, Endpoint] = {}
     try:
-        lines = saved_text(file.read_bytes()).splitlines()
+        lines = saved_text(file_bytes(file)).splitlines()
     except FileNotFoundError:
         return []
     except OSError as error:

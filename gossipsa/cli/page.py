@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import argparse
+import re
 import secrets
 import sys
 from functools import partial
@@ -30,8 +31,10 @@ def add_page(parser: argparse.ArgumentParser) -> None:
 
 
 def _endpoint(text: str) -> Endpoint:
+    loopback, _, port = DEFAULT_LISTEN.partition(":")
+    text = f"{loopback}:{text}" if text.isdecimal() else re.sub(r"^localhost(?=:|$)", loopback, text)
     try:
-        return parse_endpoint(text)
+        return parse_endpoint(text, default_port=int(port))
     except ValueError as error:
         raise argparse.ArgumentTypeError(str(error)) from None
 

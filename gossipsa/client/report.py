@@ -7,6 +7,7 @@ from pathlib import Path
 
 import msgspec
 
+from gossipsa._input_files import file_bytes
 from gossipsa.client.pinhole_keeper import StandbyList
 from gossipsa.client.ticket_keeper import TicketStatus
 from gossipsa.errors import ConfigurationError
@@ -54,7 +55,7 @@ class ClientReport(msgspec.Struct, frozen=True, kw_only=True):
 def read_report(file: Path, *, now_s: float) -> ClientReport | None:
     """The running agent's report; None if no agent is running. Raises ConfigurationError."""
     try:
-        report = msgspec.json.decode(file.read_bytes(), type=ClientReport)
+        report = msgspec.json.decode(file_bytes(file), type=ClientReport)
     except FileNotFoundError:
         return None
     except (OSError, msgspec.MsgspecError, UnicodeDecodeError, RecursionError) as error:

@@ -50,6 +50,7 @@ IKE_PORT = 500
 IKE_NAT_PORT = 4500
 
 _DRAIN_ON_STOP_MS = 60_000
+_METRICS_PORT = 7947
 _MS_PER_S = 1_000
 _HIGHEST_PORT = 65_535
 _DEFAULT_MEANS = AddressBackendSettings()
@@ -96,8 +97,8 @@ class Configuration:
     file: Path
     gateway: GatewaySettings
     listen: Endpoint
-    """The local address and port for mesh traffic, UDP and TCP. The usual port is 7946. Allow it through the
-    firewall from other gateways only."""
+    """The local address and port for mesh traffic, UDP and TCP. The default port is 7946. Allow it through
+    the firewall from other gateways only."""
     private_key_file: Path
     """This gateway's private key, created by `gossipsa init` or `gossipsa genkey`. The file is refused if its
     group or other users have any permission on it."""
@@ -190,8 +191,8 @@ def load_configuration(file: Path) -> Configuration:
     # First, so that a misspelt table is not reported as the settings that are missing from it.
     top.end(keeping=_TABLES)
     gateway = top.take_table("gateway")
-    listen = gateway.take_endpoint("listen")
-    advertise = gateway.take_endpoint("advertise", listen)
+    listen = gateway.take_endpoint("listen", default_port=MESH_PORT)
+    advertise = gateway.take_endpoint("advertise", listen, default_port=listen.port)
     if advertise.address.is_unspecified or advertise.port == 0:
         raise gateway.error(
             "advertise",
@@ -270,7 +271,9 @@ def load_configuration(file: Path) -> Configuration:
     admin_socket = admin.take_path("socket", ADMIN_SOCKET)
     admin.end()
     metrics = top.take_table("metrics")
-    metrics_listen = metrics.take_endpoint("listen") if "listen" in metrics else None
+    metrics_listen = (
+        metrics.take_endpoint("listen", default_port=_METRICS_PORT) if "listen" in metrics else None
+    )
     metrics.end()
     log = _take_log(top.take_table("log"))
     connections = top.take_table("connections").take_settings(ConnectionSettings())

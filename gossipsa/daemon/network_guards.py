@@ -15,6 +15,7 @@ from pathlib import Path
 
 import trio
 
+from gossipsa._input_files import RECORDS_BYTES_MAX, file_bytes
 from gossipsa.backends.guards.cover import cover
 from gossipsa.backends.guards.exchange import Exchange
 from gossipsa.backends.guards.formats import decode_answer, decode_saved, encode_answer, encode_saved
@@ -313,7 +314,7 @@ def _read_boot_id(file: Path) -> str:
 
 def _load(file: Path) -> tuple[dict[GatewayName, HomeNetworks], str]:
     try:
-        return decode_saved(file.read_bytes())
+        return decode_saved(file_bytes(file, RECORDS_BYTES_MAX))
     except FileNotFoundError:
         return {}, ""
     except (OSError, ValueError) as error:

@@ -16,6 +16,7 @@ from ipaddress import ip_address
 from pathlib import Path
 from typing import NamedTuple, TypeVar
 
+from gossipsa._input_files import file_bytes
 from gossipsa.config_table import parse_endpoint
 from gossipsa.core.failover.redirected_owners import CALLED_OWNERS_MAX
 from gossipsa.core.mesh.introductions import REMEMBERED_MAX
@@ -193,7 +194,7 @@ def _read_list(
     try:
         told = file.with_name(FORMAT_FILE)
         if told.exists():
-            refuse_later_format(saved_text(told.read_bytes()))
+            refuse_later_format(saved_text(file_bytes(told)))
         with file.open("rb") as opened:
             text = saved_text(opened.read(bytes_max))
         refuse_later_format(text)

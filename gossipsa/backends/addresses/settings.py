@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 from dataclasses import dataclass, field
-from ipaddress import ip_address
 
+from gossipsa._spellings import host_address
 from gossipsa.config_table import ConfigTable
 from gossipsa.core.model.settings import AddressSettings
 from gossipsa.identifiers import IpAddress
@@ -89,13 +89,15 @@ def take_linked(
     seen: set[IpAddress] = set()
     for name in values:
         try:
-            address = ip_address(name)
+            address = host_address(name)
         except ValueError:
             raise entries.error(
                 name, 'is not an IP address; quote the key, as in "192.0.2.100" = ["10.0.0.100"]'
             ) from None
         if not service.can_hold(address):
             raise entries.error(name, "is not a service address; add it to `own` or `takes`")
+        if address in links:
+            raise entries.error(name, f"{address} has two entries; merge them")
         links[address] = entries.take_addresses(name, ())
         for linked in links[address]:
             if service.can_hold(linked):

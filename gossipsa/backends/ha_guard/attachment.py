@@ -17,6 +17,7 @@ from contextlib import contextmanager, suppress
 from pathlib import Path
 from typing import NamedTuple
 
+from gossipsa._input_files import file_bytes
 from gossipsa.backends.ha_guard import bpf
 from gossipsa.backends.ha_guard.bpf import Hook
 from gossipsa.backends.ha_guard.programs import bind_filter, packet_filter
@@ -75,7 +76,7 @@ def detach() -> None:
 def read_record() -> Record | None:
     """Return what was attached since boot, or None if nothing was. Raises OSError."""
     try:
-        return Record(**json.loads(RECORD.read_text()))
+        return Record(**json.loads(file_bytes(RECORD)))
     except FileNotFoundError:
         return None
     except (ValueError, TypeError):

@@ -9,6 +9,7 @@ from __future__ import annotations
 import logging
 from pathlib import Path
 
+from gossipsa._input_files import RECORDS_BYTES_MAX, file_bytes
 from gossipsa.backends.kernel.backend import SaId
 from gossipsa.backends.radius.packet import RadiusFormatError, decode_attributes
 from gossipsa.backends.radius.session import Request, Session
@@ -69,7 +70,7 @@ def decode_state(data: bytes) -> SavedState:
 def read_state(directory: Path) -> SavedState:
     """The stored state; empty if the file is missing or invalid."""
     try:
-        return decode_state((directory / FILE_NAME).read_bytes())
+        return decode_state(file_bytes(directory / FILE_NAME, RECORDS_BYTES_MAX))
     except FileNotFoundError:
         pass
     except (OSError, MessageDecodeError, RadiusFormatError) as error:

@@ -11,6 +11,7 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import NamedTuple
 
+from gossipsa._input_files import file_bytes
 from gossipsa.wire.text_form import saved_text
 
 STRONGSWAN_CONF = Path("/etc/strongswan.conf")
@@ -120,7 +121,7 @@ def text_of(file: Path, unreadable: dict[Path, str]) -> str:
     """Return a file's text. If it cannot be read, return "" and add the reason to `unreadable`."""
     try:
         if stat.S_ISREG(file.stat().st_mode):
-            return saved_text(file.read_bytes())
+            return saved_text(file_bytes(file))
     except (OSError, ValueError) as error:
         unreadable[file] = getattr(error, "strerror", None) or str(error)
     return ""
@@ -152,7 +153,7 @@ def strongswan_setting(path: str, *, file: Path | None = None) -> str | None:
         OSError: the file cannot be read.
     """
     start = file or find_file()
-    start.read_bytes()
+    file_bytes(start)
     return read_settings(start).get(path)
 
 

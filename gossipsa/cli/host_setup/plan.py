@@ -9,6 +9,7 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import NamedTuple
 
+from gossipsa._input_files import file_bytes
 from gossipsa.errors import ConfigurationError
 from gossipsa.key_files import make_directory, sync_directory
 
@@ -82,7 +83,7 @@ class Plan:
 def read_if_present(file: Path) -> str | None:
     """The text of a file, or None if it does not exist. Raises ConfigurationError."""
     try:
-        data = file.read_bytes()
+        data = file_bytes(file)
         is_wide = data.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE))
         return data.decode("utf-16" if is_wide else "utf-8-sig").replace("\r\n", "\n").replace("\r", "\n")
     except FileNotFoundError:

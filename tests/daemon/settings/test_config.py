@@ -168,7 +168,7 @@ def test_gateway_behind_a_wildcard_says_where_it_is_reached(tmp_path: Path) -> N
         (SMALLEST + "[takeover]\nrekey_after_takeover = 1", "takeover: is 1, but must be true or false"),
         (SMALLEST + "[replication]\nreplicas = 5", "replication.replicas: is 5, but must be 0 to 4"),
         (SMALLEST + "capacity = -1", "gateway.capacity: is -1, but must be 0 to 1000000"),
-        (SMALLEST.replace("10.0.2.2:7946", "10.0.2.2"), 'gateway.listen: "10.0.2.2" is not address:port'),
+        (SMALLEST.replace("10.0.2.2:7946", "10.0.2.2:"), 'gateway.listen: "10.0.2.2:" is not address:port'),
         (SMALLEST.replace("10.0.2.2", "example.org"), "does not begin with an IP address"),
         (SMALLEST.replace("10.0.2.2", "fd00::1"), 'must be written as "[fd00::1]:7946"'),
         (SMALLEST.replace("10.0.2.2", "0.0.0.0"), "advertise: other gateways cannot connect to 0.0.0.0:7946"),
