@@ -105,6 +105,9 @@ class Keyring:
         self._last_refusal = ""
         self._is_established = False
         self._enrolled: dict[GatewayName, Peer] = {}
+        self._places: dict[bytes, dict[GatewayName, EnrolledIdentity]] = {}
+        """By the serial of an enrolment key, the identities that took its places. A renewal frees none."""
+        self._take_place(identity)
 
     @property
     def name(self) -> GatewayName:
@@ -237,6 +240,7 @@ class Keyring:
         Args:
             identity: an identity whose signature the caller has verified.
         """
+        self._note_former(identity, self.own)
         if not identity.renews(self.own):
             return False
         # The issue time comes from the authority's clock, which may be ahead of ours.
@@ -245,6 +249,7 @@ class Keyring:
         self.calendar.renew(earliest_s=identity.not_before_s, latest_s=identity.not_after_s)
         self.own = identity
         self._identity = encode(identity)
+        self._take_place(identity)
         return True
 
     def own_refusal(self) -> Refusal | None:
@@ -272,6 +277,33 @@ class Keyring:
         enrolled, self._enrolled = tuple(self._enrolled.values()), {}
         return enrolled
 
+    def places_in_open_keys(self) -> list[EnrolledIdentity]:
+        """The present and former identities of known gateways whose enrolment key has not expired."""
+        return [
+            identity
+            for places in self._places.values()
+            for name, identity in places.items()
+            if self.identity_of(name) is not None and not self._has_expired_key(identity)
+        ]
+
+    def _take_place(self, identity: MeshIdentity) -> None:
+        if isinstance(identity, EnrolledIdentity):
+            places = self._places.setdefault(identity.serial, {})
+            if identity.name in places or len(places) < identity.delegation.gateways_max:
+                places[identity.name] = identity
+
+    def _note_former(self, former: MeshIdentity, current: MeshIdentity) -> None:
+        """Count the place of an identity that is seen only after its renewal, as after a restart."""
+        if (
+            former.has_keys_of(current)
+            and current.outranks(former)
+            and self._trust.refusal(former, now_s=self.calendar.now_s) is None
+        ):
+            self._take_place(former)
+
+    def _has_expired_key(self, identity: EnrolledIdentity) -> bool:
+        return self.calendar.now_s > identity.delegation.closes_s + CLOCK_TOLERANCE_S
+
     def _judge(
         self,
         shown: MeshIdentity,
@@ -290,9 +322,10 @@ class Keyring:
         if shown.name == self.name:
             return self._refuse(shown.name, "our own name")
         if known is not None and not shown.outranks(known.identity):
+            self._note_former(shown, known.identity)
             return shown.has_keys_of(known.identity) or self._refuse(shown.name, "superseded")
         if isinstance(shown, EnrolledIdentity) and (
-            limit := self._limit(shown, known, is_vouched=is_vouched, is_seed=is_seed)
+            limit := self._limit(shown, is_vouched=is_vouched, is_seed=is_seed)
         ):
             return (known is not None and shown.has_keys_of(known.identity)) or self._refuse(
                 shown.name, limit
@@ -306,28 +339,22 @@ class Keyring:
         self._by_encoded[encoded] = peer
         if isinstance(shown, EnrolledIdentity):
             self._enrolled[shown.name] = peer
+            self._take_place(shown)
         return True
 
-    def _limit(
-        self, shown: EnrolledIdentity, known: Peer | None, *, is_vouched: bool, is_seed: bool
-    ) -> str | None:
+    def _limit(self, shown: EnrolledIdentity, *, is_vouched: bool, is_seed: bool) -> str | None:
         """Return the limit of its enrolment key that admitting this identity would exceed, if any."""
         if not is_vouched and (closed_s := self._trust.closed_s(shown.delegation)) is not None:
             is_newcomer = not self._is_established and self.own.authorised_s > closed_s
             if not (is_seed and is_newcomer):
                 return "enrolment key closed"
-        if (
-            not (is_vouched or is_seed)
-            and self.calendar.now_s > shown.delegation.closes_s + CLOCK_TOLERANCE_S
-        ):
+        if not (is_vouched or is_seed) and self._has_expired_key(shown):
             return "enrolment key expired"
-        identities = (self.own, *(peer.identity for peer in self._peers.values()))
-        siblings = sum(each.serial == shown.serial and each.name != shown.name for each in identities)
-        if not is_vouched and known is not None and not shown.has_keys_of(known.identity):
-            # Another host needs a free place, even under an enrolled name. A member's decision is followed,
-            # so that the mesh agrees on one identity.
-            siblings += known.identity.serial == shown.serial
-        return "enrolment key used up" if siblings >= shown.delegation.gateways_max else None
+        places = self._places.get(shown.serial, {})
+        # Another host needs a free place, even under an enrolled name. A member's decision is followed,
+        # so that the mesh agrees on one identity.
+        has_place = shown.name in places and (is_vouched or shown.has_keys_of(places[shown.name]))
+        return None if has_place or len(places) < shown.delegation.gateways_max else "enrolment key used up"
 
     def _refuse(self, name: str, reason: str) -> bool:
         self._last_refusal = reason

@@ -74,8 +74,8 @@ async def test_expired_key_keeps_its_gateways_and_admits_no_more(tmp_path, monke
         seed, member, newcomer, thief = [(await nursery.start(_power_up, each, nursery))[0] for each in files]
         await seed.start()
         await member.start()
-        await until(partial(has_stored, seed, 1))
-        await until(partial(has_stored, member, 1))
+        await until(partial(has_stored, seed, 2))
+        await until(partial(has_stored, member, 2))
         await until(partial(has_logged, seed, "gateway-enrolled"))
         await member.stop()
         await seed.stop()

@@ -25,7 +25,7 @@ from gossipsa.core.swim.member import MemberView
 from gossipsa.core.swim.token_bucket import SenderTokenBuckets
 from gossipsa.identifiers import GatewayName
 from gossipsa.plain_text import plural
-from gossipsa.wire.codec import Value
+from gossipsa.wire.codec import Value, encode
 from gossipsa.wire.identity import IDENTITY_BYTES_MAX, IdentityError, MeshIdentity, decode_identity
 from gossipsa.wire.keyring import PEERS_MAX, Keyring
 
@@ -110,7 +110,9 @@ class RenewedIdentities:
                 del self._newest[name]
             self._untold += news
             self._now_ns = now_ns
-            self._outbox.do(RememberIdentities(identities=tuple(self._newest.values())))
+            # Former identities keep their key's places taken after a restart. A name's last entry counts.
+            former = set(map(encode, self._keyring.places_in_open_keys())).difference(self._newest.values())
+            self._outbox.do(RememberIdentities(identities=(*sorted(former), *self._newest.values())))
 
     def tick(self, members: Callable[[], Iterable[MemberView]], *, now_ns: int) -> None:
         """Gossip new identities, and periodically send members that show an old identity their new one."""

@@ -4,14 +4,17 @@ from __future__ import annotations
 
 import random
 
+import pytest
+
 from gossipsa.core.mesh.renewed_identities import RememberIdentities, RenewedIdentities
 from gossipsa.core.model.outbox import Outbox
 from gossipsa.identifiers import GatewayName
 from gossipsa.wire.authority import revoke
 from gossipsa.wire.codec import encode
-from gossipsa.wire.identity import MeshIdentity
+from gossipsa.wire.identity import MeshIdentity, decode_identity
 from gossipsa.wire.keyring import Keyring
 from tests.authorities import AUTHORITY, DAY_S, NOW_S, STRANGER, TRUST, identity_of, keys_of
+from tests.wire.test_enrolment_key import enrolled, refusal
 
 YEAR_S = 365 * DAY_S
 B = GatewayName("b")
@@ -86,3 +89,25 @@ def test_host_whose_clock_is_behind_learns_the_date() -> None:
     side = Side(unix_s=NOW_S - DAY_S)
     assert side.hear(later("a")) != []
     assert side.keyring.calendar.now_s >= NOW_S
+
+
+@pytest.mark.parametrize("is_renewal_seen_first", [False, True])
+def test_renewal_frees_no_place_of_an_enrolment_key_even_after_a_restart(is_renewal_seen_first: bool) -> None:
+    side, restarted = Side(), Side()
+    side.hear(*(decode_identity(enrolled(name)) for name in ("vpn-1", "vpn-2")))
+    stored = side.hear(later("vpn-1"))
+    if is_renewal_seen_first:
+        restarted.hear(later("vpn-1"))
+    restarted.hear(*map(decode_identity, stored), sender=None)
+    for keyring in (side.keyring, restarted.keyring):
+        assert keyring.identity_of(GatewayName("vpn-1")) == later("vpn-1")
+        assert refusal(keyring, enrolled("vpn-3")) == "enrolment key used up"
+
+
+def test_own_renewal_frees_no_place() -> None:
+    first = decode_identity(enrolled("vpn-1", now_s=NOW_S - 1))
+    for at_start, given in ((first, later("vpn-1")), (later("vpn-1"), first)):
+        keyring = Keyring(keys=keys_of("vpn-1"), identity=at_start, trust=TRUST, unix_s=NOW_S)
+        keyring.renew(given)
+        assert refusal(keyring, enrolled("vpn-2")) is None
+        assert refusal(keyring, enrolled("vpn-3")) == "enrolment key used up"
