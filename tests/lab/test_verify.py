@@ -69,3 +69,12 @@ def test_interfaces_and_proxy_arp(run_scenario: RunScenario) -> None:
         ("b", "10.96.1.0/24"): ("works", ""),
         ("c", "10.96.1.0/24"): ("works", ""),
     }
+
+
+@pytest.mark.long
+def test_replies_that_follow_a_service_address_are_relayed(run_scenario: RunScenario) -> None:
+    found = run_scenario("verify_cloud", timeout_s=240)
+    passed = {(standby, pool): ("works", "") for standby in "bc" for pool in (POOL, POOL_6)}
+    assert _steps(found["healthy"]) == passed
+    assert all("relayed the replies" in each["notes"][0] for each in found["healthy"]["results"])
+    assert _steps(found["faulty"]) == passed | {("c", POOL): ("not-checked", "forward-reply")}

@@ -21,6 +21,7 @@ from gossipsa.backends.kernel.xfrm.routing_messages import (
 from gossipsa.identifiers import IpAddress
 
 LOCAL_TABLE = 255
+_PROTOCOL_KERNEL = 2
 
 _SETTINGS = Path("/proc/sys/net")
 _RTM_GETNEIGH = 30
@@ -76,6 +77,16 @@ async def route_to(requests: RequestSocket, address: IpAddress) -> TableRoute | 
     """Return the route that this host uses for an address. Raises KernelError."""
     (route,) = await requests.ask([encode_route_match(address)], decode_route)
     return None if isinstance(route, NetlinkRefusal) else route
+
+
+def is_local(route: TableRoute) -> bool:
+    """True for the route that the kernel adds for one of this host's addresses.
+
+    On a host without routing rules, an IPv4 lookup reports such a route as part of the main table.
+    """
+    return route.table == LOCAL_TABLE or (
+        route.protocol == _PROTOCOL_KERNEL and route.destination.num_addresses == 1
+    )
 
 
 def decode_neighbour_state(buffer: memoryview, start: int, end: int) -> int:

@@ -27,6 +27,7 @@ class Evidence:
     standby_endpoint: Endpoint
     has_service_addresses: bool
     has_updown: bool = False
+    accepts_relay: bool = False
     replies: Replies
     sightings: Mapping[str, Sequence[Sighting]]
     """By gateway."""
@@ -64,10 +65,16 @@ def _notes(evidence: Evidence, probes: Sequence[Probe]) -> Iterator[str]:
     subject = evidence.subject
     passed = {each.address for probe in probes for _, each in evidence.seen_elsewhere(Stage.PASSED_ON, probe)}
     for address in sorted(map(str, passed)):
-        yield (
-            f"not checked: that routers send {subject.pool} to the linked address {address}, and not to its "
-            "holder's own address. The holder passed the replies on to the standby"
-        )
+        if evidence.accepts_relay:
+            yield (
+                f"not checked: that `[addresses] command` moves the route to {subject.pool} with {address}, "
+                "and rules for replies on the inner interface. That address's holder relayed the replies"
+            )
+        else:
+            yield (
+                f"not checked: that routers send {subject.pool} to the linked address {address}, and not to "
+                "its holder's own address. The holder passed the replies on to the standby"
+            )
     if not any(probe.is_large for probe in probes):
         yield f"not checked: the MTU, because {targets_text(evidence.targets)} is not a ping target"
 
@@ -81,6 +88,8 @@ def _lost(evidence: Evidence, probe: Probe) -> DrillResult:
     if probe in evidence.replies.refused:
         cause = f"{target}, or a firewall before it, refused the connection"
         return _failed(evidence, "target", cause, f"allow {pool} there, or name a port that is open")
+    if evidence.accepts_relay and (result := _lost_relayed(evidence, probe)):
+        return result
     if (reply := evidence.seen(Stage.REPLY_IN, probe)) is not None:
         return _lost_reply(evidence, probe, reply)
     if (request := evidence.seen(Stage.REQUEST_IN, probe)) is None:
@@ -90,6 +99,21 @@ def _lost(evidence: Evidence, probe: Probe) -> DrillResult:
     cause = f"{standby} decrypted the request on {request.interface}, but did not forward it"
     remedy = f"allow forwarding from and to {pool} in the firewall of {standby}, as for its own pool"
     return _of_obstacle(evidence, request, target.address) or _failed(evidence, "forward", cause, remedy)
+
+
+def _lost_relayed(evidence: Evidence, probe: Probe) -> DrillResult | None:
+    """A relayed reply arrives on another interface than a real one, so its loss proves no fault."""
+    standby, pool = evidence.subject.standby, evidence.subject.pool
+    if evidence.seen(Stage.ESP_OUT, probe) and not evidence.replies.received[probe.is_large]:
+        return None
+    for name, sighting in evidence.seen_elsewhere(Stage.PASSED_ON, probe):
+        cause = f"{name} holds {sighting.address} and relayed the reply, but {standby} did not forward it"
+        remedy = (
+            f"allow forwarding to {pool} in the firewall of {standby}, also from the interface lo, and set "
+            "net.ipv4.conf.lo.rp_filter=2 there"
+        )
+        return replace(_failed(evidence, "forward-reply", cause, remedy), outcome="not-checked")
+    return None
 
 
 def _lost_esp(evidence: Evidence, probe: Probe) -> DrillResult:
@@ -116,8 +140,8 @@ def _lost_in_network(evidence: Evidence, probe: Probe, sent: Sighting, *, outer:
         cause = f"the reply went to {name} instead of {standby}: the network does not use {announce}"
         remedy = (
             f"announce the client routes of {standby} with itself as the next hop, and let every route "
-            f"filter accept host routes in {pool}. Without a routing protocol, use a linked address "
-            "or source NAT"
+            f"filter accept host routes in {pool}. Without a routing protocol, use source NAT, or "
+            + ("let `[addresses] command` move the route" if evidence.accepts_relay else "a linked address")
         )
         return _failed(evidence, "return-route", cause, remedy)
     target = target_text(evidence.targets[probe.target])

@@ -201,7 +201,11 @@ class Drills:
             *(each for each, it in self._standbys.items() if each != name and it.can_answer),
         ]
         watch = Watch(
-            token=carry.token, address=carry.address, lifetime_s=carry.lifetime_s, links=ready.links
+            token=carry.token,
+            address=carry.address,
+            lifetime_s=carry.lifetime_s,
+            links=ready.links,
+            relay_to=name if ready.accepts_relay else "",
         )
         watching = await self._ask_all(others, watch)
         # Replies may go to any gateway, and one that does not block them would forward them unencrypted.
@@ -236,6 +240,7 @@ class Drills:
             standby_endpoint=endpoint,
             has_service_addresses=ready.has_service_addresses,
             has_updown=ready.has_updown,
+            accepts_relay=ready.accepts_relay,
             replies=replies,
             sightings={each: it.sightings for each, it in seen.items() if isinstance(it, Seen)},
         )

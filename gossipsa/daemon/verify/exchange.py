@@ -83,8 +83,7 @@ class Exchange:
             with trio.move_on_after(within_s):
                 if gateway == self._name:
                     return await self._answer(gateway, request)
-                question = AskGateway(number=key[0], topic=TOPIC, body=Secret(encode(request)))
-                await self._tell(SayToGateway(to=gateway, message=question))
+                await self._send(key[0], gateway, request)
                 return ANSWER_DECODER.decode(await answers.receive())
         except MessageDecodeError:
             # Version 0.2.0 answers in JSON that it does not know the topic.
@@ -92,6 +91,14 @@ class Exchange:
         finally:
             self._waiting.pop(key, None)
         return SILENT
+
+    async def notify(self, gateway: GatewayName, request: Request) -> None:
+        """Send a request to another gateway, and ignore its answer."""
+        await self._send(next(self._numbers), gateway, request)
+
+    async def _send(self, number: int, gateway: GatewayName, request: Request) -> None:
+        question = AskGateway(number=number, topic=TOPIC, body=Secret(encode(request)))
+        await self._tell(SayToGateway(to=gateway, message=question))
 
     async def run(self) -> None:
         """Answer other gateways until cancelled."""

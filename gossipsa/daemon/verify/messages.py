@@ -78,6 +78,15 @@ class Watch(Value, frozen=True, tag=2):
     address: IpAddress
     lifetime_s: Lifetime
     links: Links
+    relay_to: Name = ""
+    """The standby, if it accepts a `Relay`."""
+
+
+class Relay(Value, frozen=True, tag=4):
+    """Gives the standby a packet for the synthetic client that reached the holder of a service address."""
+
+    token: Token
+    packet: Annotated[bytes, Meta(max_length=2_048)]
 
 
 class Finish(Value, frozen=True, tag=3):
@@ -95,7 +104,7 @@ class Stage(IntEnum):
     REPLY_IN = 3
     ESP_OUT = 4
     PASSED_ON = 5
-    """The holder of a linked address gave a reply to the standby."""
+    """The holder of a linked address or service address gave a reply to the standby."""
 
 
 class Sighting(Value, frozen=True):
@@ -106,7 +115,7 @@ class Sighting(Value, frozen=True):
     is_large: bool
     interface: Name
     address: IpAddress
-    """The source address; for PASSED_ON the linked address."""
+    """The source address; for PASSED_ON the address that the gateway holds."""
     count: U32 = 1
     obstacle: Obstacle = Obstacle.NONE
     """On the standby, for a packet that came in: what keeps the kernel from forwarding it."""
@@ -120,6 +129,8 @@ class Ready(Value, frozen=True, tag=0):
     links: Links = ()
     has_service_addresses: bool = False
     has_updown: bool = False
+    accepts_relay: bool = False
+    """True if a program moves the standby's service addresses, and so may move the pools' routes too."""
 
 
 class Seen(Value, frozen=True, tag=1):
@@ -152,7 +163,7 @@ class Results(Value, frozen=True, tag=3):
     results: tuple[DrillResult, ...]
 
 
-Request = Run | Carry | Watch | Finish
+Request = Run | Carry | Watch | Finish | Relay
 Answer = Ready | Seen | Refusal | Results
 REQUEST_DECODER: Decoder[Request] = Decoder(Request)
 ANSWER_DECODER: Decoder[Answer] = Decoder(Answer)

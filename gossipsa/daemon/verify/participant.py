@@ -16,17 +16,18 @@ from gossipsa.backends.kernel.backend import Kernel
 from gossipsa.backends.kernel.xfrm.netlink import NETLINK_ROUTE, NETLINK_XFRM
 from gossipsa.backends.kernel.xfrm.request_socket import RequestSocket
 from gossipsa.backends.strongswan.charon_configuration import CharonConfiguration, read_charon_configuration
-from gossipsa.backends.verify.forwarding import LOCAL_TABLE, find_obstacle, route_to
+from gossipsa.backends.verify.forwarding import find_obstacle, is_local, route_to
 from gossipsa.backends.verify.janitor import Janitor
 from gossipsa.backends.verify.packets import Kind, Probe, decode_packet
 from gossipsa.backends.verify.pools import bindings, is_leasable
 from gossipsa.backends.verify.proxy_arp import answering_for
 from gossipsa.backends.verify.settings import is_host_address
-from gossipsa.backends.verify.tap import Captured, Tap, hardware_address
+from gossipsa.backends.verify.tap import Tap, hardware_address
 from gossipsa.backends.verify.tunnel import DrillKernel, Tunnel, UntestableError
 from gossipsa.core.model.effects import Report
 from gossipsa.daemon.config import Configuration
 from gossipsa.daemon.request_boundary import RequestBoundary
+from gossipsa.daemon.verify._relay import ReplyRelay, deliver
 from gossipsa.daemon.verify.messages import (
     LINKS_MAX,
     SIGHTINGS_MAX,
@@ -37,6 +38,7 @@ from gossipsa.daemon.verify.messages import (
     Objection,
     Ready,
     Refusal,
+    Relay,
     Seen,
     Sighting,
     Stage,
@@ -73,6 +75,8 @@ class _Session:
     answer: Answer = _BUSY
     """The answer to the request, and later to `Finish`."""
     sightings: dict[tuple[Stage, Probe], Sighting] = field(default_factory=dict)
+    inlet: Tap | None = None
+    """Set while this gateway is the standby and accepts relayed replies."""
     begun: trio.Event = field(default_factory=trio.Event)
     watching: trio.CancelScope = field(default_factory=trio.CancelScope)
     ended: trio.Event = field(default_factory=trio.Event)
@@ -94,8 +98,14 @@ class Participant:
     """The drills in which this gateway takes part. Each ends by itself after its lifetime."""
 
     def __init__(
-        self, kernel: Kernel, configuration: Callable[[], Configuration], *, report: Callable[[Report], None]
+        self,
+        kernel: Kernel,
+        configuration: Callable[[], Configuration],
+        *,
+        report: Callable[[Report], None],
+        open_relay: Callable[[Watch], ReplyRelay | None] = lambda _: None,
     ) -> None:
+        self._open_relay = open_relay
         self._kernel = kernel
         self._configuration = configuration
         self._report = report
@@ -119,8 +129,18 @@ class Participant:
                 self._files_s = trio.current_time()
             return self._files
 
-    async def answer(self, owner: GatewayName, request: Carry | Watch | Finish) -> Answer:
-        """Begin or end this gateway's part in a drill."""
+    async def answer(self, owner: GatewayName, request: Carry | Watch | Finish | Relay) -> Answer:
+        """Begin or end this gateway's part in a drill, or receive a relayed reply."""
+        if isinstance(request, Relay):
+            for address, session in self._sessions.items():
+                if (
+                    session.inlet
+                    and session.request.token == request.token
+                    and _is_for(request.packet, address)
+                ):
+                    with suppress(OSError):
+                        deliver(session.inlet, request.packet)
+            return Ready()
         if isinstance(request, Finish):
             for session in self._sessions.values():
                 if (session.owner, session.request.token) == (owner, request.token):
@@ -159,6 +179,10 @@ class Participant:
             RequestSocket(NETLINK_ROUTE, timeout_s=settings.answer_timeout_s) as route,
         ):
             kernel = DrillKernel(self._kernel, settings, self._janitor, xfrm=xfrm, route=route)
+            if await self._is_in_use(request.address, kernel, route):
+                return _cannot_test(
+                    f"may use {request.address} for something else", "give each gateway its own pool"
+                )
             async with (
                 aclosing(Tap(request.token, request.address)) as tap,
                 kernel.blocking(request.address, lifetime_s=request.lifetime_s),
@@ -166,24 +190,26 @@ class Participant:
                 if isinstance(request, Carry):
                     answer = await self._carry(session, request, kernel, route, tap)
                 else:
-                    await _watch(session, tap, Ready(), passed_on=await _held(request, route))
+                    links, relay = await _held(request, route), self._open_relay(request)
+                    await _watch(session, tap, Ready(), passed_on=links, relay=relay)
                     answer = _seen(session)
                 await trio.sleep(_IN_FLIGHT_S)
                 return answer
+
+    async def _is_in_use(self, address: IpAddress, kernel: DrillKernel, route: RequestSocket) -> bool:
+        """True for an address that a drill must neither block nor attract."""
+        known = await route_to(route, address)
+        return (
+            not is_host_address(address)
+            or (known is not None and is_local(known))
+            or is_leasable(await self.charon_files(), address)
+            or await kernel.has_route(address)
+        )
 
     async def _carry(
         self, session: _Session, request: Carry, kernel: DrillKernel, route: RequestSocket, tap: Tap
     ) -> Answer:
         files, address = await self.charon_files(), request.address
-        known = await route_to(route, address)
-        is_routed = known is not None and known.table == LOCAL_TABLE
-        if (
-            not is_host_address(address)
-            or is_routed
-            or is_leasable(files, address)
-            or await kernel.has_route(address)
-        ):
-            return _cannot_test(f"may use {address} for something else", "give each gateway its own pool")
         async with AsyncExitStack() as stack:
             try:
                 tunnel = self._tunnel(request, files)
@@ -202,8 +228,13 @@ class Participant:
                 links=await self._links(route, address.version),
                 has_service_addresses=bool(addresses.own or addresses.takes),
                 has_updown=bool(files.connections[request.connection].children[request.child].updown),
+                accepts_relay=addresses.has_any and self._configuration().address_means.by == "command",
             )
-            await _watch(session, tap, ready, passed_on={})
+            session.inlet = tap if ready.accepts_relay else None
+            try:
+                await _watch(session, tap, ready, passed_on={})
+            finally:
+                session.inlet = None
             if not await kernel.has_route(address):
                 # A daemon deletes unneeded client routes once, shortly after its start.
                 return _BUSY
@@ -257,41 +288,52 @@ async def _held(request: Watch, route: RequestSocket) -> dict[str, Link]:
     return {
         socket.if_indextoname(found.interface): link
         for link in request.links
-        if (found := await route_to(route, link.address)) is not None and found.table == LOCAL_TABLE
+        if (found := await route_to(route, link.address)) is not None and is_local(found)
     }
 
 
-async def _watch(session: _Session, tap: Tap, ready: Ready, *, passed_on: Mapping[str, Link]) -> None:
+async def _watch(
+    session: _Session,
+    tap: Tap,
+    ready: Ready,
+    *,
+    passed_on: Mapping[str, Link],
+    relay: ReplyRelay | None = None,
+) -> None:
     """Record the drill's packets until the session ends.
 
     Args:
         passed_on: a drill cannot move a linked address, because real clients depend on it. So its holder
             gives what arrives for the synthetic client to the standby, which would have received it.
+        relay: does the same for a service address.
     """
     session.answer = ready
     session.begun.set()
     with session.watching:
         while True:
             captured = await tap.receive()
-            link = None if captured.is_outgoing else passed_on.get(captured.interface)
-            if link is not None and _is_for(captured, session.request.address):
-                with suppress(OSError):
-                    tap.pass_on(captured, link.hardware)
-            else:
-                link = None
+            held: IpAddress | None = None
+            if not captured.is_outgoing and _is_for(captured.data, session.request.address):
+                if link := passed_on.get(captured.interface):
+                    held = link.address
+                    with suppress(OSError):
+                        tap.pass_on(captured, link.hardware)
+                elif relay is not None:
+                    held = relay.address
+                    await relay.send(captured.data)
             packet = decode_packet(captured.data, session.request.token)
             if packet is None or (stage := _STAGES.get((packet.kind, captured.is_outgoing))) is None:
                 continue
             is_esp = packet.kind is Kind.ESP
             probe = Probe(0, len(captured.data) > _LARGE_ESP_BYTES) if is_esp else packet.probe
-            if link is None:
+            if held is None:
                 session.note(stage, probe, captured.interface, packet.source)
             else:
-                session.note(Stage.PASSED_ON, probe, captured.interface, link.address)
+                session.note(Stage.PASSED_ON, probe, captured.interface, held)
 
 
-def _is_for(captured: Captured, address: IpAddress) -> bool:
-    return captured.data.startswith(address.packed, 16 if address.version == 4 else 24)
+def _is_for(packet: bytes, address: IpAddress) -> bool:
+    return packet.startswith(address.packed, 16 if address.version == 4 else 24)
 
 
 async def _find_obstacles(session: _Session, request: Carry, route: RequestSocket) -> None:

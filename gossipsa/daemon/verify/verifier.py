@@ -5,6 +5,7 @@ from __future__ import annotations
 import dataclasses
 import random
 from collections.abc import Awaitable, Callable, Iterator, Sequence
+from functools import partial
 
 import trio
 from msgspec.structs import replace
@@ -18,6 +19,7 @@ from gossipsa.core.model.effects import Report
 from gossipsa.core.model.inputs import Input
 from gossipsa.daemon.config import Configuration
 from gossipsa.daemon.request_boundary import RequestBoundary
+from gossipsa.daemon.verify._relay import open_relay
 from gossipsa.daemon.verify.drills import RUN_S, Drills, Standby
 from gossipsa.daemon.verify.exchange import TOO_OLD, Exchange
 from gossipsa.daemon.verify.messages import Answer, Objection, Refusal, Request, Results, Run
@@ -58,8 +60,10 @@ class Verifier:
         self._configuration = configuration
         self._is_busy = is_busy
         self._report = report
-        self._participant = Participant(kernel, configuration, report=report)
         self._exchange = Exchange(inspection.name, answer=self._answer, tell=tell, report=report)
+        self._participant = Participant(
+            kernel, configuration, report=report, open_relay=partial(open_relay, inspection, self._exchange)
+        )
         self.hear = self._exchange.hear
         self._running = trio.Lock()
         self._results: Sequence[DrillResult] = ()

@@ -102,7 +102,7 @@ def _seen(stage, interface="wan", *, probe=SMALL, address=CLIENT, obstacle=Obsta
     )
 
 
-def _diagnose(standby, *, owner=(), answered=(), has_updown=False):
+def _diagnose(standby, *, owner=(), answered=(), has_updown=False, accepts_relay=False):
     return diagnose(
         Evidence(
             subject=DrillResult(owner="a", standby="b", pool="10.99.1.0/24"),
@@ -111,6 +111,7 @@ def _diagnose(standby, *, owner=(), answered=(), has_updown=False):
             standby_endpoint=Endpoint(ip_address("192.0.2.20"), 4500),
             has_service_addresses=False,
             has_updown=has_updown,
+            accepts_relay=accepts_relay,
             replies=Replies(answered=set(answered), received=Counter(each.is_large for each in answered)),
             sightings={"b": standby, "a": owner},
         )
@@ -147,6 +148,16 @@ def test_the_last_sighting_names_the_step(standby, owner, outcome, step):
 def test_a_firewall_that_a_script_opens_is_not_blamed():
     assert _diagnose(DECRYPTED, has_updown=True).outcome == "not-checked"
     assert _diagnose(FORWARDED, has_updown=True).outcome == "failed"
+
+
+def test_a_relayed_reply_leaves_a_note_and_its_loss_blames_no_gateway():
+    relayed = {"owner": [_seen(Stage.PASSED_ON)], "accepts_relay": True}
+    (note,) = _diagnose([*FORWARDED, REPLY], answered=[SMALL, LARGE], **relayed).notes
+    assert "not checked: that `[addresses] command` moves the route" in note
+    assert _diagnose([*FORWARDED, REPLY], **relayed).outcome == "not-checked"
+    astray = _diagnose(FORWARDED, owner=[REPLY], accepts_relay=True)
+    assert astray.verdict == "failed at return-route"
+    assert "linked" not in astray.remedy
 
 
 sightings = st.lists(
