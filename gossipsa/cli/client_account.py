@@ -45,8 +45,8 @@ def headline(client: FoundClient) -> str:
     return f"{name} was last served by {client.owner}, which does not answer"
 
 
-def particulars(client: FoundClient) -> Iterator[tuple[str, str]]:
-    """The client's details, each with a label."""
+def particulars(client: FoundClient, *, with_values: bool = True) -> Iterator[tuple[str, str]]:
+    """The client's details, each with a label. Attachments' values are for root only."""
     status = client.status
     if status is None:
         rows = [("Addresses", ", ".join(client.names[1:]))]
@@ -58,7 +58,7 @@ def particulars(client: FoundClient) -> Iterator[tuple[str, str]]:
             ("IKE SPIs", status.ike_spis),
         ]
     rows.append(("Client ID", client.client))
-    rows += [("Attachment", _attachment_text(each)) for each in client.attachments]
+    rows += [("Attachment", _attachment_text(each, with_value=with_values)) for each in client.attachments]
     rows += [
         ("Replica", f"{copy.gateway}: {'ready to take over' if copy.usable else copy.because}")
         for copy in client.copies
@@ -66,10 +66,10 @@ def particulars(client: FoundClient) -> Iterator[tuple[str, str]]:
     yield from ((label, text) for label, text in rows if text)
 
 
-def _attachment_text(attachment: AttachmentStatus) -> str:
+def _attachment_text(attachment: AttachmentStatus, *, with_value: bool) -> str:
     """The name and size of an attachment, and the start of its value as text or else in hexadecimal."""
     head = f"{attachment.name} ({plural(attachment.size_bytes, 'byte')})"
-    if not attachment.value:
+    if not (with_value and attachment.value):
         return head
     text = attachment.value.decode(errors="surrogateescape")
     if not text.isprintable():

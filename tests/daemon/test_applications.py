@@ -13,8 +13,10 @@ import trio
 from trio.to_thread import run_sync
 
 from gossipsa import api
+from gossipsa.cli.asking import ask
 from gossipsa.cli.client_account import particulars
 from gossipsa.cli.explain import find
+from gossipsa.cli.web.watch import MeshWatch
 from gossipsa.daemon import applications
 from gossipsa.daemon.owned_clients import OwnedClients
 from tests.daemon.test_three_gateways import CLIENTS, running_mesh, until
@@ -89,6 +91,9 @@ async def test_attachments_are_set_watched_explained_and_bounded(
         (found,), _ = await run_sync(find, mesh.hosts[1].files.configuration, client.id)
         assert ("Attachment", "a (4 bytes): 0x1b5b324a") in list(particulars(found))
         assert found.without_attachments == ()
+        page = MeshWatch(partial(ask, mesh.hosts[1].files.configuration))
+        (shown,) = (await run_sync(page.explain, client.id))["clients"]
+        assert ("Attachment", "a (4 bytes)") in shown["particulars"]
 
         with pytest.raises(api.AttachmentError, match="has 1025 bytes, but the limit is 1024"):
             owner.attach(client, "b", bytes(1025))

@@ -35,7 +35,7 @@ class Line(msgspec.Struct, frozen=True, array_like=True):
 
 
 class Last(msgspec.Struct, frozen=True, array_like=True):
-    """The most recent failure of a gateway."""
+    """The result of a failover or a planned move."""
 
     time: float
     """Unix seconds."""
@@ -88,6 +88,8 @@ class Outlook(msgspec.Struct, frozen=True, kw_only=True):
     """The health summary from which `level`, `title` and `lines` are derived."""
     drills: tuple[DrillResult, ...] = ()
     """The latest failover drills of all gateways."""
+    results: tuple[Last, ...] = ()
+    """The recent failovers and planned moves, with the times at which they ended, oldest first."""
 
 
 def look_out(
@@ -98,6 +100,8 @@ def look_out(
     films: Sequence[Film],
     now: float,
     not_asked: int = 0,
+    moves: Iterable[Last] = (),
+    total: int = 0,
 ) -> Outlook:
     """Combine the gateways' reports.
 
@@ -106,15 +110,22 @@ def look_out(
         silent: gateways that did not answer, or are too old to be asked.
         now: unused; accepted for existing callers.
         not_asked: how many gateways were skipped, because the mesh is too large to ask all.
+        moves: the results of planned moves.
+        total: see `assess`.
     """
     own = statuses[0]
     reports = tuple(unserved)
     # Without any report, the daemon is too old for that query, and the statuses have to do.
     health = assess(
-        own, others=statuses[1:], unserved=reports or None, unchecked=_unchecked(own, silent, not_asked)
+        own,
+        others=statuses[1:],
+        unserved=reports or None,
+        unchecked=_unchecked(own, silent, not_asked),
+        total=total,
     )
     latest = {film.gateway: film for film in films}
     vetoed = {name for name, film in latest.items() if film.is_vetoed}
+    failovers = [Last(film.begins + film.length_s, _describe_last(film).text) for film in films]
     return Outlook(
         gateway=own.name,
         mesh=own.identity.mesh,
@@ -127,6 +138,7 @@ def look_out(
         addresses=_addresses(statuses),
         health=health,
         drills=tuple(drill for status in statuses for drill in status.drills),
+        results=tuple(sorted((*failovers, *moves), key=lambda result: result.time)),
     )
 
 
@@ -161,6 +173,8 @@ def _describe_last(film: Film) -> Last:
         text = f"{film.gateway} was declared dead, and {film.served} of {clients} failed over"
         if ends:
             text += f" within {max(ends):.1f} s ({where})"
+        if film.untold:
+            text += "; further clients were not recorded"
     return Last(film.begins, plain(text))
 
 

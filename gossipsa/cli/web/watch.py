@@ -6,6 +6,7 @@ import threading
 import time
 from collections import deque
 from collections.abc import Callable
+from contextlib import suppress
 from functools import partial
 from typing import Any, Generic, TypeVar
 
@@ -17,9 +18,13 @@ from gossipsa.cli.event_stream import EventStream
 from gossipsa.cli.found_client import put_together
 from gossipsa.cli.mesh_answers import MeshAnswers
 from gossipsa.cli.times import now_s
+from gossipsa.cli.web._client_total import ClientTotal
+from gossipsa.cli.web._moves import Moves
+from gossipsa.cli.web._routine import is_routine
 from gossipsa.cli.web.films import Film, make_films
 from gossipsa.cli.web.history import History, Sample, sample_of
 from gossipsa.cli.web.outlook import Outlook, look_out
+from gossipsa.daemon._event_details import detail_in_words
 from gossipsa.daemon.admin_client import DaemonRefusedError
 from gossipsa.daemon.event_levels import level_of
 from gossipsa.errors import GossipsaError
@@ -53,6 +58,8 @@ class PageEvent(msgspec.Struct, frozen=True, kw_only=True):
     takeover: str = ""
     gateway: str = ""
     """The other gateway that the event is about."""
+    routine: bool = False
+    """True for protocol details, which the page hides by default."""
 
 
 class ClientRow(msgspec.Struct, frozen=True, array_like=True):
@@ -113,6 +120,8 @@ class MeshWatch:
         self._events: deque[PageEvent] = deque(maxlen=_EVENTS_KEPT)
         self._news = _Kept(self._hear_news)
         self._number = 0
+        self._moves = Moves()
+        self._total = ClientTotal()
 
     def outlook(self) -> Outlook:
         """The health summary and the gateways."""
@@ -141,10 +150,17 @@ class MeshWatch:
         clients = [
             {
                 "headline": plain(headline(client)),
-                "particulars": [(label, plain(each)) for label, each in particulars(client)],
+                "particulars": [
+                    (label, plain(each)) for label, each in particulars(client, with_values=False)
+                ],
                 "prospects": [(plain(each.text), each.is_warning) for each in prospects(client)],
                 "history": [
-                    (each.time, each.own, plain(phrase(each.event, each.gateway)), plain(each.detail))
+                    (
+                        each.time,
+                        each.own,
+                        plain(phrase(each.event, each.gateway)),
+                        plain(detail_in_words(each.event, each.detail)),
+                    )
                     for each in client.history
                 ],
             }
@@ -173,13 +189,18 @@ class MeshWatch:
         if seen != self._seen or now_s() - self._filmed < _OLD_S:
             self._seen = seen
             self._films.expire()
+        with suppress(DaemonRefusedError):
+            self._news.get()
+        reports = [msgspec.convert(answer, Unserved) for answer in unserved]
         return look_out(
             statuses,
             silent=(*answers.silent, *answers.older),
-            unserved=[msgspec.convert(answer, Unserved) for answer in unserved],
+            unserved=reports,
             films=self.films(),
             now=now_s(),
             not_asked=answers.not_asked,
+            moves=self._moves.results(),
+            total=self._total.update(statuses, reports, now_s=time.monotonic()),
         )
 
     def _make_films(self) -> tuple[Film, ...]:
@@ -200,11 +221,13 @@ class MeshWatch:
         """Fetch new events. Routine events about single clients are skipped, as there may be thousands."""
         news, _ = self._stream.more()
         for unix_s, event in news:
+            self._moves.note(unix_s, event)
             level = _LEVELS.get(level_of(event.event), "info")
             if event.client and level == "info":
                 continue
             self._number += 1
             text = phrase(event.event, event.gateway)
+            detail = detail_in_words(event.event, event.detail)
             self._events.append(
                 PageEvent(
                     number=self._number,
@@ -212,10 +235,11 @@ class MeshWatch:
                     level=level,
                     own=event.own,
                     event=event.event,
-                    text=plain(f"{text} ({event.detail})" if event.detail else text),
+                    text=plain(f"{text} ({detail})" if detail else text),
                     client=plain(event.identity or event.client[:12]),
                     takeover=event.takeover,
                     gateway=event.gateway,
+                    routine=is_routine(event, level),
                 )
             )
         return True

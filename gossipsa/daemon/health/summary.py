@@ -96,6 +96,7 @@ def assess(
     unserved: Iterable[Unserved] | None = None,
     findings: Iterable[Finding] | None = None,
     unchecked: Iterable[Reason] = (),
+    total: int = 0,
 ) -> Health:
     """The health summary of one gateway, or of the mesh.
 
@@ -105,6 +106,7 @@ def assess(
         unserved: all gateways' reports about the clients of dead gateways; None if they were not asked.
         findings: fresh results of `gossipsa doctor`. They replace the older ones in the statuses.
         unchecked: what the caller could not check: see `not_checked_reason`.
+        total: the clients to count in the summary line, if some are between two gateways.
     """
     statuses = () if status is None else (status, *(others or ()))
     if findings is None:
@@ -130,7 +132,7 @@ def assess(
         unprotected=sum(unprotected for _, unprotected in counts),
         reasons=reasons,
     )
-    return replace(health, summary=_summary(health, status))
+    return replace(health, summary=_summary(health, status, max(total, health.clients)))
 
 
 def status_reasons(
@@ -231,7 +233,7 @@ def _state(reasons: Iterable[Reason]) -> State:
     return State.DEGRADED if Severity.DEGRADED in severities else State.HEALTHY
 
 
-def _summary(health: Health, status: GatewayStatus | None) -> str:
+def _summary(health: Health, status: GatewayStatus | None, total: int) -> str:
     conditions = dict.fromkeys(each.condition for each in health.reasons)
     if health.unprotected:
         # The client counts in the summary line already show this.
@@ -242,22 +244,19 @@ def _summary(health: Health, status: GatewayStatus | None) -> str:
     else:
         has_left = sum(not member.is_expected for member in peers(status))
         up = f"{health.gateways_up} of {plural(health.gateways, 'gateway')} up"
-        counts = [f"{up} ({has_left} stopped or removed)" if has_left else up, _clients(health)]
+        counts = [f"{up} ({has_left} stopped or removed)" if has_left else up, _clients(health, total)]
         parts = [*parts, *counts] if health.state is State.CRITICAL else [*counts, *parts]
     if warnings := sum(each.severity is Severity.WARNING for each in health.reasons):
         parts.append(plural(warnings, "warning"))
     return f"{health.state.capitalize()}: {', '.join(parts)}"
 
 
-def _clients(health: Health) -> str:
-    total = health.clients
+def _clients(health: Health, total: int) -> str:
     noun = f"{'local ' if health.scope == 'gateway' else ''}{form_for(total, 'client')}"
     if not total:
         return f"no {noun}"
     if health.unprotected:
         return f"{health.unprotected} of {total} {noun} unprotected"
-    if health.protected < total:
-        return (
-            f"{health.protected} of {total} {noun} protected ({total - health.protected} not confirmed yet)"
-        )
-    return f"{total} of {total} {noun} protected"
+    unconfirmed = health.clients - health.protected
+    note = f" ({unconfirmed} not confirmed yet)" if unconfirmed else ""
+    return f"{health.protected} of {total} {noun} protected{note}"

@@ -209,6 +209,13 @@ class ToldMesh:
                     identity=HOSTILE,
                 ),
                 Happening(number=4, ago_s=44.0, event="client-activated", own=name, client="01" * 16),
+                Happening(
+                    number=5,
+                    ago_s=43.0,
+                    event="replicas-chosen",
+                    own=name,
+                    detail="replicas changed for 9 shards; now: dublin",
+                ),
             ]
         return events
 

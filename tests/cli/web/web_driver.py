@@ -37,8 +37,11 @@ class Browser:
         self._session = f"/session/{session['sessionId']}"
 
     def open(self, address: str, *, width: int, height: int) -> None:
-        self._ask("POST", f"{self._session}/window/rect", {"width": width, "height": height})
+        self.resize(width=width, height=height)
         self._ask("POST", f"{self._session}/url", {"url": address})
+
+    def resize(self, *, width: int, height: int) -> None:
+        self._ask("POST", f"{self._session}/window/rect", {"width": width, "height": height})
 
     def run(self, script: str, *arguments: object) -> Any:
         """Runs a function body in the page, and returns what that returns."""

@@ -3,19 +3,21 @@ import { $, clock, get, keepList, row, write } from "./dom.js";
 
 const SHOWN = 200;
 const TOGETHER_S = 5;
-const ROUTINE = new Set(["stalled"]); // Frequent on a busy host, and harmless.
 const FILTERS = {
-  notable: (group) => !ROUTINE.has(group.event),
-  warnings: (group) => group.level !== "info",
+  notable: (group) => !group.routine,
+  warnings: (group) => ["warning", "problem"].includes(group.level),
   all: () => true,
 };
 
-let groups = []; // Newest first.
+const newestFirst = (a, b) => b.time - a.time;
+
+let groups = [];
+let results = [];
 let lastNumber = 0;
 
 function belongsTo(group, event) {
   if (["event", "gateway", "client", "takeover"].some((key) => group[key] !== event[key])) return false;
-  if (ROUTINE.has(event.event)) return true;
+  if (event.event === "stalled") return true; // Frequent on a busy host, with a different delay each time.
   const isSameText = group.text === event.text;
   if (group.reporters.has(event.own)) return isSameText && event.level !== "info";
   return isSameText && (event.level !== "info" || Math.abs(event.time - group.time) <= TOGETHER_S);
@@ -30,12 +32,22 @@ export async function loadEvents() {
     Object.assign(group, { text: event.text, time: Math.max(group.time, event.time), count: group.count + 1 });
     group.reporters.add(event.own);
   }
-  groups = groups.sort((a, b) => b.time - a.time).slice(0, SHOWN);
+  // Protocol details must not push the other events out.
+  groups.sort(newestFirst);
+  groups = [true, false].flatMap((routine) => groups.filter((group) => group.routine === routine).slice(0, SHOWN));
   if (news.length) showEvents();
 }
 
+// Each failover and planned move gets a row with its result.
+export function showResults(found) {
+  results = found.map(([time, text], index) => (
+    { number: `result ${index}`, time, text, level: "result", client: "", reporters: new Set(), count: 0 }));
+  showEvents();
+}
+
 function showEvents() {
-  keepList($("events"), groups.filter(FILTERS[$("events-filter").value]), (group) => String(group.number),
+  const shown = [...results, ...groups].filter(FILTERS[$("events-filter").value]).sort(newestFirst);
+  keepList($("events"), shown, (group) => String(group.number),
     () => row([["", "nowrap"], ["", "what"], [""], ["", "quiet"]]),
     (line, group) => {
       const repeats = group.count > group.reporters.size ? ` (${group.count} times since ${clock(group.first)})` : "";

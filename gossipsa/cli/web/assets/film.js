@@ -12,6 +12,7 @@ export class Film {
     $("film-choice").addEventListener("change", () => this.choose($("film-choice").value));
     $("film-time").addEventListener("input", () => { this.stop(); this.seek($("film-time").value / 1000); });
     $("film-play").addEventListener("click", () => (this.playing ? this.stop() : this.play()));
+    $("film").addEventListener("toggle", () => { this.stop(); if ($("film").open && !isCalm.matches) this.play(); });
     new ResizeObserver(() => this.draw()).observe($("film-picture"));
     matchMedia("(prefers-color-scheme: dark)").addEventListener("change", () => this.draw());
   }
@@ -34,7 +35,7 @@ export class Film {
     const isNew = film.takeover !== this.film?.takeover;
     const hasGrown = JSON.stringify(film.clients.length + film.moments.length) + film.length_s !== this.size;
     if (isNew || hasGrown) this.load(film, isNew);
-    if (isNew && isPlayed && before !== undefined && !isCalm.matches) this.play();
+    if (isNew && isPlayed && $("film").open && !this.playing && !isCalm.matches) this.play();
   }
 
   choose(takeover) {
@@ -94,7 +95,7 @@ export class Film {
     for (const client of this.film.clients) counts[this.state(client)]++;
     const parts = [
       `${this.film.gateway}: ${counts.served} of ${this.film.clients.length} clients taken over`,
-      counts.called && `${counts.called} redirected`, counts.waiting && `${counts.waiting} waiting`,
+      counts.called && `${counts.called} contacted`, counts.waiting && `${counts.waiting} waiting`,
       counts.held && `${counts.held} failed`,
       this.film.untold && `${this.film.untold} more not recorded`,
     ];

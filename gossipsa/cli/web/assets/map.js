@@ -26,7 +26,8 @@ function selected() {
 
 function update() {
   if (!gateways.length) return;
-  const fitsInRow = $("map").clientWidth / gateways.length >= CARD_WIDTH_MIN;
+  // The map itself is narrower while it is a column, so measure the line above it.
+  const fitsInRow = $("map-says").clientWidth / gateways.length >= CARD_WIDTH_MIN;
   $("map").dataset.layout = gateways.length > ARROWS_MAX ? "grid" : fitsInRow ? "row" : "column";
   const failing = selected();
   cards.clear();

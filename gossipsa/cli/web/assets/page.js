@@ -1,7 +1,7 @@
 // The web page: polls the server, and shows the health summary, the round-trip times and the playground's buttons.
 import { loadClients } from "./clients.js";
 import { $, clock, duration, get, keepList, make, row, serverNow, write, writeWithCode } from "./dom.js";
-import { loadEvents } from "./events.js";
+import { loadEvents, showResults } from "./events.js";
 import { Film } from "./film.js";
 import { loadHistory } from "./graphs.js";
 import { showMap } from "./map.js";
@@ -60,8 +60,13 @@ function showOutlook() {
     () => row([[""], [""], [""], [""]]),
     (line, client) => [client.identity || client.client.slice(0, 12), client.remote, client.owner,
       client.detail || WHY[client.why] || client.why].forEach((text, index) => write(line.children[index], text)));
-  const [time, text] = outlook.last ?? [];
-  write($("last"), text ? `Last failure, ${duration(Math.max(0, serverNow() - time))} ago: ${text}.` : "");
+  const [time, text] = outlook.results.at(-1) ?? [];
+  $("result").hidden = !text;
+  if (text) {
+    write($("last"), `${text}.`);
+    write($("last-age"), `${duration(Math.max(0, serverNow() - time))} ago`);
+  }
+  showResults(outlook.results);
   showMap(outlook, showActions);
   showPaths(outlook.gateways);
   showDrills(outlook.drills);
@@ -120,11 +125,29 @@ function showPaths(gateways) {
 
 // The playground: buttons that kill, pause or disconnect a gateway of a demo
 
+const ACTIONS = {
+  Kill: "A power cut. The standbys detect it and take over.",
+  Reboot: "The gateway first moves its clients away, then restarts as a standby.",
+  Pause: "The gateway freezes, like a stalled virtual machine, until you resume it.",
+  "Cut off": "A pulled cable. The gateway runs, but reaches neither gateways nor clients.",
+  Partition: "The gateway reaches all clients, but only those gateways that you also partitioned.",
+};
+
 let actions = null;
+
+function explainActions() {
+  const offered = Object.values(actions ?? {}).flat();
+  $("actions-help").hidden = actions === null;
+  keepList($("actions-help"), Object.keys(ACTIONS).filter((action) => offered.includes(action)), (action) => action, (action) => {
+    const entry = make("div");
+    entry.append(make("dt", `${action}:`), make("dd", ACTIONS[action]));
+    return entry;
+  });
+}
 
 function showActions(place, gateway) {
   keepList(place, actions?.[gateway] ?? [], (action) => action, (action) => {
-    const button = make("button", action, { type: "button" });
+    const button = make("button", action, { type: "button", title: ACTIONS[action] ?? "" });
     button.setAttribute("aria-label", `${action}: ${gateway}`);
     button.addEventListener("click", () => act(action, gateway));
     return button;
@@ -135,7 +158,7 @@ async function act(action, gateway) {
   write($("playground-says"), `${action}: ${gateway} …`);
   try {
     const response = await fetch("playground", { method: "POST", body: JSON.stringify({ action, gateway }) });
-    write($("playground-says"), response.ok ? `${action}: ${gateway}. Done.` : (await response.json()).error);
+    write($("playground-says"), response.ok ? `${action}: ${gateway}. ${ACTIONS[action] ?? "Done."}` : (await response.json()).error);
   } catch (error) {
     write($("playground-says"), `▲ ${action} failed: ${error.message}`);
   }
@@ -145,8 +168,9 @@ async function act(action, gateway) {
 async function loadActions() {
   actions = await get("playground").catch(() => actions);
   $("playground-says").hidden = actions === null;
+  explainActions();
   if (actions && !$("playground-says").textContent) {
-    write($("playground-says"), "This is a demo mesh. Kill or pause a gateway, and watch its clients fail over.");
+    write($("playground-says"), "This is a demo mesh. Use a gateway's buttons, and watch its clients move.");
   }
   if (outlook) showMap(outlook, showActions);
 }
