@@ -74,11 +74,12 @@ HELP = {
     ),
     "demo": _help(
         "The demo starts real gossipsa daemons and simulated clients on loopback, kills one gateway, and "
-        "checks that its clients fail over. It touches no configuration and no running daemon. The exit "
-        "status is 1 if a check fails.",
+        "checks that its clients fail over. Then it moves a service address between two gateways, by a "
+        "reboot and by a power cut. It touches no configuration and no running daemon. The exit status is 1 "
+        "if a check fails.",
         ("Run the demo in the terminal", "gossipsa demo"),
         ("Also save a picture of the failover", "gossipsa demo --out ."),
-        ("Kill and pause gateways yourself, in a browser", "gossipsa demo --web"),
+        ("Kill and reboot gateways yourself, in a browser", "gossipsa demo --web"),
     ),
     "init": _help(
         "Inspects this host and its strongSwan configuration, writes the settings of gossipsa and charon, "

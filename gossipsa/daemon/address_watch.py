@@ -9,6 +9,7 @@ import trio
 
 from gossipsa.backends.ike_daemon import IkeDaemon
 from gossipsa.backends.kernel._repair import Repair
+from gossipsa.backends.kernel.backend import Kernel
 from gossipsa.core.model.effects import AddressEffect
 from gossipsa.core.model.ike_addresses import IkeAddresses
 from gossipsa.core.model.inputs import (
@@ -36,6 +37,7 @@ class AddressWatch:
     Args:
         tell: passes an input to the core; may block.
         flows_written, guards, keep: see `AddressHolder`.
+        kernel: needed only if it is the in-memory kernel, which holds service addresses itself.
     """
 
     def __init__(
@@ -48,7 +50,9 @@ class AddressWatch:
         flows_written: Callable[[list[IpAddress]], Awaitable[None]] | None = None,
         guards: MoveGuards | None = None,
         keep: Callable[[Repair], Awaitable[None]] | None = None,
+        kernel: Kernel | None = None,
     ) -> None:
+        self._kernel = kernel
         self._keep = keep
         self._guards = guards
         self._flows_written = flows_written
@@ -75,8 +79,9 @@ class AddressWatch:
         Raises:
             KernelError: changes of the host's addresses cannot be followed.
         """
-        if self._configuration.gateway.addresses.has_any and self._configuration.xfrm is not None:
-            self._holder = self._open_holder(self._configuration)
+        if self._configuration.gateway.addresses.has_any:
+            open_holder = self._open_holder if self._configuration.xfrm else self._open_memory_holder
+            self._holder = open_holder(self._configuration)
             nursery.start_soon(self._holder.run)
         if self._configuration.xfrm is not None:
             await nursery.start(follow_host_addresses, self._tell)
@@ -103,6 +108,21 @@ class AddressWatch:
         except ValueError as error:
             raise CallerError(str(error)) from None
         await self._tell(request)
+
+    def _open_memory_holder(self, configuration: Configuration) -> AddressHolder:
+        from gossipsa.backends.addresses._memory import MemoryBackend  # noqa: PLC0415
+        from gossipsa.backends.kernel.memory import MemoryKernel  # noqa: PLC0415
+
+        assert isinstance(self._kernel, MemoryKernel)
+        backend = MemoryBackend(self._kernel, configuration.address_means)
+        return AddressHolder(
+            backend,
+            settings=configuration.gateway.addresses,
+            listed=backend.listed,
+            fixed=frozenset,
+            tell=self._tell,
+            keep=self._keep,
+        )
 
     def _open_holder(self, configuration: Configuration) -> AddressHolder:
         # Imported late: these modules load pyroute2, which the in-memory kernel does not need.

@@ -241,11 +241,7 @@ def load_configuration(file: Path) -> Configuration:
     _refuse_unused(kernel, 'backend = "xfrm"')
 
     addresses = top.take_table("addresses")
-    service_addresses = _take_service_addresses(addresses)
-    if service_addresses.has_any and is_memory:
-        raise addresses.error(
-            "", 'service addresses need [kernel] backend = "xfrm"; remove `own` and `takes`'
-        )
+    service_addresses = _take_service_addresses(addresses, _DemoAddresses if is_memory else AddressSettings)
     address_means = addresses.take_settings(
         AddressBackendSettings(),
         exclude=frozenset({"by", "command", "linked", "nat"}),
@@ -254,6 +250,12 @@ def load_configuration(file: Path) -> Configuration:
         by=addresses.take_choice("by", KINDS, "lan"),
         command=addresses.take_texts("command"),
     )
+    if is_memory and (
+        address_means.companions or (service_addresses.has_any and address_means.by == "route")
+    ):
+        raise addresses.error(
+            "", '`linked`, `nat` and by = "route" need [kernel] backend = "xfrm"; remove them'
+        )
     settings = _take_gateway(
         gateway,
         mesh_endpoint=advertise,
@@ -407,10 +409,17 @@ def _take_gateway(
         raise ConfigurationError(f"{table.file}: {key}: {error.complaint}") from None
 
 
-def _take_service_addresses(table: ConfigTable) -> AddressSettings:
+class _DemoAddresses(AddressSettings, frozen=True):
+    """The in-memory kernel's clients may be on the same host."""
+
+    def _is_reachable(self, address: IpAddress) -> bool:
+        return address.is_loopback or super()._is_reachable(address)
+
+
+def _take_service_addresses(table: ConfigTable, kind: type[AddressSettings]) -> AddressSettings:
     own, takes = table.take_addresses("own", ()), table.take_networks("takes")
     with table.checking():
-        return AddressSettings(own=own, takes=takes)
+        return kind(own=own, takes=takes)
 
 
 def _take_swim(top: ConfigTable) -> SwimSettings:

@@ -201,6 +201,7 @@ class Service:
             flows_written=self._flows.written,
             guards=self._move_guards,
             keep=partial(self._upkeep.keep, "service addresses"),
+            kernel=kernel,
         )
         self._guards = NetworkGuards(
             keyring.name,

@@ -2,17 +2,18 @@
 
 One UDP socket stands in for the gateway's port 4500. A datagram that starts with four zero bytes is IKE (RFC
 3948 section 2.2), and one of a single byte is a NAT keepalive. Anything else is ESP, whose payload is
-decrypted and echoed through the opposite SA.
+decrypted and echoed through the opposite SA. Each service address has another such socket.
 """
 
 from __future__ import annotations
 
 import errno
+import math
 import os
 import socket
 from collections import deque
 from collections.abc import AsyncIterator, Sequence
-from contextlib import asynccontextmanager
+from contextlib import asynccontextmanager, suppress
 from functools import lru_cache
 from ipaddress import ip_address
 from socket import AF_INET, AF_INET6, SOCK_DGRAM
@@ -37,7 +38,7 @@ from gossipsa.backends.kernel.backend import (
 )
 from gossipsa.backends.kernel.memory_sad import InboundDrop, MemorySad, OpenedPacket
 from gossipsa.errors import KernelError
-from gossipsa.identifiers import Endpoint
+from gossipsa.identifiers import Endpoint, IpAddress
 from gossipsa.ipsec.traffic_selector import Network
 
 _NON_ESP_MARKER = bytes(4)
@@ -97,6 +98,9 @@ class MemoryKernel:
         self.counters = MemoryKernelCounters(inbound_drops=dict.fromkeys(InboundDrop, 0))
         self.local = Endpoint(settings.listen.address, udp.getsockname()[1])
         self._udp = udp
+        self._floating: dict[IpAddress, socket.socket] = {}
+        """The sockets of service addresses. Closed ones stay, so that sending from them fails."""
+        self._send_added, self._added = trio.open_memory_channel[tuple[socket.socket, Endpoint]](math.inf)
         self._send_limit, self._limits = trio.open_memory_channel[SaExpireEvent](settings.limit_events_max)
         self._send_ike, self._ike_messages = trio.open_memory_channel[IkeDatagram](settings.ike_messages_max)
 
@@ -208,9 +212,9 @@ class MemoryKernel:
         return self._limits
 
     async def send_ike(self, *, source: Endpoint, destination: Endpoint, data: bytes) -> None:
-        """Send from this kernel's only socket, ignoring the port of `source`. Raises KernelError."""
+        """Send from the socket of a service address, or else from the main socket. Raises KernelError."""
         try:
-            self._send(_NON_ESP_MARKER + data, destination)
+            self._send(_NON_ESP_MARKER + data, source, destination)
         except OSError as error:
             raise KernelError(
                 f"cannot send IKE from {source} to {destination}: {error.strerror}",
@@ -220,44 +224,79 @@ class MemoryKernel:
     def ike_messages(self) -> trio.MemoryReceiveChannel[IkeDatagram]:
         return self._ike_messages
 
+    def add_address(self, address: IpAddress) -> None:
+        """Serve a service address, which must be local to the host. Raises KernelError.
+
+        Linux delivers to the socket that was bound last. Among daemons on one host, binding therefore has the
+        effect of a gratuitous ARP.
+        """
+        self.remove_address(address)
+        local = Endpoint(address, self.local.port)
+        self._floating[address] = udp = _bound_socket(local, is_shared=True)
+        self._send_added.send_nowait((udp, local))
+
+    def remove_address(self, address: IpAddress) -> None:
+        """Stop serving a service address, if it is served."""
+        if self.has_address(address):
+            trio.lowlevel.notify_closing(self._floating[address])
+            self._floating[address].close()
+
+    def has_address(self, address: IpAddress) -> bool:
+        """True if the service address is served."""
+        return address in self._floating and self._floating[address].fileno() >= 0
+
     async def run(self) -> None:
-        """Serve the socket until cancelled.
+        """Serve the sockets until cancelled."""
+        try:
+            async with trio.open_nursery() as nursery:
+                nursery.start_soon(self._serve, self._udp, self.local)
+                async for udp, local in self._added:
+                    nursery.start_soon(self._serve, udp, local)
+        finally:
+            for address in self._floating:
+                self.remove_address(address)
+
+    async def _serve(self, udp: socket.socket, local: Endpoint) -> None:
+        """Serve one socket until it is closed.
 
         IKE messages bypass the ESP queue, because a real kernel's ESP processing does not delay the daemon.
         """
         packets: deque[tuple[bytes, Endpoint]] = deque(maxlen=_PACKETS_MAX)
-        while True:
+        while udp.fileno() >= 0:
+            self._read_waiting(udp, local, packets)
+            for _ in range(min(_AT_ONCE_MAX, len(packets))):
+                self._echo(*packets.popleft(), local)
+            self._pass_limit_events()
             if packets:
                 await trio.lowlevel.checkpoint()
             else:
-                await trio.lowlevel.wait_readable(self._udp)
-            self._read_waiting(packets)
-            for _ in range(min(_AT_ONCE_MAX, len(packets))):
-                self._echo(*packets.popleft())
-            self._pass_limit_events()
+                with suppress(trio.ClosedResourceError):
+                    await trio.lowlevel.wait_readable(udp)
 
-    def _read_waiting(self, packets: deque[tuple[bytes, Endpoint]]) -> None:
+    def _read_waiting(
+        self, udp: socket.socket, local: Endpoint, packets: deque[tuple[bytes, Endpoint]]
+    ) -> None:
         for _ in range(_READ_AT_ONCE_MAX):
             try:
-                datagram, address = self._udp.recvfrom(_DATAGRAM_BYTES_MAX)
+                datagram, address = udp.recvfrom(_DATAGRAM_BYTES_MAX)
             except BlockingIOError:
                 return
             except ConnectionError:
                 continue  # An ICMP error for something sent earlier.
             source = _endpoint_of(address[0], address[1])
             if datagram.startswith(_NON_ESP_MARKER):
-                self._take_ike(datagram[len(_NON_ESP_MARKER) :], source)
+                self._take_ike(datagram[len(_NON_ESP_MARKER) :], source, local)
             elif len(datagram) > _KEEP_ALIVE_BYTES:
                 packets.append((datagram, source))
 
-    def _take_ike(self, data: bytes, source: Endpoint) -> None:
+    def _take_ike(self, data: bytes, source: Endpoint, local: Endpoint) -> None:
         try:
-            self._send_ike.send_nowait(IkeDatagram(source, self.local, data))
+            self._send_ike.send_nowait(IkeDatagram(source, local, data))
         except trio.WouldBlock:
             self.counters.dropped_ike_messages += 1
 
-    def _echo(self, packet: bytes, source: Endpoint) -> None:
-        opened = self.sad.open_inbound(packet, destination=self.local.address, source=source)
+    def _echo(self, packet: bytes, source: Endpoint, local: Endpoint) -> None:
+        opened = self.sad.open_inbound(packet, destination=local.address, source=source)
         if not isinstance(opened, OpenedPacket):
             self.counters.inbound_drops[opened] += 1
             return
@@ -267,12 +306,12 @@ class MemoryKernel:
             self.counters.unanswered += 1
             return
         try:
-            self._send(answer.packet, answer.destination)
+            self._send(answer.packet, local, answer.destination)
         except OSError:
             self.counters.send_errors += 1
 
-    def _send(self, data: bytes, destination: Endpoint) -> None:
-        self._udp.sendto(data, _address_of(destination))
+    def _send(self, data: bytes, source: Endpoint, destination: Endpoint) -> None:
+        self._floating.get(source.address, self._udp).sendto(data, _address_of(destination))
 
     async def _done(self, answers: tuple[Answer, ...]) -> tuple[Answer, ...]:
         self._pass_limit_events()
@@ -304,20 +343,28 @@ async def open_memory_kernel(settings: MemoryKernelSettings) -> AsyncIterator[Me
     Raises:
         KernelError: the address cannot be bound.
     """
-    family = AF_INET if settings.listen.address.version == 4 else AF_INET6
-    with socket.socket(family, SOCK_DGRAM | socket.SOCK_NONBLOCK) as udp:
-        _enlarge_buffer(udp)
-        try:
-            udp.bind((str(settings.listen.address), settings.listen.port))
-        except OSError as error:
-            raise KernelError(
-                f"cannot listen on {settings.listen}: {error.strerror}", errno=error.errno or errno.EIO
-            ) from error
+    with _bound_socket(settings.listen) as udp:
         kernel = MemoryKernel(settings, udp=udp)
         async with trio.open_nursery() as nursery:
             nursery.start_soon(kernel.run)
             yield kernel
             nursery.cancel_scope.cancel()
+
+
+def _bound_socket(local: Endpoint, *, is_shared: bool = False) -> socket.socket:
+    udp = socket.socket(
+        AF_INET if local.address.version == 4 else AF_INET6, SOCK_DGRAM | socket.SOCK_NONBLOCK
+    )
+    try:
+        _enlarge_buffer(udp)
+        udp.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, is_shared)
+        udp.bind(_address_of(local))
+    except OSError as error:
+        udp.close()
+        raise KernelError(
+            f"cannot listen on {local}: {error.strerror}", errno=error.errno or errno.EIO
+        ) from error
+    return udp
 
 
 def _enlarge_buffer(udp: socket.socket) -> None:

@@ -4,6 +4,7 @@ The daemons use the in-memory kernel in place of XFRM and strongSwan. The client
 and IKEv2 messages with them over UDP. Start with `run`, which kills one gateway and checks what the clients
 observe. `playground` keeps the mesh running behind the web page, where the user causes the failures.
 
+- Service address and reboot: `_service_address`, `_pair`.
 - Gateways: `mesh_files`, `mesh_authority`, `gateway_processes`, `own_network`.
 - Clients: `client`, `client_states`, `traffic`.
 - Results: `observation`, `analysis`, `timeline`, `report`, `picture`.

@@ -38,12 +38,15 @@ def _demo(parser: argparse.ArgumentParser, options: argparse.Namespace) -> None:
         mesh = DaemonPlayground(gateways=options.gateways, clients=options.clients)
         serve_playground(mesh, port=options.port)
         return
+    from gossipsa.cli.demo._pair import show_pair  # noqa: PLC0415
     from gossipsa.cli.demo.run import run_until_interrupted  # noqa: PLC0415
 
     if options.out is None and options.format != parser.get_default("format"):
         parser.error("--format requires --out")
-    if not run_until_interrupted(demo_options(parser, options)).is_success:
+    chosen = demo_options(parser, options)
+    if not run_until_interrupted(chosen).is_success:
         raise GossipsaError(
             "the demo's checks failed. An overloaded machine can cause this: try again with fewer --clients"
         )
-    print("\nNext: `gossipsa demo --web` lets you kill, pause and disconnect gateways in a browser.")
+    show_pair(chosen)
+    print("\nNext: `gossipsa demo --web` lets you kill, reboot and disconnect gateways in a browser.")

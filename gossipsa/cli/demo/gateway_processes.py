@@ -67,6 +67,13 @@ class GatewayProcess:
         if self._process.returncode is None:
             self._process.terminate()
 
+    async def shut_down(self) -> None:
+        """Drain the gateway and stop its daemon, as the systemd units do. Raises the same errors as `ask`."""
+        while not (await self.ask("drain-for-stop"))["done"]:  # noqa: ASYNC110 - the daemon must be polled
+            await trio.sleep(_POLL_S)
+        self.terminate()
+        await self.wait()
+
     @property
     def pid(self) -> int:
         return self._process.pid

@@ -11,8 +11,11 @@ import os
 import shutil
 import subprocess
 import threading
+from contextlib import suppress
 from ipaddress import IPv4Address
 from pathlib import Path
+
+from gossipsa.cli.demo._service_address import SERVICE_INDEX
 
 _CLONE_NEWUSER, _CLONE_NEWNET = 0x10000000, 0x40000000
 _GATEWAYS = IPv4Address("10.83.0.0")
@@ -22,6 +25,7 @@ _TOOLS = ("ip", "nft", "nsenter")
 _RULES = """
 table ip playground {
     set alone { type ipv4_addr; }
+    set unplugged { type ifname; }
     set island { type ipv4_addr; }
     chain between_gateways {
         type filter hook forward priority 0;
@@ -32,9 +36,15 @@ table ip playground {
     }
     chain to_clients {
         type filter hook input priority 0;
-        ip saddr @alone drop
+        iifname @unplugged drop
     }
 }
+"""
+# Like a cloud's API, this fails for a gateway that is cut off. Arguments: link, `take` or `leave`, address.
+_MOVE = """
+[ "$1" = take ] || exit 0
+if nft list set ip playground unplugged | grep -qw "$0"; then echo "this gateway is cut off" >&2; exit 1; fi
+ip route replace "$2" dev "$0"
 """
 
 
@@ -88,9 +98,15 @@ class OwnNetwork:
         """The prefix that runs a command in a gateway's namespace."""
         return (_find("nsenter") or "nsenter", f"--net=/proc/{os.getpid()}/fd/{self._places[index]}")
 
+    def address_command(self, index: int) -> tuple[str, ...]:
+        """The `[addresses] command` with which a gateway routes the service address to itself."""
+        enter = ("env", f"PATH={_search_path()}", "nsenter", f"--net=/proc/{os.getpid()}/ns/net")
+        return (*enter, "sh", "-c", _MOVE, f"gateway{index}")
+
     def set_alone(self, gateway: IPv4Address, *, is_alone: bool) -> None:
         """Cut a gateway off from all gateways and clients, or reconnect it."""
         self._set("alone", gateway, is_alone)
+        self._set("unplugged", f"gateway{int(gateway) - int(self.gateway(0))}", is_alone)
 
     def set_island(self, gateway: IPv4Address, *, is_there: bool) -> None:
         """Move a gateway to the other side of a partition between gateways, or back. Clients reach both."""
@@ -105,12 +121,16 @@ class OwnNetwork:
         _run(f"ip route add {address} dev {near}")
         _run(f"{enter} ip link set lo up")
         _run(f"{enter} ip address add {address}/32 dev wan")
+        _run(f"{enter} ip route add local {self.gateway(SERVICE_INDEX)} dev lo")
         _run(f"{enter} ip link set wan up")
         _run(f"{enter} ip route add default dev wan")
         # The gateway's default route has no next hop, so this side must answer ARP for every address.
         Path(f"/proc/sys/net/ipv4/conf/{near}/proxy_arp").write_text("1", encoding="ascii")
+        # By default each answer is delayed by up to 0.8 s, which would be added to every failover.
+        with suppress(OSError):
+            Path(f"/proc/sys/net/ipv4/neigh/{near}/proxy_delay").write_text("0", encoding="ascii")
 
-    def _set(self, name: str, gateway: IPv4Address, is_in: bool) -> None:
+    def _set(self, name: str, gateway: IPv4Address | str, is_in: bool) -> None:
         change = "add" if is_in else "delete"
         _run("nft -f -", f"{change} element ip playground {name} {{ {gateway} }}\n")
 

@@ -1,4 +1,4 @@
-"""The playground: the demo's mesh, kept running while the user kills, pauses and disconnects gateways."""
+"""The playground: the demo's mesh, kept running while the user kills, reboots and disconnects gateways."""
 
 from __future__ import annotations
 
@@ -15,6 +15,7 @@ from typing import Any
 
 import trio
 
+from gossipsa.cli.demo._service_address import PathTestedClient, add_service_address, holds_address
 from gossipsa.cli.demo.client import Client
 from gossipsa.cli.demo.client_states import invent_client
 from gossipsa.cli.demo.gateway_processes import (
@@ -30,10 +31,12 @@ from gossipsa.cli.demo.own_network import OwnNetwork
 from gossipsa.cli.demo.traffic import ClientSockets, exchange_packets
 from gossipsa.daemon.admin_client import DaemonUnreachableError, ask_daemon
 from gossipsa.errors import GossipsaError
+from gossipsa.identifiers import Endpoint
 
 _PACKET_INTERVAL_S = 0.5
 _START_TIMEOUT_S = 45.0
 _FORGET_INTERVAL_S = 10.0
+_BOOT_S = 3.0
 
 
 class DaemonPlayground:
@@ -49,11 +52,13 @@ class DaemonPlayground:
         self._files: dict[str, GatewayFiles] = {}
         self._running: dict[str, GatewayProcess] = {}
         self._paused: set[str] = set()
+        self._rebooting: set[str] = set()
         self._alone: set[str] = set()
         self._island: set[str] = set()
         self._is_ready = False
         self._network: OwnNetwork | None = None
         self._addresses: LoopbackAddresses | OwnNetwork
+        self._service: Endpoint
         self._token: trio.lowlevel.TrioToken | None = None
         self._nursery: trio.Nursery | None = None
 
@@ -70,6 +75,8 @@ class DaemonPlayground:
             self._addresses = LoopbackAddresses(os.urandom)
         directory = self._resources.enter_context(tempfile.TemporaryDirectory(prefix="gossipsa-playground-"))
         files = write_new_mesh(Path(directory), count=self._gateways, addresses=self._addresses)
+        command = None if self._network is None else self._network.address_command
+        self._service = add_service_address(files, self._addresses, command=command)
         self._files = {each.name: each for each in files}
 
     def run(self, ready: Callable[[], None] = lambda: None) -> None:
@@ -80,7 +87,7 @@ class DaemonPlayground:
     def ask(self, op: str, **arguments: object) -> dict[str, Any]:
         """Ask the first gateway that can answer. Raises GossipsaError."""
         able = [name for name in self._running if name not in self._paused | self._alone]
-        for name in sorted(able, key=lambda name: name in self._island):
+        for name in sorted(able, key=lambda name: (name in self._rebooting, name in self._island)):
             try:
                 return ask_daemon(self._files[name].admin_socket, {"op": op, **arguments})
             except DaemonUnreachableError:
@@ -98,12 +105,15 @@ class DaemonPlayground:
 
     def _acts_of(self, name: str) -> dict[str, Callable[[], None]]:
         acts: dict[str, Callable[[], None]] = {}
+        if name in self._rebooting:
+            return acts
         if name not in self._running:
             return {"Start": partial(self._start, name)}
         acts["Kill"] = self._running[name].kill
         if name in self._paused:
             acts["Resume"] = partial(self._pause, name, signal.SIGCONT)
         else:
+            acts["Reboot"] = partial(self._begin_reboot, name)
             acts["Pause"] = partial(self._pause, name, signal.SIGSTOP)
         if self._network is not None:
             acts["Reconnect" if name in self._alone else "Cut off"] = partial(self._cut_off, name)
@@ -113,6 +123,21 @@ class DaemonPlayground:
     def _start(self, name: str) -> None:
         assert self._nursery is not None
         self._nursery.start_soon(self._keep, name)
+
+    def _begin_reboot(self, name: str) -> None:
+        assert self._nursery is not None
+        if name in self._running and name not in self._rebooting:
+            self._rebooting.add(name)
+            self._nursery.start_soon(self._reboot, self._running[name])
+
+    async def _reboot(self, gateway: GatewayProcess) -> None:
+        try:
+            await gateway.shut_down()
+        except (OSError, GossipsaError):
+            # The daemon was still starting, and has no clients.
+            gateway.kill()
+        await trio.sleep(_BOOT_S)
+        await self._keep(gateway.files.name)
 
     def _pause(self, name: str, how: signal.Signals) -> None:
         os.kill(self._running[name].pid, how)
@@ -141,6 +166,8 @@ class DaemonPlayground:
                 for name in self._files:
                     nursery.start_soon(self._keep, name)
                 await self._wait_for(know_each_other, "the gateways did not form a mesh")
+                home = self._running[next(iter(self._files))]
+                await self._wait_for(lambda _: holds_address(home), "no gateway took the service address")
                 clients = await self._connect_clients(sockets)
                 nursery.start_soon(exchange_packets, clients, sockets.sockets, _PACKET_INTERVAL_S)
                 await self._wait_for(have_copies, "the clients were not replicated")
@@ -159,6 +186,7 @@ class DaemonPlayground:
         place = () if self._network is None else self._network.inside(list(self._files).index(name))
         async with run_gateways((self._files[name],), python=(*place, sys.executable)) as (gateway,):
             self._running[name] = gateway
+            self._rebooting.discard(name)
             try:
                 await gateway.wait()
                 if not self._is_ready:
@@ -183,13 +211,12 @@ class DaemonPlayground:
 
     async def _connect_clients(self, sockets: ClientSockets) -> list[Client]:
         names = tuple(self._files)
-        clients = []
+        clients: list[Client] = []
         for index in range(self._clients):
             home = await sockets.open(self._addresses.client(index))
             name = names[index % len(names)]
-            client, state = invent_client(
-                index=index, client=home, gateway=self._files[name].ike, draw=os.urandom
-            )
+            gateway = self._service if name == names[0] else self._files[name].ike
+            client, state = invent_client(index=index, client=home, gateway=gateway, draw=os.urandom)
             await self._running[name].offer([(client, state)])
-            clients.append(Client(client=client, state=state))
+            clients.append(PathTestedClient(client=client, state=state))
         return clients

@@ -41,7 +41,7 @@ def serve_playground(mesh: Mesh, *, port: int) -> None:
         thread.start()
         print(f"\nOpen {server.address} in a browser.")
         print(
-            "Kill or pause a gateway there, and watch its clients fail over. Ctrl-C stops everything.",
+            "Kill or reboot a gateway there, and watch its clients fail over. Ctrl-C stops everything.",
             flush=True,
         )
 

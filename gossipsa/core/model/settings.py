@@ -178,12 +178,15 @@ class AddressSettings(msgspec.Struct, frozen=True, kw_only=True):
         check_length("own", len(self.own), 0, 64)
         check_length("takes", len(self.takes), 0, 64)
         for address in self.own:
-            if address.is_unspecified or address.is_multicast or address.is_loopback:
+            if not self._is_reachable(address):
                 raise SettingError(
                     "own", f"clients cannot connect to {address}; use a routable unicast address"
                 )
             if self.own.count(address) > 1:
                 raise SettingError("own", f"lists {address} twice; remove one")
+
+    def _is_reachable(self, address: IpAddress) -> bool:
+        return not (address.is_unspecified or address.is_multicast or address.is_loopback)
 
     @property
     def has_any(self) -> bool:

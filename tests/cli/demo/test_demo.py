@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from io import StringIO
 from pathlib import Path
 
@@ -9,7 +10,9 @@ import pytest
 from rich.console import Console
 
 from examples.demo.__main__ import main
+from gossipsa.cli.demo._pair import run_pair
 from gossipsa.cli.demo.run import DemoOptions, run_demo
+from gossipsa.cli.demo.terminal import Terminal
 
 
 async def test_clients_of_a_killed_gateway_fail_over(tmp_path: Path) -> None:
@@ -31,6 +34,14 @@ async def test_clients_of_a_killed_gateway_fail_over(tmp_path: Path) -> None:
     text = output.getvalue()
     for words in ("killed with SIGKILL", "declared dead", "for 2 of 2 clients", "without reconnecting"):
         assert words in text
+
+
+@pytest.mark.long
+@pytest.mark.alone
+async def test_service_address_keeps_its_clients_through_a_reboot_and_a_power_cut() -> None:
+    output = StringIO()
+    await run_pair(DemoOptions(clients=12, gateways=3, packets_a_second=10, picture=None), Terminal(output))
+    assert re.findall(r"4 clients moved to (\w+)", output.getvalue()) == ["brussels", "amsterdam"]
 
 
 @pytest.mark.parametrize(
