@@ -153,6 +153,9 @@ class RenewedIdentities:
             self._outbox.report("identity-refused", detail=str(error))
             return False
         if identity.name == self._keyring.name:
+            if encoded == self._keyring.identity:
+                # A stored renewal is already in use after a restart, and must stay stored.
+                self._newest[identity.name] = encoded
             is_news = self._keyring.renew(identity)
             if is_news:
                 self._is_renewed = True

@@ -111,3 +111,9 @@ def test_own_renewal_frees_no_place() -> None:
         keyring.renew(given)
         assert refusal(keyring, enrolled("vpn-2")) is None
         assert refusal(keyring, enrolled("vpn-3")) == "enrolment key used up"
+
+
+def test_own_renewal_stays_stored_after_a_restart() -> None:
+    side = Side()
+    assert side.keyring.renew(later("a"))
+    assert side.hear(later("a"), later("b"), sender=None) == [encode(later("a")), encode(later("b"))]
