@@ -391,6 +391,8 @@ class GatewayStatus(msgspec.Struct, frozen=True, kw_only=True):
     unrepaired: tuple[str, ...] = ()
     """What was deleted from the host and could not be put back within 2 s, with the reason; one entry for
     each kind of object."""
+    unfinished_moves: tuple[str, ...] = ()
+    """The addresses that `[addresses] command` has moved here only in part, each with the reason."""
 
     @property
     def ikev1(self) -> int:

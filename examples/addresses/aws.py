@@ -1,10 +1,12 @@
-#!/usr/bin/env python3
+#!/usr/bin/python3
 """Moves an Elastic IP and the VPC routes of its clients to this instance, for `[addresses] by = "command"`.
 
     command = ["/usr/local/sbin/gossipsa-aws"]
 
 gossipsa appends `take ADDRESS EPOCH` or `leave ADDRESS`. `leave` does nothing, because the next gateway's
-`take` replaces the association and the routes. The operator runs `check`, which changes nothing.
+`take` replaces the association and the routes. Once AWS has accepted the association, `take` no longer
+fails: if anything else is missing, it exits with status 199, and gossipsa runs `finish` until that succeeds.
+`check` changes nothing, and is meant for the operator and for `[track] command`.
 docs/deployments/aws.md describes the settings file. The program needs botocore (Debian: python3-botocore).
 
 The EC2 API is eventually consistent, so a read may still show this instance after another one has taken the
@@ -14,12 +16,13 @@ address. `take` therefore always writes, and reads only afterwards, until the ch
 from __future__ import annotations
 
 import argparse
+import math
 import random
 import sys
 import time
 import tomllib
 from collections import Counter
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Container, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
 from functools import partial
@@ -30,13 +33,19 @@ from typing import Any, TypeVar
 Value = TypeVar("Value")
 
 SETTINGS_FILE = Path("/etc/gossipsa/aws.toml")
+UNFINISHED = 199
+"""The exit status with which gossipsa keeps the address, and runs `finish`."""
 _THROTTLED = frozenset({"RequestLimitExceeded", "Throttling", "ThrottlingException", "EC2ThrottledException"})
 _NOT_READY = (".NotFound", "IncorrectState", "IncorrectInstanceState", "ConcurrentMutationLimitExceeded")
 """Endings of the error codes for a resource whose creation or last change has not propagated yet."""
+_NO_TABLE = "InvalidRouteTableID.NotFound"
+_GRACE_S = 2.0
+"""How long `take` retries a step that `finish` can make up for. Clients are waiting meanwhile."""
 _FIRST_PAUSE_S, _LONGEST_PAUSE_S = 0.2, 2.0
 _CONNECT_S, _ANSWER_S = 1.0, 4.0
 _PARALLEL_REQUESTS = 8
 _REMEDIES = {
+    _NO_TABLE: "Correct `route_tables`",
     "UnauthorizedOperation": "Check the instance's role against aws-policy.json",
     "AuthFailure": "Check the credentials and this host's clock",
     "NoCredentialsError": "Attach an IAM role to the instance",
@@ -201,7 +210,8 @@ class Ec2:
             if code == "DryRunOperation":
                 return None
             status = error.response["ResponseMetadata"]["HTTPStatusCode"]
-            is_temporary = status >= 500 or status == 429 or code in _THROTTLED or code.endswith(_NOT_READY)
+            is_early = code.endswith(_NOT_READY) and code != _NO_TABLE
+            is_temporary = status >= 500 or status == 429 or code in _THROTTLED or is_early
             # The encoded details of a refusal are so long that gossipsa would log nothing else.
             text = (error.response["Error"].get("Message") or "").partition(" Encoded authorization")[0]
             message = f"{error.operation_name}: {text.rstrip('.')} ({code})"
@@ -211,25 +221,28 @@ class Ec2:
         remedy = f". {_REMEDIES[code]}" if code in _REMEDIES else ""
         raise AwsError(message + remedy, is_temporary=is_temporary)
 
-    def retrying(self, step: Callable[[], object]) -> AwsError | None:
+    def retrying(self, step: Callable[[], object], within_s: float = math.inf) -> AwsError | None:
         """Repeat a step with exponential backoff and jitter. Returns the last error if it never succeeds."""
-        limit_s = _FIRST_PAUSE_S
+        limit_s, end_s = _FIRST_PAUSE_S, min(self._end_s, time.monotonic() + within_s)
         while True:
             try:
                 step()
             except AwsError as error:
                 pause_s = random.uniform(limit_s / 2, limit_s)
-                if not error.is_temporary or time.monotonic() + pause_s >= self._end_s:
+                if not error.is_temporary or time.monotonic() + pause_s >= end_s:
                     return error
                 time.sleep(pause_s)
                 limit_s = min(2 * limit_s, _LONGEST_PAUSE_S)
             else:
                 return None
 
-    def run(self, steps: dict[str, Callable[[], object]]) -> dict[str, AwsError]:
-        """Run named steps in parallel, each with retries. Returns the errors by name."""
+    def run(
+        self, steps: dict[str, Callable[[], object]], *, brief: Container[str] = ()
+    ) -> dict[str, AwsError]:
+        """Run named steps in parallel, with few retries for the `brief` ones. Returns the errors by name."""
+        limits_s = [_GRACE_S if name in brief else math.inf for name in steps]
         with ThreadPoolExecutor(_PARALLEL_REQUESTS) as pool:
-            errors = dict(zip(steps, pool.map(self.retrying, steps.values()), strict=True))
+            errors = dict(zip(steps, pool.map(self.retrying, steps.values(), limits_s), strict=True))
         return {name: error for name, error in errors.items() if error is not None}
 
 
@@ -281,19 +294,33 @@ def _confirm_routes(ec2: Ec2, service: Service) -> None:
             raise NotVisibleError(f"{route} still points to {target or 'another target'}", is_temporary=True)
 
 
+def _route_steps(ec2: Ec2, service: Service) -> dict[str, Callable[[], object]]:
+    return {str(each): partial(_replace, ec2, each, service.route_interface) for each in service.routes}
+
+
 def take(ec2: Ec2, service: Service) -> dict[str, AwsError]:
     """Move the Elastic IP and the routes here. Returns the errors by resource."""
-    routes = {str(each): partial(_replace, ec2, each, service.route_interface) for each in service.routes}
+    routes = _route_steps(ec2, service)
     # These requests are idempotent, so one whose answer was lost can be repeated.
-    if errors := ec2.run({service.allocation: partial(_associate, ec2, service), **routes}):
-        return errors
-    errors = ec2.run(
-        {
-            service.allocation: partial(_confirm_elastic_ip, ec2, service),
-            "routes": partial(_confirm_routes, ec2, service),
-        }
+    errors = ec2.run({service.allocation: partial(_associate, ec2, service), **routes}, brief=routes)
+    return errors or _confirm(ec2, service)
+
+
+def finish(ec2: Ec2, service: Service) -> dict[str, AwsError]:
+    """Move the routes here, but only while the Elastic IP is here. Returns the errors by resource."""
+    return (
+        ec2.run({service.allocation: partial(_confirm_elastic_ip, ec2, service)})
+        or ec2.run(_route_steps(ec2, service))
+        or _confirm(ec2, service)
     )
-    # A failure would make gossipsa give up an address that AWS has moved here. A failed read is no reason.
+
+
+def _confirm(ec2: Ec2, service: Service) -> dict[str, AwsError]:
+    steps: dict[str, Callable[[], object]] = {
+        "Elastic IP": partial(_confirm_elastic_ip, ec2, service),
+        "routes": partial(_confirm_routes, ec2, service),
+    }
+    errors = ec2.run(steps, brief=steps)
     for name in [name for name, error in errors.items() if not isinstance(error, NotVisibleError)]:
         print(f"warning: {name}: changed, but not confirmed: {errors.pop(name)}", file=sys.stderr)
     return errors
@@ -311,6 +338,8 @@ def _check_routes(ec2: Ec2, service: Service) -> None:
         raise AwsError(f"not found: {', '.join(missing)}. Create each route first", is_temporary=False)
     for route, target in targets.items():
         _replace(ec2, route, target or service.route_interface, DryRun=True)
+    if _elastic_ip(ec2, service).get("NetworkInterfaceId") == service.interface:
+        _confirm_routes(ec2, service)
 
 
 def _check_interface(ec2: Ec2, interface: str, service: Service) -> None:
@@ -354,14 +383,14 @@ def main() -> None:
     parser = argparse.ArgumentParser(description="Move an Elastic IP and VPC routes to this instance.")
     parser.add_argument("--config", type=Path, default=SETTINGS_FILE, help="default: %(default)s")
     parser.add_argument("--seconds", type=float, default=8.0, help="stop retrying after this (default: 8)")
-    parser.add_argument("action", choices=("take", "leave", "check"))
+    parser.add_argument("action", choices=("take", "finish", "leave", "check"))
     parser.add_argument("address", nargs="?", help="a service address; `check` defaults to all")
     parser.add_argument("epoch", nargs="?", help="ignored: the EC2 API has no conditional writes")
     options = parser.parse_args()
     if options.action == "leave":
         return
-    if options.action == "take" and options.address is None:
-        parser.error("take needs a service address")
+    if options.action != "check" and options.address is None:
+        parser.error(f"{options.action} needs a service address")
     if not 0 < options.seconds <= 3600:
         parser.error(f"--seconds {options.seconds:g}: expected more than 0 and at most 3600")
     settings = _read_settings(options.config, options.address)
@@ -374,8 +403,14 @@ def main() -> None:
     failures = []
     for address in [options.address] if options.address else settings.services:
         service = settings.services[address]
-        errors = take(ec2, service) if options.action == "take" else check(ec2, address, service)
+        if options.action == "check":
+            errors = check(ec2, address, service)
+        else:
+            errors = (take if options.action == "take" else finish)(ec2, service)
         failures += [f"{address}: {name}: {error}" for name, error in errors.items()]
+        if errors and options.action == "take" and service.allocation not in errors:
+            print(*failures, sep="\n", file=sys.stderr)
+            sys.exit(UNFINISHED)
         if not errors and options.action == "check":
             print(f"{address}: the Elastic IP and its routes can be moved to {service.interface}")
     if failures:

@@ -52,6 +52,11 @@ async def run_program(
     return f"exit status {process.returncode}" + (f": {text}" if text else "")
 
 
+def is_exit_status(reason: str, status: int) -> bool:
+    """True if a result of `run_program` says that the program exited with this status."""
+    return reason.partition(":")[0] == f"exit status {status}"
+
+
 async def _read(stream: trio.abc.ReceiveStream, said: bytearray) -> None:
     while chunk := await stream.receive_some(_READ_BYTES):
         said += chunk

@@ -148,7 +148,41 @@ def test_take_waits_until_its_changes_are_visible(server: MockEc2, vpc: Vpc, run
     assert run("take", PUBLIC, "2") == ""
     assert (server.count(action), server.count("AssociateAddress")) == (4, 1)
     server.scripted[action] = [stale] * 50
-    assert re.search(f"still .* {vpc.interfaces['north']}", run("take", PUBLIC, "3"))
+    assert run("take", PUBLIC, "3") == str(aws.UNFINISHED)
+    assert re.search(f"still .* {vpc.interfaces['north']}", run("finish", PUBLIC, "3"))
+
+
+def test_deleted_route_table_neither_fails_nor_delays_the_move(
+    server: MockEc2, vpc: Vpc, run: Run, pauses_s: list[float], capsys: pytest.CaptureFixture[str]
+) -> None:
+    server.client.delete_route_table(RouteTableId=vpc.tables[-1])
+    assert run("check") != ""
+    assert run("take", PUBLIC, "2") == str(aws.UNFINISHED)
+    assert "Correct `route_tables`" in capsys.readouterr().err
+    assert pauses_s == []
+    assert vpc.tables[-1] in run("finish", PUBLIC, "2")
+    vpc.tables.pop()
+    assert vpc.targets() == ["south"] * 3
+    assert run("finish", PUBLIC, "2") == ""
+
+
+def test_routes_that_stayed_behind_are_reported_and_finished(server: MockEc2, vpc: Vpc, run: Run) -> None:
+    server.scripted["ReplaceRoute"] = [refusal(503, "RequestLimitExceeded")] * 99
+    assert run("take", PUBLIC, "2") == str(aws.UNFINISHED)
+    server.scripted.clear()
+    assert f"still points to {vpc.interfaces['north']}" in run("check")
+    assert run("finish", PUBLIC, "2") == run("check") == ""
+    assert vpc.targets() == AT_SOUTH
+
+
+def test_finish_takes_nothing_from_a_later_holder(vpc: Vpc, run: Run) -> None:
+    assert vpc.interfaces["north"] in run("finish", PUBLIC, "2")
+    assert vpc.targets() == AT_NORTH
+
+
+def test_program_names_the_interpreter_that_has_debian_s_botocore() -> None:
+    """In the container image, `python3` is that of gossipsa's virtual environment."""
+    assert PROGRAM.read_text().startswith("#!/usr/bin/python3\n")
 
 
 def test_stale_read_does_not_make_take_skip_a_change(server: MockEc2, vpc: Vpc, run: Run) -> None:

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable
 from typing import Protocol
 
+from gossipsa.backends.addresses._unfinished import UnfinishedMoves
 from gossipsa.backends.addresses.command import CommandBackend
 from gossipsa.backends.addresses.host import HostAddresses, PlacedAddress
 from gossipsa.backends.addresses.lan import LanBackend
@@ -34,12 +35,18 @@ class AddressBackend(Protocol):
 
 
 def open_means(
-    settings: AddressBackendSettings, host: HostAddresses, *, protocol: int, table: int
+    settings: AddressBackendSettings,
+    host: HostAddresses,
+    *,
+    protocol: int,
+    table: int,
+    unfinished: UnfinishedMoves | None = None,
 ) -> AddressBackend:
     """Create the backend that the settings select.
 
     Args:
         protocol, table: the routing protocol number and routing table for gossipsa's routes.
+        unfinished: see `CommandBackend`.
     """
     backend: AddressBackend
     match settings.by:
@@ -52,6 +59,7 @@ def open_means(
                 command=settings.command,
                 timeout_s=settings.command_timeout_s,
                 attempts=settings.command_attempts,
+                unfinished=unfinished,
             )
         case _ if settings.companions:
             return LinkedLan(host, interface=settings.interface, links=settings.companions)

@@ -113,6 +113,9 @@ def own_reasons(status: GatewayStatus, *, is_charon_explained: bool = False) -> 
         yield _no_standby(status)
     yield from refusal_reasons(status, is_alone=not reachable_peers(status))
     yield from _track_reasons(status)
+    for problem in status.unfinished_moves:
+        remedy = "correct the cause; gossipsa keeps the address, and tries the rest again every 30 s"
+        yield reason(Condition.CHECK_PROBLEM, Check.ADDRESSES, name, problem, remedy)
     for problem in status.unrepaired:
         remedy = "remove the cause, and gossipsa repairs the rest. A client without SAs may have to reconnect"
         yield reason(Condition.CLIENTS_NOT_SERVED, Check.CLIENTS, name, f"cannot restore {problem}", remedy)

@@ -11,6 +11,8 @@ import pytest
 import trio
 import trio.lowlevel
 
+from examples.addresses.aws import UNFINISHED
+from gossipsa.backends.addresses import _unfinished
 from gossipsa.backends.addresses.command import CommandBackend, CommandFailedError
 from gossipsa.backends.addresses.host import METRIC_FIRST, HostAddresses
 from gossipsa.backends.addresses.lan import LanBackend
@@ -183,6 +185,31 @@ async def test_inside_a_program_that_fails_or_hangs_is_tried_again_and_then_repo
         await command("sleep 60 & sleep 60", timeout_s=0.2).take(SERVICE, EPOCH)
     with pytest.raises(CommandFailedError, match="No such file"):
         await command("", command=("/nowhere/program",)).take(SERVICE, EPOCH)
+
+
+@inside
+async def test_inside_a_partly_moved_address_stays_and_is_finished(
+    link, host, tmp_path, nursery, monkeypatch
+):
+    monkeypatch.setattr(_unfinished, "_FIRST_PAUSE_S", 0.05)
+    log, reports = tmp_path / "log", []
+    script = f"echo $1 >> {log}; case $(wc -l < {log}) in 3|5) exit; esac; echo no table >&2"
+    command = ("sh", "-c", f"{script}; exit {UNFINISHED}", "program")
+    moves = _unfinished.UnfinishedMoves(reports.append)
+    nursery.start_soon(moves.run)
+    backend = CommandBackend(host, interface="", command=command, timeout_s=9, attempts=3, unfinished=moves)
+    await backend.take(SERVICE, EPOCH)
+    assert str(SERVICE) in ip("address")
+    assert moves.problems() == (reports[0].detail,)
+    assert "no table" in reports[0].detail
+    with trio.fail_after(20):
+        while moves.problems():  # noqa: ASYNC110
+            await trio.sleep(0.02)
+    await backend.take(SERVICE, EPOCH)
+    await backend.leave(SERVICE)
+    await trio.sleep(0.2)
+    assert log.read_text().split() == ["take", "finish", "finish", "take", "leave"]
+    assert moves.problems() == ()
 
 
 @inside

@@ -59,6 +59,7 @@ CASES = {
         "critical",
         "gateway-fault",
     ),
+    "route not moved": (replace(WELL, unfinished_moves=("no table",)), "degraded", "check-problem"),
     "switchover": (replace(WELL, roles={"installing": 4}), "healthy", ""),
     "failover": (replace(DOWN, roles={"installing": 4}), "degraded", "gateway-down failover-in-progress"),
     "failed failover": (replace(DOWN, roles={"held": 4}), "critical", "clients-not-served gateway-down"),
