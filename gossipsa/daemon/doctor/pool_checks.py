@@ -13,6 +13,12 @@ from gossipsa.daemon.doctor.charon_facts import CharonFacts
 from gossipsa.daemon.doctor.remedies import RESTART_CHARON, RUN_INIT
 from gossipsa.examination import Check, Finding, named, problem, warning
 
+_FIXED_ADDRESSES = {
+    "dhcp": "set charon.plugins.dhcp.identity_lease = yes, and reserve each address on the DHCP server",
+    "radius": "return a fixed Framed-IP-Address instead of one from the server's pool",
+}
+_FIXED_IN_SQL = "give the SQL pool static leases (timeout 0)"
+
 
 def pools_in_use(charon: CharonFacts) -> tuple[Pool, ...]:
     """The pools that charon may lease from. A connection that is in no file may use any pool."""
@@ -40,6 +46,14 @@ def check_pools(charon: CharonFacts) -> Iterator[Finding]:
                 "and gossipsa cannot reserve addresses in it: after a failover, a new client can get the "
                 "virtual IP of a client that moved",
                 _conversion(charon, pool),
+            )
+        elif pool.source is Source.EXTERNAL:
+            yield warning(
+                Check.POOLS,
+                f"gossipsa cannot keep the leases of pool {pool.name!r}: unless each identity has a fixed "
+                "address, a new client can get the virtual IP of a client that moved",
+                f"{_FIXED_ADDRESSES.get(pool.name, _FIXED_IN_SQL)}. gossipsa cannot check that. Or use a "
+                "pool of the `ha` plugin: `gossipsa init --pool`",
             )
         elif pool.source is Source.HA and not pool.size:
             yield problem(

@@ -12,6 +12,7 @@ from gossipsa.backends.strongswan import configuration_file
 from gossipsa.backends.strongswan.charon_configuration import Source, read_charon_configuration
 from gossipsa.backends.strongswan.pool_listing import list_pools
 from gossipsa.daemon.doctor.charon_facts import find_charon
+from gossipsa.daemon.doctor.pool_checks import check_pools
 from tests.daemon.doctor.local_charon import CHARON, needs_charon, running_charon, running_starter
 
 IPSEC_CONF = """config setup
@@ -167,3 +168,14 @@ def test_loops_and_missing_files_end_the_reading(tmp_path: Path) -> None:
     configuration = read_charon_configuration()
     assert configuration.file is None
     assert list(configuration.connections) == ["a", "b"]
+
+
+@needs_charon
+def test_doctor_warns_of_each_pool_whose_leases_end_with_a_move(tmp_path: Path) -> None:
+    with running_charon(tmp_path, "connections {\n c {\n pools = dhcp, radius, staff\n }\n}\n") as vici:
+        with (tmp_path / "strongswan.conf").open("a") as settings:
+            settings.write("\ncharon { plugins { attr-sql {\n database = sqlite:///leases\n } } }\n")
+        findings = list(check_pools(find_charon((vici,))))
+    for finding, remedy in zip(findings, ("identity_lease", "Framed-IP-Address", "timeout 0"), strict=True):
+        assert finding.severity == "warning"
+        assert remedy in finding.remedy
