@@ -33,6 +33,12 @@ def add_status(parser: argparse.ArgumentParser) -> None:
         metavar="TEXT",
         help="list only the clients whose identity, ID, SPIs, connection name or address contains TEXT",
     )
+    parser.add_argument(
+        "--ready",
+        action="store_true",
+        help="for rolling upgrades: fail unless this gateway runs the installed version, has joined the mesh "
+        "and has its copies",
+    )
     parser.set_defaults(command=_status)
 
 
@@ -41,12 +47,18 @@ def _status(options: argparse.Namespace) -> None:
     health = assess(msgspec.convert(answer, GatewayStatus))
     if options.client is not None:
         answer["clients"] = [client for client in answer["clients"] if is_like(client, options.client)]
+    status = msgspec.convert(answer, GatewayStatus)
     if options.json:
         print_json({**answer, "health": health})
-        return
-    status = msgspec.convert(answer, GatewayStatus)
-    for line in render_status(status, all_clients=options.all or options.client is not None, health=health):
-        print(line)
+    else:
+        all_clients = options.all or options.client is not None
+        for line in render_status(status, all_clients=all_clients, health=health):
+            print(line)
+    if options.ready:
+        # Imported late: it loads most of the daemon.
+        from gossipsa.cli._readiness import require_ready  # noqa: PLC0415
+
+        require_ready(options.config, status)
 
 
 def is_like(client: dict[str, object], text: str) -> bool:

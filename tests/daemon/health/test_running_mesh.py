@@ -12,6 +12,7 @@ import pytest
 import trio
 
 from gossipsa.backends.kernel.direct_install import DirectInstall
+from gossipsa.cli.commands import main
 from gossipsa.core.inspection import Inspection
 from gossipsa.core.model._ikev1 import Ikev1Peer
 from gossipsa.core.model.inputs import IkeDaemonStarted, IkeDaemonStopped
@@ -196,3 +197,19 @@ async def test_address_without_a_live_holder_is_critical_once_it_is_silent(gatew
         await gateway.kill()
         await until(partial(says, standby, "Critical: service address down"))
         nursery.cancel_scope.cancel()
+
+
+async def test_gateway_is_ready_in_a_degraded_mesh_but_not_alone(tmp_path):
+    async with running_mesh(tmp_path) as running:
+        standby = running.hosts[1]
+        command = ["status", "--ready", "--config", str(standby.files.configuration)]
+
+        async def is_ready():
+            return await trio.to_thread.run_sync(main, command) == 0
+
+        await running.cut_power(2)
+        await until(partial(says, standby, "2 of 3 gateways up"))
+        await until(is_ready)
+        await running.hosts[0].stop()
+        await until(partial(says, standby, "no standby"))
+        assert not await is_ready()
