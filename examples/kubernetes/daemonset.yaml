@@ -29,7 +29,7 @@ spec:
       # gossipsa watches charon's process, to tell a restart from a broken connection, and slow from hung.
       shareProcessNamespace: true
       automountServiceAccountToken: false
-      priorityClassName: system-node-critical
+      priorityClassName: gossipsa-gateway
       terminationGracePeriodSeconds: 120
 
       initContainers:
@@ -105,6 +105,7 @@ spec:
             - {name: run, mountPath: /run}
             - {name: settings, mountPath: /etc/strongswan.conf, subPath: strongswan.conf, readOnly: true}
             - {name: charon-settings, mountPath: /etc/strongswan.d, readOnly: true}
+            - {name: plugin-secrets, mountPath: /etc/strongswan.secrets, readOnly: true}
             - {name: swanctl, mountPath: /etc/swanctl, readOnly: true}
 
       containers:
@@ -115,11 +116,11 @@ spec:
             preStop:
               exec:
                 command: [gossipsa, drain, --wait, --until-restart]
-          # A rolling update waits for this. It is not a readiness probe: doctor also reports the faults of other
-          # gateways, and an update replaces all pods that are not ready at once.
+          # A rolling update waits for this. It is not a readiness probe: it also fails when the other gateways
+          # are down, and an update replaces all pods that are not ready at once.
           startupProbe:
             exec:
-              command: [gossipsa, doctor]
+              command: [gossipsa, status, --ready]
             periodSeconds: 15
             timeoutSeconds: 60
             failureThreshold: 1000000
@@ -142,6 +143,7 @@ spec:
             - {name: settings, mountPath: /etc/strongswan.conf, subPath: strongswan.conf, readOnly: true}
             - {name: settings, mountPath: /etc/swanctl, readOnly: true}
             - {name: charon-settings, mountPath: /etc/strongswan.d, readOnly: true}
+            - {name: plugin-secrets, mountPath: /etc/strongswan.secrets, readOnly: true}
             - {name: identity, mountPath: /etc/gossipsa}
             - {name: state, mountPath: /var/lib/gossipsa}
 
@@ -163,6 +165,9 @@ spec:
           configMap: {name: gateway}
         - name: enrolment
           secret: {secretName: enrolment, defaultMode: 256}
+        # gossipsa needs the RADIUS secret too, for the accounting of clients that have moved.
+        - name: plugin-secrets
+          secret: {secretName: plugin-secrets, optional: true, defaultMode: 256}
         - name: swanctl
           projected:
             defaultMode: 256
@@ -176,3 +181,7 @@ spec:
                     - {key: ca.crt, path: x509ca/ca.crt}
                     - {key: tls.crt, path: x509/tls.crt}
                     - {key: tls.key, path: private/tls.key}
+              - secret:
+                  name: swanctl-secrets
+                  optional: true
+                  items: [{key: secrets.conf, path: conf.d/secrets.conf}]

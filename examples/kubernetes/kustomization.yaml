@@ -4,6 +4,7 @@ kind: Kustomization
 namespace: gossipsa
 resources:
   - namespace.yaml
+  - priorityclass.yaml
   - daemonset.yaml
 images:
   - name: gossipsa

@@ -141,7 +141,10 @@ class Pod:
             directory.chmod(0o777)
         for source in volume.get("projected", {}).get("sources", [volume]):
             if reference := source.get("configMap") or source.get("secret"):
-                files = self._objects[reference.get("name") or reference["secretName"]]
+                name = reference.get("name") or reference["secretName"]
+                if reference.get("optional") and name not in self._objects:
+                    continue
+                files = self._objects[name]
                 for item in reference.get("items") or [{"key": key, "path": key} for key in files]:
                     (directory / item["path"]).parent.mkdir(exist_ok=True)
                     (directory / item["path"]).write_text(files[item["key"]])

@@ -1,11 +1,14 @@
 """The Kubernetes manifests, validated offline. tests/lab/test_kubernetes.py runs their pod."""
 
 import shlex
+import shutil
+from pathlib import Path
 
 import kubernetes_validate
 import pytest
 import yaml
 
+from gossipsa.backends.strongswan.configuration_file import read_settings_file
 from gossipsa.cli.commands import build_parser
 from tests.lab.pods import MANIFESTS, pod_spec
 
@@ -41,3 +44,20 @@ def test_gossipsa_accepts_every_command() -> None:
     commands += [["enrol", "key", "--no-start", "--name", *words] for words in nodes if words]
     parser = build_parser()
     assert all(parser.parse_args(command).command for command in commands)
+
+
+def test_pod_has_a_priority_class_of_its_own() -> None:
+    shipped = yaml.safe_load((MANIFESTS / "priorityclass.yaml").read_text())
+    assert pod_spec()["priorityClassName"] == shipped["metadata"]["name"]
+
+
+@pytest.mark.parametrize("name", ["strongswan", "gossipsa"])
+def test_radius_secret_comes_from_a_secret(name: str, tmp_path: Path) -> None:
+    secrets = {each["name"] for each in pod_spec()["volumes"] if "secret" in each}
+    (container,) = (each for each in CONTAINERS if each["name"] == name)
+    (mount,) = (each["mountPath"] for each in container["volumeMounts"] if each["name"] in secrets)
+    directory = tmp_path / Path(mount).relative_to("/etc")
+    directory.mkdir()
+    (directory / "radius.conf").write_text("charon { plugins { eap-radius {\n secret = word\n } } }\n")
+    settings = read_settings_file(Path(shutil.copy(MANIFESTS / "strongswan.conf", tmp_path))).dotted()
+    assert settings["charon.plugins.eap-radius.secret"] == "word"
