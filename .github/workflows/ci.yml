@@ -12,6 +12,9 @@ jobs:
   test:
     runs-on: ubuntu-24.04
     timeout-minutes: 60
+    env:
+      # The runner's own kernel would bring Docker's modules and its AppArmor profiles into the lab.
+      GOSSIPSA_LAB_KERNEL: uml
     container:
       image: debian:12
       # The lab creates namespaces, mounts file systems and runs user-mode Linux, whose memory is in /dev/shm.

@@ -119,6 +119,14 @@ def host_has_esp() -> bool:
     return tried.returncode == 0
 
 
+def uses_host_kernel() -> bool:
+    """Tell whether jobs may run on this machine's kernel. GOSSIPSA_LAB_KERNEL=uml rules that out."""
+    choice = os.environ.get("GOSSIPSA_LAB_KERNEL") or "auto"
+    if choice not in ("auto", "uml"):
+        raise ValueError(f"GOSSIPSA_LAB_KERNEL is {choice!r}; set it to auto or uml")
+    return choice == "auto" and host_has_esp()
+
+
 def why_unavailable(system: System | None = None) -> str | None:
     """Return why no job can run on a system, by default the machine's own, or None if one can."""
     if os.geteuid() != 0:
@@ -136,10 +144,10 @@ def _what_this_machine_lacks() -> str | None:
     remedy = f"apt-get install {' '.join(PACKAGES)}"
     if missing:
         return f"not installed: {', '.join(missing)}; {remedy}"
-    if host_has_esp():
+    if uses_host_kernel():
         return None
     if shutil.which(UML_PROGRAM) is None or not UML_MODULES.is_dir():
-        return f"this kernel has no ESP, and user-mode Linux is not installed; {remedy}"
+        return f"user-mode Linux is needed, but not installed; {remedy}"
     if shutil.which("cc") is None:
         return f"user-mode Linux needs a C compiler; {remedy}"
     return None
@@ -206,7 +214,7 @@ def run_job(
         boot.chmod(0o755)
         (boot / "scratch").mkdir()
         (boot / "status").mkdir()
-        use_host = system.root is None and not needs_own_kernel and host_has_esp()
+        use_host = system.root is None and not needs_own_kernel and uses_host_kernel()
         kind = "qemu" if uses_qemu else "host" if use_host else "uml"
         shared = (boot, directory, results, *shared)
         init = boot / "init"
