@@ -12,8 +12,12 @@ from gossipsa.errors import CallerError
 from gossipsa.identifiers import IKE_SPI_BYTES, Secret
 from gossipsa.ikev2.prf import prf as prf_of
 from gossipsa.ikev2.prf import prf_key_bytes, prf_plus
+from gossipsa.ikev2.registry import PrfTransform
 from gossipsa.ipsec.cipher_suite import CipherSuite, cipher_suite
 from gossipsa.ipsec.esp import EspKeys
+
+_FIXED_KEY_PRFS = (PrfTransform.AES128_XCBC, PrfTransform.AES128_CMAC)
+"""For SKEYSEED, these take only the first 8 bytes of each nonce (RFC 7296 section 2.14)."""
 
 
 class KeymatInputError(CallerError):
@@ -115,6 +119,7 @@ def derive_ike_keys(
         sum(sizes),
         prf=prf,
         nonces=nonce_i + nonce_r,
+        nonce_i_bytes=len(nonce_i),
         shared_secret=shared_secret,
         spis=(spi_i, spi_r),
         old_sk_d=old_sk_d,
@@ -145,8 +150,13 @@ def ike_keymat(
     old_sk_d: bytes | None,
     old_prf: int | None,
     additional_secrets: bytes,
+    nonce_i_bytes: int | None = None,
 ) -> bytes:
-    """Return the beginning of an IKE_SA's key material, which starts with SK_d. See `derive_ike_keys`."""
+    """Return the beginning of an IKE_SA's key material, which starts with SK_d. See `derive_ike_keys`.
+
+    Args:
+        nonce_i_bytes: where Nr begins in `nonces`; by default in the middle.
+    """
     spi_i, spi_r = spis
     if len(spi_i) != IKE_SPI_BYTES or len(spi_r) != IKE_SPI_BYTES:
         raise KeymatInputError("an IKE SPI has 8 bytes")
@@ -154,7 +164,9 @@ def ike_keymat(
         raise KeymatInputError("old PRF and additional secrets need the SK_d they go with")
     if old_sk_d is None:
         deriving_prf = prf
-        skeyseed = prf_of(deriving_prf, nonces, shared_secret)
+        nonce_r = nonces[nonce_i_bytes or len(nonces) // 2 :]
+        key = nonces[:8] + nonce_r[:8] if prf in _FIXED_KEY_PRFS else nonces
+        skeyseed = prf_of(deriving_prf, key, shared_secret)
     else:
         deriving_prf = prf if old_prf is None else old_prf
         skeyseed = prf_of(deriving_prf, old_sk_d, shared_secret + nonces + additional_secrets)

@@ -3,19 +3,27 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
-from functools import cache
 from types import MappingProxyType
+from typing import NamedTuple
 
 from gossipsa.ikev2.registry import PrfTransform, describe
-from gossipsa.ipsec import crypto
+from gossipsa.ipsec._macs import Mac, aes_cmac, aes_xcbc, hmac_with
 from gossipsa.ipsec.cipher_suite import UnsupportedTransformError
 
-_HASHES: Mapping[int, str] = MappingProxyType(
+
+class _Prf(NamedTuple):
+    mac: Mac
+    output_bytes: int
+
+
+_PRFS: Mapping[int, _Prf] = MappingProxyType(
     {
-        PrfTransform.HMAC_SHA1: "SHA1",
-        PrfTransform.HMAC_SHA2_256: "SHA256",
-        PrfTransform.HMAC_SHA2_384: "SHA384",
-        PrfTransform.HMAC_SHA2_512: "SHA512",
+        PrfTransform.HMAC_SHA1: _Prf(hmac_with("SHA1"), 20),
+        PrfTransform.HMAC_SHA2_256: _Prf(hmac_with("SHA256"), 32),
+        PrfTransform.HMAC_SHA2_384: _Prf(hmac_with("SHA384"), 48),
+        PrfTransform.HMAC_SHA2_512: _Prf(hmac_with("SHA512"), 64),
+        PrfTransform.AES128_XCBC: _Prf(aes_xcbc, 16),
+        PrfTransform.AES128_CMAC: _Prf(aes_cmac, 16),
     }
 )
 
@@ -28,7 +36,7 @@ def prf_key_bytes(transform: int) -> int:
     Raises:
         UnsupportedTransformError: unknown PRF.
     """
-    return _hash(transform).digest_size
+    return _prf(transform).output_bytes
 
 
 def prf(transform: int, key: bytes, data: bytes) -> bytes:
@@ -37,9 +45,7 @@ def prf(transform: int, key: bytes, data: bytes) -> bytes:
     Raises:
         UnsupportedTransformError: unknown PRF.
     """
-    mac = crypto.hmac.HMAC(key, _hash(transform))
-    mac.update(data)
-    return mac.finalize()
+    return _prf(transform).mac(key, data)
 
 
 def prf_plus(transform: int, key: bytes, seed: bytes, length_bytes: int) -> bytes:
@@ -50,23 +56,18 @@ def prf_plus(transform: int, key: bytes, seed: bytes, length_bytes: int) -> byte
     Raises:
         UnsupportedTransformError: unknown PRF, or more bytes than 255 rounds give.
     """
-    algorithm = _hash(transform)
-    rounds = -(-length_bytes // algorithm.digest_size)
+    mac, output_bytes = _prf(transform)
+    rounds = -(-length_bytes // output_bytes)
     if rounds > _ROUNDS_MAX:
         raise UnsupportedTransformError(f"prf+ cannot produce {length_bytes} bytes")
-    keyed = crypto.hmac.HMAC(key, algorithm)
     output = block = b""
     for number in range(1, rounds + 1):
-        mac = keyed.copy() if number < rounds else keyed
-        mac.update(block + seed + bytes((number,)))
-        block = mac.finalize()
+        block = mac(key, block + seed + bytes((number,)))
         output += block
     return output[:length_bytes]
 
 
-@cache
-def _hash(transform: int) -> crypto.hashes.HashAlgorithm:
-    name = _HASHES.get(transform)
-    if name is None:
+def _prf(transform: int) -> _Prf:
+    if transform not in _PRFS:
         raise UnsupportedTransformError(f"PRF {describe(PrfTransform, transform)} is not supported")
-    return crypto.hash_algorithm(name)
+    return _PRFS[transform]

@@ -36,6 +36,7 @@ def sk_d_of(ike_sa: IkeSa) -> Secret:
         prf_key_bytes(ike_sa.prf),
         prf=ike_sa.prf,
         nonces=ike_sa.nonce_i + ike_sa.nonce_r,
+        nonce_i_bytes=len(ike_sa.nonce_i),
         shared_secret=ike_sa.shared_secret,
         spis=(ike_sa.spis.initiator, ike_sa.spis.responder),
         old_sk_d=ike_sa.old_sk_d,

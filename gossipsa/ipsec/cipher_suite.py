@@ -4,7 +4,8 @@ Both protocols send ``IV | ciphertext | ICV`` and authenticate a header before i
 differ, so `gossipsa.ipsec.esp` and `gossipsa.ikev2.message` handle those.
 
 Sources: RFC 3602 (AES-CBC), RFC 3686 and 5930 (AES-CTR), RFC 4309 and 5282 (AES-CCM), RFC 4106 and 5282
-(AES-GCM), RFC 7634 (ChaCha20-Poly1305), RFC 2404 (HMAC-SHA-1-96), RFC 4868 (HMAC-SHA-2).
+(AES-GCM), RFC 7634 (ChaCha20-Poly1305), RFC 2404 (HMAC-SHA-1-96), RFC 4868 (HMAC-SHA-2), RFC 3566
+(AES-XCBC-MAC-96), RFC 4494 (AES-CMAC-96).
 """
 
 from __future__ import annotations
@@ -18,6 +19,7 @@ import msgspec
 
 from gossipsa.errors import CallerError
 from gossipsa.ipsec import crypto
+from gossipsa.ipsec._macs import Mac, aes_cmac, aes_xcbc, hmac_with
 from gossipsa.ipsec.transforms import EncryptionTransform as Encr
 from gossipsa.ipsec.transforms import IntegrityTransform as Integ
 
@@ -48,7 +50,7 @@ class _Encryption(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class _Integrity(msgspec.Struct, frozen=True, kw_only=True):
-    hash: str  # as in `crypto.hash_algorithm`
+    mac: Mac
     key_bytes: int
     icv_bytes: int
 
@@ -88,10 +90,12 @@ _ENCRYPTION: Mapping[int, _Encryption] = MappingProxyType(
 
 _INTEGRITY: Mapping[int, _Integrity] = MappingProxyType(
     {
-        Integ.SHA1_96: _Integrity(hash="SHA1", key_bytes=20, icv_bytes=12),
-        Integ.SHA2_256_128: _Integrity(hash="SHA256", key_bytes=32, icv_bytes=16),
-        Integ.SHA2_384_192: _Integrity(hash="SHA384", key_bytes=48, icv_bytes=24),
-        Integ.SHA2_512_256: _Integrity(hash="SHA512", key_bytes=64, icv_bytes=32),
+        Integ.SHA1_96: _Integrity(mac=hmac_with("SHA1"), key_bytes=20, icv_bytes=12),
+        Integ.SHA2_256_128: _Integrity(mac=hmac_with("SHA256"), key_bytes=32, icv_bytes=16),
+        Integ.SHA2_384_192: _Integrity(mac=hmac_with("SHA384"), key_bytes=48, icv_bytes=24),
+        Integ.SHA2_512_256: _Integrity(mac=hmac_with("SHA512"), key_bytes=64, icv_bytes=32),
+        Integ.AES_XCBC_96: _Integrity(mac=aes_xcbc, key_bytes=16, icv_bytes=12),
+        Integ.AES_CMAC_96: _Integrity(mac=aes_cmac, key_bytes=16, icv_bytes=12),
     }
 )
 
@@ -106,7 +110,7 @@ class CipherSuite(msgspec.Struct, frozen=True, kw_only=True):
     encryption_key_bytes: int
     """Key material for the cipher, salt included."""
     integrity_key_bytes: int
-    """Key material for the HMAC; 0 with an AEAD cipher."""
+    """Key material for the MAC; 0 with an AEAD cipher."""
     iv_bytes: int
     """Length of the IV in the packet."""
     block_bytes: int
@@ -215,9 +219,7 @@ class CipherSuite(msgspec.Struct, frozen=True, kw_only=True):
 
     def _icv(self, integrity_key: bytes, covered: bytes) -> bytes:
         assert self.integrity is not None
-        mac = crypto.hmac.HMAC(integrity_key, crypto.hash_algorithm(_INTEGRITY[self.integrity].hash))
-        mac.update(covered)
-        return mac.finalize()[: self.icv_bytes]
+        return _INTEGRITY[self.integrity].mac(integrity_key, covered)[: self.icv_bytes]
 
     def _aead_encrypt(self, encryption_key: bytes, iv: bytes, plaintext: bytes, header: bytes) -> bytes:
         key, salt = self._split_key(encryption_key)

@@ -11,13 +11,13 @@ from typing import TYPE_CHECKING
 
 if TYPE_CHECKING:
     from cryptography.exceptions import InvalidTag
-    from cryptography.hazmat.primitives import constant_time, hashes, hmac
+    from cryptography.hazmat.primitives import cmac, constant_time, hashes, hmac
     from cryptography.hazmat.primitives.ciphers import Cipher, algorithms, modes
     from cryptography.hazmat.primitives.ciphers.aead import AESCCM, AESGCM, ChaCha20Poly1305
 else:
     _PLACES = {
         "cryptography.exceptions": ("InvalidTag",),
-        "cryptography.hazmat.primitives": ("constant_time", "hashes", "hmac"),
+        "cryptography.hazmat.primitives": ("cmac", "constant_time", "hashes", "hmac"),
         "cryptography.hazmat.primitives.ciphers": ("Cipher", "algorithms", "modes"),
         "cryptography.hazmat.primitives.ciphers.aead": ("AESCCM", "AESGCM", "ChaCha20Poly1305"),
     }
@@ -38,6 +38,7 @@ __all__ = [
     "Cipher",
     "InvalidTag",
     "algorithms",
+    "cmac",
     "constant_time",
     "hash_algorithm",
     "hashes",

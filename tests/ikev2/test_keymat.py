@@ -142,10 +142,10 @@ def test_aead_keys_carry_their_salt_and_no_integrity_key(
         ({"encryption": 4711}, "4711 is not supported"),
         ({"encryption_key_bits": 64}, r"AES_CBC \(12\) does not support a key of 64 bits"),
         ({"encryption_key_bits": None}, "not support a key of 0 bits"),
-        ({"integrity": IntegrityTransform.AES_XCBC_96}, r"AES_XCBC_96 \(5\) is not supported"),
+        ({"integrity": IntegrityTransform.MD5_96}, r"MD5_96 \(1\) is not supported"),
         ({"integrity": None}, r"NONE \(0\) is not supported with AES_CBC"),
         ({"encryption": EncryptionTransform.AES_GCM_16}, "is an AEAD cipher"),
-        ({"prf": PrfTransform.AES128_XCBC}, r"AES128_XCBC \(4\) is not supported"),
+        ({"prf": PrfTransform.HMAC_MD5}, r"HMAC_MD5 \(1\) is not supported"),
         ({"prf": 99}, "99 is not supported"),
     ],
 )

@@ -62,12 +62,12 @@ def check_client(state: ClientState, means: CharonMeans) -> None:
         raise CharonRefusedError(reason)
     for sa in state.ike_sas:
         _check_ike_sa(sa, means)
-    for child in state.children:
-        _check_child(child, state.ike_sa, means.connections)
     if state.uncarried:
         _refuse(
             IneligibleReason.OTHER, f"charon's ha plugin cannot import this client: {state.uncarried[0].what}"
         )
+    for child in state.children:
+        _check_child(child, state.ike_sa, means.connections)
     if not _has_key_exchanges(state, means.formats):
         _refuse(
             IneligibleReason.OLDER_RELEASE,
@@ -115,7 +115,7 @@ def _check_ike_sa(sa: IkeSa, means: CharonMeans) -> None:
         _refuse(
             IneligibleReason.OTHER,
             f"gossipsa does not support the algorithms of the IKE_SA: {error}; use AES or "
-            "ChaCha20-Poly1305, with HMAC-SHA1 or HMAC-SHA2, in the IKE proposals",
+            "ChaCha20-Poly1305, with SHA-1, SHA-2, XCBC or CMAC, in the IKE proposals",
         )
     lacking = _algorithms(sa) - means.algorithms
     if means.algorithms and lacking:
@@ -130,8 +130,13 @@ def _algorithms(sa: IkeSa) -> set[str]:
     """Return charon's names for an IKE_SA's algorithms (encryption_algorithm_names etc. in its source)."""
     names = {EncryptionTransform(sa.encryption).name, f"PRF_{PrfTransform(sa.prf).name}"}
     if sa.integrity:
-        names.add(f"HMAC_{IntegrityTransform(sa.integrity).name}")
+        names.add(integrity_name(IntegrityTransform(sa.integrity)))
     return names
+
+
+def integrity_name(transform: IntegrityTransform) -> str:
+    """Return charon's name for an integrity transform."""
+    return transform.name if transform.name.startswith("AES") else f"HMAC_{transform.name}"
 
 
 def _check_child(child: ChildSa, sa: IkeSa, connections: Connections) -> None:

@@ -167,8 +167,8 @@ def test_plugins_that_rule_out_every_takeover(
 
 @pytest.mark.parametrize(
     "algorithm",
-    [{"encryption": 3}, {"encryption": 23}, {"integrity": 5}, {"integrity": 8}, {"prf": 4}, {"prf": 8}],
-    ids=["3DES", "Camellia", "AES-XCBC", "AES-CMAC", "PRF-AES-XCBC", "PRF-AES-CMAC"],
+    [{"encryption": 3}, {"encryption": 23}, {"integrity": 1}, {"prf": 1}],
+    ids=["3DES", "Camellia", "MD5", "PRF-MD5"],
 )
 def test_unsupported_ike_algorithms_are_named(state: ClientState, algorithm: dict[str, int]) -> None:
     with pytest.raises(CharonRefusedError, match=r"algorithms of the IKE_SA: .*; use AES or ChaCha20"):
