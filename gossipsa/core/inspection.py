@@ -143,6 +143,15 @@ class Inspection:
         """Return the service addresses that neither this gateway nor a live member holds."""
         return self._clients.service_addresses.without_live_holder()
 
+    def address_holders(self) -> dict[IpAddress, GatewayName]:
+        """Return the last known holder of each service address that has one."""
+        addresses = self._clients.service_addresses
+        return {
+            known.address: holder
+            for known in addresses
+            if (holder := self.name if addresses.places.is_here(known.address) else known.holder)
+        }
+
     def left_gateways(self) -> dict[str, tuple[IpAddress, ...]]:
         """Return the IKE addresses of each gateway that has left the mesh."""
         left = filter(self._mesh.has_left, self._swim.members)
@@ -196,6 +205,17 @@ class Inspection:
     def copied_clients(self) -> tuple[ClientId, ...]:
         """Return the clients of which this gateway has a copy."""
         return self._store.clients()
+
+    def copies_at(self, address: IpAddress) -> list[tuple[ClientId, PackedRecord]]:
+        """Return the copies of the clients that are connected to an address."""
+        copies = ((client, self._store.peek(client)) for client in self._store.clients())
+        return [(client, copy) for client, copy in copies if copy and copy.address == address]
+
+    def site_connections(self) -> list[str]:
+        """Return the connections of this gateway's clients that have no virtual IP."""
+        sas = (record.state.ike_sa for record in self.owned_records())
+        names = {sa.connection for sa in sas if not sa.virtual_addresses}
+        return sorted(names.union(peer.connection for peer in self._ikev1() if not peer.virtual_addresses))
 
     def held_copies(self) -> dict[ClientId, PackedRecord]:
         """Return the copies of the clients whose takeover has failed at least once."""

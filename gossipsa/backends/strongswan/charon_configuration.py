@@ -185,7 +185,7 @@ def _swanctl_connections(swanctl: SettingsFile) -> Iterator[ConfiguredConnection
 
 def _ipsec_connection(conn: IpsecConnection) -> ConfiguredConnection:
     settings = conn.settings
-    is_swapped = any(map(_is_own_address, split_list(settings.get("right", ""))))
+    is_swapped = any(map(is_own_address, split_list(settings.get("right", ""))))
     local, remote = ("right", "left") if is_swapped else ("left", "right")
     pools = [
         each for each in split_list(settings.get(f"{remote}sourceip", "")) if each not in _CLIENT_CHOOSES
@@ -210,7 +210,7 @@ def _ipsec_connection(conn: IpsecConnection) -> ConfiguredConnection:
     )
 
 
-def _is_own_address(text: str) -> bool:
+def is_own_address(text: str) -> bool:
     """True for an address of this host. charon takes `right` for the local side if it names one."""
     try:
         address = ip_address(text)

@@ -17,6 +17,7 @@ PASSIVE = "PASSIVE"
 ESTABLISHED = "ESTABLISHED"
 UNNAMED = "(unnamed)"
 """The connection name under which charon lists an IKE_SA that has no connection yet."""
+_ANY = ("%any", "%any4", "%any6", "0.0.0.0", "::")
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -44,6 +45,9 @@ class ListedIkeSa:
     """The installed CHILD_SAs."""
     has_interface_id: bool = False
     """True if the connection sets an if_id, which its CHILD_SAs inherit unless they set their own."""
+    has_own_virtual_ip: bool = False
+    """True if the peer has assigned a virtual IP to this host."""
+    is_creating_child: bool = False
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -76,6 +80,8 @@ class ListedConnection:
     local_addresses: tuple[IpAddress, ...] = ()
     """The literal addresses in `local_addrs`, without DNS names, networks and %any."""
     children: Mapping[str, ListedChild] = field(default_factory=dict)
+    has_peer: bool = False
+    """True if `remote_addrs` names a host, so that charon can initiate."""
 
 
 Connections = Mapping[str, ListedConnection]
@@ -102,6 +108,12 @@ def ike_sas_in(message: ViciMessage) -> Iterator[ListedIkeSa]:
             remote=endpoint(section, "remote"),
             children=tuple(_children(section)),
             has_interface_id="if-id-in" in section or "if-id-out" in section,
+            has_own_virtual_ip="local-vips" in section,
+            is_creating_child=any(
+                task in ("CHILD_CREATE", "QUICK_MODE")
+                for queue in ("tasks-queued", "tasks-active", "tasks-passive")
+                for task in section.get(queue, ())
+            ),
         )
 
 
@@ -123,6 +135,9 @@ def connections_in(message: ViciMessage) -> Iterator[tuple[str, ListedConnection
             ListedConnection(
                 ike_version=text(section, "version"),
                 local_addresses=tuple(_addresses(section.get("local_addrs"))),
+                has_peer=any(
+                    each not in _ANY and "/" not in each for each in section.get("remote_addrs", ())
+                ),
                 children={
                     child: ListedChild(
                         mode=text(described, "mode"),

@@ -13,6 +13,8 @@ from gossipsa.backends.conntrack.sysctls import read_sysctl
 from gossipsa.backends.ha_guard.protection import inspect_protection
 from gossipsa.backends.strongswan.configuration_file import is_enabled
 from gossipsa.backends.strongswan.errors import CharonRefusedError, CharonUnavailableError
+from gossipsa.backends.strongswan.suitability import integrity_name
+from gossipsa.daemon._initiation.checks import check_initiation
 from gossipsa.daemon.config import Configuration
 from gossipsa.daemon.doctor._stop_checks import check_stop_hooks
 from gossipsa.daemon.doctor.charon_checks import check_charon
@@ -55,7 +57,7 @@ _OF_KERNEL = (Check.ADDRESSES, Check.MTU, Check.KERNEL)
 _SUPPORTED = frozenset(
     (
         *(each.name for each in EncryptionTransform),
-        *(f"HMAC_{each.name}" for each in IntegrityTransform),
+        *map(integrity_name, IntegrityTransform),
         *(f"PRF_{each.name}" for each in PrfTransform),
     )
 )
@@ -187,6 +189,8 @@ def _examine_charon(host: HostFacts, configuration: Configuration, survey: Surve
     )
     if host.knows(Check.CONNECTIONS):
         survey.add(check_configured_children(charon.configuration, interface_ids=host.interface_ids))
+    loaded = {name: each.listed for name, each in charon.connections.items()}
+    survey.add(check_initiation(charon.configuration, loaded, configuration.gateway.addresses))
     if settings is not None:
         survey.add(check_charon_on_host(host, configuration, settings))
         if not is_enabled(settings.get(INSTALL_ROUTES), default=True):
