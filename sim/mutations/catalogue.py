@@ -6,7 +6,7 @@ from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
 from typing import Any
 
-from gossipsa.backends.install.served_clients import ServedClients
+from gossipsa.backends._reconciler.served import ServedTraffic
 from gossipsa.core.failover import conflict, redirect
 from gossipsa.core.failover.claims import Claims
 from gossipsa.core.failover.client_context import ClientContext
@@ -340,7 +340,7 @@ MUTATIONS = (
                 patched(RecordStore, "predecessors", lambda *_: ()),
             ),
             # The installer would refuse the client too, because its address is in use.
-            patched(ServedClients, "user_of", lambda *_, **__: None),
+            patched(ServedTraffic, "users_of", lambda *_, **__: iter(())),
         ),
     ),
     Mutation(

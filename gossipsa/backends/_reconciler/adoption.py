@@ -11,10 +11,10 @@ from gossipsa.backends._reconciler.entry import Active, HandOver, KernelOnly, Un
 from gossipsa.backends._reconciler.host import Host
 from gossipsa.backends._reconciler.leftovers import Leftovers
 from gossipsa.backends._reconciler.orders import Found
+from gossipsa.backends._reconciler.traffic import Traffic
 from gossipsa.backends.ike_daemon import ImportClient
 from gossipsa.backends.install.client_parts import (
     Sas,
-    block_of,
     children_in,
     counters_in,
     outbound_id,
@@ -43,11 +43,13 @@ async def survey(host: Host) -> None:
     calls, delay_s = host.calls, _RETRY_S
     while True:
         try:
-            host.blocks.inherited = set(await calls.in_time(host.kernel.blocked_traffic()))
+            await host.refresh_scopes()
+            plain = {Traffic(*pair) for pair in await calls.in_time(host.kernel.blocked_traffic())}
+            host.blocks.inherited = plain | await host.scopes.inherited_blocks()
             host.routes.inherited = dict(await calls.in_time(host.kernel.route_generations()))
             if host.paths is not None:
                 policies = await calls.in_time(host.paths.own_traffic())
-                host.leftovers = Leftovers((await calls.sas()).values(), policies)
+                host.leftovers = Leftovers(host.scopes, (await calls.sas()).values(), policies)
         except KernelError as error:
             host.report(Report(event="adoption-failed", detail=f"cannot list the kernel's state: {error}"))
             await host.runtime.sleep(delay_s)
@@ -59,8 +61,9 @@ async def survey(host: Host) -> None:
 async def adopt(host: Host, effect: AdoptClients, submit: Callable[[Found], object]) -> list[ClientsAdopted]:
     """Find out which of these clients the IKE daemon or the kernel still serves, and give them entries."""
     states = dict(effect.clients)
-    blocked = {client for client, state in states.items() if host.blocks.inherited_by(state)}
     try:
+        await host.scopes.learn(states.values() if host.blocks.inherited else ())
+        blocked = {client for client, state in states.items() if host.blocks.inherited_by(state)}
         sas = await host.calls.sas()
         asked = [
             ImportClient(client=c, state=state, carries_traffic=c not in blocked and _has_limits(state, sas))
@@ -134,12 +137,13 @@ async def delete_unclaimed(host: Host) -> None:
         answers = await host.routes.delete_unused()
         if host.paths is not None:
             policies = await calls.in_time(host.paths.own_traffic())
-            ids, host.leftovers = tuple(host.leftovers.ids), Leftovers()
+            ids, host.leftovers = tuple(host.leftovers.ids), Leftovers(host.scopes)
             await calls.kernel_items(kernel.delete_sas, ids, retry=True)
+            blocked = host.blocks.networks()
             unused = [
-                block_of(pair)
-                for pair in dict.fromkeys((policy.remote, policy.local) for policy in policies)
-                if not host.blocks.holders(pair) and host.served.user_of(pair, besides=None) is None
+                each.block()
+                for each in dict.fromkeys(Traffic(policy.remote, policy.local) for policy in policies)
+                if each.as_listed() not in blocked and host.served.user_of(each, besides=None) is None
             ]
             await calls.kernel_items(kernel.delete_unused_policies, unused, retry=True)
     except KernelError as error:

@@ -18,29 +18,34 @@ from gossipsa.backends._reconciler.entry import (
     Unknown,
 )
 from gossipsa.backends._reconciler.host import Host, as_import
+from gossipsa.backends._reconciler.obstacles import Needs, needs_of, why_in_use, why_unfit
 from gossipsa.backends._reconciler.plan import may_unblock
 from gossipsa.backends.ike_daemon import ActivateIkeSa
-from gossipsa.backends.install.client_parts import Pair, blocks_of, client_routes
+from gossipsa.backends.install.client_parts import client_routes
 from gossipsa.backends.kernel.data_paths import DataPaths, NotInstalledError
 from gossipsa.core.model.effects import Report
 from gossipsa.core.model.inputs import ClientImported, ClientLeftPassive, ClientRestored
 from gossipsa.errors import KernelError
-from gossipsa.identifiers import ClientId
 
 
 async def install(host: Host, batch: Batch) -> None:
     """Block the clients, and put their SAs into the kernel. A client that fails is removed again."""
-    traffic, unblockable = blocks_of(batch.states())
+    needs = {entry: needs_of(host, entry.client, entry.state) for entry in batch}
+    if any(why_unfit(host, each) for each in needs.values()):
+        # The file or the interface may be newer than the last look.
+        with suppress(KernelError):
+            await host.refresh_scopes()
+        needs = {entry: needs_of(host, entry.client, entry.state) for entry in batch}
     for entry in batch:
-        batch.fail(entry, _lacks_numbers(entry) or unblockable.get(entry.client))
-    _refuse_in_use(host, batch, traffic)
+        batch.fail(entry, _lacks_numbers(entry) or why_unfit(host, needs[entry]))
+    _refuse_in_use(host, batch, needs)
     # Before the SAs: with them, the kernel decrypts and forwards the clients' packets.
     unguarded = await host.safeguards.guard_arriving(batch.states())
     for entry in batch:
         batch.fail(entry, unguarded.get(entry.client))
-    await host.blocks.add(batch, traffic)
+    await host.blocks.add(batch, {each.client: each.traffic for each in needs.values()})
     # The block spares the traffic of served clients, and the peer can reconnect here at any time.
-    _refuse_in_use(host, batch, traffic)
+    _refuse_in_use(host, batch, needs)
 
     direct = batch.where(lambda entry: _may_bypass_ike_daemon(host, entry))
     occupied = batch.where(lambda entry: isinstance(entry.phase, Unknown) or host.leftovers.of(entry.state))
@@ -51,7 +56,7 @@ async def install(host: Host, batch: Batch) -> None:
     if host.paths is not None:
         await _install_directly(host, host.paths, direct)
     await _import(host, batch.where(lambda entry: isinstance(entry.phase, Unknown)))
-    _refuse_in_use(host, batch, traffic)
+    _refuse_in_use(host, batch, needs)
     for entry, reason in batch.failures():
         entry.fail_order(reason)
         host.abandon(entry, Unknown() if entry in touched else entry.phase)
@@ -68,7 +73,7 @@ async def forward(host: Host, batch: Batch) -> None:
     await _report_refused_routes(host, routed)
     # A refused route stops traffic only if it would otherwise bypass the SAs' interface.
     unrouted = batch.where(lambda e: e.has_stale_routes and host.blocks.has(e) and e.goal != Absent())
-    await host.calls.kernel(unrouted, host.kernel.check_routes, lambda entry: client_routes(entry.state))
+    await _check_interfaces(host, unrouted)
     unblocked = batch.where(lambda entry: may_unblock(entry, host.blocks))
     await host.blocks.remove(unblocked)
     host.report_failures("unblock-refused", unblocked, once_for=Step.FORWARD)
@@ -126,11 +131,16 @@ def _lacks_numbers(entry: Entry) -> str | None:
     return None
 
 
-def _refuse_in_use(host: Host, batch: Batch, traffic: Mapping[ClientId, tuple[Pair, ...]]) -> None:
+def _refuse_in_use(host: Host, batch: Batch, needs: Mapping[Entry, Needs]) -> None:
     for entry in batch:
-        for pair in () if _goal(entry).is_beside else traffic[entry.client]:
-            if host.served.user_of(pair, besides=entry.client) is not None:
-                batch.fail(entry, f"in-use: another connection on this gateway uses {pair[0]}")
+        if not _goal(entry).is_beside:
+            batch.fail(entry, why_in_use(host, needs[entry]))
+
+
+async def _check_interfaces(host: Host, batch: Batch) -> None:
+    """Where the configuration names no interface, only the SAs show whether the client needs one."""
+    unknown = batch.where(lambda entry: not host.scopes.scoped_sas(entry.state))
+    await host.calls.kernel(unknown, host.kernel.check_routes, lambda entry: client_routes(entry.state))
 
 
 def _may_bypass_ike_daemon(host: Host, entry: Entry) -> bool:
@@ -158,8 +168,7 @@ async def _install_directly(host: Host, paths: DataPaths, batch: Batch) -> None:
 async def _import(host: Host, batch: Batch) -> None:
     imported_by = host.ike_restarts
     await host.import_decoys(batch)
-    # Routes can be checked only now, because the SAs determine the interface.
-    await host.calls.kernel(batch, host.kernel.check_routes, lambda entry: client_routes(entry.state))
+    await _check_interfaces(host, batch)
     await host.write_keys(batch, lambda entry: _goal(entry).numbers)
     for entry in batch:
         entry.phase = Passive(imported_by)

@@ -1,6 +1,6 @@
 """The policies that drop a client's traffic while its SAs are missing, changing or not yet allowed to send.
 
-A block is identified by its `Pair`. Two connections of one peer have the same pairs, and share their blocks.
+A block is identified by its `Traffic`. Two connections of one peer have the same, and share their blocks.
 """
 
 from __future__ import annotations
@@ -10,10 +10,12 @@ from collections.abc import Mapping
 from gossipsa.backends._reconciler.calls import Batch, Calls
 from gossipsa.backends._reconciler.entry import Entry
 from gossipsa.backends._reconciler.runtime import TaskRuntime
-from gossipsa.backends.install.client_parts import Pair, block_of, blocks_of, traffic_pairs
-from gossipsa.backends.install.served_clients import ServedClients
+from gossipsa.backends._reconciler.scopes import Scopes
+from gossipsa.backends._reconciler.served import ServedTraffic
+from gossipsa.backends._reconciler.traffic import Traffic, why_unblockable
 from gossipsa.backends.install.shared_use import SharedUse
 from gossipsa.backends.kernel.backend import Kernel
+from gossipsa.errors import KernelError
 from gossipsa.identifiers import ClientId
 from gossipsa.ipsec.security_association import ClientState
 
@@ -28,29 +30,44 @@ class Blocks:
     """
 
     def __init__(
-        self, kernel: Kernel, runtime: TaskRuntime, served: ServedClients, entries: Mapping[ClientId, Entry]
+        self,
+        kernel: Kernel,
+        runtime: TaskRuntime,
+        scopes: Scopes,
+        served: ServedTraffic,
+        entries: Mapping[ClientId, Entry],
     ) -> None:
         self._kernel = kernel
         self._calls = Calls(kernel, runtime)
+        self._scopes = scopes
         self._served = served
         self._entries = entries
-        self._held: SharedUse[Pair] = SharedUse()
+        self._held: SharedUse[Traffic] = SharedUse()
         self._changing = runtime.new_lock()
         """Keeps one client's unblock from reaching the kernel after another's block of the same traffic."""
-        self.inherited: set[Pair] = set()
+        self.inherited: set[Traffic] = set()
         self.may_lift_inherited = False
 
     def has(self, entry: Entry) -> bool:
         return bool(self._held.of(entry.client))
 
-    def holders(self, pair: Pair) -> list[Entry]:
-        return [self._entries[client] for client in self._held.users_of(_as_listed(pair))]
+    def holders(self, traffic: Traffic) -> list[Entry]:
+        return [self._entries[client] for client in self._held.users_of(traffic.as_listed())]
 
-    def inherited_by(self, state: ClientState) -> list[Pair]:
+    def networks(self) -> set[Traffic]:
+        """Return the traffic that clients have blocked, without its scopes."""
+        return {Traffic(each.remote, each.local) for each in self._held}
+
+    def inherited_by(self, state: ClientState) -> list[Traffic]:
         if not self.inherited:
             return []
-        pairs = traffic_pairs(state)
-        return [each for pair in pairs for each in (pair, (pair[0], None)) if each in self.inherited]
+        # Older releases blocked in every scope, and the oldest from any source.
+        forms = (
+            form
+            for each in self._scopes.traffic(state)
+            for form in (each.as_listed(), Traffic(each.remote, each.local), Traffic(each.remote, None))
+        )
+        return [each for each in dict.fromkeys(forms) if each in self.inherited]
 
     def claim_inherited(self, entry: Entry) -> None:
         """Make a client responsible for an earlier instance's blocks of its traffic."""
@@ -58,70 +75,77 @@ class Blocks:
 
     def join_others(self, entry: Entry) -> None:
         """Share other clients' blocks of a served client's traffic, so that `remove` can lift them."""
-        pairs = map(_as_listed, traffic_pairs(entry.state))
-        self._held.take(entry.client, [pair for pair in pairs if pair in self._held])
+        traffic = map(Traffic.as_listed, self._scopes.traffic(entry.state))
+        self._held.take(entry.client, [each for each in traffic if each in self._held])
 
     def awaits_earlier_imports(self, entry: Entry) -> bool:
         return not self.may_lift_inherited and bool(self.inherited_by(entry.state))
 
-    async def add(self, batch: Batch, known: Mapping[ClientId, tuple[Pair, ...]] | None = None) -> None:
+    async def add(self, batch: Batch, known: Mapping[ClientId, tuple[Traffic, ...]] | None = None) -> None:
         """Block outbound traffic. A client that is not served leaves the traffic of served ones alone.
 
         Args:
             known: the clients' traffic, if the caller has computed it already.
         """
-        traffic, unblockable = blocks_of(batch.states()) if known is None else (known, {})
+        if known is None:
+            try:
+                await self._scopes.learn(entry.state for entry in batch)
+            except KernelError as error:
+                batch.fail_all(error)
+            known = {entry.client: self._scopes.traffic(entry.state) for entry in batch}
         async with self._changing:
             for entry in batch:
                 client = entry.client
-                batch.fail(entry, unblockable.get(client))
-                pairs = traffic.get(client, ())
+                batch.fail(entry, reason := why_unblockable(known[client]))
+                # No packet can have a unique value that the IKE daemon has yet to pick.
+                traffic = [] if reason else [each for each in known[client] if not each.scope.is_unique]
                 if client not in self._served:
-                    pairs = tuple([p for p in pairs if self._served.user_of(p, besides=client) is None])
+                    traffic = [each for each in traffic if self._served.user_of(each, besides=client) is None]
                 # Recorded first, so that a partial block is removed too.
-                self._held.take(client, map(_as_listed, pairs))
+                self._held.take(client, map(Traffic.as_listed, traffic))
                 self.claim_inherited(entry)
             await self._calls.kernel(
-                batch, self._kernel.block_outbound, lambda entry: map(block_of, self._held.of(entry.client))
+                batch,
+                self._kernel.block_outbound,
+                lambda entry: map(Traffic.block, self._held.of(entry.client)),
             )
 
     async def set_inbound(self, batch: Batch, *, blocked: bool) -> None:
         """Extend the clients' blocks to inbound traffic, or end that. `remove` ends it too."""
         call = self._kernel.block_inbound if blocked else self._kernel.unblock_inbound
         async with self._changing:
-            await self._calls.kernel(batch, call, lambda entry: map(block_of, self._held.of(entry.client)))
+            await self._calls.kernel(
+                batch, call, lambda entry: map(Traffic.block, self._held.of(entry.client))
+            )
 
     async def remove(self, batch: Batch) -> None:
         """Give up the clients' blocks. A served client also lifts shared ones on which no other depends."""
         async with self._changing:
             lifted = {entry: self._release(entry) for entry in batch}
             await self._calls.kernel(
-                batch, self._kernel.unblock_outbound, lambda entry: map(block_of, lifted[entry]), retry=True
+                batch,
+                self._kernel.unblock_outbound,
+                lambda entry: map(Traffic.block, lifted[entry]),
+                retry=True,
             )
-            for entry, pairs in lifted.items():
+            for entry, traffic in lifted.items():
                 if entry in batch.errors:
-                    self._held.take(entry.client, pairs)
+                    self._held.take(entry.client, traffic)
                 else:
-                    self.inherited.difference_update(pairs)
+                    self.inherited.difference_update(traffic)
 
     async def remove_unclaimed(self) -> None:
         """Remove the inherited blocks for which no client is responsible."""
         async with self._changing:
-            pairs = sorted((pair for pair in self.inherited if pair not in self._held), key=str)
-            blocks = [*map(block_of, pairs)]
+            traffic = sorted((each for each in self.inherited if each not in self._held), key=str)
+            blocks = [*map(Traffic.block, traffic)]
             answers = await self._calls.kernel_items(self._kernel.unblock_outbound, blocks, retry=True)
-            self.inherited -= {pair for pair, error in zip(pairs, answers, strict=True) if error is None}
+            self.inherited -= {each for each, error in zip(traffic, answers, strict=True) if error is None}
 
-    def _release(self, entry: Entry) -> list[Pair]:
-        pairs = self._held.of(entry.client)
-        if len(self._held.release(entry.client)) < len(pairs) and entry.client in self._served:
-            for pair in pairs:
-                if not any(other.depends_on_block for other in self.holders(pair)):
-                    self._held.drop(pair)
-        return [pair for pair in pairs if pair not in self._held]
-
-
-def _as_listed(pair: Pair) -> Pair:
-    """Return a block as the kernel lists it: a source that covers all addresses is no source."""
-    remote, local = pair
-    return pair if local is not None and local.length else (remote, None)
+    def _release(self, entry: Entry) -> list[Traffic]:
+        traffic = self._held.of(entry.client)
+        if len(self._held.release(entry.client)) < len(traffic) and entry.client in self._served:
+            for each in traffic:
+                if not any(other.depends_on_block for other in self.holders(each)):
+                    self._held.drop(each)
+        return [each for each in traffic if each not in self._held]

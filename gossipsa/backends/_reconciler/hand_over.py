@@ -25,7 +25,9 @@ from gossipsa.backends._reconciler.entry import (
 from gossipsa.backends._reconciler.host import Host, as_import
 from gossipsa.backends._reconciler.numbers import remaining_numbers
 from gossipsa.backends._reconciler.repair import is_replaced
-from gossipsa.backends.install.client_parts import inbound_id, outbound_blocks, sa_ids, sa_pairs
+from gossipsa.backends._reconciler.traffic import why_unblockable
+from gossipsa.backends.install.client_parts import inbound_id, sa_ids, sa_pairs
+from gossipsa.backends.kernel.backend import OutboundBlock
 from gossipsa.core.model.effects import Report
 from gossipsa.core.model.inputs import ClientLost, ClientNotImported, NumbersSpent
 from gossipsa.errors import IkeDaemonUnavailableError
@@ -72,9 +74,7 @@ class HandOvers:
 async def _replace_sas(host: Host, group: Batch) -> None:
     await _suspend(host, group.where(lambda entry: isinstance(entry.phase, KernelOnly)))
     orphaned = group.where(lambda entry: _has_orphaned_policies(host, entry))
-    await host.calls.kernel(
-        orphaned, host.kernel.delete_outbound_policies, lambda e: outbound_blocks(e.state)
-    )
+    await host.calls.kernel(orphaned, host.kernel.delete_outbound_policies, lambda e: _own_policies(host, e))
     suspended = list(group)
     final = await host.withdraw(group)
     for entry in suspended:
@@ -122,6 +122,14 @@ def _has_orphaned_policies(host: Host, entry: Entry) -> bool:
     if not _progress(entry).restores or not entry.state.children:
         return False
     return not any(isinstance(rival.phase, Passive | Active) for rival in host.rivals(entry))
+
+
+def _own_policies(host: Host, entry: Entry) -> list[OutboundBlock]:
+    """Leaves out unique scopes, which the new IKE daemon may have given to another client by now."""
+    traffic = host.scopes.traffic(entry.state)
+    if why_unblockable(traffic):
+        return []
+    return [each.block() for each in traffic if not (each.policy and each.policy.scope.is_unique)]
 
 
 def _note_failure(host: Host, batch: Batch, entry: Entry, reason: str) -> None:

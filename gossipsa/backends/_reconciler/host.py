@@ -11,16 +11,18 @@ from gossipsa.backends._reconciler.entry import Absent, Entry, Phase, Step
 from gossipsa.backends._reconciler.leftovers import Leftovers
 from gossipsa.backends._reconciler.routes import Routes
 from gossipsa.backends._reconciler.runtime import TaskRuntime
+from gossipsa.backends._reconciler.scopes import Scopes, scope_sources
+from gossipsa.backends._reconciler.served import ServedTraffic
 from gossipsa.backends._reconciler.table import Table
 from gossipsa.backends.ike_daemon import IkeDaemon, ImportClient
-from gossipsa.backends.install.client_parts import Sas, counters_in, sa_ids, traffic_pairs
-from gossipsa.backends.install.served_clients import ServedClients
+from gossipsa.backends.install.client_parts import Sas, counters_in, sa_ids
 from gossipsa.backends.kernel._sa_keys import KeyedSa, SaKey, keyed_sas
 from gossipsa.backends.kernel.backend import Answer, Kernel, KernelSa, SaId
 from gossipsa.backends.kernel.data_paths import DataPaths
 from gossipsa.core.model.effects import OutboundNumbers, Report
 from gossipsa.core.model.inputs import Input
-from gossipsa.identifiers import ClientId
+from gossipsa.errors import KernelError
+from gossipsa.identifiers import ClientId, IpAddress
 from gossipsa.ipsec.security_association import ClientState
 
 States = Mapping[ClientId, ClientState]
@@ -68,15 +70,18 @@ class Host:
         runtime: TaskRuntime,
         announces_own: bool,
         report: Callable[[Report], None],
+        is_service_address: Callable[[IpAddress], bool] = lambda _: False,
     ) -> None:
         self.kernel, self.ike, self.paths = kernel, ike, paths
         self.safeguards, self.runtime, self.report = safeguards, runtime, report
         self.calls = Calls(kernel, runtime)
         self.table = Table()
-        self.served = ServedClients()
-        self.blocks = Blocks(kernel, runtime, self.served, self.table.entries)
-        self.routes = Routes(kernel, self.calls, announces_own=announces_own)
-        self.leftovers = Leftovers()
+        self.is_service_address = is_service_address
+        self.scopes = Scopes(scope_sources(kernel, ike))
+        self.served = ServedTraffic(self.scopes)
+        self.blocks = Blocks(kernel, runtime, self.scopes, self.served, self.table.entries)
+        self.routes = Routes(kernel, self.calls, self.table.entries, announces_own=announces_own)
+        self.leftovers = Leftovers(self.scopes)
         self.ike_restarts = 0
         self.answers: list[Input] = []
 
@@ -86,9 +91,23 @@ class Host:
             if once_for is None or not entry.failures(once_for):
                 self.report(Report(event=event, client=entry.client, detail=reason))
 
+    async def refresh_scopes(self) -> None:
+        """See `Scopes.refresh`."""
+        before = self.scopes.policies
+        await self.scopes.refresh()
+        if changed := {child for (_, child), _ in before.items() ^ self.scopes.policies.items()}:
+            for entry in tuple(self.table.entries.values()):
+                if any(child.name in changed for child in entry.state.children):
+                    self._note_scopes(entry)
+                    await self.runtime.checkpoint()
+
+    def _note_scopes(self, entry: Entry) -> None:
+        if entry.client in self.served:
+            self.served.take(entry.client, entry.state)
+
     def rivals(self, entry: Entry) -> list[Entry]:
-        """Return served clients whose traffic overlaps this one's, such as the peer's next connection."""
-        users = [self.served.user_of(pair, besides=entry.client) for pair in traffic_pairs(entry.state)]
+        """Return served clients that have this one's traffic, such as the peer's next connection."""
+        users = [self.served.user_of(each, besides=entry.client) for each in self.scopes.traffic(entry.state)]
         return [self.table.entries[user] for user in users if user is not None]
 
     def abandon(self, entry: Entry, phase: Phase) -> None:
@@ -126,10 +145,17 @@ class Host:
     async def import_decoys(self, batch: Batch) -> None:
         """Let the IKE daemon install blocked clients with random keys, and wait for their SAs."""
         entries = list(batch)
+        scoped = batch.where(lambda entry: self.scopes.scoped_sas(entry.state))
+        expected = {entry: self.scopes.traffic(entry.state) for entry in scoped}
         await self.calls.ike(batch, self.ike.import_clients, as_import)
         missing, progress_s = batch.where(bool), self.runtime.now_s()
         while missing:
-            present = (await self.calls.read(missing)).keys()
+            try:
+                unseen = await self.scopes.learn(entry.state for entry in missing)
+            except KernelError as error:
+                missing.fail_all(error)
+                break
+            present = (await self.calls.read(missing)).keys() - unseen
             left = {entry for entry in missing if not present >= set(sa_ids(entry.state))}
             if len(left) < len(missing.all):
                 progress_s = self.runtime.now_s()
@@ -139,6 +165,11 @@ class Host:
                 await self.runtime.sleep(_SAS_POLL_S)
         for entry in entries:
             entry.history.has_unconfirmed_import = entry in batch.errors
+        # Only decoys have been unblocked so far.
+        if elsewhere := scoped.where(lambda entry: self.scopes.traffic(entry.state) != expected[entry]):
+            for entry in elsewhere:
+                self._note_scopes(entry)
+            await self.blocks.add(elsewhere)
 
     async def write_keys(self, batch: Batch, offers: Callable[[Entry], tuple[OutboundNumbers, ...]]) -> None:
         """Replace the decoys. This spends the offered numbers, whatever the kernel answers."""

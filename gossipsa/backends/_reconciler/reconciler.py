@@ -10,15 +10,21 @@ from functools import partial
 from gossipsa.backends._reconciler import adoption, repair
 from gossipsa.backends._reconciler.entry import KernelOnly, Passive, Step, Suspended
 from gossipsa.backends._reconciler.loop import Loop
+from gossipsa.backends._reconciler.obstacles import Forecast
 from gossipsa.backends._reconciler.orders import Changed, ClientEffect
 from gossipsa.backends._reconciler.requests import NOT_HELD
 from gossipsa.backends._reconciler.runtime import Signal
 from gossipsa.backends.ike_daemon import ImportClient
-from gossipsa.backends.install.client_parts import blocks_of
 from gossipsa.backends.kernel.backend import IkeDatagram, KernelSa, SaId
 from gossipsa.core.model import effects
 from gossipsa.core.model.effects import AdoptClients, CheckClients, DeleteUnusedRoutes, KeepAddresses, Report
-from gossipsa.core.model.inputs import ClientFailed, ClientsChecked, IkeDaemonStarted, Input
+from gossipsa.core.model.inputs import (
+    CapabilitiesChanged,
+    ClientFailed,
+    ClientsChecked,
+    IkeDaemonStarted,
+    Input,
+)
 from gossipsa.errors import IkeDaemonError, IkeDaemonUnavailableError
 from gossipsa.identifiers import ClientId
 from gossipsa.ikev2.errors import IkeMessageError
@@ -52,6 +58,7 @@ class Reconciler:
         self._loop = loop
         self._host = host = loop.host
         self._repairs = repairs
+        self._forecast = Forecast(host)
         self._has_obstacle = False
         self._swept_s = -math.inf
         self._chores: dict[type[Chore], deque[Chore]] = {
@@ -68,6 +75,8 @@ class Reconciler:
             for chores in self._chores.values():
                 nursery.start_soon(partial(self._do_chores, chores))
             nursery.start_soon(self._lift_inherited_blocks)
+            if self._forecast.is_watching:
+                nursery.start_soon(self._keep_forecast)
             await self._loop.run(nursery)
 
     # What the core wants
@@ -221,14 +230,20 @@ class Reconciler:
         await self._adopted.wait()
         await adoption.lift_inherited_blocks(self._host, replan=self._loop.retry_now)
 
+    async def _keep_forecast(self) -> None:
+        while True:
+            await self._forecast.outdated()
+            await self._loop.answer([CapabilitiesChanged()])
+
     async def _check(self, effect: CheckClients) -> ClientsChecked:
         """Find out why clients could not be taken over. Without the IKE daemon, they are left out."""
-        _, reasons = blocks_of(dict(effect.clients))
-        asked = [ImportClient(client=c, state=state) for c, state in effect.clients if c not in reasons]
+        reasons = {c: why for c, state in effect.clients if (why := self._forecast.obstacle(c, state))}
+        asked = [ImportClient(client=c, state=state) for c, state in effect.clients]
         answers = await self._host.calls.ike_items(self._host.ike.check_clients, asked)
         for each, error in zip(asked, answers, strict=True):
+            # The IKE daemon's reason comes first: a connection that it lacks has no scope either.
             if not isinstance(error, IkeDaemonUnavailableError):
-                reasons[each.client] = str(error or "")
+                reasons[each.client] = str(error or reasons.get(each.client, ""))
         return ClientsChecked(reasons=tuple(reasons.items()))
 
     async def _keep_addresses(self, effect: KeepAddresses) -> None:

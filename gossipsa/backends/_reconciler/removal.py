@@ -10,7 +10,8 @@ from functools import partial
 from gossipsa.backends._reconciler.calls import Batch
 from gossipsa.backends._reconciler.entry import Absent, CutOff, Empty, Entry, Step, Unknown
 from gossipsa.backends._reconciler.host import Host
-from gossipsa.backends.install.client_parts import block_of, blocks_of, client_routes
+from gossipsa.backends._reconciler.traffic import why_unblockable
+from gossipsa.backends.install.client_parts import client_routes
 from gossipsa.backends.kernel.backend import ClientRoute, OutboundBlock
 from gossipsa.core.model.effects import RemoveClient
 from gossipsa.errors import ClientNotHeldError
@@ -64,6 +65,7 @@ async def clear(host: Host, batch: Batch) -> None:
             entry.phase = Unknown()
         elif entry not in batch.errors:
             entry.phase = Empty()
+            host.scopes.forget(entry.state)
 
 
 def _routes(entry: Entry) -> tuple[ClientRoute, ...]:
@@ -72,11 +74,12 @@ def _routes(entry: Entry) -> tuple[ClientRoute, ...]:
 
 def _unshared_traffic(host: Host, entry: Entry) -> list[OutboundBlock]:
     """Return the traffic that no served or arriving client has too. The kernel has the last word on that."""
+    traffic = host.scopes.traffic(entry.state)
     return [
-        block_of(pair)
-        for pair in blocks_of({entry.client: entry.state})[0].get(entry.client, ())
-        if host.served.user_of(pair, besides=entry.client) is None
-        and all(isinstance(holder.goal, Absent) for holder in host.blocks.holders(pair))
+        each.block()
+        for each in (() if why_unblockable(traffic) else traffic)
+        if host.served.user_of(each, besides=entry.client) is None
+        and all(isinstance(holder.goal, Absent) for holder in host.blocks.holders(each))
     ]
 
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from dataclasses import dataclass
 
 from msgspec.structs import replace
@@ -12,6 +13,9 @@ from gossipsa.backends.install.client_parts import client_routes
 from gossipsa.backends.install.shared_use import SharedUse
 from gossipsa.backends.kernel.backend import Answer, ClientRoute, Destination, Kernel
 from gossipsa.identifiers import ClientId
+
+_SHARERS_MAX = 4
+"""Enough to show that a route has several interfaces. Hundreds of tenants may have the same network."""
 
 
 @dataclass(slots=True)
@@ -32,9 +36,12 @@ class Routes:
         inherited: the generations of the routes that an earlier instance left.
     """
 
-    def __init__(self, kernel: Kernel, calls: Calls, *, announces_own: bool) -> None:
+    def __init__(
+        self, kernel: Kernel, calls: Calls, entries: Mapping[ClientId, Entry], *, announces_own: bool
+    ) -> None:
         self._kernel = kernel
         self._calls = calls
+        self._entries = entries
         self._announces_own = announces_own
         self._clients: dict[ClientId, _Routed] = {}
         self._destinations: SharedUse[Destination] = SharedUse()
@@ -91,12 +98,18 @@ class Routes:
         return released if routed.is_ours else ()
 
     def _ranked(self, entry: Entry) -> list[ClientRoute]:
-        """Return a client's routes, each with the highest generation among the clients that share it."""
-        users = self._destinations.users_of
-        return [
-            replace(route, generation=max(map(self.generation_of, users(route.destination))) or None)
-            for route in self._clients[entry.client].routes
-        ]
+        """Return a client's routes, each with the SAs and the highest generation of all that share it."""
+        routes = []
+        for route in self._clients[entry.client].routes:
+            users, carriers = self._destinations.users_of(route.destination), route.carriers
+            for other in users[:_SHARERS_MAX]:
+                if other != entry.client and other in self._entries:
+                    for each in client_routes(self._entries[other].state):
+                        carriers += each.carriers if each.destination == route.destination else ()
+            routes.append(
+                replace(route, carriers=carriers, generation=max(map(self.generation_of, users)) or None)
+            )
+        return routes
 
     def _release(self, entry: Entry) -> tuple[Destination, ...]:
         client, generation = entry.client, self.generation_of(entry.client)

@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING, Protocol
 
 import msgspec
 
+from gossipsa.backends.kernel._scope import Scope
 from gossipsa.backends.kernel.prefix import Prefix
 from gossipsa.errors import KernelError
 from gossipsa.identifiers import Endpoint, IpAddress, Secret
@@ -125,6 +126,10 @@ class OutboundBlock(msgspec.Struct, frozen=True):
     destinations: tuple[TrafficSelector, ...]
     sources: tuple[TrafficSelector, ...] = ()
     """Empty means any source."""
+    scope: Scope | None = None
+    """The mark and interface ID of the policies concerned. None if they may have any."""
+    priority: int = 0
+    """Policies with a lower number take precedence over the block."""
 
 
 BlockedTraffic = frozenset[tuple[Prefix, Prefix | None]]
@@ -139,7 +144,7 @@ class ClientRoute(msgspec.Struct, frozen=True):
 
     The route leads into the interface of the client's SAs: the XFRM interface with their ID, or the VTI with
     their mark. For policy-based SAs it uses the next hop towards the client's outer address, and traffic that
-    no policy covers is dropped.
+    no policy covers is dropped. There is no route if the SAs belong to a VRF or to several interfaces.
     """
 
     destination: Destination
@@ -228,7 +233,7 @@ class Kernel(Protocol):
         """Undo `block_inbound` only."""
 
     async def blocked_traffic(self) -> BlockedTraffic:
-        """Return the block policies, including those of earlier instances. Raises KernelError."""
+        """Return the blocks without a scope, including those of earlier instances. Raises KernelError."""
 
     async def delete_outbound_policies(self, destinations: Sequence[OutboundBlock]) -> tuple[Answer, ...]:
         """Delete a dead IKE daemon's policies between these networks, in all directions."""

@@ -35,6 +35,7 @@ class OwnPolicy(NamedTuple):
     remote: Prefix
     local: Prefix
     reqid: int
+    interface_id: int = 0
 
 
 class DataPaths(Protocol):

@@ -15,8 +15,11 @@ from functools import partial
 
 import trio
 
+from gossipsa.backends._child_policies import ChildPolicies
 from gossipsa.backends.batches import in_turns
 from gossipsa.backends.ike_daemon import ActivateIkeSa, Answer, ExpectRequest, IkeDaemonEvent, ImportClient
+from gossipsa.backends.strongswan._configured_children import ConfiguredChildren
+from gossipsa.backends.strongswan._stand_ins import as_importable, stand_ins
 from gossipsa.backends.strongswan.activation import Activation, Activator
 from gossipsa.backends.strongswan.address_pools import AddressPools
 from gossipsa.backends.strongswan.client_table import ClientTable, TableLimits
@@ -68,6 +71,7 @@ class Charon:
         self._socket = ha_socket
         self._table = ClientTable(limits=limits)
         self._follower = CharonFollower(settings, ha_socket, self._table, needs_kernel_sas=needs_kernel_sas)
+        self._configured = ConfiguredChildren()
         self._importer = Importer(self._follower.sender)
         self._activator = Activator(self._follower.sender)
         self._passive: set[ClientId] = set()
@@ -175,7 +179,7 @@ class Charon:
             if number % _CHECKS_A_TURN == 0:
                 await trio.lowlevel.checkpoint()
             try:
-                check_client(each.state, means)
+                check_client(as_importable(each.state, self._configured), means)
                 answers.append(None)
             except CharonRefusedError as error:
                 answers.append(error)
@@ -184,6 +188,10 @@ class Charon:
     def ikev1_peers(self) -> tuple[Ikev1Peer, ...]:
         """Return charon's IKEv1 peers, for which there are no client events."""
         return self._follower.ikev1.peers
+
+    async def child_policies(self) -> ChildPolicies:
+        """Return what charon's files say of its children now. Checks and imports use the latest answer."""
+        return await self._configured.read()
 
     def local_addresses(self) -> tuple[IpAddress, ...]:
         """Return the literal local addresses of charon's IKEv2 connections.
@@ -471,19 +479,21 @@ class Charon:
         )
 
     async def _import(self, clients: Sequence[ImportClient]) -> Sequence[Answer]:
-        states = [each.state for each in clients]
+        states = [as_importable(each.state, self._configured) for each in clients]
         try:
             session = self._follower.session
             wanted = {sa.connection for state in states for sa in state.ike_sas}
             connections = await self._loaded_connections(session, wanted)
             await self._follower.send_owed(session.wire_formats)
             self._sent.update(each.client for each in clients)
-            return await self._importer.install(
-                states,
-                means=self._means(session, connections),
-                listing=session.listing,
-                decoys={number for number, each in enumerate(clients) if each.with_decoy_keys},
-            )
+            async with stand_ins(session.commands, states, self._configured) as loaded:
+                return await self._importer.install(
+                    states,
+                    means=self._means(session, connections),
+                    listing=session.listing,
+                    decoys={number for number, each in enumerate(clients) if each.with_decoy_keys},
+                    stand_ins=loaded,
+                )
         except IkeDaemonError as error:
             return (error,) * len(states)
 

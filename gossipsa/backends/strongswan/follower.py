@@ -24,6 +24,7 @@ from gossipsa.backends.ike_daemon import (
     IkeDaemonStopped,
 )
 from gossipsa.backends.strongswan._ikev1 import Ikev1Peers
+from gossipsa.backends.strongswan._stand_ins import CONNECTION_IF_ID
 from gossipsa.backends.strongswan.charon_process import CharonProcess, process_behind, user_behind
 from gossipsa.backends.strongswan.client_table import ClientTable, Neglected
 from gossipsa.backends.strongswan.configuration_file import read_settings
@@ -60,7 +61,7 @@ from gossipsa.backends.strongswan.vici import ViciCommands, ViciConnection
 from gossipsa.backends.strongswan.vici_codec import ViciMessage, text
 from gossipsa.errors import IkeDaemonError
 from gossipsa.identifiers import ClientId, Endpoint, IpAddress
-from gossipsa.ipsec.security_association import IkeSpis, Uncarried
+from gossipsa.ipsec.security_association import IkeSpis
 
 logger = logging.getLogger(__name__)
 
@@ -77,9 +78,6 @@ _EVENTS = ("ike-updown", "ike-update")
 _PER_CPU_SINCE = (6, 0, 2)
 _CRASHES_ON_HALF_OPEN = (6, 0, 1)
 """The release that crashes if a segment with half-open IKE_SAs is flipped. See `activation`."""
-_INTERFACE_ID = Uncarried(
-    inbound_spi=0, what="the connection sets an if_id; set it on the connection's children instead"
-)
 # No event reports newly loaded connections, so they are polled. Listing 1,000 takes charon some milliseconds.
 _CONFIGURATION_S = 2.0
 _NEW_CONFIGURATION_S = 0.25
@@ -544,7 +542,7 @@ class CharonFollower:
             elif name == "ike-updown" and sa.has_interface_id:
                 # The HA messages that announce this IKE_SA may still be in the socket.
                 self.read_messages()
-                self._emit(self.table.cannot_be_carried(sa.spis, _INTERFACE_ID))
+                self._emit(self.table.cannot_be_carried(sa.spis, CONNECTION_IF_ID))
             elif name == "child-updown":
                 self._take_per_cpu(sa, is_up=text(message, "up") == "yes")
 

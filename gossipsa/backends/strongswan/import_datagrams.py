@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
 
 from gossipsa.backends.strongswan.errors import CharonRefusedError
@@ -37,7 +37,13 @@ class ImportDatagrams:
         return (*self.deletes, *self.stages[0])
 
 
-def import_datagrams(state: ClientState, formats: Sequence[WireFormat], *, bytes_max: int) -> ImportDatagrams:
+def import_datagrams(
+    state: ClientState,
+    formats: Sequence[WireFormat],
+    *,
+    bytes_max: int,
+    stand_ins: Mapping[tuple[str, str], str] | None = None,
+) -> ImportDatagrams:
     """Encode a client in each format that charon may use.
 
     Raises:
@@ -63,7 +69,7 @@ def import_datagrams(state: ClientState, formats: Sequence[WireFormat], *, bytes
     return ImportDatagrams(
         deletes=encoded(delete_messages(state)),
         # The formats of one release differ only in encoding, so any of them gives the same messages.
-        stages=tuple(encoded(stage) for stage in import_stages(state, formats[0])),
+        stages=tuple(encoded(stage) for stage in import_stages(state, formats[0], stand_ins)),
     )
 
 

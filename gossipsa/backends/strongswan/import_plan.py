@@ -5,6 +5,8 @@ Source: strongSwan, src/libcharon/plugins/ha/ha_dispatcher.c.
 
 from __future__ import annotations
 
+from collections.abc import Mapping
+
 import msgspec
 
 from gossipsa.backends.strongswan.ha_attributes import Attribute, MessageType, WireFormat
@@ -19,7 +21,9 @@ MESSAGE_BYTES_MAX = 2048
 """charon discards longer datagrams, unless charon.plugins.ha.buflen is raised."""
 
 
-def import_stages(state: ClientState, wire_format: WireFormat) -> tuple[tuple[HaMessage, ...], ...]:
+def import_stages(
+    state: ClientState, wire_format: WireFormat, stand_ins: Mapping[tuple[str, str], str] | None = None
+) -> tuple[tuple[HaMessage, ...], ...]:
     """Return the messages that import a client as passive, in one stage per IKE_SA, oldest first.
 
     Each stage adds an IKE_SA and the CHILD_SAs negotiated under it. The next stage's IKE_SA replaces it and
@@ -31,13 +35,18 @@ def import_stages(state: ClientState, wire_format: WireFormat) -> tuple[tuple[Ha
     Args:
         state: the client, with this gateway's address and port in `local`.
         wire_format: charon's format.
+        stand_ins: see `_stand_ins`.
     """
     stages = []
     for number, sa in enumerate(state.ike_sas):
         replaced = state.ike_sas[number - 1] if number else None
         is_current = number == len(state.ike_sas) - 1
         stage = [_ike_add(sa, replaced), _ike_update(sa, wire_format, is_first=number == 0)]
-        stage += [_child_add(sa, child) for child in state.children if child.ike_spis == sa.spis]
+        for child in (each for each in state.children if each.ike_spis == sa.spis):
+            if stand_in := (stand_ins or {}).get((sa.connection, child.name)):
+                stage += [_connection(sa, stand_in), _child_add(sa, child), _connection(sa, sa.connection)]
+            else:
+                stage.append(_child_add(sa, child))
         if is_current:
             stage += _message_ids(sa)
         stages.append(tuple(stage))
@@ -144,6 +153,11 @@ def _ike_update(sa: IkeSa, wire_format: WireFormat, *, is_first: bool) -> HaMess
             (Attribute.REMOTE_VIP, Endpoint(address=address, port=0)) for address in sa.virtual_addresses
         ]
     return HaMessage(MessageType.IKE_UPDATE, tuple(attributes))
+
+
+def _connection(sa: IkeSa, name: str) -> HaMessage:
+    attributes = (_ike_id(sa.spis, we_initiated=sa.we_initiated), (Attribute.CONFIG_NAME, name))
+    return HaMessage(MessageType.IKE_UPDATE, attributes)
 
 
 def _message_ids(sa: IkeSa) -> list[HaMessage]:

@@ -19,6 +19,7 @@ import trio
 
 from gossipsa.backends._decoys import with_decoy_keys
 from gossipsa.backends.ike_daemon import Answer
+from gossipsa.backends.strongswan._stand_ins import StandIns
 from gossipsa.backends.strongswan.errors import CharonRefusedError, CharonUnavailableError
 from gossipsa.backends.strongswan.ha_codec import encode_in_each
 from gossipsa.backends.strongswan.ha_sender import BURST_DATAGRAMS, HaDelivery, HaSender
@@ -44,12 +45,15 @@ class _Prepared:
     """The client's index in the batch."""
     state: ClientState
     is_decoy: bool
+    stand_ins: StandIns | None
     datagrams: ImportDatagrams
 
 
-def _prepare(number: int, state: ClientState, means: CharonMeans, *, is_decoy: bool) -> _Prepared:
+def _prepare(
+    number: int, state: ClientState, means: CharonMeans, stand_ins: StandIns | None, *, is_decoy: bool
+) -> _Prepared:
     sent = with_decoy_keys(state, os.urandom) if is_decoy else state
-    datagrams = import_datagrams(sent, means.formats, bytes_max=means.message_bytes_max)
+    datagrams = import_datagrams(sent, means.formats, bytes_max=means.message_bytes_max, stand_ins=stand_ins)
     if len(sent.ike_sas) < len(state.ike_sas):
         # charon may still have the client under a former IKE_SA.
         datagrams = replace(datagrams, deletes=tuple(encode_in_each(delete_messages(state), means.formats)))
@@ -57,7 +61,7 @@ def _prepare(number: int, state: ClientState, means: CharonMeans, *, is_decoy: b
         # charon adds policies after SAs. Only by reading a further message does it show that they are there.
         barrier = encode_in_each([message_id_message(sent.ike_sa, 0)], means.formats)
         datagrams = replace(datagrams, stages=((*datagrams.stages[0], *barrier),))
-    return _Prepared(number=number, state=state, is_decoy=is_decoy, datagrams=datagrams)
+    return _Prepared(number=number, state=state, is_decoy=is_decoy, stand_ins=stand_ins, datagrams=datagrams)
 
 
 class Importer:
@@ -73,6 +77,7 @@ class Importer:
         means: CharonMeans,
         listing: CharonListing,
         decoys: Container[int] = (),
+        stand_ins: StandIns | None = None,
     ) -> tuple[Answer, ...]:
         """Import clients as passive IKE_SAs. Each state must already have this gateway's local address.
 
@@ -84,7 +89,7 @@ class Importer:
         for number, state in enumerate(states):
             try:
                 check_client(state, means)
-                prepared.append(_prepare(number, state, means, is_decoy=number in decoys))
+                prepared.append(_prepare(number, state, means, stand_ins, is_decoy=number in decoys))
             except CharonRefusedError as error:
                 answers[number] = error
         done = 0
@@ -113,7 +118,10 @@ class Importer:
                 attempt + 1,
             )
             # Each attempt counts from zero, so it needs new decoy keys.
-            chunk = [_prepare(each.number, each.state, means, is_decoy=each.is_decoy) for each in chunk]
+            chunk = [
+                _prepare(each.number, each.state, means, each.stand_ins, is_decoy=each.is_decoy)
+                for each in chunk
+            ]
         raise CharonUnavailableError("charon's HA receive buffer is full")
 
     async def _send_stages(self, chunk: Sequence[_Prepared], listing: CharonListing) -> HaDelivery:

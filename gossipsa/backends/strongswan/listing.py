@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from gossipsa.backends.strongswan._stand_ins import PREFIX
 from gossipsa.backends.strongswan.errors import CharonRefusedError
 from gossipsa.backends.strongswan.sa_listing import (
     Connections,
@@ -86,7 +87,7 @@ class CharonListing:
         )
 
     async def connections(self) -> Connections:
-        """List the connections that charon has loaded."""
+        """List the connections that charon has loaded, without gossipsa's stand-ins."""
         before, now = self._connections, dict[bytes, dict[str, ListedConnection]]()
 
         def add(body: bytes) -> None:
@@ -95,4 +96,9 @@ class CharonListing:
 
         await self._commands.stream("list-conns", "list-conn", {}, add)
         self._connections = now
-        return {name: connection for listed in now.values() for name, connection in listed.items()}
+        return {
+            name: connection
+            for listed in now.values()
+            for name, connection in listed.items()
+            if not name.startswith(PREFIX)
+        }

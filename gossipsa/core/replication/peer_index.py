@@ -72,10 +72,20 @@ def may_be_one(one: ClientState, other: ClientState) -> bool:
     """Return True if one of a peer's two connections may have replaced the other.
 
     A reconnecting peer requests its previous networks, one CHILD_SA at a time. If each connection has a
-    network that the other lacks, the two are meant to coexist.
+    network that the other lacks, the two are meant to coexist. So are route-based tunnels of different
+    configurations, whose traffic selectors name no network.
     """
+    if one.ike_sa.connection != other.ike_sa.connection and _is_for_any(one) and _is_for_any(other):
+        return False
     keys, others = set(peer_keys(one)), set(peer_keys(other))
     return keys <= others or others <= keys
+
+
+def _is_for_any(state: ClientState) -> bool:
+    selectors = [each for child in state.children for each in child.local_selectors + child.remote_selectors]
+    return bool(selectors) and all(
+        int(each.end) - int(each.start) + 1 == 2**each.end.max_prefixlen for each in selectors
+    )
 
 
 def packed_addresses(state: ClientState | None) -> tuple[bytes, ...]:

@@ -34,15 +34,19 @@ def check_children(settings: Mapping[str, str], *, interface_ids: Collection[int
         where = f"{connection}/{child}"
         if key == "updown" and _HIDDEN.search(value):
             with_script[where] = None
-        elif key in ("if_id_in", "if_id_out") and not _has_interface(value, interface_ids):
-            without_interface.setdefault(value, {})[where] = None
+        section = name.removesuffix(key)
+        # A script may create the interface.
+        for way in () if settings.get(f"{section}updown") else ("if_id_in", "if_id_out"):
+            number = settings.get(section + way) or settings.get(f"{_CONNECTIONS}{connection}.{way}", "")
+            if not _has_interface(number, interface_ids):
+                without_interface.setdefault(number, {})[where] = None
     if with_script:
         yield warning(Check.CONNECTIONS, f"{named(with_script)}: {_NO_SCRIPT}", _WITHOUT_SCRIPT)
     for value, names in without_interface.items():
         yield problem(
             Check.CONNECTIONS,
             f"{named(names)}: no XFRM interface has the if_id {value}, so no client can fail over to here",
-            "use one interface for all clients of a child, with the same if_id on each gateway: "
+            "create the interface in the child's updown script, or with a fixed if_id on each gateway: "
             f"`ip link add ipsec0 type xfrm if_id {value if value.isalnum() else 1}`",
         )
 

@@ -36,8 +36,8 @@ async def test_each_client_is_answered_for_by_whoever_refuses_it_first(bench: Be
     assert dict(checked.reasons) == {
         fit: "",
         unfit: "no-connection: nobody knows it",
-        wide: "selectors: both traffic selectors cover all addresses, so the client's traffic cannot be "
-        "blocked separately during a takeover; narrow local_ts or remote_ts",
+        wide: "selectors: both traffic selectors cover all addresses, and the standby's swanctl.conf or "
+        "ipsec.conf gives the child no outbound mark or if_id; set one, or narrow local_ts or remote_ts",
     }
 
 

@@ -2,7 +2,7 @@
 
 On a route-based gateway, packets are encrypted only because they are routed into an XFRM interface or VTI, so
 the route must lead into the interface of the client's SAs. On a policy-based gateway any route will do, and a
-guard policy drops what the IKE daemon's policies do not match.
+guard policy drops what the IKE daemon's policies do not match. `_route_ways` has the other cases.
 """
 
 from __future__ import annotations
@@ -17,19 +17,22 @@ from gossipsa.backends.batches import in_turns
 from gossipsa.backends.kernel._repair import Repaired
 from gossipsa.backends.kernel.backend import Answer, ClientRoute, Destination
 from gossipsa.backends.kernel.covering_network import destination_of, network_of
+from gossipsa.backends.kernel.xfrm._route_ways import Lead, Way, way_for
+from gossipsa.backends.kernel.xfrm.guard_tables import GuardTables
 from gossipsa.backends.kernel.xfrm.guards import Guards
 from gossipsa.backends.kernel.xfrm.request_socket import RequestSocket
 from gossipsa.backends.kernel.xfrm.routes import Routes
 from gossipsa.backends.kernel.xfrm.security_associations import SecurityAssociations
 from gossipsa.backends.kernel.xfrm.tunnel_interfaces import (
+    Carrier,
     NoInterfaceError,
     TunnelInterface,
     dump_tunnel_interfaces,
-    interface_for,
 )
 from gossipsa.errors import KernelError
 
 _REPAIRED_AT_ONCE = 256
+_POLICY_BASED = Way(Lead.TOWARDS_PEER)
 
 
 class ClientRoutes:
@@ -48,6 +51,8 @@ class ClientRoutes:
         self._guards = guards
         self._wanted: dict[Destination, ClientRoute] = {}
         """The routes that were added and not deleted since."""
+        self._provisional: dict[Destination, tuple[Way, list[Carrier]]] = {}
+        """Those of them that wait for an interface, such as one that an updown script creates."""
         self._changing = trio.Lock()
         """Keeps a repair from bringing back a route that is being deleted."""
 
@@ -60,18 +65,18 @@ class ClientRoutes:
             interface_ids: the XFRM interface IDs whose traffic is blocked while clients are installed.
         """
         answers: list[Answer] = []
-        for way in await self._ways(routes):
-            if isinstance(way, TunnelInterface) and way.interface_id not in (0, *interface_ids):
+        for route, way in zip(routes, await self._ways(routes, await self._carriers(routes)), strict=True):
+            if isinstance(way, KernelError):
+                answers.append(way)
+            elif isinstance(way.lead, TunnelInterface) and way.lead.interface_id not in (0, *interface_ids):
                 # The interface is specific to this client, or was only just created.
                 reason = (
-                    f"no-interface: traffic through if_id {way.interface_id} was not blocked during the "
-                    "takeover"
+                    f"traffic through if_id {way.lead.interface_id} was not blocked during the takeover; "
+                    "set the if_id in swanctl.conf, or add it to kernel.interface_ids"
                 )
-                answers.append(
-                    KernelError(f"{reason}; add the if_id to kernel.interface_ids", errno=errno.ENODEV)
-                )
+                answers.append(_no_interface(route.destination, reason))
             else:
-                answers.append(way if isinstance(way, KernelError) else None)
+                answers.append(_no_interface(route.destination, way.problem) if way.problem else None)
         return tuple(answers)
 
     async def add(self, routes: Sequence[ClientRoute]) -> tuple[Answer, ...]:
@@ -81,6 +86,7 @@ class ClientRoutes:
 
     async def repair(self) -> Repaired:
         """Add the routes that the kernel has lost, with their present next hops. Raises KernelError."""
+        await self._follow_interfaces()
         wanted = tuple(self._wanted.values())
         present = await self._routes.present() if wanted else ()
         answers: list[Answer] = []
@@ -89,64 +95,99 @@ class ClientRoutes:
                 async with self._changing:
                     unchanged = [route for route in missing if self._wanted.get(route.destination) is route]
                     answers += await self._add(unchanged)
+        answers += [
+            _no_interface(to, way.problem) for to, (way, _) in self._provisional.items() if way.problem
+        ]
         return Repaired(answers.count(None), str(next(filter(None, answers), "")))
 
+    async def _follow_interfaces(self) -> None:
+        """Replace the provisional routes whose interface has appeared."""
+        if not self._provisional:
+            return
+        interfaces = await dump_tunnel_interfaces(self._route)
+        async for part in in_turns(tuple(self._provisional.items()), _REPAIRED_AT_ONCE):
+            if changed := [to for to, (way, own) in part if self._way(to, own, interfaces) != way]:
+                async with self._changing:
+                    await self._add([self._wanted[to] for to in changed if to in self._wanted])
+
     async def _add(self, routes: Sequence[ClientRoute]) -> tuple[Answer, ...]:
-        ways = await self._ways(routes)
+        carriers = await self._carriers(routes)
+        ways = await self._ways(routes, carriers)
+        await self._spare_own_networks(routes, ways)
+        await self._guard(routes, ways)
+        answers: list[Answer] = [way if isinstance(way, KernelError) else None for way in ways]
+        leads = {index: way.lead for index, way in enumerate(ways) if isinstance(way, Way)}
+        guard = await GuardTables(self._route).prepare_device() if Lead.TO_GUARD in leads.values() else None
+        into = {
+            index: lead.number if isinstance(lead, TunnelInterface) else {Lead.TO_GUARD: guard}.get(lead)
+            for index, lead in leads.items()
+            if lead is not Lead.NOWHERE
+        }
+        results = await self._routes.add([routes[index] for index in into], interfaces=[*into.values()])
+        if unrouted := [index for index in leads if index not in into]:
+            results += await self._routes.delete([routes[index].destination for index in unrouted])
+        for index, answer in zip((*into, *unrouted), results, strict=True):
+            answers[index] = answer
+        for route, way, own, answer in zip(routes, ways, carriers, answers, strict=True):
+            if answer is None and isinstance(way, Way):
+                self._remember(route, way, own)
+            elif route.destination in self._wanted:
+                self._wanted[route.destination] = _for_repairs(route, way)
+        # Packets routed into an interface pass the SPD twice, first without a matching policy, so a guard
+        # would drop them.
+        await self._guards.delete(
+            [
+                network_of(routes[index].destination)
+                for index, lead in leads.items()
+                if lead is not Lead.TOWARDS_PEER and answers[index] is None
+            ]
+        )
+        return tuple(answers)
+
+    async def _spare_own_networks(self, routes: Sequence[ClientRoute], ways: list[Way | KernelError]) -> None:
+        """A route to a network of the gateway would cut off its hosts, and perhaps the gateway itself."""
         overlaps = await self._routes.overlaps(routes)
         for index, route in enumerate(routes):
             own = None if route.is_leased else overlaps.get(route.destination)
-            if own is not None:
-                # The route would cut off the hosts on that network, and perhaps the gateway itself.
+            if own is not None and ways[index] == _POLICY_BASED:
                 reason = (
                     f"refusing to add a route to {route.destination}, which overlaps this gateway's own "
                     f"network {own}"
                 )
                 ways[index] = KernelError(reason, errno=errno.EEXIST)
-        answers: list[Answer] = [way if isinstance(way, KernelError) else None for way in ways]
-        sources = {
-            network_of(route.destination): route.sources
-            for route, way in zip(routes, ways, strict=True)
-            if way is None
+            elif own is not None and isinstance(ways[index], Way):
+                # This is usual for the transfer network on a tunnel interface.
+                ways[index] = Way(Lead.NOWHERE)
+
+    async def _guard(self, routes: Sequence[ClientRoute], ways: list[Way | KernelError]) -> None:
+        """Add the guard policies of policy-based routes. A route without its guard gets no way."""
+        networks = {
+            at: network_of(routes[at].destination) for at, way in enumerate(ways) if way == _POLICY_BASED
         }
-        unguarded = {
-            network
-            for network, refused in zip(sources, await self._guards.add(sources), strict=True)
-            if refused is not None
-        }
-        for index, (route, way) in enumerate(zip(routes, ways, strict=True)):
-            if way is None and network_of(route.destination) in unguarded:
-                answers[index] = KernelError(
-                    f"cannot add the policy that blocks unencrypted traffic to {route.destination}",
-                    errno=errno.ENOBUFS,
-                )
-        possible = [index for index, answer in enumerate(answers) if answer is None]
-        added = await self._routes.add(
-            [routes[index] for index in possible],
-            interfaces=[_number(ways[index]) for index in possible],
-        )
-        for index, answer in zip(possible, added, strict=True):
-            answers[index] = answer
-        for route, way, answer in zip(routes, ways, answers, strict=True):
-            if answer is None or route.destination in self._wanted:
-                # A policy-based route does not depend on its SAs, which may be gone at the time of a repair.
-                self._wanted[route.destination] = replace(route, carriers=()) if way is None else route
-        # Packets routed into an interface pass the SPD twice, first without a matching policy, so a guard
-        # would drop them.
-        await self._guards.delete(
-            [
-                network_of(route.destination)
-                for route, way in zip(routes, ways, strict=True)
-                if isinstance(way, TunnelInterface)
-            ]
-        )
-        return tuple(answers)
+        sources = {network: routes[at].sources for at, network in networks.items()}
+        answers = zip(sources, await self._guards.add(sources), strict=True)
+        unguarded = {network for network, refused in answers if refused is not None}
+        for at, network in networks.items() if unguarded else ():
+            if network in unguarded:
+                reason = f"cannot add the policy that blocks unencrypted traffic to {routes[at].destination}"
+                ways[at] = KernelError(reason, errno=errno.ENOBUFS)
+
+    def _remember(self, route: ClientRoute, way: Way, carriers: list[Carrier]) -> None:
+        if way.lead is Lead.NOWHERE:
+            self._wanted.pop(route.destination, None)
+        else:
+            self._wanted[route.destination] = _for_repairs(route, way)
+        if not way.is_final:
+            self._provisional[route.destination] = (way, carriers)
+        elif self._provisional:
+            self._provisional.pop(route.destination, None)
 
     async def delete(self, destinations: Sequence[Destination]) -> tuple[Answer, ...]:
         """Delete routes, and then their guards."""
         async with self._changing:
             for destination in destinations:
                 self._wanted.pop(destination, None)
+                self._provisional.pop(destination, None)
             answers = await self._routes.delete(destinations)
             guards = await self._guards.delete([network_of(destination) for destination in destinations])
         return tuple(first or second for first, second in zip(answers, guards, strict=True))
@@ -161,25 +202,36 @@ class ClientRoutes:
         """Return the generation of each destination of `dump`; 0 if unknown. Raises KernelError."""
         return dict.fromkeys(map(destination_of, self._guards.guarded), 0) | await self._routes.generations()
 
-    async def _ways(self, routes: Sequence[ClientRoute]) -> list[TunnelInterface | KernelError | None]:
-        """Return each route's tunnel interface, None if it needs none, or an error if it is unusable."""
+    async def _carriers(self, routes: Sequence[ClientRoute]) -> list[list[Carrier]]:
         ids = tuple(dict.fromkeys(carrier for route in routes for carrier in route.carriers))
-        carriers = {carrier.id: carrier for carrier in await self._associations.find_carriers(ids)}
-        if all(carrier.mark is None and not carrier.interface_id for carrier in carriers.values()):
-            interfaces: list[TunnelInterface] = []
-        else:
-            interfaces = await dump_tunnel_interfaces(self._route)
-        ways: list[TunnelInterface | KernelError | None] = []
-        for route in routes:
-            own = [carriers[carrier] for carrier in route.carriers if carrier in carriers]
-            try:
-                if route.carriers and not own:
-                    raise NoInterfaceError("the client's SAs are not in the kernel")
-                ways.append(interface_for(own, interfaces))
-            except NoInterfaceError as error:
-                ways.append(KernelError(f"no-interface: {route.destination}: {error}", errno=errno.ENODEV))
-        return ways
+        found = {carrier.id: carrier for carrier in await self._associations.find_carriers(ids)}
+        return [[found[each] for each in route.carriers if each in found] for route in routes]
+
+    async def _ways(
+        self, routes: Sequence[ClientRoute], carriers: Sequence[list[Carrier]]
+    ) -> list[Way | KernelError]:
+        is_scoped = any(each.mark or each.interface_id for own in carriers for each in own)
+        interfaces = await dump_tunnel_interfaces(self._route) if is_scoped else []
+        return [
+            self._way(route.destination, own, interfaces)
+            if own or not route.carriers
+            else _no_interface(route.destination, "the client's SAs are not in the kernel")
+            for route, own in zip(routes, carriers, strict=True)
+        ]
+
+    def _way(
+        self, destination: Destination, carriers: list[Carrier], interfaces: list[TunnelInterface]
+    ) -> Way | KernelError:
+        try:
+            return way_for(carriers, interfaces, table=self._routes.table)
+        except NoInterfaceError as error:
+            return _no_interface(destination, str(error))
 
 
-def _number(way: TunnelInterface | KernelError | None) -> int | None:
-    return way.number if isinstance(way, TunnelInterface) else None
+def _for_repairs(route: ClientRoute, way: Way | KernelError) -> ClientRoute:
+    """A policy-based route does not depend on its SAs, which may be gone at the time of a repair."""
+    return replace(route, carriers=()) if way == _POLICY_BASED else route
+
+
+def _no_interface(destination: Destination, reason: str) -> KernelError:
+    return KernelError(f"no-interface: {destination}: {reason}", errno=errno.ENODEV)

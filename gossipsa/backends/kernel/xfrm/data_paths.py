@@ -230,4 +230,5 @@ def decode_own_traffic(buffer: bytes | memoryview, start: int, end: int) -> OwnP
     record = decode_policy_record(buffer, start, end)
     if record is None:
         return None
-    return OwnPolicy(prefix_of(remote_network(record)), prefix_of(local_network(record)), template.reqid)
+    remote, local = prefix_of(remote_network(record)), prefix_of(local_network(record))
+    return OwnPolicy(remote, local, template.reqid, record.interface_id)

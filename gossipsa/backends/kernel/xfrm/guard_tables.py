@@ -149,7 +149,7 @@ class GuardTables:
 
     async def _write_routes(self, routes: Sequence[TableRoute]) -> None:
         if routes:
-            interface = await self._prepare_device()
+            interface = await self.prepare_device()
             messages = [
                 encode_route(route._replace(interface=interface), present=True)
                 async for route in paced(routes)
@@ -193,9 +193,10 @@ class GuardTables:
         happen in the middle of a takeover.
         """
         with suppress(KernelError):
-            await self._prepare_device()
+            await self.prepare_device()
 
-    async def _prepare_device(self) -> int:
+    async def prepare_device(self) -> int:
+        """Return the index of the device, which is created and raised if necessary."""
         for kind in _DEVICE_KINDS:
             request = encode_device(DEVICE, kind, mtu=_MTU, is_new=_device_index() is None)
             (refusal,) = await self._requests.execute([request])

@@ -2,13 +2,14 @@
 
 from __future__ import annotations
 
-from collections.abc import AsyncIterator, Sequence
+from collections.abc import AsyncIterator, Collection, Sequence
 from contextlib import asynccontextmanager
 from dataclasses import dataclass
 
 import trio
 
 from gossipsa.backends.kernel._sa_keys import KeyedSa, SaKey
+from gossipsa.backends.kernel._scope import Scope, scope_of
 from gossipsa.backends.kernel.backend import (
     Answer,
     BlockedTraffic,
@@ -24,9 +25,11 @@ from gossipsa.backends.kernel.backend import (
     SetPacketLimit,
 )
 from gossipsa.backends.kernel.covering_network import covering_network
+from gossipsa.backends.kernel.prefix import Prefix
 from gossipsa.backends.kernel.xfrm._absence_guards import AbsenceGuards
 from gossipsa.backends.kernel.xfrm._kept import KeptObjects
 from gossipsa.backends.kernel.xfrm._policy_ledger import PolicyLedger
+from gossipsa.backends.kernel.xfrm._route_ways import unusable_scopes
 from gossipsa.backends.kernel.xfrm.client_routes import ClientRoutes
 from gossipsa.backends.kernel.xfrm.counters import XfrmCounters
 from gossipsa.backends.kernel.xfrm.data_paths import XfrmDataPaths
@@ -52,10 +55,7 @@ from gossipsa.ipsec.traffic_selector import Network
 from gossipsa.setting_checks import SettingError, broken_rule, check_range
 
 _INTERFACE_IDS_FOUND_MAX = 64
-"""The most XFRM interfaces for which to add block policies, since each one multiplies their number.
-
-On gateways with one interface per client, an arriving client has none yet.
-"""
+"""The most XFRM interfaces on which to block a client of unknown scope. Each needs its own policies."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -84,13 +84,15 @@ class XfrmSettings:
     when its client moves away. 0 never deletes any."""
     block_priority: int = 0
     """The priority of the XFRM policies that block a client's traffic while it is installed or removed. The
-    number must be lower than any that the IKE daemon uses; charon's start at 1."""
+    number must be lower than any that the IKE daemon uses; charon's start at 1. The block of a site
+    has the priority just ahead of the site's own policy, if that is a higher number."""
     announce_own_clients: bool = False
     """Whether gossipsa also adds routes for clients that connected to this gateway, for a routing daemon to
     announce. If false, it adds routes only for clients that moved here."""
     interface_ids: tuple[int, ...] = (0,)
-    """XFRM interface IDs (`if_id_out`) for which block policies are installed, in addition to those of the
-    host's XFRM interfaces, which are found automatically. 0 means traffic without an interface ID."""
+    """XFRM interface IDs (`if_id_out`) on which to block clients whose child has no mark or `if_id` in
+    swanctl.conf. A child that is not in the file is also blocked on the host's XFRM interfaces. 0 means
+    traffic without an interface ID."""
     replay_window_packets: int = 64
     """The replay window of the SAs that gossipsa installs itself; 1 to 4096. SAs that the IKE daemon installs
     keep their own."""
@@ -228,7 +230,8 @@ class XfrmKernel:
         return await self._associations.expire_softly(ids)
 
     async def block_outbound(self, blocks: Sequence[OutboundBlock]) -> tuple[Answer, ...]:
-        interfaces = await dump_tunnel_interfaces(self._route)
+        is_unknown = any(block.scope is None for block in blocks)
+        interfaces = await dump_tunnel_interfaces(self._route) if is_unknown else ()
         ids = [interface.interface_id for interface in interfaces if interface.interface_id]
         return await self._policies.block(blocks, interface_ids=ids[:_INTERFACE_IDS_FOUND_MAX])
 
@@ -243,6 +246,16 @@ class XfrmKernel:
 
     async def blocked_traffic(self) -> BlockedTraffic:
         return await self._policies.blocked_traffic()
+
+    async def scoped_blocks(self) -> list[tuple[Prefix, Prefix | None, Scope]]:
+        return await self._policies.scoped_blocks()
+
+    async def scopes_of(self, ids: Sequence[SaId]) -> dict[SaId, Scope]:
+        carriers = await self._associations.find_carriers(ids)
+        return {each.id: scope_of(each.mark, each.interface_id) for each in carriers}
+
+    async def unusable_interfaces(self, scopes: Collection[Scope]) -> dict[Scope, str]:
+        return unusable_scopes(scopes, await dump_tunnel_interfaces(self._route))
 
     async def delete_outbound_policies(self, destinations: Sequence[OutboundBlock]) -> tuple[Answer, ...]:
         return await self._policies.delete_others(

@@ -1,9 +1,8 @@
 """Adds and deletes gossipsa's block policies, and deletes the policies that a dead IKE daemon left.
 
-A block must take precedence over the IKE daemon's policies, so it has priority 0, ahead of any priority that
-charon computes or accepts. It must also differ from them, or the kernel would treat the two as one policy
-when adding or deleting. Its selector therefore has a unique value in the `user` field, which the kernel
-compares to identify policies but ignores when it matches packets.
+A block must take precedence over the IKE daemon's policy for the same traffic. It must also differ from that
+policy, or the kernel would treat the two as one when adding or deleting. Its selector therefore has a unique
+value in the `user` field, which the kernel compares to identify policies but ignores when it matches packets.
 """
 
 from __future__ import annotations
@@ -17,6 +16,7 @@ from itertools import product
 from socket import AF_INET, AF_INET6
 from typing import NamedTuple
 
+from gossipsa.backends.kernel._scope import PLAIN, Scope, scope_of
 from gossipsa.backends.kernel.backend import Answer, BlockedTraffic, KernelSa, OutboundBlock, SaId
 from gossipsa.backends.kernel.covering_network import covering_network
 from gossipsa.backends.kernel.prefix import Prefix, covering_prefix, prefix_of
@@ -54,7 +54,11 @@ GUARD_USER = 0x67737067
 ABSENCE_USER = 0x67737062
 """The `user` value in the selectors of `_absence_guards`: "gspb"."""
 
-_OWN_USERS = frozenset({BLOCK_USER, GUARD_USER, ABSENCE_USER})
+_SCOPED_USER = 0x67737063
+"""The `user` value of the blocks for one mark or interface ID: "gspc"."""
+
+_BLOCK_USERS = (BLOCK_USER, _SCOPED_USER)
+_OWN_USERS = frozenset({*_BLOCK_USERS, GUARD_USER, ABSENCE_USER})
 _USER = struct.Struct("=I")
 _USER_OFFSET = SELECTOR.size - _USER.size
 _INFO_BYTES = UserPolicyInfoField.layout.size
@@ -77,13 +81,17 @@ class PolicyRecord(NamedTuple):
     """The SA that an outbound policy names."""
     reqid: int = 0
 
+    @property
+    def scope(self) -> Scope:
+        return scope_of(self.mark, self.interface_id)
+
 
 class Policies:
     """Changes the SPD through a request socket.
 
     Args:
-        priority: the priority of blocks. Lower numbers take precedence.
-        interface_ids: the XFRM interface IDs to which blocks apply. 0 is traffic without an interface ID.
+        priority: the best priority that a block gets. Lower numbers take precedence.
+        interface_ids: the XFRM interface IDs to which blocks without a scope apply. 0 is no interface ID.
         left: gossipsa's policies that an earlier instance left.
     """
 
@@ -98,16 +106,17 @@ class Policies:
         self._requests = requests
         self._priority = priority
         self._interface_ids = dict.fromkeys(interface_ids)
+        self._configured = [Scope(interface_id=each) for each in self._interface_ids]
         self._left_wide: dict[Network, dict[Selector, None]] = {}
         """Leftover blocks that match any source, as older releases created them, by destination."""
-        self._inbound: set[Selector] = set()
-        """The selectors of the inbound blocks that may exist. Most blocks have none."""
+        self._inbound: set[tuple[Selector, Scope]] = set()
+        """The inbound blocks that may exist. Most blocks have none."""
         for record in left:
+            if record.direction != Direction.OUT:
+                self._inbound.add((record.selector, record.scope))
             if record.selector.user == BLOCK_USER:
                 self._interface_ids[record.interface_id] = None
-                if record.direction != Direction.OUT:
-                    self._inbound.add(record.selector)
-                elif record.selector.source_prefix_bits == 0:
+                if record.direction == Direction.OUT and record.selector.source_prefix_bits == 0:
                     self._left_wide.setdefault(remote_network(record), {})[record.selector] = None
 
     @property
@@ -121,14 +130,13 @@ class Policies:
         """Add block policies.
 
         Args:
-            interface_ids: additional XFRM interface IDs, to which these and all later blocks apply.
+            interface_ids: additional XFRM interface IDs, for these and all later blocks of unknown scope.
         """
         self._interface_ids.update(dict.fromkeys(interface_ids))
         messages = [
             [
-                encode_block(selector, priority=self._priority, interface_id=interface_id)
-                for selector in block_selectors(block)
-                for interface_id in self._interface_ids
+                self._encode(block, selector, scope, Direction.OUT)
+                for selector, scope in product(block_selectors(block), self._scopes(block))
             ]
             async for block in paced(blocks)
         ]
@@ -136,15 +144,11 @@ class Policies:
 
     async def block_inbound(self, blocks: Sequence[OutboundBlock]) -> tuple[Answer, ...]:
         """Add block policies for the opposite direction."""
-        selectors = [list(map(_mirrored, block_selectors(block))) async for block in paced(blocks)]
-        self._inbound.update(*selectors)
-        messages = [
-            [
-                encode_block(selector, priority=self._priority, interface_id=interface_id, direction=way)
-                for selector, way, interface_id in product(of_block, _INBOUND, self._interface_ids)
-            ]
-            async for of_block in paced(selectors)
-        ]
+        messages = []
+        async for block in paced(blocks):
+            policies = list(product(map(_mirrored, block_selectors(block)), self._scopes(block)))
+            self._inbound.update(policies)
+            messages.append([self._encode(block, *each, way) for each in policies for way in _INBOUND])
         return await self._execute(messages, blocks, "cannot block traffic from", done=(errno.EEXIST,))
 
     async def unblock(self, blocks: Sequence[OutboundBlock]) -> tuple[Answer, ...]:
@@ -152,9 +156,9 @@ class Policies:
         inbound = await self.unblock_inbound(blocks)
         messages = [
             [
-                encode_unblock(selector, interface_id=interface_id)
+                _encode_unblock(selector, scope, Direction.OUT)
                 for selector in (() if refusal else (*block_selectors(block), *self._take_left(block)))
-                for interface_id in self._interface_ids
+                for scope in self._possible_scopes(block)
             ]
             async for block, refusal in paced(list(zip(blocks, inbound, strict=True)))
         ]
@@ -166,14 +170,13 @@ class Policies:
         if not self._inbound:
             return (None,) * len(blocks)
         selectors = [
-            self._inbound.intersection(map(_mirrored, block_selectors(block)))
+            self._inbound.intersection(
+                product(map(_mirrored, block_selectors(block)), self._possible_scopes(block))
+            )
             async for block in paced(blocks)
         ]
         messages = [
-            [
-                encode_unblock(selector, interface_id=interface_id, direction=way)
-                for selector, way, interface_id in product(of_block, _INBOUND, self._interface_ids)
-            ]
+            [_encode_unblock(*each, way) for each in of_block for way in _INBOUND]
             async for of_block in paced(selectors)
         ]
         answers = await self._execute(messages, blocks, "cannot unblock traffic from", done=_GONE)
@@ -183,23 +186,42 @@ class Policies:
         return answers
 
     async def blocked_traffic(self) -> BlockedTraffic:
-        """List the block policies. Raises KernelError."""
+        """List the blocks without a scope. Raises KernelError."""
+        return frozenset((remote, local) for remote, local, _ in await self._listed(BLOCK_USER))
+
+    async def scoped_blocks(self) -> list[tuple[Prefix, Prefix | None, Scope]]:
+        """List the other blocks. Raises KernelError."""
+        return await self._listed(_SCOPED_USER)
+
+    async def _listed(self, user: int) -> list[tuple[Prefix, Prefix | None, Scope]]:
         own = await self._requests.dump(
             encode(XfrmMessageType.GETPOLICY, UserPolicyId()), decode_own_policy, what="cannot list policies"
         )
-        return frozenset(
-            [
-                (
-                    prefix_of(remote_network(record)),
-                    prefix_of(local_network(record)) if record.selector.source_prefix_bits else None,
-                )
-                async for record in paced(own)
-                if record.selector.user == BLOCK_USER and record.direction == Direction.OUT
-            ]
-        )
+        return [
+            (
+                prefix_of(remote_network(record)),
+                prefix_of(local_network(record)) if record.selector.source_prefix_bits else None,
+                record.scope,
+            )
+            async for record in paced(own)
+            if record.selector.user == user and record.direction == Direction.OUT
+        ]
+
+    def _scopes(self, block: OutboundBlock) -> list[Scope]:
+        """Return the scopes in which a block needs a policy."""
+        return self._configured if block.scope == PLAIN else self._possible_scopes(block)
+
+    def _possible_scopes(self, block: OutboundBlock) -> list[Scope]:
+        """Return those in which it may have one, if it was added while its scope was unknown."""
+        if block.scope is None or block.scope == PLAIN:
+            return [Scope(interface_id=each) for each in self._interface_ids]
+        return [block.scope]
+
+    def _encode(self, block: OutboundBlock, selector: Selector, scope: Scope, way: Direction) -> bytearray:
+        return _encode_block(selector, max(self._priority, block.priority), scope, way)
 
     def _take_left(self, block: OutboundBlock) -> Iterator[Selector]:
-        for selector in block.destinations if self._left_wide else ():
+        for selector in block.destinations if self._left_wide and block.scope in (None, PLAIN) else ():
             yield from self._left_wide.pop(covering_network(selector), ())
 
     async def delete_others(
@@ -225,6 +247,7 @@ class Policies:
                 for remote in dict.fromkeys(covering_network(selector) for selector in block.destinations)
                 for record in by_remote.get(remote, {}).values()
                 if not record.is_trap
+                and block.scope in (None, record.scope)
                 and (not block.sources or local_network(record) in map(covering_network, block.sources))
             ]
             async for block in paced(towards)
@@ -289,7 +312,8 @@ def _describe(block: OutboundBlock) -> str:
 def block_selectors(block: OutboundBlock) -> list[Selector]:
     """Return the selectors of a block: each source with each destination of its address family, all ports."""
     destinations = dict.fromkeys(map(covering_prefix, block.destinations))
-    return _selectors(destinations, dict.fromkeys(map(covering_prefix, block.sources)), BLOCK_USER)
+    user = BLOCK_USER if block.scope in (None, PLAIN) else _SCOPED_USER
+    return _selectors(destinations, dict.fromkeys(map(covering_prefix, block.sources)), user)
 
 
 def _mirrored(selector: Selector) -> Selector:
@@ -328,22 +352,35 @@ def encode_block(
     selector: Selector, *, priority: int, interface_id: int, direction: Direction = Direction.OUT
 ) -> bytearray:
     """Encode the NEWPOLICY that drops traffic matching a selector."""
-    head, tail = _block_frame(priority, interface_id, direction)
+    return _encode_block(selector, priority, Scope(interface_id=interface_id), direction)
+
+
+def _encode_block(selector: Selector, priority: int, scope: Scope, direction: Direction) -> bytearray:
+    head, tail = _block_frame(priority, scope, direction)
     return bytearray(head + SELECTOR.pack(*selector) + tail)
 
 
 @lru_cache(maxsize=256)
-def _block_frame(priority: int, interface_id: int, direction: Direction) -> tuple[bytes, bytes]:
+def _block_frame(priority: int, scope: Scope, direction: Direction) -> tuple[bytes, bytes]:
     body = UserPolicyInfo(priority=priority, direction=direction, action=Action.BLOCK)
-    return around_selector(encode(XfrmMessageType.NEWPOLICY, body, interface_attributes(interface_id)))
+    return around_selector(encode(XfrmMessageType.NEWPOLICY, body, _scope_attributes(scope)))
 
 
 def encode_unblock(
     selector: Selector, *, interface_id: int, direction: Direction = Direction.OUT
 ) -> bytearray:
     """Encode the DELPOLICY for a block or a guard."""
+    return _encode_unblock(selector, Scope(interface_id=interface_id), direction)
+
+
+def _encode_unblock(selector: Selector, scope: Scope, direction: Direction) -> bytearray:
     body = UserPolicyId(selector=SELECTOR.pack(*selector), direction=direction)
-    return encode(XfrmMessageType.DELPOLICY, body, interface_attributes(interface_id))
+    return encode(XfrmMessageType.DELPOLICY, body, _scope_attributes(scope))
+
+
+def _scope_attributes(scope: Scope) -> list[tuple[str, object]]:
+    mark = [("XFRMA_MARK", Mark(scope.mark, scope.mask))] if scope.mask else []
+    return [*mark, *interface_attributes(scope.interface_id)]
 
 
 def encode_delete(record: PolicyRecord) -> bytearray:
@@ -388,7 +425,7 @@ def decode_own_policy(buffer: bytes | bytearray | memoryview, start: int, end: i
     if end - start >= SELECTOR.size and _USER.unpack_from(buffer, start + _USER_OFFSET)[0] not in _OWN_USERS:
         return None
     record = _decode_policy(buffer, start, end)
-    is_inbound_block = record.direction in _INBOUND and record.selector.user == BLOCK_USER
+    is_inbound_block = record.direction in _INBOUND and record.selector.user in _BLOCK_USERS
     return record if record.direction == Direction.OUT or is_inbound_block else None
 
 

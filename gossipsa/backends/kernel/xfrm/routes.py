@@ -94,6 +94,10 @@ class Routes:
         """The metrics in use for each destination. The kernel treats each metric as a separate route."""
         self._changing = trio.Lock()
 
+    @property
+    def table(self) -> int:
+        return self._table
+
     async def add(
         self, routes: Sequence[ClientRoute], *, interfaces: Sequence[int | None] | None = None
     ) -> tuple[Answer, ...]:

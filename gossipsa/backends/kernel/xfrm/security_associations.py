@@ -323,8 +323,10 @@ class SecurityAssociations:
         request = encode(XfrmMessageType.GETSA, UserSaId())
         marks = await self._requests.dump(request, decode_mark, what="cannot list SAs")
         self._marks = dict(marks)
-        usual = Counter(self._marks.values()).most_common(_USUAL_MARKS_MAX)
-        self._usual_marks = tuple(mark for mark, _ in usual)
+        counts = Counter(self._marks.values())
+        usual = counts.most_common(_USUAL_MARKS_MAX)
+        # Where each tunnel has its own mark, trying some is in vain.
+        self._usual_marks = tuple(mark for mark, count in usual if count > 1 or len(usual) == len(counts))
         self._marks_listed_s = time.monotonic()
 
     def _request(self, message_type: XfrmMessageType, sa_id: SaId, mark: Mark | None) -> bytearray:

@@ -34,6 +34,9 @@ _IFLA_EXT_MASK = 29
 _RTEXT_FILTER_SKIP_STATS = 8
 _IFLA_INFO_KIND = 1
 _IFLA_INFO_DATA = 2
+_IFLA_INFO_SLAVE_KIND = 4
+_IFLA_INFO_SLAVE_DATA = 5
+_IFLA_VRF_PORT_TABLE = 1
 _IFLA_XFRM_IF_ID = 2
 _IFLA_VTI_OKEY = 3
 _IFLA_VTI_LOCAL = 4
@@ -69,6 +72,8 @@ class TunnelInterface(NamedTuple):
     local: IpAddress | None = None
     remote: IpAddress | None = None
     """With `local`, the endpoints that a VTI's SAs must have. None matches any."""
+    vrf_table: int = 0
+    """The routing table of its VRF; 0 if it is in none."""
 
     def has(self, carrier: Carrier) -> bool:
         """True if the SA encrypts traffic that is routed into this interface."""
@@ -142,11 +147,15 @@ def decode_tunnel_interface(
         data = parts.get(_IFLA_INFO_DATA, b"")
         of_kind = _attributes(data, 0, len(data))
         name = attributes.get(_IFLA_IFNAME, b"").rstrip(b"\0").decode("utf-8", "replace")
+        port = parts.get(_IFLA_INFO_SLAVE_DATA, b"") if parts.get(_IFLA_INFO_SLAVE_KIND) == b"vrf\0" else b""
+        (table,) = struct.unpack("=I", _attributes(port, 0, len(port)).get(_IFLA_VRF_PORT_TABLE, bytes(4)))
         if kind == _XFRM:
             # An interface without an ID takes it from each packet's route. gossipsa adds no such routes.
             (interface_id,) = struct.unpack("=I", of_kind.get(_IFLA_XFRM_IF_ID, bytes(4)))
             is_up = bool(flags & _IFF_UP)
-            return TunnelInterface(name, index, is_up, interface_id) if interface_id else None
+            return (
+                TunnelInterface(name, index, is_up, interface_id, vrf_table=table) if interface_id else None
+            )
         version = _VTI_VERSIONS.get(kind)
         if version is None:
             return None
@@ -159,6 +168,7 @@ def decode_tunnel_interface(
             key=key,
             local=_end(of_kind.get(_IFLA_VTI_LOCAL, b"")),
             remote=_end(of_kind.get(_IFLA_VTI_REMOTE, b"")),
+            vrf_table=table,
         )
     except struct.error as error:
         raise NetlinkFormatError("attribute of an interface has a wrong length") from error
