@@ -25,6 +25,7 @@ from gossipsa.daemon.verify.exchange import TOO_OLD, Exchange
 from gossipsa.daemon.verify.messages import Answer, Objection, Refusal, Request, Results, Run
 from gossipsa.daemon.verify.participant import Participant
 from gossipsa.errors import GossipsaError
+from gossipsa.examination import named
 from gossipsa.identifiers import Endpoint, GatewayName
 from gossipsa.status import DrillResult, Verification
 
@@ -143,6 +144,9 @@ class Verifier:
                 standbys=self._standbys(),
             )
             results = await drills.run(pools)
+            if sites := self._inspection.site_connections():
+                note = f"the paths of these site-to-site tunnels were not tested: {named(sites)}"
+                results = [replace(each, notes=(*each.notes, note)) for each in results]
             if settings == configuration.verify:
                 self._keep(results, circumstances)
                 networks = {pool.name: pool.networks for pool in pools}

@@ -1,6 +1,6 @@
 """Run one deployment of the acceptance lab and show its transcript. Needs root.
 
-python -m tests.lab.acceptance {tutorial,lan,bird,frr,cloud,agent,site,faults,plugins} [--system debian13]
+python -m tests.lab.acceptance DEPLOYMENT [--system debian13]
 """
 
 import argparse
