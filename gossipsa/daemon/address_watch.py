@@ -7,10 +7,11 @@ from ipaddress import ip_address
 
 import trio
 
+from gossipsa.backends.addresses._unfinished import UnfinishedMoves
 from gossipsa.backends.ike_daemon import IkeDaemon
 from gossipsa.backends.kernel._repair import Repair
 from gossipsa.backends.kernel.backend import Kernel
-from gossipsa.core.model.effects import AddressEffect
+from gossipsa.core.model.effects import AddressEffect, Report
 from gossipsa.core.model.ike_addresses import IkeAddresses
 from gossipsa.core.model.inputs import (
     AddressAction,
@@ -51,7 +52,9 @@ class AddressWatch:
         guards: MoveGuards | None = None,
         keep: Callable[[Repair], Awaitable[None]] | None = None,
         kernel: Kernel | None = None,
+        report: Callable[[Report], None] = lambda _: None,
     ) -> None:
+        self.unfinished = UnfinishedMoves(report)
         self._kernel = kernel
         self._keep = keep
         self._guards = guards
@@ -83,6 +86,7 @@ class AddressWatch:
             open_holder = self._open_holder if self._configuration.xfrm else self._open_memory_holder
             self._holder = open_holder(self._configuration)
             nursery.start_soon(self._holder.run)
+            nursery.start_soon(self.unfinished.run)
         if self._configuration.xfrm is not None:
             await nursery.start(follow_host_addresses, self._tell)
         if self._of_clients is not None:
@@ -143,6 +147,7 @@ class AddressWatch:
                 host,
                 protocol=configuration.xfrm.routing_protocol,
                 table=configuration.xfrm.routing_table,
+                unfinished=self.unfinished,
             ),
             settings=gateway.addresses,
             listed=listed,

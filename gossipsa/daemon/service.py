@@ -202,6 +202,7 @@ class Service:
             guards=self._move_guards,
             keep=partial(self._upkeep.keep, "service addresses"),
             kernel=kernel,
+            report=log.report,
         )
         self._guards = NetworkGuards(
             keyring.name,
@@ -382,6 +383,10 @@ class Service:
             runtime=TrioTaskRuntime(),
             announces_own=announces_own,
             report=self._log.report,
+            is_service_address=lambda address: (
+                configuration.gateway.addresses.can_hold(address)
+                and address not in configuration.gateway.local_ike_addresses
+            ),
         )
         self._installer = Reconciler(
             Loop(host, answer=self._take_answers),
@@ -608,6 +613,7 @@ class Service:
             drills=self._verifier.results(),
             unconfirmed=self.gateway.unconfirmed_moves,
             radius=self._radius and self._radius.status(),
+            unfinished_moves=self._addresses.unfinished.problems(),
         )
 
     async def _serve_metrics(self) -> None:
