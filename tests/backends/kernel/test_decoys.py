@@ -13,9 +13,13 @@ from gossipsa.backends._decoys import with_decoy_keys
 from gossipsa.backends.kernel._sa_keys import KeyedSa, keyed_sas, sa_keys
 from gossipsa.backends.kernel.backend import SaId, SetNumbers, SetPacketLimit
 from gossipsa.backends.kernel.client_sas import client_sas
+from gossipsa.backends.kernel.xfrm._sa_copies import decode_sa_copy
+from gossipsa.backends.kernel.xfrm.netlink import HEADER
 from gossipsa.backends.kernel.xfrm.request_socket import RequestSocket
+from gossipsa.backends.kernel.xfrm.sa_messages import encode_new_sa
 from gossipsa.errors import CallerError
 from gossipsa.identifiers import Endpoint, Secret
+from gossipsa.ipsec.lanes import SHARED_FIRST
 from tests.backends.kernel.rigs import Rig, XfrmRig, run
 from tests.backends.kernel.samples import CLIENT, CLIENT6, GATEWAY, GATEWAY6
 from tests.backends.kernel.test_contract import IN, LANE, OUT, TO_INNER, errnos, esp_packet
@@ -55,6 +59,23 @@ def test_keys_are_those_of_the_negotiation(*, we_initiated: bool, secret: Secret
 def test_outbound_key_needs_a_range() -> None:
     with pytest.raises(CallerError, match="packet limit"):
         keyed_sas(STATE, [], [SetNumbers(id=OUT, sent=LANE)])
+
+
+@pytest.mark.parametrize(
+    ("key", "numbers", "is_decoy"),
+    [
+        (OUT_KEY, {}, True),
+        (OUT_KEY, {"sent": 50}, True),
+        (OUT_KEY, {"sent": SHARED_FIRST}, True),
+        (OUT_KEY, {"sent": SHARED_FIRST, "packet_limit": SHARED_FIRST + 10_000}, False),
+        (IN_KEY, {}, True),
+    ],
+)
+def test_doubtful_sa_is_a_decoy_if_the_kernel_hides_keys(key, numbers, is_decoy) -> None:
+    (sa,) = (each for each in client_sas(STATE) if each.id == key.id)
+    zeros = {name: Secret(bytes(len(getattr(sa, name)))) for name in ("encryption_key", "integrity_key")}
+    message = bytes(encode_new_sa(replace(sa, **zeros, **numbers), window_packets=32, now_s=0))
+    assert decode_sa_copy(message, HEADER.size, len(message)).is_decoy_for(key) == is_decoy
 
 
 @pytest.mark.parametrize("packets", [0, 3])

@@ -27,6 +27,7 @@ from gossipsa.backends.kernel.xfrm.uapi import (
     XfrmMessageType,
 )
 from gossipsa.identifiers import Secret
+from gossipsa.ipsec.lanes import SHARED_END, SHARED_FIRST
 
 _KEY_OFFSETS = {XfrmAttribute.ALG_AEAD: 72, XfrmAttribute.ALG_CRYPT: 68, XfrmAttribute.ALG_AUTH_TRUNC: 72}
 """Where the key starts in each attribute, in the order of the keys in KEYMAT."""
@@ -48,11 +49,14 @@ class SaCopy(NamedTuple):
         """Tell whether the SA has another key.
 
         A kernel in the lockdown mode "confidentiality" reports zeros for keys. There, an SA counts as a decoy
-        if it is outbound and unused, as a blocked client's decoy is.
+        unless it has done what no decoy does: accepted a packet, or got a lane's numbers. A mistake then
+        costs a rekey, whereas continuing from a decoy's counter would reuse numbers.
         """
-        if not any(self.keys):
-            return key.is_outbound and self.record.sent == 0
-        return not key.matches(self.keys)
+        if any(self.keys):
+            return not key.matches(self.keys)
+        if key.is_outbound:
+            return self.record.sent < SHARED_FIRST - 1 or self.record.info.hard_packets >= SHARED_END
+        return not self.record.info.current_packets
 
 
 def decode_sa_copy(buffer: bytes | memoryview, start: int, end: int) -> SaCopy | None:
