@@ -20,6 +20,9 @@ def able_gateways(cluster: Cluster, client: Client, holders: dict[str, ClientSta
         has_ike_sa = _share_ike_sa(own, client)
         is_known = has_ike_sa or any(_is_in_step(client, record) for record in holders.values())
         can_rekey = has_ike_sa and own.ike_daemon is not None and own.ike_daemon.serves(client.name)
+        if client.session.quirks & REFUSING_REKEYS:
+            # Only a lane helps this client, and lanes end with the last record of its CHILD_SAs.
+            can_rekey = can_rekey and any(record.inbound_spis for record in holders.values())
         is_able = is_known and _share_sas(own, client) and (can_rekey or _is_heard(own, client))
         return (
             [own.name] if is_able and cluster.reaches(own, client) and cluster.can_be_at(client, own) else []
