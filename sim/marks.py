@@ -139,9 +139,12 @@ def _put_note(tree: ast.Module, number: int, mark: str, *, is_left_out: bool) ->
     while True:
         index = next(at for at, each in enumerate(body) if _first(each) <= number <= (each.end_lineno or 0))
         statement = body[index]
-        if isinstance(statement, ast.ClassDef | ast.FunctionDef) and not is_in_function:
+        if (
+            isinstance(statement, ast.ClassDef | ast.FunctionDef | ast.AsyncFunctionDef)
+            and not is_in_function
+        ):
             names.append(statement.name)
-            is_in_function = isinstance(statement, ast.FunctionDef)
+            is_in_function = not isinstance(statement, ast.ClassDef)
         inner = next((each for each in _bodies(statement) if _holds(each, number)), None)
         if inner is None:
             break

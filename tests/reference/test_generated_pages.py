@@ -58,7 +58,11 @@ def _reported_names(tree: ast.AST) -> Iterator[str]:
         values: list[ast.expr] = []
         if isinstance(node, ast.Call):
             values = [keyword.value for keyword in node.keywords if keyword.arg == "event"]
-            if getattr(node.func, "attr", getattr(node.func, "id", "")) in ("report", "RareReport"):
+            if getattr(node.func, "attr", getattr(node.func, "id", "")) in (
+                "report",
+                "report_failures",
+                "RareReport",
+            ):
                 values += node.args[:1]
         elif isinstance(node, ast.Assign) and getattr(node.targets[0], "id", "").lower() == "event":
             values = [node.value]
@@ -71,7 +75,9 @@ def _reported_names(tree: ast.AST) -> Iterator[str]:
 
 
 def test_catalogue_has_exactly_the_events_that_the_code_reports() -> None:
-    sources = (text for file in SOURCES if re.search(r"\breport\(|Report\(|event=", text := file.read_text()))
+    sources = (
+        text for file in SOURCES if re.search(r"\breport\w*\(|Report\(|event=", text := file.read_text())
+    )
     reported = {name for text in sources for name in _reported_names(ast.parse(text))}
     # `log` marks a free-form message of a logger.
     assert reported - {"log"} == set(EVENTS)
