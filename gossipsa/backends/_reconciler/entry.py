@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import math
 from dataclasses import dataclass, field
 from enum import IntEnum, auto
 from typing import NamedTuple
@@ -163,6 +164,8 @@ class Entry:
     """True if the kernel may have lost one of the SAs."""
     unusable: tuple[int, ...] = ()
     """The outbound SPIs of the CHILD_SAs that carry no traffic until they are rekeyed."""
+    rekey_asked_s: float = -math.inf
+    """When a step last requested a rekey that the core did not order."""
     former_sas: tuple[SaId, ...] = ()
     """SAs that `state` no longer lists, and that must be deleted with the others."""
 

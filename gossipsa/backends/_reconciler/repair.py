@@ -62,6 +62,7 @@ async def replace_keys(host: Host, batch: Batch) -> None:
         for child in entry.state.children:
             # mark: unusable-child-rekeyed
             if child.outbound_spi in entry.unusable:
+                entry.rekey_asked_s = host.runtime.now_s()
                 await replace(entry.client, child)
 
     hopeless = batch.where(lambda entry: entry.failures(Step.REPLACE_KEYS) == REKEYS_MAX)

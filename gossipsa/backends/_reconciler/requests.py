@@ -20,6 +20,8 @@ from gossipsa.ipsec.security_association import ChildSa
 E = TypeVar("E", bound=Effect)
 
 NOT_HELD = "the IKE daemon does not have the client"
+_REPORTED_S = 0.5
+"""The core learns of the IKE daemon's request within this time."""
 
 
 def effect_of(entry: Entry, kind: type[E]) -> E:
@@ -40,7 +42,13 @@ async def set_message_ids(host: Host, batch: Batch) -> None:
 
 
 async def expect_requests(host: Host, batch: Batch) -> None:
-    await host.calls.ike(_held(batch), host.ike.expect_requests, lambda e: effect_of(e, ExpectRequest))
+    """Skip a client whose rekey the core cannot know of yet. The client's retransmission repeats the effect.
+
+    charon would forget its request, and delete the IKE_SA when the response arrives.
+    """
+    known_s = host.runtime.now_s() - _REPORTED_S
+    idle = _held(batch).where(lambda entry: entry.rekey_asked_s < known_s)
+    await host.calls.ike(idle, host.ike.expect_requests, lambda e: effect_of(e, ExpectRequest))
     host.report_failures("request-unexpected", batch)
 
 
