@@ -195,7 +195,7 @@ def _read_list(
         if told.exists():
             refuse_later_format(saved_text(told.read_bytes()))
         with file.open("rb") as opened:
-            text = saved_text(opened.read(bytes_max))
+            text = saved_text(opened.read(min(bytes_max, file.stat().st_size)))
         refuse_later_format(text)
         items = [item for line in text.splitlines() if (item := line.strip())]
         return tuple(map(parse, items[:items_max]))
