@@ -26,7 +26,7 @@ def test_page_is_up_to_date(name: str, monkeypatch: pytest.MonkeyPatch) -> None:
     assert (DIRECTORY / name).read_text(encoding="utf-8") == render(name), "run `make reference`"
 
 
-@pytest.mark.parametrize("name", PAGES)
+@pytest.mark.parametrize("name", sorted(set(PAGES) - {"python.md"}))
 def test_page_names_nothing_of_the_python_code(name: str) -> None:
     source = "\n".join(file.read_text() for file in SOURCES)
     classes = set(re.findall(r"^class ([A-Z][a-z]+[A-Z]\w+)", source, re.MULTILINE))

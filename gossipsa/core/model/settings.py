@@ -5,8 +5,6 @@ The first paragraph of each field's docstring is its description in docs/referen
 
 from __future__ import annotations
 
-from typing import ClassVar
-
 import msgspec
 
 from gossipsa.core.model.ike_addresses import IkeAddresses
@@ -74,7 +72,7 @@ class TakeoverSettings(msgspec.Struct, frozen=True, kw_only=True):
         ConfigurationError: a value out of its bounds.
     """
 
-    _cookie_confirms_redirect: ClassVar[bool] = False
+    _cookie_confirms_redirect = False
     """Not a setting: see `_cookie_only`."""
 
     ike_probe_interval_ns: int = 60 * _MS
