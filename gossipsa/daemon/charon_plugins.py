@@ -9,7 +9,7 @@ import trio
 from gossipsa.backends.arrivals.charon_queries import CharonQueries
 from gossipsa.backends.strongswan.settings import CharonSettings
 from gossipsa.core.model.effects import Report
-from gossipsa.core.model.inputs import ClientRestored, Input
+from gossipsa.core.model.inputs import ClientActivated, ClientImported, ClientRestored, Input
 from gossipsa.daemon.gathered_inputs import GatheredInputs
 from gossipsa.daemon.neighbour_proxy import NeighbourProxy
 from gossipsa.daemon.owned_clients import OwnedClients
@@ -23,12 +23,11 @@ class CharonPlugins:
         self, settings: CharonSettings | None, owned: OwnedClients, *, report: Callable[[Report], None]
     ) -> None:
         self._parts: tuple[UpdownScripts | NeighbourProxy, ...] = ()
+        self._scripts: UpdownScripts | None = None
         if settings is not None:
             charon = CharonQueries(settings)
-            self._parts = (
-                UpdownScripts(owned, charon, report=report),
-                NeighbourProxy(owned, charon, report=report),
-            )
+            self._scripts = UpdownScripts(owned, charon, report=report)
+            self._parts = (self._scripts, NeighbourProxy(owned, charon, report=report))
 
     async def run(self) -> None:
         async with trio.open_nursery() as nursery:
@@ -45,3 +44,5 @@ class CharonPlugins:
             if isinstance(each, ClientRestored):
                 for part in self._parts:
                     part.restored(each.client)
+            elif self._scripts is not None and isinstance(each, ClientActivated | ClientImported):
+                self._scripts.activated(each.client)

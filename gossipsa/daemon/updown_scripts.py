@@ -41,6 +41,8 @@ _PAUSE_S, _PAUSE_MAX_S = 0.1, 5.0
 """The pause between two listings of charon's SAs. It doubles while listings find nothing new."""
 _PAUSE_PER_LISTING = 4
 """The pause is at least this many times the duration of the listing, which grows with the clients."""
+_LISTING_PER_CLIENT_MAX_S = 0.005
+"""A listing that takes longer has waited for a takeover, whose tunnels may need their scripts at once."""
 
 _Key = tuple[object, ...]
 """Identifies a CHILD_SA across its rekeys, for which no script runs."""
@@ -84,6 +86,12 @@ class UpdownScripts:
         if (record := self._owned.record(client)) is not None:
             self._end(client, self._children.pop(client, {}).values(), is_deleted=False)
             self._track(record, needs_up=True, is_imported=True)
+
+    def activated(self, client: ClientId) -> None:
+        """Note that charon may now serve a client that moved here."""
+        if client in self._unlisted:
+            self._pause_s = _PAUSE_S
+            self._lister.unpark_all()
 
     async def run(self) -> None:
         async with trio.open_nursery() as nursery:
@@ -150,7 +158,8 @@ class UpdownScripts:
             except (IkeDaemonError, KernelError):
                 # charon's absence is reported elsewhere, and the clients stay queued.
                 self._scripts_read_s = -inf
-            await trio.sleep(_PAUSE_PER_LISTING * (trio.current_time() - began_s))
+            listing_s = min(trio.current_time() - began_s, _LISTING_PER_CLIENT_MAX_S * len(self._children))
+            await trio.sleep(_PAUSE_PER_LISTING * listing_s)
             if self._pause_s > _PAUSE_S:
                 with trio.move_on_after(self._pause_s):
                     await self._lister.park()

@@ -12,6 +12,7 @@ failover: gossipsa against the kernel's floor, a VRRP pair and reconnection. Nee
 faults: power cut, reboot, charon's death and pulled cables on an installed pair, against keepalived.
 move: clients moved by gossipsa, against connecting anew. Boots a kernel with ESP and stock strongSwan.
 upkeep: takeover, restarts, drain and return of 1,000 and 4,000 invented clients in that lab.
+tunnels: the takeover of 200 route-based tunnels, against 200 policy-based ones.
 sweep: checking the routes and policies of 10,000 clients, and putting the routes back.
 charon: 1,000 and 10,000 IKE_SAs put into a stock charon, found again, and taken out.
 mesh: gossipsa's mesh, against Serf's (Debian's package `serf`). Needs iproute2 and iptables.
@@ -22,7 +23,7 @@ sim: the speed of the simulator, with whole gateways and clients.
 simmesh: membership in simulated meshes over many sites, and Lifeguard's experiment.
 compiled: the core compiled by mypyc, against the same source in Python. Needs gcc and Debian's python3-dev.
 
-The first seven need root. Raw results stay in the directory of results.
+The first eight need root. Raw results stay in the directory of results.
 """
 
 from __future__ import annotations
@@ -55,6 +56,7 @@ from tests.bench.state.table import state_table
 from tests.bench.sweep import sweep_table
 from tests.bench.takeover import measure as takeover
 from tests.bench.takeover.table import takeover_table
+from tests.bench.tunnels import tunnels_table
 from tests.bench.upkeep import upkeep_table
 
 
@@ -120,6 +122,10 @@ def _upkeep(options: argparse.Namespace) -> Iterator[Table]:
     yield upkeep_table(options.results.resolve())
 
 
+def _tunnels(options: argparse.Namespace) -> Iterator[Table]:
+    yield tunnels_table(options.results.resolve())
+
+
 def _sweep(options: argparse.Namespace) -> Iterator[Table]:
     yield sweep_table()
 
@@ -168,6 +174,7 @@ _TABLES: dict[str, Callable[[argparse.Namespace], Iterator[Table]]] = {
     "faults": _faults,
     "move": _move,
     "upkeep": _upkeep,
+    "tunnels": _tunnels,
     "sweep": _sweep,
     "charon": _charon,
     "mesh": _mesh,

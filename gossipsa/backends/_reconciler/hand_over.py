@@ -26,7 +26,7 @@ from gossipsa.backends._reconciler.host import Host, as_import
 from gossipsa.backends._reconciler.numbers import remaining_numbers
 from gossipsa.backends._reconciler.repair import is_replaced
 from gossipsa.backends._reconciler.traffic import why_unblockable
-from gossipsa.backends.install.client_parts import inbound_id, sa_ids, sa_pairs
+from gossipsa.backends.install.client_parts import client_routes, inbound_id, sa_ids, sa_pairs
 from gossipsa.backends.kernel.backend import OutboundBlock
 from gossipsa.core.model.effects import Report
 from gossipsa.core.model.inputs import ClientLost, ClientNotImported, NumbersSpent
@@ -82,6 +82,7 @@ async def _replace_sas(host: Host, group: Batch) -> None:
     imported_by, tried = host.ike_restarts, group.where(bool)
     await host.import_decoys(group)
     await host.write_keys(group, lambda entry: remaining_numbers(entry.state, _suspended(entry).final))
+    restored = [entry for entry in group if _progress(entry).restores]
     for entry in group:
         if entry.goal == Serving(stays_blocked=True):
             # The core is already replacing these keys.
@@ -94,6 +95,10 @@ async def _replace_sas(host: Host, group: Batch) -> None:
     resumed = [entry for entry in group.all if isinstance(entry.phase, Passive | KernelOnly)]
     await forward(host, Batch(resumed))
     await host.blocks.set_inbound(Batch(filter(host.blocks.has, resumed)), blocked=False)
+    # Their scripts run `down` and `up` next, and a route vanishes with its interface.
+    scripted = Batch(entry for entry in restored if host.scopes.has_scripted_interface(entry.state))
+    await host.calls.kernel(scripted, host.kernel.guard_departing, lambda entry: client_routes(entry.state))
+    host.report_failures("guard-refused", scripted)
     host.report_failures("import-failed", tried)
     await host.calls.ike_items(host.ike.forget_clients, [entry.client for entry, _ in tried.failures()])
 

@@ -91,6 +91,10 @@ class Scopes:
             if (policy := self._policy(state, child)) is not None and policy.scope != PLAIN
         }
 
+    def has_scripted_interface(self, state: ClientState) -> bool:
+        policies = (self._policy(state, child) for child in state.children)
+        return any(each and each.has_script and each.scope != PLAIN for each in policies)
+
     async def learn(self, states: Iterable[ClientState]) -> set[SaId]:
         """Read the scopes of `scoped_sas`, and return those that the kernel lacks. Raises KernelError."""
         configured = {sa_id: scope for state in states for sa_id, scope in self.scoped_sas(state).items()}

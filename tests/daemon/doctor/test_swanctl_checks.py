@@ -49,12 +49,19 @@ def test_what_a_taker_would_lack_is_told_with_its_remedy(
         "local_ts = 10.1.0.0/16",
         "if_id_out = 0x2a",
         "if_id_in = 0",
+        "if_id_out = %unique\nupdown = /etc/swanctl/add-interface",
         "updown = /usr/lib/ipsec/_updown iptables",
     ],
 )
 def test_what_goes_on_is_not_mentioned(swanctl_file: Path, settings: str) -> None:
     swanctl_file.write_text(_CHILD.format(settings=settings))
     assert not list(check_children(read_settings(find_swanctl_file()), interface_ids={42}))
+
+
+def test_children_need_the_interface_of_their_connection() -> None:
+    settings = {"connections.site.if_id_out": "7", "connections.site.children.net.local_ts": "0.0.0.0/0"}
+    (finding,) = check_children(settings, interface_ids={1})
+    assert finding.cause.startswith("site/net: no XFRM interface has the if_id 7")
 
 
 def test_hundreds_of_sites_are_one_finding() -> None:

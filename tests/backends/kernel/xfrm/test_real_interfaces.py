@@ -8,7 +8,11 @@ from unittest import mock
 
 import pytest
 
+from gossipsa.backends._child_policies import ChildPolicy
+from gossipsa.backends._reconciler.traffic import Traffic
+from gossipsa.backends.kernel._scope import PLAIN, Scope
 from gossipsa.backends.kernel.backend import ClientRoute, OutboundBlock, SaId, SetNumbers
+from gossipsa.backends.kernel.prefix import prefix_of
 from gossipsa.backends.kernel.xfrm.kernel import XfrmSettings, open_xfrm_kernel
 from gossipsa.backends.kernel.xfrm.request_socket import RequestSocket
 from tests.backends.kernel.rigs import UNDER_TEST, WITH_ESP, XfrmRig, run
@@ -23,6 +27,7 @@ INSIDE = IPv4Address("10.50.1.7")
 _PACKET_OUTGOING, _ETH_P_IP = 4, 0x0800
 _IPPROTO_ESP, _IPPROTO_UDP = 50, 17
 _SO_MARK = 36
+_ANY = prefix_of(ip_network("0.0.0.0/0"))
 
 
 def install(options: str) -> None:
@@ -105,8 +110,50 @@ async def test_interface_that_is_down_or_missing_is_no_way(real_rig: XfrmRig, vt
     install("if_id 7")
     (refused,) = await real_rig.kernel.check_routes([ROUTE])
     assert str(refused) == "no-interface: 10.99.1.1: no XFRM interface has the if_id 7 of the client's SAs"
-    assert [str(answer) for answer in await real_rig.kernel.add_routes([ROUTE])] == [str(refused)]
-    assert await real_rig.kernel.routes() == ()
+    assert await real_rig.kernel.add_routes([ROUTE]) == (None,)
+    assert sent(real_rig) == []
+    assert (await real_rig.kernel.kept.client_routes.repair()).problem == str(refused)
+    await real_rig.kernel.delete_routes([INNER])
+
+
+async def test_route_waits_for_the_interface_that_a_script_makes(real_rig: XfrmRig, vti: str) -> None:
+    kernel = real_rig.kernel
+    install("mark 43")
+    assert await kernel.add_routes([ROUTE]) == (None,)
+    assert sent(real_rig) == []
+    run(f"ip tunnel change {vti} mode vti local {GATEWAY} remote 0.0.0.0 key 43")
+    assert await kernel.kept.client_routes.repair() == (0, "")
+    assert sent(real_rig) == [_IPPROTO_ESP]
+    await kernel.delete_routes([INNER])
+
+
+async def test_block_of_all_addresses_holds_for_its_mark_only(real_policy_rig: XfrmRig) -> None:
+    blocked = [Traffic(_ANY, None, Scope(mark, 0xFF)) for mark in (1, 2)]
+    for call in (real_policy_rig.kernel.block_outbound, real_policy_rig.kernel.block_inbound):
+        assert await call([each.block() for each in blocked]) == (None, None)
+    assert [bool(sent(real_policy_rig, mark=mark)) for mark in range(3)] == [True, False, False]
+    async with open_xfrm_kernel(XfrmSettings()) as later:
+        assert not await later.blocked_traffic()
+        assert {Traffic(*each) for each in await later.scoped_blocks()} == set(blocked)
+        await later.unblock_outbound([blocked[0].block()])
+        assert [bool(sent(real_policy_rig, mark=mark)) for mark in range(3)] == [True, True, False]
+        await later.unblock_outbound([blocked[1].block()])
+    assert policies() == []
+
+
+async def test_block_of_a_default_route_spares_narrower_tunnels(real_rig: XfrmRig) -> None:
+    install("")
+    run("ip xfrm policy add src 10.1.0.0/24 dst 0.0.0.0/0 dir out priority 387711")
+    wide = Traffic(_ANY, prefix_of(ip_network("10.1.0.0/24")), PLAIN, ChildPolicy())
+    await real_rig.kernel.block_outbound([wide.block()])
+    assert (sent(real_rig), sent(real_rig, INSIDE)) == ([_IPPROTO_ESP], [])
+
+
+async def test_policies_of_other_scopes_are_not_deleted(real_policy_rig: XfrmRig) -> None:
+    for mark in (1, 2):
+        run(f"for way in in out; do ip xfrm policy add src 0/0 dst 0/0 dir $way mark {mark}; done")
+    await real_policy_rig.kernel.delete_outbound_policies([Traffic(_ANY, _ANY, Scope(1, 2**32 - 1)).block()])
+    assert ["mark 0x2/" in each for each in policies()] == [True, True]
 
 
 async def test_marks_without_an_interface_let_nothing_out_unmarked(real_rig: XfrmRig) -> None:
