@@ -185,6 +185,15 @@ class Charon:
                 answers.append(error)
         return tuple(answers)
 
+    def connections(self) -> Connections:
+        """Return charon's connections at the last listing; none while charon is down."""
+        return self._follower.session.connections or {} if self._follower.is_up else {}
+
+    @property
+    def changing(self) -> trio.Lock:
+        """The lock that imports and activations hold."""
+        return self._follower.changing
+
     def ikev1_peers(self) -> tuple[Ikev1Peer, ...]:
         """Return charon's IKEv1 peers, for which there are no client events."""
         return self._follower.ikev1.peers
@@ -199,11 +208,10 @@ class Charon:
         The result is empty while charon is down. A `CapabilitiesChanged` event signals that it may have
         changed.
         """
-        connections = self._follower.session.connections if self._follower.is_up else None
         return tuple(
             dict.fromkeys(
                 address
-                for connection in (connections or {}).values()
+                for connection in self.connections().values()
                 if connection.ike_version != "IKEv1"
                 for address in connection.local_addresses
             )

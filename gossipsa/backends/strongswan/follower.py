@@ -23,6 +23,7 @@ from gossipsa.backends.ike_daemon import (
     IkeDaemonStarted,
     IkeDaemonStopped,
 )
+from gossipsa.backends.strongswan._attempts import attempts
 from gossipsa.backends.strongswan._ikev1 import Ikev1Peers
 from gossipsa.backends.strongswan._stand_ins import CONNECTION_IF_ID
 from gossipsa.backends.strongswan.charon_process import CharonProcess, process_behind, user_behind
@@ -61,7 +62,7 @@ from gossipsa.backends.strongswan.vici import ViciCommands, ViciConnection
 from gossipsa.backends.strongswan.vici_codec import ViciMessage, text
 from gossipsa.errors import IkeDaemonError
 from gossipsa.identifiers import ClientId, Endpoint, IpAddress
-from gossipsa.ipsec.security_association import IkeSpis
+from gossipsa.ipsec.security_association import IkeSpis, Uncarried
 
 logger = logging.getLogger(__name__)
 
@@ -78,6 +79,9 @@ _EVENTS = ("ike-updown", "ike-update")
 _PER_CPU_SINCE = (6, 0, 2)
 _CRASHES_ON_HALF_OPEN = (6, 0, 1)
 """The release that crashes if a segment with half-open IKE_SAs is flipped. See `activation`."""
+_OWN_VIRTUAL_IP = Uncarried(
+    inbound_spi=0, what="the gateway has requested a virtual IP (vips, leftsourceip); use a fixed local_ts"
+)
 # No event reports newly loaded connections, so they are polled. Listing 1,000 takes charon some milliseconds.
 _CONFIGURATION_S = 2.0
 _NEW_CONFIGURATION_S = 0.25
@@ -225,6 +229,8 @@ class CharonFollower:
             async for some in in_turns(tuple(listed.values()), CLIENTS_A_TURN):
                 for sa in some:
                     self.ikev1.notice(sa)
+                    if sa.has_own_virtual_ip:
+                        self._emit(self.table.cannot_be_carried(sa.spis, _OWN_VIRTUAL_IP))
                     local, remote = roamed.get(sa.spis, (sa.local, sa.remote))
                     if local is not None and remote is not None and sa.state == ESTABLISHED:
                         remote = self._real_remote(sa.spis, remote)
@@ -419,11 +425,13 @@ class CharonFollower:
         IKE_SA has no connection, and VICI lists it as unnamed.
         """
         listing = session.listing
-        if not session.wire_formats[-1].destroys_half_open or not await listing.half_open_count():
+        if not session.wire_formats[-1].destroys_half_open or not (count := await listing.half_open_count()):
             return ()
-        unnamed = await listing.ike_sas(connection=UNNAMED)
+        sas = list((await listing.ike_sas(connection=UNNAMED)).values())
+        if len(sas) < count:
+            sas += await attempts(session.commands, session.connections or {})
         self.read_messages()
-        begun = (sa.remote.address for sa in unnamed.values() if sa.remote is not None)
+        begun = (sa.remote.address for sa in sas if sa.remote is not None)
         return (*begun, *self.table.half_open_addresses())
 
     async def _follow_charon(self) -> None:
@@ -539,10 +547,11 @@ class CharonFollower:
             elif name == "ike-updown" and text(message, "up") != "yes":
                 # This event is the only notification that a passive IKE_SA was deleted.
                 self._emit(self.table.ike_sa_lost(sa.spis, now_ns=_now_ns()))
-            elif name == "ike-updown" and sa.has_interface_id:
+            elif name == "ike-updown" and (sa.has_own_virtual_ip or sa.has_interface_id):
                 # The HA messages that announce this IKE_SA may still be in the socket.
                 self.read_messages()
-                self._emit(self.table.cannot_be_carried(sa.spis, CONNECTION_IF_ID))
+                part = _OWN_VIRTUAL_IP if sa.has_own_virtual_ip else CONNECTION_IF_ID
+                self._emit(self.table.cannot_be_carried(sa.spis, part))
             elif name == "child-updown":
                 self._take_per_cpu(sa, is_up=text(message, "up") == "yes")
 

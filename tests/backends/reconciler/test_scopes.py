@@ -157,7 +157,9 @@ async def test_peer_that_has_reconnected_is_left_to_the_core(bench: Bench, autoj
     assert may_be_one(new[1], old[1])
 
 
-async def test_two_route_based_tunnels_of_one_peer_do_not_replace_each_other(bench: Bench, autojump_clock) -> None:
+async def test_two_route_based_tunnels_of_one_peer_do_not_replace_each_other(
+    bench: Bench, autojump_clock
+) -> None:
     sites = Sites(bench)
     (_, first), (_, second) = sites.add(1, ANY, ANY, RED), sites.add(2, ANY, ANY, BLUE, peer=1)
     assert not may_be_one(first, second)
