@@ -144,7 +144,7 @@ groups:
         annotations:
           condition: clients-unprotected
           summary: "Unprotected clients on {{ $labels.instance }}: {{ $value }} ({{ $labels.reason }})"
-          description: "These clients would have to reconnect if their gateway failed. `gossipsa clients --cannot-be-moved` lists them."
+          description: "These clients would have to reconnect if their gateway failed. `gossipsa clients --unprotected` lists them."
 
       - alert: GossipsaClientsUnprotected
         expr: >

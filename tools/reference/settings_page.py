@@ -97,7 +97,8 @@ def settings_page() -> Iterator[str]:
     yield "Change these only when the manual or `gossipsa doctor` advises it."
     for name, keys in KEYS.items():
         if advanced := [key for key in keys if key not in COMMON.get(name, ())]:
-            yield f"### `[{name}]` (advanced)" if name in COMMON else f"### `[{name}]`\n\n{_TABLES[name]}"
+            yield f"### `[{name}]`"
+            yield f"Advanced. See also the [common settings](#{name})." if name in COMMON else _TABLES[name]
             yield table(_HEADINGS, (_row(name, key, keys[key], defaults) for key in advanced))
     yield "## Client agent"
     yield (
