@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import errno
-import os
 from pathlib import Path
 
 _MIB = 1 << 20
@@ -21,7 +20,7 @@ def file_bytes(file: Path, bytes_max: int = FILE_BYTES_MAX) -> bytes:
     with file.open("rb") as opened:
         data = bytearray()
         # A pipe or a device reports no size.
-        size = os.fstat(opened.fileno()).st_size
+        size = file.stat().st_size
         while max(size, len(data)) <= bytes_max:
             if not (chunk := opened.read(_CHUNK_BYTES)):
                 return bytes(data)
