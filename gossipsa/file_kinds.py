@@ -30,6 +30,7 @@ KINDS = {
     TextKind.AUTHORITY: FileKind("an authority's public key"),
     TextKind.AUTHORITY_KEY: FileKind("an authority's private key", "keep it off the gateways"),
     TextKind.GATEWAY_KEY: FileKind("a gateway's private key", "never copy it to another host"),
+    TextKind.SETUP: FileKind("a setup secret", "it is for `gossipsa setup --join`"),
     TextKind.STATE: FileKind("a file of the daemon's state directory"),
 }
 

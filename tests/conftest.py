@@ -26,7 +26,7 @@ _MARKERS = {
 _WITH_REAL_TIMEOUTS = frozenset({"test_hetzner.py", "test_determinism.py"})
 _SLOW = (
     *("bench/", "formal/", "sim/test_campaign.py", "sim/test_determinism.py", "sim/test_kept.py"),
-    *("manual/test_operator_pages.py", "test_distribution.py"),
+    *("manual/test_operator_pages.py", "test_distribution.py", "daemon/test_setup_mesh.py"),
     *("releases/test_embedding.py", "releases/test_going_back.py", "releases/test_mixed_cores.py"),
     *("releases/test_processes.py", "sim/mesh/", "sim/test_busy_standbys.py", "sim/test_mutations.py"),
     *("sim/test_scenarios.py", "sim/test_many_clients.py", "sim/test_large_mesh.py"),

@@ -68,6 +68,11 @@ def enable(unit: str) -> None:
     _do("enable", unit)
 
 
+def disable(unit: str) -> None:
+    """Stop a service, and no longer start it at boot. Raises GossipsaError."""
+    _do("disable", "--now", unit)
+
+
 def restart(unit: str) -> None:
     """Restart a service. Raises GossipsaError."""
     _do("restart", unit)

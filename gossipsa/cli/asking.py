@@ -98,7 +98,7 @@ def admin_socket(config: Path) -> Path:
         data = file_bytes(config, CONFIGURATION_BYTES_MAX)
     except FileNotFoundError:
         remedy = (
-            "This host is not set up as a gateway: run `gossipsa init`, or name another file with --config"
+            "This host is not set up as a gateway: run `gossipsa setup`, or name another file with --config"
             if config == CONFIG_FILE
             else "Check the path given with --config"
         )

@@ -54,6 +54,22 @@ def write_authority_key(file: Path, seed: bytes, *, passphrase: bytes | None, sa
     write_private_file(file, to_text(TextKind.AUTHORITY_KEY, encode(sealed)))
 
 
+def authority_key_text(seed: bytes) -> str:
+    """An unencrypted key as one line. Saved to a file, it is an authority's key file."""
+    return to_text(
+        TextKind.AUTHORITY_KEY, encode(_SealedKey(salt=b"", operations=0, memory_bytes=0, key=seed))
+    )
+
+
+def take_authority_key(text: str, *, whence: str) -> SigningKey:
+    """Decode a pasted `authority_key_text`. Raises ConfigurationError."""
+    remedy = "Paste the whole line that `gossipsa setup` printed"
+    sealed = take_text(TextKind.AUTHORITY_KEY, text, _DECODER.decode, whence=whence, remedy=remedy)
+    if sealed.salt or len(sealed.key) != SIGNING_KEY_BYTES:
+        raise ConfigurationError(f"{whence}: is encrypted or damaged. {remedy}, or name the key's file")
+    return SigningKey.from_seed(sealed.key)
+
+
 def is_sealed(file: Path) -> bool:
     """True if the key needs a passphrase. Raises ConfigurationError."""
     return bool(_read(file).salt)

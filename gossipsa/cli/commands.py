@@ -28,6 +28,7 @@ EXIT_UNREAD = 141
 
 _EVERYDAY = {
     "Get started": (
+        ("setup", "_setup.command:add_setup", "Set up this gateway; add or revoke other gateways."),
         ("demo", "demo.command:add_demo", "Show a failover on this machine, without root or strongSwan."),
     ),
     "Monitor": (

@@ -57,9 +57,9 @@ def add_enrol(parser: argparse.ArgumentParser) -> None:
 def _enrol(options: argparse.Namespace) -> None:
     key, now_s = read_enrolment_key(options.key), int(time.time())
     labels = wanted_labels(options)
-    present, trust = _membership(options.config, key, now_s=now_s)
+    present, trust = membership(options.config, key, now_s=now_s)
     has_labels = present is not None and (present.name, present.site, present.zone) == labels
-    if present is not None and has_labels and not _extends(key, present, trust, now_s=now_s):
+    if present is not None and has_labels and not extends(key, present, trust, now_s=now_s):
         _start(options, key, present, trust, is_reconfigured=configure_host(options))
         return
     if present is not None and not isinstance(present, EnrolledIdentity):
@@ -67,17 +67,17 @@ def _enrol(options: argparse.Namespace) -> None:
             f"the authority has admitted this gateway as {present.name}, and an enrolment key cannot "
             "change its name, site or zone. Use `gossipsa init`, `authority admit` and `join`"
         )
-    if (obstacle := _obstacle(key, trust, labels.name, now_s=now_s)) is not None:
+    if (obstacle := key_obstacle(key, trust, labels.name, now_s=now_s)) is not None:
         raise ConfigurationError(obstacle)
     is_reconfigured = configure_host(options)
-    keys = _gateway_keys(load_configuration(options.config), trust)
+    keys = gateway_keys(load_configuration(options.config), trust)
     # The later identity wins, and the authority's clock may be ahead of this host's.
     begin_s = max(now_s, key.grant.delegation.issued_s, present.not_before_s + 1 if present else 0)
     identity = enrol(key, keys, name=labels.name, site=labels.site, zone=labels.zone, now_s=begin_s)
     _start(options, key, identity, trust, is_reconfigured=is_reconfigured)
 
 
-def _membership(config: Path, key: EnrolmentKey, *, now_s: int) -> tuple[MeshIdentity | None, TrustList]:
+def membership(config: Path, key: EnrolmentKey, *, now_s: int) -> tuple[MeshIdentity | None, TrustList]:
     """This gateway's mesh identity if it has a usable one, and the newest trust list."""
     if not config.exists():
         return None, key.trust
@@ -102,24 +102,26 @@ def _membership(config: Path, key: EnrolmentKey, *, now_s: int) -> tuple[MeshIde
     return identity if has_keys and is_valid else None, trust
 
 
-def _extends(key: EnrolmentKey, present: MeshIdentity, trust: TrustList, *, now_s: int) -> bool:
+def extends(key: EnrolmentKey, present: MeshIdentity, trust: TrustList, *, now_s: int) -> bool:
     """Return True if the key is newer than the one that enrolled this gateway, and can renew its identity."""
     return (
         isinstance(present, EnrolledIdentity)
         and key.grant.serial != present.serial
         and key.grant.delegation.issued_s >= present.delegation.issued_s
-        and _obstacle(key, trust, present.name, now_s=now_s) is None
+        and key_obstacle(key, trust, present.name, now_s=now_s) is None
     )
 
 
-def _obstacle(key: EnrolmentKey, trust: TrustList, name: str, *, now_s: int) -> str | None:
+def key_obstacle(
+    key: EnrolmentKey, trust: TrustList, name: str, *, now_s: int, remedy: str = _NEW_KEY
+) -> str | None:
     """Why the mesh would refuse an identity from this key, as far as this host can tell."""
     grant, limits = key.grant, key.grant.delegation
     subject = f"enrolment key {grant.serial.hex()}"
     if grant.serial in trust.revoked_serials or grant.authority not in trust.authorities:
-        return f"{subject} was revoked, or its authority was retired. {_NEW_KEY}"
+        return f"{subject} was revoked, or its authority was retired. {remedy}"
     if now_s > limits.closes_s:
-        return f"{subject} expired at {moment(limits.closes_s)}. {_NEW_KEY}"
+        return f"{subject} expired at {moment(limits.closes_s)}. {remedy}"
     if now_s + CLOCK_TOLERANCE_S < limits.issued_s:
         return (
             f"{subject} was created on {date(limits.issued_s)}, but this host's clock says {moment(now_s)}. "
@@ -131,13 +133,13 @@ def _obstacle(key: EnrolmentKey, trust: TrustList, name: str, *, now_s: int) -> 
             "another key"
         )
     if trust.takes_back(name, grant.serial, limits.issued_s):
-        return f"the name {name} was revoked after {subject} was created. {_NEW_KEY}"
+        return f"the name {name} was revoked after {subject} was created. {remedy}"
     if trust.closed_s(limits) is not None:
-        return f"{subject} is closed, because a gateway that may have it was revoked. {_NEW_KEY}"
+        return f"{subject} is closed, because a gateway that may have it was revoked. {remedy}"
     return None
 
 
-def _gateway_keys(configuration: Configuration, trust: TrustList) -> GatewayKeys:
+def gateway_keys(configuration: Configuration, trust: TrustList) -> GatewayKeys:
     """Return this gateway's keys, which are created if they are missing or their identity was revoked.
 
     A new identity for a stolen private key would readmit the thief, because identities are public.

@@ -65,12 +65,22 @@ HELP = {
         "Run `gossipsa COMMAND --help` for the options and examples of a command. Commands that talk to the "
         "daemon need root. The Debian package installs the manual in /usr/share/doc/gossipsa.",
         ("Watch a failover on this machine, without root or strongSwan", "gossipsa demo"),
-        ("Create a mesh, on your own machine", "gossipsa authority init --mesh vpn --current-protocol-only"),
-        ("Configure a gateway; the output tells you the next steps", "sudo gossipsa init"),
+        ("Configure a gateway; the output tells you the next steps", "sudo gossipsa setup"),
         ("Check that the mesh is healthy and the clients are protected", "sudo gossipsa status"),
         ("Find out what is wrong, and how to fix it", "sudo gossipsa doctor"),
         ("Test failover, without touching real clients", "sudo gossipsa verify"),
         ("Move all clients away before maintenance", "sudo gossipsa drain --wait"),
+    ),
+    "setup": _help(
+        "Run it on the first gateway, and the command that it prints on each other gateway. It proposes "
+        "settings from this host, strongSwan and keepalived, asks before it changes anything, backs up the "
+        "files that it edits, and ends with a failover drill. You can repeat it. See docs/setup.md.",
+        (
+            "Set up the first gateway, with a floating IP on the outer and on the inner LAN",
+            "sudo gossipsa setup --service-address 192.0.2.100 --linked-address 10.0.0.100",
+        ),
+        ("Print the command for another gateway", "sudo gossipsa setup --invite"),
+        ("Remove a lost gateway from the mesh", "sudo gossipsa setup --revoke gw1"),
     ),
     "demo": _help(
         "The demo starts real gossipsa daemons and simulated clients on loopback, kills one gateway, and "

@@ -134,7 +134,7 @@ def wanted_labels(arguments: argparse.Namespace) -> Labels:
 
 def configure_host(arguments: argparse.Namespace) -> bool:
     """Write the configuration of gossipsa and charon, as `init` does. Returns True if gossipsa's changed."""
-    options = _setup_options(arguments)
+    options = setup_options(arguments)
     survey = survey_host(options.vici)
     advise_survey(survey)
     plan, _ = make_plan(survey, options)
@@ -147,7 +147,7 @@ def configure_host(arguments: argparse.Namespace) -> bool:
 
 
 def _init(arguments: argparse.Namespace) -> None:
-    options = _setup_options(arguments)
+    options = setup_options(arguments)
     joined, requested = _earlier_labels(options.config)
     labels = _labels(arguments, joined or requested)
     survey = survey_host(options.vici)
@@ -250,7 +250,7 @@ def _labels(arguments: argparse.Namespace, earlier: Labels | None) -> Labels:
     return labels
 
 
-def _setup_options(arguments: argparse.Namespace) -> SetupOptions:
+def setup_options(arguments: argparse.Namespace) -> SetupOptions:
     """Parse the options. Raises ConfigurationError."""
     pools = [_parsed("--pool", each, parse_pool) for each in arguments.pool]
     if len(dict(pools)) < len(set(pools)):

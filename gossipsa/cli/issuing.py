@@ -43,7 +43,9 @@ def add_issue(parser: argparse.ArgumentParser) -> None:
     parser.add_argument(
         "--site", default="", help="the gateway's location; replicas at other sites are preferred"
     )
-    parser.add_argument("--zone", default="", help="the gateway's failure domain, such as a rack")
+    parser.add_argument(
+        "--zone", default="", help="the gateway's failure domain, such as a provider or country"
+    )
     _add_days(parser)
     parser.add_argument(
         "--request",
@@ -72,7 +74,8 @@ def add_admit(parser: argparse.ArgumentParser) -> None:
         help="the gateway's location; replicas at other sites are preferred (default: from the request)",
     )
     parser.add_argument(
-        "--zone", help="the gateway's failure domain, such as a rack (default: from the request)"
+        "--zone",
+        help="the gateway's failure domain, such as a provider or country (default: from the request)",
     )
     _add_days(parser)
     parser.add_argument(

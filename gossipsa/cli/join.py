@@ -102,8 +102,7 @@ def install_and_start(
         is_reconfigured: False leaves a running gossipsa alone, unless this call changes one of its files.
     """
     configuration = load_configuration(options.config)
-    _check(configuration, invitation)
-    is_changed = _write(configuration, invitation)
+    is_changed = install_identity(configuration, invitation)
     own, trust = invitation.identity, invitation.trust
     verb = "Installed" if is_changed else "Kept"
     print(f"{verb} the identity of {own.name} in mesh {trust.mesh}. It expires on {date(own.not_after_s)}.")
@@ -120,7 +119,13 @@ def install_and_start(
         enable(ADDRESSES_UNIT)
     _prepare_charon(configuration, may_restart=True, may_interrupt=options.restart_charon)
     if not options.no_wait:
-        _wait_for_others(options.config, invitation, configuration.gateway.mesh_endpoint)
+        wait_for_others(options.config, invitation, configuration.gateway.mesh_endpoint)
+
+
+def install_identity(configuration: Configuration, invitation: Invitation) -> bool:
+    """Check and write the identity, trust list and seeds. Returns True if a file changed."""
+    _check(configuration, invitation)
+    return _write(configuration, invitation)
 
 
 def _take_token(pieces: Sequence[str]) -> Invitation:
@@ -207,7 +212,7 @@ def _prepare_charon(configuration: Configuration, *, may_restart: bool, may_inte
     if unit is not None and not steps and (cost is None or may_interrupt):
         restart(unit)
         advise(f"restarted {unit}" + ("" if cost else ", which had no clients"))
-        survey = _wait_for_charon(vici)
+        survey = wait_for_charon(vici)
         if (reason := why_restart(survey)) or survey.charon is None:
             reason = reason or "charon is not running"
             steps.append(f"Find the cause in charon's log: journalctl -u {unit}")
@@ -242,7 +247,7 @@ def _open_steps(survey: HostSurvey, configuration: Configuration) -> list[str]:
     return plan.steps
 
 
-def _wait_for_charon(vici: Path) -> HostSurvey:
+def wait_for_charon(vici: Path) -> HostSurvey:
     """Survey the host once charon answers, or after a timeout. starter returns before charon is up."""
     deadline_s = time.monotonic() + _WAIT_S
     while (survey := survey_host(vici)).charon is None and time.monotonic() < deadline_s:
@@ -250,7 +255,7 @@ def _wait_for_charon(vici: Path) -> HostSurvey:
     return survey
 
 
-def _wait_for_others(config: Path, invitation: Invitation, own: Endpoint) -> None:
+def wait_for_others(config: Path, invitation: Invitation, own: Endpoint) -> None:
     """Wait until gossipsa has found another gateway. Raises GossipsaError after a timeout."""
     seeds = [seed for seed in invitation.all_seeds if seed != own]
     deadline_s = time.monotonic() + _WAIT_S

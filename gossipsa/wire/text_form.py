@@ -58,6 +58,8 @@ class TextKind(Enum):
     """A gateway's private key. Files of format 1 may lack the prefix."""
     STATE = "gossipsa-state"
     """The file `format` in a gateway's state directory."""
+    SETUP = "gossipsa-setup"
+    """What `gossipsa setup` prints for other gateways: an enrolment key, and the settings that they share."""
 
 
 _BEGINNINGS = {

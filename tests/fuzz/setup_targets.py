@@ -5,14 +5,17 @@ from __future__ import annotations
 import tomllib
 from collections.abc import Iterator
 
+from gossipsa.cli._setup.secret import SetupSecret, decode_secret
 from gossipsa.cli.host_setup.plan import read_if_present
 from gossipsa.cli.host_setup.pool_plan import parse_pool
 from gossipsa.cli.host_setup.settings_edit import set_setting
 from gossipsa.cli.host_setup.toml_edit import set_key
 from gossipsa.daemon.doctor.keepalived import read_addresses
-from gossipsa.errors import ConfigurationError
+from gossipsa.errors import ConfigurationError, PeerError
+from gossipsa.wire.text_form import TextKind, from_text
 from tests.fuzz.memory_files import directory
 from tests.fuzz.target import Syntax, Target, name_of
+from tests.wire.test_enrolment_key import KEY
 
 _BYTES_MAX = 4096
 
@@ -39,6 +42,23 @@ def targets() -> Iterator[Target]:
         covers=(name_of(read_if_present),),
         syntax=Syntax.TEXT,
         growth=800,
+    )
+    secret = SetupSecret(
+        key=KEY,
+        settings=(("addresses", "linked", {"192.0.2.100": ["10.0.0.100"]}),),
+        shared_pools=dict([parse_pool("staff=10.99.0.0/22")]),
+        attributes={"dns": "10.0.8.53"},
+        gateways={"a": ("10.99.0.0/24",), "b": None},
+    )
+    yield Target(
+        name="setup-secret",
+        run=decode_secret,
+        refuses=(PeerError,),
+        seeds=(from_text(TextKind.SETUP, secret.text()),),
+        input_bytes_max=_BYTES_MAX,
+        covers=(name_of(decode_secret),),
+        syntax=Syntax.MESSAGEPACK,
+        growth=400,
     )
     yield Target(
         name="pool-option",

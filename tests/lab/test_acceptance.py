@@ -18,7 +18,7 @@ pytestmark = pytest.mark.lab
 
 OUTAGE_MAX_S = 2.0
 CUTS = ("first cut", "second cut")
-LONG = ("frr", "cloud", "tutorial", "agent", "site", "faults", "plugins")
+LONG = ("frr", "cloud", "tutorial", "keepalived", "agent", "site", "faults", "plugins")
 
 
 def _drill(deployment, system):

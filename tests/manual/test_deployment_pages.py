@@ -3,12 +3,15 @@
 import shlex
 import shutil
 import subprocess
+from itertools import takewhile
 
 import pytest
 
 from gossipsa.cli.commands import build_parser
+from tests.lab.acceptance.console import WORKSTATION
+from tests.lab.acceptance.deployment import CHECK
 from tests.lab.acceptance.drill import DEPLOYMENTS, SWITCH_OVER
-from tests.lab.acceptance.manual import Command, Edit, File
+from tests.lab.acceptance.manual import Command, Edit, File, read_page
 
 
 def final_files(name):
@@ -27,8 +30,8 @@ def final_files(name):
 @pytest.mark.parametrize("name", DEPLOYMENTS)
 def test_every_step_names_a_host_of_the_deployment(name):
     deployment = DEPLOYMENTS[name]
-    hosts = {"authority", *(each.name for each in (*deployment.gateways, *deployment.page_users))}
-    assert {step.host for steps in deployment.sections().values() for step in steps} == hosts
+    hosts = {each.name for each in (*deployment.gateways, *deployment.page_users)}
+    assert {step.host for steps in deployment.sections().values() for step in steps} - {*WORKSTATION} == hosts
 
 
 @pytest.mark.parametrize("name", DEPLOYMENTS)
@@ -41,7 +44,8 @@ def test_gossipsa_accepts_the_options_of_every_command(name):
 
 
 @pytest.mark.parametrize(
-    "name", [name for name in DEPLOYMENTS if SWITCH_OVER in DEPLOYMENTS[name].sections()]
+    "name",
+    [name for name, each in DEPLOYMENTS.items() if SWITCH_OVER in each.sections() and each.page != "setup"],
 )
 def test_edits_remove_the_old_pool_on_every_gateway(name):
     gateways = [each.name for each in DEPLOYMENTS[name].gateways]
@@ -52,6 +56,14 @@ def test_edits_remove_the_old_pool_on_every_gateway(name):
     ]
     assert len(configurations) == len(gateways)
     assert not any("addrs = 10." in text or "rightsourceip=10." in text for text in configurations)
+
+
+@pytest.mark.parametrize("host", ["alpha", "beta"])
+def test_tutorial_has_one_install_and_one_command_on_each_gateway(host):
+    sections = takewhile(lambda each: each[0] != CHECK, read_page("tutorial", ["alpha", "beta"]).items())
+    install, setup = (step.text for _, steps in sections for step in steps if step.host == host)
+    assert install.startswith("apt install ./gossipsa_")
+    assert "gossipsa setup" in setup
 
 
 def test_each_gateway_gets_its_own_values():

@@ -26,6 +26,7 @@ from gossipsa.cli.host_setup.track_plan import routed_links
 from gossipsa.cli.new_configuration import configuration_text
 from gossipsa.config_table import read_toml
 from gossipsa.daemon.config import IKE_NAT_PORT, IKE_PORT, MESH_PORT, Configuration, load_configuration
+from gossipsa.daemon.config_keys import fields_as_keys
 from gossipsa.errors import ConfigurationError
 from gossipsa.identifiers import Endpoint, IpAddress
 
@@ -83,6 +84,9 @@ def plan_configuration(plan: Plan, survey: HostSurvey, options: SetupOptions) ->
         _start_file(plan, editor, survey, options)
     else:
         read_toml(options.config)
+    if ("ike", "daemon", "none") in options.settings:
+        for key in fields_as_keys(CharonSettings):
+            editor.set("ike", key, None, "It applies only to charon.")
     for table, key, value in options.settings:
         editor.set(table, key, value, "")
     if options.listen is not None:
@@ -182,7 +186,7 @@ def _service_addresses(plan: Plan, editor: _Editor, before: Configuration, optio
     editor.add(
         "addresses",
         "own",
-        options.service_addresses,
+        (each for each in options.service_addresses if each not in before.gateway.addresses.own),
         "gossipsa adds these service addresses to this host. They fail over with their clients.",
     )
     takes = list(before.gateway.addresses.takes)

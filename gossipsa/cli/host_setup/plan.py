@@ -51,7 +51,9 @@ class FilePlan:
                 target.parent.chmod(0o755)
             status = None if self.old is None else target.stat()
             try:
-                with temporary.open("x", encoding="utf-8", newline="") as opened:
+                # Private from the start, because strongSwan's files may hold secrets.
+                descriptor = os.open(temporary, os.O_WRONLY | os.O_CREAT | os.O_EXCL, 0o600)
+                with open(descriptor, "w", encoding="utf-8", newline="") as opened:
                     if status is not None:
                         os.fchown(opened.fileno(), status.st_uid, status.st_gid)
                     os.fchmod(opened.fileno(), stat.S_IMODE(status.st_mode) if status else _NEW_FILE_MODE)

@@ -41,7 +41,7 @@ def make_plan(survey: HostSurvey, options: SetupOptions) -> tuple[Plan, Configur
         for_charon = preparations(survey, options, configuration)
         plan.files += for_charon.files
         plan.warnings += for_charon.warnings
-        plan.steps += [*for_charon.steps, *_accepting_steps(survey, configuration)]
+        plan.steps += [*for_charon.steps, *accepting_steps(survey, configuration)]
     plan.last_steps += vrrp_plan.retirement(survey, configuration)
     if configuration.charon is not None:
         plan.last_steps += _charon_steps(survey, is_changed=any(each.is_changed for each in plan.files[1:]))
@@ -71,7 +71,7 @@ def _frr_warnings(configuration: Configuration) -> Iterator[str]:
         yield f"{cause}. {each.remedy[0].upper()}{each.remedy[1:]}."
 
 
-def _accepting_steps(survey: HostSurvey, configuration: Configuration) -> Iterator[str]:
+def accepting_steps(survey: HostSurvey, configuration: Configuration) -> Iterator[str]:
     """A connection that is bound to addresses must also accept clients at the service addresses."""
     service = configuration.gateway.addresses
     addresses = dict.fromkeys([*service.own, *(each[0] for each in service.takes if each.num_addresses == 1)])

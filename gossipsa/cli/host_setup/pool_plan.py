@@ -69,26 +69,25 @@ def plan_pools(plan: Plan, survey: HostSurvey, options: SetupOptions) -> list[Wa
         )
         for name, network in options.pools.items()
     ]
-    replaced = [pool for pool, _ in _successors(survey, pools)]
+    replaced = [pool for pool, _ in successors(survey, pools)]
     wanted += _attributes(plan, survey, replaced)
     plan.steps += pool_edits(survey, pools)
-    for pool, name in _successors(survey, pools):
+    for pool, name in successors(survey, pools):
         new = pools[name]
         if pool.bounds and not all(any(end in each for each in pool.networks) for end in (new[1], new[-2])):
             plan.warnings.append(
                 f"clients will get addresses from {new} instead of {pool}. Make sure that your routes, "
                 "firewall and NAT rules cover them."
             )
-    remaining = [pool for pool in _in_memory(survey) if pool.connections and pool not in replaced]
-    if remaining:
-        plan.warnings.append(_proposal(remaining, options, taken=set(pools)))
+    if remaining := unconverted(survey, pools):
+        plan.warnings.append(_proposal(remaining, options))
     return [*wanted, *fallback_settings()] if pools else [WITHOUT_MONITOR]
 
 
 def pool_edits(survey: HostSurvey, pools: Mapping[str, IpNetwork]) -> Iterator[str]:
     """The edits of swanctl.conf and ipsec.conf that are still needed for connections to use these pools."""
     used = {name for each in survey.files.connections.values() for name in each.pools}
-    for pool, name in _successors(survey, pools):
+    for pool, name in successors(survey, pools):
         used.add(name)
         users = ", ".join(pool.connections)
         if pool.source is Source.IPSEC_CONF:
@@ -136,7 +135,7 @@ def _in_memory(survey: HostSurvey) -> list[Pool]:
     ]
 
 
-def _successors(survey: HostSurvey, pools: Mapping[str, IpNetwork]) -> list[tuple[Pool, str]]:
+def successors(survey: HostSurvey, pools: Mapping[str, IpNetwork]) -> list[tuple[Pool, str]]:
     """Each in-memory pool that an ha pool replaces, with the name of that ha pool.
 
     That is the ha pool with its name, or with some of its addresses. An ha pool that is otherwise unused
@@ -191,25 +190,40 @@ def _attributes(plan: Plan, survey: HostSurvey, replaced: list[Pool]) -> Iterato
         )
 
 
-def _proposal(pools: list[Pool], options: SetupOptions, *, taken: set[str]) -> str:
+def loses_attributes(survey: HostSurvey, replaced: list[Pool]) -> bool:
+    """True if some attribute of these pools cannot move to the attr plugin."""
+    keys = {key for pool in replaced for key in pool.attributes}
+    return len(list(_attributes(Plan(), survey, replaced))) < len(keys)
+
+
+def unconverted(survey: HostSurvey, pools: Mapping[str, IpNetwork]) -> dict[str, Pool]:
+    """The in-memory pools in use that none of these ha pools replaces, each by a name for its ha pool."""
+    replaced = [pool for pool, _ in successors(survey, pools)]
+    found: dict[str, Pool] = {}
+    for pool in _in_memory(survey):
+        if pool.connections and pool not in replaced:
+            stem = pool.name if _NAME.fullmatch(pool.name) else "clients"
+            names = (stem, *(f"{stem}{n}" for n in range(2, 1000)))
+            found[next(each for each in names if each not in pools and each not in found)] = pool
+    return found
+
+
+def _proposal(pools: Mapping[str, Pool], options: SetupOptions) -> str:
     arguments, notes = [], []
-    for pool in pools:
-        name = pool.name if _NAME.fullmatch(pool.name) else "clients"
-        name = next(each for each in (name, *(f"{name}{n}" for n in range(2, 1000))) if each not in taken)
-        taken.add(name)
-        network = _network_for(pool)
+    for name, pool in pools.items():
+        network = network_for(pool)
         arguments.append(f"--pool {name}={network or 'NETWORK'}")
         if network is None or (network,) != pool.networks:
             notes.append(f" An ha pool is one network of 8 addresses or more, which {pool} is not.")
     return (
-        f"charon forgets the leases of {', '.join(pool.name for pool in pools)} when it restarts, and can "
-        "then give a new client the virtual IP of a client that failed over. To prevent this, run:\n"
+        f"charon forgets the leases of {', '.join(pool.name for pool in pools.values())} when it restarts, "
+        "and can then give a new client the virtual IP of a client that failed over. To prevent this, run:\n"
         f"  {options.command} {' '.join(arguments)}\n"
         f"Each gateway needs its own network: if another gateway has the same pool, split it.{''.join(notes)}"
     )
 
 
-def _network_for(pool: Pool) -> IpNetwork | None:
+def network_for(pool: Pool) -> IpNetwork | None:
     """The largest network whose leases all lie in the pool. Its first and last address are not leased."""
     if pool.bounds is None:
         return None

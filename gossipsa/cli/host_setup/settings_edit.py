@@ -44,3 +44,18 @@ def set_setting(text: str, name: str, value: str, *, comment: str = "") -> str:
     before += "\n" if before and not before.endswith("\n") else ""
     added = "".join(f"{_INDENT * depth}{line}\n" for line in lines)
     return before + added + _INDENT * (depth - 1) + text[at:]
+
+
+def remove_section(text: str, path: tuple[str, ...], *, comment: str) -> str:
+    """Return the text with a one-line comment in the place of a section such as `pools.staff`."""
+    opened: list[re.Match[str]] = []
+    kept, at = "", 0
+    for token in _TOKEN.finditer(text):
+        if token["section"]:
+            opened.append(token)
+        elif token["end"] and opened:
+            if len(opened) == len(path) and tuple(each["section"] for each in opened) == path:
+                kept += f"{text[at : opened[-1].start()]}# {comment}\n"
+                at = token.end() + text.startswith("\n", token.end())
+            opened.pop()
+    return kept + text[at:]

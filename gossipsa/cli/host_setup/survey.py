@@ -10,6 +10,7 @@ from dataclasses import dataclass
 from ipaddress import ip_address
 from pathlib import Path
 
+from gossipsa.backends.kernel.host_addresses import read_host_addresses
 from gossipsa.backends.strongswan.charon_configuration import (
     CharonConfiguration,
     read_charon_configuration,
@@ -52,6 +53,8 @@ class HostSurvey:
     """None if no plugin directory was found, as with a monolithic build."""
     routers: tuple[tuple[IpAddress, str], ...] = ()
     """The next hops of IPv4 routes, each with its interface."""
+    every_address: frozenset[IpAddress] = frozenset()
+    """Includes secondary and deprecated addresses, which keepalived's often are."""
 
     @property
     def settings(self) -> Mapping[str, str]:
@@ -87,7 +90,7 @@ class HostSurvey:
 
     def has_address(self, address: IpAddress) -> bool:
         """True if an interface has the address now."""
-        return any(each.address == address for each in self.addresses)
+        return address in self.every_address or any(each.address == address for each in self.addresses)
 
     def describe_charon(self) -> str:
         """One sentence on the state of charon."""
@@ -123,6 +126,7 @@ def survey_host(vici: Path | None = None) -> HostSurvey:
     return HostSurvey(
         addresses=addresses,
         keepalived=find_keepalived(addresses),
+        every_address=frozenset(each.address for each in read_host_addresses(every=True)),
         files=files,
         routers=read_routers(),
         charon=charon,

@@ -29,7 +29,7 @@ def proposal(survey: HostSurvey, configuration: Configuration, command: str) -> 
                 f"  {command} {_linking(serving[0], others)}"
             )
         return
-    services = _used_by_clients(survey)
+    services = used_by_clients(survey)
     linked = _linking(services[0], [address for address in others if address not in services])
     home, standby = (
         " ".join([command, *(f"{option} {address}" for address in services), linked]).strip()
@@ -60,7 +60,7 @@ def retirement(survey: HostSurvey, configuration: Configuration) -> Iterator[str
         )
 
 
-def _used_by_clients(survey: HostSurvey) -> list[IpAddress]:
+def used_by_clients(survey: HostSurvey) -> list[IpAddress]:
     """keepalived's addresses that connections name; else those on the default route's interface; else all."""
     managed = survey.keepalived.addresses
     outside = {each.interface for each in survey.addresses if each.has_default_route}

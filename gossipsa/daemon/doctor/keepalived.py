@@ -9,14 +9,16 @@ import glob
 import re
 import socket
 from collections.abc import Iterator, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from ipaddress import ip_interface
 from pathlib import Path
 
+from gossipsa._input_files import file_bytes
 from gossipsa.daemon.config import Configuration
 from gossipsa.daemon.doctor.interfaces import InterfaceAddress
 from gossipsa.daemon.doctor.processes import command_lines
 from gossipsa.identifiers import IpAddress
+from gossipsa.wire.text_form import saved_text
 
 CONFIGURATION_FILES = (
     Path("/etc/keepalived/keepalived.conf"),
@@ -57,6 +59,22 @@ class Keepalived:
     starts_at_boot: bool = False
     """Also true if there is a configuration and no systemd that could tell."""
     unreadable: tuple[Path, ...] = ()
+    files: tuple[Path, ...] = field(default=(), compare=False)
+    """Where its configuration starts."""
+    config_id: str = field(default="", compare=False)
+
+    def statements(self) -> Iterator[tuple[str, list[str]]]:
+        """The words of each configuration line, after the keyword of the block that it is in."""
+        for file in self.files:
+            blocks, previous = [""], ""
+            for _, words in _statements(file, self.config_id, {"_INSTANCE": self.config_id}, [], 0):
+                if words == ["{"]:
+                    blocks.append(previous)
+                elif words == ["}"]:
+                    blocks = blocks[:-1] or [""]
+                else:
+                    yield blocks[-1], words
+                previous = words[0]
 
     @property
     def is_in_use(self) -> bool:
@@ -79,9 +97,10 @@ def find_keepalived(host: Sequence[InterfaceAddress] = ()) -> Keepalived:
     ids = [found[1] for each in commands if (found := _ID_OPTION.search(each))]
     own_id = ids[0] if ids else socket.gethostname().partition(".")[0]
     unreadable: list[Path] = []
+    files = tuple(dict.fromkeys(named or CONFIGURATION_FILES))
     addresses = {
         each.address: each
-        for file in dict.fromkeys(named or CONFIGURATION_FILES)
+        for file in files
         for each in read_addresses(file, config_id=own_id, unreadable=unreadable)
     }
     is_configured = bool(addresses)
@@ -93,6 +112,8 @@ def find_keepalived(host: Sequence[InterfaceAddress] = ()) -> Keepalived:
         is_running=bool(commands),
         starts_at_boot=_UNIT_LINK.is_symlink() if _SYSTEMD.is_dir() else is_configured,
         unreadable=tuple(unreadable),
+        files=files,
+        config_id=own_id,
     )
 
 
@@ -133,7 +154,7 @@ def _statements(
 ) -> Iterator[tuple[Path, list[str]]]:
     """The words of each line. A brace is a statement of its own."""
     try:
-        text = file.read_text(errors="replace")
+        text = saved_text(file_bytes(file))
     except FileNotFoundError:
         return
     except OSError:

@@ -13,8 +13,9 @@ from gossipsa.cli.commands import main
 from tests.lab.acceptance.gateway import Gateway
 from tests.lab.acceptance.manual import Command, Edit, File, Step
 
-_AUTHORITY = "authority"
-_PASTED = re.compile(r"(gossipsa-(?:request|token)):[A-Za-z0-9+/=]+")
+WORKSTATION = ("authority", "workstation")
+"""The prompts of the operator's own machine."""
+_PASTED = re.compile(r"(gossipsa-(?:request|token|setup|authority-key)):[A-Za-z0-9+/=]+")
 _SCP = re.compile(r"scp (.+) root@([a-z]+):(/\S+)")
 _STARTED_S = time.monotonic()
 
@@ -28,7 +29,7 @@ class Operator:
 
     def __init__(self, hosts: Mapping[str, Gateway], *, scratch: Path) -> None:
         self._hosts = hosts
-        self.workstation = scratch / _AUTHORITY
+        self.workstation = scratch / WORKSTATION[0]
         self.workstation.mkdir()
         self._clipboard: dict[str, str] = {}
 
@@ -46,15 +47,17 @@ class Operator:
                         raise RuntimeError(f"{host}: `{text}` failed")
 
     def type(self, host: str, command: str) -> subprocess.CompletedProcess[str]:
-        """Type a command, pasting the last request or token in place of its `...`."""
+        """Type a command, pasting the last request, token or secret in place of its `...`."""
         say(f"{host}# {command}")
         for kind, text in self._clipboard.items():
             command = command.replace(f"{kind}:...", text)
-        done = (
-            self._at_workstation(command)
-            if host == _AUTHORITY
-            else self._hosts[host].run(command, typed="y\n")
-        )
+        if host in WORKSTATION:
+            done = self._at_workstation(command)
+        elif "gossipsa setup" in command:
+            # It asks at the terminal: about the changes, and about a restart that disconnects clients.
+            done = self._hosts[host].run(shlex.join(["script", "-qec", command, "/dev/null"]), typed="y\ny\n")
+        else:
+            done = self._hosts[host].run(command, typed="y\n")
         self._clipboard.update((found[1], found[0]) for found in _PASTED.finditer(done.stdout))
         output = _PASTED.sub(r"\1:...", done.stderr + done.stdout)
         if done.returncode:

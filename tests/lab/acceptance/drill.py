@@ -30,7 +30,7 @@ from tests.lab.acceptance.site_to_site import SiteToSite
 from tests.lab.acceptance.testbed import PATIENCE_S, Testbed
 from tests.lab.acceptance.three_sites import SitesWithBird, SitesWithFrr
 from tests.lab.acceptance.traffic import Traffic
-from tests.lab.acceptance.tutorial import Tutorial
+from tests.lab.acceptance.tutorial import SetupFromKeepalived, Tutorial
 from tests.lab.capture import Capture, Exchange, repeated_sequence_numbers
 from tests.lab.clear_text import ClearTextWatch
 from tests.lab.waiting import wait_until
@@ -41,6 +41,7 @@ DEPLOYMENTS: dict[str, type[Deployment]] = {
     "frr": SitesWithFrr,
     "cloud": CloudVms,
     "tutorial": Tutorial,
+    "keepalived": SetupFromKeepalived,
     "agent": ClientAgent,
     "site": SiteToSite,
     "faults": SitesWithFaults,
@@ -91,11 +92,14 @@ class Drill(Testbed):
             self._operator.follow(self._page.pop(section))
             if self._gateways[0].path("/usr/bin/gossipsa").exists():
                 self._try_ha_port(section, self._gateways[0])
+        for user in self._deployment.users:
+            self._add_client(user)
+        # The check may begin by connecting them.
+        while self._page[CHECK] and self._page[CHECK][0].host in [each.name for each in self._page_clients]:
+            self._operator.follow([self._page[CHECK].pop(0)])
         for client in self._page_clients:
             wait_until(client.is_connected, timeout_s=PATIENCE_S, what=f"{client.name} to connect")
             self._connected[client.name] = client
-        for user in self._deployment.users:
-            self._add_client(user)
 
     def _install(self) -> None:
         """Follow the page up to its maintenance window. No client may notice."""

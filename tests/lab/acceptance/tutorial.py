@@ -1,10 +1,12 @@
-"""Two fresh Debian hosts. All clients are behind NAT; three propose what built-in clients do."""
+"""The pages that use `gossipsa setup`. All clients are behind NAT."""
 
 from tests.lab.acceptance import credentials
 from tests.lab.acceptance.clients import User
+from tests.lab.acceptance.deployment import CHECK
 from tests.lab.acceptance.gateway import Gateway
 from tests.lab.acceptance.images import FRESH
-from tests.lab.acceptance.one_lan import SERVICE_ADDRESS, GatewayPair
+from tests.lab.acceptance.manual import Step, read_page
+from tests.lab.acceptance.one_lan import SERVICE_ADDRESS, GatewayPair, OneLan
 from tests.lab.certificates import CertificateAuthority
 from tests.lab.stand_ins import STAND_INS
 
@@ -14,6 +16,9 @@ def _user(name: str, ike: str = "aes256-sha256-modp2048", esp: str = "aes256-sha
 
 
 class Tutorial(GatewayPair):
+    """The example VPN on fresh hosts, then the tutorial. Three clients propose what built-in ones do."""
+
+    earlier_page = "example-vpn"
     page = "tutorial"
     ike_daemon = FRESH
     page_users = (_user("client"),)
@@ -31,3 +36,18 @@ class Tutorial(GatewayPair):
     def equip(self, gateway: Gateway, authority: CertificateAuthority) -> None:
         gateway.path("/etc/sysctl.d/forward.conf").unlink()
         credentials.add_accounts(gateway, [*self.users, *self.newcomers])
+
+
+class SetupFromKeepalived(OneLan):
+    """The gateways and connected clients of the page on one LAN, migrated with one command on each."""
+
+    page = "setup"
+
+    @classmethod
+    def sections(cls) -> dict[str, list[Step]]:
+        by_hand = OneLan.sections()
+        return {
+            **{heading: by_hand[heading] for heading in ("Starting point", "Install gossipsa")},
+            "Switch over": read_page(cls.page, [each.name for each in cls.gateways])["From keepalived"],
+            CHECK: [],
+        }

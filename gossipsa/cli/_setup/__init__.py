@@ -1,0 +1,6 @@
+"""`gossipsa setup`: one command for each gateway, built from `init`, enrolment keys and `join`.
+
+`command` selects one of three procedures: `gateway` sets up this host, `invitation` prints the command for
+other hosts, and `revocation` removes a gateway or the first gateway's authority. The daemon knows nothing
+of this package.
+"""

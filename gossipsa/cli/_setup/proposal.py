@@ -1,0 +1,113 @@
+"""Proposes the options for a new gateway.
+
+The command line wins over an existing gossipsa.toml, that over the inviting gateway's settings, and those
+over what keepalived and the host suggest.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from contextlib import suppress
+from dataclasses import replace
+from functools import cache, partial
+from ipaddress import ip_address, ip_network
+
+import trio
+
+from gossipsa.backends.arrivals.links import connected_networks
+from gossipsa.backends.strongswan.charon_configuration import Source, split_list
+from gossipsa.backends.track.hosts import check_ping
+from gossipsa.backends.verify.pools import drill_pools
+from gossipsa.backends.verify.settings import TARGETS_MAX, is_host_address
+from gossipsa.cli._setup import from_keepalived
+from gossipsa.cli._setup.secret import Setting, SetupSecret
+from gossipsa.cli._setup.strongswan_edits import ATTR
+from gossipsa.cli.host_setup.options import SetupOptions
+from gossipsa.cli.host_setup.survey import HostSurvey
+from gossipsa.config_table import read_toml
+from gossipsa.identifiers import IpAddress, IpNetwork
+
+_PING_S = 1.0
+
+
+def propose(survey: HostSurvey, options: SetupOptions, secret: SetupSecret | None) -> SetupOptions:
+    """Complete the operator's options. This pings the candidates for drills, and changes nothing."""
+    written = read_toml(options.config) if options.config.exists() else {}
+    decided = {(table, key) for table, keys in written.items() if isinstance(keys, dict) for key in keys}
+    decided.update(each[:2] for each in options.settings)
+    lans = [network for network, _ in trio.run(connected_networks)]
+    has_vrrp = survey.keepalived.is_in_use and bool(survey.keepalived.addresses)
+    if not (options.service_addresses or options.standby_for or "addresses" in dict(decided)):
+        if has_vrrp:
+            options = from_keepalived.with_addresses(survey, options)
+        elif secret is None:
+            options = replace(options, service_addresses=_unassigned(survey, lans))
+    proposed = [*(from_keepalived.settings(survey) if has_vrrp else ()), *_inherited(secret, lans)]
+    settings = {each[:2]: each for each in proposed if each[:2] not in decided}
+    if ("verify", "targets") not in {*decided, *settings} and (targets := _drill_targets(survey)):
+        settings["verify", "targets"] = ("verify", "targets", targets)
+    if secret is not None:
+        settings["mesh", "seeds"] = ("mesh", "seeds", list(map(str, secret.key.all_seeds)))
+    return replace(options, settings=(*settings.values(), *options.settings))
+
+
+def _unassigned(survey: HostSurvey, lans: list[IpNetwork]) -> tuple[IpAddress, ...]:
+    """The address on a LAN at which charon expects clients, if it names only that and the host lacks it."""
+    named = tuple(survey.ike_addresses)
+    is_floating = (
+        len(named) == 1 and not survey.has_address(named[0]) and any(named[0] in lan for lan in lans)
+    )
+    return named if is_floating else ()
+
+
+def _inherited(secret: SetupSecret | None, lans: list[IpNetwork]) -> list[Setting]:
+    """The inviting gateway's settings, without service addresses that this host could not announce."""
+    settings = secret.settings if secret else ()
+    addresses = {key: value for table, key, value in settings if table == "addresses"}
+    can_hold = addresses.get("by", "lan") != "lan"
+    if isinstance(takes := addresses.get("takes"), list):
+        with suppress(ValueError):
+            can_hold |= any(ip_network(each)[0] in lan for each in takes for lan in lans)
+    return [each for each in settings if can_hold or each[0] != "addresses"]
+
+
+def _drill_targets(survey: HostSurvey) -> list[str]:
+    """A host for each pool that answers pings. Empty unless all pools can be tested.
+
+    A scheduled drill that cannot run would leave the mesh degraded.
+    """
+    if any(each.connections and (each.source is Source.EXTERNAL or each.size == 1) for each in survey.pools):
+        return []
+
+    @cache
+    def answers(address: IpAddress) -> bool:
+        return not trio.run(partial(check_ping, address, timeout_s=_PING_S))
+
+    targets = []
+    for pool in drill_pools(survey.files, ()):
+        reachable = (
+            each
+            for each in _candidates(survey)
+            if is_host_address(each)
+            and not (survey.has_address(each) or survey.keepalived.manages(each))
+            and all(each.version == network.version for network in pool.networks)
+            and any(each in network for child in pool.children for network in child.networks)
+        )
+        if (target := next(filter(answers, reachable), None)) is None:
+            return []
+        targets.append(str(target))
+    return list(dict.fromkeys(targets))[:TARGETS_MAX]
+
+
+def _candidates(survey: HostSurvey) -> Iterator[IpAddress]:
+    """The clients' DNS servers, then the inner routers, then the default router."""
+    servers = [
+        *(each.attributes.get("dns", "") for each in survey.pools),
+        *(server for each in survey.files.connections.values() for server in each.dns),
+        survey.settings.get(f"{ATTR}dns", ""),
+    ]
+    for text in split_list(",".join(servers)):
+        with suppress(ValueError):
+            yield ip_address(text)
+    outer = {each.interface for each in survey.addresses if each.has_default_route}
+    yield from (address for address, _ in sorted(survey.routers, key=lambda each: each[1] in outer))

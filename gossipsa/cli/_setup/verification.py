@@ -1,0 +1,81 @@
+"""The end of a setup: compares the gateways, and runs the failover drills."""
+
+from __future__ import annotations
+
+import msgspec
+
+from gossipsa.cli._setup.mesh import comes_true, examine_mesh, status_of
+from gossipsa.cli._setup.terminal import say
+from gossipsa.cli.asking import admin_socket
+from gossipsa.cli.verify import render, summary
+from gossipsa.core.swim.settings import LAN
+from gossipsa.daemon.admin_client import ask_daemon
+from gossipsa.daemon.config import Configuration
+from gossipsa.daemon.doctor.comparison import compare
+from gossipsa.errors import GossipsaError
+from gossipsa.examination import Check
+from gossipsa.status import Verification
+
+_ANSWER_S = 65.0
+_RETRY_S = 3.0
+"""A gateway whose charon has just restarted needs a few seconds to become a standby again."""
+_LAN_ROUND_TRIP_MS = 100
+
+
+def verify_mesh(configuration: Configuration) -> None:
+    """Say whether failover works, or why that is not known yet. Raises GossipsaError if it does not."""
+    mesh = examine_mesh(configuration.file)
+    if not any(each.state == "alive" for each in mesh.others):
+        say("Failover is not verified yet: that needs a second gateway.")
+        return
+    if waiting := mesh.with_problem(Check.CHARON, "without its plugin"):
+        say(f"Failover is not verified yet: run `gossipsa setup` again on {', '.join(waiting)}.")
+        return
+    works = True
+    if configuration.verify.targets:
+        works = _run_drills(configuration)
+    else:
+        say("Failover is not verified: drills need a host to reach. Add --target ADDRESS on each gateway.")
+    status = status_of(configuration.file)
+    distant = [each.name for each in status.members if (each.round_trip_ms or 0) > _LAN_ROUND_TRIP_MS]
+    if distant and configuration.gateway.swim == LAN:
+        say(
+            f"warning: a round trip to {', '.join(distant)} takes more than {_LAN_ROUND_TRIP_MS} ms. If that "
+            "lasts, run on each gateway: gossipsa setup --set swim.profile=wan"
+        )
+    problems: list[str] = []
+
+    def is_sound() -> bool:
+        problems[:] = _problems(configuration, status.name)
+        return not problems
+
+    if not (comes_true(is_sound, every_s=_RETRY_S, within_s=2 * _RETRY_S) and works):
+        raise GossipsaError(
+            "\n  ".join(
+                ["gossipsa is set up, but a check failed. Fix it, and run this command again", *problems]
+            )
+        )
+
+
+def _run_drills(configuration: Configuration) -> bool:
+    tries: list[Verification] = []
+
+    def passes() -> bool:
+        answer = ask_daemon(admin_socket(configuration.file), {"op": "verify"}, within_s=_ANSWER_S)
+        tries.append(msgspec.convert(answer, Verification))
+        return tries[-1].works
+
+    say("\nTesting failover with a synthetic client.")
+    works = comes_true(passes, every_s=_RETRY_S)
+    say(summary(tries[-1].results), "", *render(tries[-1].results))
+    return works
+
+
+def _problems(configuration: Configuration, own: str) -> list[str]:
+    """What a drill cannot see, such as a missing certificate, or connections that differ between gateways."""
+    examinations = examine_mesh(configuration.file).examinations
+    digests = {name: each.digest for name, each in examinations.items()}
+    findings = [(name, finding) for name, each in examinations.items() for finding in each.findings]
+    if own in digests:
+        findings += [(each.gateway or own, each) for each in compare(digests, own=own, is_complete=False)]
+    return [f"{name}: {each.cause}; {each.remedy}" for name, each in findings if each.severity == "problem"]

@@ -1,0 +1,145 @@
+"""Years in the life of a mesh from `gossipsa setup`: real daemons on loopback, with an advanced clock."""
+
+from __future__ import annotations
+
+import io
+import os
+import re
+import shutil
+import subprocess
+import sys
+import time
+
+import msgspec
+import pytest
+
+from gossipsa.backends import services
+from gossipsa.cli._setup.authority import key_file, keyring_of, own_key
+from gossipsa.cli._setup.mesh import comes_true, is_running, status_of
+from gossipsa.cli.commands import EXIT_CONFIGURATION
+from gossipsa.daemon.config import load_configuration
+from gossipsa.key_files import write_private_file
+from gossipsa.wire.trust import sign_trust_list
+from tests.backends.strongswan.real_charon import network_namespace
+from tests.cli.test_enrolment import Operator
+
+pytestmark = pytest.mark.skipif(os.geteuid() != 0 or not shutil.which("ip"), reason="needs root and iproute2")
+
+YEAR_S = 366 * 86_400
+DAEMON = """import sys, time
+now = time.time
+time.time = lambda: now() + int(sys.argv[1])
+from gossipsa.cli.commands import main
+main(["run", "--config", sys.argv[2]])
+"""
+
+
+class Hosts(Operator):
+    """Gateways named by one letter. Stands in for their systemd."""
+
+    def __init__(self, directory, capsys, monkeypatch):
+        super().__init__(directory, capsys)
+        self.ahead_s, self.daemons, self._patch = 0, {}, monkeypatch.setattr
+        now = time.time
+        self._patch(time, "time", lambda: now() + self.ahead_s)
+        self._patch(services, "has_systemd", lambda unit: True)
+
+    def setup(self, name, *arguments, piped="", status=0):
+        self._patch(sys, "stdin", io.TextIOWrapper(io.BytesIO(piped.encode())))
+        self._patch(services, "start_gossipsa", lambda: self.boot(name))
+        host = ("--config", self.config(name), "--name", name, "--listen", f"127.0.0.{ord(name)}")
+        memory = ("--set", "ike.daemon=none", "--set", "kernel.backend=memory")
+        assert self.type("setup", "--yes", *host, *memory, *arguments) == status, self.said
+        return re.findall(r"gossipsa-[a-z-]+:[^'\s]+", self.printed)
+
+    def boot(self, *names):
+        self.kill(*names)
+        for name in names:
+            command = [sys.executable, "-c", DAEMON, str(self.ahead_s), self.config(name)]
+            self.daemons[name] = subprocess.Popen(command)
+        assert comes_true(lambda: all(is_running(self.config(name)) for name in names), every_s=0.1)
+
+    def kill(self, *names):
+        for name in self.daemons.keys() & names:
+            self.daemons[name].kill()
+            self.daemons.pop(name).wait()
+
+    def sees(self, name, **states):
+        return comes_true(
+            lambda: {each.name: each.state for each in status_of(self.config(name)).members} == states
+        )
+
+    def configuration(self, name):
+        return load_configuration(self.config(name))
+
+
+@pytest.fixture
+def hosts(tmp_path, capsys, monkeypatch):
+    (tmp_path / "strongswan.conf").write_text(
+        f"charon {{ plugins {{ vici {{ socket = unix://{tmp_path}/no }} }} }}"
+    )
+    monkeypatch.setenv("STRONGSWAN_CONF", str(tmp_path / "strongswan.conf"))
+    with network_namespace():
+        made = Hosts(tmp_path, capsys, monkeypatch)
+        yield made
+        made.kill(*made.daemons)
+
+
+def test_mesh_outlives_its_first_gateway(hosts):
+    recovery, secret = hosts.setup("a")
+    for name in "bc":
+        assert hosts.setup(name, "--join", piped=secret) == []
+    assert hosts.sees("b", a="alive", c="alive")
+    assert comes_true(
+        lambda: "127.0.0.98" in hosts.config("c").with_name("state").joinpath("members").read_text()
+    )
+    stolen = own_key(hosts.configuration("a"))
+
+    hosts.kill("a")
+    hosts.ahead_s = 10 * YEAR_S
+    hosts.boot("b", "c")
+    assert hosts.sees("b", a="failed", c="alive")
+
+    hosts.setup("b", "--invite", status=EXIT_CONFIGURATION)
+    for name, key in (("a", ""), ("a", key_file(hosts.configuration("a")).read_text()), ("A", recovery)):
+        hosts.setup("b", "--revoke", name, piped=key, status=EXIT_CONFIGURATION)
+    hosts.setup("b", "--revoke", "a", piped=recovery)
+    trust = keyring_of(hosts.configuration("b")).trust
+    assert trust.is_revoked(keyring_of(hosts.configuration("a")).own)
+    later = msgspec.structs.replace(trust, version=trust.version + 1, authorities=(stolen.public,))
+    assert not trust.accepts(sign_trust_list(later, stolen))
+    stored = (each.read_text() for each in hosts.directory.rglob("*") if each.is_file())
+    assert not any(recovery in text for text in stored)
+
+    # The new identities exist only in the state directories, and must survive more than one restart.
+    for _ in range(2):
+        hosts.ahead_s += YEAR_S
+        hosts.boot("b", "c")
+        assert hosts.sees("b", c="alive")
+    (secret,) = hosts.setup("c", "--invite", piped=recovery)
+    hosts.setup("a", "--join", piped=secret)
+    assert hosts.sees("a", b="alive", c="alive")
+    assert own_key(hosts.configuration("a")) is None
+
+
+def test_first_gateway_admits_and_revokes_until_the_authority_goes_offline(hosts):
+    recovery, secret = hosts.setup("a")
+    hosts.setup("b", "--join", piped=secret)
+    hosts.ahead_s = YEAR_S
+    hosts.boot("a", "b")
+    (secret,) = hosts.setup("a", "--invite")
+    hosts.setup("c", "--join", piped=secret)
+    assert hosts.sees("c", a="alive", b="alive")
+    hosts.setup("a", "--revoke", "b")
+    assert hosts.sees("c", a="alive")
+
+    hosts.setup("a", "--offline-authority", piped=recovery)
+    assert not key_file(hosts.configuration("a")).exists()
+    state = hosts.configuration("a").state_directory
+    write_private_file(hosts.directory / "authority.key", recovery)
+    shutil.copy(state / "trust", hosts.directory)
+    shutil.copy(state / "identities", hosts.directory / "trust.issued")
+    assert hosts.sees("a", c="alive")
+    assert hosts.type("authority", "revoke", *hosts.authority, "--name", "c") == 0, hosts.said
+    assert hosts.type("trust", "--config", hosts.config("a"), hosts.directory / "trust") == 0, hosts.said
+    assert hosts.sees("a")
