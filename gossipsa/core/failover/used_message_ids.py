@@ -97,6 +97,10 @@ class UsedMessageIds(FailoverComponent):
             ids.position = ids.passed = first.message_id
             ids.want(ids.reported)
             ids.redirect, ids.is_reclaim = self.stay_here(case, (), was_called=True), True
+        elif case.record.awaits_keys and ids.position == ids.reported > ids.passed:
+            # The rekey that the previous instance requested may still be unanswered.
+            # mark: awaited-rekey-recovered
+            ids.position -= 1
         self.review(case, now_ns=now_ns)
 
     def stay_here(
