@@ -26,13 +26,12 @@ def test_schedule_comes_to_its_marks_and_breaks_no_promise(kept: Kept) -> None:
 
 
 def test_every_mark_in_the_core_belongs_to_a_schedule() -> None:
-    unused = set(marked_lines()) - {mark for kept in SCHEDULES for mark in kept.marks}
-    assert unused == {"copies-stored", *RUNS}  # test_campaign.py skips the first statement
+    unused = set(marked_lines()) - {mark for kept in SCHEDULES for mark in kept.marks} - set(RUNS)
+    assert unused == {"copies-stored"}  # test_campaign.py skips the first statement
 
 
-def test_no_two_schedules_are_kept_for_the_same() -> None:
-    first_marks = [kept.marks[0] for kept in SCHEDULES]
-    assert len(set(first_marks)) == len(first_marks)
+def test_no_run_is_kept_twice() -> None:
+    assert len({(kept.seed, str(kept.schedule)) for kept in SCHEDULES}) == len(SCHEDULES)
 
 
 def test_seed_near_a_kept_schedule_has_its_faults_at_other_times() -> None:

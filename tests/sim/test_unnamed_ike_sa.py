@@ -12,12 +12,16 @@ from sim.standard import run_schedule
 
 RUNS = {
     "found-client-claimed": (
-        1540,
-        "g5 c3; 0 crash g3 +7823; 565 oneway g4,g2,g5,g1 g3,g1,g2,g5 all +6007; "
-        "6300 divide g4,g5,g3,c2|g1,g2,c1,c3 +1620; 6679 jump g4 600; 7629 kill g2 +1086; "
-        "10001 kill g1 +3040",
+        1,
+        "g3 c1; 0 rekey c1 ike; 2000 divide g2,c1|g1,g3 +9000; 5000 kill g2 +500; 9000 leave g1 +6000",
     ),
-    "recent-request-overdue": (
+    "same-connection-two-ids": (
+        1540,
+        "g5 c3; 0 rekey c1 ike; 0 rekey c2 ike; 0 rekey c3 ike; 0 crash g3 +7823; "
+        "565 oneway g4,g2,g5,g1 g3,g1,g2,g5 all +6007; 6300 divide g4,g5,g3,c2|g1,g2,c1,c3 +1620; "
+        "6679 jump g4 600; 7629 kill g2 +1086; 10001 kill g1 +3040",
+    ),
+    "unanswered-request-recovered": (
         4061,
         "g3 c4; 0 divide g1,c2,c3,c1|g2,g3,c4 +6682; 11 leave g1 +4406; 384 refuse g2 limits EEXIST 3; "
         "776 burst c1 40230; 5025 kill g3 +4714; 5388 stall g2 +62; 8944 reconnect c2 g3; "

@@ -224,7 +224,6 @@ class Claims(FailoverComponent):
                 # A restarted owner may have released the client to the claimant only, unaware of this copy.
                 self._notices.remind_restarted_owner(record.unpack())
                 return ClaimVerdict.OWNER_ALIVE, record.epoch
-            # mark: takeover-vetoed-by-probe
             if record.owner != owner and self._dead_gateways.is_vetoed(record.owner):
                 # The claimant does not know this owner, and so has not probed its IKE daemon.
                 return ClaimVerdict.OWNER_ALIVE, record.epoch

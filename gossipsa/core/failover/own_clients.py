@@ -66,7 +66,6 @@ class OwnClients(FailoverComponent):
             adopted = self._contexts.ours(self._replicator.index.with_ike_sa(state.ike_sa.spis))
             if adopted is not None and _is_just_adopted(adopted, now_ns):
                 # This report predates the adoption. The IKE daemon now uses the adopted record's ID.
-                # mark: report-under-replaced-id-ignored
                 return
             self._connected(client, state, home, now_ns)
             return
