@@ -18,6 +18,7 @@ from gossipsa.client.report import read_report
 from gossipsa.client.settings import load_client_settings
 from gossipsa.config_table import read_toml
 from gossipsa.daemon.config import load_configuration
+from gossipsa.daemon.doctor.keepalived import read_addresses
 from gossipsa.errors import ConfigurationError
 
 SMALLEST = '[ike]\naddresses = ["192.0.2.10"]\n[gateway]\nlisten = "192.0.2.10"\n'
@@ -93,6 +94,9 @@ def test_oversized_and_endless_files_are_refused(file, read):
 def test_oversized_optional_files_are_reported_and_skipped(tmp_path, caplog):
     file = huge(tmp_path / "trust.places")
     assert "larger than" in read_settings_file(file).unreadable[file]
+    unreadable = []
+    assert read_addresses(file, config_id="a", unreadable=unreadable) == []
+    assert unreadable == [file]
     assert known_places(tmp_path / "trust") == []
     huge(tmp_path / session_file.FILE_NAME)
     assert session_file.read_state(tmp_path) == session_file.SavedState()

@@ -47,6 +47,18 @@ def proposed(said: str, after: str) -> str:
     return found[1]
 
 
+def test_addresses_may_have_prefix_lengths_as_in_keepalived(gateway: Gateway) -> None:
+    options = "--service-address 192.0.2.100/24 --linked-address 192.0.2.100/24=10.0.0.100/24"
+    gateway.init(options)
+    gateway.init(f"""{options} --set 'addresses.own=["192.0.2.100/24"]'""")
+    assert list(map(str, gateway.configuration.gateway.addresses.own)) == ["192.0.2.100"]
+
+
+def test_gateway_without_ike_daemon_gets_none_of_its_settings(gateway: Gateway) -> None:
+    gateway.init("--set ike.daemon=none")
+    assert gateway.configuration.charon is None
+
+
 def test_settings_are_written_while_charon_is_down_and_touch_no_route_or_policy(gateway: Gateway) -> None:
     umask = os.umask(0o077)
     try:
