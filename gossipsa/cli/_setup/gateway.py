@@ -148,7 +148,7 @@ class GatewaySetup:
     def _warnings(self, survey: HostSurvey, planned: Configuration) -> Iterator[str]:
         clients = survey.charon.ike_sas if survey.charon else 0
         if 0 < sum(each.num_addresses for each in self._pools.values()) < 2 * clients:
-            yield f"the pools are small for charon's {clients} clients. Name larger ones with --pool."
+            yield f"the pools are small for charon's IKE_SAs ({clients} now). Name larger ones with --pool."
         if from_keepalived.is_replaced(survey, planned):
             yield from from_keepalived.warnings(survey)
         if self._identity is not None:
@@ -195,7 +195,8 @@ class GatewaySetup:
         is_new = invitation.identity != self._identity and install_identity(configuration, invitation)
         has_met_others = not is_new and read_gateways(configuration.state_directory) is not None
         if self._has_systemd and (is_new or plan.files[0].is_changed or not is_running(self._config)):
-            _start_daemon(configuration)
+            services.start_gossipsa()
+            _wait_for_known_gateways(configuration)
         if configuration.gateway.addresses.own and services.has_systemd(services.ADDRESSES_UNIT):
             services.enable(services.ADDRESSES_UNIT)
         if not has_met_others and (self._has_systemd or is_running(self._config)):
@@ -239,7 +240,8 @@ class GatewaySetup:
         if not self._has_systemd and (restarts or plan.files[0].is_changed):
             return f"{self._manual_start}, and restart charon without reloading it first"
         if plan.files[0].is_changed:
-            _start_daemon(configuration)
+            services.restart(services.GOSSIPSA_UNITS[1])
+            _wait_for_known_gateways(configuration)
         if stops_keepalived:
             services.disable(from_keepalived.UNIT)
             say("Stopped and disabled keepalived.")
@@ -265,9 +267,8 @@ class GatewaySetup:
         )
 
 
-def _start_daemon(configuration: Configuration) -> None:
-    """Start or restart gossipsa, and give it time to find the gateways that it knows."""
-    services.start_gossipsa()
+def _wait_for_known_gateways(configuration: Configuration) -> None:
+    """Give a restarted daemon time to find the mesh again. Some gateways may be down."""
     if read_gateways(configuration.state_directory):
         comes_true(
             lambda: all(each.state == "alive" for each in status_of(configuration.file).members),

@@ -89,7 +89,7 @@ _Used = Mapping[tuple[int, int, int], str]
 
 
 def _used(others: GatewayPools, shared: Pools) -> _Used:
-    used = {}
+    used: dict[tuple[int, int, int], str] = {}
     for gateway, pools in others.items():
         for first, last in filter(None, map(pool_bounds, pools or ())):
             # A gateway that still has a whole shared pool chooses its part when its own setup continues.

@@ -24,10 +24,13 @@ _LAN_ROUND_TRIP_MS = 100
 
 def verify_mesh(configuration: Configuration) -> None:
     """Say whether failover works, or why that is not known yet. Raises GossipsaError if it does not."""
-    mesh = examine_mesh(configuration.file)
-    if not any(each.state == "alive" for each in mesh.others):
+    config = configuration.file
+    if not status_of(config).members:
         say("Failover is not verified yet: that needs a second gateway.")
         return
+    if not comes_true(lambda: any(each.state == "alive" for each in status_of(config).members)):
+        raise GossipsaError("failover is not verified: no other gateway is up. Run `gossipsa doctor`")
+    mesh = examine_mesh(config)
     if waiting := mesh.with_problem(Check.CHARON, "without its plugin"):
         say(f"Failover is not verified yet: run `gossipsa setup` again on {', '.join(waiting)}.")
         return
