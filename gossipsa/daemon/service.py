@@ -97,6 +97,7 @@ from gossipsa.wire.keyring import Keyring
 from gossipsa.wire.trust import TrustError, decode_trust_list
 
 if TYPE_CHECKING:
+    from gossipsa.daemon._initiation.initiator import Initiator
     from gossipsa.daemon._link_watch import LinkWatch
     from gossipsa.daemon.radius import RadiusAccounting
 
@@ -230,6 +231,7 @@ class Service:
             report=log.report,
         )
         self._radius = self._build_radius(configuration)
+        self._initiator = self._build_initiator(configuration)
         self._questions = MeshQuestions(
             self.gateway.inspection,
             status=self._status,
@@ -311,6 +313,20 @@ class Service:
     def _note_networks(self, effect: NoteClientNetworks) -> None:
         self._guards.note(effect)
         self._move_guards.note(effect)
+        if self._initiator is not None:
+            self._initiator.note(effect.state)
+
+    def _build_initiator(self, configuration: Configuration) -> Initiator | None:
+        addresses = configuration.gateway.addresses
+        if configuration.charon is None or not addresses.has_any:
+            return None
+        # Imported late: a gateway without charon does not load its adapter.
+        from gossipsa.backends.strongswan.adapter import Charon  # noqa: PLC0415
+        from gossipsa.daemon._initiation.initiator import Initiator  # noqa: PLC0415
+
+        if not isinstance(self._ike, Charon):
+            return None
+        return Initiator(self._ike, configuration.charon, addresses, self.gateway.inspection)
 
     def _open_links(self, resources: ExitStack) -> LinkWatch | None:
         if self._reloader.configuration.xfrm is None:
@@ -444,8 +460,9 @@ class Service:
             nursery.start_soon(self._watch_mesh)
             nursery.start_soon(self._serve_metrics)
             nursery.start_soon(self._examiner.run)
-            if self._radius is not None:
-                nursery.start_soon(self._radius.run)
+            for feature in (self._radius, self._initiator):
+                if feature is not None:
+                    nursery.start_soon(feature.run)
             nursery.start_soon(thaw_now_and_then, self._is_moving_clients)
             await self._addresses.start(nursery)
             await inputs.send(Started(expects_seeds=bool(self._reloader.configuration.seed_names)))
@@ -548,6 +565,8 @@ class Service:
 
     def _follow(self, event: IkeDaemonEvent) -> None:
         self._stop_drain.follow(event)
+        if self._initiator is not None:
+            self._initiator.follow(event)
         match event:
             case ClientChanged(client=client, state=state):
                 self._counters.follow(client, state)
