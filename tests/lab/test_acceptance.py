@@ -17,8 +17,10 @@ from tests.lab.conftest import LAB_ENVIRONMENT_NAME
 pytestmark = pytest.mark.lab
 
 OUTAGE_MAX_S = 2.0
+BGP_DELAY_S = 1.0
+"""How much longer a flow may take whose route comes from a BGP session inside its tunnel."""
 CUTS = ("first cut", "second cut")
-LONG = ("frr", "cloud", "tutorial", "keepalived", "agent", "site", "faults", "plugins")
+LONG = ("frr", "cloud", "tutorial", "keepalived", "agent", "site", "vpn", "faults", "plugins")
 
 
 def _drill(deployment, system):
@@ -62,7 +64,8 @@ def test_installing_and_joining_disturbs_no_client(found):
 def test_every_flow_resumes_within_two_seconds(found, phase):
     limit_s = OUTAGE_MAX_S + (found["delay_s"] if phase in CUTS else 0)
     outages = {name: flow["outage_s"] for name, flow in found["traffic"][phase].items()}
-    assert max(outages.values()) <= limit_s, outages
+    for name, outage_s in outages.items():
+        assert outage_s <= limit_s + (BGP_DELAY_S if name in found.get("bgp_flows", ()) else 0), outages
 
 
 @pytest.mark.parametrize("phase", CUTS)
@@ -74,6 +77,13 @@ def test_no_client_reconnects(found):
     assert found["newcomers_seen"] == 2, "the capture misses handshakes"
     assert found["handshakes"] == []
     assert found["sessions_kept"] == dict.fromkeys(CUTS, True)
+
+
+def test_the_gateways_initiate_each_tunnel_once_and_verify_names_it_as_untested(found):
+    if "initiated" not in found:
+        pytest.skip("the gateways initiate no tunnel")
+    assert found["initiated"] == {"cloud1": 1, "cloud2": 1, "branch": 1}
+    assert "site-to-site tunnels were not tested: branch, cloud1, cloud2" in found["verify"]
 
 
 def test_nothing_leaves_in_the_clear(found):

@@ -18,6 +18,7 @@ from typing import Any
 from tests.lab.acceptance.client_agent import ClientAgent
 from tests.lab.acceptance.clients import ACCESS, PUBLIC_ADDRESSES
 from tests.lab.acceptance.cloud import CloudVms
+from tests.lab.acceptance.cloud_vpn import CloudVpn
 from tests.lab.acceptance.console import say
 from tests.lab.acceptance.deployment import CHECK, Deployment
 from tests.lab.acceptance.faults import SitesWithFaults
@@ -44,6 +45,7 @@ DEPLOYMENTS: dict[str, type[Deployment]] = {
     "keepalived": SetupFromKeepalived,
     "agent": ClientAgent,
     "site": SiteToSite,
+    "vpn": CloudVpn,
     "faults": SitesWithFaults,
     "plugins": CloudWithPlugins,
 }
