@@ -17,3 +17,5 @@ def test_clients_follow_the_elastic_ip_and_the_routes(run_scenario: RunScenario)
     assert findings["lost_without_nat"] == 0
     assert findings["new_connections"] == 0
     assert findings["repeated_sequence_numbers"] == []
+    assert findings["drills"].startswith("2 of 2 drills passed")
+    assert "has moved here only in part" in findings["status"]

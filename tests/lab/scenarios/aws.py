@@ -26,7 +26,10 @@ _SETTLE_S = 3.0
 
 
 def aws_zones(results: Path) -> dict[str, Any]:
-    """A gateway loses power, and its Elastic IP and routes move to another subnet; then a switchover."""
+    """A gateway loses power, and its Elastic IP and routes move to another subnet; then a switchover.
+
+    One of the two route tables is deleted before the switchover.
+    """
     # Imported late: every system of the lab imports all scenarios, and only this machine has moto.
     from tests.platforms.mock_ec2 import ENVIRONMENT, PROGRAM, MockEc2, Vpc  # noqa: PLC0415
 
@@ -60,6 +63,9 @@ def aws_zones(results: Path) -> dict[str, Any]:
             lab.start_gossipsa()
         _wait_for_event(lab, "a", "address-held")
         watched = WatchedClients(lab)
+        drills = lab.nodes["a"].command(
+            "verify", "--owner", "a", topology.SERVER_ADDRESS, timeout_s=_TIMEOUT_S
+        )
         fault_ns = lab.power_cut("a")
         receiving = lab.wait_until_receiving(watched.names, timeout_s=_TIMEOUT_S)
         (owner,) = set(lab.address_holders("a")) - {"a"}
@@ -67,6 +73,7 @@ def aws_zones(results: Path) -> dict[str, Any]:
         lab.wait_replicated(copies=1, without=["a"])
         time.sleep(_SETTLE_S)
 
+        ec2.client.delete_route_table(RouteTableId=vpc.tables.pop())
         moved_ns = time.time_ns()
         (other,) = {"b", "c"} - {owner}
         lab.nodes[owner].command("addresses", "move", _ELASTIC_IP, "--to", other, timeout_s=_TIMEOUT_S)
@@ -80,6 +87,8 @@ def aws_zones(results: Path) -> dict[str, Any]:
         return {
             "figures": f"silence after a power cut: {watched.silences(fault_ns, moved_ns)}",
             "receiving": sorted(receiving),
+            "drills": drills.stdout,
+            "status": lab.nodes[other].command("status", timeout_s=_TIMEOUT_S).stdout,
             "owners": [owner, other],
             "targets": [after_failover, vpc.targets()],
             "pings_lost_afterwards": watched.pings_lost(settled_ns, end_ns),
