@@ -55,7 +55,7 @@ def test_gateway_that_was_suspected_before_it_left_is_probed_slowly_and_keeps_it
 
     cluster, faults = _start(TakeoverSettings(), make_driver=Noting)
     cuts = faults.partition(["g1"], ["g2", "g3", "g4"])
-    cluster.run_for(400 * MILLISECOND_NS)
+    cluster.run_for(300 * MILLISECOND_NS)
     faults.mend(cuts)
     faults.leave("g1", 60 * SECOND_NS)
     cluster.run_for(SECOND_NS)
