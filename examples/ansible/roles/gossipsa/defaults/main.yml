@@ -6,7 +6,7 @@ gossipsa_dependencies: [libcharon-extra-plugins]
 
 # With an enrolment key, the authority stays offline. Keep the key in a vault.
 gossipsa_enrolment_key: ""
-# Without one, the controller runs `gossipsa authority` in this directory, and creates the mesh if it is missing.
+# Without one, the controller runs `gossipsa authority` in this directory, and creates the mesh if no gateway is in one.
 gossipsa_authority_directory: "{{ inventory_dir }}/authority"
 gossipsa_authority_passphrase: "{{ lookup('ansible.builtin.env', 'GOSSIPSA_PASSPHRASE') }}"
 gossipsa_controller_program: gossipsa
@@ -40,7 +40,9 @@ gossipsa_seeds: >-
 
 # Enrolment needs one restart of charon. By default, the role restarts it only if that disconnects no client.
 gossipsa_restart_charon: false
-# How often to check a gateway's health, 2 s apart, before the play stops.
+# How often to check that a gateway is ready, 2 s apart, before the play stops.
 gossipsa_health_retries: 30
 # Inner hosts for `gossipsa verify`: an address to ping, or ADDRESS:PORT for TCP.
 gossipsa_verify_targets: []
+# Whether the final `gossipsa verify` and `gossipsa doctor` must succeed. They run after all gateways are done.
+gossipsa_require_health: true

@@ -7,6 +7,30 @@
       gossipsa_authority_passphrase or the environment variable GOSSIPSA_PASSPHRASE.
     quiet: true
 
+# The authority is not in version control, so another checkout lacks it.
+- name: Make sure that no mesh exists yet
+  when: (gossipsa_authority_directory ~ '/trust') is not exists
+  block:
+    - name: Look for a mesh identity on every gateway
+      ansible.builtin.stat:
+        path: "{{ gossipsa_identity_file }}"
+        get_checksum: false
+        get_mime: false
+        get_attributes: false
+      delegate_to: "{{ item }}"
+      loop: "{{ groups[gossipsa_group] }}"
+      register: gossipsa_identities
+
+    - name: Refuse to create a second authority
+      vars:
+        gossipsa_members: "{{ gossipsa_identities.results | selectattr('stat.exists') | map(attribute='item') | list }}"
+      ansible.builtin.assert:
+        that: gossipsa_members | length == 0
+        fail_msg: >-
+          A mesh exists on {{ gossipsa_members | join(', ') }}, but its authority is not in {{ gossipsa_authority_directory }}.
+          Restore that directory, or set gossipsa_authority_directory or gossipsa_enrolment_key.
+        quiet: true
+
 - name: Use the authority
   delegate_to: localhost
   become: false

@@ -1,30 +1,21 @@
 ---
-- name: Read the installed version
-  ansible.builtin.command: gossipsa --version
-  register: gossipsa_installed
-  changed_when: false
-
-# The first gateway of a new mesh has no standby yet, so it cannot be healthy. verify.yml checks it later.
-- name: Wait until the installed version runs and reports a healthy mesh
-  ansible.builtin.command: gossipsa status --json
+# The first gateway of a new mesh has no standby yet, so it cannot be ready. verify.yml checks it later.
+- name: Wait until the gateway runs the installed version, has joined and has its copies
+  ansible.builtin.command: gossipsa status --ready --json
   register: gossipsa_status
+  vars:
+    gossipsa_is_ready: >-
+      {{ gossipsa_status.rc == 0
+         or (inventory_hostname == groups[gossipsa_group] | first
+             and gossipsa_status.stdout | length > 0 and not (gossipsa_status.stdout | from_json).members) }}
   changed_when: false
+  failed_when: not gossipsa_is_ready | bool
   retries: "{{ gossipsa_health_retries }}"
   delay: 2
-  until:
-    - gossipsa_status.rc == 0
-    - (gossipsa_status.stdout | from_json).version == gossipsa_installed.stdout.split() | last
-    - >-
-      (gossipsa_status.stdout | from_json).health.state == 'healthy'
-      or (inventory_hostname == ansible_play_hosts_all | first and not (gossipsa_status.stdout | from_json).members)
+  until: gossipsa_is_ready | bool
   ignore_errors: true
 
 - name: Stop before the next gateway
   ansible.builtin.fail:
-    msg: >-
-      {%- if gossipsa_status.rc != 0 -%}
-      {{ gossipsa_status.stderr }}{%- else -%}
-      {%- set status = gossipsa_status.stdout | from_json -%}
-      {{ gossipsa_installed.stdout }} is installed, and {{ status.version }} runs. {{ status.health.summary }}.
-      {% for reason in status.health.reasons %}{{ reason.cause }}: {{ reason.remedy }}. {% endfor %}{%- endif -%}
+    msg: "{{ gossipsa_status.stderr }}"
   when: gossipsa_status is failed

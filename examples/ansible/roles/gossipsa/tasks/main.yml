@@ -5,7 +5,7 @@
 
 - name: Look for a mesh identity
   ansible.builtin.stat:
-    path: /etc/gossipsa/identity
+    path: "{{ gossipsa_identity_file }}"
     get_checksum: false
     get_mime: false
     get_attributes: false
@@ -40,6 +40,6 @@
 - name: Apply the configuration now
   ansible.builtin.meta: flush_handlers
 
-- name: Wait for health
+- name: Wait until the gateway is ready
   ansible.builtin.import_tasks: health.yml
   when: not ansible_check_mode

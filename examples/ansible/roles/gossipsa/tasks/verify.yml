@@ -2,6 +2,7 @@
 # Both commands cover all gateways, so one host runs them.
 - name: Check the whole mesh
   when: inventory_hostname == ansible_play_hosts | first and not ansible_check_mode
+  ignore_errors: "{{ not gossipsa_require_health | bool }}"  # noqa: ignore-errors
   block:
     - name: Test failover with synthetic clients
       ansible.builtin.command:

@@ -19,7 +19,8 @@ gossipsa_init_options: >-
   {%- endfor -%}
   {%- endfor -%}
   {%- for key, value in ({'mesh.seeds': gossipsa_seeds} | combine(gossipsa_settings)).items() -%}
-  {%- set _ = options.append('--set=' ~ key ~ '=' ~ (value | to_json)) -%}
+  {#- With `=` for `:`, the JSON of a mapping is a TOML inline table. -#}
+  {%- set _ = options.append('--set=' ~ key ~ '=' ~ (value | to_json(separators=[', ', ' = ']))) -%}
   {%- endfor -%}
   {{ options }}
 gossipsa_join_options: "{{ ['--no-wait'] + (['--restart-charon'] if gossipsa_restart_charon | bool else []) }}"
@@ -28,3 +29,4 @@ gossipsa_authority_options:
   - --trust={{ gossipsa_authority_directory }}/trust
   - --passphrase-file=-
 gossipsa_package_copy: /var/cache/gossipsa.deb
+gossipsa_identity_file: /etc/gossipsa/identity
