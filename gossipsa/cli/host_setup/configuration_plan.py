@@ -87,8 +87,12 @@ def plan_configuration(plan: Plan, survey: HostSurvey, options: SetupOptions) ->
     if ("ike", "daemon", "none") in options.settings:
         for key in fields_as_keys(CharonSettings):
             editor.set("ike", key, None, "It applies only to charon.")
-    for table, key, value in options.settings:
-        editor.set(table, key, value, "")
+    # These tables are valid only once their service addresses are set. --linked-address adds to `linked`.
+    tables = ("nat",) if options.linked else ("nat", "linked")
+    late = [each for each in options.settings if each[0] == "addresses" and each[1] in tables]
+    for setting in options.settings:
+        if setting not in late:
+            editor.set(*setting, "")
     if options.listen is not None:
         editor.set("gateway", "listen", str(options.listen), "The mesh port, UDP and TCP.")
     if options.advertise is not None:
@@ -101,6 +105,8 @@ def plan_configuration(plan: Plan, survey: HostSurvey, options: SetupOptions) ->
     _own_addresses(editor, survey, options)
     before = editor.load()
     _service_addresses(plan, editor, before, options)
+    for setting in late:
+        editor.set(*setting, "")
     if before.charon is not None:
         _follow_charon(plan, editor, before.charon, survey, options)
     elif options.pools or options.vici:
