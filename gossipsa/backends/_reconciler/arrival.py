@@ -43,7 +43,11 @@ async def install(host: Host, batch: Batch) -> None:
     unguarded = await host.safeguards.guard_arriving(batch.states())
     for entry in batch:
         batch.fail(entry, unguarded.get(entry.client))
-    await host.blocks.add(batch, {each.client: each.traffic for each in needs.values()})
+    await host.blocks.add(
+        batch,
+        {each.client: each.traffic for each in needs.values()},
+        may_interrupt=lambda entry: why_in_use(host, needs[entry]) is None,
+    )
     # The block spares the traffic of served clients, and the peer can reconnect here at any time.
     _refuse_in_use(host, batch, needs)
 
@@ -57,6 +61,7 @@ async def install(host: Host, batch: Batch) -> None:
         await _install_directly(host, host.paths, direct)
     await _import(host, batch.where(lambda entry: isinstance(entry.phase, Unknown)))
     _refuse_in_use(host, batch, needs)
+    await host.blocks.yield_to_served(batch.where(lambda entry: not _goal(entry).is_beside))
     for entry, reason in batch.failures():
         entry.fail_order(reason)
         host.abandon(entry, Unknown() if entry in touched else entry.phase)

@@ -5,7 +5,7 @@ A block is identified by its `Traffic`. Two connections of one peer have the sam
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 
 from gossipsa.backends._reconciler.calls import Batch, Calls
 from gossipsa.backends._reconciler.entry import Entry
@@ -81,11 +81,18 @@ class Blocks:
     def awaits_earlier_imports(self, entry: Entry) -> bool:
         return not self.may_lift_inherited and bool(self.inherited_by(entry.state))
 
-    async def add(self, batch: Batch, known: Mapping[ClientId, tuple[Traffic, ...]] | None = None) -> None:
+    async def add(
+        self,
+        batch: Batch,
+        known: Mapping[ClientId, tuple[Traffic, ...]] | None = None,
+        *,
+        may_interrupt: Callable[[Entry], bool] = lambda _: False,
+    ) -> None:
         """Block outbound traffic. A client that is not served leaves the traffic of served ones alone.
 
         Args:
             known: the clients' traffic, if the caller has computed it already.
+            may_interrupt: True for a client that is to share its traffic with served ones.
         """
         if known is None:
             try:
@@ -100,7 +107,9 @@ class Blocks:
                 # No packet can have a unique value that the IKE daemon has yet to pick.
                 traffic = [] if reason else [each for each in known[client] if not each.scope.is_unique]
                 if client not in self._served:
-                    traffic = [each for each in traffic if self._served.user_of(each, besides=client) is None]
+                    free = [each for each in traffic if self._served.user_of(each, besides=client) is None]
+                    if len(free) < len(traffic) and not may_interrupt(entry):
+                        traffic = free
                 # Recorded first, so that a partial block is removed too.
                 self._held.take(client, map(Traffic.as_listed, traffic))
                 self.claim_inherited(entry)
@@ -133,6 +142,31 @@ class Blocks:
                     self._held.take(entry.client, traffic)
                 else:
                     self.inherited.difference_update(traffic)
+
+    async def yield_to_served(self, batch: Batch) -> None:
+        """Lift the blocks with which installed clients hold back served ones. They may never answer."""
+
+        def shared(entry: Entry) -> list[Traffic]:
+            return [
+                each
+                for each in self._held.of(entry.client)
+                if self._served.user_of(each, besides=entry.client) is not None
+                and each not in self.inherited
+                and not any(other.depends_on_block for other in set(self.holders(each)).difference(batch))
+            ]
+
+        if sharing := batch.where(shared):
+            async with self._changing:
+                lifted = {entry: shared(entry) for entry in sharing}
+                await self._calls.kernel(
+                    sharing,
+                    self._kernel.unblock_outbound,
+                    lambda e: map(Traffic.block, lifted[e]),
+                    retry=True,
+                )
+                for entry in sharing:
+                    for each in lifted[entry]:
+                        self._held.drop(each)
 
     async def remove_unclaimed(self) -> None:
         """Remove the inherited blocks for which no client is responsible."""

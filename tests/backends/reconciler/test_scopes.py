@@ -118,6 +118,18 @@ async def test_connections_of_a_service_address_share_networks_but_no_virtual_ip
     assert bool(await predicted(bench, backup)) == clashes
 
 
+async def test_served_backup_pauses_only_while_the_primary_has_decoys(bench: Bench, autojump_clock) -> None:
+    sites = Sites(bench)
+    primary, backup = (sites.add(n, OFFICE, BRANCH, ChildPolicy(priority=100 * n)) for n in (1, 2))
+    await bench.start()
+    bench.host.is_service_address = lambda _: True
+    await bench.connect(*backup)
+    await bench.do(install_of(*primary))
+
+    steps = ["block", "import", "replace_sas", "unblock"]
+    assert [each for each in bench.kernel.calls if each in steps] == steps
+
+
 async def test_unique_mark_is_blocked_before_the_real_keys_arrive(bench: Bench, autojump_clock) -> None:
     tunnel = Sites(bench).add(1, ANY, ANY, EACH_ITS_OWN)
     await bench.start()

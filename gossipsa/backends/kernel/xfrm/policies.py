@@ -111,6 +111,8 @@ class Policies:
         """Leftover blocks that match any source, as older releases created them, by destination."""
         self._inbound: set[tuple[Selector, Scope]] = set()
         """The inbound blocks that may exist. Most blocks have none."""
+        self._ranks: dict[tuple[Selector, Scope], int] = {}
+        """The priorities of the outbound blocks that have their own."""
         for record in left:
             if record.direction != Direction.OUT:
                 self._inbound.add((record.selector, record.scope))
@@ -156,7 +158,7 @@ class Policies:
         inbound = await self.unblock_inbound(blocks)
         messages = [
             [
-                _encode_unblock(selector, scope, Direction.OUT)
+                self._encode_end(selector, scope)
                 for selector in (() if refusal else (*block_selectors(block), *self._take_left(block)))
                 for scope in self._possible_scopes(block)
             ]
@@ -218,7 +220,18 @@ class Policies:
         return [block.scope]
 
     def _encode(self, block: OutboundBlock, selector: Selector, scope: Scope, way: Direction) -> bytearray:
-        return _encode_block(selector, max(self._priority, block.priority), scope, way)
+        priority, kind = block.priority, XfrmMessageType.NEWPOLICY
+        if way == Direction.OUT and (priority or (selector, scope) in self._ranks):
+            # A primary and a backup tunnel share one block, which must precede the policies of both.
+            priority = self._ranks[selector, scope] = min(
+                priority, self._ranks.get((selector, scope), priority)
+            )
+            kind = XfrmMessageType.UPDPOLICY
+        return _encode_block(selector, max(self._priority, priority), scope, way, kind)
+
+    def _encode_end(self, selector: Selector, scope: Scope) -> bytearray:
+        self._ranks.pop((selector, scope), None)
+        return _encode_unblock(selector, scope, Direction.OUT)
 
     def _take_left(self, block: OutboundBlock) -> Iterator[Selector]:
         for selector in block.destinations if self._left_wide and block.scope in (None, PLAIN) else ():
@@ -352,18 +365,24 @@ def encode_block(
     selector: Selector, *, priority: int, interface_id: int, direction: Direction = Direction.OUT
 ) -> bytearray:
     """Encode the NEWPOLICY that drops traffic matching a selector."""
-    return _encode_block(selector, priority, Scope(interface_id=interface_id), direction)
+    return _encode_block(
+        selector, priority, Scope(interface_id=interface_id), direction, XfrmMessageType.NEWPOLICY
+    )
 
 
-def _encode_block(selector: Selector, priority: int, scope: Scope, direction: Direction) -> bytearray:
-    head, tail = _block_frame(priority, scope, direction)
+def _encode_block(
+    selector: Selector, priority: int, scope: Scope, direction: Direction, kind: XfrmMessageType
+) -> bytearray:
+    head, tail = _block_frame(priority, scope, direction, kind)
     return bytearray(head + SELECTOR.pack(*selector) + tail)
 
 
 @lru_cache(maxsize=256)
-def _block_frame(priority: int, scope: Scope, direction: Direction) -> tuple[bytes, bytes]:
+def _block_frame(
+    priority: int, scope: Scope, direction: Direction, kind: XfrmMessageType
+) -> tuple[bytes, bytes]:
     body = UserPolicyInfo(priority=priority, direction=direction, action=Action.BLOCK)
-    return around_selector(encode(XfrmMessageType.NEWPOLICY, body, _scope_attributes(scope)))
+    return around_selector(encode(kind, body, _scope_attributes(scope)))
 
 
 def encode_unblock(

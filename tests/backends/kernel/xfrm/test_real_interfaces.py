@@ -149,6 +149,15 @@ async def test_block_of_a_default_route_spares_narrower_tunnels(real_rig: XfrmRi
     assert (sent(real_rig), sent(real_rig, INSIDE)) == ([_IPPROTO_ESP], [])
 
 
+async def test_shared_block_has_the_best_priority(real_policy_rig: XfrmRig) -> None:
+    blocks = [Traffic(prefix_of(SITE), None, PLAIN, ChildPolicy(priority=n)).block() for n in (200, 100, 300)]
+    for wanted, priority in ((blocks, 99), (blocks[:1], 199)):
+        assert not any(await real_policy_rig.kernel.block_outbound(wanted))
+        (listed,) = policies()
+        assert f"priority {priority} " in listed
+        await real_policy_rig.kernel.unblock_outbound(wanted)
+
+
 async def test_policies_of_other_scopes_are_not_deleted(real_policy_rig: XfrmRig) -> None:
     for mark in (1, 2):
         run(f"for way in in out; do ip xfrm policy add src 0/0 dst 0/0 dir $way mark {mark}; done")
