@@ -354,12 +354,12 @@ MUTATIONS = (
         name="silent_clients_forgotten",
         summary="the higher epoch wins without a redirect, whichever owner the client confirmed last",
         where="torn_in_silence",
-        checker="OutagesAreShort",
+        checker="Convergence",
         plant=lambda: both(
             patched(conflict, "obeyed_later", lambda *_: None),
             patched(Notices, "leave_to", lambda *_: None),
         ),
-        first_seed=17,
+        first_seed=34,
     ),
     Mutation(
         name="routes_stay",

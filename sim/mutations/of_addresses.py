@@ -4,13 +4,15 @@ from __future__ import annotations
 
 from typing import Any
 
+from gossipsa.backends._reconciler.numbers import _Key
+from gossipsa.core.addresses._vacancies import Vacancies
 from gossipsa.core.addresses.paths import PathProbes
 from gossipsa.core.addresses.places import AddressPlaces
 from gossipsa.core.addresses.service_addresses import ServiceAddresses
 from gossipsa.core.addresses.states import AddressEvent, AddressState
 from gossipsa.core.failover.numbers import TakerNumbers
 from sim.mutations import drivers
-from sim.mutations.mutation import Mutation, patched, planted
+from sim.mutations.mutation import Mutation, both, patched, planted
 
 _KILL = "g3 c3; 0 service lan; 500 crash g1 +9000"
 _KILL_OF_MANY = "g2 c8; 0 service lan; 500 crash g1 +30000"
@@ -50,7 +52,7 @@ MUTATIONS = (
         summary="no gateway takes over an address that its holder lost in a quick reboot",
         where=_NEW_OWNER_RESTARTS,
         checker="AddressesAreHeldOnce",
-        plant=lambda: patched(ServiceAddresses, "_is_left_to_us", lambda *_: False),
+        plant=lambda: patched(Vacancies, "_is_left_to_us", lambda *_: False),
     ),
     Mutation(
         name="address_left_without_sas",
@@ -100,7 +102,7 @@ MUTATIONS = (
         summary="a client that roams before it answers is reinstalled with the numbers that it was just sent",
         where=f"{_FORWARDS}; 100 oneway g2 c1 ike +3000; 2500 roam c1",
         checker="NumbersAreUsedOnce",
-        plant=lambda: patched(TakerNumbers, "spend", lambda *_: None),
+        plant=lambda: both(patched(TakerNumbers, "spend", lambda *_: None), patched(_Key, "spent", 0)),
         first_seed=2,
     ),
     Mutation(
