@@ -9,7 +9,7 @@ DEMO_STAMP := $(VENV)/.installed-demo
 .PHONY: demo playground check test test-all pins lab lab-sid endurance browser bench package deb lint reference sim campaign fuzz model clean
 
 demo: $(DEMO_STAMP)
-	$(BIN)/python -m examples.demo --out out/demo
+	$(BIN)/gossipsa demo --out out/demo --format png
 	@echo "To kill, pause and cut off gateways yourself, in a browser: make playground"
 
 # A local mesh with its web page, where you can kill, pause and isolate gateways.
