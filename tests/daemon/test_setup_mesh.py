@@ -18,6 +18,7 @@ from gossipsa.cli._setup.authority import key_file, keyring_of, own_key
 from gossipsa.cli._setup.mesh import comes_true, is_running, status_of
 from gossipsa.cli.commands import EXIT_CONFIGURATION
 from gossipsa.daemon.config import load_configuration
+from gossipsa.daemon.state_files import read_gateways, read_members
 from gossipsa.key_files import write_private_file
 from gossipsa.wire.trust import sign_trust_list
 from tests.backends.strongswan.real_charon import network_namespace
@@ -90,8 +91,9 @@ def test_mesh_outlives_its_first_gateway(hosts):
     for name in "bc":
         assert hosts.setup(name, "--join", piped=secret) == []
     assert hosts.sees("b", a="alive", c="alive")
+    states = [hosts.configuration(name).state_directory for name in "bc"]
     assert comes_true(
-        lambda: "127.0.0.98" in hosts.config("c").with_name("state").joinpath("members").read_text()
+        lambda: all(read_members(each) and len(read_gateways(each) or ()) == 2 for each in states)
     )
     stolen = own_key(hosts.configuration("a"))
 

@@ -14,12 +14,18 @@ import pytest
 
 from gossipsa.backends import services
 from gossipsa.cli._setup import terminal
+from gossipsa.cli._setup.from_keepalived import why_not_stop
+from gossipsa.cli._setup.mesh import Mesh
 from gossipsa.cli._setup.pools import choose_pools
 from gossipsa.cli.commands import EXIT_CONFIGURATION, EXIT_FAILED
 from gossipsa.cli.host_setup.options import SetupOptions
 from gossipsa.cli.host_setup.survey import survey_host
 from gossipsa.core.swim.settings import WAN
+from gossipsa.daemon.doctor.keepalived import Keepalived
+from gossipsa.daemon.doctor.keepalived_checks import check_keepalived
 from gossipsa.errors import ConfigurationError
+from gossipsa.examination import Examination, GatewayDigest
+from gossipsa.status import MemberStatus
 from gossipsa.wire.levels import OLDEST_LEVEL
 from tests.backends.strongswan.real_charon import needs_charon
 from tests.cli.host_setup.conftest import PLUGINS
@@ -198,6 +204,21 @@ def test_keepalived_is_translated_and_stays_while_it_is_needed(gateway, is_maste
     assert (made.track.interfaces, made.gateway.swim) == (("lan",), WAN)
     assert made.gateway.takeover.return_after_ns == 300 * 10**9
     assert not gateway.charon_file.exists()
+
+
+def test_master_may_stop_keepalived_once_the_backup_has(gateway):
+    gateway.write("keepalived.conf", KEEPALIVED % "")
+    run(gateway, "--yes")
+    backup, made = survey_host(), gateway.configuration
+    assert why_not_stop(backup, made, Mesh()) is None
+    subprocess.run(["ip", "address", "add", "192.0.2.100/24", "dev", "wan"], check=True)
+    other = MemberStatus(
+        name="b", state="alive", boot="", incarnation=0, round_trip_ms=1, heard_ms_ago=0, site="", zone=""
+    )
+    for keepalived, may_stop in ((backup.keepalived, False), (Keepalived(), True)):
+        findings = tuple(check_keepalived(keepalived, made, used_by_clients=()))
+        mesh = Mesh((other,), {"b": Examination(findings=findings, digest=GatewayDigest(unix_s=0))})
+        assert (why_not_stop(survey_host(), made, mesh) is None) == may_stop
 
 
 def test_each_gateway_gets_a_part_that_no_other_uses(gateway):
