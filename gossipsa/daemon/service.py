@@ -89,7 +89,7 @@ from gossipsa.daemon.track_watch import TrackWatch
 from gossipsa.daemon.udp import MeshSocket, open_udp
 from gossipsa.daemon.unread_datagrams import UnreadDatagrams
 from gossipsa.daemon.verify.verifier import Verifier
-from gossipsa.identifiers import BOOT_ID_BYTES, BootId, Endpoint
+from gossipsa.identifiers import BOOT_ID_BYTES, BootId, Endpoint, IpAddress
 from gossipsa.status import GatewayStatus
 from gossipsa.wire.codec import encode
 from gossipsa.wire.identity import MeshIdentity
@@ -199,7 +199,7 @@ class Service:
             ike,
             tell=self._tell,
             counts=counts,
-            flows_written=self._flows.written,
+            flows_written=self._prepare_arrival,
             guards=self._move_guards,
             keep=partial(self._upkeep.keep, "service addresses"),
             kernel=kernel,
@@ -316,9 +316,15 @@ class Service:
         if self._initiator is not None:
             self._initiator.note(effect.state)
 
+    async def _prepare_arrival(self, addresses: list[IpAddress]) -> None:
+        await self._flows.written(addresses)
+        if self._initiator is not None:
+            for address in addresses:
+                await self._initiator.before_arrival(address)
+
     def _build_initiator(self, configuration: Configuration) -> Initiator | None:
         addresses = configuration.gateway.addresses
-        if configuration.charon is None or not addresses.has_any:
+        if configuration.charon is None:
             return None
         # Imported late: a gateway without charon does not load its adapter.
         from gossipsa.backends.strongswan.adapter import Charon  # noqa: PLC0415

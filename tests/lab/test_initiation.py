@@ -39,7 +39,7 @@ def test_an_initiated_tunnel_moves_without_a_handshake(initiated, name):
     assert_survives(initiated["steps"], name)
 
 
-@pytest.mark.parametrize("name", _PROTECTED)
+@pytest.mark.parametrize("name", [*_PROTECTED, "any-address"])
 def test_an_initiated_tunnel_has_one_ike_sa_after_charon_restarts(initiated, name):
     assert_up(initiated["steps"]["charon restarts"][name], handshakes=[0, 1])
 
@@ -61,10 +61,10 @@ def test_the_operator_is_told_which_initiated_tunnels_do_not_move(initiated):
         each["connection"]: each["unprotected_because"]
         for each in json.loads(initiated["clients"])["clients"]
     }
-    assert {name for name in why if why[name]} == {"any-address", "ikev1", "virtual-ip"}
+    assert {name for name in why if why[name]} == {"ikev1", "virtual-ip"}
     assert "requested a virtual IP" in why["virtual-ip"]
     doctor = " ".join(initiated["doctor"].split())
-    assert "7 of 10 clients protected" in doctor
+    assert "2 of 10 clients unprotected" in doctor
     assert "any-address: start_action = start" in doctor
     assert initiated["move"] == 1
 

@@ -43,6 +43,9 @@ _TAKEOVER_S = 5.0
 """How long a takeover may keep failing before a new handshake replaces it."""
 _ARRIVING_MAX = 256
 """While more clients await their takeover, their copies are not unpacked, and no tunnel is initiated."""
+_TRAPS_S, _TRAPS_POLL_S = 0.5, 0.01
+"""How long an arriving address waits for the SAs of tunnels with trap policies."""
+_UNINSTALLED = (None, State.WAITING, State.CLAIMING, State.QUEUED, State.INSTALLING)
 _LINGER_S = 10.0
 """How long the policies of an IKEv1 SA catch the traffic that routers still send after the address left."""
 
@@ -72,7 +75,8 @@ class Initiator:
         self._commands = ViciCommands(settings.vici_path, timeout_ns=settings.command_timeout_ns)
         self._listing = CharonListing(self._commands, listing_sas_max=0)
         self._reconfigured = trio.Event()
-        self._tunnels: dict[IpAddress, list[Tunnel]] = {}
+        self._tunnels: dict[IpAddress | None, list[Tunnel]] = {}
+        """By service address. Those without one are never initiated, but are rid of duplicates too."""
         self._held: set[IpAddress] = set()
         self._progress: dict[str, _Progress] = {}
         self._used: dict[str, set[str]] = {}
@@ -94,6 +98,18 @@ class Initiator:
     def note(self, state: ClientState) -> None:
         """Learn from an owned client or a copy which children are in use. Never blocks."""
         self._used.setdefault(state.ike_sa.connection, set()).update(child.name for child in state.children)
+
+    async def before_arrival(self, address: IpAddress) -> None:
+        """Wait briefly for SAs without which the address's traffic would hit a trap and cause a handshake."""
+        trapped = {each.connection for each in self._tunnels.get(address, ()) if each.has_trap}
+        copies = self._inspection.copies_at(address) if trapped and address not in self._held else []
+        if len(copies) > _ARRIVING_MAX:
+            return
+        with trio.move_on_after(_TRAPS_S):
+            for client, copy in copies:
+                if not copy.obstacle and copy.unpack().state.ike_sa.connection in trapped:
+                    while self._inspection.takeover_state(client) in _UNINSTALLED:  # noqa: ASYNC110 - no event
+                        await trio.sleep(_TRAPS_POLL_S)
 
     async def run(self) -> None:
         """Work until cancelled. On a gateway without site-to-site connections, this only sleeps."""
@@ -124,18 +140,22 @@ class Initiator:
         if is_poll_due := now_s >= self._poll_s:
             self._poll_s = now_s + _POLL_S
         for address, tunnels in self._tunnels.items():
-            if address in held:
+            if address is None or address in held:
                 await self._hold(address, tunnels)
             elif is_poll_due:
                 await self._stand_by(address, tunnels)
 
     async def _read_tunnels(self) -> None:
-        self._reconfigured, self._tunnels = trio.Event(), {}
+        self._reconfigured = trio.Event()
+        tunnels: dict[IpAddress | None, list[Tunnel]] = {}
         loaded = self._charon.connections()
         if any(each.has_peer for each in loaded.values()):
             for tunnel in tunnels_of(await trio.to_thread.run_sync(read_charon_configuration), loaded):
                 if tunnel.address and self._service.can_hold(tunnel.address):
-                    self._tunnels.setdefault(tunnel.address, []).append(tunnel)
+                    tunnels.setdefault(tunnel.address, []).append(tunnel)
+                else:
+                    tunnels.setdefault(None, []).append(Tunnel(connection=tunnel.connection, address=None))
+        self._tunnels = tunnels
 
     async def _stand_by(self, address: IpAddress, tunnels: Sequence[Tunnel]) -> None:
         if self._left_behind or await self._listing.half_open_count():
@@ -153,7 +173,7 @@ class Initiator:
                 names = [child.name for child in sa.children] or tunnel.started or tunnel.resumed
                 await self._terminate(sa, names, f"this gateway did not hold {tunnel.address}")
 
-    async def _hold(self, address: IpAddress, tunnels: Sequence[Tunnel]) -> None:
+    async def _hold(self, address: IpAddress | None, tunnels: Sequence[Tunnel]) -> None:
         now_s = trio.current_time()
         due = []
         for tunnel in tunnels:
@@ -175,11 +195,11 @@ class Initiator:
             if arriving is not None and tunnel.connection not in arriving:
                 await self._advance(tunnel, progress, owned.get(tunnel.connection, ()))
 
-    def _arriving(self, address: IpAddress, *, is_patient: bool) -> set[str] | None:
+    def _arriving(self, address: IpAddress | None, *, is_patient: bool) -> set[str] | None:
         """Return the connections for which a takeover may yet succeed; None if there are too many to tell."""
         copies = [
             copy
-            for client, copy in self._inspection.copies_at(address)
+            for client, copy in (self._inspection.copies_at(address) if address else ())
             if not copy.obstacle and (is_patient or self._inspection.takeover_state(client) is not State.HELD)
         ]
         if len(copies) > _ARRIVING_MAX:

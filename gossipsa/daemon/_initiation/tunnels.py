@@ -26,24 +26,30 @@ class Tunnel:
     """The children that charon initiates when it loads them."""
     resumed: frozenset[str] = frozenset()
     """The children that charon initiates for traffic, or after losing them."""
+    has_trap: bool = False
 
 
 def tunnels_of(files: CharonConfiguration, loaded: Connections) -> Iterator[Tunnel]:
     """Yield the loaded connections that have a start, DPD or close action in their file."""
     for name, listed in loaded.items():
-        started, resumed, address = set(), set(), None
+        started, resumed, address, has_trap = set(), set(), None, False
         for child, about in listed.children.items() if listed.has_peer else ():
             local, remote, on_load, *on_loss = _settings(files, name, child)
             if about.mode in ("PASS", "DROP"):
                 continue
             address = address or _source(local, remote)
+            has_trap |= bool(_actions(on_load) & _TRAP)
             if _actions(on_load) & _START:
                 started.add(child)
             elif _actions(on_load, *on_loss) & (_START | _TRAP):
                 resumed.add(child)
         if started or resumed:
             yield Tunnel(
-                connection=name, address=address, started=frozenset(started), resumed=frozenset(resumed)
+                connection=name,
+                address=address,
+                started=frozenset(started),
+                resumed=frozenset(resumed),
+                has_trap=has_trap,
             )
 
 

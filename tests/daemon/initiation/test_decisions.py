@@ -61,7 +61,11 @@ def sa(number, *children, state="ESTABLISHED", **more):
     ],
 )
 def test_actions_of_swanctl_conf(files, child, kind):
-    expected = [Tunnel(connection="site", address=SERVICE, **{kind: {"net"}})] if kind else []
+    expected = (
+        [Tunnel(connection="site", address=SERVICE, has_trap="trap" in child, **{kind: {"net"}})]
+        if kind
+        else []
+    )
     assert list(tunnels_of(files(swanctl(child)), loaded("net"))) == expected
     assert list(tunnels_of(files(swanctl(child)), loaded("net", remote="%any"))) == []
 
@@ -73,7 +77,7 @@ def test_actions_of_ipsec_conf_whose_conns_charon_has_merged(files):
     )
     (tunnel,) = tunnels_of(files(text, "ipsec.conf"), loaded("site", "up", "routed", "dpd", "close"))
     assert tunnel == Tunnel(
-        connection="site", address=SERVICE, started={"up"}, resumed={"routed", "dpd", "close"}
+        connection="site", address=SERVICE, started={"up"}, resumed={"routed", "dpd", "close"}, has_trap=True
     )
 
 

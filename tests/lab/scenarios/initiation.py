@@ -61,7 +61,8 @@ def tunnels_initiated(results: Path) -> dict[str, Any]:
         _with_mac("xcbc", 9),
         _with_mac("cmac", 10),
     ]
-    with Pair(results, tunnels) as pair:
+    # Frequent echoes, so that one meets the traps before the SAs have arrived.
+    with Pair(results, tunnels, every_s=0.05) as pair:
         pair.wait_for_traffic()
         pair.settle("a")
         told = {
