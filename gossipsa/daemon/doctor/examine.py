@@ -16,6 +16,7 @@ from gossipsa.backends.strongswan.errors import CharonRefusedError, CharonUnavai
 from gossipsa.backends.strongswan.suitability import integrity_name
 from gossipsa.daemon._initiation.checks import check_initiation
 from gossipsa.daemon.config import Configuration
+from gossipsa.daemon.doctor._forecast_check import check_forecast
 from gossipsa.daemon.doctor._stop_checks import check_stop_hooks
 from gossipsa.daemon.doctor.charon_checks import check_charon
 from gossipsa.daemon.doctor.charon_coverage import charon_gaps
@@ -190,6 +191,7 @@ def _examine_charon(host: HostFacts, configuration: Configuration, survey: Surve
     if host.knows(Check.CONNECTIONS):
         survey.add(check_configured_children(charon.configuration, interface_ids=host.interface_ids))
     loaded = {name: each.listed for name, each in charon.connections.items()}
+    survey.add(check_forecast(charon.configuration, charon.plugins))
     survey.add(check_initiation(charon.configuration, loaded, configuration.gateway.addresses))
     if settings is not None:
         survey.add(check_charon_on_host(host, configuration, settings))
