@@ -9,19 +9,19 @@ from gossipsa.examination import Check, Finding, named, warning
 
 
 def check_forecast(files: CharonConfiguration, plugins: Collection[str]) -> Iterator[Finding]:
-    """Warn of marked tunnels to 0.0.0.0/0, for which the plugin's iptables rules would mark every packet."""
+    """Warn of marked site tunnels. With the plugin's mark, packets from a VTI fail the policy check."""
     marked = {
         name
         for name, connection in files.connections.items()
         for child, about in connection.children.items()
-        if "0.0.0.0/0" in about.remote_selectors
+        if any("/" in each for each in about.remote_selectors)
         if files.swanctl.values.get(("connections", name, "children", child, "mark_out"))
         or (connection.conn and connection.conn.settings.keys() & {"mark", "mark_out"})
     }
     if marked and "forecast" in plugins:
         yield warning(
             Check.CONNECTIONS,
-            f"{named(sorted(marked))}: charon's forecast plugin gives all packets the tunnel's mark, which "
+            f"{named(sorted(marked))}: charon's forecast plugin marks the incoming packets, which "
             "breaks VTIs",
             "set charon.plugins.forecast.load = no, and restart charon",
         )
