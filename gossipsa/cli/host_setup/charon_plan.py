@@ -20,6 +20,7 @@ from gossipsa.cli.host_setup.plan import Change, FilePlan, Plan, can_write, read
 from gossipsa.cli.host_setup.plugins import is_modular, is_switched_on, plugin_steps
 from gossipsa.cli.host_setup.settings_edit import set_setting
 from gossipsa.cli.host_setup.survey import HostSurvey
+from gossipsa.daemon.doctor._forecast_check import check_forecast
 
 HA = "charon.plugins.ha"
 SEGMENT_COUNT = 16
@@ -98,6 +99,10 @@ def plan_charon(plan: Plan, survey: HostSurvey, wanted: Iterable[Wanted]) -> Non
             wanted.append(
                 Wanted(f"charon.plugins.{plugin}.load", "yes", f"charon loads the {plugin} plugin.")
             )
+    if _would_start_forecast(survey):
+        wanted.append(
+            Wanted("charon.plugins.forecast.load", "no", "This plugin came with ha, and would break VTIs.")
+        )
     file = own_file(main)
     old = read_if_present(file)
     planned = FilePlan(file=file, old=old, new=old or HEADER, takes_effect="when charon next starts")
@@ -128,6 +133,12 @@ def plan_charon(plan: Plan, survey: HostSurvey, wanted: Iterable[Wanted]) -> Non
         plan.steps.append(f"Run this command again as root: {file} is not writable.")
     elif planned.changes or old is not None:
         plan.files.append(planned)
+
+
+def _would_start_forecast(survey: HostSurvey) -> bool:
+    """True if charon's next start would load that plugin for the first time, beside marked tunnels."""
+    is_new = survey.charon is not None and "forecast" not in survey.charon.plugins
+    return is_new and is_switched_on(survey, "forecast") and any(check_forecast(survey.files, {"forecast"}))
 
 
 def _is_satisfied(wanted: Wanted, present: str | None) -> bool:

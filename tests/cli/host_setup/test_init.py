@@ -151,6 +151,17 @@ def test_settings_that_charon_would_not_see_are_reported(gateway: Gateway) -> No
     assert "strongswan.conf was not found" in gateway.init()
 
 
+def test_newly_installed_forecast_plugin_is_kept_from_breaking_vtis(gateway: Gateway) -> None:
+    gateway.restart_charon()
+    gateway.write("strongswan.d/forecast.conf", "charon { plugins { forecast { load = yes } } }")
+    gateway.init()
+    assert gateway.settings["charon.plugins.forecast.load"] == "yes"
+    child = "net { remote_ts = 0.0.0.0/0\n mark_out = 1 }"
+    gateway.write("swanctl/swanctl.conf", f"connections {{ site {{ children {{ {child} }} }} }}")
+    gateway.init()
+    assert gateway.settings["charon.plugins.forecast.load"] == "no"
+
+
 def test_install_routes_of_an_earlier_release_is_pointed_out(gateway: Gateway) -> None:
     gateway.write("strongswan.d/gossipsa.conf", "charon {\n    install_routes = no\n}\n")
     assert "can leave unencrypted" in gateway.init()
