@@ -44,6 +44,9 @@ def address_by_command(results: Path) -> dict[str, Any]:
 
         _addresses(lab, taker, "pin", _ADDRESS)
         listed = json.loads(_addresses(lab, third, "--json"))
+        # A client whose rekey gossipsa misses is unprotected until the next one, and would stop the move.
+        wait_until(lambda: _rekeyed(lab, taker, fault_ns) >= 2, timeout_s=_TIMEOUT_S, what="the rekeys")
+        time.sleep(_SETTLE_S)
         lab.nodes[taker].replace()
         lab.wait_replicated(copies=1, without=("a",))
         after_restart = json.loads(_addresses(lab, taker, "--json"))
@@ -114,7 +117,14 @@ def _addresses(lab: Laboratory, gateway: str, *words: str) -> str:
     """Return what `gossipsa addresses` prints there."""
     done = lab.nodes[gateway].command("addresses", *words, timeout_s=_TIMEOUT_S)
     lab.timeline.note(gateway, f"gossipsa addresses {' '.join(words)}: status {done.returncode}")
+    if done.returncode:
+        print(done.stdout + done.stderr)
     return done.stdout + done.stderr
+
+
+def _rekeyed(lab: Laboratory, gateway: str, since_ns: int) -> int:
+    reports = lab.nodes[gateway].reports()
+    return sum(each.event == "client-rekeyed" and each.wall_ns >= since_ns for each in reports)
 
 
 def _receiving(lab: Laboratory, watched: WatchedClients, *, since_ns: int) -> list[str]:

@@ -62,7 +62,7 @@ def _take_over(
     with Laboratory(results, clients=_CLIENTS, kind=kind) as lab:
         prepare(lab)
         lab.start_gateways()
-        lab.start_gossipsa(rekey_delay_ms=_NEVER_MS)
+        lab.start_gossipsa(rekey_delay_ms=_NEVER_MS, ike_daemon_absence_ms=10_000)
         watched = WatchedClients(lab)
         stream = lab.stream(watched.before[watched.names[-1]].virtual_address, interval_ms=10)
         fault_ns = lab.power_cut("a")

@@ -51,13 +51,14 @@ def charon_restarted(results: Path) -> dict[str, Any]:
         charon.wait_ready()
         lab.timeline.note("a", "charon started again, configuration loaded")
 
-    return _watch(results, "charon killed", fault)
+    # This restart takes longer than the default delay of a switchover.
+    return _watch(results, "charon killed", fault, ike_daemon_absence_ms=10_000)
 
 
-def _watch(results: Path, what: str, fault: Callable[[Laboratory], None]) -> dict[str, Any]:
+def _watch(results: Path, what: str, fault: Callable[[Laboratory], None], **takeover: int) -> dict[str, Any]:
     with Laboratory(results, clients=_CLIENTS) as lab:
         lab.start_gateways()
-        lab.start_gossipsa()
+        lab.start_gossipsa(**takeover)
         lab.connect_bystanders()
         lab.connect_clients()
         lab.wait_replicated(copies=1)

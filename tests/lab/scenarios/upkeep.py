@@ -78,7 +78,7 @@ def _keep_up(results: Path, *, clients: int) -> dict[str, Any]:
     ):
         lab.start_gateways()
         lab.gateways["a"].kill()
-        lab.start_gossipsa(rekey_delay_ms=_NEVER_MS, return_after_ms=1_000)
+        lab.start_gossipsa(rekey_delay_ms=_NEVER_MS, ike_daemon_absence_ms=10_000, return_after_ms=1_000)
         for name in "bc":
             lab.nodes[name].python = timed_gateway.PYTHON[2:]
             lab.nodes[name].replace()
