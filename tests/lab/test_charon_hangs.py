@@ -31,9 +31,8 @@ def test_clients_go_where_charon_answers(findings: Findings) -> None:
 def test_nothing_of_them_is_in_the_hung_gateway_when_it_goes_on(findings: Findings) -> None:
     held = findings["held_at_end"]
     assert (held["policies"], held["routes"]) == ([], [])
-    # Its own two clients, with a pair of SAs each.
-    assert sorted(held["ike_sas"]) == ["y000@example.org", "y001@example.org"]
-    assert held["sas"] == 4
+    # Its own two clients have switched over meanwhile.
+    assert (held["ike_sas"], held["sas"]) == ([], 0)
 
 
 def test_no_sequence_number_is_used_twice(findings: Findings) -> None:
