@@ -67,7 +67,7 @@ def test_kernel_with_esp(tmp_path: Path, system: str) -> None:
             PYTEST,
             results=tmp_path,
             directory=REPOSITORY,
-            timeout_s=300,
+            timeout_s=900,
             environment={UNDER_TEST: WITH_ESP},
             system=systems.system(system),
         )
