@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
-from gossipsa.errors import IkeDaemonError
+from gossipsa.errors import IkeDaemonError, IkeDaemonUnavailableError
 
 
-class CharonUnavailableError(IkeDaemonError):
+class CharonUnavailableError(IkeDaemonUnavailableError):
     """charon is not running, has died, or does not read its messages. The request's outcome is unknown."""
 
 

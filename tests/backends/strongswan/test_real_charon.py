@@ -39,7 +39,7 @@ from gossipsa.backends.strongswan.settings import CharonSettings
 from gossipsa.backends.strongswan.suitability import CharonMeans
 from gossipsa.backends.strongswan.vici_codec import ViciMessage
 from gossipsa.core.model.ineligible_reasons import IneligibleReason
-from gossipsa.errors import ClientNotHeldError
+from gossipsa.errors import ClientNotHeldError, IkeDaemonUnavailableError
 from gossipsa.identifiers import ClientId, Endpoint, IpNetwork
 from gossipsa.ikev2.sa_keys import child_keys_of, ike_keys_of
 from gossipsa.ipsec.security_association import ClientState, IkeSpis
@@ -592,6 +592,7 @@ async def test_what_could_be_taken_over_follows_the_configuration(
         await follower.until(lambda: follower.daemon_events[-1] == IkeDaemonStopped())
         (answer,) = await follower.charon.check_clients(kept)
         assert isinstance(answer, CharonUnavailableError)
+        assert isinstance(answer, IkeDaemonUnavailableError), "the reconciler would take it for a refusal"
         before = follower.means_changes
         await gateway.start()
         await follower.until(lambda: follower.means_changes > before)
