@@ -325,7 +325,7 @@ class SecurityAssociations:
         self._marks = dict(marks)
         counts = Counter(self._marks.values())
         usual = counts.most_common(_USUAL_MARKS_MAX)
-        # Where each tunnel has its own mark, trying some is in vain.
+        # If there are too many marks to try them all, keep only those that several SAs share.
         self._usual_marks = tuple(mark for mark, count in usual if count > 1 or len(usual) == len(counts))
         self._marks_listed_s = time.monotonic()
 
