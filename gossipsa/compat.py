@@ -16,13 +16,17 @@ from types import ModuleType
 from typing import Any
 
 from gossipsa import _retired_members
-from gossipsa.compat_table import MOVED, MOVED_FROM_0_1, RENAMED
+from gossipsa.compat_table import MOVED, MOVED_FROM_0_1, MOVED_FROM_0_3, RENAMED
 
 _PREFIX = "gossipsa."
 _RETIRED = os.path.join(os.path.dirname(__file__), "_released")
-_CURRENT = MOVED_FROM_0_1 | MOVED
+_CURRENT = MOVED_FROM_0_1 | MOVED_FROM_0_3 | MOVED
 _PACKAGES = {old.rpartition(".")[0] for old in _CURRENT}
-_RELEASED = {_PREFIX + current: _PREFIX + old for old, current in MOVED.items() if old not in _PACKAGES}
+_RELEASED = {
+    _PREFIX + current: _PREFIX + old
+    for old, current in (MOVED_FROM_0_3 | MOVED).items()
+    if old not in _PACKAGES
+}
 
 
 def install() -> None:
@@ -51,7 +55,7 @@ def _retired_paths() -> list[str]:
 
 
 def released_path(module: str) -> str:
-    """The path that a module had in version 0.2.0. Log filters match it in the `logger` field of events."""
+    """The path that a module had in 0.2.0, or else 0.3.0. Log filters match it in events' `logger`."""
     return _RELEASED.get(module, module)
 
 

@@ -15,7 +15,7 @@ sys.path.insert(0, str(REPOSITORY))
 # The package is built from a checkout in which gossipsa need not be installed.
 # ruff: noqa: E402
 from gossipsa import __version__
-from gossipsa.cli import completion
+from gossipsa.cli._system import completion
 from gossipsa.cli.commands import COMMANDS, build_parser
 from gossipsa.cli.help_texts import EXIT_STATUSES, HELP
 

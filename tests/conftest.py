@@ -15,9 +15,10 @@ settings.load_profile("gossipsa")
 _PARALLEL, _ALONE, _VIRTUAL_TIME = "", "alone", "virtual_time"
 _MARKERS = {
     # These run daemons or kernels, so they run one at a time.
-    **dict.fromkeys(("backends/kernel", "backends/strongswan", "backends/track"), _ALONE),
+    **dict.fromkeys(("backends/kernel", "backends/strongswan"), _ALONE),
     **dict.fromkeys(("bench", "cli/demo", "daemon", "lab"), _ALONE),
     **dict.fromkeys(("daemon/doctor", "daemon/health", "daemon/settings"), _PARALLEL),
+    **dict.fromkeys(("daemon/features/radius", "daemon/features/connections"), _PARALLEL),
     # These never wait for a real clock, so their result does not depend on the load.
     **dict.fromkeys(("backends/guards", "core", "hostile", "ikev2", "ipsec", "sim"), _VIRTUAL_TIME),
     **dict.fromkeys(("backends/reconciler", "vectors", "wire"), _VIRTUAL_TIME),

@@ -11,10 +11,10 @@ import sys
 from collections.abc import Iterator, Sequence
 from importlib import import_module
 
-from gossipsa.cli.asking import output_format
+from gossipsa.cli._common.asking import output_format
 from gossipsa.cli.command import ADVANCED_SUFFIX, Command
 from gossipsa.cli.command_parser import CommandParser
-from gossipsa.daemon.version import release
+from gossipsa.daemon._process.version import release
 from gossipsa.errors import ConfigurationError, GossipsaError
 from gossipsa.plain_text import plain
 
@@ -32,52 +32,66 @@ _EVERYDAY = {
         ("demo", "demo.command:add_demo", "Show a failover on this machine, without root or strongSwan."),
     ),
     "Monitor": (
-        ("status", "status:add_status", "Show the health of this gateway and the mesh."),
-        ("doctor", "doctor:add_doctor", "Find problems on this gateway and in the mesh."),
-        ("members", "members:add_members", "List the gateways of the mesh."),
-        ("clients", "clients:add_clients", "List this gateway's clients and their protection."),
-        ("explain", "explain:add_explain", "Show one client's gateway, standbys and history."),
-        ("events", "events:add_events", "Show recent events from all gateways."),
-        ("page", "page:add_page", "Serve a live web page of the mesh."),
+        ("status", "_inspect.status:add_status", "Show the health of this gateway and the mesh."),
+        ("doctor", "_inspect.doctor:add_doctor", "Find problems on this gateway and in the mesh."),
+        ("members", "_inspect.members:add_members", "List the gateways of the mesh."),
+        ("clients", "_inspect.clients:add_clients", "List this gateway's clients and their protection."),
+        ("explain", "_inspect.explain:add_explain", "Show one client's gateway, standbys and history."),
+        ("events", "_inspect.events:add_events", "Show recent events from all gateways."),
+        ("page", "web._command:add_page", "Serve a live web page of the mesh."),
     ),
     "Test failover and do maintenance": (
-        ("verify", "verify:add_verify", "Send test traffic through every standby."),
-        ("drain", "draining:add_drain", "Move all clients to other gateways."),
-        ("undrain", "draining:add_undrain", "Put a drained gateway back into service."),
-        ("addresses", "addresses:add_addresses", "List, move and pin service addresses (floating IPs)."),
+        ("verify", "_operate.verify:add_verify", "Send test traffic through every standby."),
+        ("drain", "_operate.draining:add_drain", "Move all clients to other gateways."),
+        ("undrain", "_operate.draining:add_undrain", "Put a drained gateway back into service."),
+        (
+            "addresses",
+            "_operate.addresses:add_addresses",
+            "List, move and pin service addresses (floating IPs).",
+        ),
     ),
 }
 _ADVANCED = {
     "Manual setup": (
-        ("init", "init:add_init", "Configure this gateway and print its enrolment request."),
-        ("join", "join:add_join", "Join the mesh with a token from `authority admit`."),
-        ("enrol", "enrol:add_enrol", "Configure and join in one step, with an enrolment key."),
-        ("genkey", "gateway_key:add_genkey", "Create a gateway key and print its enrolment request."),
-        ("request", "gateway_key:add_request", "Print the enrolment request for an existing key."),
+        ("init", "_enrolment.init:add_init", "Configure this gateway and print its enrolment request."),
+        ("join", "_enrolment.join:add_join", "Join the mesh with a token from `authority admit`."),
+        ("enrol", "_enrolment.enrol:add_enrol", "Configure and join in one step, with an enrolment key."),
+        (
+            "genkey",
+            "_enrolment.gateway_key:add_genkey",
+            "Create a gateway key and print its enrolment request.",
+        ),
+        ("request", "_enrolment.gateway_key:add_request", "Print the enrolment request for an existing key."),
     ),
     "Mesh identities": (
         (
             "authority",
-            "authority_commands:add_authority_commands",
+            "_authority.authority_commands:add_authority_commands",
             "Create a mesh; admit, renew and revoke its gateways.",
         ),
-        ("renew", "renew:add_renew", "Install renewed mesh identities on all gateways."),
-        ("trust", "trust:add_trust", "Install a new trust list on all gateways."),
-        ("enrolled", "enrolled:add_enrolled", "List the gateways that joined with an enrolment key."),
+        ("renew", "_authority.renew:add_renew", "Install renewed mesh identities on all gateways."),
+        ("trust", "_authority.trust:add_trust", "Install a new trust list on all gateways."),
+        (
+            "enrolled",
+            "_authority.enrolled:add_enrolled",
+            "List the gateways that joined with an enrolment key.",
+        ),
     ),
     "Diagnostics": (
-        ("check", "checking:add_check", "Validate the configuration and key files."),
-        ("rehearse", "rehearse:add_rehearse", "Show what would happen if a gateway failed now."),
-        ("metrics", "metrics:add_metrics", "Print the daemon's metrics in Prometheus text format."),
+        ("check", "_inspect.checking:add_check", "Validate the configuration and key files."),
+        ("rehearse", "_inspect.rehearse:add_rehearse", "Show what would happen if a gateway failed now."),
+        ("metrics", "_inspect.metrics:add_metrics", "Print the daemon's metrics in Prometheus text format."),
     ),
     "System": (
-        ("run", "running:add_run", "Run the daemon in the foreground."),
-        ("restart", "restarting:add_restart", "Restart the daemon without interrupting clients."),
-        ("leave", "leaving:add_leave", "Leave the mesh and stop the daemon."),
-        ("ha-guard", "ha_guard:add_ha_guard", "Keep other local users from reading clients' keys."),
-        ("completion", "completion:add_completion", "Print the completion script for bash or zsh."),
+        ("run", "_system.running:add_run", "Run the daemon in the foreground."),
+        ("restart", "_system.restarting:add_restart", "Restart the daemon without interrupting clients."),
+        ("leave", "_system.leaving:add_leave", "Leave the mesh and stop the daemon."),
+        ("ha-guard", "_system.ha_guard:add_ha_guard", "Keep other local users from reading clients' keys."),
+        ("completion", "_system.completion:add_completion", "Print the completion script for bash or zsh."),
     ),
-    "On a VPN client": (("client", "client:add_client", "Run the client agent, or show its status."),),
+    "On a VPN client": (
+        ("client", "_system.client:add_client", "Run the client agent, or show its status."),
+    ),
 }
 _SPELLINGS = {"enroll": "enrol", "enrollment-key": "enrolment-key"}
 

@@ -34,10 +34,10 @@ from gossipsa.client.privileges import keep_capabilities
 from gossipsa.client.report import LOOK_INTERVAL_S, ClientReport, ConnectionReport, sentences
 from gossipsa.client.settings import CLIENT_FILE, ClientSettings
 from gossipsa.client.waking_clock import WakingTimer, waking_ns
+from gossipsa.daemon._process.hardening import harden_process
+from gossipsa.daemon._process.supervisor import notify_supervisor
+from gossipsa.daemon._transport.send_failures import SendFailures
 from gossipsa.daemon.clock import NS_PER_S
-from gossipsa.daemon.hardening import harden_process
-from gossipsa.daemon.send_failures import SendFailures
-from gossipsa.daemon.supervisor import notify_supervisor
 from gossipsa.errors import IkeDaemonError, KernelError
 from gossipsa.identifiers import IpAddress
 from gossipsa.ikev2.header import NON_ESP_MARKER

@@ -36,7 +36,7 @@ from gossipsa.backends.kernel.xfrm.uapi import (
 )
 from gossipsa.client.privileges import CAP_NET_ADMIN, keep_capabilities
 from gossipsa.core.model.ticket_datagrams import channel_key
-from gossipsa.daemon.hardening import harden_process
+from gossipsa.daemon._process.hardening import harden_process
 from gossipsa.errors import KernelError
 from gossipsa.identifiers import IpAddress, Secret
 

@@ -12,11 +12,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Literal
 
 from gossipsa.backends.addresses.settings import KINDS, AddressBackendSettings, take_linked
-from gossipsa.backends.conntrack.settings import ConnectionSettings
-from gossipsa.backends.radius.settings import RadiusSettings
 from gossipsa.backends.strongswan.settings import CharonSettings
-from gossipsa.backends.track.settings import TrackSettings, take_track
-from gossipsa.backends.verify.settings import VerifySettings, take_verify
 from gossipsa.config_table import ConfigTable, read_toml
 from gossipsa.core.model._cookie_only import CookieOnlySettings
 from gossipsa.core.model.ike_addresses import IkeAddresses
@@ -28,8 +24,12 @@ from gossipsa.core.model.settings import (
     TakeoverSettings,
 )
 from gossipsa.core.swim.settings import PROFILES, SwimSettings
-from gossipsa.daemon._drain_progress import STOP_LIMIT_MAX_S
-from gossipsa.daemon.state_files import newest_identity, newest_trust_list
+from gossipsa.daemon._features.connections.settings import ConnectionSettings
+from gossipsa.daemon._features.radius.settings import RadiusSettings
+from gossipsa.daemon._features.stops.drain_progress import STOP_LIMIT_MAX_S
+from gossipsa.daemon._features.tracking.settings import TrackSettings, take_track
+from gossipsa.daemon._features.verify.settings import VerifySettings, take_verify
+from gossipsa.daemon._state.state_files import newest_identity, newest_trust_list
 from gossipsa.errors import CallerError, ConfigurationError, KernelError
 from gossipsa.identifiers import Endpoint, IpAddress
 from gossipsa.key_files import read_gateway_keys, read_identity, read_trust_list
@@ -324,7 +324,7 @@ def private_key_file_of(file: Path) -> Path:
 
 def _known_keys() -> Mapping[str, Collection[str]]:
     # Loads pyroute2, so it is imported only to explain an error.
-    from gossipsa.daemon.config_keys import KEYS  # noqa: PLC0415
+    from gossipsa.daemon._settings.config_keys import KEYS  # noqa: PLC0415
 
     return {"": KEYS, **KEYS}
 

@@ -33,13 +33,13 @@ from gossipsa.core.model.effects import (
     WriteFlows,
 )
 from gossipsa.core.model.inputs import Input
-from gossipsa.daemon.counters import CounterReader
-from gossipsa.daemon.ike_messages import IkeMessages
-from gossipsa.daemon.ike_probe import IkeProber
-from gossipsa.daemon.single_frames import SingleFrames
-from gossipsa.daemon.state_keeper import StateKeeper
-from gossipsa.daemon.stream_sender import StreamSender
-from gossipsa.daemon.udp import MeshSocket
+from gossipsa.daemon._clients.counters import CounterReader
+from gossipsa.daemon._clients.ike_messages import IkeMessages
+from gossipsa.daemon._clients.ike_probe import IkeProber
+from gossipsa.daemon._state.state_keeper import StateKeeper
+from gossipsa.daemon._transport.single_frames import SingleFrames
+from gossipsa.daemon._transport.stream_sender import StreamSender
+from gossipsa.daemon._transport.udp import MeshSocket
 
 
 class EffectDispatch:

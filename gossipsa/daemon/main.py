@@ -23,22 +23,22 @@ from gossipsa.backends.ike_daemon import IkeDaemon
 from gossipsa.backends.kernel.architecture import require_supported
 from gossipsa.backends.kernel.backend import Kernel
 from gossipsa.backends.kernel.direct_install import DirectInstall
-from gossipsa.daemon.clock import monotonic_ns
-from gossipsa.daemon.collector import freeze_survivors
-from gossipsa.daemon.config import Configuration
-from gossipsa.daemon.counts import Counts
-from gossipsa.daemon.event_log import EventLog, EventLogHandler
-from gossipsa.daemon.graceful_restart import Successor, addressee, end_running
-from gossipsa.daemon.hardening import harden_process
-from gossipsa.daemon.line_writer import LineWriter
-from gossipsa.daemon.service import Service, open_service
-from gossipsa.daemon.shared_ha_socket import DAEMON, share_ha_socket
-from gossipsa.daemon.supervisor import (
+from gossipsa.daemon._events.event_log import EventLog, EventLogHandler
+from gossipsa.daemon._events.line_writer import LineWriter
+from gossipsa.daemon._metrics.counts import Counts
+from gossipsa.daemon._process.collector import freeze_survivors
+from gossipsa.daemon._process.graceful_restart import Successor, addressee, end_running
+from gossipsa.daemon._process.hardening import harden_process
+from gossipsa.daemon._process.shared_ha_socket import DAEMON, share_ha_socket
+from gossipsa.daemon._process.supervisor import (
     HA_SOCKET_NAME,
     feed_watchdog,
     inherited_sockets,
     notify_supervisor,
 )
+from gossipsa.daemon.clock import monotonic_ns
+from gossipsa.daemon.config import Configuration
+from gossipsa.daemon.service import Service, open_service
 from gossipsa.errors import AddressAbsentError, ConfigurationError
 from gossipsa.identifiers import Endpoint, IpAddress
 from gossipsa.wire.keyring import Keyring
@@ -196,7 +196,7 @@ def import_parts(configuration: Configuration) -> None:
     if configuration.xfrm is None:
         parts.append("backends.kernel.memory")
     else:
-        import_module("gossipsa.daemon.radius")
+        import_module("gossipsa.daemon._features.radius.accounting")
         parts += (
             "backends.kernel.xfrm.kernel",
             "backends.kernel.xfrm.preload",

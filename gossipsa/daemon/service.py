@@ -40,55 +40,55 @@ from gossipsa.core.model.inputs import (
     Started,
     TrustListGiven,
 )
-from gossipsa.daemon._freezer import Freezer
-from gossipsa.daemon._health_watch import HealthWatch
-from gossipsa.daemon._move_guards import MoveGuards
-from gossipsa.daemon._roster import Roster
-from gossipsa.daemon._stop_drain import StopDrain
-from gossipsa.daemon._upkeep import Upkeep
-from gossipsa.daemon.address_watch import AddressWatch
-from gossipsa.daemon.admin import AdminActions, AdminRequests, AdminServer
-from gossipsa.daemon.applications import Applications
-from gossipsa.daemon.charon_plugins import CharonPlugins
-from gossipsa.daemon.charon_pools import read_pools
-from gossipsa.daemon.clock import NS_PER_S, monotonic_ns
-from gossipsa.daemon.collector import thaw_now_and_then
-from gossipsa.daemon.config import Configuration
-from gossipsa.daemon.counters import CounterReader
-from gossipsa.daemon.counts import Counts
-from gossipsa.daemon.effect_dispatch import EffectDispatch
-from gossipsa.daemon.event_log import EventLog
-from gossipsa.daemon.examiner import Examiner
-from gossipsa.daemon.flow_keeper import FlowKeeper
-from gossipsa.daemon.gathered_inputs import gather
-from gossipsa.daemon.graceful_restart import Successor
-from gossipsa.daemon.ike_messages import IkeMessages
-from gossipsa.daemon.ike_probe import IkeProber
-from gossipsa.daemon.mesh_questions import MeshQuestions
-from gossipsa.daemon.mesh_watch import watch_mesh
-from gossipsa.daemon.metrics import Family, metric_families, render_text
-from gossipsa.daemon.metrics_server import MetricsUnavailableError, serve_metrics
-from gossipsa.daemon.network_guards import NetworkGuards
-from gossipsa.daemon.owned_clients import OwnedClients
-from gossipsa.daemon.reload import Reloader
-from gossipsa.daemon.run_loop import RunLoop
-from gossipsa.daemon.seed_resolver import SeedResolver
-from gossipsa.daemon.single_frames import SingleFrames
-from gossipsa.daemon.state_files import (
+from gossipsa.daemon._addresses.address_watch import AddressWatch
+from gossipsa.daemon._admin.admin import AdminActions, AdminRequests, AdminServer
+from gossipsa.daemon._admin.mesh_questions import MeshQuestions
+from gossipsa.daemon._clients.charon_pools import read_pools
+from gossipsa.daemon._clients.counters import CounterReader
+from gossipsa.daemon._clients.freezer import Freezer
+from gossipsa.daemon._clients.ike_messages import IkeMessages
+from gossipsa.daemon._clients.ike_probe import IkeProber
+from gossipsa.daemon._clients.owned_clients import OwnedClients
+from gossipsa.daemon._clients.upkeep import Upkeep
+from gossipsa.daemon._events.event_log import EventLog
+from gossipsa.daemon._events.takeover_progress import ProgressWatch
+from gossipsa.daemon._features.applications import Applications
+from gossipsa.daemon._features.arrivals.charon_plugins import CharonPlugins
+from gossipsa.daemon._features.connections.flow_keeper import FlowKeeper
+from gossipsa.daemon._features.guards.move_guards import MoveGuards
+from gossipsa.daemon._features.guards.network_guards import NetworkGuards
+from gossipsa.daemon._features.stops.stop_drain import StopDrain
+from gossipsa.daemon._features.tracking.track_watch import TrackWatch
+from gossipsa.daemon._features.verify.verifier import Verifier
+from gossipsa.daemon._metrics.counts import Counts
+from gossipsa.daemon._metrics.metrics import Family, metric_families, render_text
+from gossipsa.daemon._metrics.metrics_server import MetricsUnavailableError, serve_metrics
+from gossipsa.daemon._process.collector import thaw_now_and_then
+from gossipsa.daemon._process.graceful_restart import Successor
+from gossipsa.daemon._settings.reload import Reloader
+from gossipsa.daemon._state.roster import Roster
+from gossipsa.daemon._state.state_files import (
     is_drained,
     read_called_owners,
     read_gateways,
     read_members,
     read_renewed,
 )
-from gossipsa.daemon.state_keeper import StateKeeper
-from gossipsa.daemon.stream_listener import StreamLimits, StreamListener, open_listener
-from gossipsa.daemon.stream_sender import SenderLimits, StreamSender
-from gossipsa.daemon.takeover_progress import ProgressWatch
-from gossipsa.daemon.track_watch import TrackWatch
-from gossipsa.daemon.udp import MeshSocket, open_udp
-from gossipsa.daemon.unread_datagrams import UnreadDatagrams
-from gossipsa.daemon.verify.verifier import Verifier
+from gossipsa.daemon._state.state_keeper import StateKeeper
+from gossipsa.daemon._transport.mesh_watch import watch_mesh
+from gossipsa.daemon._transport.seed_resolver import SeedResolver
+from gossipsa.daemon._transport.single_frames import SingleFrames
+from gossipsa.daemon._transport.stream_listener import StreamLimits, StreamListener, open_listener
+from gossipsa.daemon._transport.stream_sender import SenderLimits, StreamSender
+from gossipsa.daemon._transport.udp import MeshSocket, open_udp
+from gossipsa.daemon._transport.unread_datagrams import UnreadDatagrams
+from gossipsa.daemon.clock import NS_PER_S, monotonic_ns
+from gossipsa.daemon.config import Configuration
+from gossipsa.daemon.doctor._examiner import Examiner
+from gossipsa.daemon.effect_dispatch import EffectDispatch
+from gossipsa.daemon.gathered_inputs import gather
+from gossipsa.daemon.health._watch import HealthWatch
+from gossipsa.daemon.run_loop import RunLoop
 from gossipsa.identifiers import BOOT_ID_BYTES, BootId, Endpoint, IpAddress
 from gossipsa.status import GatewayStatus
 from gossipsa.wire.codec import encode
@@ -97,9 +97,9 @@ from gossipsa.wire.keyring import Keyring
 from gossipsa.wire.trust import TrustError, decode_trust_list
 
 if TYPE_CHECKING:
-    from gossipsa.daemon._initiation.initiator import Initiator
-    from gossipsa.daemon._link_watch import LinkWatch
-    from gossipsa.daemon.radius import RadiusAccounting
+    from gossipsa.daemon._features.initiation.initiator import Initiator
+    from gossipsa.daemon._features.radius.accounting import RadiusAccounting
+    from gossipsa.daemon._features.tracking.link_watch import LinkWatch
 
 _FAREWELL_S = 0.5
 """How long to wait for other gateways to confirm that this one leaves. Some of them may be down."""
@@ -328,7 +328,7 @@ class Service:
             return None
         # Imported late: a gateway without charon does not load its adapter.
         from gossipsa.backends.strongswan.adapter import Charon  # noqa: PLC0415
-        from gossipsa.daemon._initiation.initiator import Initiator  # noqa: PLC0415
+        from gossipsa.daemon._features.initiation.initiator import Initiator  # noqa: PLC0415
 
         if not isinstance(self._ike, Charon):
             return None
@@ -338,7 +338,7 @@ class Service:
         if self._reloader.configuration.xfrm is None:
             return None
         # Imported late: it loads pyroute2, which the in-memory kernel does not need.
-        from gossipsa.daemon._link_watch import LinkWatch  # noqa: PLC0415
+        from gossipsa.daemon._features.tracking.link_watch import LinkWatch  # noqa: PLC0415
 
         return resources.enter_context(closing(LinkWatch(lambda: self._reloader.configuration)))
 
@@ -370,7 +370,7 @@ class Service:
             return None
         # Imported late: they load pyroute2, which the in-memory kernel does not need.
         from gossipsa.backends.kernel.xfrm.kernel import XfrmKernel  # noqa: PLC0415
-        from gossipsa.daemon.radius import RadiusAccounting  # noqa: PLC0415
+        from gossipsa.daemon._features.radius.accounting import RadiusAccounting  # noqa: PLC0415
 
         if not isinstance(self._kernel, XfrmKernel):
             return None

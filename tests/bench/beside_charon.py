@@ -66,7 +66,7 @@ class _LongestStep(trio.abc.Instrument):
 def measure(sizes: Sequence[int]) -> list[Work]:
     """Needs root. Raises BenchError if a client is refused, or is not found again."""
     found = []
-    # The daemon's collector looks at little at a time: see `gossipsa.daemon.collector`.
+    # The daemon's collector looks at little at a time: see `gossipsa.daemon._process.collector`.
     gc.disable()
     try:
         for count in sizes:

@@ -29,10 +29,10 @@ from examples.demo.gateway_processes import GatewayProcess, comes_true, run_gate
 from examples.demo.mesh_files import LoopbackAddresses, write_mesh
 from rich.table import Table
 
-from gossipsa.backends.conntrack.messages import NETLINK_NETFILTER
-from gossipsa.backends.conntrack.table import ConntrackTable
 from gossipsa.core.model.flows import Flow
-from gossipsa.daemon import flow_keeper
+from gossipsa.daemon._features.connections import flow_keeper
+from gossipsa.daemon._features.connections.messages import NETLINK_NETFILTER
+from gossipsa.daemon._features.connections.table import ConntrackTable
 from gossipsa.identifiers import Endpoint
 from tests.bench.takeover.measure import BenchError, _know_each_other, cpu_s
 from tests.flow_samples import flow

@@ -7,8 +7,8 @@ from pathlib import Path
 
 import pytest
 
-from gossipsa.cli.advice import date
-from gossipsa.cli.authority_key_file import is_sealed, write_authority_key
+from gossipsa.cli._authority.authority_key_file import is_sealed, write_authority_key
+from gossipsa.cli._common.advice import date
 from gossipsa.cli.commands import EXIT_CONFIGURATION, EXIT_FAILED, main
 from gossipsa.key_files import read_identities, read_identity, read_trust_list, trust_list_text
 from gossipsa.wire.authority import first_trust_list

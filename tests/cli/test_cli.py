@@ -16,10 +16,10 @@ import pytest
 import trio
 
 from gossipsa.backends.kernel.xfrm import offload_modules
-from gossipsa.cli.asking import ADMIN_SOCKET, admin_socket
+from gossipsa.cli._common.asking import ADMIN_SOCKET, admin_socket
 from gossipsa.cli.commands import EXIT_CONFIGURATION, EXIT_FAILED, EXIT_INTERRUPTED, EXIT_UNREAD, main
-from gossipsa.daemon.admin import AdminActions, AdminRequests, AdminServer
-from gossipsa.daemon.counts import Counts
+from gossipsa.daemon._admin.admin import AdminActions, AdminRequests, AdminServer
+from gossipsa.daemon._metrics.counts import Counts
 from gossipsa.key_files import read_gateway_keys
 from gossipsa.status import AddressStatus, ClientStatus, GatewayStatus, IdentityStatus, MemberStatus
 from gossipsa.wire.identity import decode_request
@@ -311,7 +311,7 @@ def test_interrupted_command_ends_without_a_traceback(
     def interrupt(_: float) -> None:
         raise KeyboardInterrupt
 
-    monkeypatch.setattr("gossipsa.cli.draining.time.sleep", interrupt)
+    monkeypatch.setattr("gossipsa.cli._operate.draining.time.sleep", interrupt)
     with daemon_answering(config.parent / "a.sock"):
         assert main(["drain", "--wait", "--config", str(config)]) == EXIT_INTERRUPTED
     assert capsys.readouterr().err.count("Traceback") == 0
@@ -351,7 +351,7 @@ def test_drain_waits_until_nobody_is_left(
         copies, moving = left.pop(0)
         return msgspec.structs.replace(STATUS, draining=True, copies=copies, moving=moving)
 
-    monkeypatch.setattr("gossipsa.cli.draining.POLL_S", 0.0)
+    monkeypatch.setattr("gossipsa.cli._operate.draining.POLL_S", 0.0)
     with daemon_answering(config.parent / "a.sock", status=next_status) as asked:
         assert main(["drain", "--wait", "--config", str(config)]) == 0
 
@@ -369,7 +369,7 @@ def test_drain_ends_and_names_the_clients_that_do_not_follow(
     status = msgspec.structs.replace(
         STATUS, draining=True, copies={"2": 1}, moving=1, clients=STATUS.clients[:1]
     )
-    monkeypatch.setattr("gossipsa.cli.draining.POLL_S", 0.0)
+    monkeypatch.setattr("gossipsa.cli._operate.draining.POLL_S", 0.0)
     with daemon_answering(config.parent / "a.sock", status=lambda: status):
         command = ["drain", "--wait", "--timeout", "0", "--config", str(config)]
         assert main(command) == EXIT_FAILED
@@ -402,7 +402,7 @@ def test_drain_of_an_empty_gateway_reports_what_has_not_arrived(
 def test_drain_that_is_undone_by_somebody_fails(
     config: Path, capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("gossipsa.cli.draining.POLL_S", 0.0)
+    monkeypatch.setattr("gossipsa.cli._operate.draining.POLL_S", 0.0)
     with daemon_answering(config.parent / "a.sock") as asked:
         assert main(["drain", "--wait", "--config", str(config)]) == EXIT_FAILED
         assert main(["undrain", "--config", str(config)]) == 0

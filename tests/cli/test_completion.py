@@ -9,8 +9,8 @@ from pathlib import Path
 
 import pytest
 
+from gossipsa.cli._system.completion import bash_completion
 from gossipsa.cli.commands import COMMANDS, main
-from gossipsa.cli.completion import bash_completion
 
 _ASK = """
 source /dev/stdin

@@ -10,7 +10,7 @@ from pathlib import Path
 import pytest
 
 from gossipsa.backends import services
-from gossipsa.cli import join
+from gossipsa.cli._enrolment import join
 from gossipsa.cli.commands import EXIT_CONFIGURATION, main
 from gossipsa.daemon.config import load_configuration
 from gossipsa.key_files import read_identity

@@ -33,7 +33,7 @@ def test_commands_print_json(
     capsys: pytest.CaptureFixture[str],
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
-    monkeypatch.setattr("gossipsa.cli.draining.POLL_S", 0.0)
+    monkeypatch.setattr("gossipsa.cli._operate.draining.POLL_S", 0.0)
     enrol(config)
     capsys.readouterr()
     where = ("--json", "--config", str(config))

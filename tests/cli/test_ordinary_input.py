@@ -8,15 +8,15 @@ from pathlib import Path
 
 import pytest
 
-from gossipsa.backends.radius import session_file
 from gossipsa.backends.strongswan.configuration_file import read_settings_file
-from gossipsa.cli.asking import ADMIN_SOCKET, admin_socket
+from gossipsa.cli._authority.known_places import known_places
+from gossipsa.cli._common.asking import ADMIN_SOCKET, admin_socket
 from gossipsa.cli.commands import build_parser, main
 from gossipsa.cli.demo.mesh_files import LoopbackAddresses, write_new_mesh
-from gossipsa.cli.known_places import known_places
 from gossipsa.client.report import read_report
 from gossipsa.client.settings import load_client_settings
 from gossipsa.config_table import read_toml
+from gossipsa.daemon._features.radius import session_file
 from gossipsa.daemon.config import load_configuration
 from gossipsa.daemon.doctor.keepalived import read_addresses
 from gossipsa.errors import ConfigurationError

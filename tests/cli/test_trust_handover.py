@@ -5,7 +5,13 @@ from __future__ import annotations
 import msgspec
 import pytest
 
-from gossipsa.cli.trust_handover import ExpulsionError, KnownMember, KnownMesh, OwnIdentity, hand_over
+from gossipsa.cli._authority.trust_handover import (
+    ExpulsionError,
+    KnownMember,
+    KnownMesh,
+    OwnIdentity,
+    hand_over,
+)
 from gossipsa.wire.authority import add_successor, retire, revoke
 from gossipsa.wire.identity import MeshIdentity
 from gossipsa.wire.trust import TrustList

@@ -5,8 +5,8 @@ from __future__ import annotations
 import msgspec
 import pytest
 
-from gossipsa.cli.client_account import prospects
-from gossipsa.cli.found_client import FoundClient
+from gossipsa.cli._inspect.client_account import prospects
+from gossipsa.cli._inspect.found_client import FoundClient
 from tests.cli.test_cli import STATUS
 
 

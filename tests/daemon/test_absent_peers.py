@@ -11,7 +11,7 @@ import trio
 
 from gossipsa.cli import main
 from gossipsa.cli.demo.mesh_files import LoopbackAddresses, write_mesh
-from tests.daemon.test_mesh_questions import CLIENTS, four_gateways
+from tests.daemon.admin.test_mesh_questions import CLIENTS, four_gateways
 from tests.daemon.test_three_gateways import _power_up, until
 
 

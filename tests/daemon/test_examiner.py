@@ -5,7 +5,7 @@ from types import SimpleNamespace
 import pytest
 import trio
 
-from gossipsa.daemon import examiner
+from gossipsa.daemon.doctor import _examiner as examiner
 from gossipsa.examination import Check, Examination, GatewayDigest, problem, warning
 
 NO_PLUGIN = problem(Check.CHARON, "charon runs without its plugin `ha`", "restart charon")

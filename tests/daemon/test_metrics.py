@@ -14,10 +14,10 @@ from prometheus_client import CollectorRegistry, ProcessCollector, generate_late
 from gossipsa.backends.kernel.memory import MemoryKernelCounters
 from gossipsa.backends.kernel.xfrm.counters import XfrmCounters
 from gossipsa.backends.strongswan.client_table import Neglected
-from gossipsa.daemon.counts import Count
-from gossipsa.daemon.metric_texts import RENAMED, TEXTS
-from gossipsa.daemon.metrics import Family, metric_families, render_text
-from gossipsa.daemon.metrics_server import MetricsUnavailableError, serve_metrics
+from gossipsa.daemon._metrics.counts import Count
+from gossipsa.daemon._metrics.metric_texts import RENAMED, TEXTS
+from gossipsa.daemon._metrics.metrics import Family, metric_families, render_text
+from gossipsa.daemon._metrics.metrics_server import MetricsUnavailableError, serve_metrics
 from gossipsa.status import GatewayStatus, IdentityStatus, MemberStatus, Rehearsal
 from tests.daemon.loopback import unused_endpoint
 from tests.product_files import product_files

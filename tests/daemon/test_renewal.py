@@ -11,7 +11,7 @@ import pytest
 import trio
 from examples.demo.mesh_files import LoopbackAddresses, write_mesh
 
-from gossipsa.cli.authority_key_file import write_authority_key
+from gossipsa.cli._authority.authority_key_file import write_authority_key
 from gossipsa.cli.commands import main
 from gossipsa.key_files import (
     identity_text,
@@ -24,7 +24,7 @@ from gossipsa.wire.authority import issue, revoke
 from gossipsa.wire.codec import encode
 from gossipsa.wire.identity import SERIAL_BYTES, make_request
 from gossipsa.wire.signing import SigningKey
-from tests.daemon import test_process
+from tests.daemon.process import test_process
 from tests.daemon.test_three_gateways import Host, _power_up, until
 
 

@@ -17,8 +17,8 @@ from gossipsa.backends import services
 from gossipsa.cli._setup.authority import key_file, keyring_of, own_key
 from gossipsa.cli._setup.mesh import comes_true, is_running, status_of
 from gossipsa.cli.commands import EXIT_CONFIGURATION
+from gossipsa.daemon._state.state_files import read_gateways, read_members
 from gossipsa.daemon.config import load_configuration
-from gossipsa.daemon.state_files import read_gateways, read_members
 from gossipsa.key_files import write_private_file
 from gossipsa.wire.trust import sign_trust_list
 from tests.backends.strongswan.real_charon import network_namespace

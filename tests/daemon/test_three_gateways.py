@@ -19,13 +19,13 @@ from examples.demo.mesh_files import GatewayFiles, LoopbackAddresses, write_mesh
 from examples.demo.traffic import ClientSockets, exchange_packets
 
 from gossipsa.backends.kernel.memory import MemoryKernel, MemoryKernelSettings, open_memory_kernel
-from gossipsa.cli.status_view import render_status
-from gossipsa.daemon.admin_client import ask_daemon
+from gossipsa.cli._inspect.status_view import render_status
+from gossipsa.daemon._admin.admin_client import ask_daemon
+from gossipsa.daemon._events.event_log import EventLog
+from gossipsa.daemon._events.line_writer import LineWriter
+from gossipsa.daemon._metrics.counts import Counts
 from gossipsa.daemon.config import load_configuration
-from gossipsa.daemon.counts import Counts
-from gossipsa.daemon.event_log import EventLog
 from gossipsa.daemon.health.summary import assess
-from gossipsa.daemon.line_writer import LineWriter
 from gossipsa.daemon.main import open_ike_daemon
 from gossipsa.daemon.service import open_service
 from gossipsa.identifiers import ClientId

@@ -47,12 +47,11 @@ from gossipsa.backends.strongswan.vici_codec import (
     encode_message,
     encode_packet,
 )
-from gossipsa.cli.authority_key_file import read_authority_key, write_authority_key
+from gossipsa.cli._authority.authority_key_file import read_authority_key, write_authority_key
 from gossipsa.cli.web.server import decode_wish
 from gossipsa.config_table import parse_endpoint
-from gossipsa.daemon import admin, admin_client
-from gossipsa.daemon.config import load_configuration
-from gossipsa.daemon.state_files import (
+from gossipsa.daemon._admin import admin, admin_client
+from gossipsa.daemon._state.state_files import (
     CALLED_FILE,
     GATEWAYS_FILE,
     MEMBERS_FILE,
@@ -62,6 +61,7 @@ from gossipsa.daemon.state_files import (
     read_members,
     read_pins,
 )
+from gossipsa.daemon.config import load_configuration
 from gossipsa.errors import ConfigurationError, GossipsaError, KernelError, PeerError
 from gossipsa.key_files import (
     read_gateway_keys,
@@ -368,7 +368,7 @@ def _operator() -> Iterator[Target]:
         refuses=(admin.RequestError,),
         seeds=tuple(json.dumps(request).encode() for request in requests),
         input_bytes_max=admin.REQUEST_BYTES_MAX,
-        covers=("gossipsa.daemon.admin:_REQUEST_DECODER", name_of(admin.AdminRequests.answer)),
+        covers=("gossipsa.daemon._admin.admin:_REQUEST_DECODER", name_of(admin.AdminRequests.answer)),
         syntax=Syntax.TEXT,
         growth=400,
     )

@@ -13,7 +13,7 @@ from gossipsa.backends.strongswan.configuration_file import (
 from gossipsa.backends.strongswan.ipsec_conf import parse_lines, read_ipsec_conf
 from gossipsa.cli.host_setup.toml_edit import parse_setting
 from gossipsa.config_table import read_toml
-from gossipsa.daemon.state_files import IDENTITIES_FILE, read_renewed
+from gossipsa.daemon._state.state_files import IDENTITIES_FILE, read_renewed
 from gossipsa.errors import ConfigurationError, PeerError
 from gossipsa.identifiers import Endpoint
 from gossipsa.key_files import identity_text, open_input, read_enrolment_key, read_identities, read_text

@@ -28,7 +28,7 @@ from gossipsa.core.swim.coordinates import (
     Vivaldi,
     decode_coordinate,
 )
-from gossipsa.daemon.framing import FrameError, FrameReader, encode_frame
+from gossipsa.daemon._transport.framing import FrameError, FrameReader, encode_frame
 from gossipsa.errors import PeerError
 from gossipsa.identifiers import BootId, Endpoint, GatewayName
 from gossipsa.wire import noise

@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Iterator
 from functools import partial
 
-from gossipsa.backends.arrivals.neighbour_packets import decode_question
-from tests.backends.test_arrivals import QUESTIONS
+from gossipsa.daemon._features.arrivals.neighbour_packets import decode_question
+from tests.daemon.features.arrivals.test_arrivals import QUESTIONS
 from tests.fuzz.target import Target, name_of
 
 

@@ -7,16 +7,16 @@ from collections.abc import Iterator
 from gossipsa.backends.kernel.xfrm.netlink import HEADER, NetlinkFormatError
 from gossipsa.backends.kernel.xfrm.traffic import decode_sa_events
 from gossipsa.backends.kernel.xfrm.uapi import UserSaInfo, UserSaInfoField, XfrmMessageType
-from gossipsa.backends.radius.capture import decode_datagram
-from gossipsa.backends.radius.packet import (
+from gossipsa.daemon._features.radius.capture import decode_datagram
+from gossipsa.daemon._features.radius.packet import (
     Packet,
     RadiusFormatError,
     StatusType,
     decode_attributes,
     decode_packet,
 )
-from gossipsa.backends.radius.session import Request, Session, decode_session
-from gossipsa.backends.radius.session_file import SavedState, decode_state
+from gossipsa.daemon._features.radius.session import Request, Session, decode_session
+from gossipsa.daemon._features.radius.session_file import SavedState, decode_state
 from gossipsa.wire.codec import MessageDecodeError, encode
 from tests.fuzz.target import Target, name_of
 

@@ -50,9 +50,9 @@ def all_targets() -> dict[str, Target]:
 
 NOT_DECODERS = {
     "gossipsa.backends.kernel.xfrm._notifications:Notifications.read": "passes on what only the kernel sends",
-    "gossipsa.backends.radius.session_file:read_state": "calls `decode_state`, which has a target",
+    "gossipsa.daemon._features.radius.session_file:read_state": "calls `decode_state`, which has a target",
     "gossipsa.daemon.doctor.charon_facts:read_charon": "reads by the VICI codec, which has targets",
-    "gossipsa.cli.issuing:read_own_trust_list": "calls `read_trust_list`, which has a target",
+    "gossipsa.cli._authority.issuing:read_own_trust_list": "calls `read_trust_list`, which has a target",
     "gossipsa.wire.handshake:Cipher.open": "a protocol: its classes have targets, as those below",
     "gossipsa.wire.handshake:Handshake.open_hello": "a protocol",
     "gossipsa.wire.handshake:HeardHello.answer": "a protocol",

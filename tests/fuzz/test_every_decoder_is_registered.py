@@ -25,8 +25,8 @@ LIBRARIES = re.compile(r"\b(json\.Decoder|json\.decode|msgpack\.Decoder|msgpack\
 IN_A_DECODER = {
     "client/report.py",
     "config_table.py",
-    "daemon/admin.py",
-    "daemon/admin_client.py",
+    "daemon/_admin/admin.py",
+    "daemon/_admin/admin_client.py",
     "cli/demo/happenings.py",
     "backends/guards/formats.py",
     "cli/host_setup/configuration_plan.py",

@@ -7,7 +7,7 @@ from functools import partial
 
 from gossipsa.backends.kernel.xfrm.netlink import NetlinkFormatError
 from gossipsa.backends.kernel.xfrm.routing_messages import decode_link_flags
-from gossipsa.backends.track.hosts import decode_echo_reply
+from gossipsa.daemon._features.tracking.hosts import decode_echo_reply
 from tests.fuzz.target import Target, name_of
 
 _BYTES_MAX = 256

@@ -7,8 +7,8 @@ from functools import partial
 from ipaddress import ip_address
 
 from gossipsa.backends.kernel.xfrm.netlink import NetlinkFormatError
-from gossipsa.backends.verify.forwarding import decode_neighbour_state
-from gossipsa.backends.verify.packets import TOKENS, build_request, decode_packet
+from gossipsa.daemon._features.verify.forwarding import decode_neighbour_state
+from gossipsa.daemon._features.verify.packets import TOKENS, build_request, decode_packet
 from gossipsa.identifiers import Endpoint
 from tests.fuzz.target import Target, name_of
 

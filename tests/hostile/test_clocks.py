@@ -12,10 +12,10 @@ import pytest
 
 import gossipsa
 from gossipsa.core.model.effects import Report
+from gossipsa.daemon._events.event_log import EventLog
+from gossipsa.daemon._events.line_writer import LineWriter
+from gossipsa.daemon._metrics.counts import Counts
 from gossipsa.daemon.config import LogConfiguration
-from gossipsa.daemon.counts import Counts
-from gossipsa.daemon.event_log import EventLog
-from gossipsa.daemon.line_writer import LineWriter
 from gossipsa.identifiers import GatewayName
 from sim.cluster import Cluster, ClusterSettings
 from sim.virtual_clock import SECOND_NS
@@ -25,29 +25,29 @@ ROOT = Path(gossipsa.__file__).parent
 HOUR_NS = 3_600 * SECOND_NS
 GATEWAYS = 4
 MAY_ASK_FOR_THE_DATE = {
-    "daemon/event_log.py": "lines of the log",
+    "daemon/_events/event_log.py": "lines of the log",
     "backends/kernel/xfrm/security_associations.py": "when an SA was made, for those who look at it",
-    "cli/authority_commands.py": "which identities count",
+    "cli/_authority/authority_commands.py": "which identities count",
     "cli/demo/mesh_authority.py": "from when to when the demo's identities are valid",
-    "cli/times.py": "when something was, for those who look at it",
-    "cli/join.py": "whether the identity in a token is valid",
+    "cli/_common/times.py": "when something was, for those who look at it",
+    "cli/_enrolment/join.py": "whether the identity in a token is valid",
     "daemon/doctor/examine.py": "whether identities and certificates are valid, and whose clock is wrong",
     "cli/host_setup/survey.py": "whether charon started before its settings were written",
-    "cli/issuing.py": "from when to when an identity is valid",
-    "cli/enrolment_keys.py": "until when an enrolment key is valid",
-    "cli/enrol.py": "whether an enrolment key is valid",
+    "cli/_authority/issuing.py": "from when to when an identity is valid",
+    "cli/_authority/enrolment_keys.py": "until when an enrolment key is valid",
+    "cli/_enrolment/enrol.py": "whether an enrolment key is valid",
     "cli/_setup/authority.py": "from when to when an identity is valid",
     "cli/_setup/invitation.py": "until when an enrolment key is valid",
     "cli/_setup/gateway.py": "whether an enrolment key is valid",
     "cli/_setup/revocation.py": "which identities a revocation covers",
-    "cli/enrolled.py": "whether identities are valid",
+    "cli/_authority/enrolled.py": "whether identities are valid",
     "backends/kernel/xfrm/data_paths.py": "an SA's time of creation, which the kernel keeps as a date",
-    "daemon/radius.py": "a RADIUS session's age, which must survive a move to another host",
-    "backends/radius/sender.py": "Acct-Delay-Time of requests, which survive a restart",
-    "cli/checking.py": "whether an identity is valid",
-    "daemon/reload.py": "whether identities are valid",
+    "daemon/_features/radius/accounting.py": "a RADIUS session's age, which must survive a move",
+    "daemon/_features/radius/sender.py": "Acct-Delay-Time of requests, which survive a restart",
+    "cli/_inspect/checking.py": "whether an identity is valid",
+    "daemon/_settings/reload.py": "whether identities are valid",
     "daemon/main.py": "whether identities are valid",
-    "daemon/process_metrics.py": "when the process began, for those who look at it",
+    "daemon/_metrics/process_metrics.py": "when the process began, for those who look at it",
 }
 DATES = {"time.time", "time.time_ns", "datetime.now", "datetime.utcnow", "date.today"}
 STEPS = {

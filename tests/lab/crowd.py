@@ -17,7 +17,7 @@ from examples.demo.client import Client
 from examples.demo.client_states import invent_client
 from msgspec.structs import replace
 
-from gossipsa.daemon.admin_client import ask_daemon
+from gossipsa.daemon._admin.admin_client import ask_daemon
 from gossipsa.daemon.config import admin_socket_of
 from gossipsa.identifiers import IKE_SPI_BYTES, ClientId, Endpoint
 from gossipsa.ikev2.header import NON_ESP_MARKER

@@ -18,7 +18,7 @@ from collections.abc import Mapping, Sequence
 from pathlib import Path
 
 _DAEMON = (
-    "gossipsa.cli.running",
+    "gossipsa.cli._system.running",
     "gossipsa.daemon.main",
     "gossipsa.backends.kernel.xfrm.kernel",
     "gossipsa.backends.kernel.xfrm.preload",

@@ -19,7 +19,7 @@ from collections.abc import Sequence
 from pathlib import Path
 from typing import Any
 
-from gossipsa.daemon.admin_client import ask_daemon
+from gossipsa.daemon._admin.admin_client import ask_daemon
 from gossipsa.daemon.config import admin_socket_of
 from gossipsa.errors import GossipsaError
 from tests.lab import topology

@@ -13,10 +13,10 @@ import msgspec
 import pytest
 from msgspec import Meta
 
-from gossipsa.daemon.event_levels import ERRORS, WARNINGS
+from gossipsa.daemon._events.event_levels import ERRORS, WARNINGS
+from gossipsa.daemon._metrics.metric_texts import TEXTS
+from gossipsa.daemon._metrics.metrics import PREFIX, metric_families
 from gossipsa.daemon.health.conditions import Condition, Severity
-from gossipsa.daemon.metric_texts import TEXTS
-from gossipsa.daemon.metrics import PREFIX, metric_families
 from gossipsa.status import GatewayStatus, IdentityStatus
 
 MONITORING = Path(__file__).parents[2] / "examples" / "monitoring"

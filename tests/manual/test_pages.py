@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 
 from gossipsa.backends.strongswan.configuration_file import read_settings
-from gossipsa.cli.new_configuration import CHARON_SETTINGS
+from gossipsa.cli.host_setup._new_configuration import CHARON_SETTINGS
 from gossipsa.daemon.config import load_configuration
 from tests.lab.acceptance.drill import DEPLOYMENTS
 from tests.manual.test_operator_pages import FLEET_PAGE

@@ -10,7 +10,7 @@ from collections.abc import Iterator
 import pytest
 
 from gossipsa.cli.commands import build_parser
-from gossipsa.daemon.event_catalogue import EVENTS, GROUPS
+from gossipsa.daemon._events.event_catalogue import EVENTS, GROUPS
 from tests.product_files import product_files
 from tools.reference.commands_page import subcommands
 from tools.reference.json_outputs import OUTPUTS

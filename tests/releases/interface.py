@@ -173,7 +173,7 @@ def settings() -> Iterator[Item]:
 
 def admin_requests() -> Iterator[Item]:
     """The operations of the admin socket: the strings that its `match` statements compare with."""
-    for node in ast.walk(ast.parse(inspect.getsource(admin))):
+    for node in ast.walk(ast.parse(inspect.getsource(inspect.getmodule(admin.AdminRequests)))):
         if isinstance(node, ast.MatchValue) and isinstance(node.value, ast.Constant):
             yield f"request {node.value.value}", None
     yield from ((f"request {op}", None) for op in getattr(admin, "_QUESTIONS", ()))

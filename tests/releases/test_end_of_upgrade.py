@@ -8,7 +8,13 @@ import msgspec
 import pytest
 
 from gossipsa.cli import main
-from gossipsa.cli.trust_handover import ExpulsionError, KnownMember, KnownMesh, OwnIdentity, hand_over
+from gossipsa.cli._authority.trust_handover import (
+    ExpulsionError,
+    KnownMember,
+    KnownMesh,
+    OwnIdentity,
+    hand_over,
+)
 from gossipsa.key_files import read_trust_list
 from gossipsa.wire.levels import OLDEST_LEVEL
 

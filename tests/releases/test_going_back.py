@@ -10,9 +10,9 @@ from pathlib import Path
 import pytest
 from examples.demo.mesh_files import GatewayFiles, LoopbackAddresses, write_mesh
 
-from gossipsa.daemon.admin_client import ask_daemon
-from gossipsa.daemon.graceful_restart import GracefulRestartError, Successor, listening_process
-from tests.daemon.test_process import Supervisor, running
+from gossipsa.daemon._admin.admin_client import ask_daemon
+from gossipsa.daemon._process.graceful_restart import GracefulRestartError, Successor, listening_process
+from tests.daemon.process.test_process import Supervisor, running
 from tests.releases.earlier_release import FIRST, NoHistoryError
 
 

@@ -12,11 +12,11 @@ from pathlib import Path
 
 import pytest
 
-from gossipsa.backends.radius.session_file import read_state
-from gossipsa.cli.authority_key_file import is_sealed, read_authority_key, write_authority_key
-from gossipsa.cli.enrolment_keys import recorded_grants
-from gossipsa.cli.issued_identities import issued_under
-from gossipsa.daemon.state_files import (
+from gossipsa.cli._authority.authority_key_file import is_sealed, read_authority_key, write_authority_key
+from gossipsa.cli._authority.enrolment_keys import recorded_grants
+from gossipsa.cli._authority.issued_identities import issued_under
+from gossipsa.daemon._features.radius.session_file import read_state
+from gossipsa.daemon._state.state_files import (
     FORMAT_FILE,
     is_drained,
     newest_identity,

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from gossipsa.daemon.event_catalogue import GROUPS, EventKind
+from gossipsa.daemon._events.event_catalogue import GROUPS, EventKind
 from tools.reference.markdown import anchored, link_to, prose, table
 
 _INTRODUCTION = """

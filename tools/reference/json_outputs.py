@@ -10,12 +10,12 @@ from typing import Any, NamedTuple
 
 import msgspec
 
-from gossipsa.cli.checking import Checked
-from gossipsa.cli.draining import Progress
-from gossipsa.cli.found_client import FoundClient
-from gossipsa.cli.real_rehearsal import RealRehearsal
-from gossipsa.cli.status import StatusReport
-from gossipsa.cli.trust_handover import Handover
+from gossipsa.cli._authority.trust_handover import Handover
+from gossipsa.cli._inspect.checking import Checked
+from gossipsa.cli._inspect.found_client import FoundClient
+from gossipsa.cli._inspect.status import StatusReport
+from gossipsa.cli._operate.draining import Progress
+from gossipsa.cli._operate.real_rehearsal import RealRehearsal
 from gossipsa.client.report import ClientReport
 from gossipsa.daemon.doctor.mesh_diagnosis import Diagnosis
 from gossipsa.status import AddressStatus, ClientStatus, Happening, Rehearsal, Verification

@@ -12,17 +12,17 @@ from typing import Any
 import msgspec
 
 from gossipsa import client_events, examination, status
-from gossipsa.cli.found_client import FoundClient, PastEvent
+from gossipsa.cli._inspect.found_client import FoundClient, PastEvent
 from gossipsa.client.report import ConnectionReport
 from gossipsa.core.model.ineligible_reasons import IneligibleReason
-from gossipsa.daemon._drain_progress import StopProgress
-from gossipsa.daemon.admin import REQUEST_BYTES_MAX, Request
-from gossipsa.daemon.admin_operations import OPERATIONS, Operation
-from gossipsa.daemon.event_log import EventLine
-from gossipsa.daemon.gateway_answers import Events, Found, TakeoversAnswer
+from gossipsa.daemon._admin.admin import REQUEST_BYTES_MAX, Request
+from gossipsa.daemon._admin.admin_operations import OPERATIONS, Operation
+from gossipsa.daemon._admin.gateway_answers import Events, Found, TakeoversAnswer
+from gossipsa.daemon._admin.mesh_questions import MeshAnswer
+from gossipsa.daemon._events.event_log import EventLine
+from gossipsa.daemon._features.stops.drain_progress import StopProgress
 from gossipsa.daemon.health.conditions import Condition, Reason
 from gossipsa.daemon.health.summary import Health
-from gossipsa.daemon.mesh_questions import MeshAnswer
 from gossipsa.status import AddressStatus
 from tools.reference import json_outputs
 from tools.reference.docstrings import UndocumentedError, class_text, field_text

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
 
-from gossipsa.daemon import metrics, process_metrics
-from gossipsa.daemon.metric_texts import COUNTERS, GAUGES, RENAMED
-from gossipsa.daemon.metrics import Family, metric_families
+from gossipsa.daemon._metrics import metrics, process_metrics
+from gossipsa.daemon._metrics.metric_texts import COUNTERS, GAUGES, RENAMED
+from gossipsa.daemon._metrics.metrics import Family, metric_families
 from gossipsa.status import GatewayStatus, IdentityStatus
 from tools.reference.markdown import anchored, prose, table
 

@@ -9,8 +9,8 @@ from pathlib import Path
 
 from gossipsa.client.settings import CLIENT_FILE, ClientSettings
 from gossipsa.core.swim.settings import PROFILES, SwimSettings
+from gossipsa.daemon._settings.config_keys import KEYS, Source, fields_as_keys
 from gossipsa.daemon.config import load_configuration
-from gossipsa.daemon.config_keys import KEYS, Source, fields_as_keys
 from gossipsa.setting_checks import as_typed, key_of_field
 from tools.reference.docstrings import field_text
 from tools.reference.markdown import anchored, link_to, prose, table

@@ -11,11 +11,15 @@ import os
 import time
 from pathlib import Path
 
+from gossipsa.cli._authority.authority_key_file import (
+    authority_key_text,
+    read_authority_key,
+    take_authority_key,
+)
+from gossipsa.cli._authority.passphrases import open_key
+from gossipsa.cli._enrolment.enrol import gateway_keys
+from gossipsa.cli._enrolment.init import Labels
 from gossipsa.cli._setup.terminal import say, secret_text
-from gossipsa.cli.authority_key_file import authority_key_text, read_authority_key, take_authority_key
-from gossipsa.cli.enrol import gateway_keys
-from gossipsa.cli.init import Labels
-from gossipsa.cli.passphrases import open_key
 from gossipsa.daemon.config import Configuration
 from gossipsa.errors import ConfigurationError
 from gossipsa.key_files import STANDARD_INPUT, write_private_file

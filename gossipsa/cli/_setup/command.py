@@ -5,11 +5,11 @@ from __future__ import annotations
 import argparse
 from pathlib import Path
 
+from gossipsa.cli._enrolment.init import add_setup_options
 from gossipsa.cli._setup.authority import signing_key
 from gossipsa.cli._setup.gateway import GatewaySetup
 from gossipsa.cli._setup.invitation import invite
 from gossipsa.cli._setup.revocation import change_trust
-from gossipsa.cli.init import add_setup_options
 from gossipsa.daemon.config import load_configuration
 from gossipsa.errors import ConfigurationError
 from gossipsa.key_files import STANDARD_INPUT

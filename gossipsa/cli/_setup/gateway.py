@@ -13,6 +13,9 @@ from collections.abc import Iterator
 from dataclasses import replace
 
 from gossipsa.backends import services
+from gossipsa.cli._enrolment.enrol import extends, gateway_keys, key_obstacle, membership
+from gossipsa.cli._enrolment.init import setup_options, wanted_labels
+from gossipsa.cli._enrolment.join import install_identity, wait_for_charon, wait_for_others
 from gossipsa.cli._setup import from_keepalived, strongswan_edits
 from gossipsa.cli._setup.authority import create_mesh, keyring_of, own_key
 from gossipsa.cli._setup.backup import Backup
@@ -29,17 +32,14 @@ from gossipsa.cli._setup.proposal import propose
 from gossipsa.cli._setup.secret import SetupSecret, decode_secret
 from gossipsa.cli._setup.terminal import agrees, may_apply, say, secret_text
 from gossipsa.cli._setup.verification import verify_mesh
-from gossipsa.cli.enrol import extends, gateway_keys, key_obstacle, membership
 from gossipsa.cli.host_setup.options import SetupOptions
 from gossipsa.cli.host_setup.plan import Plan, can_write
 from gossipsa.cli.host_setup.planner import make_plan
 from gossipsa.cli.host_setup.pool_plan import ha_pools
 from gossipsa.cli.host_setup.restart import restart_cost, why_restart
 from gossipsa.cli.host_setup.survey import HostSurvey, survey_host
-from gossipsa.cli.init import setup_options, wanted_labels
-from gossipsa.cli.join import install_identity, wait_for_charon, wait_for_others
+from gossipsa.daemon._state.state_files import read_gateways
 from gossipsa.daemon.config import Configuration, load_configuration
-from gossipsa.daemon.state_files import read_gateways
 from gossipsa.errors import ConfigurationError, GossipsaError
 from gossipsa.key_files import take_text
 from gossipsa.wire.enrolment import Invitation

@@ -9,8 +9,8 @@ from pathlib import Path
 
 import msgspec
 
-from gossipsa.cli.asking import ask, ask_summary
-from gossipsa.daemon.admin_client import DaemonUnreachableError
+from gossipsa.cli._common.asking import ask, ask_summary
+from gossipsa.daemon._admin.admin_client import DaemonUnreachableError
 from gossipsa.examination import Check, Examination
 from gossipsa.status import GatewayStatus, MemberStatus
 

@@ -14,17 +14,17 @@ from ipaddress import ip_address, ip_network
 
 import trio
 
-from gossipsa.backends.arrivals.links import connected_networks
 from gossipsa.backends.strongswan.charon_configuration import Source, split_list
-from gossipsa.backends.track.hosts import check_ping
-from gossipsa.backends.verify.pools import drill_pools
-from gossipsa.backends.verify.settings import TARGETS_MAX, is_host_address
 from gossipsa.cli._setup import from_keepalived
 from gossipsa.cli._setup.secret import Setting, SetupSecret
 from gossipsa.cli._setup.strongswan_edits import ATTR
 from gossipsa.cli.host_setup.options import SetupOptions
 from gossipsa.cli.host_setup.survey import HostSurvey
 from gossipsa.config_table import read_toml
+from gossipsa.daemon._features.arrivals.links import connected_networks
+from gossipsa.daemon._features.tracking.hosts import check_ping
+from gossipsa.daemon._features.verify.pools import drill_pools
+from gossipsa.daemon._features.verify.settings import TARGETS_MAX, is_host_address
 from gossipsa.identifiers import IpAddress, IpNetwork
 
 _PING_S = 1.0

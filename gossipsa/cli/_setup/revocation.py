@@ -10,13 +10,13 @@ import argparse
 import base64
 import time
 
+from gossipsa.cli._common.asking import ask
+from gossipsa.cli._enrolment.init import Labels
 from gossipsa.cli._setup.authority import key_file, keyring_of, own_key, recovery_key, sign, signing_key
 from gossipsa.cli._setup.mesh import comes_true, status_of
 from gossipsa.cli._setup.terminal import may_apply, say
-from gossipsa.cli.asking import ask
-from gossipsa.cli.init import Labels
+from gossipsa.daemon._state.state_files import read_gateways, read_renewed
 from gossipsa.daemon.config import Configuration, load_configuration
-from gossipsa.daemon.state_files import read_gateways, read_renewed
 from gossipsa.errors import ConfigurationError, GossipsaError
 from gossipsa.key_files import identity_text, remove_file
 from gossipsa.wire.authority import retire, revoke

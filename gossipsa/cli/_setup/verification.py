@@ -4,12 +4,12 @@ from __future__ import annotations
 
 import msgspec
 
+from gossipsa.cli._common.asking import admin_socket
+from gossipsa.cli._operate.verify import render, summary
 from gossipsa.cli._setup.mesh import comes_true, examine_mesh, status_of
 from gossipsa.cli._setup.terminal import say
-from gossipsa.cli.asking import admin_socket
-from gossipsa.cli.verify import render, summary
 from gossipsa.core.swim.settings import LAN
-from gossipsa.daemon.admin_client import ask_daemon
+from gossipsa.daemon._admin.admin_client import ask_daemon
 from gossipsa.daemon.config import Configuration
 from gossipsa.daemon.doctor.comparison import compare
 from gossipsa.errors import GossipsaError

@@ -29,7 +29,7 @@ from gossipsa.cli.demo.interruption import run_interruptibly
 from gossipsa.cli.demo.mesh_files import GatewayFiles, LoopbackAddresses, write_new_mesh
 from gossipsa.cli.demo.own_network import OwnNetwork
 from gossipsa.cli.demo.traffic import ClientSockets, exchange_packets
-from gossipsa.daemon.admin_client import DaemonUnreachableError, ask_daemon
+from gossipsa.daemon._admin.admin_client import DaemonUnreachableError, ask_daemon
 from gossipsa.errors import GossipsaError
 from gossipsa.identifiers import Endpoint
 

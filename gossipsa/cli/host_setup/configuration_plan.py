@@ -15,7 +15,8 @@ from typing import Any
 
 from gossipsa.backends.strongswan.pool_listing import HA_POOLS
 from gossipsa.backends.strongswan.settings import HA_PORT, CharonSettings
-from gossipsa.cli.asking import CONFIG_FILE
+from gossipsa.cli._common.asking import CONFIG_FILE
+from gossipsa.cli.host_setup._new_configuration import configuration_text
 from gossipsa.cli.host_setup.charon_plan import HA
 from gossipsa.cli.host_setup.options import SetupOptions
 from gossipsa.cli.host_setup.plan import Change, FilePlan, Plan, read_if_present
@@ -23,10 +24,9 @@ from gossipsa.cli.host_setup.pool_plan import ha_pools
 from gossipsa.cli.host_setup.survey import HostSurvey, configured_vici
 from gossipsa.cli.host_setup.toml_edit import TomlValue, set_key, toml_text
 from gossipsa.cli.host_setup.track_plan import routed_links
-from gossipsa.cli.new_configuration import configuration_text
 from gossipsa.config_table import read_toml
+from gossipsa.daemon._settings.config_keys import fields_as_keys
 from gossipsa.daemon.config import IKE_NAT_PORT, IKE_PORT, MESH_PORT, Configuration, load_configuration
-from gossipsa.daemon.config_keys import fields_as_keys
 from gossipsa.errors import ConfigurationError
 from gossipsa.identifiers import Endpoint, IpAddress
 

@@ -9,12 +9,13 @@ from datetime import UTC, datetime
 import trio
 from msgspec.structs import replace
 
-from gossipsa.backends.conntrack.sysctls import read_sysctl
 from gossipsa.backends.ha_guard.protection import inspect_protection
 from gossipsa.backends.strongswan.configuration_file import is_enabled
 from gossipsa.backends.strongswan.errors import CharonRefusedError, CharonUnavailableError
 from gossipsa.backends.strongswan.suitability import integrity_name
-from gossipsa.daemon._initiation.checks import check_initiation
+from gossipsa.daemon._features.connections.flow_keeper import replicates_connections
+from gossipsa.daemon._features.connections.sysctls import read_sysctl
+from gossipsa.daemon._features.initiation.checks import check_initiation
 from gossipsa.daemon.config import Configuration
 from gossipsa.daemon.doctor._forecast_check import check_forecast
 from gossipsa.daemon.doctor._stop_checks import check_stop_hooks
@@ -33,7 +34,6 @@ from gossipsa.daemon.doctor.remedies import RUN_INIT
 from gossipsa.daemon.doctor.route_checks import INSTALL_ROUTES, check_site_routes
 from gossipsa.daemon.doctor.seed_checks import check_seed_names
 from gossipsa.daemon.doctor.swanctl_checks import check_configured_children
-from gossipsa.daemon.flow_keeper import replicates_connections
 from gossipsa.errors import ConfigurationError, KernelError, PeerError
 from gossipsa.examination import (
     OF_GATEWAY,

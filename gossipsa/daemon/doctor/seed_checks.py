@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import trio
 
+from gossipsa.daemon._transport.seed_lookup import Resolve, SeedLookupError, look_up_seed, system_resolver
 from gossipsa.daemon.config import Configuration
-from gossipsa.daemon.seed_lookup import Resolve, SeedLookupError, look_up_seed, system_resolver
 from gossipsa.examination import Check, Outcome, named, not_checked, warning
 from gossipsa.seeds import SeedName
 

@@ -8,6 +8,8 @@ from enum import StrEnum
 import msgspec
 from msgspec.structs import replace
 
+from gossipsa.daemon._features.radius.health import radius_reasons
+from gossipsa.daemon._features.verify.health import drill_reasons
 from gossipsa.daemon.health.client_reasons import (
     count_protected,
     protection_reasons,
@@ -16,7 +18,6 @@ from gossipsa.daemon.health.client_reasons import (
     unserved_reasons,
 )
 from gossipsa.daemon.health.conditions import Condition, Reason, Severity, reason
-from gossipsa.daemon.health.drill_reasons import drill_reasons
 from gossipsa.daemon.health.gateway_reasons import (
     UP_STATES,
     mesh_reasons,
@@ -25,7 +26,6 @@ from gossipsa.daemon.health.gateway_reasons import (
     peers,
     published_reasons,
 )
-from gossipsa.daemon.health.radius_reasons import radius_reasons
 from gossipsa.examination import Check, Finding
 from gossipsa.plain_text import form_for, plural
 from gossipsa.status import GatewayStatus, Unserved

@@ -22,9 +22,9 @@ from gossipsa.backends.kernel.xfrm.kernel import XfrmSettings, open_xfrm_kernel
 from gossipsa.core.model.effects import LeaveAddress, TakeAddress
 from gossipsa.core.model.inputs import AddressesThere, AddressFailed, AddressLeft, AddressTaken
 from gossipsa.core.model.settings import AddressSettings
-from gossipsa.daemon import address_holder
-from gossipsa.daemon._upkeep import Upkeep
-from gossipsa.daemon.address_holder import AddressHolder
+from gossipsa.daemon._addresses import address_holder
+from gossipsa.daemon._addresses.address_holder import AddressHolder
+from gossipsa.daemon._clients.upkeep import Upkeep
 from gossipsa.errors import KernelError
 from gossipsa.identifiers import BootId, Epoch
 

@@ -19,8 +19,8 @@ from gossipsa.backends.kernel.backend import (
     SetPacketLimit,
 )
 from gossipsa.backends.kernel.memory_sad import Operation
-from gossipsa.daemon.counters import CounterReader
-from gossipsa.daemon.counts import Count, Counts
+from gossipsa.daemon._clients.counters import CounterReader
+from gossipsa.daemon._metrics.counts import Count, Counts
 from gossipsa.errors import KernelError
 from gossipsa.ipsec.security_association import ClientState
 from tests.backends.reconciler.bench import Bench

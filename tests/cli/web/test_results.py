@@ -8,8 +8,8 @@ from gossipsa.cli.web._client_total import ClientTotal
 from gossipsa.cli.web._moves import Moves
 from gossipsa.cli.web._routine import _NOTABLE, is_routine
 from gossipsa.cli.web.outlook import look_out
-from gossipsa.daemon._event_details import detail_in_words
-from gossipsa.daemon.event_catalogue import EVENTS
+from gossipsa.daemon._events.event_catalogue import EVENTS
+from gossipsa.daemon._events.event_details import detail_in_words
 from gossipsa.status import Happening, Unserved
 from tests.cli.web.told_mesh import ToldMesh
 

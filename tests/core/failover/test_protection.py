@@ -12,7 +12,7 @@ from gossipsa.backends.strongswan.suitability import plugin_obstacle
 from gossipsa.core.failover.redirect import with_endpoints
 from gossipsa.core.model import inputs
 from gossipsa.core.model.effects import CheckClients
-from gossipsa.daemon.metrics import metric_families, render_text
+from gossipsa.daemon._metrics.metrics import metric_families, render_text
 from gossipsa.identifiers import ClientId, Endpoint, GatewayName
 from gossipsa.ikev2.nat_detection import NatCondition
 from tests.bench.state.linked_cores import LinkedCores

@@ -17,9 +17,9 @@ from gossipsa.core.inspection import Inspection
 from gossipsa.core.model._ikev1 import Ikev1Peer
 from gossipsa.core.model.inputs import IkeDaemonStarted, IkeDaemonStopped
 from gossipsa.daemon import service
-from gossipsa.daemon._health_watch import HealthWatch
+from gossipsa.daemon._state.state_files import read_gateways
+from gossipsa.daemon.health._watch import HealthWatch
 from gossipsa.daemon.health.summary import assess
-from gossipsa.daemon.state_files import read_gateways
 from gossipsa.identifiers import Endpoint
 from gossipsa.ipsec.security_association import IkeSpis
 from gossipsa.key_files import trust_list_text

@@ -12,7 +12,7 @@ from pathlib import Path
 from typing import Any, NamedTuple
 
 from gossipsa.backends.kernel.xfrm import data_paths
-from gossipsa.daemon.admin_client import ask_daemon
+from gossipsa.daemon._admin.admin_client import ask_daemon
 from gossipsa.daemon.config import admin_socket_of
 from tests.lab import topology
 from tests.lab.laboratory import Laboratory

@@ -4,7 +4,7 @@ import time
 from pathlib import Path
 from typing import Any
 
-from gossipsa.daemon.admin_client import ask_daemon
+from gossipsa.daemon._admin.admin_client import ask_daemon
 from gossipsa.daemon.config import admin_socket_of
 from tests.lab import topology
 from tests.lab.client_kind import ClientKind

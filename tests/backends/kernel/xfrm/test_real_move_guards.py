@@ -13,8 +13,8 @@ from gossipsa.backends.kernel.xfrm.guard_tables import DEVICE
 from gossipsa.backends.kernel.xfrm.kernel import XfrmKernel, XfrmSettings, open_xfrm_kernel
 from gossipsa.core.model.effects import NoteClientNetworks
 from gossipsa.core.model.settings import AddressSettings
-from gossipsa.daemon._move_guards import MoveGuards
-from gossipsa.daemon._upkeep import Upkeep
+from gossipsa.daemon._clients.upkeep import Upkeep
+from gossipsa.daemon._features.guards.move_guards import MoveGuards
 from gossipsa.identifiers import BootId, ClientId, GatewayInstance, GatewayName, IpAddress
 from gossipsa.ipsec.security_association import ClientState
 from tests.backends.guards.test_absent_clients import ONE, client_state

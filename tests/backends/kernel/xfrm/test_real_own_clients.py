@@ -11,8 +11,8 @@ from gossipsa.backends.kernel.backend import SetNumbers
 from gossipsa.backends.kernel.direct_install import DirectInstall
 from gossipsa.core.model.effects import AdoptClients, Report
 from gossipsa.core.model.inputs import IkeDaemonStarted
-from gossipsa.daemon.counters import CounterReader
-from gossipsa.daemon.counts import Counts
+from gossipsa.daemon._clients.counters import CounterReader
+from gossipsa.daemon._metrics.counts import Counts
 from tests.backends.kernel.rigs import XfrmRig, find, run
 from tests.backends.reconciler.bench import make_host
 from tests.daemon.recorders import make_client

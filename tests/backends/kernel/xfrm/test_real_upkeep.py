@@ -21,8 +21,8 @@ from gossipsa.backends.kernel.xfrm.netlink import NETLINK_XFRM
 from gossipsa.backends.kernel.xfrm.policies import decode_policy_record, encode_delete
 from gossipsa.backends.kernel.xfrm.routing_messages import encode_request
 from gossipsa.backends.kernel.xfrm.uapi import XfrmMessageType
-from gossipsa.daemon import _upkeep
-from gossipsa.daemon._upkeep import Upkeep
+from gossipsa.daemon._clients import upkeep as _upkeep
+from gossipsa.daemon._clients.upkeep import Upkeep
 from tests.backends.guards.test_absent_clients import client_state
 from tests.backends.kernel.rigs import XfrmRig, run
 from tests.backends.kernel.samples import CLIENT, CLIENT6, GATEWAY, INNER, gcm_sa, selector

@@ -1,0 +1,1 @@
+"""The commands that issue and distribute mesh identities and trust lists."""

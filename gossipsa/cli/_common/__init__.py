@@ -1,0 +1,1 @@
+"""What the commands share: requests to the daemon, and formatting."""

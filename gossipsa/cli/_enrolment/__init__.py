@@ -1,0 +1,1 @@
+"""The commands that configure a gateway and enrol it step by step."""

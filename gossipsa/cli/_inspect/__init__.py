@@ -1,0 +1,1 @@
+"""The commands that report and change nothing."""

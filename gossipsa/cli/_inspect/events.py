@@ -1,0 +1,98 @@
+"""`gossipsa events`: the events of all gateways, merged by time."""
+
+from __future__ import annotations
+
+import argparse
+import sys
+import time
+from collections.abc import Iterable, Iterator
+from functools import partial
+
+import msgspec
+
+from gossipsa.cli._common.asking import add_config, ask
+from gossipsa.cli._common.times import local_time
+from gossipsa.cli._inspect.event_stream import EventStream
+from gossipsa.daemon._events.event_details import detail_in_words
+from gossipsa.plain_text import plain, plain_json
+from gossipsa.status import Happening
+
+POLL_S = 1.0
+_SHOWN = 50
+
+
+def add_events(parser: argparse.ArgumentParser) -> None:
+    add_config(parser)
+    parser.add_argument(
+        "--json", action="store_true", help="print one JSON object per line; see docs/reference/json.md"
+    )
+    parser.add_argument("--follow", "-f", action="store_true", help="keep printing new events until Ctrl-C")
+    parser.add_argument("--here", action="store_true", help="show only this gateway's events")
+    parser.add_argument(
+        "--last",
+        type=int,
+        default=_SHOWN,
+        metavar="N",
+        help=f"start with the last N events (default: {_SHOWN})",
+    )
+    parser.add_argument(
+        "--takeover",
+        metavar="ID",
+        help="show only the events of one takeover; ID is the value after `takeover=` in the output",
+    )
+    parser.set_defaults(command=_events)
+
+
+def _events(options: argparse.Namespace) -> None:
+    stream = EventStream(partial(ask, options.config, "events", **({"alone": True} if options.here else {})))
+    shown, answers = stream.more()
+    gaps = tuple(answers.gaps())
+    _print_gaps(gaps)
+    wanted = _wanted(shown, options.takeover)
+    _print(wanted[-options.last :] if options.last > 0 else [], options)
+    if not (wanted or options.follow or options.json):
+        of = "" if options.takeover is None else f" of takeover '{plain(options.takeover)}'"
+        print(f"No recent events{of}.", file=sys.stderr)
+    while options.follow:
+        sys.stdout.flush()
+        time.sleep(POLL_S)
+        shown, answers = stream.more()
+        before, gaps = gaps, tuple(answers.gaps())
+        _print_gaps(line for line in gaps if line not in before)
+        _print(_wanted(shown, options.takeover), options)
+
+
+def _wanted(events: Iterable[tuple[float, Happening]], takeover: str | None) -> list[tuple[float, Happening]]:
+    return [(unix_s, event) for unix_s, event in events if takeover in (None, event.takeover)]
+
+
+def _print_gaps(lines: Iterable[str]) -> None:
+    for line in lines:
+        print(line, file=sys.stderr)
+
+
+def _print(events: Iterable[tuple[float, Happening]], options: argparse.Namespace) -> None:
+    for unix_s, event in events:
+        print(_as_json(unix_s, event) if options.json else plain(" ".join(_as_text(unix_s, event))))
+
+
+def _as_json(unix_s: float, event: Happening) -> str:
+    fields = msgspec.structs.asdict(event)
+    del fields["ago_s"]
+    return plain_json(msgspec.json.encode({"time": round(unix_s, 3), **fields}).decode())
+
+
+def _as_text(unix_s: float, event: Happening) -> Iterator[str]:
+    """The words of an event's line. Time, gateway and event name have fixed positions, for `awk`."""
+    yield f"{local_time(unix_s)}.{int(unix_s % 1 * 1000):03}"
+    yield f"{event.own}: {event.event}"
+    if event.gateway:
+        yield f"gateway={event.gateway}"
+    if event.client:
+        yield f"client={event.identity or event.client[:12]}"
+    if event.count != 1:
+        yield f"count={event.count}"
+    if event.takeover:
+        yield f"takeover={event.takeover}"
+    if event.detail:
+        yield f"({detail_in_words(event.event, event.detail)})"

@@ -1,0 +1,82 @@
+"""`gossipsa explain`: one client's owner, standbys and history."""
+
+from __future__ import annotations
+
+import argparse
+import sys
+from collections.abc import Iterator
+from pathlib import Path
+
+import msgspec
+
+from gossipsa.cli._common.asking import add_config, add_json, ask, print_json
+from gossipsa.cli._common.mesh_answers import MeshAnswers
+from gossipsa.cli._common.text_table import table, warning
+from gossipsa.cli._common.times import local_time
+from gossipsa.cli._inspect.client_account import headline, particulars, prospects
+from gossipsa.cli._inspect.client_connections import describe_connections
+from gossipsa.cli._inspect.event_phrases import phrase
+from gossipsa.cli._inspect.found_client import FoundClient, put_together
+from gossipsa.errors import GossipsaError
+from gossipsa.plain_text import plain, plural
+
+
+class ClientUnknownError(GossipsaError):
+    """None of the queried gateways knows the client."""
+
+
+def add_explain(parser: argparse.ArgumentParser) -> None:
+    add_config(parser)
+    add_json(parser)
+    parser.add_argument(
+        "client",
+        metavar="NAME-OR-ADDRESS",
+        help="the client's IKE identity (or its part before an `@` or a dot), virtual IP, remote address, "
+        "client ID or SPI",
+    )
+    parser.set_defaults(command=_explain)
+
+
+def find(config: Path, text: str) -> tuple[tuple[FoundClient, ...], MeshAnswers]:
+    """The clients that match a name or address, and the gateways' raw answers."""
+    answers = msgspec.convert(ask(config, "explain", about=text), MeshAnswers)
+    return put_together(answers), answers
+
+
+def _explain(options: argparse.Namespace) -> None:
+    found, answers = find(options.config, options.client)
+    if options.json:
+        print_json(
+            {"clients": found, "silent": answers.silent, "older": answers.older, "asked": [*answers.answers]}
+        )
+    else:
+        for index, client in enumerate(found):
+            if index:
+                print()
+            for line in _describe(client):
+                print(line)
+        for line in answers.gaps():
+            print(line, file=sys.stderr)
+    if not found:
+        raise ClientUnknownError(
+            f"no current or recent client matches '{plain(options.client)}' "
+            f"({plural(len(answers.answers), 'gateway')} answered). To search for a part of a name, run "
+            "`gossipsa clients TEXT` on each gateway"
+        )
+
+
+def _describe(client: FoundClient) -> Iterator[str]:
+    yield plain(headline(client))
+    yield from (f"  {label + ':':<15} {plain(text)}" for label, text in particulars(client))
+    for index, remark in enumerate(prospects(client)):
+        if not index:
+            yield ""
+        yield warning(plain(remark.text)) if remark.is_warning else plain(remark.text)
+    yield from describe_connections(client)
+    if client.history:
+        yield ""
+        rows = [
+            (local_time(event.time), event.own, phrase(event.event, event.gateway), event.detail)
+            for event in client.history
+        ]
+        yield from table(("TIME", "GATEWAY", "EVENT", "DETAIL"), rows)

@@ -1,0 +1,92 @@
+"""`gossipsa rehearse`: predicts what would happen to a gateway's clients if it failed now."""
+
+from __future__ import annotations
+
+import argparse
+
+import msgspec
+
+from gossipsa.cli._common.asking import add_config, add_json, ask, print_json
+from gossipsa.cli._common.text_table import print_table, warning
+from gossipsa.cli._operate.verify import render
+from gossipsa.core.model.ineligible_reasons import IneligibleReason
+from gossipsa.plain_text import plain, plural
+from gossipsa.status import Rehearsal
+
+_NO_COPY = "no-copy"
+
+
+def add_rehearse(parser: argparse.ArgumentParser) -> None:
+    add_config(parser)
+    add_json(parser)
+    parser.add_argument(
+        "gateway",
+        nargs="?",
+        metavar="GATEWAY",
+        help="the gateway whose failure is predicted (default: this gateway)",
+    )
+    parser.add_argument(
+        "--for-real",
+        metavar="CLIENT",
+        help="really move one client of this gateway to its standby and back; CLIENT is a name or address, "
+        "as for `explain`",
+    )
+    parser.set_defaults(command=_rehearse)
+
+
+def _rehearse(options: argparse.Namespace) -> None:
+    if options.for_real is not None:
+        from gossipsa.cli._operate.real_rehearsal import there_and_back  # noqa: PLC0415
+
+        result = there_and_back(options.config, options.for_real, quiet=options.json)
+        if options.json:
+            print_json(result)
+        return
+    about = {"about": options.gateway} if options.gateway else {}
+    answer = ask(options.config, "rehearse", **about)
+    if options.json:
+        print_json(answer)
+        return
+    rehearsal = msgspec.convert(answer, Rehearsal)
+    name = plain(rehearsal.gateway)
+    if rehearsal.obstacle:
+        print(warning(f"no client of {name} can fail over: {plain(rehearsal.obstacle)}"))
+        if rehearsal.by != rehearsal.gateway:
+            return
+    if rehearsal.by != rehearsal.gateway and not rehearsal.clients:
+        print(warning(f"{name} does not answer, and {rehearsal.by} is not a replica for any of its clients"))
+        return
+    moved, left = sum(rehearsal.carried.values()), sum(rehearsal.left.values())
+    if rehearsal.clients:
+        print(
+            f"If {name} failed now, {moved} of its {plural(rehearsal.clients, 'client')} would fail over"
+            + (f" and {left} would have to reconnect." if left else ".")
+        )
+    elif not rehearsal.obstacle:
+        print(f"{name} has no clients, so there is nothing to fail over.")
+    if rehearsal.by != rehearsal.gateway:
+        print(
+            warning(
+                f"{name} does not answer, so only clients that have a replica on {rehearsal.by} are counted"
+            )
+        )
+    if rehearsal.carried:
+        print()
+        by_count = sorted(rehearsal.carried.items(), key=lambda item: (-item[1], item[0]))
+        print_table(("NEW OWNER", "CLIENTS"), by_count, right="CLIENTS")
+    if rehearsal.left:
+        print()
+        rows = [(count, why_left(reason)) for reason, count in rehearsal.left.items()]
+        print_table(("UNPROTECTED", "REASON"), rows, right="UNPROTECTED")
+        print(f"\nRun `gossipsa clients --unprotected` on {name} to list the unprotected clients.")
+    if rehearsal.drills:
+        print("", *render(rehearsal.drills, with_age=True), sep="\n")
+    elif rehearsal.carried:
+        print("\nThis is a prediction. `gossipsa verify` tests the standbys with traffic.")
+
+
+def why_left(reason: str) -> str:
+    """The explanation of a reason in `Rehearsal.left`."""
+    if reason == _NO_COPY:
+        return "no-copy: no live gateway has a usable copy of their state yet"
+    return f"{reason}: clients {IneligibleReason.of(reason).summary}"

@@ -1,0 +1,69 @@
+"""`gossipsa status`: this gateway's health summary, its view of the mesh, and its clients."""
+
+from __future__ import annotations
+
+import argparse
+
+import msgspec
+
+from gossipsa.cli._common.asking import add_config, add_json, ask, print_json
+from gossipsa.cli._inspect.status_view import CLIENTS_SHOWN, render_status
+from gossipsa.daemon.health.summary import Health, assess
+from gossipsa.status import GatewayStatus
+
+
+class StatusReport(GatewayStatus, frozen=True, kw_only=True):
+    """What `gossipsa status --json` prints."""
+
+    health: Health
+    """The health summary of this gateway. The command computes it, also for an older daemon."""
+
+
+def add_status(parser: argparse.ArgumentParser) -> None:
+    """Adds the arguments of the command."""
+    add_config(parser)
+    add_json(parser)
+    parser.add_argument(
+        "--all",
+        action="store_true",
+        help=f"list every client instead of the first {CLIENTS_SHOWN}, and why any is unprotected",
+    )
+    parser.add_argument(
+        "--client",
+        metavar="TEXT",
+        help="list only the clients whose identity, ID, SPIs, connection name or address contains TEXT",
+    )
+    parser.add_argument(
+        "--ready",
+        action="store_true",
+        help="for rolling upgrades: fail unless this gateway runs the installed version, has joined the mesh "
+        "and has its copies",
+    )
+    parser.set_defaults(command=_status)
+
+
+def _status(options: argparse.Namespace) -> None:
+    answer = ask(options.config, "status")
+    health = assess(msgspec.convert(answer, GatewayStatus))
+    if options.client is not None:
+        answer["clients"] = [client for client in answer["clients"] if is_like(client, options.client)]
+    status = msgspec.convert(answer, GatewayStatus)
+    if options.json:
+        print_json({**answer, "health": health})
+    else:
+        all_clients = options.all or options.client is not None
+        for line in render_status(status, all_clients=all_clients, health=health):
+            print(line)
+    if options.ready:
+        # Imported late: it loads most of the daemon.
+        from gossipsa.cli._inspect.readiness import require_ready  # noqa: PLC0415
+
+        require_ready(options.config, status)
+
+
+def is_like(client: dict[str, object], text: str) -> bool:
+    """True if any name or address of a client in the status contains the text, ignoring case."""
+    names = [client.get(key, "") for key in ("identity", "client", "ike_spis", "connection", "remote")]
+    addresses = client["virtual_addresses"]
+    assert isinstance(addresses, list)
+    return any(text.casefold() in str(name).casefold() for name in (*names, *addresses))

@@ -1,0 +1,1 @@
+"""The commands that move clients or test failover."""

@@ -1,0 +1,123 @@
+"""Waits for the result of `gossipsa addresses move`: first for the address, then for its clients."""
+
+from __future__ import annotations
+
+import sys
+import time
+from collections.abc import Callable
+from pathlib import Path
+
+import msgspec
+
+from gossipsa.cli._common.asking import ask, ask_summary
+from gossipsa.cli._common.text_table import warning
+from gossipsa.daemon._admin.admin_client import DaemonRefusedError
+from gossipsa.errors import GossipsaError
+from gossipsa.plain_text import plural
+from gossipsa.status import AddressStatus, GatewayStatus
+
+_POLL_S = 0.2
+_TIMEOUT_S = 10.0
+"""How long to wait without any progress."""
+_TAKING_S = 120.0
+"""How long the new holder may take to add the address, which can involve a cloud's API."""
+
+
+def move(config: Path, before: AddressStatus, to: str) -> None:
+    """Move an address that this gateway holds.
+
+    Raises:
+        GossipsaError: it did not move, or clients were lost whose loss `before` did not predict.
+    """
+    address, clients, kept = before.address, before.clients or 0, before.kept.get(to, 0)
+    ask(config, "address", address=address, action="move", to=to)
+    _wait_until_held(config, address, to)
+
+    def look() -> GatewayStatus | None:
+        answer = ask(config, "members")["answers"].get(to)
+        return None if answer is None else msgspec.convert(answer, GatewayStatus)
+
+    waiting = before.waiting or 0
+    if clients:
+        try:
+            _wait_for_clients(look, address, to, expected=kept - waiting, excused=clients - kept + waiting)
+        except DaemonRefusedError as error:
+            print(warning(f"not checked whether the clients arrived: {error}"), file=sys.stderr)
+    print(f"Moved {address} to {to}.")
+
+
+def take(config: Path, before: AddressStatus, own: str) -> None:
+    """Take an address that has no live holder. Raises GossipsaError if it or its clients do not arrive."""
+    address = before.address
+    risk = (
+        f"if {before.holder or 'another host'} still has {address}, it will have two holders, and clients "
+        "will lose traffic. Make sure that the host is off or has dropped the address"
+    )
+    print(warning(risk), file=sys.stderr)
+    ask(config, "address", address=address, action="take")
+    _wait_until_held(config, address, own)
+    served = _wait_for_clients(lambda: _own_status(config), address, own, expected=0, excused=0)
+    print(f"Moved {address} to {own}, which serves {plural(served, 'client')} there.")
+
+
+def _own_status(config: Path) -> GatewayStatus:
+    return msgspec.convert(ask_summary(config), GatewayStatus)
+
+
+def _address_in(status: GatewayStatus, address: str) -> AddressStatus:
+    return next(
+        (each for each in status.addresses if each.address == address), AddressStatus(address=address)
+    )
+
+
+def _wait_until_held(config: Path, address: str, to: str) -> None:
+    began_s, limit_s = time.monotonic(), _TIMEOUT_S
+    while time.monotonic() - began_s < limit_s:
+        time.sleep(_POLL_S)
+        found = _address_in(_own_status(config), address)
+        if found.holder == to and found.state != "taking":
+            return
+        limit_s = _TAKING_S if found.state == "taking" else _TIMEOUT_S
+    raise GossipsaError(
+        f"{to} did not take over {address} within {limit_s:g} s. See `gossipsa events` for the cause"
+    )
+
+
+def _wait_for_clients(
+    look: Callable[[], GatewayStatus | None], address: str, to: str, *, expected: int, excused: int
+) -> int:
+    """Wait for as long as the new holder makes progress, and return how many clients it serves.
+
+    Args:
+        look: returns the new holder's status; None if it does not answer.
+        expected: how many clients must arrive.
+        excused: how many may stay without service.
+    """
+    failure = f"{to} does not answer, so it is unknown whether the clients of {address} arrived"
+    least: tuple[int, int] | None = None
+    progress_s = time.monotonic()
+    while time.monotonic() - progress_s < _TIMEOUT_S:
+        time.sleep(_POLL_S)
+        if (status := look()) is None:
+            continue
+        found = _address_in(status, address)
+        if found.clients is None:
+            failure = f"{to} did not keep {address}"
+            continue
+        waiting = found.waiting
+        if waiting is None:
+            # An older release counts its takeovers only for the whole gateway.
+            waiting = sum(count for role, count in status.roles.items() if role not in ("owner", "replica"))
+        served = max(0, found.clients - waiting)
+        lost = max(0, expected - served, waiting - excused)
+        # charon may still refuse a client that only the kernel carries.
+        if not lost and not status.kernel_only:
+            return served
+        failure = f"{address} moved to {to}, but " + (
+            f"{plural(lost, 'client has', 'clients have')} no service there"
+            if lost
+            else f"charon has not imported {plural(status.kernel_only, 'client')}"
+        )
+        if least is None or (lost, status.kernel_only) < least:
+            least, progress_s = (lost, status.kernel_only), time.monotonic()
+    raise GossipsaError(f"{failure}. Run `gossipsa status` and `gossipsa events` on {to} for the cause")

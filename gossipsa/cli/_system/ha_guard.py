@@ -1,0 +1,121 @@
+"""`gossipsa ha-guard`: protects the HA link. The units and the package's scripts run most actions."""
+
+from __future__ import annotations
+
+import argparse
+import os
+import signal
+from pathlib import Path
+
+from gossipsa.backends.ha_guard.attachment import attach, detach
+from gossipsa.backends.ha_guard.protection import inspect_protection
+from gossipsa.backends.ha_guard.sockets import make_exclusive
+from gossipsa.backends.kernel.architecture import require_supported
+from gossipsa.backends.strongswan.settings import HA_LOCAL, HA_PORT, HA_REMOTE
+from gossipsa.cli._common.asking import add_config
+from gossipsa.errors import GossipsaError
+
+# The guard delays the boot, so each action imports what it needs.
+# ruff: noqa: PLC0415
+
+
+def add_ha_guard(parser: argparse.ArgumentParser) -> None:
+    """Add the actions of the command."""
+    actions = parser.add_subparsers(title="actions", required=True, metavar="ACTION")
+    added = {}
+    for name, action, text in (
+        ("status", _status, "Check that no other local user can reach the HA link."),
+        ("attach", _attach, f"Reserve UDP port {HA_PORT} for root and charon until the next reboot."),
+        ("detach", _detach, "Remove the guard. Local users can then read keys that charon sends."),
+        ("hold", _hold, "Make the HA socket exclusive (used by gossipsa-hold.service)."),
+        ("keep", _keep, "Keep the HA socket open while the daemon restarts, without systemd."),
+        ("disable-charon", _disable, "Before uninstalling: disable the charon settings that `init` wrote."),
+        ("restore-charon", _restore, "After reinstalling: undo `disable-charon`."),
+    ):
+        added[name] = actions.add_parser(name, help=text, description=text, allow_abbrev=False)
+        added[name].set_defaults(command=action)
+    add_config(added["status"])
+    add_config(added["keep"])
+    added["keep"].add_argument(
+        "directory", type=Path, metavar="DIRECTORY", help="the directory of `gossipsa run --share-ha-socket`"
+    )
+    added["attach"].add_argument(
+        "--user",
+        action="append",
+        default=[],
+        metavar="NAME",
+        help="also allow this user; root and the User= of charon's systemd unit are always allowed",
+    )
+
+
+def _status(options: argparse.Namespace) -> None:
+    from gossipsa.daemon.config import load_configuration
+
+    charon = load_configuration(options.config).charon if os.access(options.config, os.R_OK) else None
+    protection = inspect_protection(charon.ha_local, charon.ha_remote) if charon else inspect_protection()
+    if problems := protection.problems():
+        raise GossipsaError("\ngossipsa: ".join(problems))
+    print(f"the guard is attached, and no other user has a socket on the HA link (UDP port {HA_PORT})")
+
+
+def _attach(options: argparse.Namespace) -> None:
+    from gossipsa.backends.ha_guard.charon_users import trusted_uids
+    from gossipsa.cli._common.advice import advise
+
+    require_supported()
+    uids = sorted(trusted_uids(options.user))
+    attach(HA_PORT, uids)
+    print(f"UDP port {HA_PORT} is reserved for uid {', '.join(map(str, uids))}")
+    for problem in inspect_protection().problems():
+        advise(f"warning: {problem}")
+
+
+def _detach(_: argparse.Namespace) -> None:
+    detach()
+    print(f"UDP port {HA_PORT} is no longer guarded")
+
+
+def _hold(_: argparse.Namespace) -> None:
+    from gossipsa.daemon._process.supervisor import HA_SOCKET_NAME, inherited_sockets
+
+    inherited = inherited_sockets(os.environ, pid=os.getpid()).get(HA_SOCKET_NAME)
+    if inherited is None:
+        raise GossipsaError("no HA socket was passed. Run `systemctl start gossipsa.socket` instead")
+    with inherited:
+        make_exclusive(inherited)
+    print("the HA socket is now exclusive: no other socket can share its port")
+
+
+def _keep(options: argparse.Namespace) -> None:
+    from gossipsa.daemon._process.shared_ha_socket import KEEPER, share_ha_socket
+    from gossipsa.daemon.config import load_configuration
+
+    charon = load_configuration(options.config).charon if os.access(options.config, os.R_OK) else None
+    local, remote = (charon.ha_local, charon.ha_remote) if charon else (HA_LOCAL, HA_REMOTE)
+    endings = {signal.SIGTERM, signal.SIGINT}
+    signal.pthread_sigmask(signal.SIG_BLOCK, endings)
+    with share_ha_socket(options.directory, KEEPER, local=local, remote=remote):
+        print(f"keeping the HA socket {local} open, and offering it in {options.directory}", flush=True)
+        signal.sigwait(endings)
+
+
+def _disable(_: argparse.Namespace) -> None:
+    from gossipsa.backends.ha_guard.removal import disable_charon_settings, require_running_charon_guarded
+
+    if file := disable_charon_settings():
+        print(
+            f"charon's settings for gossipsa were renamed to {file}. charon stops sending keys when it is "
+            "next restarted"
+        )
+    else:
+        print("charon has no settings file from `gossipsa init`, so there is nothing to disable")
+    require_running_charon_guarded()
+
+
+def _restore(_: argparse.Namespace) -> None:
+    from gossipsa.backends.ha_guard.removal import restore_charon_settings
+
+    if file := restore_charon_settings():
+        print(f"{file} was restored. charon reads it when it is next restarted")
+    else:
+        print("nothing was restored: there is no disabled settings file, or a new one has replaced it")

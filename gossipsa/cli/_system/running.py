@@ -1,0 +1,61 @@
+"""`gossipsa run`: the daemon in the foreground."""
+
+from __future__ import annotations
+
+import argparse
+import ctypes
+import gc
+import linecache
+import os
+import sys
+from pathlib import Path
+
+from gossipsa.cli._common.asking import add_config
+
+
+def add_run(parser: argparse.ArgumentParser) -> None:
+    add_config(parser)
+    parser.add_argument(
+        "--replace",
+        action="store_true",
+        help="stop the running daemon once this one has loaded, and replace it; under systemd, use "
+        "`gossipsa restart` instead",
+    )
+    parser.add_argument(
+        "--share-ha-socket",
+        type=Path,
+        metavar="DIRECTORY",
+        help="without systemd: share the HA socket with `gossipsa ha-guard keep DIRECTORY`, so that it stays "
+        "open while the daemon restarts",
+    )
+    parser.set_defaults(command=_run)
+
+
+def _run(options: argparse.Namespace) -> None:
+    # Free the argument parser.
+    gc.collect()
+    # Imported objects live for ever, so collect only the youngest generation while importing.
+    thresholds = gc.get_threshold()
+    gc.set_threshold(10_000, 1_000_000)
+    from gossipsa.daemon.config import load_configuration  # noqa: PLC0415
+    from gossipsa.daemon.main import import_parts, run_daemon  # noqa: PLC0415
+
+    configuration = load_configuration(options.config)
+    import_parts(configuration)
+    gc.freeze()
+    gc.set_threshold(*thresholds)
+    _give_back_free_memory()
+    run_daemon(configuration, replaces=options.replace, ha_socket_directory=options.share_ha_socket)
+    # A successor may be waiting for this process to exit. Freeing many clients' state would take seconds.
+    sys.stdout.flush()
+    os._exit(0)
+
+
+def _give_back_free_memory() -> None:
+    """Return memory that the imports have freed to the kernel, before the daemon locks its pages."""
+    # These caches hold directory listings, and the source code that `attrs` generated.
+    sys.path_importer_cache.clear()
+    linecache.clearcache()
+    trim = getattr(ctypes.CDLL(None), "malloc_trim", None)
+    if trim is not None:
+        trim(0)

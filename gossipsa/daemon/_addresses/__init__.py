@@ -1,0 +1,1 @@
+"""The host's mesh, IKE and service addresses."""

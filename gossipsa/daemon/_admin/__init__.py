@@ -1,0 +1,1 @@
+"""Operators' requests: the admin socket, and queries to other gateways."""

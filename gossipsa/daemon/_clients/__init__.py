@@ -1,0 +1,1 @@
+"""The core's link to clients and IKE daemons, apart from installation."""

@@ -1,0 +1,1 @@
+"""The events that the daemon reports, and their log."""

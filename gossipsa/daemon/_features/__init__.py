@@ -1,0 +1,1 @@
+"""What the daemon does beside failover. Each package is one feature."""

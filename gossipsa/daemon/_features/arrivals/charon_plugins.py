@@ -1,0 +1,48 @@
+"""Stands in for the plugins of charon that ignore imported clients: `updown` and `farp`."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+
+import trio
+
+from gossipsa.backends.strongswan.settings import CharonSettings
+from gossipsa.core.model.effects import Report
+from gossipsa.core.model.inputs import ClientActivated, ClientImported, ClientRestored, Input
+from gossipsa.daemon._clients.owned_clients import OwnedClients
+from gossipsa.daemon._features.arrivals.charon_queries import CharonQueries
+from gossipsa.daemon._features.arrivals.neighbour_proxy import NeighbourProxy
+from gossipsa.daemon._features.arrivals.updown_scripts import UpdownScripts
+from gossipsa.daemon.gathered_inputs import GatheredInputs
+
+
+class CharonPlugins:
+    """Runs `UpdownScripts` and `NeighbourProxy`. Does nothing on a gateway without charon."""
+
+    def __init__(
+        self, settings: CharonSettings | None, owned: OwnedClients, *, report: Callable[[Report], None]
+    ) -> None:
+        self._parts: tuple[UpdownScripts | NeighbourProxy, ...] = ()
+        self._scripts: UpdownScripts | None = None
+        if settings is not None:
+            charon = CharonQueries(settings)
+            self._scripts = UpdownScripts(owned, charon, report=report)
+            self._parts = (self._scripts, NeighbourProxy(owned, charon, report=report))
+
+    async def run(self) -> None:
+        async with trio.open_nursery() as nursery:
+            for part in self._parts:
+                nursery.start_soon(part.run)
+
+    def charon_started(self) -> None:
+        for part in self._parts:
+            part.charon_started()
+
+    def hear(self, answer: Input) -> None:
+        """Look at the result of an effect on its way to the core."""
+        for each in answer.inputs if isinstance(answer, GatheredInputs) else (answer,):
+            if isinstance(each, ClientRestored):
+                for part in self._parts:
+                    part.restored(each.client)
+            elif self._scripts is not None and isinstance(each, ClientActivated | ClientImported):
+                self._scripts.activated(each.client)

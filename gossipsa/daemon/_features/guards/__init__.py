@@ -1,0 +1,1 @@
+"""Routes and rules that keep clients' traffic from leaving in the clear."""

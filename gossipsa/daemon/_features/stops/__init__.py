@@ -1,0 +1,1 @@
+"""Drains the gateway before strongSwan stops."""

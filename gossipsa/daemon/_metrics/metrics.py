@@ -1,0 +1,245 @@
+"""A gateway's metrics, and the text format of Prometheus (version 0.0.4) for the admin socket."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from typing import NamedTuple
+
+from gossipsa.core.model.ineligible_reasons import IneligibleReason
+from gossipsa.daemon._events.event_levels import ERRORS, WARNINGS
+from gossipsa.daemon._metrics.metric_texts import RENAMED, text_of
+from gossipsa.daemon.health.conditions import Condition
+from gossipsa.daemon.health.summary import State, assess
+from gossipsa.status import GatewayStatus, MemberStatus, RadiusStatus
+
+PREFIX = "gossipsa"
+_MEMBER_STATES = ("alive", "suspect", "failed", "left")
+_ROLES = ("owner", "replica")
+
+
+class Family(NamedTuple):
+    """One metric: a value, or values that differ in one label."""
+
+    name: str
+    kind: str
+    """gauge or counter."""
+    text: str
+    values: Mapping[str, float]
+    label: str = ""
+    """Empty for a metric without a label. Its only value then has the key ""."""
+
+
+def metric_families(
+    status: GatewayStatus,
+    *,
+    events: Mapping[str, int],
+    driver: Iterable[tuple[str, int]],
+    gauges: Mapping[str, int],
+) -> tuple[Family, ...]:
+    """All metrics of one gateway.
+
+    Args:
+        events: how often each event was reported.
+        driver: the counters of sockets, kernel and IKE daemon, by name.
+        gauges: queue lengths and open connections, by name.
+    """
+    members = status.members
+    rehearsal = status.rehearsal
+    health = assess(status)
+    conditions = {reason.condition for reason in health.reasons}
+    return (
+        _family(
+            "health",
+            "1 for the state that `gossipsa status` reports on this gateway (healthy, degraded or "
+            "critical), 0 for the other two.",
+            "state",
+            {state.value: int(state is health.state) for state in State},
+        ),
+        _family(
+            "health_condition",
+            "1 while a condition is among the reasons that `gossipsa status` lists on this gateway.",
+            "condition",
+            {condition.value: int(condition in conditions) for condition in Condition},
+        ),
+        # Zeros are exported too, because an alert rule cannot compare a missing series.
+        _family(
+            "members",
+            "Other gateways of the mesh, by state: alive, suspect, failed or left.",
+            "state",
+            _members_by_state(members),
+        ),
+        _family(
+            "findings",
+            "Findings of this gateway's periodic self-check, by severity: problem or warning.",
+            "severity",
+            {"problem": 0, "warning": 0} | Counter(finding.severity for finding in status.findings),
+        ),
+        _family(
+            "closed_ways",
+            "Live gateways with a blocked path: `datagrams to it` or `datagrams from it` (UDP), or "
+            "`stream` (TCP).",
+            "way",
+            Counter(way for member in members for way in member.closed),
+        ),
+        _family(
+            "clients",
+            "Clients on this gateway, by role: owner (served here), replica (a copy), or the step of a "
+            "takeover.",
+            "role",
+            {**dict.fromkeys(_ROLES, 0), **status.roles},
+        ),
+        _family(
+            "copies",
+            "This gateway's clients, by their number of usable, acknowledged copies.",
+            "copies",
+            status.copies,
+        ),
+        _family(
+            "immovable_clients",
+            "This gateway's unprotected clients by reason, except those that only lack a copy.",
+            "reason",
+            {obstacle.value: status.immovable.get(obstacle.value, 0) for obstacle in IneligibleReason},
+        ),
+        _family(
+            "rehearsal_carried_clients",
+            "This gateway's clients that each standby would take over if this gateway failed now.",
+            "gateway",
+            rehearsal.carried if rehearsal is not None else {},
+        ),
+        _family(
+            "rehearsal_left_clients",
+            "This gateway's clients that would have to reconnect if it failed now, by reason.",
+            "reason",
+            rehearsal.left if rehearsal is not None else {},
+        ),
+        _family(
+            "round_trip_seconds",
+            "Measured round-trip time to another gateway.",
+            "gateway",
+            {each.name: _seconds(each.round_trip_ms) for each in members if each.round_trip_ms is not None},
+        ),
+        _family(
+            "round_trip_estimate_seconds",
+            "Round-trip time to another gateway, estimated from network coordinates.",
+            "gateway",
+            {each.name: _seconds(each.estimate_ms) for each in members if each.estimate_ms is not None},
+        ),
+        _family(
+            "identity_end_timestamp_seconds",
+            "When a gateway's mesh identity expires, in Unix seconds.",
+            "gateway",
+            {
+                **{each.name: each.ends_s for each in members if each.ends_s and each.state != "left"},
+                status.name: status.identity.ends_s,
+            },
+        ),
+        # Warnings and errors start at 0, so that an alert rule sees their first occurrence as an increase.
+        Family(
+            "events_total",
+            "counter",
+            "Events by name. Warnings and errors start at 0; other events appear when they first occur.",
+            {**dict.fromkeys(ERRORS | WARNINGS, 0), **events},
+            "event",
+        ),
+        _single("members_flapping", "Gateways that keep failing and returning.", _count_flapping(members)),
+        _single("name_lost", "1 if a newer host uses this gateway's mesh identity.", int(status.name_lost)),
+        _single("draining", "1 while this gateway is draining.", int(status.draining)),
+        _family(
+            "track_failed",
+            "For each check of [track]: 1 from its failure until it has recovered.",
+            "check",
+            {each.name: int(each.has_failed) for each in status.tracked},
+        ),
+        _family(
+            "drill_passed",
+            "For each standby, if [verify] has targets: 1 if all its latest drills passed and are recent.",
+            "gateway",
+            {each.standby: 1 for each in status.drills}
+            | {each.standby: 0 for each in status.drills if each.outcome != "works"},
+        ),
+        _family(
+            "drill_age_seconds",
+            "Time since the latest drill with each standby.",
+            "gateway",
+            {each.standby: each.age_s for each in status.drills if each.age_s is not None},
+        ),
+        _family(
+            "radius_sessions",
+            "RADIUS sessions, by state: charon or gossipsa (which of them accounts), unknown (would not "
+            "survive a move) or unserved (waiting for an owner or the Stop).",
+            "state",
+            _radius_sessions(status.radius or RadiusStatus()),
+        ),
+        _single(
+            "radius_requests_waiting",
+            "RADIUS accounting requests that no server has answered yet.",
+            (status.radius or RadiusStatus()).waiting,
+        ),
+        _single(
+            "trust_list_version",
+            "Version of the trust list that this gateway uses.",
+            status.identity.trust_version,
+        ),
+        _single(
+            "short_of_copies_seconds",
+            "Longest time for which one of this gateway's clients has had too few copies; 0 if all have "
+            "enough.",
+            status.short_since_s or 0,
+        ),
+        *_counters(driver),
+        *(_single(name, f"{text_of(name)}.", number) for name, number in gauges.items()),
+    )
+
+
+def render_text(families: Iterable[Family], *, prefix: str = PREFIX) -> str:
+    """Render metrics in the Prometheus text format."""
+    lines: list[str] = []
+    for family in families:
+        name = f"{prefix}_{family.name}"
+        lines += [f"# HELP {name} {family.text}", f"# TYPE {name} {family.kind}"]
+        for key, value in sorted(family.values.items()):
+            label = f'{{{family.label}="{_escaped(key)}"}}' if family.label else ""
+            lines.append(f"{name}{label} {value}")
+    return "\n".join(lines) + "\n"
+
+
+def _counters(counts: Iterable[tuple[str, int]]) -> Iterator[Family]:
+    for name, number in counts:
+        current = f"{RENAMED.get(name, name)}_total"
+        yield Family(current, "counter", f"{text_of(name)}.", {"": number})
+        if name in RENAMED:
+            yield Family(f"{name}_total", "counter", f"Deprecated: use `{PREFIX}_{current}`.", {"": number})
+
+
+def _family(name: str, text: str, label: str, values: Mapping[str, float]) -> Family:
+    return Family(name, "gauge", text, values, label)
+
+
+def _single(name: str, text: str, value: float) -> Family:
+    return Family(name, "gauge", text, {"": value})
+
+
+def _members_by_state(members: Sequence[MemberStatus]) -> dict[str, int]:
+    return {**dict.fromkeys(_MEMBER_STATES, 0), **Counter(member.state for member in members)}
+
+
+def _radius_sessions(radius: RadiusStatus) -> dict[str, int]:
+    return {
+        "charon": radius.sessions - radius.continued,
+        "gossipsa": radius.continued,
+        "unknown": radius.unknown,
+        "unserved": radius.unserved,
+    }
+
+
+def _count_flapping(members: Sequence[MemberStatus]) -> int:
+    return sum(member.flapping for member in members)
+
+
+def _seconds(milliseconds: float) -> float:
+    return round(milliseconds / 1000, 6)
+
+
+def _escaped(value: str) -> str:
+    return value.replace("\\", r"\\").replace('"', r"\"").replace("\n", r"\n")

@@ -1,0 +1,1 @@
+"""The daemon as a process: systemd, hardening, memory and restarts."""

@@ -1,0 +1,1 @@
+"""The keys of the configuration file, and its reload."""

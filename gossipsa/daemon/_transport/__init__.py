@@ -1,0 +1,1 @@
+"""The mesh's UDP and TCP sockets, and its seeds."""

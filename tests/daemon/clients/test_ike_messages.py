@@ -1,0 +1,113 @@
+from __future__ import annotations
+
+from ipaddress import IPv4Address
+
+import pytest
+import trio
+from trio.testing import wait_all_tasks_blocked
+
+from gossipsa.backends.kernel.backend import IkeDatagram
+from gossipsa.core.failover.pinholes import PinholeKeepaliveReceived
+from gossipsa.core.model.effects import SendIke
+from gossipsa.core.model.inputs import IkeReceived
+from gossipsa.core.model.pinhole_datagrams import PinholeKeepalive, encode_knock
+from gossipsa.daemon._clients.ike_messages import KNOCKS_A_SECOND_MAX, IkeMessages, is_of_interest
+from gossipsa.daemon._metrics.counts import Count, Counts
+from gossipsa.daemon.clock import NS_PER_S
+from gossipsa.daemon.gathered_inputs import GatheredInputs
+from gossipsa.errors import KernelError
+from gossipsa.identifiers import Endpoint
+from gossipsa.ikev2.header import Header, encode_header
+from gossipsa.ikev2.registry import ExchangeType
+from gossipsa.ipsec.security_association import IkeSpis
+from tests.daemon.loopback import input_channel
+from tests.daemon.recorders import RecordingKernel
+
+CLIENT, GATEWAY = Endpoint(IPv4Address("10.0.1.2"), 4500), Endpoint(IPv4Address("10.0.2.2"), 4500)
+
+
+def _message(exchange: int, *, is_response: bool) -> IkeDatagram:
+    header = Header(
+        spi_i=b"i" * 8,
+        spi_r=b"r" * 8,
+        next_payload=0,
+        exchange=exchange,
+        is_initiator=True,
+        is_response=is_response,
+        message_id=1,
+        length_bytes=28,
+    )
+    return IkeDatagram(CLIENT, GATEWAY, encode_header(header))
+
+
+@pytest.mark.parametrize("is_response", [False, True])
+@pytest.mark.parametrize("exchange", [*ExchangeType, 99])
+def test_only_handshakes_of_clients_are_ignored(exchange: int, is_response: bool) -> None:
+    handshakes = {ExchangeType.IKE_SA_INIT, ExchangeType.IKE_AUTH, ExchangeType.IKE_INTERMEDIATE}
+    # Whoever answers an IKE_SA_INIT was asked by us.
+    is_answer = is_response and exchange == ExchangeType.IKE_SA_INIT
+    wanted = is_answer or exchange not in handshakes
+    assert is_of_interest(_message(exchange, is_response=is_response)) is wanted
+
+
+def test_what_is_no_ike_is_ignored() -> None:
+    assert not is_of_interest(IkeDatagram(CLIENT, GATEWAY, b"not IKE at all"))
+
+
+async def test_answer_of_a_client_reaches_the_core(nursery: trio.Nursery) -> None:
+    kernel, counts = RecordingKernel(), Counts()
+    inputs, arrivals = input_channel()
+    nursery.start_soon(IkeMessages(kernel, counts=counts).receive, inputs)
+    init = _message(ExchangeType.IKE_SA_INIT, is_response=False)
+    answer = _message(ExchangeType.INFORMATIONAL, is_response=True)
+    for datagram in (init, answer):
+        await kernel.incoming_ike.send(datagram)
+
+    assert await arrivals.receive() == IkeReceived(source=CLIENT, destination=GATEWAY, data=answer.data)
+    assert counts[Count.IKE_MESSAGES_IGNORED] == 1
+    nursery.cancel_scope.cancel()
+
+
+async def test_message_that_the_kernel_refuses_is_counted_and_all_others_go_out(
+    nursery: trio.Nursery,
+) -> None:
+    kernel, counts = RecordingKernel(), Counts()
+    kernel.ike_refusals.append(KernelError("no route", errno=101))
+    messages = IkeMessages(kernel, counts=counts)
+    nursery.start_soon(messages.send_waiting)
+    for number in range(200):
+        messages.send(SendIke(source=GATEWAY, destination=CLIENT, data=bytes([number])))
+    await wait_all_tasks_blocked()
+    nursery.cancel_scope.cancel()
+
+    assert len(set(kernel.sent_ike)) == 199
+    assert counts[Count.IKE_MESSAGES_UNSENT] == 1
+    assert counts[Count.IKE_MESSAGES_SENT] == 199
+
+
+async def test_knocks_reach_the_core_up_to_a_limit(nursery: trio.Nursery) -> None:
+    now_ns = 5 * NS_PER_S
+    kernel = RecordingKernel()
+    inputs, arrivals = input_channel(2 * KNOCKS_A_SECOND_MAX)
+    messages = IkeMessages(kernel, counts=Counts(), clock=lambda: now_ns)
+    nursery.start_soon(messages.receive, inputs)
+    knock = PinholeKeepalive(IkeSpis(b"i" * 8, b"r" * 8), 7)
+    datagram = IkeDatagram(CLIENT, GATEWAY, encode_knock(knock))
+
+    async def passed() -> int:
+        for _ in range(KNOCKS_A_SECOND_MAX + 50):
+            await kernel.incoming_ike.send(datagram)
+        await kernel.incoming_ike.send(_message(ExchangeType.INFORMATIONAL, is_response=True))
+        count = 0
+        while True:
+            arrival = await arrivals.receive()
+            for event in arrival.inputs if isinstance(arrival, GatheredInputs) else (arrival,):
+                if isinstance(event, IkeReceived):
+                    return count
+                assert event == PinholeKeepaliveReceived(source=CLIENT, destination=GATEWAY, knock=knock)
+                count += 1
+
+    assert await passed() == KNOCKS_A_SECOND_MAX
+    now_ns += NS_PER_S
+    assert await passed() == KNOCKS_A_SECOND_MAX
+    nursery.cancel_scope.cancel()

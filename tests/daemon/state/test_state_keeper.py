@@ -1,0 +1,138 @@
+from __future__ import annotations
+
+from ipaddress import IPv4Address, ip_address
+from pathlib import Path
+
+import pytest
+import trio
+
+from gossipsa.core.model.effects import (
+    RememberCalledOwners,
+    RememberMembers,
+    RememberPins,
+    RememberTrust,
+    Report,
+)
+from gossipsa.core.model.inputs import DrainRequested
+from gossipsa.daemon._state.state_files import (
+    CALLED_FILE,
+    DRAINED_FILE,
+    MEMBERS_FILE,
+    PINNED_FILE,
+    TRUST_FILE,
+    is_drained,
+    newest_trust_list,
+    read_called_owners,
+    read_members,
+    read_pins,
+)
+from gossipsa.daemon._state.state_keeper import StateKeeper
+from gossipsa.errors import ConfigurationError
+from gossipsa.identifiers import BootId, Endpoint, GatewayInstance, GatewayName
+from gossipsa.wire.authority import revoke
+from gossipsa.wire.codec import encode
+from tests.authorities import AUTHORITY, NOW_S, TRUST
+
+NEWER = revoke(TRUST, AUTHORITY, names=("x",), now_s=NOW_S)
+MEMBERS = (Endpoint(IPv4Address("192.0.2.1"), 1), Endpoint(IPv4Address("192.0.2.2"), 2))
+OWNERS = (
+    GatewayInstance(GatewayName("alpha"), BootId(bytes(range(16)))),
+    GatewayInstance(GatewayName("site 2, zürich"), BootId(bytes(16))),
+)
+
+
+async def until_there(file: Path) -> None:
+    with trio.fail_after(5):
+        # What a thread writes tells nobody.
+        while not await trio.Path(file).exists():  # noqa: ASYNC110
+            await trio.sleep(0.01)
+
+
+async def test_what_is_kept_is_read_after_a_restart(tmp_path: Path, nursery: trio.Nursery) -> None:
+    directory = tmp_path / "made" / "state"
+    keeper = StateKeeper(directory, report=lambda _: None)
+    nursery.start_soon(keeper.run)
+    keeper.keep(RememberTrust(trust_list=encode(NEWER)))
+    keeper.keep(RememberMembers(endpoints=MEMBERS))
+    await until_there(directory / TRUST_FILE)
+    await until_there(directory / MEMBERS_FILE)
+    assert newest_trust_list(TRUST, directory) == NEWER
+    assert read_members(directory) == MEMBERS
+    keeper.keep(RememberCalledOwners(owners=OWNERS))
+    await until_there(directory / CALLED_FILE)
+    assert read_called_owners(directory) == OWNERS
+    pins = (ip_address("198.51.100.1"), ip_address("2001:db8::1"))
+    keeper.keep(RememberPins(addresses=pins))
+    await until_there(directory / PINNED_FILE)
+    assert read_pins(directory) == pins
+    nursery.cancel_scope.cancel()
+
+
+async def test_disk_that_takes_nothing_is_reported_and_tried_again(
+    tmp_path: Path, nursery: trio.Nursery
+) -> None:
+    directory, reports = tmp_path / "state", list[Report]()
+    reported = trio.Event()
+
+    def report(event: Report) -> None:
+        reports.append(event)
+        reported.set()
+
+    keeper = StateKeeper(directory, report=report, retry_s=0.01)
+    directory.rmdir()
+    nursery.start_soon(keeper.run)
+    keeper.keep(RememberMembers(endpoints=MEMBERS))
+    with trio.fail_after(5):
+        await reported.wait()
+    directory.mkdir()
+    await until_there(directory / MEMBERS_FILE)
+    assert reports[0].event == "state-write-failed"
+    assert read_members(directory) == MEMBERS
+    nursery.cancel_scope.cancel()
+
+
+async def test_drain_outlasts_a_restart_until_it_is_undone(tmp_path: Path, nursery: trio.Nursery) -> None:
+    keeper = StateKeeper(tmp_path, report=lambda _: None)
+    nursery.start_soon(keeper.run)
+    assert not is_drained(tmp_path)
+    for draining in (True, True, False, False):
+        assert await keeper.keep_now(DrainRequested(draining=draining)) == ""
+        assert is_drained(tmp_path) is draining
+    nursery.cancel_scope.cancel()
+
+
+async def test_operator_hears_that_a_drain_would_not_outlast_a_restart(
+    tmp_path: Path, nursery: trio.Nursery
+) -> None:
+    directory = tmp_path / "state"
+    keeper = StateKeeper(directory, report=lambda _: None, retry_s=0.01)
+    directory.rmdir()
+    nursery.start_soon(keeper.run)
+    reason = await keeper.keep_now(DrainRequested(draining=True))
+    assert reason == f"{directory}: No such file or directory"
+    directory.mkdir()
+    await until_there(directory / DRAINED_FILE)
+    nursery.cancel_scope.cancel()
+
+
+def test_directory_that_cannot_be_made_is_a_mistake_of_the_configuration(tmp_path: Path) -> None:
+    file = tmp_path / "file"
+    file.touch()
+    with pytest.raises(ConfigurationError, match="state_directory"):
+        StateKeeper(file / "state", report=lambda _: None)
+
+
+def test_state_that_cannot_be_used_is_done_without(tmp_path: Path) -> None:
+    (tmp_path / TRUST_FILE).write_text("rubbish")
+    (tmp_path / MEMBERS_FILE).write_text("rubbish")
+    (tmp_path / CALLED_FILE).write_text("rubbish")
+    assert newest_trust_list(TRUST, tmp_path) == TRUST
+    assert read_members(tmp_path) == ()
+    assert read_called_owners(tmp_path) == ()
+    assert newest_trust_list(TRUST, tmp_path / "nowhere") == TRUST
+    assert read_members(tmp_path / "nowhere") == ()
+
+
+def test_blank_lines_of_a_list_are_passed_over(tmp_path: Path) -> None:
+    (tmp_path / MEMBERS_FILE).write_text("\n 192.0.2.1:1 \n\n192.0.2.2:2\n\n")
+    assert read_members(tmp_path) == MEMBERS
