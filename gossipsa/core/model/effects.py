@@ -143,6 +143,47 @@ class StartForwarding(Effect, frozen=True):
     """As in `ActivateClient`."""
 
 
+class ArmedClient(msgspec.Struct, frozen=True, kw_only=True, gc=False):
+    """What the kernel needs to carry the traffic of another gateway's client."""
+
+    client: ClientId
+    state: ClientState
+    """With this gateway's address as `local`. The current message IDs come with `ActivateClient`."""
+    numbers: tuple[OutboundNumbers, ...]
+    route_generation: int
+
+
+class ArmClients(Effect, frozen=True):
+    """Prepare the kernel's messages for these clients, in memory only, replacing any earlier ones.
+
+    Answered by `ClientsArmed`. The core emits it only after `ArmingPossible`, and one at a time.
+    """
+
+    clients: tuple[ArmedClient, ...]
+
+
+class PatchWindows(Effect, frozen=True):
+    """Replace the replay windows of armed clients. Never answered."""
+
+    counters: tuple[tuple[ClientId, tuple[SaCounters, ...]], ...]
+
+
+class DisarmClients(Effect, frozen=True):
+    """Discard the prepared messages of these clients, if there are any. Never answered."""
+
+    clients: tuple[ClientId, ...]
+
+
+class ForwardArmed(Effect, frozen=True):
+    """Send the prepared messages of these clients to the kernel, once only, so that their traffic flows.
+
+    Answered by one or more `ArmedForwarded`, which together name each client once. `ActivateClient` or
+    `RemoveClient` follows for each forwarded client. A removal may precede the answer, and must wait for it.
+    """
+
+    clients: tuple[ClientId, ...]
+
+
 class ActivateClient(Effect, frozen=True):
     """Put an installed client into service: let the IKE daemon answer, unblock outbound traffic, add routes.
 
@@ -419,11 +460,15 @@ class Report(Effect, frozen=True):
 
 OPTIONAL_EFFECTS: frozenset[type[Effect]] = frozenset(
     {
+        ArmClients,
         AttachmentChanged,
         DeleteFlows,
+        DisarmClients,
+        ForwardArmed,
         FreezeIke,
         NoteClientNetworks,
         OwnedClientChanged,
+        PatchWindows,
         RecheckLinks,
         WriteFlows,
     }

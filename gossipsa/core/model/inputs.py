@@ -117,6 +117,30 @@ class ForwardingStarted(Input, frozen=True):
     epoch: Epoch
 
 
+class ArmingPossible(Input, frozen=True):
+    """The driver can arm clients. It repeats this when it may be able to arm those that it has refused."""
+
+    lost: tuple[ClientId, ...] = ()
+    """Armed clients whose messages the driver has discarded. The core offers them again."""
+
+
+class ClientsArmed(Input, frozen=True):
+    """`ArmClients` is done."""
+
+    refused: tuple[ClientId, ...] = ()
+    """These clients are not armed. A takeover uses `InstallClient` for them."""
+
+
+class ArmedForwarded(Input, frozen=True):
+    """The result of `ForwardArmed` for some of its clients. None of them is armed any longer."""
+
+    forwarded: tuple[ClientId, ...] = ()
+    skipped: tuple[ClientId, ...] = ()
+    """None of their keys was sent to the kernel."""
+    failed: tuple[ClientId, ...] = ()
+    """Their numbers are spent. The driver removes whatever has reached the kernel."""
+
+
 class ClientActivated(Input, frozen=True):
     """`ActivateClient` is done: traffic flows, and the IKE daemon answers the client."""
 
