@@ -258,6 +258,8 @@ class Rehearsal(msgspec.Struct, frozen=True, kw_only=True):
     there is no such reason."""
     drills: tuple[DrillResult, ...] = ()
     """The gateway's latest drills, as in its status. Only `gossipsa rehearse` fills this in."""
+    armed: dict[str, int] = {}
+    """By standby, for how many of the clients it is armed. Only `gossipsa rehearse` fills this in."""
 
 
 class TakeoverProgress(msgspec.Struct, frozen=True, kw_only=True):
@@ -388,6 +390,8 @@ class GatewayStatus(msgspec.Struct, frozen=True, kw_only=True):
     """Clients that this gateway could not take over, and keeps trying to."""
     refusals: tuple[RefusalStatus, ...] = ()
     """The refusals of mesh identities in the last 30 seconds; at most 16."""
+    armed: dict[str, int] = {}
+    """By owner, the copies for which this gateway has prepared the kernel's messages."""
     unrepaired: tuple[str, ...] = ()
     """What was deleted from the host and could not be put back within 2 s, with the reason; one entry for
     each kind of object."""
