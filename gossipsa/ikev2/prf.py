@@ -2,28 +2,29 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
+from functools import partial
 from types import MappingProxyType
 from typing import NamedTuple
 
 from gossipsa.ikev2.registry import PrfTransform, describe
-from gossipsa.ipsec._macs import Mac, aes_cmac, aes_xcbc, hmac_with
+from gossipsa.ipsec._macs import aes_cmac, aes_xcbc, keyed_hmac
 from gossipsa.ipsec.cipher_suite import UnsupportedTransformError
 
 
 class _Prf(NamedTuple):
-    mac: Mac
+    with_key: Callable[[bytes], Callable[[bytes], bytes]]
     output_bytes: int
 
 
 _PRFS: Mapping[int, _Prf] = MappingProxyType(
     {
-        PrfTransform.HMAC_SHA1: _Prf(hmac_with("SHA1"), 20),
-        PrfTransform.HMAC_SHA2_256: _Prf(hmac_with("SHA256"), 32),
-        PrfTransform.HMAC_SHA2_384: _Prf(hmac_with("SHA384"), 48),
-        PrfTransform.HMAC_SHA2_512: _Prf(hmac_with("SHA512"), 64),
-        PrfTransform.AES128_XCBC: _Prf(aes_xcbc, 16),
-        PrfTransform.AES128_CMAC: _Prf(aes_cmac, 16),
+        PrfTransform.HMAC_SHA1: _Prf(partial(keyed_hmac, "SHA1"), 20),
+        PrfTransform.HMAC_SHA2_256: _Prf(partial(keyed_hmac, "SHA256"), 32),
+        PrfTransform.HMAC_SHA2_384: _Prf(partial(keyed_hmac, "SHA384"), 48),
+        PrfTransform.HMAC_SHA2_512: _Prf(partial(keyed_hmac, "SHA512"), 64),
+        PrfTransform.AES128_XCBC: _Prf(lambda key: partial(aes_xcbc, key), 16),
+        PrfTransform.AES128_CMAC: _Prf(lambda key: partial(aes_cmac, key), 16),
     }
 )
 
@@ -45,7 +46,7 @@ def prf(transform: int, key: bytes, data: bytes) -> bytes:
     Raises:
         UnsupportedTransformError: unknown PRF.
     """
-    return _prf(transform).mac(key, data)
+    return _prf(transform).with_key(key)(data)
 
 
 def prf_plus(transform: int, key: bytes, seed: bytes, length_bytes: int) -> bytes:
@@ -56,13 +57,13 @@ def prf_plus(transform: int, key: bytes, seed: bytes, length_bytes: int) -> byte
     Raises:
         UnsupportedTransformError: unknown PRF, or more bytes than 255 rounds give.
     """
-    mac, output_bytes = _prf(transform)
+    with_key, output_bytes = _prf(transform)
     rounds = -(-length_bytes // output_bytes)
     if rounds > _ROUNDS_MAX:
         raise UnsupportedTransformError(f"prf+ cannot produce {length_bytes} bytes")
-    output = block = b""
+    mac, output, block = with_key(key), b"", b""
     for number in range(1, rounds + 1):
-        block = mac(key, block + seed + bytes((number,)))
+        block = mac(block + seed + bytes((number,)))
         output += block
     return output[:length_bytes]
 

@@ -26,6 +26,18 @@ def hmac_with(hash_name: str) -> Mac:
     return hmac
 
 
+def keyed_hmac(hash_name: str, key: bytes) -> Callable[[bytes], bytes]:
+    """Return HMAC under one key, which is set up only once for all messages."""
+    keyed = crypto.hmac.HMAC(key, crypto.hash_algorithm(hash_name))
+
+    def hmac(data: bytes) -> bytes:
+        mac = keyed.copy()
+        mac.update(data)
+        return mac.finalize()
+
+    return hmac
+
+
 def aes_cmac(key: bytes, data: bytes) -> bytes:
     """AES-CMAC (RFC 4493), with the key lengths of RFC 4615."""
     key = key if len(key) == _BLOCK_BYTES else aes_cmac(_ZEROS, key)
