@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import NamedTuple
 
+from gossipsa.backends.kernel._buffers import ChildSettings
 from gossipsa.backends.kernel._scope import PLAIN, Scope
 
 
@@ -14,6 +15,9 @@ class ChildPolicy(NamedTuple):
     """0 if the IKE daemon derives it from the traffic selectors."""
     has_script: bool = False
     """True if an updown script may create or raise the interface."""
+    has_trap: bool = False
+    settings: ChildSettings | None = None
+    """None if only the IKE daemon can install the child."""
 
 
 ChildPolicies = Mapping[tuple[str, str], ChildPolicy]

@@ -389,8 +389,8 @@ class Service:
 
     def _build_installer(self, configuration: Configuration) -> None:
         announces_own = configuration.xfrm is not None and configuration.xfrm.announce_own_clients
-        # Only the Linux kernel backend has `data_paths`. Without an IKE daemon there is nothing to defer.
-        paths = None if isinstance(self._ike, DirectInstall) else getattr(self._kernel, "data_paths", None)
+        # Only the Linux kernel backend has `buffers`. Without an IKE daemon there is nothing to defer.
+        paths = None if isinstance(self._ike, DirectInstall) else getattr(self._kernel, "buffers", None)
         host = Host(
             self._kernel,
             self._ike,

@@ -1,4 +1,4 @@
-"""The daemon's `DataPaths` interface on a simulated host."""
+"""The daemon's `Buffers` interface on a simulated host."""
 
 from __future__ import annotations
 
@@ -7,10 +7,11 @@ from collections.abc import Sequence
 
 from msgspec.structs import replace
 
-from gossipsa.backends.kernel.backend import Answer, IkeDatagram
+from gossipsa.backends.kernel._buffers import Blueprint, ChildSettings
+from gossipsa.backends.kernel.backend import Answer, ClientRoute, IkeDatagram
 from gossipsa.backends.kernel.client_sas import client_sas
 from gossipsa.backends.kernel.covering_network import covering_network
-from gossipsa.backends.kernel.data_paths import NewDataPath, NotInstalledError, OwnPolicy, own_reqid
+from gossipsa.backends.kernel.data_paths import NotInstalledError, OwnPolicy, own_reqid
 from gossipsa.backends.kernel.memory_sad import Operation
 from gossipsa.backends.kernel.prefix import prefix_of
 from gossipsa.errors import KernelError
@@ -20,21 +21,39 @@ from sim.install.kernel_adapter import ask_kernel
 from sim.install.steps import Steps
 
 
+class SimulatedBuffer:
+    """Implements `gossipsa.backends.kernel._buffers.Buffer`."""
+
+    def __init__(self, blueprint: Blueprint) -> None:
+        self.path, _, self.routes = blueprint
+
+    def set_window(self, inbound_spi: int, received: int, bitmap: tuple[int, ...]) -> None:
+        numbers = [
+            replace(each, received=received, window_bitmap=bitmap or None)
+            if each.sent is None and each.id.spi == inbound_spi
+            else each
+            for each in self.path.numbers
+        ]
+        self.path = replace(self.path, numbers=numbers)
+
+
 class SimulatedDataPaths:
-    """Implements `gossipsa.backends.kernel.data_paths.DataPaths`. It covers every client."""
+    """Implements `gossipsa.backends.kernel._buffers.Buffers`. It covers every client."""
+
+    worthwhile_from = 0
 
     def __init__(self, host: Host, steps: Steps) -> None:
         self._host = host
         self._steps = steps
 
-    async def learn(self, states: Sequence[ClientState]) -> None:
-        """Simulated IKE daemons have no configuration to learn."""
-
-    def covers(self, state: ClientState) -> bool:
+    def covers(self, state: ClientState, settings: tuple[ChildSettings | None, ...]) -> bool:
         return bool(state.children)
 
-    async def add(self, paths: Sequence[NewDataPath]) -> tuple[Answer, ...]:
-        return tuple([await self._add(path) for path in paths])
+    async def encode(self, blueprints: Sequence[Blueprint]) -> list[SimulatedBuffer]:
+        return list(map(SimulatedBuffer, blueprints))
+
+    async def send(self, buffers: Sequence[SimulatedBuffer]) -> tuple[Answer, ...]:
+        return tuple([await self._add(each) or await self._route(each.routes) for each in buffers])
 
     async def own_traffic(self) -> tuple[OwnPolicy, ...]:
         own = self._host.kernel.own_policies.items()
@@ -45,7 +64,16 @@ class SimulatedDataPaths:
             0, lambda: self._host.receive_ike(datagram.data, datagram.source, datagram.destination)
         )
 
-    async def _add(self, path: NewDataPath) -> Answer:
+    async def _route(self, routes: Sequence[ClientRoute] | None) -> Answer:
+        if not routes:
+            return None
+        if not await self._steps.begin("add routes"):
+            return KernelError("add routes: injected failure", errno=errno.ENOBUFS)
+        answers = ask_kernel(self._host, Operation.ADD_ROUTES, self._host.kernel.add_routes, routes)
+        return next(filter(None, answers), None)
+
+    async def _add(self, buffer: SimulatedBuffer) -> Answer:
+        path = buffer.path
         kernel, children = self._host.kernel, path.state.children
         if not await self._steps.begin("add policies"):
             return KernelError("add policies: injected failure", errno=errno.ENOBUFS)
@@ -70,4 +98,7 @@ class SimulatedDataPaths:
         if not any(answers):
             # Linux takes these in the message that adds the SA.
             answers = (*kernel.set_packet_limits(path.limits), *kernel.set_numbers(path.numbers))
+        elif buffer.routes is not None:
+            # No block keeps the other SAs from sending without their numbers.
+            kernel.delete_sas([sa.id for sa, refusal in zip(sas, answers, strict=True) if refusal is None])
         return next(filter(None, answers), None)

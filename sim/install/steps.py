@@ -17,6 +17,7 @@ _DELAY_MIN_NS = 300 * MICROSECOND_NS
 _DELAY_MAX_NS = 8 * MILLISECOND_NS
 _PROCEDURES = {
     Step.INSTALL: "install",
+    Step.SEND: "forward",
     Step.CUT_OFF: "remove",
     Step.CLEAR: "remove",
     Step.RENUMBER: "renumber",

@@ -12,10 +12,9 @@ from pathlib import Path
 from random import Random
 
 from gossipsa.backends.addresses.client_packets import decode_client_packet
+from gossipsa.backends.kernel.xfrm._buffers import decode_own_traffic
 from gossipsa.backends.kernel.xfrm._policy_ledger import decode_key
 from gossipsa.backends.kernel.xfrm._sa_copies import decode_sa_copy
-from gossipsa.backends.kernel.xfrm.data_path_shapes import split_listed, split_policy, split_sa
-from gossipsa.backends.kernel.xfrm.data_paths import decode_own_traffic
 from gossipsa.backends.kernel.xfrm.expiry import decode_expire
 from gossipsa.backends.kernel.xfrm.ike_sockets import decode_ipv4, decode_ipv6
 from gossipsa.backends.kernel.xfrm.netlink import read_answer, split_attributes, split_messages
@@ -224,18 +223,6 @@ def _kernel() -> Iterator[Target]:
         ),
         ("kernel-policy-key", decode_key, payloads, (name_of(decode_key),)),
         ("kernel-mark", lambda data: decode_mark(data, 0, len(data)), payloads, (name_of(decode_mark),)),
-        (
-            "kernel-sa-attributes",
-            lambda data: split_sa(data, 0, len(data)),
-            payloads,
-            (name_of(split_sa), name_of(split_listed)),
-        ),
-        (
-            "kernel-policy-attributes",
-            lambda data: split_policy(data, 0, len(data)),
-            payloads,
-            (name_of(split_policy),),
-        ),
         (
             "kernel-own-traffic",
             lambda data: decode_own_traffic(data, 0, len(data)),

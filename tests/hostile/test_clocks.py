@@ -41,7 +41,7 @@ MAY_ASK_FOR_THE_DATE = {
     "cli/_setup/gateway.py": "whether an enrolment key is valid",
     "cli/_setup/revocation.py": "which identities a revocation covers",
     "cli/_authority/enrolled.py": "whether identities are valid",
-    "backends/kernel/xfrm/data_paths.py": "an SA's time of creation, which the kernel keeps as a date",
+    "backends/kernel/xfrm/_buffers.py": "an SA's time of creation, which the kernel keeps as a date",
     "daemon/_features/radius/accounting.py": "a RADIUS session's age, which must survive a move",
     "daemon/_features/radius/sender.py": "Acct-Delay-Time of requests, which survive a restart",
     "cli/_inspect/checking.py": "whether an identity is valid",

@@ -4,6 +4,7 @@ Each client has one `entry`, with a goal and a phase. `orders` turns the core's 
 names the next safe step, and `loop` runs the steps in batches. `reconciler` is the driver's interface.
 
 - Steps: `arrival`, `hand_over`, `removal`, `requests` and `repair`.
+- The hot standby: `arming`, and the step `sending`.
 - What the steps share: `host`, `calls`, `blocks`, `routes` and `numbers`.
 - After a restart of gossipsa: `leftovers` and `adoption`.
 

@@ -2,13 +2,16 @@
 
 from __future__ import annotations
 
+import errno
 from collections.abc import Mapping
 from contextlib import suppress
+from typing import Any
 
 from gossipsa.backends._reconciler.calls import Batch
 from gossipsa.backends._reconciler.entry import (
     Absent,
     Active,
+    Empty,
     Entry,
     HandOver,
     KernelOnly,
@@ -22,10 +25,13 @@ from gossipsa.backends._reconciler.obstacles import Needs, needs_of, why_in_use,
 from gossipsa.backends._reconciler.plan import may_unblock
 from gossipsa.backends.ike_daemon import ActivateIkeSa
 from gossipsa.backends.install.client_parts import client_routes
-from gossipsa.backends.kernel.data_paths import DataPaths, NotInstalledError
+from gossipsa.backends.kernel._buffers import Blueprint, Buffers, UndoneError
+from gossipsa.backends.kernel.data_paths import NotInstalledError
 from gossipsa.core.model.effects import Report
 from gossipsa.core.model.inputs import ClientImported, ClientLeftPassive, ClientRestored
 from gossipsa.errors import KernelError
+
+_NOT_ENCODED = NotInstalledError("the client's SAs cannot be encoded", errno=errno.EINVAL)
 
 
 async def install(host: Host, batch: Batch) -> None:
@@ -57,14 +63,18 @@ async def install(host: Host, batch: Batch) -> None:
     for entry in touched:
         entry.phase = Unknown()
     await host.withdraw(occupied)
-    if host.paths is not None:
+    arriving = len(host.table.unconfirmed) + len(host.table.not_imported)
+    if host.paths is not None and arriving >= host.paths.worthwhile_from:
         await _install_directly(host, host.paths, direct)
     await _import(host, batch.where(lambda entry: isinstance(entry.phase, Unknown)))
     _refuse_in_use(host, batch, needs)
     await host.blocks.yield_to_served(batch.where(lambda entry: not _goal(entry).is_beside))
     for entry, reason in batch.failures():
         entry.fail_order(reason)
-        host.abandon(entry, Unknown() if entry in touched else entry.phase)
+        if isinstance(batch.errors[entry], UndoneError):
+            host.abandon(entry, Empty())
+        else:
+            host.abandon(entry, Unknown() if entry in touched else entry.phase)
 
 
 async def forward(host: Host, batch: Batch) -> None:
@@ -156,12 +166,16 @@ def _may_bypass_ike_daemon(host: Host, entry: Entry) -> bool:
     return all(map(history.can_send, goal.numbers)) and not host.blocks.awaits_earlier_imports(entry)
 
 
-async def _install_directly(host: Host, paths: DataPaths, batch: Batch) -> None:
+async def _install_directly(host: Host, paths: Buffers[Any], batch: Batch) -> None:
     """An import costs the IKE daemon milliseconds. Installing the same SAs directly costs microseconds."""
-    batch = batch.where(lambda entry: paths.covers(entry.state))
+    settings = {entry: host.scopes.settings_of(entry.state) for entry in batch}
+    batch = batch.where(lambda entry: paths.covers(entry.state, settings[entry]))
     # A client that the IKE daemon would refuse later must fail now, so that another standby takes it.
     await host.calls.ike(batch, host.ike.check_clients, as_import)
-    await host.calls.kernel(batch, paths.add, lambda e: [e.history.take(e.state, _goal(e).numbers)])
+    blueprints = [Blueprint(e.history.take(e.state, _goal(e).numbers), settings[e]) for e in batch]
+    buffers = dict(zip(batch, await paths.encode(blueprints), strict=True))
+    batch.where(lambda entry: buffers[entry] is None).fail_all(_NOT_ENCODED)
+    await host.calls.kernel(batch, paths.send, lambda entry: [buffers[entry]])
     for entry in batch.all:
         if entry not in batch.errors:
             entry.phase = KernelOnly(HandOver())
@@ -180,10 +194,6 @@ async def _import(host: Host, batch: Batch) -> None:
         # The core itself replaces the keys for which it has offered no numbers.
         offered = {each.outbound_spi for each in _goal(entry).numbers if each.sent < each.packet_limit}
         entry.unusable = tuple(spi for spi in entry.unusable if spi in offered)
-    if host.paths is not None and batch:
-        # If this fails, the IKE daemon installs the next clients too.
-        with suppress(KernelError):
-            await host.calls.in_time(host.paths.learn([entry.state for entry in batch]))
 
 
 async def _report_refused_routes(host: Host, routed: Batch) -> None:

@@ -5,7 +5,7 @@ A block is identified by its `Traffic`. Two connections of one peer have the sam
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Iterable, Mapping
 
 from gossipsa.backends._reconciler.calls import Batch, Calls
 from gossipsa.backends._reconciler.entry import Entry
@@ -50,6 +50,9 @@ class Blocks:
 
     def has(self, entry: Entry) -> bool:
         return bool(self._held.of(entry.client))
+
+    def holds_any(self, traffic: Iterable[Traffic]) -> bool:
+        return bool(self._held) and any(each.as_listed() in self._held for each in traffic)
 
     def holders(self, traffic: Traffic) -> list[Entry]:
         return [self._entries[client] for client in self._held.users_of(traffic.as_listed())]

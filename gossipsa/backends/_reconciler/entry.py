@@ -33,6 +33,8 @@ class Staged:
 class Forwarding:
     """Traffic flows, but the IKE daemon does not answer the client."""
 
+    was_armed: bool = False
+
 
 @dataclass(frozen=True, slots=True)
 class Serving:
@@ -129,6 +131,7 @@ class Step(IntEnum):
     REKEY = auto()
     INSPECT = auto()
     REPLACE_KEYS = auto()
+    SEND = auto()
 
 
 class Retry(NamedTuple):

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Awaitable, Callable, Mapping, Sequence
 from dataclasses import dataclass
+from typing import Any
 
 from gossipsa.backends._reconciler.blocks import Blocks
 from gossipsa.backends._reconciler.calls import Batch, Calls, known_keys
@@ -16,9 +17,9 @@ from gossipsa.backends._reconciler.served import ServedTraffic
 from gossipsa.backends._reconciler.table import Table
 from gossipsa.backends.ike_daemon import IkeDaemon, ImportClient
 from gossipsa.backends.install.client_parts import Sas, counters_in, sa_ids
+from gossipsa.backends.kernel._buffers import Buffers
 from gossipsa.backends.kernel._sa_keys import KeyedSa, SaKey, keyed_sas
 from gossipsa.backends.kernel.backend import Answer, Kernel, KernelSa, SaId
-from gossipsa.backends.kernel.data_paths import DataPaths
 from gossipsa.core.model.effects import OutboundNumbers, Report
 from gossipsa.core.model.inputs import Input
 from gossipsa.errors import KernelError
@@ -58,6 +59,7 @@ class Host:
     Attributes:
         served: the clients whose traffic is never blocked or unrouted for another client's sake.
         answers: the inputs that the loop has yet to pass to the core.
+        on_reconfigured: called when the IKE daemon's files or the tunnel interfaces have changed.
     """
 
     def __init__(
@@ -65,7 +67,7 @@ class Host:
         kernel: Kernel,
         ike: IkeDaemon,
         *,
-        paths: DataPaths | None,
+        paths: Buffers[Any] | None,
         safeguards: Safeguards,
         runtime: TaskRuntime,
         announces_own: bool,
@@ -84,6 +86,7 @@ class Host:
         self.leftovers = Leftovers(self.scopes)
         self.ike_restarts = 0
         self.answers: list[Input] = []
+        self.on_reconfigured: Callable[[], None] = lambda: None
 
     def report_failures(self, event: str, batch: Batch, *, once_for: Step | None = None) -> None:
         """Report each client that has failed; with `once_for`, not again when that step is retried."""
@@ -93,8 +96,10 @@ class Host:
 
     async def refresh_scopes(self) -> None:
         """See `Scopes.refresh`."""
-        before = self.scopes.policies
+        before, unusable = self.scopes.policies, self.scopes.unusable
         await self.scopes.refresh()
+        if (before, unusable) != (self.scopes.policies, self.scopes.unusable):
+            self.on_reconfigured()
         if changed := {child for (_, child), _ in before.items() ^ self.scopes.policies.items()}:
             for entry in tuple(self.table.entries.values()):
                 if any(child.name in changed for child in entry.state.children):
@@ -128,9 +133,14 @@ class Host:
         def others(entry: Entry) -> list[SaId]:
             ids = dict.fromkeys((*sa_ids(entry.state), *entry.former_sas, *self.leftovers.of(entry.state)))
             withdrawn = {key.id for key in keys[entry]}
-            return [sa_id for sa_id in ids if sa_id not in withdrawn]
+            return [
+                sa_id for sa_id in ids if sa_id not in withdrawn and not self.table.is_foreign(sa_id, entry)
+            ]
 
-        keys = {entry: known_keys(entry.state) for entry in batch}
+        keys = {
+            entry: [key for key in known_keys(entry.state) if not self.table.is_foreign(key.id, entry)]
+            for entry in batch
+        }
         await self.calls.kernel(batch, withdraw_sas, keys.__getitem__, retry=True)
         for entry in keys:
             entry.history.note_final(entry.state, final)

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Collection, Iterable
 
 from gossipsa.backends._reconciler.scopes import Scopes
 from gossipsa.backends.install.client_parts import sa_ids
@@ -13,12 +13,14 @@ from gossipsa.ipsec.security_association import ClientState
 
 class Leftovers:
     def __init__(
-        self, scopes: Scopes, sas: Iterable[KernelSa] = (), policies: Iterable[OwnPolicy] = ()
+        self, scopes: Scopes, sas: Collection[KernelSa] = (), policies: Collection[OwnPolicy] = ()
     ) -> None:
         self._scopes = scopes
         self.ids: dict[SaId, None] = {}
         by_reqid: dict[int, list[SaId]] = {}
-        for sa in own_sas(sas):
+        # An outbound SA is sent after the inbound policies, and before the inbound SA.
+        reqids = {sa.reqid for sa in own_sas(sas)} | {each.reqid for each in policies}
+        for sa in (each for each in sas if each.reqid in reqids):
             self.ids[sa.id] = None
             by_reqid.setdefault(sa.reqid, []).append(sa.id)
         self._by_pair: dict[object, dict[int, list[SaId]]] = {}

@@ -77,7 +77,7 @@ class Loop:
         self.answer = answer
         self.progress = Signal(host.runtime)
         self.unanswered = 0
-        self._steps: dict[Step, Callable[[Host, Batch], Awaitable[None]]] = {
+        self.steps: dict[Step, Callable[[Host, Batch], Awaitable[None]]] = {
             Step.INSTALL: arrival.install,
             Step.FORWARD: arrival.forward,
             Step.ACTIVATE: arrival.activate,
@@ -111,6 +111,25 @@ class Loop:
         entry.backlog.append(effect)
         self.unanswered += 1
         self.replan(entry)
+
+    def reserve(self, entries: Sequence[Entry], step: Step) -> None:
+        """Leave new entries to a step that has its own queue, until `release`."""
+        for entry in entries:
+            entry.running = step
+        self.unanswered += len(entries)
+        self._changed.notify()
+
+    def release(self, batch: Batch) -> None:
+        """Take reserved entries back. Those without an error have reached their goal."""
+        self.unanswered -= len(batch.all)
+        self._arrived_s = self.host.runtime.now_s()
+        for entry in batch.all:
+            entry.running = None
+            if entry.backlog or entry in batch.errors:
+                self.replan(entry)
+            else:
+                self.host.table.refresh(entry)
+        self._changed.notify()
 
     def postpone(self, entry: Entry, step: Step, delay_s: float, *, failures: int) -> None:
         due_s = self.host.runtime.now_s() + delay_s
@@ -177,7 +196,7 @@ class Loop:
                 await self._changed.wait()
 
     async def perform(self, step: Step, batch: Batch) -> None:
-        await self._steps[step](self.host, batch)
+        await self.steps[step](self.host, batch)
 
     def _next_step(self, entry: Entry) -> Step | None:
         for step in plan.steps_for(entry, self.host.blocks):

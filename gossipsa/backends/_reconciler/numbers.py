@@ -52,6 +52,18 @@ class KeyHistory:
         """After a removal: True if nothing of a range came back."""
         return any(key.written and key.written[0] < key.written[1] for key in self._keys.values())
 
+    @property
+    def is_blank(self) -> bool:
+        return not self._keys
+
+    def has_used(self, offers: tuple[OutboundNumbers, ...]) -> bool:
+        """Tell whether any of these numbers is spent."""
+        for offer in offers:
+            key = self._keys.get((offer.outbound_spi, offer.inbound_spi))
+            if key is not None and key.spent > offer.sent:
+                return True
+        return False
+
     def can_send(self, offer: OutboundNumbers) -> bool:
         """Tell whether any of these numbers is unspent."""
         key = self._keys.get((offer.outbound_spi, offer.inbound_spi))
@@ -79,7 +91,7 @@ class KeyHistory:
         return NewDataPath(state=state, limits=limits, numbers=numbers)
 
     def note_unsent(self) -> None:
-        """Undo `take`, because no message was built from its result."""
+        """Undo `take`, because no message with its result has reached the kernel."""
         for key in self._keys.values():
             key.written = None
 

@@ -165,6 +165,11 @@ def _arrive(host: Host, entry: Entry, effect: effects.StartForwarding | effects.
 
 
 def _activate(host: Host, entry: Entry, order: Order, effect: effects.ActivateClient) -> None:
+    if entry.goal == Forwarding(was_armed=True):
+        # Message IDs and next hops are those of the time of arming.
+        expected = effect.state.ike_sa.message_id_responder
+        entry.state = entry.state.with_message_ids(initiator=effect.message_id_initiator, responder=expected)
+        _arrive(host, entry, effect)
     if isinstance(entry.goal, Staged):
         _arrive(host, entry, effect)
     if isinstance(entry.goal, Staged | Forwarding):

@@ -8,12 +8,14 @@ from collections.abc import Iterable, Sequence, Sized
 from functools import partial
 
 from gossipsa.backends._reconciler import adoption, repair
+from gossipsa.backends._reconciler.arming import Arming, ArmingEffect
 from gossipsa.backends._reconciler.entry import KernelOnly, Passive, Step, Suspended
 from gossipsa.backends._reconciler.loop import Loop
 from gossipsa.backends._reconciler.obstacles import Forecast
 from gossipsa.backends._reconciler.orders import Changed, ClientEffect
 from gossipsa.backends._reconciler.requests import NOT_HELD
 from gossipsa.backends._reconciler.runtime import Signal
+from gossipsa.backends._reconciler.sending import Sending
 from gossipsa.backends.ike_daemon import ImportClient
 from gossipsa.backends.kernel.backend import IkeDatagram, KernelSa, SaId
 from gossipsa.core.model import effects
@@ -33,7 +35,7 @@ from gossipsa.ipsec.security_association import IkeSpis
 
 Chore = AdoptClients | CheckClients | DeleteUnusedRoutes | KeepAddresses
 """Effects that are not ordered with those of any one client."""
-HostEffect = ClientEffect | Chore
+HostEffect = ClientEffect | Chore | ArmingEffect | effects.ForwardArmed
 
 WAITING_MAX = 131_072
 """The limit on unfinished effects. Beyond it, an effect fails at once."""
@@ -52,12 +54,16 @@ class Reconciler:
 
     Args:
         repairs: the IKE daemon keeps its SAs in this kernel, and can rekey those that are lost.
+        arms: offer the core to arm clients, if the host can install them without the IKE daemon.
     """
 
-    def __init__(self, loop: Loop, *, repairs: bool) -> None:
+    def __init__(self, loop: Loop, *, repairs: bool, arms: bool = False) -> None:
         self._loop = loop
         self._host = host = loop.host
         self._repairs = repairs
+        self._arms = arms and host.paths is not None
+        self._arming = Arming(host, loop.answer)
+        self._sending = Sending(loop, self._arming)
         self._forecast = Forecast(host)
         self._has_obstacle = False
         self._swept_s = -math.inf
@@ -77,6 +83,9 @@ class Reconciler:
             nursery.start_soon(self._lift_inherited_blocks)
             if self._forecast.is_watching:
                 nursery.start_soon(self._keep_forecast)
+            if self._arms:
+                nursery.start_soon(self._arming.run)
+                nursery.start_soon(self._sending.run)
             await self._loop.run(nursery)
 
     # What the core wants
@@ -92,6 +101,10 @@ class Reconciler:
                     effect = earlier.merged_with(effect)
             chores.append(effect)
             self._has_chore.notify()
+        elif isinstance(effect, ArmingEffect):
+            self._arming.submit(effect)
+        elif isinstance(effect, effects.ForwardArmed):
+            self._sending.submit(effect)
         elif self._loop.unanswered >= WAITING_MAX:
             host.report(Report(event="effect-refused", client=effect.client, detail=type(effect).__name__))
             if isinstance(effect, _ANSWERED):

@@ -54,6 +54,16 @@ class Routes:
         routed.generation = max(generation, routed.generation)
         entry.has_stale_routes = True
 
+    def note_added(self, client: ClientId, routes: tuple[ClientRoute, ...], generation: int) -> None:
+        """Record the routes that are sent with an armed client's SAs."""
+        self._clients[client] = _Routed(True, generation, routes)
+        self._destinations.take(client, [route.destination for route in routes])
+
+    def has_inherited_later(self, routes: tuple[ClientRoute, ...], generation: int) -> bool:
+        """Tell whether an earlier instance left one of these routes with a higher generation."""
+        inherited = self.inherited
+        return bool(inherited) and any(inherited.get(each.destination, 0) > generation for each in routes)
+
     def generation_of(self, client: ClientId) -> int:
         return self._clients[client].generation if client in self._clients else 0
 

@@ -8,6 +8,7 @@ from typing import NamedTuple, Protocol, runtime_checkable
 from gossipsa.backends._child_policies import ChildPolicies, ChildPolicy
 from gossipsa.backends._reconciler.traffic import Traffic
 from gossipsa.backends.install.client_parts import outbound_id, traffic_pairs
+from gossipsa.backends.kernel._buffers import ChildSettings
 from gossipsa.backends.kernel._scope import PLAIN, Scope
 from gossipsa.backends.kernel.backend import SaId
 from gossipsa.backends.kernel.prefix import Prefix
@@ -91,9 +92,14 @@ class Scopes:
             if (policy := self._policy(state, child)) is not None and policy.scope != PLAIN
         }
 
+    def policies_of(self, state: ClientState) -> tuple[ChildPolicy | None, ...]:
+        return tuple([self._policy(state, child) for child in state.children])
+
+    def settings_of(self, state: ClientState) -> tuple[ChildSettings | None, ...]:
+        return tuple([each.settings if each else None for each in self.policies_of(state)])
+
     def has_scripted_interface(self, state: ClientState) -> bool:
-        policies = (self._policy(state, child) for child in state.children)
-        return any(each and each.has_script and each.scope != PLAIN for each in policies)
+        return any(each and each.has_script and each.scope != PLAIN for each in self.policies_of(state))
 
     async def learn(self, states: Iterable[ClientState]) -> set[SaId]:
         """Read the scopes of `scoped_sas`, and return those that the kernel lacks. Raises KernelError."""

@@ -30,10 +30,11 @@ class ServedTraffic:
     def __contains__(self, client: object) -> bool:
         return client in self._traffic
 
-    def take(self, client: ClientId, state: ClientState) -> None:
-        """Mark a client as served, replacing its previous traffic."""
-        self.leave(client)
-        self._traffic[client] = self._scopes.traffic(state)
+    def take(self, client: ClientId, state: ClientState, known: tuple[Traffic, ...] = ()) -> None:
+        """Mark a client as served, replacing its previous traffic. The caller may know the new one."""
+        if client in self._traffic:
+            self.leave(client)
+        self._traffic[client] = known or self._scopes.traffic(state)
         for each in self._traffic[client]:
             self._by_remote.add(each.remote, client)
             self._in_scope.setdefault((each.scope, each.remote), {})[client] = None

@@ -14,7 +14,7 @@ from gossipsa.backends._reconciler.entry import (
     Suspended,
 )
 from gossipsa.backends._reconciler.numbers import KeyHistory
-from gossipsa.backends.install.client_parts import sa_ids
+from gossipsa.backends.install.client_parts import sa_ids, sa_pairs
 from gossipsa.backends.kernel.backend import SaId
 from gossipsa.identifiers import ClientId
 from gossipsa.ipsec.security_association import ClientState, IkeSpis
@@ -58,6 +58,17 @@ class Table:
             self._histories[entry.client] = entry.history
             if len(self._histories) > _HISTORIES_MAX:
                 self._histories.popitem(last=False)
+
+    def is_foreign(self, sa_id: SaId, entry: Entry) -> bool:
+        """Tell whether a served client has an unrelated SA whose SPI happens to be one of this client's."""
+        other = self.by_sa.get(sa_id, entry)
+        if other is entry:
+            return False
+        own, others = (
+            {(pair[0].spi, pair[1].spi) for pair in sa_pairs(each.state) if sa_id in pair}
+            for each in (entry, other)
+        )
+        return bool(own and others) and own.isdisjoint(others)
 
     def refresh(self, entry: Entry) -> None:
         goal, phase = type(entry.goal), type(entry.phase)

@@ -1,4 +1,4 @@
-"""Follows the marks, interface IDs and priorities in charon's files. VICI does not list them.
+"""Follows the children in charon's files. VICI does not list their marks, interface IDs or priorities.
 
 Source: strongSwan, src/libstrongswan/ipsec/ipsec_types.c.
 """
@@ -15,10 +15,10 @@ import trio
 
 from gossipsa.backends._child_policies import ChildPolicies, ChildPolicy
 from gossipsa.backends.kernel._scope import UNIQUE, Scope
+from gossipsa.backends.strongswan._child_settings import ALL_BITS, child_of_conn, child_settings, number
 from gossipsa.backends.strongswan.charon_configuration import CharonConfiguration, read_charon_configuration
 from gossipsa.backends.strongswan.configuration_file import find_file, find_swanctl_file, is_enabled
 
-_ALL_BITS = 0xFFFF_FFFF
 _READ_AGAIN_S = 60.0
 """This finds a new file in an included directory that had none."""
 
@@ -59,11 +59,7 @@ class ConfiguredChildren:
         for name, connection in configuration.connections.items():
             # charon may list a `conn` as a child of another one.
             if (conn := connection.conn) is not None:
-                children["", name] = {
-                    "mark_out": conn.settings.get("mark_out", conn.settings.get("mark", "")),
-                    "policies": conn.settings.get("installpolicy", ""),
-                    "updown": connection.children[name].updown,
-                }
+                children["", name] = child_of_conn(conn.settings, connection.children[name].updown)
         policies, inheriting = {}, {}
         for names, own in children.items():
             # charon does not load a connection with an invalid number either.
@@ -71,34 +67,29 @@ class ConfiguredChildren:
                 inherited = {
                     key: value
                     for key in ("if_id_in", "if_id_out")
-                    if _number(value := values.get(("connections", names[0], key), ""))
-                    and not _number(own.get(key, ""))
+                    if number(value := values.get(("connections", names[0], key), ""))
+                    and not number(own.get(key, ""))
                 }
-                policies[names] = _policy(own | inherited)
+                policies[names] = _policy(own | inherited, configuration.settings)
                 if inherited:
                     inheriting[names] = own | inherited
         self.policies, self.inheriting = policies, inheriting
 
 
-def _policy(settings: Mapping[str, str]) -> ChildPolicy:
+def _policy(settings: Mapping[str, str], charon: Mapping[str, str]) -> ChildPolicy:
     value, _, bits = settings.get("mark_out", "").partition("/")
-    mark, mask = _number(value), _number(bits) if bits else _ALL_BITS
+    mark, mask = number(value), number(bits) if bits else ALL_BITS
     if mark != UNIQUE:
         mark &= mask
     # Policies that the operator installs may have any priority.
     has_policies = is_enabled(settings.get("policies"), default=True)
     return ChildPolicy(
-        Scope(mark, mask if mark else 0, _number(settings.get("if_id_out", ""))),
-        priority=_number(settings.get("priority", "")) if has_policies else 1,
+        Scope(mark, mask if mark else 0, number(settings.get("if_id_out", ""))),
+        priority=number(settings.get("priority", "")) if has_policies else 1,
         has_script=bool(settings.get("updown")),
+        has_trap=any(word in settings.get("start_action", "").lower() for word in ("trap", "route")),
+        settings=child_settings(settings, charon),
     )
-
-
-def _number(text: str) -> int:
-    """Read `%unique`, or a number as C's strtoul does. Raises ValueError."""
-    if text.lower() in ("%unique", "%unique-dir"):
-        return UNIQUE
-    return int(text or "0", 8 if text.isdecimal() and text.startswith("0") else 0) & _ALL_BITS
 
 
 def _paths(configuration: CharonConfiguration) -> set[Path]:

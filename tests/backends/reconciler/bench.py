@@ -21,6 +21,7 @@ from gossipsa.core.model.effects import Report, RestoreClient, RouteClient
 from gossipsa.core.model.inputs import IkeDaemonStarted, Input
 from gossipsa.identifiers import ClientId
 from gossipsa.ipsec.security_association import ClientState
+from sim.install.data_paths import SimulatedBuffer
 from tests.daemon.recorders import EPOCH, RecordingIke, RecordingKernel, activate_of, install_of, make_client
 
 
@@ -97,21 +98,31 @@ class WatchedKernel(RecordingKernel):
 class Paths:
     """Installs every client directly in the kernel."""
 
+    worthwhile_from = 0
+    can_encode = True
+    refusal = None
+
     def __init__(self, kernel: RecordingKernel) -> None:
         self._kernel = kernel
         self.redelivered: list[IkeDatagram] = []
 
-    def covers(self, state):
+    def covers(self, state, settings):
         return True
 
-    async def add(self, paths):
+    async def encode(self, blueprints):
+        return [SimulatedBuffer(each) if self.can_encode else None for each in blueprints]
+
+    async def send(self, buffers):
+        if self.refusal is not None:
+            return (self.refusal,) * len(buffers)
         sad = self._kernel.sad
-        for path in paths:
-            reqid = own_reqid(path.state.children[0].inbound_spi)
-            sad.add_sas([replace(sa, reqid=reqid) for sa in client_sas(path.state)])
-            sad.set_packet_limits(path.limits)
-            sad.set_numbers(path.numbers)
-        return (None,) * len(paths)
+        for each in buffers:
+            reqid = own_reqid(each.path.state.children[0].inbound_spi)
+            sad.add_sas([replace(sa, reqid=reqid) for sa in client_sas(each.path.state)])
+            sad.set_packet_limits(each.path.limits)
+            sad.set_numbers(each.path.numbers)
+            sad.add_routes(each.routes or ())
+        return (None,) * len(buffers)
 
     async def own_traffic(self):
         return ()
@@ -136,17 +147,17 @@ class Bench:
         self._running.cancel()
         await wait_all_tasks_blocked()
 
-    async def start(self, *, is_direct=False, announces_own=False, has_ike_daemon=True) -> None:
+    async def start(self, *, is_direct=False, arms=False, announces_own=False, has_ike_daemon=True) -> None:
         """Replace the running instance with a new one. With `is_direct`, clients bypass the IKE daemon."""
         await self.stop()
         self.kernel.calls_until_kill, self.was_killed = None, False
         self.reports: list[Report] = []
         self.answers: list[Input] = []
-        paths = self.paths if is_direct else None
+        paths = self.paths if is_direct or arms else None
         self.host = make_host(
             self.kernel, self.ike, self.reports.append, paths=paths, announces_own=announces_own
         )
-        self.reconciler = Reconciler(Loop(self.host, answer=self._answer), repairs=True)
+        self.reconciler = Reconciler(Loop(self.host, answer=self._answer), repairs=True, arms=arms)
         if has_ike_daemon:
             self.reconciler.ike_daemon_started(IkeDaemonStarted(resumed=False))
         self._nursery.start_soon(self._run)

@@ -8,6 +8,7 @@ import pytest
 from msgspec.structs import replace
 
 from gossipsa.backends._child_policies import ChildPolicy
+from gossipsa.backends.kernel._buffers import ChildSettings
 from gossipsa.backends.kernel._scope import UNIQUE, Scope
 from gossipsa.backends.strongswan._configured_children import ConfiguredChildren
 from gossipsa.backends.strongswan._stand_ins import CONNECTION_IF_ID, as_importable
@@ -43,7 +44,27 @@ def configure(tmp_path: Path, monkeypatch: pytest.MonkeyPatch):
 )
 async def test_child_is_read_as_charon_reads_it(configure, of_connection, of_child, policy) -> None:
     configure(of_connection, of_child)
-    assert (await ConfiguredChildren().read()).get(NAMES) == policy
+    read = (await ConfiguredChildren().read()).get(NAMES)
+    assert (read and read._replace(settings=None)) == policy
+
+
+@pytest.mark.parametrize(
+    "setting",
+    [
+        *("mark_in = 5", "if_id_in = %unique", "hw_offload = auto", "reqid = 7", "policies = no"),
+        *("set_mark_in = %same", "replay_window = 0", "sha256_96 = yes", "of_a_later_release = no"),
+    ],
+)
+async def test_child_with_an_underivable_setting_is_left_to_charon(configure, setting) -> None:
+    configure("", setting)
+    assert (await ConfiguredChildren().read())[NAMES].settings is None
+
+
+async def test_settings_include_those_of_the_daemon(configure, tmp_path: Path) -> None:
+    (tmp_path / "strongswan.conf").write_text("charon { replay_window = 128 }")
+    configure("", "hw_offload = no\nstart_action = trap|start")
+    expected = ChildPolicy(has_trap=True, settings=ChildSettings(window_packets=128))
+    assert (await ConfiguredChildren().read())[NAMES] == expected
 
 
 async def test_files_are_read_again_only_after_a_change(configure, tmp_path: Path) -> None:

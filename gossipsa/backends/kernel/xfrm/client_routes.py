@@ -9,6 +9,7 @@ from __future__ import annotations
 
 import errno
 from collections.abc import Collection, Sequence
+from typing import NamedTuple
 
 import trio
 from msgspec.structs import replace
@@ -19,9 +20,9 @@ from gossipsa.backends.kernel.backend import Answer, ClientRoute, Destination
 from gossipsa.backends.kernel.covering_network import destination_of, network_of
 from gossipsa.backends.kernel.xfrm._route_ways import Lead, Way, way_for
 from gossipsa.backends.kernel.xfrm.guard_tables import GuardTables
-from gossipsa.backends.kernel.xfrm.guards import Guards
+from gossipsa.backends.kernel.xfrm.guards import EncodedGuard, Guards, encode_guard
 from gossipsa.backends.kernel.xfrm.request_socket import RequestSocket
-from gossipsa.backends.kernel.xfrm.routes import Routes
+from gossipsa.backends.kernel.xfrm.routes import EncodedRoute, Routes
 from gossipsa.backends.kernel.xfrm.security_associations import SecurityAssociations
 from gossipsa.backends.kernel.xfrm.tunnel_interfaces import (
     Carrier,
@@ -33,6 +34,15 @@ from gossipsa.errors import KernelError
 
 _REPAIRED_AT_ONCE = 256
 _POLICY_BASED = Way(Lead.TOWARDS_PEER)
+
+
+class GuardedRoute(NamedTuple):
+    """The route to a virtual IP, ready to be sent."""
+
+    route: ClientRoute
+    encoded: EncodedRoute
+    guard: EncodedGuard | None
+    """None if the route leads into a tunnel interface."""
 
 
 class ClientRoutes:
@@ -83,6 +93,38 @@ class ClientRoutes:
         """Add or replace routes. Raises KernelError."""
         async with self._changing:
             return await self._add(routes)
+
+    async def encode(
+        self, routes: Sequence[ClientRoute], carriers: Sequence[list[Carrier]]
+    ) -> list[GuardedRoute | None]:
+        """Encode the routes of future SAs. None if only `add` can decide. Raises KernelError."""
+        ways = await self._ways(routes, carriers)
+        into: dict[int, int | None] = {}
+        for at, way in enumerate(ways):
+            if (
+                routes[at].is_leased
+                and isinstance(way, Way)
+                and way.is_final
+                and way.lead is not Lead.NOWHERE
+            ):
+                into[at] = way.lead.number if isinstance(way.lead, TunnelInterface) else None
+        results: list[GuardedRoute | None] = [None] * len(routes)
+        encoded = await self._routes.encode([routes[at] for at in into], [*into.values()])
+        for at, each in zip(into, encoded, strict=True):
+            if isinstance(each, EncodedRoute):
+                guard = encode_guard(network_of(each.destination), ()) if into[at] is None else None
+                results[at] = GuardedRoute(_for_repairs(routes[at], ways[at]), each, guard)
+        return results
+
+    async def send(self, routes: Sequence[GuardedRoute]) -> Sequence[Answer]:
+        """Add routes that were encoded earlier. Raises KernelError."""
+        async with self._changing:
+            is_guarded = not any(await self._guards.send([each.guard for each in routes if each.guard]))
+            if not is_guarded or any(await self._routes.send([each.encoded for each in routes])):
+                # A next hop or an interface may have changed since.
+                return await self._add([each.route for each in routes])
+            self._wanted.update({each.route.destination: each.route for each in routes})
+        return (None,) * len(routes)
 
     async def repair(self) -> Repaired:
         """Add the routes that the kernel has lost, with their present next hops. Raises KernelError."""

@@ -9,6 +9,7 @@ from __future__ import annotations
 
 import errno
 from collections.abc import Iterable, Mapping, Sequence
+from typing import NamedTuple
 
 from gossipsa.backends.kernel.backend import Answer
 from gossipsa.backends.kernel.xfrm.policies import (
@@ -26,6 +27,21 @@ from gossipsa.ipsec.traffic_selector import Network
 
 LAST_PRIORITY = 2**32 - 1
 """The lowest priority, below every policy of the IKE daemon."""
+
+
+class EncodedGuard(NamedTuple):
+    """The guard policies of one network, ready to be sent."""
+
+    network: Network
+    messages: dict[Selector, bytearray]
+
+
+def encode_guard(network: Network, sources: Sequence[Network]) -> EncodedGuard:
+    """Encode a guard against traffic from these sources, or from anywhere if there are none."""
+    selectors = drop_selectors([network], sources, user=GUARD_USER)
+    return EncodedGuard(
+        network, {each: encode_block(each, priority=LAST_PRIORITY, interface_id=0) for each in selectors}
+    )
 
 
 class Guards:
@@ -49,18 +65,16 @@ class Guards:
 
     async def add(self, sources: Mapping[Network, Sequence[Network]]) -> tuple[Answer, ...]:
         """Guard each network against traffic from its sources, or from anywhere if it has none."""
-        messages = []
-        for network, of_network in sources.items():
-            selectors = drop_selectors([network], of_network, user=GUARD_USER)
-            self._selectors.setdefault(network, {}).update(dict.fromkeys(selectors))
-            messages.append(
-                [encode_block(selector, priority=LAST_PRIORITY, interface_id=0) for selector in selectors]
-            )
-        networks = list(sources)
+        return await self.send([encode_guard(*each) for each in sources.items()])
+
+    async def send(self, guards: Sequence[EncodedGuard]) -> tuple[Answer, ...]:
+        """Add guards that were encoded earlier."""
+        for network, messages in guards:
+            self._selectors.setdefault(network, {}).update(dict.fromkeys(messages))
         return await execute_groups(
             self._requests,
-            messages,
-            lambda index: f"cannot block unencrypted traffic to {networks[index]}",
+            [[*each.messages.values()] for each in guards],
+            lambda index: f"cannot block unencrypted traffic to {guards[index].network}",
             done=(errno.EEXIST,),
         )
 

@@ -27,12 +27,12 @@ from gossipsa.backends.kernel.backend import (
 from gossipsa.backends.kernel.covering_network import covering_network
 from gossipsa.backends.kernel.prefix import Prefix
 from gossipsa.backends.kernel.xfrm._absence_guards import AbsenceGuards
+from gossipsa.backends.kernel.xfrm._buffers import XfrmBuffers
 from gossipsa.backends.kernel.xfrm._kept import KeptObjects
 from gossipsa.backends.kernel.xfrm._policy_ledger import PolicyLedger
 from gossipsa.backends.kernel.xfrm._route_ways import unusable_scopes
 from gossipsa.backends.kernel.xfrm.client_routes import ClientRoutes
 from gossipsa.backends.kernel.xfrm.counters import XfrmCounters
-from gossipsa.backends.kernel.xfrm.data_paths import XfrmDataPaths
 from gossipsa.backends.kernel.xfrm.departure_routes import DepartureRoutes
 from gossipsa.backends.kernel.xfrm.departures import Departures
 from gossipsa.backends.kernel.xfrm.expiry import ExpiryMonitor
@@ -139,7 +139,7 @@ class XfrmKernel:
         kept: repairs what other programs delete; None unless `xfrm` is a `PolicyLedger`.
         departure_routes: the guards of clients that have moved away.
         absence_guards: the guards of clients whose traffic is here without their SAs.
-        data_paths: installs clients ahead of the IKE daemon.
+        buffers: installs clients ahead of the IKE daemon.
     """
 
     def __init__(
@@ -180,7 +180,7 @@ class XfrmKernel:
             associations=associations, route=route, routes=routes, guards=Guards(xfrm, left=left)
         )
         self._ike = ike
-        self.data_paths = XfrmDataPaths(xfrm, associations, ike)
+        self.buffers = XfrmBuffers(xfrm, associations, self._routes, ike)
         self._limits = limits
         self._ike_messages = ike_messages
         self.kept: KeptObjects | None = None

@@ -20,7 +20,11 @@ _lately: dict[int, tuple[float, bool]] = {}
 def has_segmentation(family: int) -> bool:
     """True if the kernel segments packets after XFRM. The module can be loaded at any time."""
     module = "esp4_offload" if family == AF_INET else "esp6_offload"
-    return (_MODULES / module).exists() or module in built_in_modules()
+    has_it = (_MODULES / module).exists() or module in built_in_modules()
+    if has_it:
+        # No later answer of `had_segmentation` may be older than this one.
+        _lately.pop(family, None)
+    return has_it
 
 
 def had_segmentation(family: int) -> bool:

@@ -73,6 +73,14 @@ class NextHop(NamedTuple):
     """None if the address is on the link."""
 
 
+class EncodedRoute(NamedTuple):
+    """An RTM_NEWROUTE, ready to be sent."""
+
+    destination: Destination
+    metric: int
+    message: bytearray
+
+
 class Routes:
     """Manages the client routes in one routing table.
 
@@ -107,43 +115,53 @@ class Routes:
             interfaces: for each route the index of the interface into which it leads; None for the next hop
                 to the client.
         """
-        answers: list[Answer] = [None] * len(routes)
-        into = interfaces or [None] * len(routes)
+        encoded = await self.encode(routes, interfaces or [None] * len(routes))
+        answers = iter(await self.send([each for each in encoded if isinstance(each, EncodedRoute)]))
+        return tuple(next(answers) if isinstance(each, EncodedRoute) else each for each in encoded)
+
+    async def encode(
+        self, routes: Sequence[ClientRoute], into: Sequence[int | None]
+    ) -> list[EncodedRoute | KernelError]:
+        """Encode the routes of `add` with their present next hops. Changes nothing."""
         outer = list(
             dict.fromkeys(route.towards for route, index in zip(routes, into, strict=True) if index is None)
         )
         found = await self._requests.ask([encode_lookup(address) for address in outer], decode_next_hop)
         next_hops = dict(zip(outer, found, strict=True))
         own = await self._own_addresses() if any(route.sources for route in routes) else []
+        encoded: list[EncodedRoute | KernelError] = []
+        async for route, interface in paced(zip(routes, into, strict=True)):
+            next_hop = next_hops[route.towards] if interface is None else NextHop(interface, None)
+            if isinstance(next_hop, NetlinkRefusal):
+                encoded.append(next_hop.to_error(f"no route to {route.towards}"))
+                continue
+            metric = self._metrics.metric_of(route.generation)
+            if not metric and route.destination.version == 6:
+                metric = _IPV6_DEFAULT_METRIC
+            message = self._encode(RTM_NEWROUTE, route.destination, next_hop, metric, _source_for(route, own))
+            encoded.append(EncodedRoute(route.destination, metric, message))
+        return encoded
+
+    async def send(self, routes: Sequence[EncodedRoute]) -> list[Answer]:
+        """Add or replace routes that were encoded earlier."""
         async with self._changing:
             installed = await self._installed_metrics()
-            messages: list[tuple[int, int, bytearray]] = []
-            async for index, route in paced(enumerate(routes)):
-                interface = into[index]
-                next_hop = next_hops[route.towards] if interface is None else NextHop(interface, None)
-                if isinstance(next_hop, NetlinkRefusal):
-                    answers[index] = next_hop.to_error(f"no route to {route.towards}")
-                    continue
-                metric = self._metrics.metric_of(route.generation)
-                if not metric and route.destination.version == 6:
-                    metric = _IPV6_DEFAULT_METRIC
-                installed.setdefault(route.destination, set()).add(metric)
-                message = self._encode(
-                    RTM_NEWROUTE, route.destination, next_hop, metric, _source_for(route, own)
-                )
-                messages.append((index, metric, message))
-            refusals = await self._requests.execute([message for _, _, message in messages])
-            current: dict[Destination, int | None] = {}
-            for (index, metric, _), refusal in zip(messages, refusals, strict=True):
-                if refusal is None:
-                    current[routes[index].destination] = metric
-                else:
-                    answers[index] = refusal.to_error(f"cannot add the route to {routes[index].destination}")
+            metrics = [installed.setdefault(route.destination, set()) for route in routes]
+            for route, in_use in zip(routes, metrics, strict=True):
+                in_use.add(route.metric)
+            refusals = await self._requests.execute([route.message for route in routes])
             # The old route goes after the new one exists, so the routing daemon never withdraws the prefix.
-            failures = await self._delete_except(current)
-        return tuple(
-            answer or failures.get(route.destination) for route, answer in zip(routes, answers, strict=True)
-        )
+            failures = await self._delete_except(
+                {
+                    route.destination: route.metric
+                    for route, in_use, refusal in zip(routes, metrics, refusals, strict=True)
+                    if refusal is None and len(in_use) > 1
+                }
+            )
+        return [
+            refusal.to_error(f"cannot add the route to {to}") if refusal else failures.get(to)
+            for (to, _, _), refusal in zip(routes, refusals, strict=True)
+        ]
 
     async def delete(self, destinations: Sequence[Destination]) -> tuple[Answer, ...]:
         """Delete the client routes to these destinations, whatever their metrics. Raises KernelError."""

@@ -98,6 +98,12 @@ class SecurityAssociations:
         """Remember outbound SAs that gossipsa has just added, to save `find_carriers` a lookup."""
         self._added.update((carrier.id, carrier) for carrier in carriers)
 
+    def note_fences(self, limits: Iterable[SetPacketLimit]) -> None:
+        """Have the limits renewed of SAs that gossipsa has just added with a byte limit."""
+        for limit in limits:
+            self._fences[limit.id] = limit
+            self.has_fences.set()
+
     async def set_numbers(self, changes: Sequence[SetNumbers]) -> tuple[Answer, ...]:
         async with self._changing:
             ids = [change.id for change in changes]

@@ -19,7 +19,7 @@ async def test_request_arrives_from_the_client(
     with socket.socket(socket.AF_INET if gateway.version == 4 else socket.AF_INET6, socket.SOCK_DGRAM) as ike:
         ike.bind((str(gateway), 4500))
         ike.settimeout(5)
-        await real_policy_rig.kernel.data_paths.redeliver(request)
+        await real_policy_rig.kernel.buffers.redeliver(request)
         data, source = ike.recvfrom(64)
     assert (data, source[:2]) == (bytes(4) + b"request", (str(client), 61_000))
 
@@ -27,4 +27,4 @@ async def test_request_arrives_from_the_client(
 async def test_request_for_an_address_that_has_left_is_not_sent(real_policy_rig: XfrmRig) -> None:
     request = IkeDatagram(Endpoint(GATEWAY, 4500), Endpoint(CLIENT, 4500), b"request")
     with pytest.raises(KernelError, match="cannot deliver IKE"):
-        await real_policy_rig.kernel.data_paths.redeliver(request)
+        await real_policy_rig.kernel.buffers.redeliver(request)
