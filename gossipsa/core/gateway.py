@@ -22,8 +22,7 @@ from gossipsa.core.mesh.mesh_message import Gossip, MeshMessage, OfferTrust, Pas
 from gossipsa.core.mesh.mesh_port import MeshPort
 from gossipsa.core.mesh.mesh_view import MeshView
 from gossipsa.core.mesh.own_metadata import FaultsFound, OwnMetadata
-from gossipsa.core.mesh.questions import AnswerGateway, AskGateway, HeardFromGateway, SayToGateway
-from gossipsa.core.mesh.radius_messages import ReportSessions, SeekSessions
+from gossipsa.core.mesh.questions import HeardFromGateway, Question, SayToGateway
 from gossipsa.core.mesh.renewed_identities import IdentitiesGiven, PassIdentities, RenewedIdentities
 from gossipsa.core.mesh.trust_keeper import TrustKeeper
 from gossipsa.core.model import inputs
@@ -486,7 +485,7 @@ class Gateway:
                 self._trust.take(data, whence=sender.gateway, now_ns=now_ns)
             case PassIdentities(identities=identities):
                 self._renewed.take(identities, sender=sender.gateway, now_ns=now_ns)
-            case AskGateway() | AnswerGateway() | SeekSessions() | ReportSessions():
+            case _ if isinstance(message, Question):
                 self._outbox.do(HeardFromGateway(sender=sender.gateway, message=message))
             case _:
                 self._is_about_clients = True

@@ -25,6 +25,7 @@ from gossipsa.backends.kernel.backend import Kernel
 from gossipsa.backends.kernel.direct_install import DirectInstall
 from gossipsa.daemon._events.event_log import EventLog, EventLogHandler
 from gossipsa.daemon._events.line_writer import LineWriter
+from gossipsa.daemon._features.registry import FEATURES
 from gossipsa.daemon._metrics.counts import Counts
 from gossipsa.daemon._process.collector import freeze_survivors
 from gossipsa.daemon._process.graceful_restart import Successor, addressee, end_running
@@ -189,14 +190,13 @@ def check_address(address: IpAddress) -> None:
 
 
 def import_parts(configuration: Configuration) -> None:
-    """Import the configured backends in advance, before anything is waiting for this daemon."""
+    """Import the configured backends and features in advance, before anything is waiting for this daemon."""
     parts = []
     if configuration.charon is not None:
         parts.append("backends.strongswan.adapter")
     if configuration.xfrm is None:
         parts.append("backends.kernel.memory")
     else:
-        import_module("gossipsa.daemon._features.radius.accounting")
         parts += (
             "backends.kernel.xfrm.kernel",
             "backends.kernel.xfrm.preload",
@@ -205,6 +205,8 @@ def import_parts(configuration: Configuration) -> None:
         )
     for part in parts:
         import_module(f"gossipsa.{part}")
+    for feature in FEATURES:
+        feature.task(configuration)
 
 
 async def _preload_kernel() -> None:

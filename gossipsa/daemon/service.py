@@ -5,9 +5,8 @@ from __future__ import annotations
 import os
 import random
 from collections.abc import AsyncIterator, Callable, Mapping, Sequence
-from contextlib import ExitStack, asynccontextmanager, closing
+from contextlib import ExitStack, asynccontextmanager
 from functools import partial
-from typing import TYPE_CHECKING
 
 import msgspec
 import trio
@@ -22,10 +21,9 @@ from gossipsa.backends.ike_daemon import IkeDaemon, IkeDaemonEvent
 from gossipsa.backends.kernel.backend import Kernel
 from gossipsa.backends.kernel.direct_install import DirectInstall
 from gossipsa.core.gateway import Gateway
-from gossipsa.core.mesh.questions import HeardFromGateway
-from gossipsa.core.mesh.radius_messages import ReportSessions, SeekSessions
+from gossipsa.core.mesh.questions import AnswerGateway, AskGateway, HeardFromGateway
 from gossipsa.core.mesh.renewed_identities import IdentitiesGiven
-from gossipsa.core.model.effects import OPTIONAL_EFFECTS, FreezeIke, NoteClientNetworks, Report
+from gossipsa.core.model.effects import OPTIONAL_EFFECTS, FreezeIke, Report
 from gossipsa.core.model.inputs import (
     CapabilitiesChanged,
     ClientChanged,
@@ -43,26 +41,23 @@ from gossipsa.core.model.inputs import (
 from gossipsa.daemon._addresses.address_watch import AddressWatch
 from gossipsa.daemon._admin.admin import AdminActions, AdminRequests, AdminServer
 from gossipsa.daemon._admin.mesh_questions import MeshQuestions
-from gossipsa.daemon._clients.charon_pools import read_pools
 from gossipsa.daemon._clients.counters import CounterReader
 from gossipsa.daemon._clients.freezer import Freezer
 from gossipsa.daemon._clients.ike_messages import IkeMessages
 from gossipsa.daemon._clients.ike_probe import IkeProber
 from gossipsa.daemon._clients.owned_clients import OwnedClients
 from gossipsa.daemon._clients.upkeep import Upkeep
+from gossipsa.daemon._declarations import Family
+from gossipsa.daemon._effect_dispatch import EffectDispatch
 from gossipsa.daemon._events.event_log import EventLog
 from gossipsa.daemon._events.takeover_progress import ProgressWatch
-from gossipsa.daemon._features.applications import Applications
-from gossipsa.daemon._features.arrivals.charon_plugins import CharonPlugins
-from gossipsa.daemon._features.connections.flow_keeper import FlowKeeper
-from gossipsa.daemon._features.guards.move_guards import MoveGuards
-from gossipsa.daemon._features.guards.network_guards import NetworkGuards
-from gossipsa.daemon._features.stops.stop_drain import StopDrain
-from gossipsa.daemon._features.tracking.track_watch import TrackWatch
-from gossipsa.daemon._features.verify.verifier import Verifier
+from gossipsa.daemon._features.running import RunningFeatures
+from gossipsa.daemon._features.task import Daemon
 from gossipsa.daemon._metrics.counts import Counts
-from gossipsa.daemon._metrics.metrics import Family, metric_families, render_text
-from gossipsa.daemon._metrics.metrics_server import MetricsUnavailableError, serve_metrics
+from gossipsa.daemon._metrics.metrics import metric_families, render_text
+from gossipsa.daemon._metrics.metrics_server import (
+    serve_as_configured,
+)
 from gossipsa.daemon._process.collector import thaw_now_and_then
 from gossipsa.daemon._process.graceful_restart import Successor
 from gossipsa.daemon._settings.reload import Reloader
@@ -85,21 +80,15 @@ from gossipsa.daemon._transport.unread_datagrams import UnreadDatagrams
 from gossipsa.daemon.clock import NS_PER_S, monotonic_ns
 from gossipsa.daemon.config import Configuration
 from gossipsa.daemon.doctor._examiner import Examiner
-from gossipsa.daemon.effect_dispatch import EffectDispatch
 from gossipsa.daemon.gathered_inputs import gather
 from gossipsa.daemon.health._watch import HealthWatch
 from gossipsa.daemon.run_loop import RunLoop
-from gossipsa.identifiers import BOOT_ID_BYTES, BootId, Endpoint, IpAddress
+from gossipsa.identifiers import BOOT_ID_BYTES, BootId
 from gossipsa.status import GatewayStatus
 from gossipsa.wire.codec import encode
 from gossipsa.wire.identity import MeshIdentity
 from gossipsa.wire.keyring import Keyring
 from gossipsa.wire.trust import TrustError, decode_trust_list
-
-if TYPE_CHECKING:
-    from gossipsa.daemon._features.initiation.initiator import Initiator
-    from gossipsa.daemon._features.radius.accounting import RadiusAccounting
-    from gossipsa.daemon._features.tracking.link_watch import LinkWatch
 
 _FAREWELL_S = 0.5
 """How long to wait for other gateways to confirm that this one leaves. Some of them may be down."""
@@ -107,8 +96,6 @@ _FINISH_S = 3.0
 """How long shutdown waits for installations and removals of clients that are in progress."""
 _IMPORTS_S = 60.0
 """How long shutdown waits for the IKE daemon to import the clients that only the kernel carries."""
-_BUSY_EFFECTS = 32
-"""With more effects waiting, a takeover is running, and routine work should yield to it."""
 _SEED_BYTES = 16
 
 
@@ -156,7 +143,6 @@ class Service:
         )
         self._freezer = Freezer(self._tell)
         self._owned = OwnedClients(self.gateway.inspection, tell=self._tell)
-        self._plugins = CharonPlugins(configuration.charon, self._owned, report=log.report)
         self._seeds = SeedResolver(
             lambda: self._reloader.configuration,
             reloaded=self._reloader.wait,
@@ -164,10 +150,6 @@ class Service:
             tell=self._tell,
             report=log.report,
         )
-        self._track = TrackWatch(
-            lambda: self._reloader.configuration.track, reloaded=self._reloader.wait, tell=self._tell
-        )
-        self._links = self._open_links(resources)
         self._is_drained = is_drained(configuration.state_directory)
         self._renewed = read_renewed(configuration.state_directory)
         self._state = StateKeeper(configuration.state_directory, report=log.report)
@@ -190,28 +172,24 @@ class Service:
             suspect=lambda ids: self._installer.suspect(ids),  # noqa: PLW0108 - built later
             unrepaired_clients=lambda: self._installer.unrepaired(),  # noqa: PLW0108 - built later
         )
+        self._questions = MeshQuestions(
+            self.gateway.inspection,
+            status=self._status,
+            tell=self._tell,
+            examine=self._examiner.examine,
+            report=log.report,
+        )
+        self._features = self._open_features(resources)
         self._health = self._build_health_watch(configuration, resources)
-        self._flows = FlowKeeper(configuration, kernel, tell=self._tell, report=log.report)
-        self._owned.listen(self._flows.client_changed)
-        self._move_guards = self._build_move_guards(configuration)
         self._addresses = AddressWatch(
             configuration,
             ike,
             tell=self._tell,
             counts=counts,
-            flows_written=self._prepare_arrival,
-            guards=self._move_guards,
+            flows_written=self._features.before_addresses,
+            guards=self._features.guards.moves,
             keep=partial(self._upkeep.keep, "service addresses"),
             kernel=kernel,
-            report=log.report,
-        )
-        self._guards = NetworkGuards(
-            keyring.name,
-            kernel,
-            directory=configuration.state_directory,
-            read_pools=partial(read_pools, configuration.charon),
-            live_peers=self.gateway.inspection.live_peers,
-            tell=self._tell,
             report=log.report,
         )
         self._build_installer(configuration)
@@ -221,30 +199,6 @@ class Service:
             report=log.report,
             tell=self._tell,
             hear=self._installer.hear,
-        )
-        self._verifier = Verifier(
-            self.gateway.inspection,
-            kernel,
-            lambda: self._reloader.configuration,
-            is_busy=self._is_moving_clients,
-            tell=self._tell,
-            report=log.report,
-        )
-        self._radius = self._build_radius(configuration)
-        self._initiator = self._build_initiator(configuration)
-        self._questions = MeshQuestions(
-            self.gateway.inspection,
-            status=self._status,
-            tell=self._tell,
-            examine=self._examiner.examine,
-            report=log.report,
-        )
-        self._stop_drain = StopDrain(
-            self.gateway.inspection,
-            status=self._status,
-            rehearse=self._questions.rehearse,
-            limit_s=lambda: self._reloader.configuration.drain_on_stop_s,
-            tell=self._tell,
         )
         dispatch = EffectDispatch(
             mesh=self._mesh,
@@ -258,9 +212,7 @@ class Service:
             report=log.report,
             hold_address=self._addresses.hold,
             hear_gateway=self._hear_gateway,
-            note_networks=self._note_networks,
-            change_flows=self._flows.submit,
-            recheck_links=self._track.recheck_links,
+            handlers=self._features.effects,
             hear_owned=self._owned.hear,
             freeze=self._freezer.submit,
         )
@@ -285,62 +237,36 @@ class Service:
             trust=self._take_trust,
             renew=self._renew,
             drain=self._drain,
-            drain_for_stop=self._stop_drain.request,
             drain_until_restart=lambda: self._loop.inputs.send(DrainRequested(draining=True)),
             reconnect_unmovable=lambda: self._tell(DrainRequested(draining=True, reconnect=True)),
             offer=ike.offer if isinstance(ike, DirectInstall) else None,
             questions=self._questions,
-            verify=self._verifier.verify,
             address=self._addresses.ask,
-            applications=Applications(self._owned),
+            requests=self._features.requests,
+            streams=self._features.streams,
         )
         self._admin = AdminServer(
             configuration.admin_socket, AdminRequests(actions, counts=counts, report=log.report)
         )
         resources.callback(self._admin.close)
 
-    def _build_move_guards(self, configuration: Configuration) -> MoveGuards:
-        guards = MoveGuards(
-            self._kernel,
-            configuration.gateway.addresses,
-            is_owned=lambda client: self._owned.record(client) is not None,
-            copies=self.gateway.inspection.copied_clients,
+    def _open_features(self, resources: ExitStack) -> RunningFeatures:
+        daemon = Daemon(
+            configuration=lambda: self._reloader.configuration,
+            next_reload=self._reloader.wait,
+            inspection=self.gateway.inspection,
+            tell=self._tell,
             report=self._log.report,
+            owned=self._owned,
+            kernel=self._kernel,
+            ike=self._ike,
+            status=self._status,
+            rehearse=self._questions.rehearse,
+            is_moving_clients=self._is_moving_clients,
+            waiting_effects=lambda: self._installer.waiting(),  # noqa: PLW0108 - built later
+            resources=resources,
         )
-        self._owned.listen(guards.client_changed)
-        return guards
-
-    def _note_networks(self, effect: NoteClientNetworks) -> None:
-        self._guards.note(effect)
-        self._move_guards.note(effect)
-        if self._initiator is not None:
-            self._initiator.note(effect.state)
-
-    async def _prepare_arrival(self, addresses: list[IpAddress]) -> None:
-        await self._flows.written(addresses)
-        if self._initiator is not None:
-            for address in addresses:
-                await self._initiator.before_arrival(address)
-
-    def _build_initiator(self, configuration: Configuration) -> Initiator | None:
-        addresses = configuration.gateway.addresses
-        if configuration.charon is None:
-            return None
-        # Imported late: a gateway without charon does not load its adapter.
-        from gossipsa.backends.strongswan.adapter import Charon  # noqa: PLC0415
-        from gossipsa.daemon._features.initiation.initiator import Initiator  # noqa: PLC0415
-
-        if not isinstance(self._ike, Charon):
-            return None
-        return Initiator(self._ike, configuration.charon, addresses, self.gateway.inspection)
-
-    def _open_links(self, resources: ExitStack) -> LinkWatch | None:
-        if self._reloader.configuration.xfrm is None:
-            return None
-        # Imported late: it loads pyroute2, which the in-memory kernel does not need.
-        from gossipsa.daemon._features.tracking.link_watch import LinkWatch  # noqa: PLC0415
-
-        return resources.enter_context(closing(LinkWatch(lambda: self._reloader.configuration)))
+        return RunningFeatures(daemon)
 
     def _build_health_watch(self, configuration: Configuration, resources: ExitStack) -> HealthWatch:
         inspection = self.gateway.inspection
@@ -360,47 +286,26 @@ class Service:
             roster=roster,
             prober=prober,
             has_ike_daemons=configuration.charon is not None,
-            is_uplink_down=lambda: bool(self._links and self._links.uplink_problem),
+            add_faults=self._features.add_faults,
             unrepaired=self._upkeep.unrepaired,
             tell=self._tell,
-        )
-
-    def _build_radius(self, configuration: Configuration) -> RadiusAccounting | None:
-        if not configuration.radius.enabled or configuration.charon is None or configuration.xfrm is None:
-            return None
-        # Imported late: they load pyroute2, which the in-memory kernel does not need.
-        from gossipsa.backends.kernel.xfrm.kernel import XfrmKernel  # noqa: PLC0415
-        from gossipsa.daemon._features.radius.accounting import RadiusAccounting  # noqa: PLC0415
-
-        if not isinstance(self._kernel, XfrmKernel):
-            return None
-        return RadiusAccounting(
-            configuration.radius,
-            configuration.charon,
-            directory=configuration.state_directory,
-            kernel=self._kernel,
-            ike=self._ike,
-            owned=self._owned,
-            inspection=self.gateway.inspection,
-            tell=self._tell,
-            report=self._log.report,
-            is_busy=lambda: self._installer.waiting() > _BUSY_EFFECTS,
         )
 
     def _build_installer(self, configuration: Configuration) -> None:
         announces_own = configuration.xfrm is not None and configuration.xfrm.announce_own_clients
         # Only the Linux kernel backend has `buffers`. Without an IKE daemon there is nothing to defer.
         paths = None if isinstance(self._ike, DirectInstall) else getattr(self._kernel, "buffers", None)
+        guards = self._features.guards
         host = Host(
             self._kernel,
             self._ike,
             paths=paths,
             safeguards=Safeguards(
-                guard_arriving=self._guards.guard_arriving,
-                flows_written=self._flows.written,
-                is_own=self._guards.is_own,
-                guard_own=self._guards.guard_own,
-                guard_departing=self._move_guards.clients_depart,
+                guard_arriving=guards.networks.guard_arriving,
+                flows_written=self._features.before_clients,
+                is_own=guards.networks.is_own,
+                guard_own=guards.networks.guard_own,
+                guard_departing=guards.moves.clients_depart,
             ),
             runtime=TrioTaskRuntime(),
             announces_own=announces_own,
@@ -431,13 +336,10 @@ class Service:
         Clients stay where they are: a gateway keeps serving its own clients without gossipsa.
         """
         inputs = self._loop.inputs
-        if self._links is not None:
-            await self._links.check_first()
         async with trio.open_nursery() as nursery:
-            await nursery.start(self._guards.run)
+            await self._features.prepare(nursery)
             for part in (
                 self._installer.run,
-                self._move_guards.run,
                 self._upkeep.run,
                 self._streams.run,
                 self._single_frames.run,
@@ -445,9 +347,6 @@ class Service:
                 self._admin.run,
                 self._state.run,
                 self._questions.run,
-                self._plugins.run,
-                self._stop_drain.run,
-                self._verifier.run,
             ):
                 nursery.start_soon(part)
             nursery.start_soon(self._ike_messages.send_waiting)
@@ -466,19 +365,13 @@ class Service:
             nursery.start_soon(self._watch_mesh)
             nursery.start_soon(self._serve_metrics)
             nursery.start_soon(self._examiner.run)
-            for feature in (self._radius, self._initiator):
-                if feature is not None:
-                    nursery.start_soon(feature.run)
             nursery.start_soon(thaw_now_and_then, self._is_moving_clients)
             await self._addresses.start(nursery)
             await inputs.send(Started(expects_seeds=bool(self._reloader.configuration.seed_names)))
-            await nursery.start(self._track.run)
-            if self._links is not None:
-                nursery.start_soon(self._links.run, self._tell, self._track.note_interfaces)
+            await self._features.start(nursery)
             if self._reloader.configuration.xfrm:
                 nursery.start_soon(self._freezer.run)
             nursery.start_soon(self._seeds.run)
-            nursery.start_soon(self._flows.run)
             nursery.start_soon(self._health.run)
             if self._is_drained:
                 await inputs.send(DrainRequested(draining=True))
@@ -501,24 +394,17 @@ class Service:
                 await self._installer.finish_imports()
             with trio.move_on_after(_FINISH_S):
                 await self._installer.idle()
-            if self._radius is not None:
-                await self._radius.finish()
+            await self._features.finish()
             nursery.cancel_scope.cancel()
 
     async def reload(self) -> None:
         """Apply the changes in the configuration file that need no restart, and log the outcome."""
         await self._reloader.reload()
-        if self._radius is not None:
-            self._radius.reread_settings()
+        self._features.reloaded()
         self._examiner.note_change()
 
     def _hear_gateway(self, heard: HeardFromGateway) -> None:
-        if self._stop_drain.notices.hear(heard):
-            return
-        if isinstance(heard.message, SeekSessions | ReportSessions):
-            if self._radius is not None:
-                self._radius.hear(heard)
-        elif not self._guards.hear(heard) and not self._verifier.hear(heard):
+        if not self._features.hear(heard) and isinstance(heard.message, AskGateway | AnswerGateway):
             self._questions.hear(heard)
 
     def _is_moving_clients(self) -> bool:
@@ -561,18 +447,11 @@ class Service:
         async for events in batches(self._ike.events()):
             for event in events:
                 self._follow(event)
-            for gathered in gather([self._with_lessor(event) for event in events]):
+            for gathered in gather([self._features.guards.with_lessor(event) for event in events]):
                 await inputs.send(gathered)
 
-    def _with_lessor(self, event: IkeDaemonEvent) -> IkeDaemonEvent:
-        if isinstance(event, ClientChanged) and (lessor := self._guards.lessor_of(event.state)):
-            return ClientChanged(event.client, event.state, lessor)
-        return event
-
     def _follow(self, event: IkeDaemonEvent) -> None:
-        self._stop_drain.follow(event)
-        if self._initiator is not None:
-            self._initiator.follow(event)
+        self._features.follow(event)
         match event:
             case ClientChanged(client=client, state=state):
                 self._counters.follow(client, state)
@@ -583,9 +462,6 @@ class Service:
             case IkeDaemonStarted():
                 self._health.ike_daemon_changed(is_up=True)
                 self._installer.ike_daemon_started(event)
-                self._plugins.charon_started()
-                if self._radius is not None:
-                    self._radius.charon_started(resumed=event.resumed)
                 self._examiner.note_change()
                 self._addresses.look_again()
             case CapabilitiesChanged():
@@ -602,7 +478,7 @@ class Service:
     async def _take_answers(self, answers: Sequence[Input]) -> None:
         self._progress.look()
         for answer in gather(answers):
-            self._plugins.hear(answer)
+            self._features.answered(answer)
             if isinstance(answer, ClientsAdopted):
                 for client in answer.absent:
                     self._counters.forget(client)
@@ -631,32 +507,21 @@ class Service:
         """The gateway's status, without the list of clients."""
         status = self.gateway.status(now_ns=monotonic_ns(), with_clients=False)
         return msgspec.structs.replace(
-            self._health.complete(status),
+            self._features.add_status(self._health.complete(status)),
             findings=self._examiner.findings,
             takeover=self._progress.latest,
             kernel_only=self._installer.kernel_only(),
-            drills=self._verifier.results(),
             unconfirmed=self.gateway.unconfirmed_moves,
-            radius=self._radius and self._radius.status(),
             unfinished_moves=self._addresses.unfinished.problems(),
         )
 
     async def _serve_metrics(self) -> None:
-        """Serve metrics over HTTP, and move to the new address if a reload changes it."""
-        while True:
-            listen = self._reloader.configuration.metrics_listen
-            async with trio.open_nursery() as nursery:
-                if listen is not None:
-                    nursery.start_soon(self._serve_metrics_at, listen)
-                while self._reloader.configuration.metrics_listen == listen:
-                    await self._reloader.wait()
-                nursery.cancel_scope.cancel()
-
-    async def _serve_metrics_at(self, listen: Endpoint) -> None:
-        try:
-            await serve_metrics(listen, self._metrics, report=self._log.report)
-        except MetricsUnavailableError as error:
-            self._log.report(Report(event="metrics-failed", detail=str(error)))
+        await serve_as_configured(
+            lambda: self._reloader.configuration.metrics_listen,
+            self._metrics,
+            reloaded=self._reloader.wait,
+            report=self._log.report,
+        )
 
     def _metrics(self) -> tuple[Family, ...]:
         return metric_families(
@@ -664,7 +529,7 @@ class Service:
             events=self._log.counts,
             driver=[
                 *self._counts.items(),
-                *(self._radius.counts() if self._radius else {}).items(),
+                *self._features.counts().items(),
                 *self._more_counts().items(),
             ],
             gauges={

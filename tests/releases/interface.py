@@ -172,11 +172,12 @@ def settings() -> Iterator[Item]:
 
 
 def admin_requests() -> Iterator[Item]:
-    """The operations of the admin socket: the strings that its `match` statements compare with."""
+    """The admin operations: their table, and the strings that its `match` statements compare with."""
     for node in ast.walk(ast.parse(inspect.getsource(inspect.getmodule(admin.AdminRequests)))):
         if isinstance(node, ast.MatchValue) and isinstance(node.value, ast.Constant):
             yield f"request {node.value.value}", None
     yield from ((f"request {op}", None) for op in getattr(admin, "_QUESTIONS", ()))
+    yield from ((f"request {op}", None) for op in getattr(admin, "OPERATIONS", ()))
 
 
 if __name__ == "__main__":

@@ -15,10 +15,12 @@ from gossipsa import client_events, examination, status
 from gossipsa.cli._inspect.found_client import FoundClient, PastEvent
 from gossipsa.client.report import ConnectionReport
 from gossipsa.core.model.ineligible_reasons import IneligibleReason
-from gossipsa.daemon._admin.admin import REQUEST_BYTES_MAX, Request
-from gossipsa.daemon._admin.admin_operations import OPERATIONS, Operation
+from gossipsa.daemon._admin.admin import REQUEST_BYTES_MAX
+from gossipsa.daemon._admin.admin_operations import OPERATIONS
 from gossipsa.daemon._admin.gateway_answers import Events, Found, TakeoversAnswer
 from gossipsa.daemon._admin.mesh_questions import MeshAnswer
+from gossipsa.daemon._admin.request import Request
+from gossipsa.daemon._declarations import Operation
 from gossipsa.daemon._events.event_log import EventLine
 from gossipsa.daemon._features.stops.drain_progress import StopProgress
 from gossipsa.daemon.health.conditions import Condition, Reason

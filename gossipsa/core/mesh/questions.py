@@ -1,7 +1,6 @@
-"""Operators' queries to other gateways. The core only relays them; the drivers ask and answer.
+"""Messages between drivers: operators' queries, and the requests of the daemon's features.
 
-Queries change nothing, except `give-back`, which returns a client to its previous owner, and `verify`,
-which runs a drill. Answers never contain key material.
+The core encrypts and relays them, and reads neither topic, number nor body. Answers never contain keys.
 """
 
 from __future__ import annotations
@@ -10,10 +9,10 @@ from typing import Annotated, ClassVar
 
 from msgspec import Meta
 
-from gossipsa.core.mesh.radius_messages import ReportSessions, SeekSessions
 from gossipsa.core.model.effects import Effect
 from gossipsa.core.model.inputs import Input
 from gossipsa.identifiers import U64, GatewayName, Secret
+from gossipsa.wire._relayed import TaggedMessage
 from gossipsa.wire.codec import Value
 
 ANSWER_BYTES_MAX = 512 << 10
@@ -54,7 +53,7 @@ class AnswerGateway(Value, frozen=True, tag=81):
     """A JSON object, with the fields that docs/reference/json.md describes."""
 
 
-Question = AskGateway | AnswerGateway | SeekSessions | ReportSessions
+Question = AskGateway | AnswerGateway | TaggedMessage
 
 
 class SayToGateway(Input, frozen=True):

@@ -11,20 +11,19 @@ import errno
 import os
 import socket
 import stat
-from collections.abc import Awaitable, Callable, Iterable, Sequence
+from collections.abc import Awaitable, Callable, Iterable, Mapping
 from contextlib import suppress
 from itertools import islice
 from pathlib import Path
-from typing import Annotated, Any
+from typing import Any
 
 import msgspec
 import trio
 
 from gossipsa.core.model.effects import Report
 from gossipsa.daemon._admin.admin_operations import OPERATIONS
-from gossipsa.daemon._admin.gateway_answers import EVENT_NUMBER_MAX
 from gossipsa.daemon._admin.mesh_questions import MeshQuestions
-from gossipsa.daemon._features.applications import Applications
+from gossipsa.daemon._admin.request import Request, RequestError, RequestHandler, StreamHandler, client_of
 from gossipsa.daemon._metrics.counts import Count, Counts
 from gossipsa.daemon._process.version import release
 from gossipsa.daemon.request_boundary import RequestBoundary, log_failure
@@ -46,52 +45,6 @@ _BACKLOG = 256
 _CLIENTS_AT_ONCE = 64
 """Clients encoded between two checkpoints; about 3 ms of work."""
 _STATE_DECODER: Decoder[ClientState] = Decoder(ClientState)
-
-
-class RequestError(GossipsaError):
-    """A request cannot be fulfilled. The message is sent to the admin client."""
-
-
-class Request(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
-    """One request on the admin socket. Each operation accepts only its own fields."""
-
-    op: str
-    """The operation."""
-    client: str | None = None
-    """A client ID in hexadecimal."""
-    state: str | None = None
-    """The client's IKE and ESP state in the mesh's wire encoding, as base64."""
-    trust: str | None = None
-    """A trust list in its wire encoding, as base64."""
-    identities: str | None = None
-    """The contents of the file that `gossipsa authority renew` wrote."""
-    address: str | None = None
-    """A service address."""
-    action: str | None = None
-    """`move`, `pin` or `unpin`."""
-    to: str | None = None
-    """The name of the gateway to which the service address moves."""
-    # The core sends these two to other gateways, so they must fit the fields of `AskGateway`.
-    about: Annotated[str, msgspec.Meta(max_length=512)] | None = None
-    """A client's name or address, or a gateway's name; at most 512 characters."""
-    since: dict[str, Annotated[int, msgspec.Meta(ge=0, le=EVENT_NUMBER_MAX)]] | None = None
-    """By gateway name, the `number` of the last event already seen. Only later events are returned."""
-    alone: bool = False
-    """If true, only this gateway answers, and no other is asked."""
-    program: str | None = None
-    """The path of the gossipsa program to run, if it is not the one that is running."""
-    until_restart: bool = False
-    """If true, the drain is not saved, and so ends when the daemon restarts."""
-    name: str | None = None
-    """The name of an attachment."""
-    value: bytes | None = None
-    """The value of an attachment, as base64."""
-    targets: tuple[str, ...] = ()
-    """Addresses, or addresses with a TCP port, instead of each gateway's `[verify] targets`."""
-    restarting: bool = False
-    """If true, strongSwan will start again, so gateways that stop meanwhile wait for this one."""
-    reconnect: bool = False
-    """If true, clients that the drain cannot move are told to reconnect to another gateway."""
 
 
 _QUESTIONS = frozenset(
@@ -124,13 +77,11 @@ class AdminActions(msgspec.Struct, frozen=True, kw_only=True):
     """
     questions: MeshQuestions | None = None
     """Handles queries to the whole mesh; None if unsupported."""
-    applications: Applications | None = None
-    """Handles `watch` and attachments; None if unsupported."""
-    verify: Callable[[Sequence[str], str | None], Awaitable[object]] | None = None
-    """Takes targets and an owner, and runs the drills. Raises GossipsaError."""
-    drain_for_stop: Callable[[bool], object] | None = None
-    """Takes `Request.restarting`, and returns the progress of the drain before a stop."""
     reconnect_unmovable: Callable[[], Awaitable[None]] | None = None
+    requests: Mapping[str, RequestHandler] = msgspec.field(default_factory=dict)
+    """The handlers of the features' operations."""
+    streams: Mapping[str, StreamHandler] = msgspec.field(default_factory=dict)
+    """The same for operations whose answer does not end."""
 
 
 _REQUEST_DECODER = msgspec.json.Decoder(Request)
@@ -163,16 +114,16 @@ class AdminRequests:
         return msgspec.json.encode({"error": boundary.failure or encodable(reason)})
 
     async def stream(self, line: bytes, stream: trio.SocketStream) -> bool:
-        """Serve a `watch` request until its connection ends. Return False at once for any other line."""
-        applications = self._actions.applications
+        """Serve a request for a stream until its connection ends. Return False at once for any other line."""
         try:
-            if applications is None or _decode_request(line) != Request(op="watch"):
-                return False
+            request = _decode_request(line)
         except RequestError:
+            return False
+        if request.op not in self._actions.streams or request != Request(op=request.op):
             return False
         self._counts.add(Count.ADMIN_REQUESTS)
         try:
-            await applications.watch(stream)
+            await self._actions.streams[request.op](stream)
         except GossipsaError as error:
             self._counts.add(Count.ADMIN_REQUESTS_BAD)
             with trio.fail_after(_IDLE_S):
@@ -202,10 +153,6 @@ class AdminRequests:
                 await self._actions.address(request.address or "", request.action or "", request.to or "")
             case "drain" if request.until_restart and self._actions.drain_until_restart is not None:
                 await self._actions.drain_until_restart()
-            case "drain-for-stop" if self._actions.drain_for_stop is not None:
-                return self._actions.drain_for_stop(request.restarting)
-            case "verify" if self._actions.verify is not None:
-                return await self._actions.verify(request.targets, request.about)
             case "drain" | "undrain":
                 forgetful = await self._actions.drain(request.op == "drain")
                 if forgetful:
@@ -222,8 +169,8 @@ class AdminRequests:
                     )
                 client, state = _decode_offer(request)
                 await self._actions.offer(client, state)
-            case "attach" | "detach" | "attachments" if self._actions.applications is not None:
-                return await _handle_attachments(self._actions.applications, request)
+            case op if op in self._actions.requests:
+                return await self._actions.requests[op](request)
             case op if op in _QUESTIONS and self._actions.questions is not None:
                 return await self._ask(self._actions.questions, request)
             case _:
@@ -242,10 +189,10 @@ class AdminRequests:
             case "rehearse":
                 return await questions.rehearse_death(request.about, alone=request.alone)
             case "move":
-                await questions.move(_decode_client(request.client or ""))
+                await questions.move(client_of(request))
                 return {"ok": True}
             case "call-back":
-                client = _decode_client(request.client or "")
+                client = client_of(request)
                 if not await questions.call_back(client, gateway=request.about or ""):
                     raise RequestError(f"{request.about} refused to move the client back, or did not answer")
                 return {"ok": True}
@@ -343,15 +290,6 @@ class AdminServer:
                 return
 
 
-async def _handle_attachments(applications: Applications, request: Request) -> object:
-    client = _decode_client(request.client or "")
-    if request.op == "attachments":
-        return {"attachments": applications.attachments(client)}
-    if request.op == "attach" and request.value is None:
-        raise RequestError("the request `attach` needs the field `value`; use `detach` to delete a value")
-    return {"replicas": await applications.attach(client, request.name or "", request.value)}
-
-
 def _check_arguments(request: Request) -> None:
     taken = OPERATIONS[request.op].arguments if request.op in OPERATIONS else ()
     for field in msgspec.structs.fields(Request)[1:]:
@@ -377,16 +315,6 @@ def _decode_trust(request: Request) -> bytes:
         return base64.b64decode(request.trust or "", validate=True)
     except (ValueError, binascii.Error):
         raise RequestError("trust: must be base64") from None
-
-
-def _decode_client(text: str) -> ClientId:
-    try:
-        client = bytes.fromhex(text)
-    except ValueError:
-        client = b""
-    if len(client) != CLIENT_ID_BYTES:
-        raise RequestError(f"client: must be {2 * CLIENT_ID_BYTES} hexadecimal digits")
-    return ClientId(client)
 
 
 def _decode_offer(request: Request) -> tuple[ClientId, ClientState]:

@@ -2,25 +2,11 @@
 
 from __future__ import annotations
 
-from typing import NamedTuple
-
 from gossipsa.daemon._admin.gateway_answers import Events, Found, TakeoversAnswer
-from gossipsa.daemon._features.stops.drain_progress import StopProgress
+from gossipsa.daemon._declarations import Operation
+from gossipsa.daemon._features.registry import FEATURES
 from gossipsa.examination import Examination
-from gossipsa.status import GatewayStatus, Rehearsal, Unserved, Verification
-
-
-class Operation(NamedTuple):
-    """One value of a request's `op`."""
-
-    text: str
-    arguments: tuple[str, ...] = ()
-    """The fields of `Request` that it accepts."""
-    answer: type | None = None
-    """None: `{"ok": true}`, unless the text says otherwise."""
-    asks_mesh: bool = False
-    """True if the answer is a `MeshAnswer`, with one `answer` for each gateway."""
-
+from gossipsa.status import GatewayStatus, Rehearsal, Unserved
 
 OPERATIONS = {
     "status": Operation("Returns this gateway's state, with all its clients.", answer=GatewayStatus),
@@ -30,29 +16,12 @@ OPERATIONS = {
         'Adds a client to a gateway that has no IKE daemon (`ike = "none"`). For demos and tests.',
         ("client", "state"),
     ),
-    "watch": Operation(
-        "Streams the clients that this gateway serves: a [snapshot](#snapshot-line), then a line for each "
-        "change, until the connection is closed."
-    ),
-    "attach": Operation(
-        'Sets an attachment of a client. Returns `{"replicas": N}`, the number of replicas that have it.',
-        ("client", "name", "value"),
-    ),
-    "detach": Operation("Deletes an attachment, and answers like `attach`.", ("client", "name")),
-    "attachments": Operation(
-        'Returns `{"attachments": {...}}` with a client\'s values by name, as base64.', ("client",)
-    ),
     "trust": Operation("Installs a newer trust list, and distributes it to the mesh.", ("trust",)),
     "renew": Operation("Distributes renewed mesh identities to their gateways.", ("identities",)),
     "address": Operation("Moves, pins or unpins a service address.", ("address", "action", "to")),
     "drain": Operation(
         "Starts moving all clients to other gateways, and stops taking clients over.",
         ("until_restart", "reconnect"),
-    ),
-    "drain-for-stop": Operation(
-        "Drains the gateway until charon has restarted. Repeat the request until the answer has `done`.",
-        ("restarting",),
-        StopProgress,
     ),
     "undrain": Operation("Ends a drain."),
     "leave": Operation("Leaves the mesh and stops the daemon."),
@@ -70,11 +39,6 @@ OPERATIONS = {
         "Predicts the failover of the gateway named in `about`, or of this gateway.",
         ("about", "alone"),
         Rehearsal,
-    ),
-    "verify": Operation(
-        "Runs the failover drills of the gateway named in `about`, or of all gateways.",
-        ("targets", "about"),
-        Verification,
     ),
     "move": Operation("Starts a planned move of one client to its first standby.", ("client",)),
     "call-back": Operation(
@@ -95,4 +59,5 @@ OPERATIONS = {
     "takeovers": Operation(
         "Returns the timelines of recent takeovers.", ("alone",), TakeoversAnswer, asks_mesh=True
     ),
+    **{name: operation for feature in FEATURES for name, operation in feature.operations.items()},
 }

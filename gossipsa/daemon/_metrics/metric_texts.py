@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from gossipsa.daemon._features.registry import FEATURES
+
 COUNTERS = {
     "admin_requests": "Requests on the admin socket",
     "admin_requests_bad": "Requests on the admin socket that were refused or failed",
@@ -58,14 +60,11 @@ COUNTERS = {
     "kernel_send_errors": "UDP packets that the in-memory kernel could not send",
     "kernel_unanswered": "Payloads that the in-memory kernel could not echo to a client",
     "log_lines_dropped": "Lines that could not be written to the log or the events file",
-    "radius_packets_unverified": "Observed RADIUS packets that were not signed with the configured secret",
-    "radius_requests_answered": "RADIUS accounting requests of gossipsa that a server answered",
-    "radius_requests_dropped": "RADIUS accounting requests that gossipsa gave up on",
-    "radius_requests_unanswered": "Attempts to deliver a RADIUS accounting request that no server answered",
     "stream_connects_failed": "Failed attempts to open a TCP connection to another gateway",
     "streams_accepted": "TCP connections accepted on the mesh port",
     "streams_broken": "Incoming TCP connections that broke, timed out or sent invalid data",
     "streams_refused": "Incoming TCP connections that were closed because there were too many",
+    **{name: text for feature in FEATURES for name, text in feature.counters.items()},
 }
 """Exported with the suffix `_total`."""
 GAUGES = {

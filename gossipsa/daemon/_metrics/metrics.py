@@ -4,30 +4,19 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Iterable, Iterator, Mapping, Sequence
-from typing import NamedTuple
 
 from gossipsa.core.model.ineligible_reasons import IneligibleReason
+from gossipsa.daemon._declarations import Family, gauge, labelled_gauge
 from gossipsa.daemon._events.event_levels import ERRORS, WARNINGS
+from gossipsa.daemon._features.registry import FEATURES
 from gossipsa.daemon._metrics.metric_texts import RENAMED, text_of
 from gossipsa.daemon.health.conditions import Condition
 from gossipsa.daemon.health.summary import State, assess
-from gossipsa.status import GatewayStatus, MemberStatus, RadiusStatus
+from gossipsa.status import GatewayStatus, MemberStatus
 
 PREFIX = "gossipsa"
 _MEMBER_STATES = ("alive", "suspect", "failed", "left")
 _ROLES = ("owner", "replica")
-
-
-class Family(NamedTuple):
-    """One metric: a value, or values that differ in one label."""
-
-    name: str
-    kind: str
-    """gauge or counter."""
-    text: str
-    values: Mapping[str, float]
-    label: str = ""
-    """Empty for a metric without a label. Its only value then has the key ""."""
 
 
 def metric_families(
@@ -49,83 +38,83 @@ def metric_families(
     health = assess(status)
     conditions = {reason.condition for reason in health.reasons}
     return (
-        _family(
+        labelled_gauge(
             "health",
             "1 for the state that `gossipsa status` reports on this gateway (healthy, degraded or "
             "critical), 0 for the other two.",
             "state",
             {state.value: int(state is health.state) for state in State},
         ),
-        _family(
+        labelled_gauge(
             "health_condition",
             "1 while a condition is among the reasons that `gossipsa status` lists on this gateway.",
             "condition",
             {condition.value: int(condition in conditions) for condition in Condition},
         ),
         # Zeros are exported too, because an alert rule cannot compare a missing series.
-        _family(
+        labelled_gauge(
             "members",
             "Other gateways of the mesh, by state: alive, suspect, failed or left.",
             "state",
             _members_by_state(members),
         ),
-        _family(
+        labelled_gauge(
             "findings",
             "Findings of this gateway's periodic self-check, by severity: problem or warning.",
             "severity",
             {"problem": 0, "warning": 0} | Counter(finding.severity for finding in status.findings),
         ),
-        _family(
+        labelled_gauge(
             "closed_ways",
             "Live gateways with a blocked path: `datagrams to it` or `datagrams from it` (UDP), or "
             "`stream` (TCP).",
             "way",
             Counter(way for member in members for way in member.closed),
         ),
-        _family(
+        labelled_gauge(
             "clients",
             "Clients on this gateway, by role: owner (served here), replica (a copy), or the step of a "
             "takeover.",
             "role",
             {**dict.fromkeys(_ROLES, 0), **status.roles},
         ),
-        _family(
+        labelled_gauge(
             "copies",
             "This gateway's clients, by their number of usable, acknowledged copies.",
             "copies",
             status.copies,
         ),
-        _family(
+        labelled_gauge(
             "immovable_clients",
             "This gateway's unprotected clients by reason, except those that only lack a copy.",
             "reason",
             {obstacle.value: status.immovable.get(obstacle.value, 0) for obstacle in IneligibleReason},
         ),
-        _family(
+        labelled_gauge(
             "rehearsal_carried_clients",
             "This gateway's clients that each standby would take over if this gateway failed now.",
             "gateway",
             rehearsal.carried if rehearsal is not None else {},
         ),
-        _family(
+        labelled_gauge(
             "rehearsal_left_clients",
             "This gateway's clients that would have to reconnect if it failed now, by reason.",
             "reason",
             rehearsal.left if rehearsal is not None else {},
         ),
-        _family(
+        labelled_gauge(
             "round_trip_seconds",
             "Measured round-trip time to another gateway.",
             "gateway",
             {each.name: _seconds(each.round_trip_ms) for each in members if each.round_trip_ms is not None},
         ),
-        _family(
+        labelled_gauge(
             "round_trip_estimate_seconds",
             "Round-trip time to another gateway, estimated from network coordinates.",
             "gateway",
             {each.name: _seconds(each.estimate_ms) for each in members if each.estimate_ms is not None},
         ),
-        _family(
+        labelled_gauge(
             "identity_end_timestamp_seconds",
             "When a gateway's mesh identity expires, in Unix seconds.",
             "gateway",
@@ -142,53 +131,28 @@ def metric_families(
             {**dict.fromkeys(ERRORS | WARNINGS, 0), **events},
             "event",
         ),
-        _single("members_flapping", "Gateways that keep failing and returning.", _count_flapping(members)),
-        _single("name_lost", "1 if a newer host uses this gateway's mesh identity.", int(status.name_lost)),
-        _single("draining", "1 while this gateway is draining.", int(status.draining)),
-        _family(
-            "track_failed",
-            "For each check of [track]: 1 from its failure until it has recovered.",
-            "check",
-            {each.name: int(each.has_failed) for each in status.tracked},
+        gauge("members_flapping", "Gateways that keep failing and returning.", _count_flapping(members)),
+        gauge("name_lost", "1 if a newer host uses this gateway's mesh identity.", int(status.name_lost)),
+        gauge("draining", "1 while this gateway is draining.", int(status.draining)),
+        gauge(
+            "clients_armed",
+            "Copies for which the kernel's messages are prepared.",
+            sum(status.armed.values()),
         ),
-        _family(
-            "drill_passed",
-            "For each standby, if [verify] has targets: 1 if all its latest drills passed and are recent.",
-            "gateway",
-            {each.standby: 1 for each in status.drills}
-            | {each.standby: 0 for each in status.drills if each.outcome != "works"},
-        ),
-        _family(
-            "drill_age_seconds",
-            "Time since the latest drill with each standby.",
-            "gateway",
-            {each.standby: each.age_s for each in status.drills if each.age_s is not None},
-        ),
-        _family(
-            "radius_sessions",
-            "RADIUS sessions, by state: charon or gossipsa (which of them accounts), unknown (would not "
-            "survive a move) or unserved (waiting for an owner or the Stop).",
-            "state",
-            _radius_sessions(status.radius or RadiusStatus()),
-        ),
-        _single(
-            "radius_requests_waiting",
-            "RADIUS accounting requests that no server has answered yet.",
-            (status.radius or RadiusStatus()).waiting,
-        ),
-        _single(
+        gauge(
             "trust_list_version",
             "Version of the trust list that this gateway uses.",
             status.identity.trust_version,
         ),
-        _single(
+        gauge(
             "short_of_copies_seconds",
             "Longest time for which one of this gateway's clients has had too few copies; 0 if all have "
             "enough.",
             status.short_since_s or 0,
         ),
+        *(family for feature in FEATURES for family in feature.metrics(status)),
         *_counters(driver),
-        *(_single(name, f"{text_of(name)}.", number) for name, number in gauges.items()),
+        *(gauge(name, f"{text_of(name)}.", number) for name, number in gauges.items()),
     )
 
 
@@ -212,25 +176,8 @@ def _counters(counts: Iterable[tuple[str, int]]) -> Iterator[Family]:
             yield Family(f"{name}_total", "counter", f"Deprecated: use `{PREFIX}_{current}`.", {"": number})
 
 
-def _family(name: str, text: str, label: str, values: Mapping[str, float]) -> Family:
-    return Family(name, "gauge", text, values, label)
-
-
-def _single(name: str, text: str, value: float) -> Family:
-    return Family(name, "gauge", text, {"": value})
-
-
 def _members_by_state(members: Sequence[MemberStatus]) -> dict[str, int]:
     return {**dict.fromkeys(_MEMBER_STATES, 0), **Counter(member.state for member in members)}
-
-
-def _radius_sessions(radius: RadiusStatus) -> dict[str, int]:
-    return {
-        "charon": radius.sessions - radius.continued,
-        "gossipsa": radius.continued,
-        "unknown": radius.unknown,
-        "unserved": radius.unserved,
-    }
 
 
 def _count_flapping(members: Sequence[MemberStatus]) -> int:

@@ -2,14 +2,15 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable
+from collections.abc import Awaitable, Callable, Iterable
 from contextlib import suppress
 from functools import partial
 
 import trio
 
 from gossipsa.core.model.effects import Report
-from gossipsa.daemon._metrics.metrics import Family, render_text
+from gossipsa.daemon._declarations import Family
+from gossipsa.daemon._metrics.metrics import render_text
 from gossipsa.daemon._metrics.process_metrics import PREFIX, process_families
 from gossipsa.daemon.request_boundary import RequestBoundary, log_failure
 from gossipsa.errors import GossipsaError
@@ -22,6 +23,31 @@ _PATIENCE_S = 10.0
 
 class MetricsUnavailableError(GossipsaError):
     """The metrics address cannot be bound."""
+
+
+async def serve_as_configured(
+    configured: Callable[[], Endpoint | None],
+    collect: Callable[[], Iterable[Family]],
+    *,
+    reloaded: Callable[[], Awaitable[None]],
+    report: Callable[[Report], None],
+) -> None:
+    """Serve metrics at the configured address, if any, and move to the new one if a reload changes it."""
+
+    async def serve(listen: Endpoint) -> None:
+        try:
+            await serve_metrics(listen, collect, report=report)
+        except MetricsUnavailableError as error:
+            report(Report(event="metrics-failed", detail=str(error)))
+
+    while True:
+        listen = configured()
+        async with trio.open_nursery() as nursery:
+            if listen is not None:
+                nursery.start_soon(serve, listen)
+            while configured() == listen:
+                await reloaded()
+            nursery.cancel_scope.cancel()
 
 
 async def serve_metrics(

@@ -9,7 +9,7 @@ from contextlib import suppress
 from functools import cache
 from pathlib import Path
 
-from gossipsa.daemon._metrics.metrics import Family
+from gossipsa.daemon._declarations import Family
 
 PREFIX = "process"
 _SELF = Path("/proc/self")

@@ -13,16 +13,12 @@ from gossipsa.backends.ha_guard.protection import inspect_protection
 from gossipsa.backends.strongswan.configuration_file import is_enabled
 from gossipsa.backends.strongswan.errors import CharonRefusedError, CharonUnavailableError
 from gossipsa.backends.strongswan.suitability import integrity_name
-from gossipsa.daemon._features.connections.flow_keeper import replicates_connections
-from gossipsa.daemon._features.connections.sysctls import read_sysctl
-from gossipsa.daemon._features.initiation.checks import check_initiation
+from gossipsa.daemon._features.registry import FEATURES
 from gossipsa.daemon.config import Configuration
 from gossipsa.daemon.doctor._forecast_check import check_forecast
-from gossipsa.daemon.doctor._stop_checks import check_stop_hooks
 from gossipsa.daemon.doctor.charon_checks import check_charon
 from gossipsa.daemon.doctor.charon_coverage import charon_gaps
 from gossipsa.daemon.doctor.charon_facts import CharonFacts, addresses_with_clients, find_charon
-from gossipsa.daemon.doctor.connection_checks import check_tracking_events
 from gossipsa.daemon.doctor.frr import check_frr
 from gossipsa.daemon.doctor.host_checks import check_charon_on_host, check_ha_link, check_host, ike_ports
 from gossipsa.daemon.doctor.host_facts import HostFacts, read_host
@@ -88,10 +84,6 @@ def examine(configuration: Configuration, *, is_running: bool) -> Examination:
             check_ha_link(inspect_protection(configuration.charon.ha_local, configuration.charon.ha_remote))
         )
         survey.add(_check_keepalived(host, configuration, charon))
-    if charon is not None and configuration.drain_on_stop_s:
-        survey.add(check_stop_hooks())
-    if replicates_connections(configuration):
-        survey.add(check_tracking_events(read_sysctl("events")))
     survey.add(check_frr(configuration))
     service = configuration.gateway.addresses
     digest = GatewayDigest(
@@ -109,9 +101,11 @@ def examine(configuration: Configuration, *, is_running: bool) -> Examination:
             str(address): tuple(sorted(map(str, nat)))
             for address, nat in configuration.address_means.nat.items()
         },
-        replicates_connections=replicates_connections(configuration),
         accepts_first_release=accepts_first_release,
     )
+    for feature in FEATURES:
+        survey.add(feature.check_gateway(configuration, charon))
+        digest = feature.add_to_digest(digest, configuration)
     return Examination(
         findings=tuple(survey.findings),
         digest=digest if charon is None else _with_charon(digest, charon),
@@ -190,9 +184,7 @@ def _examine_charon(host: HostFacts, configuration: Configuration, survey: Surve
     )
     if host.knows(Check.CONNECTIONS):
         survey.add(check_configured_children(charon.configuration, interface_ids=host.interface_ids))
-    loaded = {name: each.listed for name, each in charon.connections.items()}
     survey.add(check_forecast(charon.configuration, charon.plugins))
-    survey.add(check_initiation(charon.configuration, loaded, configuration.gateway.addresses))
     if settings is not None:
         survey.add(check_charon_on_host(host, configuration, settings))
         if not is_enabled(settings.get(INSTALL_ROUTES), default=True):

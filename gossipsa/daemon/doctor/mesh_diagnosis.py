@@ -8,9 +8,10 @@ from dataclasses import dataclass, field
 import msgspec
 from msgspec.structs import replace
 
+from gossipsa.daemon._features.feature import MeshFacts
+from gossipsa.daemon._features.registry import FEATURES
 from gossipsa.daemon.doctor._exposure_checks import check_exposure
 from gossipsa.daemon.doctor.comparison import compare
-from gossipsa.daemon.doctor.connection_checks import check_connections, compare_nat
 from gossipsa.daemon.doctor.firewall_checks import check_firewall
 from gossipsa.daemon.doctor.firewall_rules import FirewallHook
 from gossipsa.daemon.doctor.mesh_checks import check_paths, check_refusals, check_statuses, check_upgrade
@@ -128,13 +129,14 @@ def diagnose_mesh(
     survey.add(_unexamined(reports))
     is_complete = not (reports.silent or reports.older or reports.not_asked)
     survey.add(compare(digests, own=name, is_complete=is_complete))
-    survey.add(compare_nat(digests, own=name))
     survey.add(check_paths(reports.events))
     if firewall is not None:
         survey.add(check_firewall(firewall[0], digests, own=name))
-        survey.add(check_connections(firewall[0], digests, own=name, older=reports.older))
         survey.add(check_exposure(firewall[0], own.digest, reports.status.members))
         survey.add([_firewall_gap(firewall[1])])
+    mesh = MeshFacts(name, digests, reports.older, firewall=() if firewall is None else firewall[0])
+    for feature in FEATURES:
+        survey.add(feature.check_mesh(mesh))
     if with_charon := [other for other, each in others.items() if each.digest.charon_version]:
         reason = f"the rules of {named(with_charon)} were not listed"
         remedy = "run `gossipsa doctor` on each gateway"

@@ -35,6 +35,7 @@ class HealthWatch:
     Args:
         prober: used only by this watch, so that its answers do not veto a takeover.
         has_ike_daemons: False in a mesh without charon, whose gateways never answer probes.
+        add_faults: adds the faults that features have found.
     """
 
     def __init__(
@@ -44,7 +45,7 @@ class HealthWatch:
         roster: Roster,
         prober: IkeProber,
         has_ike_daemons: bool,
-        is_uplink_down: Callable[[], bool],
+        add_faults: Callable[[FaultsFound], FaultsFound],
         tell: Callable[[Input], Awaitable[None]],
         unrepaired: Callable[[], tuple[str, ...]] = tuple,
     ) -> None:
@@ -54,7 +55,7 @@ class HealthWatch:
         self._prober = prober
         self._has_ike_daemons = has_ike_daemons
         self._left: dict[str, tuple[IpAddress, ...]] = {}
-        self._is_uplink_down = is_uplink_down
+        self._add_faults = add_faults
         self._tell = tell
         self._began_s = trio.current_time()
         self._has_ike_daemon: bool | None = None
@@ -77,7 +78,6 @@ class HealthWatch:
             status,
             members=members + (() if is_joining else self._roster.missing(names, running_s=running_s)),
             ike_daemon_down=self._is_ike_daemon_down(),
-            uplink_down=self._is_uplink_down(),
             unrepaired=self._unrepaired(),
             addresses=tuple(
                 replace(each, answers=self._answers.get(each.address)) for each in status.addresses
@@ -129,8 +129,8 @@ class HealthWatch:
             faults = FaultsFound(
                 ike_daemon_down=self._is_ike_daemon_down(),
                 has_unserved=(has_unserved and had_unserved) or bool(self._unrepaired()),
-                uplink_down=self._is_uplink_down(),
             )
+            faults = self._add_faults(faults)
             # Faults are repeated, because the core withholds them while an old release is in the mesh.
             if faults != none or told != none:
                 await self._tell(faults)

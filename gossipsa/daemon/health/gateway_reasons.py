@@ -39,6 +39,12 @@ def reachable_peers(status: GatewayStatus) -> list[MemberStatus]:
     return [each for each in peers(status) if each.state in UP_STATES and len(each.closed) < len(Way)]
 
 
+def unheard_peers(statuses: Sequence[GatewayStatus]) -> list[MemberStatus]:
+    """The gateways that are up as the first gateway sees them, but whose own status is not available."""
+    answering = {status.name for status in statuses}
+    return [each for each in peers(statuses[0]) if each.state in UP_STATES and each.name not in answering]
+
+
 def mesh_reasons(status: GatewayStatus) -> Iterator[Reason]:
     """What one gateway sees of the whole mesh."""
     for member in peers(status):
@@ -70,11 +76,7 @@ def published_reasons(member: MemberStatus) -> Iterator[Reason]:
         yield reason(Condition.CLIENTS_NOT_SERVED, Check.CLIENTS, member.name, cause, there)
     if member.ike_daemon_down:
         yield _charon_down(member.name)
-    if member.failed_checks:
-        cause = f"has {plural(member.failed_checks, 'failed check')}"
-        cause += ", and takes over no clients" if member.draining else ""
-        yield reason(Condition.TRACK_FAILED, Check.MESH, member.name, cause, there)
-    elif member.draining and not member.ike_daemon_down:
+    if member.draining and not (member.ike_daemon_down or member.failed_checks):
         # An older release does not publish its faults, so this need not be the operator's drain.
         cause = "drained or draining: it takes over no clients"
         yield reason(Condition.DRAINING, Check.MESH, member.name, cause, f"{there} for the reason")
@@ -112,7 +114,6 @@ def own_reasons(status: GatewayStatus, *, is_charon_explained: bool = False) -> 
     if not reachable_peers(status):
         yield _no_standby(status)
     yield from refusal_reasons(status, is_alone=not reachable_peers(status))
-    yield from _track_reasons(status)
     for problem in status.unfinished_moves:
         remedy = "correct the cause; gossipsa keeps the address, and tries the rest again every 30 s"
         yield reason(Condition.CHECK_PROBLEM, Check.ADDRESSES, name, problem, remedy)
@@ -130,27 +131,6 @@ def own_reasons(status: GatewayStatus, *, is_charon_explained: bool = False) -> 
         else:
             remedy = _UNDRAIN
         yield reason(Condition.DRAINING, Check.MESH, name, cause, remedy)
-
-
-def _track_reasons(status: GatewayStatus) -> Iterator[Reason]:
-    is_drained = DrainReason.TRACK_FAILED.value in status.draining_because
-    if not is_drained:
-        outcome = "this does not drain the gateway, because no other one is healthier"
-    elif status.owned:
-        outcome = f"draining, {plural(status.owned, 'client')} left"
-    else:
-        outcome = "the gateway is drained"
-    for check in status.tracked:
-        if check.state == "failed":
-            cause = f"{check.name}: {check.problem}; {outcome}"
-            remedy = "repair it; the check then recovers by itself"
-        elif check.state == "recovering":
-            cause = f"{check.name} passes again, but not yet for long enough"
-            cause += f"; {outcome}" if is_drained else ""
-            remedy = "wait for `[track] up_delay_ms`, or longer if the check has failed repeatedly"
-        else:
-            continue
-        yield reason(Condition.TRACK_FAILED, Check.MESH, status.name, cause, remedy)
 
 
 def _no_standby(status: GatewayStatus) -> Reason:

@@ -8,8 +8,7 @@ from enum import StrEnum
 import msgspec
 from msgspec.structs import replace
 
-from gossipsa.daemon._features.radius.health import radius_reasons
-from gossipsa.daemon._features.verify.health import drill_reasons
+from gossipsa.daemon._features.registry import FEATURES
 from gossipsa.daemon.health.client_reasons import (
     count_protected,
     protection_reasons,
@@ -25,6 +24,7 @@ from gossipsa.daemon.health.gateway_reasons import (
     partition_reasons,
     peers,
     published_reasons,
+    unheard_peers,
 )
 from gossipsa.examination import Check, Finding
 from gossipsa.plain_text import form_for, plural
@@ -151,11 +151,10 @@ def status_reasons(
     yield from mesh_reasons(statuses[0])
     yield from partition_reasons(statuses)
     yield from stranded_reasons(statuses)
-    yield from radius_reasons(statuses)
-    answering = {status.name for status in statuses}
-    for member in peers(statuses[0]):
-        if member.state in UP_STATES and member.name not in answering:
-            yield from published_reasons(member)
+    for feature in FEATURES:
+        yield from feature.reasons(statuses)
+    for member in unheard_peers(statuses):
+        yield from published_reasons(member)
     reported = () if unserved is None else tuple(unserved_reasons(statuses[0], unserved))
     yield from reported
     # The reports count each client once, but cover only the clients of dead gateways.
@@ -165,7 +164,6 @@ def status_reasons(
     for status in statuses:
         yield from own_reasons(status, is_charon_explained=status.name in explained)
         yield from protection_reasons(status)
-        yield from drill_reasons(status)
         if status.rehearsal is not None and status.rehearsal.obstacle and status.name not in explained:
             cause = f"no client can fail over: {status.rehearsal.obstacle.partition(': ')[2]}"
             remedy = "run `gossipsa doctor` there"

@@ -2,7 +2,7 @@
 
 import pytest
 
-from gossipsa.daemon.doctor.connection_checks import check_connections, check_tracking_events, compare_nat
+from gossipsa.daemon._features.connections.checks import check_connections, check_tracking_events, compare_nat
 from gossipsa.daemon.doctor.firewall_rules import iptables_hooks, nft_hooks
 from gossipsa.examination import GatewayDigest
 

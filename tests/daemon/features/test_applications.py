@@ -18,7 +18,7 @@ from gossipsa.cli._inspect.client_account import particulars
 from gossipsa.cli._inspect.explain import find
 from gossipsa.cli.web.watch import MeshWatch
 from gossipsa.daemon._clients.owned_clients import OwnedClients
-from gossipsa.daemon._features import applications
+from gossipsa.daemon._features.applications import requests as applications
 from tests.daemon.test_three_gateways import CLIENTS, running_mesh, until
 
 _ROOT = Path(__file__).parents[3]

@@ -15,6 +15,7 @@ from gossipsa.backends.kernel.backend import ClientRoute, Kernel
 from gossipsa.core.model.effects import DeleteFlows, OwnedClientChanged, OwnershipCause, Report, WriteFlows
 from gossipsa.core.model.flow_inputs import FlowListingBegan, FlowListingEnded, FlowsChanged, FlowsEnabled
 from gossipsa.core.model.inputs import Input
+from gossipsa.daemon._features.connections.feature import replicates_connections
 from gossipsa.daemon._features.connections.sysctls import is_tracking_loaded
 from gossipsa.daemon.config import Configuration
 from gossipsa.errors import KernelError
@@ -37,11 +38,6 @@ _TOLD_AT_ONCE = 512
 _GUARDED_AT_ONCE = 64
 _QUEUED_MAX = 1_000_000
 """The limit on entries that wait to be written or deleted."""
-
-
-def replicates_connections(configuration: Configuration) -> bool:
-    """Return True if the setting is on, and clients' packets pass the host's kernel."""
-    return configuration.connections.replicate and configuration.xfrm is not None
 
 
 class FlowKeeper:

@@ -26,6 +26,7 @@ from gossipsa.backends.kernel.prefix import Prefix, host_prefix, prefix_of
 from gossipsa.core.mesh.questions import AnswerGateway, AskGateway, HeardFromGateway, Question, SayToGateway
 from gossipsa.core.model.effects import NoteClientNetworks, Report
 from gossipsa.core.model.inputs import Input
+from gossipsa.daemon._features.task import Topic
 from gossipsa.errors import KernelError
 from gossipsa.identifiers import ClientId, GatewayName, IpNetwork
 from gossipsa.ipsec.security_association import ClientState
@@ -34,7 +35,8 @@ from gossipsa.key_files import replace_file
 STATE_FILE = "client-networks"
 TOPIC = "networks"
 QUESTION_NUMBER = 2**64 - 1
-"""Marks the questions and answers of this module. Operators' questions never reach it."""
+"""All questions have this number, because each is answered again whenever its networks change."""
+MESSAGES = Topic(TOPIC, numbers=range(QUESTION_NUMBER, QUESTION_NUMBER + 1))
 HOMES_MAX = 128
 SOURCES_MAX = 64
 """Per home gateway and address family. Each is a routing rule, and the kernel tries rules one by one."""
@@ -118,7 +120,7 @@ class NetworkGuards:
     def hear(self, heard: HeardFromGateway) -> bool:
         """Take a message from another gateway. Returns False if it is for another module. Never blocks."""
         message = heard.message
-        if not isinstance(message, AskGateway | AnswerGateway) or message.number != QUESTION_NUMBER:
+        if not isinstance(message, AskGateway | AnswerGateway) or not MESSAGES.includes(message):
             return False
         if isinstance(message, AskGateway):
             if message.subject in self._homes:

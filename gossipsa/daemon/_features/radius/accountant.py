@@ -10,7 +10,6 @@ from typing import NamedTuple
 from msgspec.structs import replace
 
 from gossipsa.backends.kernel.xfrm.traffic import Traffic, TrafficLedger
-from gossipsa.core.mesh.radius_messages import ReportSessions, SeekSessions, SessionKey
 from gossipsa.core.model.effects import OwnedClientChanged, OwnershipCause, Report
 from gossipsa.core.model.record import ClientRecord
 from gossipsa.daemon._features.radius.charon_sas import CharonSa
@@ -23,6 +22,7 @@ from gossipsa.daemon._features.radius.session_file import SavedSession
 from gossipsa.daemon._features.radius.unserved import UnservedSessions
 from gossipsa.identifiers import ClientId
 from gossipsa.ipsec.security_association import ClientState, IkeSpis
+from gossipsa.wire._relayed import ReportSessions, SeekSessions, SessionKey
 
 _EAP_AUTHENTICATED = 1 << 4
 _ORIGINAL_INITIATOR = 1 << 6

@@ -18,7 +18,6 @@ from gossipsa.backends.kernel.xfrm.traffic import TrafficLedger, TrafficMeter
 from gossipsa.backends.strongswan.settings import CharonSettings
 from gossipsa.core.inspection import Inspection
 from gossipsa.core.mesh.questions import HeardFromGateway, SayToGateway
-from gossipsa.core.mesh.radius_messages import SESSIONS_A_MESSAGE_MAX, ReportSessions, SeekSessions
 from gossipsa.core.model.attachments import AttachmentError
 from gossipsa.core.model.effects import OwnedClientChanged, OwnershipCause, Report
 from gossipsa.core.model.inputs import Input
@@ -44,6 +43,7 @@ from gossipsa.daemon._features.radius.settings import RadiusSettings
 from gossipsa.errors import IkeDaemonError, KernelError
 from gossipsa.identifiers import ClientId, GatewayName
 from gossipsa.status import RadiusStatus
+from gossipsa.wire._relayed import SESSIONS_A_MESSAGE_MAX, ReportSessions, SeekSessions
 from gossipsa.wire.codec import encode
 
 _TICK_S = 0.5

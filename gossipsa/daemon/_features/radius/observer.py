@@ -6,7 +6,6 @@ from collections.abc import Iterable
 from dataclasses import dataclass
 from typing import TypeVar
 
-from gossipsa.core.mesh.radius_messages import Usage
 from gossipsa.daemon._features.radius.capture import Datagram
 from gossipsa.daemon._features.radius.packet import (
     Attribute,
@@ -19,6 +18,7 @@ from gossipsa.daemon._features.radius.packet import (
 from gossipsa.daemon._features.radius.servers import Server
 from gossipsa.daemon._features.radius.session import NO_USAGE, constant_attributes, usage_in
 from gossipsa.identifiers import Endpoint, Secret
+from gossipsa.wire._relayed import Usage
 
 REQUESTS_MAX = 1_024
 OBSERVATIONS_MAX = 16_384

@@ -10,7 +10,6 @@ from msgspec.structs import replace
 from gossipsa.backends.install.client_parts import sa_pairs
 from gossipsa.backends.kernel.backend import SaId
 from gossipsa.backends.kernel.xfrm.traffic import TrafficLedger
-from gossipsa.core.mesh.radius_messages import Usage
 from gossipsa.daemon._features.radius.observer import Observation
 from gossipsa.daemon._features.radius.packet import StatusType, TerminateCause
 from gossipsa.daemon._features.radius.session import (
@@ -25,6 +24,7 @@ from gossipsa.daemon._features.radius.session import (
 from gossipsa.daemon._features.radius.session_file import SavedSa, SavedSession
 from gossipsa.identifiers import ClientId
 from gossipsa.ipsec.security_association import ClientState
+from gossipsa.wire._relayed import Usage
 
 _FIRST_UPDATE_S = 3.0
 """Delays the first Interim-Update after a move until the former owner has sent its final totals."""

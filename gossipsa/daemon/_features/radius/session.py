@@ -9,7 +9,6 @@ from typing import Annotated
 from msgspec import Meta
 from msgspec.structs import astuple, replace
 
-from gossipsa.core.mesh.radius_messages import COUNT_MAX, SessionKey, Usage
 from gossipsa.core.model.attachments import OWN_PREFIX
 from gossipsa.core.model.record import ClientRecord
 from gossipsa.daemon._features.radius.packet import (
@@ -25,6 +24,7 @@ from gossipsa.daemon._features.radius.packet import (
     value_in,
 )
 from gossipsa.identifiers import ClientId
+from gossipsa.wire._relayed import COUNT_MAX, SessionKey, Usage
 from gossipsa.wire.codec import Decoder, MessageDecodeError, Value
 
 ATTACHMENT = f"{OWN_PREFIX}radius"

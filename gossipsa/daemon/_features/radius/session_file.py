@@ -11,12 +11,12 @@ from pathlib import Path
 
 from gossipsa._input_files import RECORDS_BYTES_MAX, file_bytes
 from gossipsa.backends.kernel.backend import SaId
-from gossipsa.core.mesh.radius_messages import Count, Usage
 from gossipsa.daemon._features.radius.packet import RadiusFormatError, decode_attributes
 from gossipsa.daemon._features.radius.session import Request, Session
 from gossipsa.identifiers import SentClient
 from gossipsa.ipsec.security_association import IkeSpis
 from gossipsa.key_files import replace_file
+from gossipsa.wire._relayed import Count, Usage
 from gossipsa.wire.codec import Decoder, MessageDecodeError, Value, encode
 
 FILE_NAME = "radius-sessions"

@@ -10,10 +10,10 @@ from dataclasses import dataclass
 
 from msgspec.structs import replace
 
-from gossipsa.core.mesh.radius_messages import ReportSessions, SessionKey, SoughtSession, Usage
 from gossipsa.daemon._features.radius.observer import put_bounded
 from gossipsa.daemon._features.radius.packet import StatusType, TerminateCause
 from gossipsa.daemon._features.radius.session import Request, Session, usage_max
+from gossipsa.wire._relayed import ReportSessions, SessionKey, SoughtSession, Usage
 
 SESSIONS_MAX = 131_072
 _ASK_AGAIN_S = 2.0

@@ -15,8 +15,10 @@ import trio
 from gossipsa.core.inspection import Inspection
 from gossipsa.core.mesh.questions import AskGateway, HeardFromGateway, SayToGateway
 from gossipsa.core.model.inputs import Input
+from gossipsa.daemon._features.task import Topic
 
 _TOPIC = "stopping"
+MESSAGES = Topic(_TOPIC)
 _NOTIFIED_MAX = 64
 _VALID_S = 600.0
 """Longer than a server needs to reboot."""
@@ -62,15 +64,13 @@ class StopNotices:
             if understands and self._inspection.serves_clients(name):
                 await self._tell(SayToGateway(to=name, message=notice))
 
-    def hear(self, heard: HeardFromGateway) -> bool:
-        """Record a notice. Returns False for any other message."""
-        if not isinstance(heard.message, AskGateway) or heard.message.topic != _TOPIC:
-            return False
+    def hear(self, heard: HeardFromGateway) -> None:
+        """Record a notice."""
+        assert isinstance(heard.message, AskGateway)
         # A newer version may have more phases.
         with suppress(ValueError):
             self._heard[heard.sender] = (Phase(heard.message.subject), trio.current_time())
             self._absent_s[heard.sender] = trio.current_time()
-        return True
 
     def senders(self, *phases: Phase) -> set[str]:
         """The gateways that are in one of these phases."""

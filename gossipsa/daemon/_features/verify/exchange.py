@@ -10,6 +10,7 @@ import trio
 from gossipsa.core.mesh.questions import AnswerGateway, AskGateway, HeardFromGateway, SayToGateway
 from gossipsa.core.model.effects import Report
 from gossipsa.core.model.inputs import Input
+from gossipsa.daemon._features.task import Topic
 from gossipsa.daemon._features.verify.messages import (
     ANSWER_DECODER,
     REQUEST_DECODER,
@@ -31,8 +32,7 @@ TOO_OLD = Refusal(
 SILENT = Refusal(
     objection=Objection.CANNOT_TEST, cause="did not answer in time", remedy="run `gossipsa verify` again"
 )
-_NUMBERS = range(1 << 63, (1 << 64) - 1)
-"""Other queries count from 1."""
+MESSAGES = Topic(TOPIC, numbers=range(1 << 63, (1 << 64) - 1))
 _PATIENCE_S = 8.0
 """The first drill may have to wait for the kernel to load a cipher."""
 _REQUESTS_MAX = 128
@@ -59,14 +59,14 @@ class Exchange:
         self._answer = answer
         self._tell = tell
         self._report = report
-        self._numbers = itertools.count(_NUMBERS.start)
+        self._numbers = itertools.count(MESSAGES.numbers.start)
         self._waiting: dict[tuple[int, GatewayName], trio.MemorySendChannel[bytes]] = {}
         self._asked, self._to_answer = trio.open_memory_channel[tuple[GatewayName, AskGateway]](_REQUESTS_MAX)
 
     def hear(self, heard: HeardFromGateway) -> bool:
         """Take a message from another gateway. Returns False if it is for another module. Never blocks."""
         message = heard.message
-        if not isinstance(message, AskGateway | AnswerGateway) or message.number not in _NUMBERS:
+        if not isinstance(message, AskGateway | AnswerGateway) or not MESSAGES.includes(message):
             return False
         if isinstance(message, AnswerGateway):
             if waiting := self._waiting.pop((message.number, heard.sender), None):

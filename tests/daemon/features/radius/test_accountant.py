@@ -13,7 +13,6 @@ from msgspec.structs import replace
 from gossipsa.backends.install.client_parts import sa_pairs
 from gossipsa.backends.kernel.backend import SaId
 from gossipsa.backends.kernel.xfrm.traffic import Traffic, TrafficLedger
-from gossipsa.core.mesh.radius_messages import ReportSessions, SeekSessions, Usage
 from gossipsa.core.model.attachments import with_attachment
 from gossipsa.core.model.effects import OwnedClientChanged, OwnershipCause
 from gossipsa.core.model.record import ClientRecord
@@ -31,6 +30,7 @@ from gossipsa.daemon._features.radius.session_file import (
     read_state,
     write_state,
 )
+from gossipsa.wire._relayed import ReportSessions, SeekSessions, Usage
 from gossipsa.wire.codec import encode
 from tests.client_states import make_client_state
 from tests.core.tickets.test_ticket import record

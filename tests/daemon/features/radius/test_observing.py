@@ -14,7 +14,6 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from gossipsa.backends.strongswan.configuration_file import read_settings
-from gossipsa.core.mesh.radius_messages import COUNT_MAX, Usage
 from gossipsa.core.model.attachments import VALUE_BYTES_MAX
 from gossipsa.daemon._features.radius.capture import Datagram, capture
 from gossipsa.daemon._features.radius.observer import Observer
@@ -22,6 +21,7 @@ from gossipsa.daemon._features.radius.packet import Attribute, Code, Packet, dec
 from gossipsa.daemon._features.radius.servers import Server, plugin_settings
 from gossipsa.daemon._features.radius.session import ATTRIBUTES_BYTES_MAX, Session
 from gossipsa.identifiers import Endpoint, Secret
+from gossipsa.wire._relayed import COUNT_MAX, Usage
 from gossipsa.wire.codec import encode
 
 SECRET = Secret(b"xyzzy5461")

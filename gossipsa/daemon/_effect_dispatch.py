@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Mapping, Sequence
 
 from gossipsa.backends._reconciler.reconciler import HostEffect, Reconciler
 from gossipsa.core.mesh.questions import HeardFromGateway
@@ -13,14 +13,11 @@ from gossipsa.core.model.effects import (
     AdoptClients,
     AttachmentChanged,
     CloseStream,
-    DeleteFlows,
     Effect,
     FreezeIke,
-    NoteClientNetworks,
     OpenStream,
     OwnedClientChanged,
     ProbeIke,
-    RecheckLinks,
     RememberCalledOwners,
     RememberMembers,
     RememberPins,
@@ -30,12 +27,12 @@ from gossipsa.core.model.effects import (
     SendDatagram,
     SendFrame,
     SendIke,
-    WriteFlows,
 )
 from gossipsa.core.model.inputs import Input
 from gossipsa.daemon._clients.counters import CounterReader
 from gossipsa.daemon._clients.ike_messages import IkeMessages
 from gossipsa.daemon._clients.ike_probe import IkeProber
+from gossipsa.daemon._features.task import EffectHandler
 from gossipsa.daemon._state.state_keeper import StateKeeper
 from gossipsa.daemon._transport.single_frames import SingleFrames
 from gossipsa.daemon._transport.stream_sender import StreamSender
@@ -47,6 +44,7 @@ class EffectDispatch:
 
     Args:
         hear_gateway: receives other gateways' queries, and their answers to ours. Must not block.
+        handlers: perform the effects that concern features.
     """
 
     def __init__(
@@ -63,9 +61,7 @@ class EffectDispatch:
         report: Callable[[Report], None],
         hold_address: Callable[[AddressEffect], None] | None = None,
         hear_gateway: Callable[[HeardFromGateway], None] = lambda _: None,
-        note_networks: Callable[[NoteClientNetworks], None] = lambda _: None,
-        change_flows: Callable[[WriteFlows | DeleteFlows], None] = lambda _: None,
-        recheck_links: Callable[[], None] = lambda: None,
+        handlers: Mapping[type[Effect], Sequence[EffectHandler]],
         hear_owned: Callable[[OwnedClientChanged | AttachmentChanged], None] = lambda _: None,
         freeze: Callable[[FreezeIke], None] = lambda _: None,
     ) -> None:
@@ -80,9 +76,7 @@ class EffectDispatch:
         self._state = state
         self._hold_address = hold_address
         self._hear_gateway = hear_gateway
-        self._note_networks = note_networks
-        self._change_flows = change_flows
-        self._recheck_links = recheck_links
+        self._handlers = handlers
         self._hear_owned = hear_owned
         self._report = report
 
@@ -93,7 +87,8 @@ class EffectDispatch:
             match effect:
                 case SendDatagram(destination=destination, data=data):
                     self._mesh.send(destination, data)
-                case Report(event="redirect-sent"):
+                # One with a detail reports a burst that has already left.
+                case Report(event="redirect-sent", detail=""):
                     self._ike_messages.report_when_sent(effect)
                 # Frequent cases first: these occur several times for each client that moves.
                 case Report():
@@ -123,16 +118,13 @@ class EffectDispatch:
                     self._hold_address(effect)
                 case HeardFromGateway():
                     self._hear_gateway(effect)
-                case NoteClientNetworks():
-                    self._note_networks(effect)
+                case _ if type(effect) in self._handlers:
+                    for handle in self._handlers[type(effect)]:
+                        handle(effect)
                 case OwnedClientChanged() | AttachmentChanged():
                     self._hear_owned(effect)
-                case WriteFlows() | DeleteFlows():
-                    self._change_flows(effect)
                 case FreezeIke():
                     self._freeze(effect)
-                case RecheckLinks():
-                    self._recheck_links()
                 case _:
                     assert isinstance(effect, HostEffect)
                     self._follow(effect)

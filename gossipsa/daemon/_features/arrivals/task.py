@@ -6,13 +6,23 @@ from collections.abc import Callable
 
 import trio
 
+from gossipsa.backends.ike_daemon import IkeDaemonEvent
 from gossipsa.backends.strongswan.settings import CharonSettings
-from gossipsa.core.model.effects import Report
-from gossipsa.core.model.inputs import ClientActivated, ClientImported, ClientRestored, Input
+from gossipsa.core.model.effects import (
+    Report,
+)
+from gossipsa.core.model.inputs import (
+    ClientActivated,
+    ClientImported,
+    ClientRestored,
+    IkeDaemonStarted,
+    Input,
+)
 from gossipsa.daemon._clients.owned_clients import OwnedClients
 from gossipsa.daemon._features.arrivals.charon_queries import CharonQueries
 from gossipsa.daemon._features.arrivals.neighbour_proxy import NeighbourProxy
 from gossipsa.daemon._features.arrivals.updown_scripts import UpdownScripts
+from gossipsa.daemon._features.task import Daemon, Task
 from gossipsa.daemon.gathered_inputs import GatheredInputs
 
 
@@ -46,3 +56,19 @@ class CharonPlugins:
                     part.restored(each.client)
             elif self._scripts is not None and isinstance(each, ClientActivated | ClientImported):
                 self._scripts.activated(each.client)
+
+
+class ArrivalsTask(Task):
+    def __init__(self, daemon: Daemon) -> None:
+        super().__init__()
+        self._plugins = CharonPlugins(daemon.configuration().charon, daemon.owned, report=daemon.report)
+
+    async def start(self, nursery: trio.Nursery) -> None:
+        nursery.start_soon(self._plugins.run)
+
+    def follow(self, event: IkeDaemonEvent) -> None:
+        if isinstance(event, IkeDaemonStarted):
+            self._plugins.charon_started()
+
+    def answered(self, answer: Input) -> None:
+        self._plugins.hear(answer)

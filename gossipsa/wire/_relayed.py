@@ -1,4 +1,8 @@
-"""Messages with which gateways agree who closes a RADIUS session. The core only relays them."""
+"""The messages between drivers that have a tag of their own. The core relays them as `TaggedMessage`.
+
+With these, gateways agree who closes a RADIUS session. Released tags are part of the wire format, so they are
+decoded with all other messages. Add none: a feature sends its messages in the opaque `AskGateway.body`.
+"""
 
 from __future__ import annotations
 
@@ -63,3 +67,6 @@ class ReportSessions(Value, frozen=True, tag=120):
     """The sender may be about to serve these."""
     stopped: SessionKeys = ()
     """These need no further Stop."""
+
+
+TaggedMessage = SeekSessions | ReportSessions

@@ -1,0 +1,27 @@
+"""The list of features. The rest of the daemon knows them only through it."""
+
+from __future__ import annotations
+
+from gossipsa.daemon._features.applications.feature import ApplicationsFeature
+from gossipsa.daemon._features.arrivals.feature import ArrivalsFeature
+from gossipsa.daemon._features.connections.feature import ConnectionsFeature
+from gossipsa.daemon._features.feature import Feature
+from gossipsa.daemon._features.guards.feature import GuardsFeature
+from gossipsa.daemon._features.initiation.feature import InitiationFeature
+from gossipsa.daemon._features.radius.feature import RadiusFeature
+from gossipsa.daemon._features.stops.feature import StopsFeature
+from gossipsa.daemon._features.tracking.feature import TrackingFeature
+from gossipsa.daemon._features.verify.feature import VerifyFeature
+
+FEATURES: tuple[Feature, ...] = (
+    TrackingFeature(),
+    ArrivalsFeature(),
+    ConnectionsFeature(),
+    GuardsFeature(),
+    InitiationFeature(),
+    VerifyFeature(),
+    RadiusFeature(),
+    StopsFeature(),
+    ApplicationsFeature(),
+)
+"""In the order in which their tasks are started and called."""

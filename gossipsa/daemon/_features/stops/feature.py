@@ -1,0 +1,39 @@
+"""Declares the drain before a stop of strongSwan to the daemon."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from typing import TYPE_CHECKING
+
+from gossipsa.daemon._declarations import Operation
+from gossipsa.daemon._features.feature import Feature
+from gossipsa.daemon._features.stops.drain_progress import StopProgress
+from gossipsa.examination import Outcome
+
+if TYPE_CHECKING:
+    from gossipsa.daemon._features.task import OpenTask
+    from gossipsa.daemon.config import Configuration
+    from gossipsa.daemon.doctor.charon_facts import CharonFacts
+
+_OPERATIONS = {
+    "drain-for-stop": Operation(
+        "Drains the gateway until charon has restarted. Repeat the request until the answer has `done`.",
+        ("restarting",),
+        StopProgress,
+    ),
+}
+
+
+class StopsFeature(Feature):
+    title = "Stops of strongSwan"
+    operations = _OPERATIONS
+
+    def task(self, configuration: Configuration) -> OpenTask | None:
+        from gossipsa.daemon._features.stops.task import StopsTask  # noqa: PLC0415
+
+        return StopsTask
+
+    def check_gateway(self, configuration: Configuration, charon: CharonFacts | None) -> Iterable[Outcome]:
+        from gossipsa.daemon._features.stops.checks import check_stop_hooks  # noqa: PLC0415
+
+        return check_stop_hooks() if charon is not None and configuration.drain_on_stop_s else ()

@@ -1,0 +1,32 @@
+"""Runs the `Verifier`, and serves the admin request `verify`."""
+
+from __future__ import annotations
+
+import trio
+from msgspec.structs import replace
+
+from gossipsa.daemon._features.task import Daemon, Task
+from gossipsa.daemon._features.verify.exchange import MESSAGES
+from gossipsa.daemon._features.verify.verifier import Verifier
+from gossipsa.status import GatewayStatus
+
+
+class VerifyTask(Task):
+    def __init__(self, daemon: Daemon) -> None:
+        super().__init__()
+        self._verifier = Verifier(
+            daemon.inspection,
+            daemon.kernel,
+            daemon.configuration,
+            is_busy=daemon.is_moving_clients,
+            tell=daemon.tell,
+            report=daemon.report,
+        )
+        self.topics[MESSAGES] = self._verifier.hear
+        self.requests["verify"] = lambda request: self._verifier.verify(request.targets, request.about)
+
+    async def start(self, nursery: trio.Nursery) -> None:
+        nursery.start_soon(self._verifier.run)
+
+    def add_status(self, status: GatewayStatus) -> GatewayStatus:
+        return replace(status, drills=self._verifier.results())
