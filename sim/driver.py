@@ -96,7 +96,7 @@ class Driver:
             # This stands for the thousands of clients that may be ahead in the queue.
             loop.quiet_s = self._random.randrange(host.import_delay_max_ns) / SECOND_NS
             loop.hand_over_wait_s = host.import_delay_max_ns / SECOND_NS
-        self.reconciler = _Reconciler(loop, repairs=True)
+        self.reconciler = _Reconciler(loop, repairs=True, arms=host.arms and bool(host.import_delay_max_ns))
         loop.driver = self.reconciler.driver = self
         host.note_deleted_sas = self.reconciler.suspect
         host.hear_ike = self.reconciler.hear

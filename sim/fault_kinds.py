@@ -34,7 +34,7 @@ _COPIES_BESIDE_TICKETS = ("0", "1", "2")
 _DRAWN_QUIRKS = (Quirk.WINDOWS, Quirk.NO_REKEY, Quirk.BUSY_ROAMING, Quirk.NO_COOKIE)
 """The other quirks remove a capability that a redirect or the last resort needs."""
 _OFF = "off"
-_SHIPPED = (Fault(0, "share"), Fault(0, "defer", ("1000",)))
+_SHIPPED = (Fault(0, "share"), Fault(0, "defer", ("1000",)), Fault(0, "arm"))
 """The entries that make gateways behave like today's daemon."""
 
 
@@ -368,8 +368,13 @@ def shares_lanes(schedule: Schedule) -> bool:
     return any(fault.kind == "share" and fault.arguments != (_OFF,) for fault in schedule.faults)
 
 
+def arms(schedule: Schedule) -> bool:
+    """Return whether the schedule has an `arm` entry, which enables rule R12 beside a `defer` entry."""
+    return any(fault.kind == "arm" and fault.arguments != (_OFF,) for fault in schedule.faults)
+
+
 def as_shipped(schedule: Schedule) -> Schedule:
-    """Enable lane sharing and deferred imports, unless the schedule has its own entries for them."""
+    """Enable lane sharing, deferred imports and arming, unless the schedule has its own entries for them."""
     return _with_defaults(schedule, _SHIPPED)
 
 
@@ -613,6 +618,7 @@ KINDS: Mapping[str, FaultKind] = MappingProxyType(
         ),
         "defer": FaultKind(weight=0, lasts_ms=None, draw=_import_delay, inflict=_nothing_at_its_time),
         "share": FaultKind(weight=0, lasts_ms=None, draw=lambda *_: (), inflict=_nothing_at_its_time),
+        "arm": FaultKind(weight=0, lasts_ms=None, draw=lambda *_: (), inflict=_nothing_at_its_time),
         "nofilter": FaultKind(weight=0, lasts_ms=None, draw=_gateway, inflict=_remove_nftables),
         "quirk": FaultKind(weight=0, lasts_ms=None, draw=_quirk, inflict=_nothing_at_its_time),
         # Drawn only by sim/tracking/campaign.py.

@@ -138,6 +138,8 @@ class Host:
         self.step_faults = StepFaults()
         self.import_delay_max_ns = 0
         """If set, takeovers bypass the IKE daemon, which imports each client within this time."""
+        self.arms = False
+        """Whether the driver tells the core that it can arm clients (rule R12)."""
         self.forwards_early = False
         """Whether the driver tells the core that each service address is in one place (rule R10)."""
         self.hear_ike: Callable[[IkeDatagram], None] = lambda _: None

@@ -17,6 +17,7 @@ from sim.cluster import ClusterSettings
 from sim.fault_kinds import (
     KINDS,
     Scene,
+    arms,
     copies_beside_tickets,
     draw_deferral,
     draw_fault,
@@ -65,7 +66,7 @@ _INTERRUPTIONS_MAX = 4
 _PACED_RETURN_NS = 200 * MILLISECOND_NS
 """Schedules without `defer` slow failback down, so that both paces are simulated."""
 _WITH_DEFERRAL = 0.6
-"""The share of seeds in which takeovers bypass the IKE daemon, as they do for all but the first clients."""
+"""The share of seeds with armed standbys. The others stand for clients that only the IKE daemon installs."""
 _WITH_QUIRK = 0.5
 """The chance of a first client quirk, and of each further one."""
 _DEATHS = frozenset({"crash", "cutoff", "divide", "pause", "suspend"})
@@ -105,7 +106,7 @@ def draw_schedule(seed: int) -> Schedule:
     faults += _draw_step_faults(seed, names, peers)
     deferral = RandomStreams(seed).stream("deferral")
     if deferral.random() < _WITH_DEFERRAL:
-        faults += draw_deferral(deferral, FAULTS_MS // 2)
+        faults += (*draw_deferral(deferral, FAULTS_MS // 2), Fault(0, "arm"))
     faults.append(Fault(0, "share"))
     quirks = RandomStreams(seed).stream("quirks")
     while quirks.random() < _WITH_QUIRK:
@@ -185,6 +186,7 @@ def _script(schedule: Schedule) -> Callable[[Stage], None]:
         scene = Scene(cluster=stage.cluster, faults=stage.faults, schedule=schedule)
         for host in stage.cluster.hosts.values():
             host.import_delay_max_ns = import_delay_max_ns(schedule)
+            host.arms = arms(schedule)
             host.forwards_early = bool(forwarding_slots(schedule))
             if any(fault.kind == "unplug" for fault in schedule.faults):
                 check_uplink(stage.cluster, host)

@@ -113,6 +113,10 @@ class Clients:
         takeovers = self._parts.cases.takeovers()
         return [context.client for context in takeovers if context.attempt.held_until_ns is not None]
 
+    def count_armed(self) -> dict[str, int]:
+        """Count the armed copies by owner."""
+        return self._parts.arming.counts()
+
     def count_takeovers(self) -> Counter[State]:
         """Count the clients in each takeover state."""
         return self._parts.coordinator.count_states()

@@ -75,6 +75,12 @@ class InputRouter:
             case inputs.IkeProbeAnswered(gateway=gateway, address=address):
                 parts.service_addresses.ike_answered(gateway, address, now_ns=now_ns)
                 parts.coordinator.ike_answered(gateway, address, now_ns=now_ns)
+            case inputs.ArmedForwarded():
+                parts.groups.forwarded(event, now_ns=now_ns)
+            case inputs.ClientsArmed(refused=refused):
+                parts.coordinator.armed(refused)
+            case inputs.ArmingPossible(lost=lost):
+                parts.arming.possible(lost)
             case inputs.ClientInstalled(client=client, epoch=epoch):
                 parts.coordinator.installed(client, epoch, now_ns=now_ns)
             case inputs.ForwardingStarted(client=client, epoch=epoch):
@@ -200,10 +206,11 @@ class InputRouter:
             header = peek_header(data)
         except IkeMessageError:
             return
+        if parts.groups and parts.groups.ike_received(header, data, source):
+            return
         parts.service_addresses.paths.hear(header, data, source=source, destination=event.destination)
         for answered in parts.coordinator.ike_received(header, data, source, now_ns=now_ns):
-            assert answered.attempt.redirect is not None
-            parts.used_message_ids.taken_over(answered, answered.attempt.redirect, now_ns=now_ns)
+            parts.committed(answered, now_ns)
         case = parts.cases.ours(parts.replicator.index.with_ike_sa(IkeSpis(header.spi_i, header.spi_r)))
         if case is not None:
             if parts.used_message_ids.ike_received(case, header, data, now_ns=now_ns):

@@ -346,6 +346,7 @@ class Inspection:
             copies_since_s={
                 str(number): _age_s(since_ns, now_ns) for number, (_, since_ns) in lack.by_copies().items()
             },
+            armed=self._clients.count_armed(),
             roles=dict(sorted(self._roles().items())),
             short_since_s=None if lack.since_ns is None else _age_s(lack.since_ns, now_ns),
             counts=dict(sorted(counts.items())),

@@ -63,7 +63,12 @@ def route_message(
             parts.own_clients.hear_claim(sender, message, now_ns=now_ns)
             parts.coordinator.claims.hear_claim(sender, message, now_ns=now_ns)
         case takeover.AnswerClaims():
-            parts.coordinator.claims.hear_answers(sender, message, now_ns=now_ns)
+            others = parts.groups.hear_single_answers(sender, message, now_ns=now_ns)
+            parts.coordinator.claims.hear_answers(sender, others, now_ns=now_ns)
+        case takeover.ClaimGroup():
+            parts.grants.hear(sender, message, now_ns=now_ns)
+        case takeover.AnswerGroupClaim():
+            parts.groups.hear_answer(sender, message, now_ns=now_ns)
         case takeover.EndClaims():
             parts.coordinator.hear_end_of_claims(sender, message, now_ns=now_ns)
         case takeover.OfferClients():
@@ -100,6 +105,8 @@ def route_message(
             | addresses.PassAddress()
         ):
             parts.service_addresses.hear(sender, message, now_ns=now_ns)
+            if isinstance(message, addresses.PassAddress):
+                parts.coordinator.address_passed(sender, message.address, now_ns=now_ns)
         case tickets.AskForTicketKey() | tickets.GiveTicketKey():
             parts.tickets.hear(sender, message, now_ns=now_ns)
         case tickets.TellOfFound() | tickets.AcknowledgeFound():

@@ -57,6 +57,20 @@ def schedule_parts(p: Parts) -> Scheduler:
         # Takeovers.
         Entry(p.cases.deadlines, {Step.TIMER: p.cases.deadlines.tick}),
         Entry(
+            p.groups,
+            {Step.START: p.groups.finish},
+            {Membership.ALIVE: lambda m: p.groups.gateway_alive(m.name)},
+        ),
+        Entry(
+            p.grants,
+            {Step.START: p.grants.finish},
+            {
+                Membership.ALIVE: lambda m: p.grants.gateway_alive(m.name),
+                Membership.LOST: lambda m: p.grants.gateway_lost(m.name),
+                Membership.RESTARTED: lambda m: p.grants.gateway_lost(m.name),
+            },
+        ),
+        Entry(
             p.coordinator,
             {Step.TIMER: p.coordinator.tick, Step.START: p.coordinator.finish},
             {
@@ -142,6 +156,11 @@ def schedule_parts(p: Parts) -> Scheduler:
         ),
         Entry(p.eligibility, {Step.SEND: p.eligibility.finish}, priority=Priority.AFTER_TAKEOVERS),
         Entry(p.eligibility_reports, {Step.SEND: partial(_follow_eligibility, p)}),
+        Entry(
+            p.arming,
+            {Step.SEND: p.arming.finish, Step.EVERY_SECOND: p.arming.every_second},
+            priority=Priority.AFTER_TRAFFIC,
+        ),
         # Notices to other gateways and to the IKE daemon.
         Entry(
             p.address_book,
@@ -190,6 +209,7 @@ def schedule_parts(p: Parts) -> Scheduler:
     return Scheduler(
         table,
         must_wait={
+            Priority.AFTER_TRAFFIC: p.groups.is_urgent,
             Priority.AFTER_TAKEOVERS: p.coordinator.is_busy,
             Priority.AFTER_RECOVERY: lambda *, now_ns: not p.adoption.has_settled,
         },
@@ -210,6 +230,7 @@ def _follow_addresses(p: Parts, *, now_ns: int) -> None:
     """Make clients follow the service addresses that arrived, left or became reachable in this run."""
     addresses, index = p.service_addresses, p.replicator.index
     for spis in addresses.paths.take_callable():
+        p.groups.path_opened(spis, now_ns=now_ns)
         p.takeovers.call_now(spis, now_ns=now_ns)
         if (ours := p.cases.ours(index.with_ike_sa(spis))) is not None:
             p.used_message_ids.send(ours, now_ns)

@@ -19,6 +19,7 @@ from gossipsa.core.failover.address_book import AddressBook
 from gossipsa.core.failover.adoption import Adoption
 from gossipsa.core.failover.advertised_addresses import AdvertisedAddresses
 from gossipsa.core.failover.announcer import Announcer
+from gossipsa.core.failover.client_context import ClientContext
 from gossipsa.core.failover.client_contexts import ClientContexts
 from gossipsa.core.failover.conflict import Conflicts
 from gossipsa.core.failover.connections import Connections
@@ -151,13 +152,19 @@ class Parts:
         )
         self.announcer = Announcer(shared)
         standing_by = StandingBy()
+        self.eligibility = Eligibility(shared)
         self.coordinator = Coordinator(
             shared,
             announcer=self.announcer,
             calls_client_of=self.redirected_owners.add,
             open_doors=self.pinholes,
             awaits_clients_of=standing_by.has_any_of,
+            is_checked=self.eligibility.is_checked,
         )
+        self.arming = self.coordinator.arming
+        self.groups = self.coordinator.groups
+        self.grants = self.coordinator.grants
+        self.eligibility.on_checked = self.arming.review
         takeovers = self.takeovers = self.coordinator.takeovers
         self.left_gateways = LeftGateways(shared, is_being_taken=self._is_being_taken)
         self.rekeys = PacedRekeys(shared)
@@ -186,6 +193,7 @@ class Parts:
 
         self.activation_retries = ActivationRetries(shared)
         used = self.used_message_ids = UsedMessageIds(shared)
+        takeovers.on_late_commit = self.committed
         self.message_id_sync = MessageIdSync(shared, used_message_ids=used)
 
         self.reclaim = Reclaim(shared, conflicts=conflicts, used_message_ids=used, ceilings=self.ceilings)
@@ -231,7 +239,6 @@ class Parts:
             addresses=settings.addresses, peers=peers, replicator=replicator, store=store, outbox=outbox
         )
 
-        self.eligibility = Eligibility(shared)
         self.eligibility_reports = EligibilityReports(shared)
 
         self.unused_routes = UnusedRoutes(outbox)
@@ -258,6 +265,11 @@ class Parts:
             newcomers=self.newcomers,
             rekeys=self.rekeys,
         )
+
+    def committed(self, context: ClientContext, now_ns: int) -> None:
+        """Watch the message IDs of a client that has just been taken over."""
+        assert context.attempt.redirect is not None
+        self.used_message_ids.taken_over(context, context.attempt.redirect, now_ns=now_ns)
 
     def release_if_address_left(self, client: ClientId, now_ns: int) -> None:
         """Release a client whose service address has moved: its new holder takes over from the copy."""

@@ -46,6 +46,8 @@ class Priority(IntEnum):
     """Waits while a takeover is running: clients without service come before clients that have it."""
     AFTER_RECOVERY = auto()
     """Waits until the gateway knows which clients its previous instance left on this host."""
+    AFTER_TRAFFIC = auto()
+    """Waits while the traffic of armed clients is being restored."""
 
 
 class Membership(IntEnum):

@@ -318,6 +318,7 @@ class Service:
         self._installer = Reconciler(
             Loop(host, answer=self._take_answers),
             repairs=configuration.xfrm is not None and configuration.charon is not None,
+            arms=host.paths is not None,
         )
         self._owned.listen(self._installer.follow)
         self._counters = CounterReader(

@@ -42,7 +42,7 @@ class AddressPlaces(AddressComponent):
         self._now_ns = 0
         self.is_in_one_place = False
         self.paths = PathProbes(
-            is_here=self._is_here_alone, is_nowhere_else=self._are_all_reachable, entropy=entropy
+            is_here=self.is_held_alone, is_nowhere_else=self._are_all_reachable, entropy=entropy
         )
 
     def advance(self, now_ns: int) -> None:
@@ -57,9 +57,9 @@ class AddressPlaces(AddressComponent):
 
     def is_reached(self, address: IpAddress) -> bool:
         """True if only this gateway holds the address, and a client's packet has just arrived there."""
-        return self.paths.was_open(address, within_ns=0) and self._is_here_alone(address)
+        return self.paths.was_open(address, within_ns=0) and self.is_held_alone(address)
 
-    def _is_here_alone(self, address: IpAddress) -> bool:
+    def is_held_alone(self, address: IpAddress) -> bool:
         """True if the address is on this host and no other gateway claims it.
 
         With two holders, a response to us might reach the other, which would delete the client's IKE_SA. One

@@ -1,6 +1,6 @@
 """Failover: decides which gateway serves each client, and moves clients between gateways.
 
-docs/internals/failover.md explains the design and defines the rule labels (R0 to R10, J1 to J9) that comments
+docs/internals/failover.md explains the design and defines the rule labels (R0 to R13, J1 to J9) that comments
 cite. This package does no IO. Its components receive inputs and the current time, and put effects, mesh
 messages and events into the `Outbox`. `core/parts.py` constructs them.
 
@@ -15,12 +15,13 @@ A takeover at the standby, with the event that each step logs:
     wait for nearer replicas        PendingTakeovers.take
     ask the other replicas          Claims._claim
     install, outbound blocked       Takeovers._install            record-unusable, if that is impossible
-    at a service address, unblock   EarlyForwarding.start_due     client-forwarding
     send the redirect               Takeovers._redirect           redirect-sent
     the client answers, or not      Coordinator.ike_received      client-silent, client-held
     become the owner                Installs.commit               client-moved
     add the route, unblock          Takeovers._serve              client-activated
     rekey the CHILD_SAs             PacedRekeys.tick, OwnClients  client-rekeyed
+
+Armed clients are claimed and get their traffic in groups first (`GroupTakeovers.finish`, clients-forwarding).
 
 The modules, by topic:
 
@@ -38,10 +39,14 @@ The modules, by topic:
         slots                  how many takeovers run at a time
         retries                a takeover that does not succeed
         installing             installs and removes a client's SAs
-        forwarding             traffic for a service address's clients before they have answered
         activation_retries     repeats an activation that the IKE daemon has failed
         numbers                ESP sequence numbers, and the rekey after a takeover
         notices                batches per-client mesh messages
+    Hot standby
+        _arming                prepares each copy's takeover before the failure
+        _groups                restores the traffic of armed clients, ahead of their own takeovers
+        _group_claims          one claim for a group
+        _bursts                sends a group's redirects
     Reaching the client
         redirect               the MOBIKE address update and its response
         advertised_addresses   which gateway addresses a client is given

@@ -35,6 +35,7 @@ from gossipsa.core.model.failover_messages import (
     AnnounceOwnership,
     AnswerOffers,
     Claim,
+    ClaimGroup,
     CloseWindows,
     OfferClients,
     Ownership,
@@ -511,6 +512,8 @@ def clients_named_in(message: StateMessage) -> tuple[ClientId, ...]:
             return tuple(copy.record.client for copy in copies)
         case Claim(claims=claims):
             return tuple(claim.client for claim in claims)
+        case ClaimGroup(clients=clients):
+            return clients
         case AnnounceOwnership(ownerships=ownerships):
             return tuple(ownership.client for ownership in ownerships)
         case OfferClients(offers=offers):

@@ -41,6 +41,9 @@ class Places(Protocol):
     def is_reached(self, address: IpAddress) -> bool:
         """True if only this gateway holds the address, and a client's packet has just arrived there."""
 
+    def is_held_alone(self, address: IpAddress) -> bool:
+        """True if the address is on this host, and no other gateway claims it."""
+
     def is_service_address(self, address: IpAddress) -> bool:
         """True for a service address of any gateway."""
 
@@ -162,6 +165,10 @@ class AdvertisedAddresses:
     def is_reached(self, address: IpAddress) -> bool:
         """See `Places`."""
         return self._places is not None and self._places.is_reached(address)
+
+    def is_held_alone(self, address: IpAddress) -> bool:
+        """See `Places`."""
+        return self._places is not None and self._places.is_held_alone(address)
 
     def is_address_here(self, address: IpAddress) -> bool | None:
         """True if a service address is or will be here, False if at another gateway.

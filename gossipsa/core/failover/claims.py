@@ -11,6 +11,8 @@ each other down. So a busy replica is awaited for as long as claims or answers k
 
 from __future__ import annotations
 
+from collections.abc import Callable
+
 from gossipsa.core.failover.client_context import Attempt, ClientContext
 from gossipsa.core.failover.dead_gateways import DeadGateways
 from gossipsa.core.failover.numbers import TakerNumbers
@@ -28,7 +30,8 @@ from gossipsa.core.model.failover_messages import (
 )
 from gossipsa.core.model.record import ClientRecord
 from gossipsa.core.model.replication_messages import RecordVersion, ReleaseRecords
-from gossipsa.identifiers import Epoch, GatewayInstance, GatewayName
+from gossipsa.core.replication.packed_record import PackedRecord
+from gossipsa.identifiers import ClientId, Epoch, GatewayInstance, GatewayName
 
 _ANSWER_MAX_NS = 500_000_000
 """Cap on a replica's recorded answer time. A slower replica is unreachable, or will soon be declared dead."""
@@ -51,6 +54,8 @@ class Claims(FailoverComponent):
         """Each replica's last answer time. It lengthens the next wait, so a slow replica is not skipped."""
         self._busy_until_ns: dict[GatewayName, int] = {}
         """Until when each replica with many takeovers counts as busy."""
+        self.group_outbids: Callable[[ClientId, Epoch], Epoch | None] = lambda client, claimed: None
+        """See `GroupTakeovers.outbids`."""
         self._contexts.when_entered(State.CLAIMING, self._claim)
         self._contexts.when_waited(State.CLAIMING, self._claim_timed_out)
 
@@ -143,10 +148,13 @@ class Claims(FailoverComponent):
 
     def hear_claim(self, sender: GatewayInstance, message: Claim, *, now_ns: int) -> None:
         """Answer each of another replica's claims with a verdict."""
+        if not message.claims:
+            # It follows a group claim. An answer would ask for single claims instead.
+            return
         self._note_busy(sender.gateway, now_ns, has_many=self._store.count_of(message.owner) > SHARED_MIN)
         answers = []
         for claim in message.claims:
-            verdict, known = self._judge(sender, claim, message.owner, now_ns)
+            verdict, known = self.judge(sender, claim, message.owner, now_ns)
             answers.append(
                 ClaimAnswer(client=claim.client, claimed=claim.epoch, verdict=verdict, known=known)
             )
@@ -156,8 +164,8 @@ class Claims(FailoverComponent):
     def hear_end(self, sender: GatewayInstance, message: EndClaims, *, now_ns: int) -> None:
         """Handle the end of another replica's claims: its takeovers failed, so this gateway may try."""
         for version in message.versions:
-            self._numbers.claim_ended(version.client, version.epoch)
             context = self._contexts.being_taken(version.client)
+            self._numbers.claim_ended(version.client, version.epoch)
             if context is not None and context.attempt.rival == sender.gateway:
                 self._take_turn_again(context, now_ns)
 
@@ -193,7 +201,7 @@ class Claims(FailoverComponent):
             if name not in (sender.gateway, self._me.gateway):
                 self._outbox.send(name, ReleaseRecords(versions=released))
 
-    def _judge(
+    def judge(
         self, sender: GatewayInstance, claim: ClientClaim, owner: GatewayName, now_ns: int
     ) -> tuple[ClaimVerdict, Epoch]:
         """Return the verdict on one claim and the highest known epoch. If it is granted, yield to the
@@ -218,6 +226,8 @@ class Claims(FailoverComponent):
             return ClaimVerdict.GRANTED, claim.epoch
         if record.epoch >= claim.epoch:
             return ClaimVerdict.OUTBID, record.epoch
+        if (ours := self.group_outbids(claim.client, claim.epoch)) is not None:
+            return ClaimVerdict.OUTBID, ours
         context = self._contexts.being_taken(claim.client)
         if record.owner != sender.gateway and not (context is not None and context.attempt.released):
             if self._peers.is_alive(record.owner):
@@ -227,15 +237,23 @@ class Claims(FailoverComponent):
             if record.owner != owner and self._dead_gateways.is_vetoed(record.owner):
                 # The claimant does not know this owner, and so has not probed its IKE daemon.
                 return ClaimVerdict.OWNER_ALIVE, record.epoch
+        if context is not None:
+            attempt = context.attempt
+            if context.state in PAST_CLAIM or (
+                context.state is State.CLAIMING and attempt.epoch > claim.epoch
+            ):
+                return ClaimVerdict.OUTBID, attempt.epoch
+            if attempt.promised > claim.epoch and attempt.rival not in (None, sender.gateway):
+                return ClaimVerdict.OUTBID, attempt.promised
+        self.grant(sender.gateway, claim, record, now_ns)
+        return ClaimVerdict.GRANTED, claim.epoch
+
+    def grant(self, to: GatewayName, claim: ClientClaim, record: PackedRecord, now_ns: int) -> ClientContext:
+        """Record a claim's ceilings, and yield to its sender."""
+        context = self._contexts.being_taken(claim.client)
         if context is None:
             context = self._contexts.begin_takeover(claim.client, Attempt.of(record), now_ns=now_ns)
-        elif context.state in PAST_CLAIM or (
-            context.state is State.CLAIMING and context.attempt.epoch > claim.epoch
-        ):
-            return ClaimVerdict.OUTBID, context.attempt.epoch
-        elif context.attempt.promised > claim.epoch and context.attempt.rival not in (None, sender.gateway):
-            return ClaimVerdict.OUTBID, context.attempt.promised
         self._numbers.claim_granted(claim, record)
         self._store.raise_ceilings(claim.client, {each.outbound_spi: each.ceiling for each in claim.ceilings})
-        self._yield_to(context, sender.gateway, claim.epoch, now_ns)
-        return ClaimVerdict.GRANTED, claim.epoch
+        self._yield_to(context, to, claim.epoch, now_ns)
+        return context

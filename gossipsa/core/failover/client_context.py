@@ -110,7 +110,7 @@ class Attempt(msgspec.Struct, eq=False):
     held_until_ns: int | None = None
     """When the client is given up. None if it has never been held."""
 
-    # Traffic before the response (forwarding.py).
+    # Traffic before the response (_groups.py).
     forwards_early: bool = False
     """True if the installed SAs may be unblocked before the client answers."""
     is_forwarding: bool = False
@@ -166,6 +166,11 @@ class Attempt(msgspec.Struct, eq=False):
         That owner need not be told to reclaim its clients if we restart. Each reclaim skips sequence numbers.
         """
         return self.consented or (self.released and self.with_address is not None)
+
+    @property
+    def ended_claim(self) -> Epoch:
+        """The epoch for `EndClaims`. The claim's own withdraws its ceilings, which ESP may have reached."""
+        return self.base if self.has_forwarded else self.epoch
 
     def defer_install(self, now_ns: int) -> None:
         self.is_quiet, self.quiet_ns = True, now_ns

@@ -7,7 +7,7 @@ context that changed.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from enum import IntEnum, auto
 
 from gossipsa.core.failover.client_context import Attempt, ClientContext, ClientHandover
@@ -114,6 +114,12 @@ class ClientContexts:
         self._entered: dict[tuple[State | None, State], Action] = {}
         self._waited: dict[State, Action] = {}
         self._left: dict[State, Callable[[ClientContext], object]] = {}
+        self.deferred: dict[ClientId, Callable[[ClientId], None]] = {}
+        """Clients that are being taken over in a group, here or elsewhere. `open` and `being_taken` first
+        call the client's function, which creates its context, so other components need not know of groups."""
+        self.armed_with_inbound_spi: Mapping[int, ClientId] = {}
+        self.on_begin: Callable[[ClientId], None] = lambda _: None
+        """Observes the clients whose takeover or ownership begins."""
 
     def __iter__(self) -> Iterator[ClientContext]:
         return iter(self._contexts.values())
@@ -139,6 +145,7 @@ class ClientContexts:
 
     def open(self, client: ClientId) -> ClientContext:
         """Return the client's context, creating it if necessary, and mark it as changed."""
+        self.being_taken(client)
         context = self._contexts.get(client)
         if context is None:
             context = self._contexts[client] = ClientContext(client)
@@ -153,7 +160,14 @@ class ClientContexts:
         return (self._contexts[owned.record.client] for owned in self._replicator.owned())
 
     def being_taken(self, client: ClientId) -> ClientContext | None:
+        if client in self.deferred:
+            self.deferred.pop(client)(client)
         return self._takeovers.get(client)
+
+    def busy_among(self, clients: Iterable[ClientId]) -> set[ClientId]:
+        """Return those of the clients that are owned or being taken over."""
+        known, deferred = self._contexts, self.deferred
+        return {c for c in clients if c in deferred or (c in known and known[c].state is not State.KEPT)}
 
     def takeovers(self) -> Iterator[ClientContext]:
         """Iterate over the takeovers, oldest first. Takeovers that end during the iteration are skipped."""
@@ -161,7 +175,7 @@ class ClientContexts:
 
     @property
     def has_takeovers(self) -> bool:
-        return bool(self._takeovers)
+        return bool(self._takeovers or self.deferred)
 
     def moves(self) -> Iterator[ClientContext]:
         """Iterate over the switchovers and reclaims, oldest first. Moves that end meanwhile are skipped."""
@@ -195,8 +209,14 @@ class ClientContexts:
         self._by_inbound_spi.replace(case.client, case.attempt.inbound_spis, spis)
         case.attempt.inbound_spis = spis
 
+    def has_inbound_spi(self, spi: int) -> bool:
+        """True if a client with a context may have this inbound SPI in the kernel."""
+        return bool(self._replicator.index.all_with_inbound_spi(spi) or self._by_inbound_spi.of(spi))
+
     def states_with_inbound_spi(self, spi: int) -> Iterator[tuple[ClientId, ClientState]]:
         """Yield the clients, owned or being taken over, that have this inbound SPI in the kernel."""
+        if (armed := self.armed_with_inbound_spi.get(spi)) is not None:
+            self.being_taken(armed)
         for client in self._replicator.index.all_with_inbound_spi(spi):
             yield client, self._contexts[client].record.state
         for client in self._by_inbound_spi.of(spi):
@@ -243,6 +263,7 @@ class ClientContexts:
         context = self.open(client)
         self.fire(context, Event.INTERRUPTED, now_ns=now_ns)
         context.in_takeover = attempt
+        self.on_begin(client)
         self.fire(context, Event.BEGUN, now_ns=now_ns)
         return context
 
@@ -302,6 +323,7 @@ class ClientContexts:
     def _note_owned(self, owned: OwnedRecord) -> ClientContext:
         context = self.open(owned.record.client)
         context.in_ownership = owned
+        self.on_begin(context.client)
         self._follow_ownership(context)
         return context
 

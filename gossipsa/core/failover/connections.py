@@ -85,6 +85,9 @@ class Connections(FailoverComponent):
         """Check a new or changed owned client against the stored copies of the same peer (rule J4)."""
         self._note_networks(case.record)
         others = self._store.predecessors(case.record)
+        sharing = (each for at in case.record.virtual_addresses for each in self._store.of_address(at))
+        for rival in (*others, *sharing):
+            self._store.on_change(rival.client)
         self.route_generations.supersede(case, others, now_ns=now_ns)
         if not others:
             return

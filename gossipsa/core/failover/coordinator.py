@@ -7,13 +7,17 @@ messages. takeovers.py has the actions that the events trigger.
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Mapping
 from functools import partial
 
+from gossipsa.core.failover._arming import Arming
+from gossipsa.core.failover._group_claims import GroupGrants
+from gossipsa.core.failover._groups import Cause, GroupTakeovers
 from gossipsa.core.failover.announcer import Announcer
 from gossipsa.core.failover.claims import Claims
 from gossipsa.core.failover.client_context import ClientContext
 from gossipsa.core.failover.dead_gateways import DeadGateways
+from gossipsa.core.failover.installing import Installs
 from gossipsa.core.failover.numbers import TakerNumbers
 from gossipsa.core.failover.part import FailoverComponent, FailoverDependencies
 from gossipsa.core.failover.pinholes import NatPinholes
@@ -41,6 +45,7 @@ class Coordinator(FailoverComponent):
     Args:
         calls_client_of: called with an owner that is believed dead, before one of its clients is redirected.
         awaits_clients_of: returns True for a gateway whose clients may arrive with tickets.
+        is_checked: returns True for a copy whose eligibility is known.
     """
 
     def __init__(
@@ -51,12 +56,14 @@ class Coordinator(FailoverComponent):
         calls_client_of: Callable[[GatewayInstance], None],
         open_doors: NatPinholes,
         awaits_clients_of: Callable[[GatewayName], bool] = lambda _: False,
+        is_checked: Callable[[ClientId], bool] = lambda _: True,
     ) -> None:
         super().__init__(shared)
         self._announcer = announcer
         self._is_leaving = False
         turns, numbers = TakeoverPriority(shared), TakerNumbers(shared)
         self._numbers = numbers
+        self._priority = turns
         self._dead_gateways = DeadGateways(shared, turns=turns, awaits_clients_of=awaits_clients_of)
         self.claims = Claims(shared, numbers=numbers, dead_gateways=self._dead_gateways)
         self.takeovers = Takeovers(
@@ -68,11 +75,28 @@ class Coordinator(FailoverComponent):
             is_vetoed=self._dead_gateways.is_vetoed,
             paused_until_ns=self._dead_gateways.paused_until_ns,
         )
+        self.arming = Arming(shared, installs=Installs(shared, numbers=numbers), is_checked=is_checked)
+        self.grants = GroupGrants(shared, claims=self.claims, turns=turns)
+        self.groups = GroupTakeovers(
+            shared,
+            arming=self.arming,
+            takeovers=self.takeovers,
+            numbers=numbers,
+            pinholes=open_doors,
+            before_sending=calls_client_of,
+            paused_until_ns=self._dead_gateways.paused_until_ns,
+        )
+        self.claims.group_outbids = self.groups.outbids
 
     # Queries
 
+    def _deferred(self) -> list[tuple[GatewayName, State, Mapping[ClientId, object]]]:
+        return [*self.groups.deferred(), *self.grants.deferred()]
+
     def state_of(self, client: ClientId) -> State | None:
         """Return the client's takeover state, or None if it is not being taken over."""
+        if client in self._contexts.deferred:
+            return next(state for _, state, clients in self._deferred() if client in clients)
         context = self._contexts.being_taken(client)
         if context is None:
             return State.WAITING if client in self._dead_gateways else None
@@ -82,8 +106,10 @@ class Coordinator(FailoverComponent):
         """Yield every client that is being taken over or waits for its turn, with its state."""
         for context in self._contexts.takeovers():
             yield context.client, context.state
+        for _, state, clients in self._deferred():
+            yield from dict.fromkeys(clients, state).items()
         for client in self._dead_gateways:
-            if self._contexts.being_taken(client) is None:
+            if client not in self._contexts.deferred and self._contexts.being_taken(client) is None:
                 yield client, State.WAITING
 
     def awaited(self) -> Iterator[tuple[IpAddress, tuple[GatewayInstance, ...], int]]:
@@ -94,6 +120,7 @@ class Coordinator(FailoverComponent):
         begun = {
             context.client: context.attempt.held_until_ns is None for context in self._contexts.takeovers()
         }
+        begun |= dict.fromkeys(self._contexts.deferred, True)
         clients = [client for client, is_untried in begun.items() if is_untried]
         copies = [kept for kept in map(self._store.peek, clients) if kept is not None]
         copies += self._dead_gateways.unbegun_copies(but=begun)
@@ -109,12 +136,15 @@ class Coordinator(FailoverComponent):
         begun = [context for context in self._contexts.takeovers() if context.client in self._store]
         counts = Counter(context.state for context in begun)
         by_owner = Counter(context.attempt.owner for context in begun)
+        for owner, state, clients in self._deferred():
+            counts[state] += len(clients)
+            by_owner[owner] += len(clients)
         counts[State.WAITING] += self._dead_gateways.count_unbegun(by_owner)
         return counts
 
     def is_busy(self, *, now_ns: int) -> bool:
         """True while takeovers are running or due."""
-        return self.takeovers.is_moving or self._dead_gateways.has_backlog(now_ns=now_ns)
+        return self.takeovers.is_moving or bool(self.groups) or self._dead_gateways.has_backlog(now_ns=now_ns)
 
     # Timers
 
@@ -126,7 +156,10 @@ class Coordinator(FailoverComponent):
 
     def tick(self, *, now_ns: int) -> None:
         """Send due liveness probes, and claim the clients whose turn has come. Safe to call early."""
-        for client in self._dead_gateways.tick(room=self.takeovers.room_for_many, now_ns=now_ns):
+        for owner, pending in self._dead_gateways.pending():
+            pending.withdraw(partial(self.groups.take_at_addresses, owner, now_ns=now_ns))
+        sift = partial(self.groups.take, now_ns=now_ns)
+        for client in self._dead_gateways.tick(room=self.takeovers.room_for_many, sift=sift, now_ns=now_ns):
             record = self._store.get(client) if self._contexts.being_taken(client) is None else None
             if record is not None:
                 self.takeovers.begin(record, is_our_turn=True, now_ns=now_ns)
@@ -138,7 +171,8 @@ class Coordinator(FailoverComponent):
             if not self._is_leaving:
                 # mark: former-owner-stands-by
                 self.takeovers.stand_by(record, now_ns=now_ns)
-        self.takeovers.fill_slots(has_backlog=self._dead_gateways.has_backlog(now_ns=now_ns), now_ns=now_ns)
+        has_backlog = self._dead_gateways.has_backlog(now_ns=now_ns) or self.groups.is_urgent(now_ns=now_ns)
+        self.takeovers.fill_slots(has_backlog=has_backlog, now_ns=now_ns)
         self._notices.send()
 
     # Membership
@@ -150,6 +184,8 @@ class Coordinator(FailoverComponent):
         """
         self._is_leaving = True
         self._dead_gateways.forget_all()
+        for client in tuple(self._contexts.deferred):
+            self._contexts.being_taken(client)
         for context in self._contexts.takeovers():
             # mark: leaving-ends-takeovers
             if context.state is not State.ACTIVATING:
@@ -186,7 +222,8 @@ class Coordinator(FailoverComponent):
             may_obey = context.state in AWAITING_CLIENT or (
                 context.state is State.REMOVING and not attempt.over
             )
-            if may_obey and (attempt.redirect is not None or attempt.told):
+            is_sending = attempt.is_forwarding and context.state is State.INSTALLING
+            if is_sending or (may_obey and (attempt.redirect is not None or attempt.told)):
                 self._notices.tell_of_call(context, name, OfferOutcome.CALLED)
             if not attempt.is_forwarding:
                 self._contexts.fire(context, Event.OWNER_ALIVE, now_ns=now_ns)
@@ -239,9 +276,14 @@ class Coordinator(FailoverComponent):
         No other gateway can reach those clients, so there is no reason to wait for nearer replicas.
         """
         self._dead_gateways.address_came(address)
+        self.grants.address_came(address)
         idle = [context.client for context in self._contexts.takeovers() if context.state in _IDLE]
         idle.sort(key=self._store.activity, reverse=True)
         self._backlog.begin(partial(self._take_with_address, address), idle, now_ns=now_ns)
+
+    def address_passed(self, sender: GatewayInstance, address: IpAddress, *, now_ns: int) -> None:
+        if not self._is_leaving:
+            self.groups.address_passed(sender, address, now_ns=now_ns)
 
     def _take_with_address(self, address: IpAddress, client: ClientId, now_ns: int) -> None:
         context, kept = self._contexts.being_taken(client), self._store.peek(client)
@@ -273,13 +315,25 @@ class Coordinator(FailoverComponent):
         # mark: leaving-starts-no-takeover
         if self._is_leaving:
             return
-        for version in versions:
-            record = self._store.get(version.client)
-            if record is None or record.owner != sender.gateway or record.epoch > version.epoch:
+        copies = {
+            each.client: kept
+            for each in versions
+            if (kept := self._store.peek(each.client))
+            and kept.owner == sender.gateway
+            and kept.epoch <= each.epoch
+        }
+        first = [
+            client
+            for client, kept in copies.items()
+            if self.arming.is_armed(client) and not self._priority.wait_ns(kept.replicas, kept.address)
+        ]
+        self.groups.take(sender.gateway, first, Cause.RELEASED, now_ns=now_ns)
+        for client in copies:
+            if self.groups.released(client, now_ns=now_ns) or self.grants.released(client):
                 continue
-            context = self._contexts.being_taken(version.client) or self.takeovers.begin(
-                record, now_ns=now_ns
-            )
+            record = self._store.get(client)
+            assert record is not None
+            context = self._contexts.being_taken(client) or self.takeovers.begin(record, now_ns=now_ns)
             self.takeovers.released(context, now_ns=now_ns)
 
     def resume(self, record: ClientRecord, *, now_ns: int) -> bool:
@@ -335,6 +389,13 @@ class Coordinator(FailoverComponent):
         return self.takeovers.begin_with_consent(record, now_ns=now_ns)
 
     # Results of effects
+
+    def armed(self, refused: tuple[ClientId, ...]) -> None:
+        """Handle `ClientsArmed`. A client that was armed after its owner's death can still join a group."""
+        self.arming.confirmed(refused)
+        for owner, pending in self._dead_gateways.pending():
+            if owner in self.arming.counts():
+                pending.sift_again()
 
     def _in_flight(self, client: ClientId, epoch: Epoch) -> ClientContext | None:
         """Return the client's context if its takeover under `epoch` is still in progress."""

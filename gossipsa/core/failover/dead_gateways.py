@@ -18,7 +18,7 @@ from collections.abc import Callable, Container, Iterator
 from enum import Enum
 
 from gossipsa.core.failover.part import FailoverComponent, FailoverDependencies
-from gossipsa.core.failover.priority import PendingTakeovers, TakeoverPriority
+from gossipsa.core.failover.priority import PendingTakeovers, Sift, TakeoverPriority
 from gossipsa.core.model._uplink import Uplink
 from gossipsa.core.model.effects import ProbeIke
 from gossipsa.core.model.ineligible_reasons import IneligibleReason, summarise
@@ -177,11 +177,15 @@ class DeadGateways(FailoverComponent):
                 dead.paused_until_ns = now_ns + _REJOINING_NS
         return dead is not None
 
-    def tick(self, *, room: int, now_ns: int) -> Iterator[ClientId]:
+    def pending(self) -> list[tuple[GatewayName, PendingTakeovers]]:
+        """Return the dead gateways that have clients whose takeovers have not begun."""
+        return [(name, dead.unbegun) for name, dead in self._gateways.items() if dead.unbegun]
+
+    def tick(self, *, room: int, sift: Sift | None = None, now_ns: int) -> Iterator[ClientId]:
         """Send and evaluate probes, and yield the clients whose turn has come, up to `room` per gateway."""
         for name, dead in tuple(self._gateways.items()):
             if dead.begun or dead.unbegun:
-                yield from dead.unbegun.take(min(room, _BEGUN_AT_ONCE), now_ns=now_ns)
+                yield from dead.unbegun.take(min(room, _BEGUN_AT_ONCE), sift=sift, now_ns=now_ns)
             if self._is_probed(name, dead):
                 for probe in dead.liveness.tick(now_ns=now_ns):
                     self._outbox.do(probe)

@@ -7,10 +7,11 @@ owns, and sends their last sequence numbers to the new owner for its replay wind
 
 from __future__ import annotations
 
+from collections.abc import Mapping
+
 import msgspec
 
-from gossipsa.core.failover.client_context import ClientContext, Rival
-from gossipsa.core.failover.forwarding import EarlyForwarding
+from gossipsa.core.failover.client_context import Attempt, ClientContext, Rival
 from gossipsa.core.failover.numbers import TakerNumbers
 from gossipsa.core.failover.part import FailoverComponent, FailoverDependencies
 from gossipsa.core.failover.redirect import Redirect, local_endpoint, with_endpoints
@@ -26,6 +27,7 @@ from gossipsa.core.model.record import ClientRecord
 from gossipsa.core.model.replication_messages import CounterUpdate
 from gossipsa.errors import CallerError
 from gossipsa.identifiers import ClientId, Endpoint
+from gossipsa.ipsec.lanes import NumberRange
 from gossipsa.ipsec.security_association import ClientState, SaCounters
 
 _UNTAKEN_MAX = 16
@@ -35,18 +37,21 @@ sends above a request that may have been lost, and gossipsa fills that gap only 
 
 
 class Installs(FailoverComponent):
-    """Builds the effects that install and activate a client, and prepares its redirect."""
+    """Builds the effects that install and activate a client, and prepares its redirect.
+
+    Args:
+        forwarding: unused: a parameter of the released constructor.
+    """
 
     def __init__(
         self,
         shared: FailoverDependencies,
         *,
         numbers: TakerNumbers,
-        forwarding: EarlyForwarding | None = None,
+        forwarding: object = None,
     ) -> None:
         super().__init__(shared)
         self._numbers = numbers
-        self._forwarding = forwarding
         self._ike_port = shared.settings.ike_port
 
     def install(
@@ -100,11 +105,23 @@ class Installs(FailoverComponent):
         return True
 
     def _redirect_for(self, case: ClientContext, record: ClientRecord, state: ClientState) -> Redirect:
+        return self.new_redirect(
+            record, state, is_living=case.attempt.consented, earlier=case.attempt.redirect
+        )
+
+    def new_redirect(
+        self,
+        record: ClientRecord,
+        state: ClientState,
+        *,
+        is_living: bool = False,
+        earlier: Redirect | None = None,
+    ) -> Redirect:
         """Build the exchange with a client whose `state` has this gateway's endpoints. Raises CallerError."""
         local, addresses = state.ike_sa.local, self._advertised_addresses
-        message_ids = message_ids_for(record, is_living=case.attempt.consented)
+        message_ids = message_ids_for(record, is_living=is_living)
         # With outstanding requests, no message ID is likely enough to be tried alone for long.
-        is_in_doubt = message_ids is not None and not case.attempt.consented
+        is_in_doubt = message_ids is not None and not is_living
         # mark: missed-requests-tried
         return Redirect(
             state,
@@ -115,7 +132,7 @@ class Installs(FailoverComponent):
             further_addresses=addresses.besides(local.address, record),
             is_at_local=addresses.is_unmoved(record, local.address),
             is_service_address=addresses.is_service_address(local.address),
-            earlier=case.attempt.redirect,
+            earlier=earlier,
             paths=addresses.paths_from(local.address),
             is_old=record.is_brought or is_in_doubt,
             lost_max=_MISSED_MAX,
@@ -125,9 +142,16 @@ class Installs(FailoverComponent):
         """Delete the SAs that a takeover has installed. If they could send, later ones get other numbers."""
         state = case.installed.provisional
         assert state is not None
-        if self._forwarding is not None:
-            self._forwarding.end(case)
+        self.end_forwarding(case.attempt)
         self._outbox.do(RemoveClient(client=case.client, epoch=case.attempt.epoch, state=state))
+
+    def end_forwarding(self, attempt: Attempt) -> None:
+        """Give up the numbers of SAs that could send before the commit, and are being deleted."""
+        if attempt.is_forwarding:
+            assert attempt.record is not None
+            # mark: forwarded-numbers-spent
+            self._numbers.spend(attempt, attempt.record)
+        attempt.end_forwarding()
 
     def _check_inbound_spis(self, context: ClientContext, state: ClientState) -> None:
         """Check that no other client at the same local address uses one of these inbound SPIs.
@@ -152,8 +176,6 @@ class Installs(FailoverComponent):
         newest = self._store.take(case.client)
         assert newest is not None
         self._catch_up(case, newest)
-        if self._forwarding is not None:
-            self._forwarding.stop_waiting(case)
         attempt, redirect = case.attempt, case.attempt.redirect
         assert attempt.record is not None
         assert redirect is not None
@@ -235,36 +257,46 @@ class Installs(FailoverComponent):
         self._outbox.report("handover-caught-up", client=context.client, gateway=attempt.owner)
         return newest
 
-    def _install_sas(self, context: ClientContext, record: ClientRecord, state: ClientState) -> None:
-        """Emit `InstallClient`. `state` is the record's state with the endpoints to use on this gateway."""
-        attempt, numbers = context.attempt, []
-        for child in state.children:
-            counters = record.counters_of(child.outbound_spi)
-            mine = attempt.ranges.get(child.outbound_spi)
-            # Without a lane, both the counter and the packet limit are the ceiling, so the SA cannot send.
-            ceiling = record.ceiling_of(child.outbound_spi)
-            numbers.append(
-                OutboundNumbers(
-                    outbound_spi=child.outbound_spi,
-                    inbound_spi=child.inbound_spi,
-                    sent=mine.first - 1 if mine else ceiling,
-                    packet_limit=mine.last if mine else ceiling,
-                    received=counters.received if counters else 0,
-                    window_bitmap=counters.window_bitmap if counters else (),
-                )
-            )
+    def note_installed(self, context: ClientContext, record: ClientRecord, state: ClientState) -> None:
+        """Remember which SAs the driver is given for a takeover."""
         context.installed.install(state)
         self._contexts.note_inbound_spis(context, *(child.inbound_spi for child in state.children))
-        attempt.record = record
+        context.attempt.record = record
+
+    def _install_sas(self, context: ClientContext, record: ClientRecord, state: ClientState) -> None:
+        """Emit `InstallClient`. `state` is the record's state with the endpoints to use on this gateway."""
+        attempt = context.attempt
+        self.note_installed(context, record, state)
         self._outbox.do(
             InstallClient(
                 client=context.client,
                 epoch=attempt.epoch,
                 state=state,
-                numbers=tuple(numbers),
+                numbers=outbound_numbers(record, attempt.ranges),
                 is_beside=attempt.is_quiet,
+                imports_first=attempt.consented,
             )
         )
+
+
+def outbound_numbers(record: ClientRecord, ranges: Mapping[int, NumberRange]) -> tuple[OutboundNumbers, ...]:
+    """Return the numbers with which each CHILD_SA continues in `ranges`, which are keyed by outbound SPI."""
+    numbers = []
+    for child in record.state.children:
+        counters, mine = record.counters_of(child.outbound_spi), ranges.get(child.outbound_spi)
+        # Without a lane, both the counter and the packet limit are the ceiling, so the SA cannot send.
+        ceiling = record.ceiling_of(child.outbound_spi)
+        numbers.append(
+            OutboundNumbers(
+                outbound_spi=child.outbound_spi,
+                inbound_spi=child.inbound_spi,
+                sent=mine.first - 1 if mine else ceiling,
+                packet_limit=mine.last if mine else ceiling,
+                received=counters.received if counters else 0,
+                window_bitmap=counters.window_bitmap if counters else (),
+            )
+        )
+    return tuple(numbers)
 
 
 def message_ids_for(record: ClientRecord, *, is_living: bool) -> tuple[int, ...] | None:

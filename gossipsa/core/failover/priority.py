@@ -16,7 +16,7 @@ from __future__ import annotations
 
 import heapq
 from collections import Counter
-from collections.abc import Iterable, Iterator
+from collections.abc import Callable, Container, Iterable, Iterator
 from itertools import count
 
 from gossipsa.core.failover.part import FailoverComponent, FailoverDependencies
@@ -131,6 +131,7 @@ class TakeoverPriority(FailoverComponent):
         return self._peers.is_live(holder.gateway) and self._peers.holder(holder.gateway) == holder
 
 
+Sift = Callable[[GatewayName, list[ClientId]], list[ClientId]]
 _GroupKey = tuple[int, int]
 """The `id()` of a record's replicas and of its address. Records share these two objects, and comparing them
 by value would dominate the run time."""
@@ -139,10 +140,11 @@ by value would dominate the run time."""
 class _Group:
     """Clients whose turn comes at the same time."""
 
-    __slots__ = ("clients", "due_ns", "replicas")
+    __slots__ = ("clients", "due_ns", "is_sifted", "replicas")
 
     def __init__(self, due_ns: int, replicas: tuple[GatewayInstance, ...] = ()) -> None:
         self.due_ns = due_ns
+        self.is_sifted = False
         self.replicas = replicas
         """The replicas in takeover order. Empty if this gateway need not wait."""
         self.clients: list[ClientId] = []
@@ -180,6 +182,15 @@ class PendingTakeovers:
         self._clients.update(dict.fromkeys(clients))
         self._is_in_order = False
 
+    def withdraw(self, choose: Callable[[Container[ClientId]], Iterable[ClientId]]) -> None:
+        """Remove the clients that `choose` selects, whether or not their turn has come."""
+        for client in choose(self._clients):
+            del self._clients[client]
+
+    def sift_again(self) -> None:
+        for group in self._groups:
+            group.is_sifted = False
+
     def order_anew(self) -> None:
         """Have the next `take` recompute the order, for example because a nearer replica has failed."""
         self._is_in_order = False
@@ -190,8 +201,12 @@ class PendingTakeovers:
             return 0 if self._clients else None
         return min((group.due_ns for group in self._groups), default=None)
 
-    def take(self, at_most: int, *, now_ns: int) -> Iterator[ClientId]:
-        """Remove and yield up to `at_most` clients whose turn has come."""
+    def take(self, at_most: int, *, sift: Sift | None = None, now_ns: int) -> Iterator[ClientId]:
+        """Remove and yield up to `at_most` clients whose turn has come.
+
+        Args:
+            sift: is first offered all such clients, in order, and returns those that it does not take itself.
+        """
         self._now_ns = now_ns
         if not self._is_in_order:
             self._is_in_order, self._groups = True, []
@@ -203,8 +218,15 @@ class PendingTakeovers:
                 group.due_ns = max(
                     group.due_ns, self._priority.nearer_at_work_until_ns(self._owner, group.replicas)
                 )
+            if sift and now_ns >= group.due_ns and not group.is_sifted:
+                due = [*filter(self._clients.__contains__, reversed(group.clients))]
+                group.clients, group.is_sifted = sift(self._owner, due)[::-1], True
+                for client in set(due).difference(group.clients):
+                    del self._clients[client]
             while now_ns >= group.due_ns and group.clients and at_most > 0:
                 client = group.clients.pop()
+                if client not in self._clients:
+                    continue
                 del self._clients[client]
                 kept = self._store.peek(client)
                 if kept is not None and kept.owner == self._owner:
@@ -224,7 +246,7 @@ class PendingTakeovers:
             for client, kept in self._still_kept(clients[start : start + _ORDERED_AT_ONCE]):
                 activities[client] = kept.activity
                 counts[id(kept.replicas), id(kept.address)] += 1
-        ordered = sorted(activities, key=activities.__getitem__)
+        ordered = sorted(filter(self._clients.__contains__, activities), key=activities.__getitem__)
         self._clients = dict.fromkeys(ordered)
         ours = _Group(self._now_ns)
         self._groups.append(ours)
@@ -242,6 +264,7 @@ class PendingTakeovers:
                 further.setdefault(shares[kept.share % len(shares)], []).append(client)
             for group, less_active in further.items():
                 group.clients[:0] = less_active
+                group.is_sifted = False
 
     def _still_kept(self, clients: Iterable[ClientId]) -> Iterator[tuple[ClientId, PackedRecord]]:
         """Yield the clients whose copies still name this owner, and forget the others."""
@@ -250,7 +273,7 @@ class PendingTakeovers:
             if kept is not None and kept.owner == self._owner:
                 yield client, kept
             else:
-                del self._clients[client]
+                self._clients.pop(client, None)
 
     def _shares(self, kept: PackedRecord, clients: int, ours: _Group, now_ns: int) -> list[_Group]:
         """Return the groups for clients with the replicas and address of `kept`.

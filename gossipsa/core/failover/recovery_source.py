@@ -20,6 +20,8 @@ _RETURN_RECORDS_MAX = 64
 _RETURNED_AT_ONCE = 256
 """Records per response: about 8 ms of work, and 150 kB on the TCP connection."""
 _SCAN_BATCH = 8_192
+_COST_OF_DEFERRED = 32
+"""Looking at a client of a group creates its context, which takes as long as looking at this many others."""
 
 
 class RecoverySource(FailoverComponent):
@@ -63,6 +65,7 @@ class RecoverySource(FailoverComponent):
             kept = self._store.clients_of_shard(owner.gateway, each)
             owned = self._replicator.owned_in(each)
             looked_at += len(kept) + len(owned)
+            looked_at += _COST_OF_DEFERRED * sum(client in self._contexts.deferred for client in kept)
             records += self._kept_for(owner, kept)
             records += self._taken_from(owner.gateway, owned)
         return records, SHARD_COUNT

@@ -246,7 +246,11 @@ class Redirect:
     def for_further_address(self) -> tuple[bytes, ...]:
         """The request to send at once to a new endpoint of the client: the most likely ID
         only."""
-        return (self.request(self._message_ids[0]),) if self._paths is None else ()
+        return (self.first_request(),) if self._paths is None else ()
+
+    def first_request(self) -> bytes:
+        """The request with the most likely message ID."""
+        return self.request(self._message_ids[0])
 
     @property
     def answered(self) -> SentRequest | None:

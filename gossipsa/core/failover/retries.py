@@ -101,11 +101,9 @@ class TakeoverRetries(FailoverComponent):
             # No claim was sent, and dead_gateways.py has reported all such clients in one event.
             return
         others = [holder.gateway for holder in record.replicas]
-        # Naming the claim's epoch would withdraw its ceilings, up to which ESP may have been sent.
-        ended = attempt.base if attempt.has_forwarded else attempt.epoch
         for name in self._peers.live() if attempt.is_brought else others:
             if name != self._me.gateway and self._peers.is_live(name):
-                self._notices.end_claim(name, context.client, ended)
+                self._notices.end_claim(name, context.client, attempt.ended_claim)
         if not self.leave_to_owner(context, now_ns):
             detail = attempt.failure or _refusal_of(attempt)
             self._outbox.report("client-held", client=context.client, gateway=attempt.owner, detail=detail)

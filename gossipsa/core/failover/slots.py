@@ -9,7 +9,6 @@ contacted.
 from __future__ import annotations
 
 from gossipsa.core.failover.client_context import ClientContext
-from gossipsa.core.failover.forwarding import EarlyForwarding
 from gossipsa.core.failover.part import FailoverComponent, FailoverDependencies
 from gossipsa.core.failover.priority import InstallQueue
 from gossipsa.core.failover.states import Event, State
@@ -22,19 +21,19 @@ _CLAIMS_PER_SLOT = 2
 Claiming all clients at once would make the first wait for the claims of the last."""
 _SENDINGS_WITH_SLOT = 3
 """A client that has not answered this many transmissions of its redirect loses its slot."""
-_SLOTS_PER_SCOUT = 8
-"""Scouts are contacted while other clients wait to be installed, to learn whether packets arrive here."""
 _ANSWERED_WITHIN_NS = 500_000_000
 """Slower responses are not used as timing samples: the client probably missed the first transmission."""
 
 
 class TakeoverSlots(FailoverComponent):
-    """Fires TURN_CAME and SLOT_FREE for the clients that are next."""
+    """Fires TURN_CAME and SLOT_FREE for the clients that are next.
 
-    def __init__(self, shared: FailoverDependencies, *, forwarding: EarlyForwarding) -> None:
+    Args:
+        forwarding: unused: a parameter of the released constructor.
+    """
+
+    def __init__(self, shared: FailoverDependencies, *, forwarding: object = None) -> None:
         super().__init__(shared)
-        self._forwarding = forwarding
-        self._scouts = max(1, self._settings.installs_at_once_max // _SLOTS_PER_SCOUT)
         self._unclaimed = InstallQueue()
         """Clients whose turn has come, but for whose claims there is no room yet."""
         self._queue = InstallQueue()
@@ -76,13 +75,8 @@ class TakeoverSlots(FailoverComponent):
     @property
     def has_work(self) -> bool:
         """True if `fill` or `claim_waiting` would do something now."""
-        can_fill = self._has_next or self._has_next_ready or self._forwarding.has_due
+        can_fill = self._has_next or self._has_next_ready
         return can_fill or bool(self._unclaimed and self.room)
-
-    @property
-    def has_all_scouts(self) -> bool:
-        """True if enough other clients are being contacted for a newly installed one to wait in `ready`."""
-        return self._used > self._scouts
 
     @property
     def overdue_ns(self) -> int:
@@ -109,7 +103,6 @@ class TakeoverSlots(FailoverComponent):
         Args:
             has_backlog: the turn of further clients has come, and their takeovers have not begun.
         """
-        self._forwarding.start_due()
         self._has_arrivals = has_backlog or bool(self._unclaimed or self._queue)
         for _ in range(_BEGUN_AT_ONCE):
             if self._has_next_ready:
@@ -164,10 +157,7 @@ class TakeoverSlots(FailoverComponent):
         """True if a ready client is to be contacted now. Clients without traffic come first."""
         if not self._ready or self._used >= self._settings.installs_at_once_max:
             return False
-        if not self._has_arrivals and not self._contexts.counts[State.INSTALLING]:
-            return True
-        forwarding = self._forwarding
-        return len(self._redirecting) < self._scouts and forwarding.is_waiting and not forwarding.has_due
+        return not self._has_arrivals and not self._contexts.counts[State.INSTALLING]
 
     def _await_slot(self, context: ClientContext, _: int) -> None:
         self._ready[context.client] = context

@@ -10,8 +10,7 @@ This gateway is taking the client over (takeovers.py, claims.py, slots.py, retri
     claiming     the other replicas have been asked for consent
     queued       the claim is won, and the client waits for an installation slot
     installing   the IKE daemon and the kernel receive the SAs, with outbound traffic blocked
-    ready        the SAs of a service address's client are installed, and the exchange with it waits until the
-                 other clients have theirs; it has traffic meanwhile (forwarding.py)
+    ready        an armed client has traffic (_groups.py), and waits for a slot in which to become ours
     redirecting  the redirect is retransmitted until the client answers
     activating   the client has answered and is owned here; the route is added and the block removed
     yielded      another replica is taking the client over
@@ -86,6 +85,8 @@ class Event(_Key):
     TURN_CAME = "turn came"
     OWNER_CONSENTED = "owner consented"
     """The owner asked for a switchover, so no claim is needed."""
+    FORWARDED = "forwarded"
+    """The client was claimed in a group, and its prepared SAs were sent to the kernel."""
     CLAIM_WON = "claim won"
     CLAIM_DEFERRED = "claim deferred"
     """A replica answered that the owner is still alive."""
@@ -138,6 +139,7 @@ TRANSITIONS: Mapping[State, Mapping[Event, State]] = {
     State.WAITING: {
         Event.TURN_CAME: State.CLAIMING,
         Event.OWNER_CONSENTED: State.QUEUED,
+        Event.FORWARDED: State.INSTALLING,
         Event.OUTBID: State.YIELDED,
         **_ABORT_BEFORE_INSTALL,
     },

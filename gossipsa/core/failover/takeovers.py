@@ -5,7 +5,7 @@ The constructor binds the states to the methods here. A successful takeover runs
 next step, and retries.py handles a takeover that does not succeed.
 
 The client's authenticated response is the commit point. Until then the record remains a copy of the former
-owner's, and this gateway sends the client no ESP (rule R7). The exception is in forwarding.py.
+owner's, and this gateway sends the client no ESP (rule R7). Armed clients get theirs earlier: _groups.py.
 """
 
 from __future__ import annotations
@@ -13,14 +13,14 @@ from __future__ import annotations
 from collections.abc import Callable
 
 from gossipsa.core.failover.client_context import Attempt, ClientContext
-from gossipsa.core.failover.forwarding import EarlyForwarding
+from gossipsa.core.failover.client_contexts import Action
 from gossipsa.core.failover.installing import Installs
 from gossipsa.core.failover.late_rekeys import LateRekeys
 from gossipsa.core.failover.numbers import TakerNumbers
 from gossipsa.core.failover.part import FailoverComponent, FailoverDependencies
 from gossipsa.core.failover.pinholes import NatPinholes
 from gossipsa.core.failover.priority import FORMER_OWNER_WAIT_NS, TakeoverPriority
-from gossipsa.core.failover.redirect import SendRedirect
+from gossipsa.core.failover.redirect import SendRedirect, with_endpoints
 from gossipsa.core.failover.retries import TakeoverRetries
 from gossipsa.core.failover.slots import TakeoverSlots
 from gossipsa.core.failover.states import AWAITING_CLIENT, IN_TAKEOVER, INSTALLED, Event, State
@@ -30,7 +30,7 @@ from gossipsa.core.model.record import ClientRecord
 from gossipsa.core.model.replication_messages import RecordCopy, RecordVersion
 from gossipsa.core.replication.packed_record import PackedRecord
 from gossipsa.identifiers import ClientId, Endpoint, Epoch, GatewayInstance, GatewayName
-from gossipsa.ipsec.security_association import IkeSpis
+from gossipsa.ipsec.security_association import ClientState, IkeSpis
 
 _PROBED_NS = 1_000_000_000
 """Liveness probes have normally decided within this time whether a dead gateway's IKE daemon is running."""
@@ -57,12 +57,13 @@ class Takeovers(FailoverComponent):
         self._pinholes = open_doors
         self._is_vetoed = is_vetoed
         self._paused_until_ns = paused_until_ns
-        self._forwarding = EarlyForwarding(shared, numbers=numbers, before_sending=calls_client_of)
-        self._installs = Installs(shared, numbers=numbers, forwarding=self._forwarding)
-        self._slots = TakeoverSlots(shared, forwarding=self._forwarding)
+        self._installs = Installs(shared, numbers=numbers)
+        self._slots = TakeoverSlots(shared)
         self._retries = TakeoverRetries(shared, priority=turns, installs=self._installs)
         self.late_rekeys = LateRekeys(shared, numbers=numbers)
         self._has_ike_daemon = True
+        self.on_late_commit: Action = lambda context, now_ns: None
+        """Called after the commit of a client that had answered in a burst."""
         self._deferred: dict[ClientId, ClientContext] = {}
         """Takeovers whose installation is deferred: see `call_quietly`."""
 
@@ -70,6 +71,7 @@ class Takeovers(FailoverComponent):
         self._contexts.when_entered(State.WAITING, self._wait, since=IN_TAKEOVER)
         self._contexts.when_waited(State.WAITING, self._wait_timed_out)
         self._contexts.when_entered(State.INSTALLING, self._install)
+        self._contexts.when_entered(State.INSTALLING, self._begin_forwarding, since=(State.WAITING,))
         self._contexts.when_entered(State.REDIRECTING, self._redirect)
         self._contexts.when_entered(State.REDIRECTING, self._redirect_ready, since=(State.READY,))
         self._contexts.when_waited(State.REDIRECTING, self._send_redirect)
@@ -147,6 +149,43 @@ class Takeovers(FailoverComponent):
         address = record.state.ike_sa.local.address
         is_here = self._advertised_addresses.is_address_here(address)
         return bool(is_here and self._replicator.index.at(address))
+
+    # Clients that come from a group: see _groups.py
+
+    def continue_armed(
+        self, context: ClientContext, record: ClientRecord, armed: ClientState, *, now_ns: int
+    ) -> None:
+        """Continue with a client whose prepared SAs the driver was told to send."""
+        state = with_endpoints(record.state, local=armed.ike_sa.local, remote=armed.ike_sa.remote)
+        self._installs.note_installed(context, record, state)
+        self._contexts.fire(context, Event.FORWARDED, now_ns=now_ns)
+
+    def _begin_forwarding(self, context: ClientContext, _: int) -> None:
+        context.attempt.begin_forwarding()
+
+    def forwarded(self, client: ClientId, *, has_traffic: bool, now_ns: int) -> None:
+        """Handle the driver's result for such a client. Without traffic, it is installed like any other."""
+        context = self._contexts.being_taken(client)
+        if context is None or context.state is not State.INSTALLING or context.cause is not Event.FORWARDED:
+            return
+        if has_traffic:
+            if context.attempt.redirect is None:
+                self._outbox.report("client-forwarding", client=client, gateway=context.attempt.owner)
+            self._contexts.fire(context, Event.INSTALLED_AHEAD, now_ns=now_ns)
+            if context.installed.unheard is not None and context.attempt.remote is not None:
+                self._contexts.fire(context, Event.CLIENT_SPOKE, now_ns=now_ns)
+        else:
+            self._installs.end_forwarding(context.attempt)
+            self.failed(context, "the prepared SAs could not be installed", now_ns=now_ns)
+            self.try_again(client, now_ns=now_ns)
+
+    def await_turn(self, context: ClientContext, now_ns: int) -> None:
+        """Let a waiting client's other replicas go first, as far as they come before this gateway."""
+        self._wait(context, now_ns)
+
+    @property
+    def has_ike_daemon(self) -> bool:
+        return self._has_ike_daemon
 
     # Scheduling: see slots.py
 
@@ -250,12 +289,7 @@ class Takeovers(FailoverComponent):
             return
         known = record.state.ike_sa.remote
         remote = attempt.remote or self._pinholes.seen_at(context.client, known, now_ns=now_ns)
-        attempt.forwards_early = self._forwarding.applies_to(context, record)
-        is_ahead = attempt.forwards_early and (
-            self._slots.has_all_scouts
-            or self._advertised_addresses.is_reached(record.state.ike_sa.local.address)
-        )
-        if not self._installs.install(context, record, remote=remote, is_ahead=is_ahead):
+        if not self._installs.install(context, record, remote=remote):
             self.failed(context, "the client's record cannot be installed on this gateway", now_ns=now_ns)
             return
         self._contexts.listen(context, record.state.ike_sa.spis)
@@ -266,10 +300,7 @@ class Takeovers(FailoverComponent):
 
     def installed(self, case: ClientContext, *, now_ns: int) -> None:
         """Continue with a client whose SAs are in the kernel."""
-        if case.state is State.INSTALLING:
-            self._forwarding.installed(case)
-            event = Event.INSTALLED_AHEAD if case.attempt.redirect is None else Event.INSTALLED
-            self._contexts.fire(case, event, now_ns=now_ns)
+        self._contexts.fire(case, Event.INSTALLED, now_ns=now_ns)
 
     def _is_served_here(self, record: ClientRecord) -> bool:
         """True if an owned client has the same IKE_SA as `record`."""
@@ -288,8 +319,15 @@ class Takeovers(FailoverComponent):
                 self._outbox.do(effect)
 
     def _redirect_ready(self, context: ClientContext, now_ns: int) -> None:
-        """Enter `redirecting` from `ready`, in which the redirect has not been built yet."""
-        if context.attempt.redirect is not None or self._installs.prepare_redirect(context):
+        """Enter `redirecting` from `ready`: build the redirect, unless the client has answered a burst."""
+        attempt = context.attempt
+        if attempt.redirect is not None and attempt.redirect.answered is not None:
+            self._outbox.report(
+                "redirect-sent", client=context.client, gateway=attempt.owner, detail="in a burst"
+            )
+            self._contexts.fire(context, Event.ANSWERED, now_ns=now_ns)
+            self.on_late_commit(context, now_ns)
+        elif attempt.redirect is not None or self._installs.prepare_redirect(context):
             self._redirect(context, now_ns)
         else:
             self._contexts.fire(context, Event.FAILED, now_ns=now_ns)
@@ -494,7 +532,7 @@ class Takeovers(FailoverComponent):
                 return
             self._installs.uninstall(case)
             installed.provisional = None
-            if case.state is State.READY:
+            if case.state is State.READY and attempt.redirect and attempt.redirect.answered is None:
                 self._contexts.fire(case, Event.SLOT_FREE, now_ns=now_ns)
         if not attempt.is_quiet:
             attempt.defer_install(now_ns)

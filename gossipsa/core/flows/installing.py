@@ -13,6 +13,7 @@ from gossipsa.core.flows.table import ClientFlows, FlowTable
 from gossipsa.core.model.effects import (
     ActivateClient,
     DeleteFlows,
+    ForwardArmed,
     InstallClient,
     LeaveAddress,
     RemoveClient,
@@ -67,6 +68,9 @@ class FlowInstalls:
                         self._depart(client, now_ns)
                 case InstallClient(client=client):
                     self._write(client, now_ns)
+                case ForwardArmed(clients=clients):
+                    for client in clients:
+                        self._write(client, now_ns)
                 case ActivateClient(client=client) if client in self._written:
                     # The former owner may have sent more since the installation.
                     self._write(client, now_ns)

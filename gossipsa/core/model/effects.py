@@ -127,13 +127,15 @@ class InstallClient(Effect, frozen=True):
     is_beside: bool = False
     """True if the client has already answered, and another connection of the same peer is served here. What
     the two connections share is then no reason to refuse the installation."""
+    imports_first: bool = False
+    """True in a switchover. The owner still serves the client, so there is time for the IKE daemon's import,
+    after which the session no longer depends on this process."""
 
 
 class StartForwarding(Effect, frozen=True):
     """Add the routes of an installed client and unblock its outbound traffic, ahead of `ActivateClient`.
 
-    Answered by `ForwardingStarted` if it succeeds. The core emits it only after an `AddressesThere` with
-    `is_in_one_place`.
+    Answered by `ForwardingStarted` if it succeeds. The core no longer emits it: see `ForwardArmed`.
     """
 
     client: ClientId

@@ -15,6 +15,7 @@ from gossipsa.ipsec.security_association import CHILDREN_MAX, IkeSpis, MessageId
 from gossipsa.wire.codec import Value
 
 RELAYED_BYTES_MAX = 1_280
+GROUP_CLIENTS_MAX = 2_048
 
 
 class CeilingClaim(Value, frozen=True):
@@ -66,6 +67,35 @@ class AnswerClaims(Value, frozen=True, tag=7):
     """Response to `Claim`."""
 
     answers: Annotated[tuple[ClaimAnswer, ...], ListLength]
+
+
+class ClaimGroup(Value, frozen=True, tag=102):
+    """Standby to the other replicas: one claim for many clients, under the epoch that follows `base`."""
+
+    NEW_AT: ClassVar[int] = 2
+
+    number: U64
+    """Identifies this message in `AnswerGroupClaim`."""
+    owner: SentName
+    base: Epoch
+    """The owner's epoch of all these clients."""
+    ceiling: U64
+    """The highest sequence number that the sender will use under any of their keys."""
+    is_released: bool
+    """True if the owner has released the clients or passed their address on, and so may be alive."""
+    clients: Annotated[tuple[SentClient, ...], Meta(max_length=GROUP_CLIENTS_MAX)]
+
+
+class AnswerGroupClaim(Value, frozen=True, tag=103):
+    """Response to `ClaimGroup`."""
+
+    NEW_AT: ClassVar[int] = 2
+
+    number: U64
+    is_owner_alive: bool
+    """True if the sender still hears from the owner, and grants nothing."""
+    exceptions: Annotated[tuple[SentClient, ...], Meta(max_length=GROUP_CLIENTS_MAX)]
+    """The clients that must be claimed singly. The others are granted."""
 
 
 class EndClaims(Value, frozen=True, tag=8):

@@ -33,6 +33,8 @@ StateMessage = (
     | replication.TellVersions
     | takeover.Claim
     | takeover.AnswerClaims
+    | takeover.ClaimGroup
+    | takeover.AnswerGroupClaim
     | takeover.EndClaims
     | takeover.AnnounceOwnership
     | takeover.AcknowledgeOwnership

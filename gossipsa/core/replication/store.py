@@ -35,6 +35,10 @@ def key_ids(record: ClientRecord) -> tuple[KeyId, ...]:
     return tuple((record.client, key.outbound_spi, key.creator) for key in record.keys)
 
 
+def _ignore(_: ClientId) -> None:
+    """The default observer."""
+
+
 class RecordStore:
     """Copies of other gateways' records. The higher (epoch, sequence) wins; grants are accepted once."""
 
@@ -59,6 +63,11 @@ class RecordStore:
         """By the responder SPI of the current IKE_SA, which is enough to identify it."""
         self.on_drop: Callable[[PackedRecord], None] | None = None
         """Observes the records that `drop` removes."""
+        self.on_change: Callable[[ClientId], None] = _ignore
+        """Observes the copies that are stored, removed or found unfit, or get a rival or a higher ceiling."""
+        self.on_amendment: Callable[[ClientId], None] = _ignore
+        """Observes changes of a copy's replicas, or of the message ID of the gateway's next request."""
+        self.on_counters: Callable[[ClientId], None] = _ignore
 
     def __len__(self) -> int:
         return len(self._records)
@@ -150,6 +159,10 @@ class RecordStore:
         record = self.get(client) if client is not None else None
         return record if record is not None and record.state.ike_sa.spis == spis else None
 
+    def with_responder_spi(self, spi: bytes) -> tuple[ClientId, ...]:
+        """Return the clients whose current IKE_SA has this SPI, without decoding their records."""
+        return self._of_ike_sa.of(spi)
+
     def has_room(self, record: ClientRecord) -> bool:
         """Return True if storing this version of a record stays within PARTS_MAX and OWNER_PARTS_MAX."""
         known = self._records.get(record.client)
@@ -175,6 +188,7 @@ class RecordStore:
         kept = self._records[client]
         kept.obstacle = obstacle
         if obstacle:
+            self.on_change(client)
             self._unfit[client] = None
         else:
             self._unfit.pop(client, None)
@@ -225,6 +239,7 @@ class RecordStore:
         if packed.is_found_as(kept):
             self._parts[packed.owner] += packed.parts - kept.parts
             self._records[record.client] = packed
+            self.on_change(record.client)
         else:
             self._unlink(record.client)
             self._link(record.client, packed)
@@ -249,6 +264,8 @@ class RecordStore:
             if more > 0 and not self._fits(owner, more, more):
                 return None
             kept.sequence = amended.sequence
+            if (kept.replicas, kept.message_id_initiator) != (replicas, amended.message_id_initiator):
+                self.on_amendment(amended.client)
             if kept.replicas != replicas:
                 kept.replicas = self._packer.replicas(replicas)
                 kept.parts += more
@@ -295,6 +312,7 @@ class RecordStore:
             return None
         if kept.epoch == update.epoch and kept.count(update.counters):
             self._note_activity(kept)
+        self.on_counters(update.client)
         return kept.unpack() if kept.epoch > update.epoch else None
 
     def received_here(self, client: ClientId, counters: tuple[SaCounters, ...]) -> None:
@@ -303,11 +321,13 @@ class RecordStore:
         kept = self._records.get(client)
         if kept is not None:
             kept.count(counters)
+            self.on_counters(client)
 
     def raise_ceilings(self, client: ClientId, ceilings: Mapping[int, int]) -> None:
         """Record the highest sequence numbers, by outbound SPI, that a claiming standby may send."""
         if (kept := self._records.get(client)) is not None:
             kept.raise_ceilings(ceilings)
+            self.on_change(client)
 
     def _succeed(
         self, record: ClientRecord, kept: PackedRecord, known: tuple[KeyNumbers, ...]
@@ -346,8 +366,12 @@ class RecordStore:
         self._of_address.replace(client, (), packed.virtual_addresses)
         self._of_ike_sa.replace(client, (), (packed.responder_spi,))
         self._peers.replace(client, (), packed.peer_keys)
+        rivals = self._peers.with_any(packed.peer_keys) + self._of_address.with_any(packed.virtual_addresses)
+        for each in dict.fromkeys(self._of_ike_sa.of(packed.responder_spi) + rivals):
+            self.on_change(each)
 
     def _unlink(self, client: ClientId) -> None:
+        self.on_change(client)
         packed = self._records.pop(client)
         self._lately_read.forget(client)
         self._unfit.pop(client, None)
