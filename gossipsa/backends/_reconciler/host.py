@@ -8,6 +8,7 @@ from typing import Any
 
 from gossipsa.backends._reconciler.blocks import Blocks
 from gossipsa.backends._reconciler.calls import Batch, Calls, known_keys
+from gossipsa.backends._reconciler.earlier_backends import completed
 from gossipsa.backends._reconciler.entry import Absent, Entry, Phase, Step
 from gossipsa.backends._reconciler.leftovers import Leftovers
 from gossipsa.backends._reconciler.routes import Routes
@@ -74,6 +75,7 @@ class Host:
         report: Callable[[Report], None],
         is_service_address: Callable[[IpAddress], bool] = lambda _: False,
     ) -> None:
+        kernel, ike = completed(kernel, ike)
         self.kernel, self.ike, self.paths = kernel, ike, paths
         self.safeguards, self.runtime, self.report = safeguards, runtime, report
         self.calls = Calls(kernel, runtime)
