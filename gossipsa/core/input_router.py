@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from gossipsa.core.failover.conflict import note_rekey
 from gossipsa.core.failover.pinholes import PinholeKeepaliveReceived
 from gossipsa.core.failover.planned_moves import MoveClient
 from gossipsa.core.failover.states import State
@@ -213,6 +214,7 @@ class InputRouter:
             parts.committed(answered, now_ns)
         case = parts.cases.ours(parts.replicator.index.with_ike_sa(IkeSpis(header.spi_i, header.spi_r)))
         if case is not None:
+            note_rekey(case, header, data)
             if parts.used_message_ids.ike_received(case, header, data, now_ns=now_ns):
                 parts.reclaim.answered_late(case, now_ns=now_ns)
             parts.reclaim.ike_received(case, data, now_ns=now_ns)

@@ -4,9 +4,12 @@ from __future__ import annotations
 
 import pytest
 
+from sim.checkers.servability import has_another_ike_sa
 from sim.client import Client
 from sim.cluster import Cluster, ClusterSettings
 from sim.faults import Faults
+from sim.schedule import parse_schedule
+from sim.standard import run_schedule
 from sim.virtual_clock import SECOND_NS
 
 
@@ -49,3 +52,11 @@ def test_restarted_gateway_lets_go_of_an_idle_client_that_was_taken_from_it(seed
     assert former.ike_daemon is not None
     assert not list(former.ike_daemon)
     assert former.kernel.routes() == ()
+
+
+def test_resumed_gateway_does_not_yield_before_its_ike_daemon_reports_a_rekey() -> None:
+    schedule = parse_schedule("g3 c1; 0 share off; 0 defer off; 1000 suspend g1 +1000; 1200 rekey c1 ike")
+    outcome = run_schedule(schedule, 15)
+    client = outcome.cluster.clients["c1"]
+    assert outcome.violation is None
+    assert not has_another_ike_sa(outcome.cluster.gateway_of(client), client)

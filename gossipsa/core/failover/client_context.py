@@ -277,6 +277,8 @@ class OwnershipEvidence(msgspec.Struct, gc=False):
     """When the last reclaim of the client ended."""
     stayed_ns: int | None = None
     """When a switchover or a reclaim last ended with the client still here."""
+    rekey: SentRequest | None = None
+    """The client's last CREATE_CHILD_SA request to this gateway."""
 
     def is_heard_since(self, since_ns: int) -> bool:
         """True if authentic traffic from the client arrived after `since_ns`."""

@@ -34,6 +34,9 @@ from gossipsa.core.model.failover_messages import AnnounceOwnership, Ownership
 from gossipsa.core.model.record import ClientRecord
 from gossipsa.core.model.sent_request import SentRequest, obeyed_later
 from gossipsa.identifiers import ClientId, Epoch, GatewayName
+from gossipsa.ikev2.authenticity import is_recent_request
+from gossipsa.ikev2.header import Header
+from gossipsa.ikev2.registry import ExchangeType
 
 _MS = 1_000_000
 RECENT_NS = 2_500 * _MS
@@ -65,6 +68,10 @@ def resolve_owner(case: ClientContext, rival: Rival, *, now_ns: int) -> Resolved
     # The consent does not cover a new connection that the client has made to the target.
     if case.state in AT_TARGET and case.handover.target == rival.holder and rival.connection is None:
         return ResolvedOwner.TARGETS
+    expected = SentRequest(spis=case.ike_sa.spis, message_id=case.ike_sa.message_id_responder)
+    if case.whereabouts.rekey == expected:
+        # The IKE daemon has yet to report its response, and may have the only copy of a new IKE_SA.
+        return ResolvedOwner.CONTESTED
     rival_is_later = obeyed_later(rival.obeyed, case.record.obeyed)
     if rival_is_later is not None:
         return ResolvedOwner.THEIRS if rival_is_later else ResolvedOwner.OURS
@@ -77,6 +84,12 @@ def resolve_owner(case: ClientContext, rival: Rival, *, now_ns: int) -> Resolved
     if is_heard or case.is_contested or rival.is_same:
         return ResolvedOwner.CONTESTED
     return ResolvedOwner.UNHEARD if _has_one_ike_sa(case, rival) else ResolvedOwner.CONNECTED_TWICE
+
+
+def note_rekey(case: ClientContext, header: Header, data: bytes) -> None:
+    """Note an owned client's request if it may be a rekey."""
+    if header.exchange == ExchangeType.CREATE_CHILD_SA and is_recent_request(header, data, case.ike_sa):
+        case.whereabouts.rekey = SentRequest(spis=case.ike_sa.spis, message_id=header.message_id)
 
 
 class Conflicts(FailoverComponent):
