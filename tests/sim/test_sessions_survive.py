@@ -22,7 +22,7 @@ def served(schedule: str, seed: int = 1) -> Trace:
 
 @pytest.mark.parametrize(("method", "seed"), [("", 849), ("0 service lan", 505), ("0 tickets 0", 910)])
 def test_client_gets_a_new_child_sa_after_a_stalled_owner_answered_its_rekey(method: str, seed: int) -> None:
-    trace = served(f"g2 c1; {method}; 500 pause g1 +2000; 700 rekey c1 esp", seed)
+    trace = served(f"g2 c1; {method}; 500 pause g1 +1000; 700 rekey c1 esp", seed)
     assert any("rekeyed a CHILD_SA with its former owner" in note.text for note in trace.notes)
 
 

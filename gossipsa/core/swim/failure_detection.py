@@ -5,7 +5,8 @@
 2. If the probe fails, we `suspect` the member or `confirm` an existing suspicion.
 3. Members that learn of the suspicion may probe the suspect too (`_second_opinion`). A failed probe is an
    independent confirmation and shortens the timeout (Lifeguard; `suspicion.Suspicion`). A successful
-   probe is reported to the witnesses (`_contradict`).
+   probe is reported to the witnesses (`_contradict`). A pair has no other witness, so a second probe of our
+   own takes its place (`_is_own_second_witness`).
 4. When the suspicion times out, `declare_failed` declares the member dead, unless we hear no member at all.
 5. `accept` applies this and every other verified update to the member table.
 
@@ -267,10 +268,25 @@ class FailureDetector:
         if member.rumour is not None:
             self._confirm_verdict(member, member.rumour, now_ns)
         elif probe.accuse or member.state is MemberState.SUSPECT:
+            is_repeated = member.suspicion is not None and self._node.name in member.suspicion.witnesses
             suspicion = self.suspect(member, now_ns=now_ns)
             # The relays have probed the member too, so they can confirm the suspicion first.
             for relay in probe.relays if self._settings.second_look else ():
                 self._node.outbox.tell(relay, suspicion)
+            if member.suspicion is not None and self._is_own_second_witness():
+                member.suspicion.failed_again = is_repeated
+                self.look_at(member)
+                if not is_repeated:
+                    self.probe(member, accuse=True, now_ns=now_ns)
+
+    def _is_own_second_witness(self) -> bool:
+        """Return True if a second failed probe confirms our own suspicion, because the mesh is a pair.
+
+        The last two of a larger mesh are no pair: a member that loses one peer after another is probably
+        being cut off. Repeated false alarms show a lossy path, on which two probes prove too little.
+        """
+        is_pair = len(self._members) == 1
+        return is_pair and self._settings.second_look and not self._node.flapping.cries_wolf(self._node.name)
 
     def suspect(self, member: Member, *, now_ns: int) -> Update:
         """Testify against a member that failed our probe, starting or confirming a suspicion."""
@@ -386,11 +402,19 @@ class FailureDetector:
         # Allow for our lag twice: for the accusation and for the refutation. If another member has issued the
         # verdict, it has already waited for both.
         patience_ns = 0 if suspicion.verdict_heard else 2 * self._health.patience_ns
+        confirmed = (
+            suspicion.failed_again and not suspect.heard_since_suspicion and self._is_own_second_witness()
+        )
         deadline_ns = patience_ns + suspicion.deadline_ns(
             others=self._members.count(MemberState.ALIVE) + 1,
             patient=self._node.flapping.flaps(suspect.name),
+            confirmed=confirmed,
         )
-        if self._node.evidence.convicts(suspect, alone=False):
+        if confirmed:
+            # On a lossy path, a probe can fail although other packets arrive. Require unbroken silence.
+            suspected_ns = suspect.heard_ns + self._settings.watch_interval_ns + self._settings.probe_min_ns
+            deadline_ns = max(deadline_ns, suspected_ns + self._settings.suspicion_min_ns)
+        if self._node.evidence.convicts(suspect, alone=confirmed):
             return deadline_ns
         if self._node.evidence.convicts(suspect, alone=self._alone()):
             lost = self._members.count(MemberState.SUSPECT)

@@ -68,7 +68,7 @@ class SwimSettings:
     suspicion. Raise this if hosts that stall briefly are declared dead; failover is slower by as much."""
     suspicion_max_ns: int = 1_000 * MILLISECOND_NS
     """How long a suspected gateway has to prove that it is alive if no other member confirms the
-    suspicion."""
+    suspicion. In a pair, a second failed probe confirms it."""
     confirmations: int = 2
     """How many independent confirmations shorten the suspicion from `suspicion_max_ns` to `suspicion_min_ns`
     (Lifeguard's K)."""

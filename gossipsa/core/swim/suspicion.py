@@ -39,6 +39,7 @@ class Suspicion:
         "_testimonies",
         "ask_ns",
         "contradicted",
+        "failed_again",
         "started_ns",
         "verdict_heard",
     )
@@ -53,6 +54,8 @@ class Suspicion:
         self.started_ns = now_ns
         self.contradicted = False
         """True once we have notified the witnesses that the suspect answered us."""
+        self.failed_again = False
+        """True once a second probe of ours has failed."""
         self.verdict_heard = False
         """See `hear_verdict`."""
         self.ask_ns = now_ns
@@ -112,14 +115,15 @@ class Suspicion:
         given_ns = min(late_ns, self._settings.suspicion_max_ns - self._postponed_ns)
         self._postponed_ns += given_ns
 
-    def deadline_ns(self, *, others: int, patient: bool = False) -> int:
+    def deadline_ns(self, *, others: int, patient: bool = False, confirmed: bool = False) -> int:
         """Return when the suspicion times out.
 
         Args:
             others: the number of live members that are not suspected, including ourselves.
             patient: do not let confirmations shorten the timeout.
+            confirmed: there is evidence that stands in for the confirmations.
         """
-        timeout_ns = self._timeout_ns(others)
+        timeout_ns = self._settings.suspicion_min_ns if confirmed else self._timeout_ns(others)
         if patient:
             timeout_ns = max(timeout_ns, self._settings.suspicion_max_ns)
         return max(self.started_ns + self._postponed_ns + timeout_ns, self._grace_ns)

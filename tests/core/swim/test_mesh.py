@@ -145,7 +145,9 @@ def test_stall_of_a_second_is_outlasted_at_the_price_of_a_later_verdict(watched:
 
 
 def test_lone_survivor_decides_after_the_maximum() -> None:
-    network = settled(2, seed=1, watched=1)
+    network = settled(3, seed=1, watched=2)
+    network.kill(network.names[2])
+    network.run(5 * SECOND_NS)
     network.kill(network.names[1])
     took_ns = network.run(10 * SECOND_NS, until=network.agreed)
     maximum_ns = network.settings.suspicion_max_ns
