@@ -86,6 +86,13 @@ def test_the_gateways_initiate_each_tunnel_once_and_verify_names_it_as_untested(
     assert "site-to-site tunnels were not tested: branch, cloud1, cloud2" in found["verify"]
 
 
+def test_bgp_replaces_the_static_route_on_the_new_holder(found):
+    if "bgp_routes" not in found:
+        pytest.skip("no tunnel has BGP inside")
+    assert "172.31.1.0/24 via 169.254.10.1 dev vti1" in found["bgp_routes"]
+    assert "172.31.2.0/24 via 169.254.11.1 dev vti2" in found["bgp_routes"]
+
+
 def test_nothing_leaves_in_the_clear(found):
     assert found["clear_text"] == []
 

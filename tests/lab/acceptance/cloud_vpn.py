@@ -117,6 +117,7 @@ class CloudVpn(GatewayPair):
         return {
             "initiated": initiated | {"branch": self._pluto_log.read_text().count("established IKE SA")},
             "bgp_flows": [f"server > cloud{each}" for each in _TUNNELS],
+            "bgp_routes": survivors[0].run("ip route show proto bird").stdout,
             "verify": self._verified,
         }
 
