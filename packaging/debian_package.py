@@ -106,7 +106,9 @@ def build(wheel: Path, system: System, architecture: str, out: Path) -> tuple[Pa
 
 
 def _leave_out_gateway(root: Path) -> None:
-    """Remove what only gateways need: their systemd units and their log rotation."""
+    """Remove what only gateways need: their systemd units, log rotation and configuration editor."""
+    for directory in list((root / PRIVATE).glob("tomlkit*")):
+        shutil.rmtree(directory)
     shutil.rmtree(root / "etc/logrotate.d")
     for unit in (root / UNITS).iterdir():
         if unit.is_dir():

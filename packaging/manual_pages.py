@@ -16,8 +16,8 @@ sys.path.insert(0, str(REPOSITORY))
 # ruff: noqa: E402
 from gossipsa import __version__
 from gossipsa.cli._system import completion
-from gossipsa.cli.commands import COMMANDS, build_parser
-from gossipsa.cli.help_texts import EXIT_STATUSES, HELP
+from gossipsa.cli.command_parser import examples_of, subcommands
+from gossipsa.cli.commands import COMMANDS, EXIT_STATUSES, build_parser
 
 _ENVIRONMENT = (
     ("NO_COLOR", "If set, output has no colours, even on a terminal."),
@@ -59,10 +59,10 @@ def _commands_page(parser: argparse.ArgumentParser) -> Iterator[str]:
     yield from (".SH SYNOPSIS", ".B gossipsa", ".I COMMAND", ".RI [ OPTIONS ]")
     yield from (".br", r".B gossipsa \-\-version")
     yield ".SH DESCRIPTION"
-    yield from _paragraphs(HELP[""].details)
+    yield from _paragraphs((parser.description or "").partition("\n\n")[2])
     yield ".SH EXAMPLES"
-    yield from _examples("")
-    parsers = _subcommands(parser)
+    yield from _examples(parser)
+    parsers = subcommands(parser)
     for group, commands in groupby(COMMANDS, key=lambda command: command.group):
         yield f'.SH "COMMANDS: {group.upper()}"'
         for command in commands:
@@ -80,11 +80,6 @@ def _title(page: str, manual: str) -> str:
     return f'.TH {page} "" "gossipsa {__version__}" "{manual}"'
 
 
-def _subcommands(parser: argparse.ArgumentParser) -> dict[str, argparse.ArgumentParser]:
-    actions = (action for action in parser._actions if isinstance(action, argparse._SubParsersAction))
-    return {name: command for action in actions for name, command in action.choices.items()}
-
-
 def _command(parser: argparse.ArgumentParser) -> Iterator[str]:
     """The subsection of one command, followed by those of its subcommands."""
     yield f'.SS "{_escaped(parser.prog)}"'
@@ -96,8 +91,8 @@ def _command(parser: argparse.ArgumentParser) -> Iterator[str]:
         for action in parser._actions
         if not isinstance(action, argparse._SubParsersAction | argparse._HelpAction)
     )
-    yield from _examples(parser.prog.partition(" ")[2])
-    for command in _subcommands(parser).values():
+    yield from _examples(parser)
+    for command in subcommands(parser).values():
         yield from _command(command)
 
 
@@ -116,8 +111,8 @@ def _definitions(rows: Iterable[tuple[object, str]]) -> Iterator[str]:
         yield from (".TP", f'.B "{_escaped(str(term))}"', _prose(text))
 
 
-def _examples(command: str) -> Iterator[str]:
-    for comment, line in HELP[command].examples:
+def _examples(parser: argparse.ArgumentParser) -> Iterator[str]:
+    for comment, line in examples_of(parser):
         yield from (".PP", _prose(f"{comment}:"), ".RS 4", ".ad l", f'.B "{_escaped(line)}"', ".ad", ".RE")
 
 

@@ -1,15 +1,22 @@
 """The `gossipsa` command line.
 
-Start with `commands`, which lists each command with the module that implements it. `command_parser`,
-`help_texts` and `completion` provide the help. Commands that talk to the running daemon go through `asking`.
+Start with `commands`, whose table names each command's module. In that module, `add_NAME` declares the help
+and the flags, and the body follows. `_system.leaving` is a short example.
 
-- Setup: `init` (with the package `host_setup`), `join`, `gateway_key`, `checking`, `ha_guard`.
-- The authority: `authority_commands`, `issuing`, `authority_key_file`, `issued_identities`.
-- The daemon's life cycle: `running`, `restarting`, `leaving`.
-- Inspection: `status`, `members`, `clients`, `explain`, `events`, `rehearse`, `doctor`, `metrics`, and `page`
-  (with the package `web`).
-- Operations: `draining`, `addresses`, `real_rehearsal`, `trust`, `renew`.
-- Others: `client` (the client agent), and the package `demo`.
+To add a flag, edit `add_NAME`. To add a command, write such a module and add a row to the table. Then run
+`make reference`. The manual page and shell completion are generated from the same declarations.
+
+- `_inspect`: status, doctor, members, clients, explain, events, check, rehearse, metrics.
+- `_operate`: drain, undrain, addresses, verify.
+- `_setup`: setup, which combines the manual steps of the next two packages.
+- `_enrolment`: init, join, enrol, genkey, request.
+- `_authority`: authority, renew, trust, enrolled.
+- `_system`: run, restart, leave, ha-guard, completion, client.
+- `web`: page.
+- `demo`: demo.
+
+The commands share `command_parser` (help and usage errors), `_common` (requests to the daemon, and output)
+and `host_setup` (changes to a host's configuration files).
 """
 
 from gossipsa.cli.commands import main

@@ -4,11 +4,11 @@ from __future__ import annotations
 
 import argparse
 import os
+import re
 import sys
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from typing import Any, NoReturn
 
-from gossipsa.cli.help_texts import HELP, SYNONYMS
 from gossipsa.plain_text import plain
 
 EXIT_USAGE = 2
@@ -20,23 +20,50 @@ _SIMILARITY_MIN = 0.7
 # ruff: noqa: PLC0415
 
 
+def describe(parser: argparse.ArgumentParser, *paragraphs: str, examples: Iterable[tuple[str, str]]) -> None:
+    """Give a command its help. The manual page and the reference use the same text.
+
+    Args:
+        paragraphs: they follow the one-line summary from the table of commands.
+        examples: a comment and a command line for each.
+    """
+    parser.description = "\n\n".join(filter(None, (parser.description, *paragraphs)))
+    parser.epilog = f"{_EXAMPLES}\n" + "\n\n".join(f"  # {comment}\n  {line}" for comment, line in examples)
+
+
+def examples_of(parser: argparse.ArgumentParser) -> list[tuple[str, str]]:
+    """The examples that `describe` was given."""
+    return re.findall(r"  # (.+)\n  (.+)", parser.epilog or "")
+
+
+def subcommands(parser: argparse.ArgumentParser) -> dict[str, argparse.ArgumentParser]:
+    """The parsers of a command's subcommands, by name."""
+    actions = (each for each in parser._actions if isinstance(each, argparse._SubParsersAction))
+    return {name: inner for action in actions for name, inner in action.choices.items()}
+
+
+def all_parsers(parser: argparse.ArgumentParser) -> Iterator[argparse.ArgumentParser]:
+    """A parser, followed by those of its subcommands at every level."""
+    yield parser
+    for inner in subcommands(parser).values():
+        yield from all_parsers(inner)
+
+
 class CommandParser(argparse.ArgumentParser):
-    """A parser that takes its details and examples from `HELP`, by the name of its command.
+    """A parser whose usage errors say what to type instead.
 
     Attributes:
         groups: names of subcommands by heading. If set, the help lists the subcommands in these groups.
         advanced: further subcommands by heading, of which the help gives only the names.
+        suggestions: returns words that are not subcommands, each with what to type instead.
     """
 
     def __init__(self, **settings: Any) -> None:
         super().__init__(**{**settings, "allow_abbrev": False, "formatter_class": _Formatter})
         self.groups: Mapping[str, Sequence[str]] = {}
         self.advanced: Mapping[str, Sequence[str]] = {}
+        self.suggestions: Callable[[], Mapping[str, str]] = dict
         self._typed: Sequence[str] = ()
-        if (texts := HELP.get(self.prog.partition(" ")[2])) is not None:
-            self.description = f"{self.description or ''}\n\n{texts.details}".strip()
-            examples = "\n\n".join(f"  # {comment}\n  {line}" for comment, line in texts.examples)
-            self.epilog = f"{_EXAMPLES}\n{examples}"
 
     def parse_known_args(self, args: Any = None, namespace: Any = None) -> Any:
         """Parse the arguments. Unknown ones are refused here, to show this command's usage."""
@@ -88,10 +115,7 @@ class CommandParser(argparse.ArgumentParser):
         raise argparse.ArgumentError(action, f"invalid choice '{value}'. {hint}")
 
     def _suggest(self, typed: str, commands: Sequence[str]) -> str:
-        meant = {command: command for command in commands}
-        if self.groups:
-            # `gossipsa admit` means `gossipsa authority admit`.
-            meant = {path.rpartition(" ")[2]: path for path in HELP if " " in path} | dict(SYNONYMS) | meant
+        meant = {**self.suggestions(), **{command: command for command in commands}}
         similar = _most_similar(typed, meant)
         return f" Did you mean `{self.prog} {meant[similar]}`?" if similar else ""
 

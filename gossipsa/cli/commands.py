@@ -1,6 +1,7 @@
 """`gossipsa COMMAND`: the table of commands, and the entry point that runs one.
 
 A command's module is imported only when the command is used, so that `status` starts fast on a slow machine.
+The table has the one-line summaries, so that `gossipsa --help` imports no command at all.
 """
 
 from __future__ import annotations
@@ -10,10 +11,10 @@ import os
 import sys
 from collections.abc import Iterator, Sequence
 from importlib import import_module
+from typing import NamedTuple
 
 from gossipsa.cli._common.asking import output_format
-from gossipsa.cli.command import ADVANCED_SUFFIX, Command
-from gossipsa.cli.command_parser import CommandParser
+from gossipsa.cli.command_parser import EXIT_USAGE, CommandParser, describe, subcommands
 from gossipsa.daemon._process.version import release
 from gossipsa.errors import ConfigurationError, GossipsaError
 from gossipsa.plain_text import plain
@@ -25,6 +26,43 @@ EXIT_INTERRUPTED = 130
 """The shell's status for a program that SIGINT killed."""
 EXIT_UNREAD = 141
 """The shell's status for a program that SIGPIPE killed."""
+EXIT_STATUSES = (
+    (0, "Success."),
+    (EXIT_FAILED, "The command failed, or `doctor` found a problem. Standard error gives the reason."),
+    (EXIT_USAGE, "Usage error: an unknown command or option, or a missing argument."),
+    (
+        EXIT_CONFIGURATION,
+        "A configuration, key, mesh identity, trust list or option value is unusable. Retrying "
+        "does not help.",
+    ),
+    (EXIT_INTERRUPTED, "Interrupted with Ctrl-C."),
+    (EXIT_UNREAD, "The reader of the output closed the pipe."),
+)
+"""For the manual page and the reference."""
+
+ADVANCED_SUFFIX = " (advanced)"
+
+
+class Command(NamedTuple):
+    """One top-level command.
+
+    Attributes:
+        place: `module:function` in this package. The function adds the command's help and arguments to its
+            parser, and sets the default `command` to the function that runs it.
+        text: the one-line summary in `gossipsa --help`.
+        group: the heading under which `gossipsa --help` lists the command.
+    """
+
+    name: str
+    place: str
+    text: str
+    group: str = "Other commands"
+
+    @property
+    def is_advanced(self) -> bool:
+        """True if most operators never need the command. `gossipsa --help` then gives only its name."""
+        return self.group.endswith(ADVANCED_SUFFIX)
+
 
 _EVERYDAY = {
     "Get started": (
@@ -93,6 +131,26 @@ _ADVANCED = {
         ("client", "_system.client:add_client", "Run the client agent, or show its status."),
     ),
 }
+SYNONYMS = {
+    "version": "--version",
+    "start": "run",
+    "daemon": "run",
+    "health": "status",
+    "peers": "members",
+    "nodes": "members",
+    "gateways": "members",
+    "sessions": "clients",
+    "logs": "events",
+    "web": "page",
+    "ui": "page",
+    "dashboard": "page",
+    "validate": "check",
+    "test": "verify",
+    "switchover": "drain",
+    "vip": "addresses",
+}
+"""Command names of similar tools, each with the command that is suggested for it."""
+_WITH_SUBCOMMANDS = frozenset({"authority", "ha-guard"})
 _SPELLINGS = {"enroll": "enrol", "enrollment-key": "enrolment-key"}
 
 COMMANDS = (
@@ -125,6 +183,22 @@ def build_parser(*, loaded: frozenset[str] | None = None) -> argparse.ArgumentPa
         loaded: the commands whose modules are imported to add their arguments; None for all.
     """
     parser = CommandParser(prog="gossipsa", description="Failover for IPsec gateways.")
+    describe(
+        parser,
+        "gossipsa runs beside strongSwan on each gateway. When a gateway fails, another one takes over its "
+        "clients, and they do not have to reconnect.",
+        "Run `gossipsa COMMAND --help` for the options and examples of a command. Commands that talk to the "
+        "daemon need root. The Debian package installs the manual in /usr/share/doc/gossipsa.",
+        examples=[
+            ("Watch a failover on this machine, without root or strongSwan", "gossipsa demo"),
+            ("Configure a gateway; the output tells you the next steps", "sudo gossipsa setup"),
+            ("Check that the mesh is healthy and the clients are protected", "sudo gossipsa status"),
+            ("Find out what is wrong, and how to fix it", "sudo gossipsa doctor"),
+            ("Test failover, without touching real clients", "sudo gossipsa verify"),
+            ("Move all clients away before maintenance", "sudo gossipsa drain --wait"),
+        ],
+    )
+    parser.suggestions = _suggestions
     parser.add_argument("--version", action=_PrintVersion, nargs=0, help="print the version and exit")
     parser.groups = {group: [name for name, *_ in rows] for group, rows in _EVERYDAY.items()}
     parser.advanced = {group: [name for name, *_ in rows] for group, rows in _ADVANCED.items()}
@@ -135,6 +209,12 @@ def build_parser(*, loaded: frozenset[str] | None = None) -> argparse.ArgumentPa
             module, function = command.place.split(":")
             getattr(import_module(f"gossipsa.cli.{module}"), function)(added)
     return parser
+
+
+def _suggestions() -> dict[str, str]:
+    """What an unknown command may stand for: `gossipsa admit` means `gossipsa authority admit`."""
+    commands = subcommands(build_parser(loaded=_WITH_SUBCOMMANDS))
+    return {word: f"{name} {word}" for name in commands for word in subcommands(commands[name])} | SYNONYMS
 
 
 class _PrintVersion(argparse.Action):

@@ -12,12 +12,7 @@ import pytest
 from gossipsa.cli import main
 from gossipsa.client.pinhole_keeper import StandbyList
 from gossipsa.client.report import ClientReport, ConnectionReport
-from tests.cli.test_cli import (
-    STATUS,
-    config,  # noqa: F401
-    daemon_answering,
-    enrol,
-)
+from tests.cli.small_gateway import STATUS, daemon_answering, enrol
 from tests.reference.json_shapes import assert_documented
 
 
@@ -29,7 +24,7 @@ def printed(capsys: pytest.CaptureFixture[str], *command: str) -> str:
 
 
 def test_commands_print_json(
-    config: Path,  # noqa: F811
+    config: Path,
     capsys: pytest.CaptureFixture[str],
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:

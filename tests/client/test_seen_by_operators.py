@@ -7,7 +7,7 @@ import pytest
 
 from gossipsa.cli._inspect.client_account import prospects
 from gossipsa.cli._inspect.found_client import FoundClient
-from tests.cli.test_cli import STATUS
+from tests.cli.small_gateway import STATUS
 
 
 @pytest.mark.parametrize(("nat", "is_warned"), [("closed", True), ("open", False), ("", False)])

@@ -22,7 +22,7 @@ from gossipsa.daemon.config import load_configuration
 from gossipsa.key_files import write_private_file
 from gossipsa.wire.trust import sign_trust_list
 from tests.backends.strongswan.real_charon import network_namespace
-from tests.cli.test_enrolment import Operator
+from tests.cli.operators import Operator
 
 pytestmark = pytest.mark.skipif(os.geteuid() != 0 or not shutil.which("ip"), reason="needs root and iproute2")
 

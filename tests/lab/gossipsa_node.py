@@ -19,8 +19,8 @@ from collections.abc import Sequence
 from pathlib import Path
 from typing import Any
 
+from gossipsa.cli._common.asking import admin_socket
 from gossipsa.daemon._admin.admin_client import ask_daemon
-from gossipsa.daemon.config import admin_socket_of
 from gossipsa.errors import GossipsaError
 from tests.lab import topology
 from tests.lab.forks import Fork, fork_module
@@ -136,7 +136,7 @@ class GossipsaNode:
         processor away from the daemons.
         """
         try:
-            return ask_daemon(admin_socket_of(self.configuration), {"op": "status"})
+            return ask_daemon(admin_socket(self.configuration), {"op": "status"})
         except GossipsaError:
             return None
 

@@ -53,6 +53,7 @@ dpkg -P gossipsa
 
 dpkg -i client.deb
 gossipsa client --help > /dev/null
+gossipsa completion bash > /dev/null
 echo "units of a client:" $(ls /usr/lib/systemd/system | grep gossipsa)
 dpkg -P gossipsa-client
 find /etc /usr /var -xdev -name '*gossipsa*' -not -path '/usr/local/*' | sed 's/^/left behind: /'

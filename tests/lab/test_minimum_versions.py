@@ -15,6 +15,8 @@ for module in pkgutil.walk_packages(gossipsa.__path__, "gossipsa."):
         importlib.import_module(module.name)
 """
 TESTS = (
+    "tests/cli/host_setup/test_toml_edit.py",
+    "tests/cli/system/test_completion.py",
     "tests/daemon/settings/test_config.py",
     "tests/releases/test_stored_formats.py",
     "tests/backends/addresses",

@@ -9,8 +9,8 @@ import argparse
 from collections.abc import Iterator
 from itertools import groupby
 
-from gossipsa.cli.commands import COMMANDS, build_parser
-from gossipsa.cli.help_texts import EXIT_STATUSES, HELP
+from gossipsa.cli.command_parser import examples_of, subcommands
+from gossipsa.cli.commands import COMMANDS, EXIT_STATUSES, build_parser
 from tools.reference.docstrings import UndocumentedError
 from tools.reference.markdown import link_to, prose, slug, table
 
@@ -63,12 +63,6 @@ def commands_page() -> Iterator[str]:
             yield from _command(command.name, parsers[command.name])
 
 
-def subcommands(parser: argparse.ArgumentParser) -> dict[str, argparse.ArgumentParser]:
-    """The parsers of a command's subcommands, by name."""
-    actions = (each for each in parser._actions if isinstance(each, argparse._SubParsersAction))
-    return {name: inner for action in actions for name, inner in action.choices.items()}
-
-
 def _command(name: str, parser: argparse.ArgumentParser) -> Iterator[str]:
     inner = subcommands(parser)
     hidden = (argparse._HelpAction, argparse._SubParsersAction)
@@ -86,8 +80,7 @@ def _command(name: str, parser: argparse.ArgumentParser) -> Iterator[str]:
             f"- [`{word}`](#{slug(f'{name} {word}')}): {prose(_summary(each))}"
             for word, each in inner.items()
         )
-    if name in HELP and HELP[name].examples:
-        examples = "\n\n".join(f"# {comment}\n{line}" for comment, line in HELP[name].examples)
+    if examples := "\n\n".join(f"# {comment}\n{line}" for comment, line in examples_of(parser)):
         yield f"```sh\n{examples}\n```"
     for word, each in inner.items():
         yield from _command(f"{name} {word}", each)

@@ -10,7 +10,7 @@ from typing import Any, NamedTuple
 
 import msgspec
 
-from gossipsa.cli._authority.trust_handover import Handover
+from gossipsa.cli._authority.trust import Handover
 from gossipsa.cli._inspect.checking import Checked
 from gossipsa.cli._inspect.found_client import FoundClient
 from gossipsa.cli._inspect.status import StatusReport

@@ -12,6 +12,7 @@ from gossipsa.cli._authority.enrolment_keys import moment
 from gossipsa.cli._common.advice import advise, date
 from gossipsa.cli._common.asking import add_config
 from gossipsa.cli._common.text_table import print_table
+from gossipsa.cli.command_parser import describe
 from gossipsa.daemon._state.state_files import read_renewed
 from gossipsa.daemon.config import load_configuration
 from gossipsa.key_files import identity_text
@@ -20,7 +21,15 @@ from gossipsa.wire.identity import EnrolledIdentity, decode_identity
 
 
 def add_enrolled(parser: argparse.ArgumentParser) -> None:
-    """Add the arguments of the command."""
+    describe(
+        parser,
+        "Reads this gateway's state directory. A gateway leaves the list when the authority renews or "
+        "revokes its identity.",
+        examples=[
+            ("List the gateways", "sudo gossipsa enrolled"),
+            ("Save their identities for a renewal", "sudo gossipsa enrolled --export > enrolled"),
+        ],
+    )
     add_config(parser)
     parser.add_argument(
         "--export",

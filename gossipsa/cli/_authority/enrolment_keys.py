@@ -1,35 +1,44 @@
-"""`gossipsa authority enrolment-key`, and the authority's public record of the keys that it has created."""
+"""`gossipsa authority enrolment-key`: creates a secret with which gateways join unattended."""
 
 from __future__ import annotations
 
 import argparse
-import logging
 import os
 import time
 from pathlib import Path
 
+from gossipsa.cli._authority.issued_identities import list_grant
 from gossipsa.cli._authority.issuing import DAYS, check_days, known_seeds, read_own_trust_list, seed_argument
 from gossipsa.cli._authority.passphrases import open_key
 from gossipsa.cli._common.advice import advise, date
-from gossipsa.errors import ConfigurationError, PeerError
-from gossipsa.key_files import append_to_file, read_enrolment_key, read_text, write_private_file
+from gossipsa.cli.command_parser import describe
+from gossipsa.errors import ConfigurationError
+from gossipsa.key_files import read_enrolment_key, write_private_file
 from gossipsa.plain_text import plural
 from gossipsa.wire.codec import encode
-from gossipsa.wire.enrolment_key import EnrolmentGrant, decode_grant, is_granted, make_enrolment_key
+from gossipsa.wire.enrolment_key import EnrolmentGrant, is_granted, make_enrolment_key
 from gossipsa.wire.identity import ENROLLED_MAX, SERIAL_BYTES
 from gossipsa.wire.signing import SIGNING_KEY_BYTES
-from gossipsa.wire.text_form import TextKind, from_text, to_text
+from gossipsa.wire.text_form import TextKind, to_text
 from gossipsa.wire.trust import TrustList
 
 HOURS = 24
 HOURS_MAX = 24 * 366
-_RECORD_BYTES_MAX = 8 << 20
-
-logger = logging.getLogger(__name__)
 
 
 def add_enrolment_key(parser: argparse.ArgumentParser) -> None:
-    """Add the arguments of the command."""
+    describe(
+        parser,
+        "With the key, a host runs `gossipsa enrol` and joins the mesh while the authority is offline. Keep "
+        "it secret. The other gateways enforce its names, number of gateways and expiry. `gossipsa authority "
+        "revoke --serial` revokes it.",
+        examples=[
+            (
+                "Allow three gateways to join within a day",
+                "gossipsa authority enrolment-key --name 'vpn-*' --max-gateways 3 --seed vpn.example.net",
+            )
+        ],
+    )
     parser.add_argument(
         "--name",
         action="append",
@@ -66,6 +75,7 @@ def add_enrolment_key(parser: argparse.ArgumentParser) -> None:
     parser.add_argument(
         "--if-missing", action="store_true", help="do nothing if the file of --out already holds a key"
     )
+    parser.set_defaults(command=create_enrolment_key)
 
 
 def create_enrolment_key(options: argparse.Namespace) -> None:
@@ -101,7 +111,7 @@ def create_enrolment_key(options: argparse.Namespace) -> None:
     text = to_text(TextKind.ENROLMENT_KEY, encode(key))
     if options.out is not None:
         write_private_file(options.out, text)
-    append_to_file(_record_file(options.trust), to_text(TextKind.ENROLMENT_GRANT, encode(key.grant)) + "\n")
+    list_grant(options.trust, key.grant)
     if options.out is None:
         print(text)
     advise(
@@ -112,24 +122,6 @@ def create_enrolment_key(options: argparse.Namespace) -> None:
     )
     if not key.all_seeds:
         advise("warning: the key names no gateway to contact. Give --seed here, or to `gossipsa enrol`")
-
-
-def recorded_grants(trust_file: Path, trust: TrustList) -> list[EnrolmentGrant]:
-    """The enrolment keys created for a mesh. Damaged lines are skipped, so they cannot block a revocation."""
-    file = _record_file(trust_file)
-    try:
-        lines = read_text(file, _RECORD_BYTES_MAX).splitlines() if file.exists() else []
-    except ConfigurationError as error:
-        logger.warning("%s", error)
-        return []
-    grants = []
-    for number, line in enumerate(lines, 1):
-        try:
-            if line.strip():
-                grants.append(decode_grant(from_text(TextKind.ENROLMENT_GRANT, line)))
-        except PeerError as error:
-            logger.warning("%s: line %d is ignored: %s", file, number, error)
-    return [grant for grant in grants if is_granted(grant, trust)]
 
 
 def grant_state(grant: EnrolmentGrant, trust: TrustList, *, now_s: int) -> str:
@@ -167,7 +159,3 @@ def _gateways_max(names: list[str], given: int | None) -> int:
     if not 1 <= given <= ENROLLED_MAX:
         raise ConfigurationError(f"--max-gateways is {given}, but must be 1 to {ENROLLED_MAX}")
     return given
-
-
-def _record_file(trust_file: Path) -> Path:
-    return trust_file.with_name(f"{trust_file.name}.enrolment")

@@ -1,6 +1,6 @@
-"""The record of issued identities: a public file beside the trust list, with one identity on each line.
+"""The records of issued identities and enrolment keys: two public files beside the trust list.
 
-It lets `revoke` detect a misspelt name, and `rotate` name the gateways that would be left without a valid
+They let `revoke` detect a misspelt name, and `rotate` name the gateways that would be left without a valid
 identity. Version 0.1.0 kept no such record, so the identities that it issued are missing.
 """
 
@@ -11,13 +11,15 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from gossipsa._input_files import RECORDS_BYTES_MAX, file_bytes
-from gossipsa.errors import PeerError
-from gossipsa.key_files import append_to_file
+from gossipsa.errors import ConfigurationError, PeerError
+from gossipsa.key_files import append_to_file, read_text
 from gossipsa.wire.codec import encode
+from gossipsa.wire.enrolment_key import EnrolmentGrant, decode_grant, is_granted
 from gossipsa.wire.identity import MeshIdentity, decode_identity
 from gossipsa.wire.text_form import TextKind, from_text, saved_text, to_text
 from gossipsa.wire.trust import TrustList
 
+_GRANTS_BYTES_MAX = 8 << 20
 _EARLIER = "# identities issued before these are not listed"
 
 logger = logging.getLogger(__name__)
@@ -25,7 +27,7 @@ logger = logging.getLogger(__name__)
 
 @dataclass(frozen=True, slots=True)
 class IssuedIdentities:
-    """The content of the record.
+    """The content of the record of identities.
 
     Attributes:
         is_complete: True if the mesh has no identities but these.
@@ -80,3 +82,30 @@ def issued_under(trust_file: Path, trust: TrustList) -> IssuedIdentities:
     # An earlier mesh may have had its files here.
     own = (one for one in identities if one.mesh == trust.mesh and trust.has_known(one.authority))
     return IssuedIdentities(tuple(own), is_complete)
+
+
+def list_grant(trust_file: Path, grant: EnrolmentGrant) -> None:
+    """Record the public part of an enrolment key. Raises ConfigurationError."""
+    append_to_file(_grants_file(trust_file), to_text(TextKind.ENROLMENT_GRANT, encode(grant)) + "\n")
+
+
+def recorded_grants(trust_file: Path, trust: TrustList) -> list[EnrolmentGrant]:
+    """The enrolment keys created for a mesh. Damaged lines are skipped, so they cannot block a revocation."""
+    file = _grants_file(trust_file)
+    try:
+        lines = read_text(file, _GRANTS_BYTES_MAX).splitlines() if file.exists() else []
+    except ConfigurationError as error:
+        logger.warning("%s", error)
+        return []
+    grants = []
+    for number, line in enumerate(lines, 1):
+        try:
+            if line.strip():
+                grants.append(decode_grant(from_text(TextKind.ENROLMENT_GRANT, line)))
+        except PeerError as error:
+            logger.warning("%s: line %d is ignored: %s", file, number, error)
+    return [grant for grant in grants if is_granted(grant, trust)]
+
+
+def _grants_file(trust_file: Path) -> Path:
+    return trust_file.with_name(f"{trust_file.name}.enrolment")

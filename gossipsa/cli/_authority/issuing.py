@@ -8,10 +8,11 @@ import time
 from collections.abc import Iterable, Sequence
 from pathlib import Path
 
-from gossipsa.cli._authority.issued_identities import issued_under, list_issued
+from gossipsa.cli._authority.issued_identities import issued_under, list_issued, recorded_grants
 from gossipsa.cli._authority.known_places import known_places, list_place
 from gossipsa.cli._authority.passphrases import open_key
 from gossipsa.cli._common.advice import advise, date
+from gossipsa.cli.command_parser import describe
 from gossipsa.errors import ConfigurationError
 from gossipsa.identifiers import Endpoint
 from gossipsa.key_files import (
@@ -38,7 +39,17 @@ _DAY_S = 86_400
 
 
 def add_issue(parser: argparse.ArgumentParser) -> None:
-    """Adds the arguments of `issue`."""
+    describe(
+        parser,
+        "This is the manual alternative to `admit`: you copy the identity and the trust list to the gateway "
+        "yourself.",
+        examples=[
+            (
+                "Write a gateway's identity to a file",
+                "gossipsa authority issue --name gw1 --request 'gossipsa-request:...' --out identity",
+            )
+        ],
+    )
     parser.add_argument("--name", required=True, help="the gateway's name, unique in the mesh")
     parser.add_argument(
         "--site", default="", help="the gateway's location; replicas at other sites are preferred"
@@ -58,10 +69,44 @@ def add_issue(parser: argparse.ArgumentParser) -> None:
     parser.add_argument(
         "--out", type=Path, metavar="FILE", help="write the identity to FILE instead of standard output"
     )
+    parser.set_defaults(command=issue_identity)
+
+
+def issue_identity(options: argparse.Namespace) -> None:
+    """`gossipsa authority issue`."""
+    check_days(options.days)
+    request = _take_request(options.request, whence="--request")
+    trust = read_own_trust_list(options.trust)
+    identity = _issue_one(options, trust, request, name=options.name, site=options.site, zone=options.zone)
+    text = identity_text(encode(identity))
+    if options.out is None:
+        print(text.decode(), end="")
+    else:
+        write_file(options.out, text)
+    _list(options.trust, identity, request.endpoint)
+    advise(
+        f"issued identity {identity.serial.hex()} for {identity.name}; it expires on "
+        f"{date(identity.not_after_s)}",
+        f"next: copy {options.out or 'the identity printed above'} to /etc/gossipsa/identity on the gateway "
+        f"(`gateway.identity_file`), and {options.trust} to /etc/gossipsa/trust (`mesh.trust_file`)",
+        "then start or restart gossipsa on the gateway",
+    )
 
 
 def add_admit(parser: argparse.ArgumentParser) -> None:
-    """Adds the arguments of `admit`."""
+    describe(
+        parser,
+        "The token contains the gateway's signed mesh identity, the trust list, and the addresses of "
+        "gateways that were admitted earlier. Pass it to `gossipsa join` on the gateway. The token is not "
+        "secret: it is useless without that gateway's private key.",
+        examples=[
+            ("Admit a gateway", "gossipsa authority admit 'gossipsa-request:...'"),
+            (
+                "Override the name, and save the token",
+                "gossipsa authority admit --name gw2 'gossipsa-request:...' > gw2.token",
+            ),
+        ],
+    )
     parser.add_argument(
         "request",
         nargs="+",
@@ -87,64 +132,7 @@ def add_admit(parser: argparse.ArgumentParser) -> None:
         help="the address or DNS name of a gateway to use as a seed, besides those admitted here (default "
         "port: 7946); repeatable",
     )
-
-
-def add_renew(parser: argparse.ArgumentParser) -> None:
-    """Adds the arguments of `renew`."""
-    _add_days(parser)
-    parser.add_argument("--name", nargs="+", default=[], help="renew only these gateways (default: all)")
-    parser.add_argument(
-        "--identity",
-        type=Path,
-        nargs="+",
-        default=[],
-        metavar="FILE",
-        help="also renew the identities in these files; needed for gateways that joined with an enrolment "
-        "key (`gossipsa enrolled --export`), and for those issued by version 0.1.0",
-    )
-    parser.add_argument(
-        "--out",
-        type=Path,
-        metavar="FILE",
-        help="the output file (default: trust.renewed, beside the trust list)",
-    )
-
-
-def _add_days(parser: argparse.ArgumentParser) -> None:
-    parser.add_argument(
-        "--days", type=int, default=DAYS, help=f"days until the identity expires (default: {DAYS})"
-    )
-
-
-def read_own_trust_list(file: Path) -> TrustList:
-    """The authority's trust list. The usual reason for a missing one is the wrong directory."""
-    if not os.path.lexists(file) and os.access(file.parent, os.X_OK):
-        raise ConfigurationError(
-            f"{file}: cannot be read: the file does not exist. Run this command in the authority's "
-            "directory, or name the trust list with --trust. `gossipsa authority init` creates a new mesh"
-        )
-    return read_trust_list(file)
-
-
-def issue_identity(options: argparse.Namespace) -> None:
-    """`gossipsa authority issue`."""
-    check_days(options.days)
-    request = _take_request(options.request, whence="--request")
-    trust = read_own_trust_list(options.trust)
-    identity = _issue_one(options, trust, request, name=options.name, site=options.site, zone=options.zone)
-    text = identity_text(encode(identity))
-    if options.out is None:
-        print(text.decode(), end="")
-    else:
-        write_file(options.out, text)
-    _list(options.trust, identity, request.endpoint)
-    advise(
-        f"issued identity {identity.serial.hex()} for {identity.name}; it expires on "
-        f"{date(identity.not_after_s)}",
-        f"next: copy {options.out or 'the identity printed above'} to /etc/gossipsa/identity on the gateway "
-        f"(`gateway.identity_file`), and {options.trust} to /etc/gossipsa/trust (`mesh.trust_file`)",
-        "then start or restart gossipsa on the gateway",
-    )
+    parser.set_defaults(command=admit_gateway)
 
 
 def admit_gateway(options: argparse.Namespace) -> None:
@@ -188,10 +176,47 @@ def admit_gateway(options: argparse.Namespace) -> None:
     )
 
 
+def add_renew(parser: argparse.ArgumentParser) -> None:
+    describe(
+        parser,
+        "Signs new identities with the same names and keys and a later expiry date, and writes them to one "
+        "file. Copy that file to any one gateway, and install it with `gossipsa renew`. Revoked identities "
+        "are not renewed.",
+        examples=[
+            ("Renew all gateways for a year", "gossipsa authority renew"),
+            ("Renew two gateways for 90 days", "gossipsa authority renew --name gw1 gw2 --days 90"),
+        ],
+    )
+    _add_days(parser)
+    parser.add_argument("--name", nargs="+", default=[], help="renew only these gateways (default: all)")
+    parser.add_argument(
+        "--identity",
+        type=Path,
+        nargs="+",
+        default=[],
+        metavar="FILE",
+        help="also renew the identities in these files; needed for gateways that joined with an enrolment "
+        "key (`gossipsa enrolled --export`), and for those issued by version 0.1.0",
+    )
+    parser.add_argument(
+        "--out",
+        type=Path,
+        metavar="FILE",
+        help="the output file (default: trust.renewed, beside the trust list)",
+    )
+    parser.set_defaults(command=renew_identities)
+
+
 def renew_identities(options: argparse.Namespace) -> None:
     """`gossipsa authority renew`: new identities with the same names and keys, and a later expiry."""
     check_days(options.days)
     trust = read_own_trust_list(options.trust)
+    grants = recorded_grants(options.trust, trust)
+    if not options.identity and any(grant.serial not in trust.revoked_serials for grant in grants):
+        advise(
+            "warning: gateways that joined with an enrolment key are not recorded here until their first "
+            "renewal. To include them, pass the output of `gossipsa enrolled --export` with --identity FILE"
+        )
     given = [identity for file in options.identity for identity in read_identities(file)]
     for identity in given:
         if isinstance(identity, EnrolledIdentity) and not (
@@ -337,6 +362,22 @@ def _plain(name: str) -> str:
 
 def _names(identities: Iterable[MeshIdentity]) -> str:
     return ", ".join(identity.name for identity in identities)
+
+
+def read_own_trust_list(file: Path) -> TrustList:
+    """The authority's trust list. The usual reason for a missing one is the wrong directory."""
+    if not os.path.lexists(file) and os.access(file.parent, os.X_OK):
+        raise ConfigurationError(
+            f"{file}: cannot be read: the file does not exist. Run this command in the authority's "
+            "directory, or name the trust list with --trust. `gossipsa authority init` creates a new mesh"
+        )
+    return read_trust_list(file)
+
+
+def _add_days(parser: argparse.ArgumentParser) -> None:
+    parser.add_argument(
+        "--days", type=int, default=DAYS, help=f"days until the identity expires (default: {DAYS})"
+    )
 
 
 def check_days(days: int) -> None:

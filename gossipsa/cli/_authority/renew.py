@@ -6,6 +6,7 @@ import argparse
 from pathlib import Path
 
 from gossipsa.cli._common.asking import add_config, add_json, ask, ask_summary, print_json
+from gossipsa.cli.command_parser import describe
 from gossipsa.errors import ConfigurationError, GossipsaError
 from gossipsa.key_files import identity_text, read_identities
 from gossipsa.plain_text import form_for, plural
@@ -16,7 +17,13 @@ _AT_ONCE = 256
 
 
 def add_renew(parser: argparse.ArgumentParser) -> None:
-    """Adds the arguments of the command."""
+    describe(
+        parser,
+        "Run this on any one gateway. It passes the identities on to the others, and no restart is needed.",
+        examples=[
+            ("Install the file that `gossipsa authority renew` wrote", "sudo gossipsa renew trust.renewed")
+        ],
+    )
     add_config(parser)
     add_json(parser)
     parser.add_argument(

@@ -12,6 +12,7 @@ from gossipsa.cli._authority.issuing import seed_argument
 from gossipsa.cli._common.advice import advise, date
 from gossipsa.cli._enrolment.init import add_setup_options, configure_host, wanted_labels
 from gossipsa.cli._enrolment.join import add_start_options, install_and_start
+from gossipsa.cli.command_parser import describe
 from gossipsa.daemon._state.state_files import newest_identity, newest_trust_list
 from gossipsa.daemon.config import Configuration, load_configuration
 from gossipsa.errors import ConfigurationError
@@ -34,7 +35,15 @@ _NEW_KEY = "Create a new key with `gossipsa authority enrolment-key`"
 
 
 def add_enrol(parser: argparse.ArgumentParser) -> None:
-    """Add the arguments of the command."""
+    describe(
+        parser,
+        "Does the work of `init`, `authority admit` and `join` without the authority and without prompts. "
+        "The enrolment key is not stored. All gateways of the mesh must run version 0.3.0 or later. See "
+        "docs/deployments/fleet.md.",
+        "You can repeat the command: a gateway that has a valid mesh identity keeps it, even if the key has "
+        "expired. A newer key renews an identity that came from an enrolment key.",
+        examples=[("Join with a key from a file", "sudo gossipsa enrol /run/enrolment.key --site ams1")],
+    )
     parser.add_argument(
         "key",
         type=Path,

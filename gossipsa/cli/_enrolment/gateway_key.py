@@ -7,6 +7,7 @@ import os
 from pathlib import Path
 
 from gossipsa.cli._common.advice import advise
+from gossipsa.cli.command_parser import describe
 from gossipsa.daemon.config import private_key_file_of
 from gossipsa.key_files import read_gateway_keys, write_gateway_key
 from gossipsa.wire.codec import encode
@@ -16,6 +17,14 @@ from gossipsa.wire.text_form import TextKind, to_text
 
 
 def add_genkey(parser: argparse.ArgumentParser) -> None:
+    describe(
+        parser,
+        "This is the manual alternative to `gossipsa init`. Pass the request to `gossipsa authority issue`. "
+        "An existing key is never overwritten.",
+        examples=[
+            ("Create the key at its default path", "sudo gossipsa genkey --out /etc/gossipsa/private.key")
+        ],
+    )
     where = parser.add_mutually_exclusive_group(required=True)
     where.add_argument(
         "--config",
@@ -28,18 +37,6 @@ def add_genkey(parser: argparse.ArgumentParser) -> None:
         "--if-missing", action="store_true", help="if the key exists, keep it and print its request"
     )
     parser.set_defaults(command=_genkey)
-
-
-def add_request(parser: argparse.ArgumentParser) -> None:
-    where = parser.add_mutually_exclusive_group(required=True)
-    where.add_argument(
-        "--config",
-        type=Path,
-        metavar="FILE",
-        help="use the key at `gateway.private_key_file` of this configuration",
-    )
-    where.add_argument("--key", type=Path, metavar="KEY", help="use the key in this file")
-    parser.set_defaults(command=_request)
 
 
 def _genkey(options: argparse.Namespace) -> None:
@@ -55,6 +52,28 @@ def _genkey(options: argparse.Namespace) -> None:
         "next, on the authority's machine, with the request printed above:",
         "  gossipsa authority issue --name NAME --request 'gossipsa-request:...'",
     )
+
+
+def add_request(parser: argparse.ArgumentParser) -> None:
+    describe(
+        parser,
+        "The request contains only public keys. Pass it to `gossipsa authority issue`.",
+        examples=[
+            (
+                "Print the request for this gateway's key",
+                "sudo gossipsa request --key /etc/gossipsa/private.key",
+            )
+        ],
+    )
+    where = parser.add_mutually_exclusive_group(required=True)
+    where.add_argument(
+        "--config",
+        type=Path,
+        metavar="FILE",
+        help="use the key at `gateway.private_key_file` of this configuration",
+    )
+    where.add_argument("--key", type=Path, metavar="KEY", help="use the key in this file")
+    parser.set_defaults(command=_request)
 
 
 def _request(options: argparse.Namespace) -> None:

@@ -17,6 +17,7 @@ from gossipsa.backends.addresses.settings import KINDS
 from gossipsa.backends.strongswan.configuration_file import find_file
 from gossipsa.cli._common.advice import advise
 from gossipsa.cli._common.asking import CONFIG_FILE, add_config
+from gossipsa.cli.command_parser import describe
 from gossipsa.cli.host_setup._plan_view import (
     advise_file,
     advise_steps,
@@ -74,7 +75,22 @@ class Labels(NamedTuple):
 
 
 def add_init(parser: argparse.ArgumentParser) -> None:
-    """Add the arguments of the command."""
+    describe(
+        parser,
+        "Inspects this host and its strongSwan configuration, writes the settings of gossipsa and charon, "
+        "and creates the gateway's private key. It starts and restarts nothing. You can run it again with "
+        "other options: your edits are kept.",
+        "The enrolment request goes to standard output. Pass it to `gossipsa authority admit`, and the "
+        "resulting token to `gossipsa join`.",
+        examples=[
+            ("Show what would be changed", "sudo gossipsa init --dry-run"),
+            ("Configure a gateway with a name and a site", "sudo gossipsa init --name gw1 --site ams"),
+            (
+                "Hold one service address, and be the standby for another",
+                "sudo gossipsa init --service-address 192.0.2.100 --standby-for 192.0.2.101",
+            ),
+        ],
+    )
     add_setup_options(parser)
     parser.add_argument("--dry-run", action="store_true", help="show the changes, and write nothing")
     parser.set_defaults(command=_init)

@@ -20,6 +20,7 @@ from gossipsa.backends.services import (
 )
 from gossipsa.cli._common.advice import advise, date
 from gossipsa.cli._common.asking import add_config, ask_summary
+from gossipsa.cli.command_parser import describe
 from gossipsa.cli.host_setup._plan_view import advise_steps, advise_warnings
 from gossipsa.cli.host_setup.options import SetupOptions
 from gossipsa.cli.host_setup.plan import FilePlan, read_if_present
@@ -60,7 +61,16 @@ _ENROLMENT_CAUSES = (
 
 
 def add_join(parser: argparse.ArgumentParser) -> None:
-    """Adds the arguments of the command."""
+    describe(
+        parser,
+        "Installs the mesh identity, the trust list and the seeds from the token. Under systemd it then "
+        "enables and starts gossipsa, and waits for another gateway to answer. If charon needs a restart, "
+        "`join` restarts it only when that interrupts no client; otherwise it tells you to.",
+        examples=[
+            ("Join with a pasted token", "sudo gossipsa join 'gossipsa-token:...'"),
+            ("Install the token from a file, and start nothing", "sudo gossipsa join --no-start gw1.token"),
+        ],
+    )
     add_config(parser)
     parser.add_argument(
         "token",
@@ -194,7 +204,8 @@ def _fill_in_seeds(file: Path, seeds: Sequence[Endpoint | SeedName]) -> None:
     """Set `[mesh] seeds`, and keep the rest of the file."""
     old = read_if_present(file) or ""
     try:
-        FilePlan(file=file, old=old, new=set_key(old, "mesh", "seeds", [str(each) for each in seeds])).write()
+        new = set_key(old, "mesh", "seeds", [str(each) for each in seeds])
+        FilePlan(file=file, old=old, new=new, keeps_format=True).write()
     except ConfigurationError as error:
         advise(f"warning: the seeds were not written to {file}: {error}")
 

@@ -13,13 +13,15 @@ from itertools import zip_longest
 import msgspec
 
 from gossipsa.backends.kernel.architecture import require_supported
+from gossipsa.backends.strongswan.configuration_file import is_enabled, strongswan_setting
 from gossipsa.cli._common.asking import add_config, add_json, print_json
-from gossipsa.cli._inspect.address_advice import address_complaints, describe_addresses
+from gossipsa.cli.command_parser import describe
 from gossipsa.core.mesh.trust_keeper import WARN_DAYS
 from gossipsa.daemon.config import Configuration, load_configuration
 from gossipsa.plain_text import plain, plural
 from gossipsa.wire.keyring import Keyring
 
+ROAM_EVENTS = "charon.plugins.kernel-netlink.roam_events"
 _DAY_S = 86_400
 
 
@@ -55,6 +57,16 @@ class Checked(msgspec.Struct, frozen=True, kw_only=True):
 
 
 def add_check(parser: argparse.ArgumentParser) -> None:
+    describe(
+        parser,
+        "Reads the configuration, the private key, the mesh identity and the trust list. The daemon need "
+        "not be running. The exit status is 78 if one of them is unusable. To check strongSwan and the other "
+        "gateways too, use `gossipsa doctor`.",
+        examples=[
+            ("Check the installed configuration", "sudo gossipsa check"),
+            ("Check a file before you install it", "sudo gossipsa check --config /etc/gossipsa/new.toml"),
+        ],
+    )
     add_config(parser)
     add_json(parser)
     parser.set_defaults(command=_check)
@@ -150,3 +162,41 @@ def _kernel_complaints() -> Iterator[str]:
                 f"packet with the same sequence number. Unload it with `modprobe -r {module}`, and add "
                 f"`install {module} /bin/false` to a file in /etc/modprobe.d/"
             )
+
+
+def describe_addresses(configuration: Configuration) -> Iterator[str]:
+    """Describes the configured service addresses; yields nothing if there are none."""
+    settings = configuration.gateway.addresses
+    if settings.own:
+        yield f"service addresses, moved by {configuration.address_means.by}: {_listed(settings.own)}"
+    if settings.takes:
+        yield f"standby for service addresses in {_listed(settings.takes)}"
+
+
+def address_complaints(configuration: Configuration) -> Iterator[str]:
+    """Settings that would harm the clients of service addresses."""
+    settings = configuration.gateway.addresses
+    if not settings.has_any or configuration.charon is None:
+        return
+    try:
+        # `check` does not ask which daemon runs. charon-systemd reads its own section first.
+        value = strongswan_setting(ROAM_EVENTS.replace("charon", "charon-systemd", 1))
+        follows = is_enabled(value or strongswan_setting(ROAM_EVENTS), default=True)
+    except OSError as error:
+        yield f"cannot find out whether {ROAM_EVENTS} is `no`: {error.filename}: {error.strerror}"
+        return
+    if follows:
+        yield (
+            f"{ROAM_EVENTS} is not `no`: whenever a service address is added or removed, charon announces "
+            "other addresses to its clients, and some clients lose their connection. Set it to `no`, and "
+            "restart charon"
+        )
+    if settings.own and not settings.takes:
+        yield (
+            "this gateway is not a standby for any other gateway's service address: "
+            "add their networks to `[addresses] takes`"
+        )
+
+
+def _listed(values: tuple[object, ...]) -> str:
+    return ", ".join(map(str, values))

@@ -12,6 +12,7 @@ import msgspec
 from gossipsa.cli._common.asking import add_config, add_json, ask, print_json
 from gossipsa.cli._common.text_table import print_table
 from gossipsa.cli._inspect.status import is_like
+from gossipsa.cli.command_parser import describe
 from gossipsa.core.model.ineligible_reasons import summarise
 from gossipsa.plain_text import plain
 from gossipsa.status import ClientStatus
@@ -22,6 +23,17 @@ _CLOSED = "closed"
 
 
 def add_clients(parser: argparse.ArgumentParser) -> None:
+    describe(
+        parser,
+        "OWNER is the gateway that serves a client now, and REPLICAS are the standbys that hold a copy of "
+        "its state. A client is PROTECTED if it would fail over, without reconnecting, if its owner failed "
+        "now. To find a client anywhere in the mesh, use `gossipsa explain`.",
+        examples=[
+            ("List the clients of this gateway", "sudo gossipsa clients"),
+            ("Search by a part of an identity or address", "sudo gossipsa clients alice"),
+            ("List the unprotected clients, with the reasons", "sudo gossipsa clients --unprotected"),
+        ],
+    )
     add_config(parser)
     add_json(parser)
     parser.add_argument(

@@ -11,6 +11,7 @@ import msgspec
 from gossipsa.cli._common.asking import add_config, add_json, ask, print_json
 from gossipsa.cli._common.text_table import heading
 from gossipsa.cli._operate.verify import drill_table
+from gossipsa.cli.command_parser import describe
 from gossipsa.daemon._admin.admin_client import DaemonRefusedError, DaemonUnreachableError
 from gossipsa.daemon.config import load_configuration
 from gossipsa.daemon.doctor.examine import examine
@@ -46,7 +47,14 @@ class _Events(msgspec.Struct):
 
 
 def add_doctor(parser: argparse.ArgumentParser) -> None:
-    """Adds the arguments of the command."""
+    describe(
+        parser,
+        "Checks the configuration, strongSwan and the kernel of every gateway, and compares the gateways "
+        "with each other. Each finding comes with its remedy, and checks that could not run are listed. The "
+        "exit status is 1 if a finding is critical or degraded, such as a dead gateway, or if a required "
+        "check could not run. Warnings alone leave it at 0.",
+        examples=[("Check this gateway and the mesh", "sudo gossipsa doctor")],
+    )
     add_config(parser)
     add_json(parser)
     parser.set_defaults(command=_doctor)

@@ -13,6 +13,8 @@ import msgspec
 from gossipsa.cli._common.asking import add_config, ask
 from gossipsa.cli._common.times import local_time
 from gossipsa.cli._inspect.event_stream import EventStream
+from gossipsa.cli.command_parser import describe
+from gossipsa.daemon._events.event_catalogue import EVENTS
 from gossipsa.daemon._events.event_details import detail_in_words
 from gossipsa.plain_text import plain, plain_json
 from gossipsa.status import Happening
@@ -22,6 +24,15 @@ _SHOWN = 50
 
 
 def add_events(parser: argparse.ArgumentParser) -> None:
+    describe(
+        parser,
+        "Merges the events that each running gateway keeps in memory, oldest first. "
+        "docs/reference/events.md explains every event.",
+        examples=[
+            ("Watch events as they happen", "sudo gossipsa events --follow"),
+            ("Show the last 200 events of this gateway", "sudo gossipsa events --here --last 200"),
+        ],
+    )
     add_config(parser)
     parser.add_argument(
         "--json", action="store_true", help="print one JSON object per line; see docs/reference/json.md"
@@ -96,3 +107,10 @@ def _as_text(unix_s: float, event: Happening) -> Iterator[str]:
         yield f"takeover={event.takeover}"
     if event.detail:
         yield f"({detail_in_words(event.event, event.detail)})"
+
+
+def phrase(event: str, gateway: str) -> str:
+    """The event as a short phrase; its name if this version does not know the event."""
+    if event not in EVENTS:
+        return f"{event} {gateway}" if gateway else event
+    return EVENTS[event].phrase.replace("{gateway}", gateway or "another gateway")

@@ -14,11 +14,12 @@ from gossipsa.cli._common.mesh_answers import MeshAnswers
 from gossipsa.cli._common.text_table import table, warning
 from gossipsa.cli._common.times import local_time
 from gossipsa.cli._inspect.client_account import headline, particulars, prospects
-from gossipsa.cli._inspect.client_connections import describe_connections
-from gossipsa.cli._inspect.event_phrases import phrase
+from gossipsa.cli._inspect.events import phrase
 from gossipsa.cli._inspect.found_client import FoundClient, put_together
+from gossipsa.cli.command_parser import describe
 from gossipsa.errors import GossipsaError
 from gossipsa.plain_text import plain, plural
+from gossipsa.status import TrackedConnection
 
 
 class ClientUnknownError(GossipsaError):
@@ -26,6 +27,15 @@ class ClientUnknownError(GossipsaError):
 
 
 def add_explain(parser: argparse.ArgumentParser) -> None:
+    describe(
+        parser,
+        "Searches the whole mesh, so you can run it on any gateway. The exit status is 1 if no gateway knows "
+        "the client.",
+        examples=[
+            ("Look up a client by its IKE identity", "sudo gossipsa explain alice@example.org"),
+            ("Look up a client by its virtual IP", "sudo gossipsa explain 10.99.0.7"),
+        ],
+    )
     add_config(parser)
     add_json(parser)
     parser.add_argument(
@@ -80,3 +90,36 @@ def _describe(client: FoundClient) -> Iterator[str]:
             for event in client.history
         ]
         yield from table(("TIME", "GATEWAY", "EVENT", "DETAIL"), rows)
+
+
+def describe_connections(client: FoundClient) -> Iterator[str]:
+    """How many connections each gateway has, and the oldest of them. Nothing if there are none."""
+    by_gateway = client.connections
+    shown = by_gateway.get(client.owner) or max(
+        by_gateway.values(), key=lambda each: each.count, default=None
+    )
+    if shown is None or not (shown.count or shown.unreplicated):
+        return
+    yield ""
+    if shown.count:
+        counts = (
+            f"{by_gateway[name].count if name in by_gateway else 'none'} on {name}"
+            for name in sorted(client.roles, key=lambda name: (name != client.owner, name))
+        )
+        yield plain(f"Replicated connections: {', '.join(counts)}")
+        yield from table(
+            ("PROTOCOL", "SOURCE", "DESTINATION", "NAT"), [_connection_row(each) for each in shown.oldest]
+        )
+        if shown.count > len(shown.oldest):
+            yield f"and {shown.count - len(shown.oldest)} more"
+    if shown.unreplicated:
+        yield warning(
+            f"{plural(shown.unreplicated, 'connection')} would not survive a failover, because of NAT to a "
+            "fixed address or the limit for one client: see docs/connections.md"
+        )
+
+
+def _connection_row(connection: TrackedConnection) -> tuple[str, str, str, str]:
+    translations = (("from", connection.nat_source), ("to", connection.nat_destination))
+    nat = " ".join(f"{word} {address}" for word, address in translations if address)
+    return plain(connection.protocol), plain(connection.source), plain(connection.destination), plain(nat)

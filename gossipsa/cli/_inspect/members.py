@@ -12,6 +12,7 @@ from gossipsa.cli._common.asking import add_config, add_json, ask, print_json
 from gossipsa.cli._common.mesh_answers import MeshAnswers
 from gossipsa.cli._common.text_table import print_table
 from gossipsa.cli._inspect.status_view import milliseconds, state_of
+from gossipsa.cli.command_parser import describe
 from gossipsa.daemon._process.version import actual_release
 from gossipsa.status import GatewayStatus, MemberStatus
 from gossipsa.wire.levels import OLDEST_LEVEL
@@ -29,6 +30,13 @@ _REMARKS = {
 
 
 def add_members(parser: argparse.ArgumentParser) -> None:
+    describe(
+        parser,
+        "STATE is alive, suspect (not answering, but not yet declared dead), failed (declared dead) or left "
+        "(stopped in an orderly way). RTT is the round-trip time from this gateway. A dash marks a value "
+        "that is unknown, such as the client count of a gateway that does not answer.",
+        examples=[("List the gateways", "sudo gossipsa members")],
+    )
     add_config(parser)
     add_json(parser)
     parser.set_defaults(command=_members)

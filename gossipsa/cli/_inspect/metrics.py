@@ -7,9 +7,16 @@ import math
 from typing import Any
 
 from gossipsa.cli._common.asking import add_config, add_json, ask, print_json
+from gossipsa.cli.command_parser import describe
 
 
 def add_metrics(parser: argparse.ArgumentParser) -> None:
+    describe(
+        parser,
+        "docs/reference/metrics.md describes every metric, and docs/monitoring.md shows how to scrape them "
+        "over HTTP.",
+        examples=[("Print all metrics", "sudo gossipsa metrics")],
+    )
     add_config(parser)
     add_json(parser)
     parser.set_defaults(command=_metrics)

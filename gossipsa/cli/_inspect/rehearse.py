@@ -3,20 +3,36 @@
 from __future__ import annotations
 
 import argparse
+from pathlib import Path
 
 import msgspec
 
 from gossipsa.cli._common.asking import add_config, add_json, ask, print_json
 from gossipsa.cli._common.text_table import print_table, warning
 from gossipsa.cli._operate.verify import render
+from gossipsa.cli.command_parser import describe
 from gossipsa.core.model.ineligible_reasons import IneligibleReason
 from gossipsa.plain_text import plain, plural
-from gossipsa.status import Rehearsal
+from gossipsa.status import GatewayStatus, Rehearsal
 
 _NO_COPY = "no-copy"
 
 
 def add_rehearse(parser: argparse.ArgumentParser) -> None:
+    describe(
+        parser,
+        "Shows how many clients each standby would take over, and why the others would have to reconnect. "
+        "Without --for-real, nothing is moved and no test traffic is sent. For a routine test of failover, "
+        "use `gossipsa verify`.",
+        examples=[
+            ("Predict a failure of this gateway", "sudo gossipsa rehearse"),
+            ("Predict a failure of another gateway", "sudo gossipsa rehearse gw2"),
+            (
+                "Move one client to its standby and back",
+                "sudo gossipsa rehearse --for-real alice@example.org",
+            ),
+        ],
+    )
     add_config(parser)
     add_json(parser)
     parser.add_argument(
@@ -44,10 +60,11 @@ def _rehearse(options: argparse.Namespace) -> None:
         return
     about = {"about": options.gateway} if options.gateway else {}
     answer = ask(options.config, "rehearse", **about)
-    if options.json:
-        print_json(answer)
-        return
     rehearsal = msgspec.convert(answer, Rehearsal)
+    armed = _armed(options.config, rehearsal) if rehearsal.carried else {}
+    if options.json:
+        print_json({**answer, "armed": armed})
+        return
     name = plain(rehearsal.gateway)
     if rehearsal.obstacle:
         print(warning(f"no client of {name} can fail over: {plain(rehearsal.obstacle)}"))
@@ -73,7 +90,9 @@ def _rehearse(options: argparse.Namespace) -> None:
     if rehearsal.carried:
         print()
         by_count = sorted(rehearsal.carried.items(), key=lambda item: (-item[1], item[0]))
-        print_table(("NEW OWNER", "CLIENTS"), by_count, right="CLIENTS")
+        headings = ("NEW OWNER", "CLIENTS", "ARMED")[: 3 if armed else 2]
+        standbys = [(standby, count, armed.get(standby))[: len(headings)] for standby, count in by_count]
+        print_table(headings, standbys, right="CLIENTS,ARMED")
     if rehearsal.left:
         print()
         rows = [(count, why_left(reason)) for reason, count in rehearsal.left.items()]
@@ -83,6 +102,16 @@ def _rehearse(options: argparse.Namespace) -> None:
         print("", *render(rehearsal.drills, with_age=True), sep="\n")
     elif rehearsal.carried:
         print("\nThis is a prediction. `gossipsa verify` tests the standbys with traffic.")
+
+
+def _armed(config: Path, rehearsal: Rehearsal) -> dict[str, int]:
+    """For how many of the gateway's clients each new owner is armed. Only the standby itself knows."""
+    statuses = msgspec.convert(ask(config, "members")["answers"], dict[str, GatewayStatus])
+    return {
+        name: count
+        for name, status in statuses.items()
+        if name in rehearsal.carried and (count := status.armed.get(rehearsal.gateway))
+    }
 
 
 def why_left(reason: str) -> str:

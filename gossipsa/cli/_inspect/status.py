@@ -8,6 +8,7 @@ import msgspec
 
 from gossipsa.cli._common.asking import add_config, add_json, ask, print_json
 from gossipsa.cli._inspect.status_view import CLIENTS_SHOWN, render_status
+from gossipsa.cli.command_parser import describe
 from gossipsa.daemon.health.summary import Health, assess
 from gossipsa.status import GatewayStatus
 
@@ -20,7 +21,15 @@ class StatusReport(GatewayStatus, frozen=True, kw_only=True):
 
 
 def add_status(parser: argparse.ArgumentParser) -> None:
-    """Adds the arguments of the command."""
+    describe(
+        parser,
+        "The first line is the health summary for this gateway and its clients: healthy, degraded or "
+        "critical. The exit status is 0 in all three cases; in a monitoring check, use `gossipsa doctor`.",
+        examples=[
+            ("Show the status", "sudo gossipsa status"),
+            ("Print everything that the daemon reports, for a script", "sudo gossipsa status --json"),
+        ],
+    )
     add_config(parser)
     add_json(parser)
     parser.add_argument(

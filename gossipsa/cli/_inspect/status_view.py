@@ -76,6 +76,8 @@ def _this_gateway(status: GatewayStatus) -> Iterator[str]:
         "Local clients": _local_clients(status),
         "Standby for": f"{plural(status.roles.get('replica', 0), 'client')} of other gateways",
     }
+    if status.armed:
+        rows["Armed for"] = f"{plural(sum(status.armed.values()), 'client')} of other gateways"
     if status.kernel_only:
         rows["Importing"] = f"{plural(status.kernel_only, 'client')} with traffic, but not in charon yet"
     if status.rehearsal is not None and status.rehearsal.carried:

@@ -12,6 +12,7 @@ from gossipsa._spellings import host_address
 from gossipsa.cli._common.asking import add_config, add_json, ask, ask_summary, print_json
 from gossipsa.cli._common.text_table import print_table
 from gossipsa.cli._operate.address_move import move, take
+from gossipsa.cli.command_parser import describe
 from gossipsa.errors import GossipsaError
 from gossipsa.plain_text import plain, plural
 from gossipsa.status import AddressStatus, MemberStatus
@@ -35,6 +36,23 @@ class _Known(msgspec.Struct):
 
 
 def add_addresses(parser: argparse.ArgumentParser) -> None:
+    describe(
+        parser,
+        "A service address is a floating IP, as in VRRP. It moves to another gateway together with the "
+        "clients that connect to it. Run `rehearse`, `move`, `pin` and `unpin` on the gateway that holds the "
+        "address.",
+        "`list` shows each service address, the gateway that holds it, and its standbys.",
+        "`rehearse` shows what a move would do. `move` moves the address and its clients to another gateway.",
+        "`pin` keeps the address on this gateway, even during a drain or a failback, unless the gateway "
+        "fails. `unpin` undoes that.",
+        "`boot` works without the daemon: it adds this gateway's own addresses, unless another gateway "
+        "answers on them. gossipsa-addresses.service runs it when the host starts.",
+        examples=[
+            ("Show which gateway holds each address", "sudo gossipsa addresses"),
+            ("Show what a move would do", "sudo gossipsa addresses rehearse 192.0.2.100"),
+            ("Move an address and its clients", "sudo gossipsa addresses move 192.0.2.100 --to gw2"),
+        ],
+    )
     add_config(parser)
     add_json(parser)
     parser.add_argument(

@@ -11,6 +11,7 @@ import msgspec
 
 from gossipsa.cli._common.asking import add_config, ask, ask_summary
 from gossipsa.cli._operate.stop_hook import drain_for_stop
+from gossipsa.cli.command_parser import describe
 from gossipsa.core.drain import DrainReason
 from gossipsa.core.model.ineligible_reasons import IneligibleReason, summarise
 from gossipsa.daemon._features.stops.drain_progress import addresses_in_transit, held_addresses
@@ -41,6 +42,16 @@ class Progress(msgspec.Struct, frozen=True, kw_only=True):
 
 
 def add_drain(parser: argparse.ArgumentParser) -> None:
+    describe(
+        parser,
+        "Clients stay connected while they move. The gateway takes over no clients until you run `gossipsa "
+        "undrain`, even after a reboot. charon still accepts new connections, so first take the gateway out "
+        "of DNS or the load balancer.",
+        "A reboot, or a stop or restart of strongSwan's systemd unit, drains the gateway by itself. Before "
+        "you stop charon in another way, wait until the drain has finished: charon disconnects the clients "
+        "that it still has.",
+        examples=[("Drain this gateway, and wait until it is empty", "sudo gossipsa drain --wait")],
+    )
     add_config(parser)
     _add_json(parser)
     parser.add_argument(
@@ -73,18 +84,6 @@ def add_drain(parser: argparse.ArgumentParser) -> None:
     parser.set_defaults(command=_drain)
 
 
-def add_undrain(parser: argparse.ArgumentParser) -> None:
-    add_config(parser)
-    _add_json(parser)
-    parser.set_defaults(command=_undrain)
-
-
-def _add_json(parser: argparse.ArgumentParser) -> None:
-    parser.add_argument(
-        "--json", action="store_true", help="print one JSON object per line; see docs/reference/json.md"
-    )
-
-
 def _drain(options: argparse.Namespace) -> None:
     if options.for_stop:
         if options.until_restart or options.timeout != _TIMEOUT_S:
@@ -110,6 +109,18 @@ def _drain(options: argparse.Namespace) -> None:
         _print_progress(msgspec.convert(ask_summary(options.config), GatewayStatus), draining=True)
     else:
         print("Draining started. Run `gossipsa drain --wait` to wait until all clients have moved.")
+
+
+def add_undrain(parser: argparse.ArgumentParser) -> None:
+    describe(
+        parser,
+        "The gateway acts as a standby again. Clients that were moved away return only if "
+        "`takeover.return_after_ms` is set.",
+        examples=[("Put this gateway back into service", "sudo gossipsa undrain")],
+    )
+    add_config(parser)
+    _add_json(parser)
+    parser.set_defaults(command=_undrain)
 
 
 def _undrain(options: argparse.Namespace) -> None:
@@ -202,4 +213,10 @@ def _say_who_remains(status: GatewayStatus, timeout_s: float) -> str:
         "gossipsa keeps trying until you run `gossipsa undrain`. If you stop charon now, the remaining "
         "clients have to reconnect; `gossipsa drain --reconnect` sends those that support it to another "
         f"gateway. `gossipsa explain ADDRESS` shows why a client stays.{immovable}"
+    )
+
+
+def _add_json(parser: argparse.ArgumentParser) -> None:
+    parser.add_argument(
+        "--json", action="store_true", help="print one JSON object per line; see docs/reference/json.md"
     )

@@ -10,6 +10,7 @@ import msgspec
 from gossipsa.cli._common.asking import add_config, add_json, admin_socket, print_json
 from gossipsa.cli._common.text_table import table
 from gossipsa.cli._common.times import duration
+from gossipsa.cli.command_parser import describe
 from gossipsa.daemon._admin.admin_client import DaemonRefusedError, ask_daemon
 from gossipsa.errors import GossipsaError
 from gossipsa.plain_text import plain, plural
@@ -20,6 +21,18 @@ _PATIENCE_S = 65.0
 
 
 def add_verify(parser: argparse.ArgumentParser) -> None:
+    describe(
+        parser,
+        "Each standby serves a synthetic client, with a reserved address from the owner's pool, through its "
+        "kernel SAs, firewall, NAT and announced route. Real clients are not affected. For a packet that is "
+        "lost, the command names the step and the likely fix.",
+        "The exit status is 0 only if every drill ran and passed. Only the results for the targets in "
+        "`[verify]` are kept for `status`, `doctor` and the metrics.",
+        examples=[
+            ("Test with the configured targets", "sudo gossipsa verify"),
+            ("Test with a ping and a TCP port", "sudo gossipsa verify 10.0.8.80 10.0.8.53:53"),
+        ],
+    )
     add_config(parser)
     add_json(parser)
     parser.add_argument(

@@ -1,4 +1,4 @@
-"""The options of `gossipsa setup`."""
+"""`gossipsa setup`: its help and options, and the choice of the procedure that they ask for."""
 
 from __future__ import annotations
 
@@ -10,6 +10,7 @@ from gossipsa.cli._setup.authority import signing_key
 from gossipsa.cli._setup.gateway import GatewaySetup
 from gossipsa.cli._setup.invitation import invite
 from gossipsa.cli._setup.revocation import change_trust
+from gossipsa.cli.command_parser import describe
 from gossipsa.daemon.config import load_configuration
 from gossipsa.errors import ConfigurationError
 from gossipsa.key_files import STANDARD_INPUT
@@ -17,7 +18,20 @@ from gossipsa.wire.text_form import kind_of
 
 
 def add_setup(parser: argparse.ArgumentParser) -> None:
-    """Add the arguments of the command."""
+    describe(
+        parser,
+        "Run it on the first gateway, and the command that it prints on each other gateway. It proposes "
+        "settings from this host, strongSwan and keepalived, asks before it changes anything, backs up the "
+        "files that it edits, and ends with a failover drill. You can repeat it. See docs/setup.md.",
+        examples=[
+            (
+                "Set up the first gateway, with a floating IP on the outer and on the inner LAN",
+                "sudo gossipsa setup --service-address 192.0.2.100 --linked-address 10.0.0.100",
+            ),
+            ("Print the command for another gateway", "sudo gossipsa setup --invite"),
+            ("Remove a lost gateway from the mesh", "sudo gossipsa setup --revoke gw1"),
+        ],
+    )
     task = parser.add_mutually_exclusive_group()
     task.add_argument(
         "--join",

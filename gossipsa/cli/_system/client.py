@@ -9,6 +9,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 from gossipsa.cli._common.asking import add_json, print_json
+from gossipsa.cli.command_parser import describe
 from gossipsa.errors import ConfigurationError, GossipsaError
 
 if TYPE_CHECKING:
@@ -23,6 +24,16 @@ class HelperAbsentError(GossipsaError):
 
 
 def add_client(parser: argparse.ArgumentParser) -> None:
+    describe(
+        parser,
+        "Run the agent beside strongSwan on a client, not on a gateway. It keeps a NAT pinhole open to each "
+        "standby, so that the standby can redirect the client. It also stores a ticket, with which the "
+        "client can resume when no gateway has a copy of its state. See docs/deployments/client-agent.md.",
+        examples=[
+            ("Run the agent in the foreground", "sudo gossipsa client"),
+            ("Show which gateways can take over this client", "gossipsa client status"),
+        ],
+    )
     parser.add_argument(
         "what",
         nargs="?",

@@ -13,6 +13,7 @@ from gossipsa.backends.ha_guard.sockets import make_exclusive
 from gossipsa.backends.kernel.architecture import require_supported
 from gossipsa.backends.strongswan.settings import HA_LOCAL, HA_PORT, HA_REMOTE
 from gossipsa.cli._common.asking import add_config
+from gossipsa.cli.command_parser import describe
 from gossipsa.errors import GossipsaError
 
 # The guard delays the boot, so each action imports what it needs.
@@ -20,32 +21,38 @@ from gossipsa.errors import GossipsaError
 
 
 def add_ha_guard(parser: argparse.ArgumentParser) -> None:
-    """Add the actions of the command."""
+    describe(
+        parser,
+        "charon's ha plugin sends clients' keys to gossipsa over UDP on loopback: the HA link. The guard is "
+        "a cgroup BPF program that keeps other local users off that port. The package manages the guard, so "
+        "you normally need only `status`.",
+        examples=[("Check that the keys are protected", "sudo gossipsa ha-guard status")],
+    )
     actions = parser.add_subparsers(title="actions", required=True, metavar="ACTION")
-    added = {}
-    for name, action, text in (
-        ("status", _status, "Check that no other local user can reach the HA link."),
-        ("attach", _attach, f"Reserve UDP port {HA_PORT} for root and charon until the next reboot."),
-        ("detach", _detach, "Remove the guard. Local users can then read keys that charon sends."),
-        ("hold", _hold, "Make the HA socket exclusive (used by gossipsa-hold.service)."),
-        ("keep", _keep, "Keep the HA socket open while the daemon restarts, without systemd."),
-        ("disable-charon", _disable, "Before uninstalling: disable the charon settings that `init` wrote."),
-        ("restore-charon", _restore, "After reinstalling: undo `disable-charon`."),
+    for name, add, summary in (
+        ("status", _add_status, "Check that no other local user can reach the HA link."),
+        ("attach", _add_attach, f"Reserve UDP port {HA_PORT} for root and charon until the next reboot."),
+        ("detach", _add_detach, "Remove the guard. Local users can then read keys that charon sends."),
+        ("hold", _add_hold, "Make the HA socket exclusive (used by gossipsa-hold.service)."),
+        ("keep", _add_keep, "Keep the HA socket open while the daemon restarts, without systemd."),
+        (
+            "disable-charon",
+            _add_disable,
+            "Before uninstalling: disable the charon settings that `init` wrote.",
+        ),
+        ("restore-charon", _add_restore, "After reinstalling: undo `disable-charon`."),
     ):
-        added[name] = actions.add_parser(name, help=text, description=text, allow_abbrev=False)
-        added[name].set_defaults(command=action)
-    add_config(added["status"])
-    add_config(added["keep"])
-    added["keep"].add_argument(
-        "directory", type=Path, metavar="DIRECTORY", help="the directory of `gossipsa run --share-ha-socket`"
+        add(actions.add_parser(name, help=summary, description=summary, allow_abbrev=False))
+
+
+def _add_status(parser: argparse.ArgumentParser) -> None:
+    describe(
+        parser,
+        "The exit status is 1 if the guard is not attached or another user has a socket on the HA link.",
+        examples=[("Check the guard", "sudo gossipsa ha-guard status")],
     )
-    added["attach"].add_argument(
-        "--user",
-        action="append",
-        default=[],
-        metavar="NAME",
-        help="also allow this user; root and the User= of charon's systemd unit are always allowed",
-    )
+    add_config(parser)
+    parser.set_defaults(command=_status)
 
 
 def _status(options: argparse.Namespace) -> None:
@@ -56,6 +63,27 @@ def _status(options: argparse.Namespace) -> None:
     if problems := protection.problems():
         raise GossipsaError("\ngossipsa: ".join(problems))
     print(f"the guard is attached, and no other user has a socket on the HA link (UDP port {HA_PORT})")
+
+
+def _add_attach(parser: argparse.ArgumentParser) -> None:
+    describe(
+        parser,
+        "gossipsa-ha-guard.service runs this at boot.",
+        examples=[
+            (
+                "Also allow a charon that runs as the user `ipsec`",
+                "sudo gossipsa ha-guard attach --user ipsec",
+            )
+        ],
+    )
+    parser.add_argument(
+        "--user",
+        action="append",
+        default=[],
+        metavar="NAME",
+        help="also allow this user; root and the User= of charon's systemd unit are always allowed",
+    )
+    parser.set_defaults(command=_attach)
 
 
 def _attach(options: argparse.Namespace) -> None:
@@ -70,9 +98,27 @@ def _attach(options: argparse.Namespace) -> None:
         advise(f"warning: {problem}")
 
 
+def _add_detach(parser: argparse.ArgumentParser) -> None:
+    describe(
+        parser,
+        "While charon's ha plugin is loaded, any local user could then read clients' keys.",
+        examples=[("Remove the guard", "sudo gossipsa ha-guard detach")],
+    )
+    parser.set_defaults(command=_detach)
+
+
 def _detach(_: argparse.Namespace) -> None:
     detach()
     print(f"UDP port {HA_PORT} is no longer guarded")
+
+
+def _add_hold(parser: argparse.ArgumentParser) -> None:
+    describe(
+        parser,
+        "Works only when systemd passes the socket.",
+        examples=[("The command of gossipsa-hold.service", "gossipsa ha-guard hold")],
+    )
+    parser.set_defaults(command=_hold)
 
 
 def _hold(_: argparse.Namespace) -> None:
@@ -84,6 +130,22 @@ def _hold(_: argparse.Namespace) -> None:
     with inherited:
         make_exclusive(inherited)
     print("the HA socket is now exclusive: no other socket can share its port")
+
+
+def _add_keep(parser: argparse.ArgumentParser) -> None:
+    describe(
+        parser,
+        "Runs until it is terminated. It replaces gossipsa.socket in a container: the port stays bound, and "
+        "charon's messages queue, while either this command or the daemon restarts.",
+        examples=[
+            ("Keep the socket for `gossipsa run --share-ha-socket /run/ha`", "gossipsa ha-guard keep /run/ha")
+        ],
+    )
+    add_config(parser)
+    parser.add_argument(
+        "directory", type=Path, metavar="DIRECTORY", help="the directory of `gossipsa run --share-ha-socket`"
+    )
+    parser.set_defaults(command=_keep)
 
 
 def _keep(options: argparse.Namespace) -> None:
@@ -99,6 +161,16 @@ def _keep(options: argparse.Namespace) -> None:
         signal.sigwait(endings)
 
 
+def _add_disable(parser: argparse.ArgumentParser) -> None:
+    describe(
+        parser,
+        "Renames the settings file that `gossipsa init` wrote, so that charon stops sending keys after its "
+        "next restart. Removing the package runs this.",
+        examples=[("Prepare to uninstall gossipsa by hand", "sudo gossipsa ha-guard disable-charon")],
+    )
+    parser.set_defaults(command=_disable)
+
+
 def _disable(_: argparse.Namespace) -> None:
     from gossipsa.backends.ha_guard.removal import disable_charon_settings, require_running_charon_guarded
 
@@ -110,6 +182,15 @@ def _disable(_: argparse.Namespace) -> None:
     else:
         print("charon has no settings file from `gossipsa init`, so there is nothing to disable")
     require_running_charon_guarded()
+
+
+def _add_restore(parser: argparse.ArgumentParser) -> None:
+    describe(
+        parser,
+        "Reinstalling the package runs this.",
+        examples=[("Restore charon's settings", "sudo gossipsa ha-guard restore-charon")],
+    )
+    parser.set_defaults(command=_restore)
 
 
 def _restore(_: argparse.Namespace) -> None:

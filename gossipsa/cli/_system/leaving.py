@@ -7,10 +7,21 @@ import sys
 
 from gossipsa.cli._common.asking import add_config, ask, ask_summary
 from gossipsa.cli._common.text_table import warning
+from gossipsa.cli.command_parser import describe
 from gossipsa.plain_text import plural
 
 
 def add_leave(parser: argparse.ArgumentParser) -> None:
+    describe(
+        parser,
+        "The other gateways show this one as `left`, and do not take over its clients. The clients stay "
+        "connected to charon, but are no longer protected: run `gossipsa drain --wait` first. The gateway "
+        "rejoins when gossipsa is started again. To exclude it permanently, use `gossipsa authority revoke`.",
+        examples=[
+            ("First move the clients away", "sudo gossipsa drain --wait"),
+            ("Then leave the mesh", "sudo gossipsa leave"),
+        ],
+    )
     add_config(parser)
     parser.set_defaults(command=_leave)
 

@@ -7,6 +7,7 @@ import time
 from pathlib import Path
 
 from gossipsa.cli._common.asking import add_config, admin_socket, ask_summary
+from gossipsa.cli.command_parser import describe
 from gossipsa.daemon._process.version import actual_release
 from gossipsa.errors import GossipsaError
 
@@ -15,6 +16,12 @@ _ASKED_EVERY_S = 0.05
 
 
 def add_restart(parser: argparse.ArgumentParser) -> None:
+    describe(
+        parser,
+        "Starts a new process of the installed version, which reads the configuration again and replaces "
+        "the running daemon. Clients stay connected. In a container, restart the container instead.",
+        examples=[("Restart after an upgrade or a configuration change", "sudo gossipsa restart")],
+    )
     add_config(parser)
     parser.add_argument(
         "--program",

@@ -11,9 +11,18 @@ import sys
 from pathlib import Path
 
 from gossipsa.cli._common.asking import add_config
+from gossipsa.cli.command_parser import describe
 
 
 def add_run(parser: argparse.ArgumentParser) -> None:
+    describe(
+        parser,
+        "Normally systemd runs this command: use `systemctl start gossipsa`.",
+        examples=[
+            ("Run the daemon", "sudo gossipsa run"),
+            ("Run it with another configuration", "sudo gossipsa run --config ./gossipsa.toml"),
+        ],
+    )
     add_config(parser)
     parser.add_argument(
         "--replace",

@@ -5,6 +5,7 @@ from __future__ import annotations
 import argparse
 from functools import partial
 
+from gossipsa.cli.command_parser import describe
 from gossipsa.cli.demo.arguments import (
     add_failover_arguments,
     add_mesh_arguments,
@@ -16,7 +17,18 @@ from gossipsa.errors import GossipsaError
 
 
 def add_demo(parser: argparse.ArgumentParser) -> None:
-    """Add the arguments of the command."""
+    describe(
+        parser,
+        "The demo starts real gossipsa daemons and simulated clients on loopback, kills one gateway, and "
+        "checks that its clients fail over. Then it moves a service address between two gateways, by a "
+        "reboot and by a power cut. It touches no configuration and no running daemon. The exit status is 1 "
+        "if a check fails.",
+        examples=[
+            ("Run the demo in the terminal", "gossipsa demo"),
+            ("Also save a picture of the failover", "gossipsa demo --out ."),
+            ("Kill and reboot gateways yourself, in a browser", "gossipsa demo --web"),
+        ],
+    )
     parser.add_argument(
         "--web", action="store_true", help="serve a web page on which you cause the failures yourself"
     )

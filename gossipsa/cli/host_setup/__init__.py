@@ -1,5 +1,10 @@
-"""What `gossipsa init` does: survey the host, plan the changes, and apply them.
+"""Surveys a host and plans the changes to its files, for the commands setup, init, enrol and join.
 
-Start with `planner`, which turns a `survey` and the operator's `options` into a `plan`. Each `*_plan` module
-contributes one part. `toml_edit` and `settings_edit` change single settings in existing files.
+Start with `planner`, which turns a `survey` and the operator's `options` into a `plan`. `_plan_view` prints
+the result.
+
+- Parts of the plan: `configuration_plan` (gossipsa.toml, starting from `_new_configuration`), `charon_plan`,
+  `pool_plan`, `track_plan`, `vrrp_plan`.
+- Questions about charon: `plugins`, `restart`, `ha_cluster`.
+- Editing one setting: `toml_edit` with `_toml_layout` for gossipsa.toml, `settings_edit` for strongSwan.
 """

@@ -78,7 +78,13 @@ class _Editor:
 def plan_configuration(plan: Plan, survey: HostSurvey, options: SetupOptions) -> Configuration:
     """Add gossipsa.toml to the plan, and return what it will say. Raises ConfigurationError."""
     old = read_if_present(options.config)
-    planned = FilePlan(file=options.config, old=old, new=old or "", takes_effect="when gossipsa next starts")
+    planned = FilePlan(
+        file=options.config,
+        old=old,
+        new=old or "",
+        takes_effect="when gossipsa next starts",
+        keeps_format=True,
+    )
     editor = _Editor(planned)
     if old is None or not old.strip():
         _start_file(plan, editor, survey, options)

@@ -4,8 +4,10 @@ from __future__ import annotations
 
 import codecs
 import os
+import re
 import stat
 from dataclasses import dataclass, field
+from difflib import SequenceMatcher
 from pathlib import Path
 from typing import NamedTuple
 
@@ -15,6 +17,13 @@ from gossipsa.key_files import make_directory, sync_directory
 
 _NEW_FILE_MODE = 0o644
 """charon may run as its own user, and must read its settings whatever the operator's umask is."""
+_ENCODINGS = {
+    codecs.BOM_UTF16_LE: "utf-16-le",
+    codecs.BOM_UTF16_BE: "utf-16-be",
+    codecs.BOM_UTF8: "utf-8",
+    b"": "utf-8",
+}
+"""By byte-order mark."""
 
 
 class Change(NamedTuple):
@@ -35,6 +44,8 @@ class FilePlan:
     takes_effect: str = ""
     """When the changes take effect, as a clause."""
     changes: list[Change] = field(default_factory=list)
+    keeps_format: bool = False
+    """Keep the encoding, byte-order mark and line ends of the existing file, instead of UTF-8 with LF."""
 
     @property
     def is_changed(self) -> bool:
@@ -50,14 +61,19 @@ class FilePlan:
                 make_directory(target.parent)
                 target.parent.chmod(0o755)
             status = None if self.old is None else target.stat()
+            data = (
+                _saved_like(file_bytes(target), self.new)
+                if status and self.keeps_format
+                else self.new.encode()
+            )
             try:
                 # Private from the start, because strongSwan's files may hold secrets.
                 descriptor = os.open(temporary, os.O_WRONLY | os.O_CREAT | os.O_EXCL, 0o600)
-                with open(descriptor, "w", encoding="utf-8", newline="") as opened:
+                with open(descriptor, "wb") as opened:
                     if status is not None:
                         os.fchown(opened.fileno(), status.st_uid, status.st_gid)
                     os.fchmod(opened.fileno(), stat.S_IMODE(status.st_mode) if status else _NEW_FILE_MODE)
-                    opened.write(self.new)
+                    opened.write(data)
                     opened.flush()
                     os.fsync(opened.fileno())
                 temporary.replace(target)
@@ -96,6 +112,20 @@ def read_if_present(file: Path) -> str | None:
         raise ConfigurationError(
             f"{file}: cannot be edited, because it is not UTF-8. Convert it to UTF-8"
         ) from None
+
+
+def _saved_like(original: bytes, text: str) -> bytes:
+    """Encode a text like the original. Unchanged lines keep their ends, and the others get the usual one."""
+    mark = next(each for each in _ENCODINGS if original.startswith(each))
+    saved = original.removeprefix(mark).decode(_ENCODINGS[mark], errors="replace")
+    parts = re.split(r"(\r\n|\r|\n)", saved)
+    old_lines, old_ends = parts[:-1:2], parts[1::2]
+    *lines, last = text.split("\n")
+    ends = [max(("\n", "\r\n", "\r"), key=old_ends.count)] * len(lines)
+    for old, new, count in SequenceMatcher(None, old_lines, lines).get_matching_blocks():
+        ends[new : new + count] = old_ends[old : old + count]
+    ended = "".join(line + end for line, end in zip(lines, ends, strict=True))
+    return mark + (ended + last).encode(_ENCODINGS[mark])
 
 
 def can_write(file: Path) -> bool:

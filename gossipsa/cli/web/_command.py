@@ -10,6 +10,7 @@ from functools import partial
 
 from gossipsa.cli._common.asking import add_config, admin_socket, ask
 from gossipsa.cli._common.text_table import warning
+from gossipsa.cli.command_parser import describe
 from gossipsa.config_table import parse_endpoint
 from gossipsa.identifiers import Endpoint
 
@@ -18,7 +19,15 @@ _KEY_BYTES = 16
 
 
 def add_page(parser: argparse.ArgumentParser) -> None:
-    """Adds the arguments of the command."""
+    describe(
+        parser,
+        "The page is read-only. The command prints its URL, which contains an access key, and runs until "
+        "you press Ctrl-C.",
+        examples=[
+            ("Serve the page on this host's loopback address", "sudo gossipsa page"),
+            ("Use another port", "sudo gossipsa page --listen 127.0.0.1:8080"),
+        ],
+    )
     add_config(parser)
     parser.add_argument(
         "--listen",

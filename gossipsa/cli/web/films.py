@@ -6,7 +6,7 @@ from collections.abc import Iterable
 
 import msgspec
 
-from gossipsa.cli._inspect.event_phrases import phrase
+from gossipsa.cli._inspect.events import phrase
 from gossipsa.plain_text import plain, plural
 from gossipsa.status import ClientCourse, TakeoverAccount
 

@@ -15,8 +15,8 @@ import msgspec
 from gossipsa.cli._common.mesh_answers import MeshAnswers
 from gossipsa.cli._common.times import now_s
 from gossipsa.cli._inspect.client_account import headline, particulars, prospects
-from gossipsa.cli._inspect.event_phrases import phrase
 from gossipsa.cli._inspect.event_stream import EventStream
+from gossipsa.cli._inspect.events import phrase
 from gossipsa.cli._inspect.found_client import put_together
 from gossipsa.cli.web._client_total import ClientTotal
 from gossipsa.cli.web._moves import Moves

@@ -12,7 +12,7 @@ import pytest
 from gossipsa.daemon.doctor import frr
 from gossipsa.daemon.doctor.examine import examine
 from gossipsa.examination import Finding, NotChecked
-from tests.cli.host_setup.conftest import Gateway
+from tests.cli.gateway_host import Gateway
 
 BY_ROUTE = "--service-address 198.51.100.1 --address-method route"
 

@@ -11,7 +11,7 @@ from contextlib import suppress
 from pathlib import Path
 from typing import Any
 
-from gossipsa.daemon.config import admin_socket_of
+from gossipsa.cli._common.asking import admin_socket
 from tests.lab import topology
 from tests.lab.client_kind import ClientKind
 from tests.lab.forks import fork_module
@@ -58,7 +58,7 @@ def _lose_home_agent(results: Path, *, keeps_bindings: bool) -> dict[str, Any]:
         for name, path in registered.items():
             options = ["--output", str(path)]
             if keeps_bindings:
-                options += ["--admin-socket", str(admin_socket_of(lab.nodes[name].configuration))]
+                options += ["--admin-socket", str(admin_socket(lab.nodes[name].configuration))]
                 options += ["--repeat-ms", str(_INTERVAL_MS)]
             agents.append(fork_module(name, "tests.lab.mobility.home_agent", options))
         lab.connect_clients()

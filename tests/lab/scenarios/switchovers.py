@@ -4,8 +4,8 @@ import time
 from pathlib import Path
 from typing import Any
 
+from gossipsa.cli._common.asking import admin_socket
 from gossipsa.daemon._admin.admin_client import ask_daemon
-from gossipsa.daemon.config import admin_socket_of
 from tests.lab import topology
 from tests.lab.client_kind import ClientKind
 from tests.lab.laboratory import Laboratory
@@ -128,7 +128,7 @@ def _by_spi(charon: Charon) -> dict[str, Any]:
 
 
 def _drain(lab: Laboratory, name: str) -> None:
-    ask_daemon(admin_socket_of(lab.nodes[name].configuration), {"op": "drain"})
+    ask_daemon(admin_socket(lab.nodes[name].configuration), {"op": "drain"})
 
 
 def _requested(lab: Laboratory) -> int:

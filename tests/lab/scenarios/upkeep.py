@@ -6,8 +6,8 @@ from collections.abc import Callable
 from pathlib import Path
 from typing import Any
 
+from gossipsa.cli._common.asking import admin_socket
 from gossipsa.daemon._admin.admin_client import ask_daemon
-from gossipsa.daemon.config import admin_socket_of
 from tests.bench.takeover import timed_gateway
 from tests.lab import topology
 from tests.lab.crowd import Crowd
@@ -101,7 +101,7 @@ def _keep_up(results: Path, *, clients: int) -> dict[str, Any]:
 
 def _await_copies(lab: Laboratory, name: str, count: int) -> None:
     copies = sum(node.running() for node in lab.nodes.values()) - 1
-    admin = admin_socket_of(lab.nodes[name].configuration)
+    admin = admin_socket(lab.nodes[name].configuration)
     wait_until(
         lambda: ask_daemon(admin, {"op": "summary"})["copies"].get(str(copies), 0) >= count,
         timeout_s=_TIMEOUT_S,
@@ -111,7 +111,7 @@ def _await_copies(lab: Laboratory, name: str, count: int) -> None:
 
 
 def _kernel_only(lab: Laboratory, name: str) -> int:
-    return int(ask_daemon(admin_socket_of(lab.nodes[name].configuration), {"op": "summary"})["kernel_only"])
+    return int(ask_daemon(admin_socket(lab.nodes[name].configuration), {"op": "summary"})["kernel_only"])
 
 
 def _without_lanes(lab: Laboratory) -> int:

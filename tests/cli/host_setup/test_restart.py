@@ -6,7 +6,7 @@ import pytest
 
 from gossipsa.cli._enrolment import join
 from tests.backends.strongswan.real_charon import needs_charon
-from tests.cli.host_setup.conftest import PLUGINS, Gateway
+from tests.cli.gateway_host import PLUGINS, Gateway
 
 pytestmark = needs_charon
 

@@ -11,64 +11,11 @@ import pytest
 
 from gossipsa.backends import services
 from gossipsa.cli._enrolment import join
-from gossipsa.cli.commands import EXIT_CONFIGURATION, main
+from gossipsa.cli.commands import EXIT_CONFIGURATION
 from gossipsa.daemon.config import load_configuration
 from gossipsa.key_files import read_identity
 from gossipsa.seeds import SeedName
-from tests.daemon.doctor.local_charon import needs_charon, running_charon
-
-CONNECTIONS = """connections {
-    roadwarriors {
-        local_addrs = 198.51.100.7
-        local { auth = psk }
-        remote { auth = psk }
-        children { net { local_ts = 10.1.0.0/16 } }
-    }
-}
-pools { clients { addrs = 10.99.1.0/24 } }
-"""
-
-
-class Operator:
-    """Types commands on the authority's machine and on gateways."""
-
-    def __init__(self, directory: Path, capsys: pytest.CaptureFixture[str]) -> None:
-        self.directory = directory
-        self._capsys = capsys
-        self.authority = ("--key", str(directory / "authority.key"), "--trust", str(directory / "trust"))
-        self.printed = self.said = ""
-
-    def type(self, *arguments: str | Path) -> int:
-        status = main([str(argument) for argument in arguments])
-        output = self._capsys.readouterr()
-        self.printed, self.said = output.out.strip(), output.err
-        return status
-
-    def config(self, name: str) -> Path:
-        return self.directory / name / "gossipsa.toml"
-
-    def init(self, name: str, *arguments: str) -> str:
-        """Returns the request."""
-        vici = ("--vici", str(self.directory / "none"))
-        given = ("--config", self.config(name), "--name", name, *vici, *arguments)
-        assert self.type("init", *given) == 0, self.said
-        return self.printed
-
-    def admit(self, request: str, *arguments: str) -> str:
-        """Returns the token."""
-        assert self.type("authority", "admit", *self.authority, *arguments, request) == 0, self.said
-        return self.printed
-
-    def join(self, name: str, token: str) -> int:
-        return self.type("join", "--no-start", "--config", self.config(name), token)
-
-
-@pytest.fixture
-def operator(tmp_path: Path, capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch) -> Operator:
-    monkeypatch.setenv("STRONGSWAN_CONF", str(tmp_path / "strongswan.conf"))
-    made = Operator(tmp_path, capsys)
-    assert made.type("authority", "init", *made.authority, "--mesh", "m", "--no-passphrase") == 0
-    return made
+from tests.cli.operators import Operator
 
 
 def test_two_texts_make_a_member(operator: Operator) -> None:
@@ -136,12 +83,6 @@ def test_repeated_run_changes_nothing(operator: Operator) -> None:
     assert operator.init("a", "--listen", "192.0.2.1") == request
     assert "no change needed" in operator.said
     assert (config.read_bytes(), config.with_name("private.key").read_bytes()) == before
-
-
-def test_dry_run_writes_nothing(operator: Operator) -> None:
-    shown = operator.init("a", "--listen", "192.0.2.1", "--dry-run")
-    assert 'listen = "192.0.2.1:7946"' in shown
-    assert not operator.config("a").parent.exists()
 
 
 def test_stolen_token_is_of_no_use_elsewhere(operator: Operator) -> None:
@@ -213,33 +154,4 @@ def test_join_starts_the_services(
         "enable gossipsa.socket gossipsa.service",
         "start gossipsa.socket",
         "restart gossipsa.service",
-    ]
-
-
-@needs_charon
-def test_init_finds_charon_its_connections_and_pools(operator: Operator, tmp_path: Path) -> None:
-    directory = tmp_path / "charon"
-    directory.mkdir()
-    with running_charon(directory, CONNECTIONS, has_ha=False) as vici:
-        config = operator.config("a")
-        assert operator.type("init", "--config", config, "--name", "a", "--vici", vici) == 0, operator.said
-    assert "connections: roadwarriors" in operator.said
-    assert "pools: clients (10.99.1.1-10.99.1.254, swanctl.conf)" in operator.said
-    assert "without its ha plugin" in operator.said
-    charon = load_configuration(config).charon
-    assert charon is not None
-    assert (charon.vici_path, charon.segment_count) == (vici, 16)
-
-
-def test_gateway_behind_a_static_nat_is_found_at_its_public_address(operator: Operator) -> None:
-    request = operator.init("a", "--listen", "10.0.0.5", "--advertise", "198.51.100.10")
-    gateway = load_configuration(operator.config("a"))
-    assert (str(gateway.listen), str(gateway.gateway.mesh_endpoint)) == (
-        "10.0.0.5:7946",
-        "198.51.100.10:7946",
-    )
-    operator.admit(request)
-    operator.join("b", operator.admit(operator.init("b", "--listen", "192.0.2.2")))
-    assert [str(seed) for seed in load_configuration(operator.config("b")).gateway.seeds] == [
-        "198.51.100.10:7946"
     ]

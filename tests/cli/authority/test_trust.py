@@ -2,20 +2,18 @@
 
 from __future__ import annotations
 
+from pathlib import Path
+
 import msgspec
 import pytest
 
-from gossipsa.cli._authority.trust_handover import (
-    ExpulsionError,
-    KnownMember,
-    KnownMesh,
-    OwnIdentity,
-    hand_over,
-)
+from gossipsa.cli._authority.trust import ExpulsionError, KnownMember, KnownMesh, OwnIdentity, hand_over
+from gossipsa.cli.commands import EXIT_CONFIGURATION, main
 from gossipsa.wire.authority import add_successor, retire, revoke
 from gossipsa.wire.identity import MeshIdentity
 from gossipsa.wire.trust import TrustList
 from tests.authorities import AUTHORITY, NOW_S, SUCCESSOR, TRUST, identity_of
+from tests.cli.small_gateway import daemon_answering, enrol
 
 BOTH = add_successor(TRUST, AUTHORITY, SUCCESSOR.public)
 RETIRING = retire(BOTH, SUCCESSOR, AUTHORITY.public)
@@ -95,3 +93,13 @@ def test_daemon_of_an_earlier_release_gets_the_list_as_before() -> None:
     )
     said, handed = _hand(RETIRING, silent)
     assert (len(said), handed) == (1, 1)
+
+
+def test_trust_list_is_handed_to_the_daemon(config: Path, capsys: pytest.CaptureFixture[str]) -> None:
+    enrol(config)
+    trust = str(config.parent / "trust")
+    with daemon_answering(config.parent / "a.sock") as asked:
+        assert main(["trust", trust, "--config", str(config)]) == 0
+        assert main(["trust", str(config), "--config", str(config)]) == EXIT_CONFIGURATION
+    assert asked == ["trust list version 1"]
+    assert "is a gossipsa configuration file, not a trust list" in capsys.readouterr().err

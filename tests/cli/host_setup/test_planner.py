@@ -12,7 +12,7 @@ import pytest
 from gossipsa.cli.commands import EXIT_CONFIGURATION
 from gossipsa.cli.host_setup._new_configuration import CHARON_SETTINGS
 from tests.backends.strongswan.real_charon import needs_charon
-from tests.cli.host_setup.conftest import PLUGINS, Gateway
+from tests.cli.gateway_host import PLUGINS, Gateway
 
 pytestmark = needs_charon
 

@@ -12,9 +12,6 @@ from gossipsa.cli.commands import EXIT_CONFIGURATION
 from gossipsa.daemon.config import load_configuration
 from gossipsa.key_files import read_identities, read_identity
 from gossipsa.wire.identity import EnrolledIdentity
-from tests.cli.test_enrolment import operator  # noqa: F401
-
-# ruff: noqa: F811
 
 
 def create_key(operator, file="key", *limits):

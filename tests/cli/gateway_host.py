@@ -5,25 +5,14 @@ from __future__ import annotations
 import shlex
 import subprocess
 import time
-from collections.abc import Iterator
 from pathlib import Path
-
-import pytest
 
 from gossipsa.backends.strongswan.configuration_file import read_settings
 from gossipsa.daemon.config import Configuration, load_configuration
-from gossipsa.daemon.doctor import keepalived
-from tests.backends.strongswan.real_charon import CHARON, network_namespace
-from tests.cli.test_enrolment import Operator
+from tests.backends.strongswan.real_charon import CHARON
+from tests.cli.operators import Operator
 
 PLUGINS = "random nonce aes sha1 sha2 hmac kdf curve25519 kernel-netlink socket-default attr ha vici"
-_LINKS = """link add wan type veth peer name lan
-address add 192.0.2.10/24 dev wan
-address add 10.0.0.10/24 dev lan
-link set wan up
-link set lan up
-route add default via 192.0.2.1
-"""
 
 
 class Gateway:
@@ -86,20 +75,3 @@ class Gateway:
             self._charon.terminate()
             self._charon.wait()
             self._charon = None
-
-
-@pytest.fixture
-def gateway(
-    tmp_path: Path, capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch
-) -> Iterator[Gateway]:
-    monkeypatch.setenv("STRONGSWAN_CONF", str(tmp_path / "strongswan.conf"))
-    monkeypatch.setenv("SWANCTL_DIR", str(tmp_path / "swanctl"))
-    monkeypatch.setattr(keepalived, "CONFIGURATION_FILES", (tmp_path / "keepalived.conf",))
-    monkeypatch.setattr(keepalived, "_SYSTEMD", tmp_path / "no-systemd")
-    with network_namespace():
-        subprocess.run(["ip", "-batch", "-"], input=_LINKS, text=True, check=True)
-        made = Gateway(tmp_path, Operator(tmp_path, capsys))
-        try:
-            yield made
-        finally:
-            made.stop_charon()

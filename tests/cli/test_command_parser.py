@@ -7,24 +7,15 @@ import runpy
 import shlex
 import shutil
 import subprocess
-from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
 
-from gossipsa.cli.commands import COMMANDS, build_parser, main
-from gossipsa.cli.help_texts import HELP, SYNONYMS
+from gossipsa.cli.command_parser import all_parsers, examples_of, subcommands
+from gossipsa.cli.commands import COMMANDS, SYNONYMS, build_parser, main
 
 REPOSITORY = Path(__file__).parents[2]
 EXIT_USAGE = 2
-
-
-def parsers(parser: argparse.ArgumentParser) -> Iterator[argparse.ArgumentParser]:
-    yield parser
-    for action in parser._actions:
-        if isinstance(action, argparse._SubParsersAction):
-            for command in action.choices.values():
-                yield from parsers(command)
 
 
 def exit_status(*arguments: str) -> object:
@@ -34,9 +25,7 @@ def exit_status(*arguments: str) -> object:
 
 
 def test_every_command_has_examples_and_describes_every_argument() -> None:
-    everything = list(parsers(build_parser()))
-    assert {parser.prog.partition(" ")[2] for parser in everything} == set(HELP)
-    for parser in everything:
+    for parser in all_parsers(build_parser()):
         assert "examples:\n  # " in parser.format_help().lower(), parser.prog
         for action in parser._actions:
             assert action.help or isinstance(action, argparse._SubParsersAction), (parser.prog, action.dest)
@@ -44,8 +33,8 @@ def test_every_command_has_examples_and_describes_every_argument() -> None:
 
 def test_every_example_is_a_valid_command_line() -> None:
     parser = build_parser()
-    for texts in HELP.values():
-        for _, line in texts.examples:
+    for command in all_parsers(parser):
+        for _, line in examples_of(command):
             arguments = line.partition("gossipsa ")[2].partition(" > ")[0].removesuffix(")")
             assert parser.parse_args(shlex.split(arguments)).command, line
 
@@ -96,8 +85,16 @@ def test_american_spelling_is_accepted(typed: str, capsys: pytest.CaptureFixture
     assert capsys.readouterr().out.startswith(f"usage: gossipsa {typed.replace('ll', 'l')} ")
 
 
+def test_every_subcommand_is_suggested_without_its_command(capsys: pytest.CaptureFixture[str]) -> None:
+    commands = subcommands(build_parser())
+    for name, parser in commands.items():
+        for word in subcommands(parser).keys() - commands.keys():
+            assert exit_status(word) == EXIT_USAGE
+            assert f"Did you mean `gossipsa {name} {word}`?" in capsys.readouterr().err
+
+
 def test_synonyms_lead_to_real_commands() -> None:
-    assert set(SYNONYMS.values()) <= {"--version", *HELP}
+    assert set(SYNONYMS.values()) <= {"--version", *(command.name for command in COMMANDS)}
 
 
 @pytest.mark.skipif(shutil.which("groff") is None, reason="needs groff")
@@ -109,6 +106,6 @@ def test_manual_pages_format_without_warnings_and_have_every_option() -> None:
         done = subprocess.run(groff, input=source, capture_output=True, text=True, check=True)
         assert done.stderr == "", name
         shown[name] = done.stdout
-    for parser in parsers(build_parser()):
+    for parser in all_parsers(build_parser()):
         for word in {parser.prog, *parser._option_string_actions} - {"-h", "--help"}:
             assert word in shown["gossipsa.8"]

@@ -6,7 +6,7 @@ import msgspec
 
 from gossipsa.cli._inspect.status_view import render_status
 from gossipsa.core.model.ineligible_reasons import IneligibleReason
-from tests.cli.test_cli import STATUS
+from tests.cli.small_gateway import STATUS
 
 NASTY = "sales [bold red]\x1b[2J\u202e"
 

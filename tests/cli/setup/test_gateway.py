@@ -28,8 +28,8 @@ from gossipsa.examination import Examination, GatewayDigest
 from gossipsa.status import MemberStatus
 from gossipsa.wire.levels import OLDEST_LEVEL
 from tests.backends.strongswan.real_charon import needs_charon
-from tests.cli.host_setup.conftest import PLUGINS
-from tests.cli.host_setup.test_join import SITE
+from tests.cli.gateway_host import PLUGINS
+from tests.cli.host_setup.test_restart import SITE
 
 pytestmark = needs_charon
 

@@ -10,9 +10,7 @@ import pytest
 
 from gossipsa.backends.strongswan.configuration_file import read_settings_file
 from gossipsa.cli._authority.known_places import known_places
-from gossipsa.cli._common.asking import ADMIN_SOCKET, admin_socket
-from gossipsa.cli.commands import build_parser, main
-from gossipsa.cli.demo.mesh_files import LoopbackAddresses, write_new_mesh
+from gossipsa.cli._common.asking import admin_socket
 from gossipsa.client.report import read_report
 from gossipsa.client.settings import load_client_settings
 from gossipsa.config_table import read_toml
@@ -66,22 +64,6 @@ def test_error_says_what_to_write(file, text, advice):
         load_configuration(file)
 
 
-@pytest.mark.parametrize(("typed", "port"), [("8080", 8080), ("localhost:8080", 8080), ("127.0.0.1", 7948)])
-def test_page_takes_a_port_or_an_address_alone(typed, port):
-    options = build_parser(loaded=frozenset({"page"})).parse_args(["page", "--listen", typed])
-    assert str(options.listen) == f"127.0.0.1:{port}"
-
-
-def test_check_warns_of_what_the_host_lacks(tmp_path, capsys):
-    (gateway,) = write_new_mesh(tmp_path, count=1, addresses=LoopbackAddresses(bytes))
-    with gateway.configuration.open("a") as opened:
-        opened.write('[track]\ninterfaces = ["lo", "absent0"]\ncommand = ["/absent"]\n')
-    assert main(["check", "--config", str(gateway.configuration)]) == 0
-    interface, command = capsys.readouterr().err.splitlines()
-    assert 'track.interfaces: this host has no interface "absent0"' in interface
-    assert 'track.command: "/absent" is missing' in command
-
-
 @pytest.mark.parametrize(
     "read", [load_configuration, load_client_settings, admin_socket, lambda file: read_report(file, now_s=0)]
 )
@@ -115,10 +97,3 @@ def test_dots_elsewhere_are_not_counted(file):
     dots = "a." * 40
     file.write_text(f'# {dots}\na = "\\"{dots}"\nb = """\n{dots}"""\nc = {[0.5] * 40}\nd = {dots!r}')
     assert read_toml(file) == {"a": f'"{dots}', "b": dots, "c": [0.5] * 40, "d": dots}
-
-
-def test_unparsable_configuration_is_reported_once(file, capsys):
-    file.write_text("[gateway\n")
-    assert admin_socket(file) == admin_socket(file) == ADMIN_SOCKET
-    (warning,) = capsys.readouterr().err.splitlines()
-    assert "invalid TOML" in warning

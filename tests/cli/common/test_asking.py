@@ -1,0 +1,51 @@
+"""How commands find the daemon's admin socket."""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+import pytest
+
+from gossipsa.cli._common.asking import ADMIN_SOCKET, admin_socket
+from gossipsa.cli.commands import EXIT_FAILED, main
+from gossipsa.daemon import config as daemon_config
+
+
+@pytest.mark.parametrize("command", ["status", "metrics", "leave"])
+def test_without_daemon_the_command_fails(
+    config: Path, capsys: pytest.CaptureFixture[str], command: str
+) -> None:
+    assert main([command, "--config", str(config)]) == EXIT_FAILED
+    assert "the daemon is not running" in capsys.readouterr().err
+
+
+@pytest.mark.parametrize(
+    ("text", "socket"),
+    [
+        ('[admin]\nsocket = "a.sock"  # ours\n[log', "a.sock"),
+        ("[ admin ]\nsocket = 'a.sock'\n", "a.sock"),
+        ('admin = { socket = "a.sock" }\n', "a.sock"),
+        ('admin.socket = "a.sock"\n', "a.sock"),
+        ('#[admin]\n#socket = "b.sock"\n', str(ADMIN_SOCKET)),
+        ('[log]\nsocket = "b.sock"\n', str(ADMIN_SOCKET)),
+        ('[admin\nsocket = "b.sock"\n', str(ADMIN_SOCKET)),
+    ],
+)
+def test_running_daemon_is_found_whatever_became_of_its_configuration(
+    tmp_path: Path, text: str, socket: str
+) -> None:
+    file = tmp_path / "gossipsa.toml"
+    file.write_text(text)
+    assert admin_socket(file) == tmp_path / socket
+
+
+def test_default_socket_is_the_daemons() -> None:
+    assert ADMIN_SOCKET == daemon_config.ADMIN_SOCKET
+
+
+def test_unparsable_configuration_is_reported_once(tmp_path, capsys):
+    file = tmp_path / "gossipsa.toml"
+    file.write_text("[gateway\n")
+    assert admin_socket(file) == admin_socket(file) == ADMIN_SOCKET
+    (warning,) = capsys.readouterr().err.splitlines()
+    assert "invalid TOML" in warning

@@ -1,0 +1,26 @@
+"""`gossipsa clients`."""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+import msgspec
+import pytest
+
+from gossipsa.cli.commands import main
+from tests.cli.small_gateway import STATUS, daemon_answering
+
+
+def test_client_whose_nat_may_keep_its_taker_out_is_named(
+    config: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
+    client = msgspec.structs.replace(STATUS.clients[0], identity="alice", movable=True, nat="closed")
+    status = msgspec.structs.replace(STATUS, clients=(client, *STATUS.clients[1:]))
+    with daemon_answering(config.parent / "a.sock", status=lambda: status):
+        said = []
+        for command in (["clients", "alice"], ["clients", "--cannot-be-moved"], ["status"]):
+            assert main([*command, "--config", str(config)]) == 0
+            said.append(capsys.readouterr().out)
+    assert "only if its NAT allows it" in said[0]
+    assert "alice" in said[1]
+    assert "1 client is unprotected: 1 behind a NAT" in said[2]

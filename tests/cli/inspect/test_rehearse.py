@@ -1,0 +1,27 @@
+"""The output of `gossipsa rehearse`. tests/daemon/admin runs the command against a mesh."""
+
+from __future__ import annotations
+
+import json
+
+import msgspec
+
+from gossipsa.cli._inspect import rehearse
+from gossipsa.cli.commands import main
+from gossipsa.status import Rehearsal
+from tests.cli.small_gateway import STATUS
+
+
+def test_only_a_standby_that_says_so_is_shown_as_armed(monkeypatch, capsys):
+    answers = {
+        "rehearse": Rehearsal(gateway="a", by="a", clients=60, carried={"b": 50, "c": 10}, left={}),
+        "members": {
+            "answers": {"b": msgspec.structs.replace(STATUS, armed={"a": 40, "c": 7})},
+            "silent": ["c"],
+        },
+    }
+    monkeypatch.setattr(rehearse, "ask", lambda _, op: msgspec.to_builtins(answers[op]))
+    assert main(["rehearse"]) == 0
+    assert "CLIENTS ARMED b 50 40 c 10 -" in " ".join(capsys.readouterr().out.split())
+    assert main(["rehearse", "--json"]) == 0
+    assert json.loads(capsys.readouterr().out)["armed"] == {"b": 40}

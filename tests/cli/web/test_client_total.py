@@ -1,0 +1,25 @@
+"""The page's total of clients."""
+
+from __future__ import annotations
+
+from gossipsa.cli.web._client_total import ClientTotal
+from gossipsa.cli.web.outlook import look_out
+from gossipsa.status import Unserved
+from tests.cli.web.told_mesh import ToldMesh
+
+
+def statuses(**arguments):
+    mesh = ToldMesh(**arguments)
+    return [mesh.status(name) for name in mesh.alive]
+
+
+def test_total_stays_during_a_failover_and_then_follows_the_reports():
+    total, survivors = ClientTotal(), statuses(clients=32, dead=("edinburgh",))
+    assert total.update(statuses(), (), now_s=0) == 200
+    assert total.update(statuses()[:4], (), now_s=1) == 200, "silent, but not yet declared dead"
+    assert total.update(survivors, (), now_s=2) == 200, "no takeover has begun"
+    held = Unserved(counts={"edinburgh": {"silent": 7}}, clients=())
+    assert total.update(survivors, [held], now_s=10) == 167
+    assert total.update(survivors, (), now_s=11) == 160
+    shown = look_out(survivors, silent=(), unserved=(), films=(), now=0, total=200)
+    assert shown.title == "Degraded: 4 of 5 gateways up, 160 of 200 clients protected"
