@@ -30,7 +30,7 @@ class Check(StrEnum):
     POOLS = "pools"
     ALGORITHMS = "algorithms"
     FIREWALL = "firewall"
-    """Only the `doctor` command checks it, on its own host. Never part of an examination."""
+    """Only the `doctor` command checks it, on its own host. No examination has a finding about it."""
     MESH = "mesh"
     CLIENTS = "clients"
 
@@ -122,6 +122,8 @@ class GatewayDigest(msgspec.Struct, frozen=True, kw_only=True):
     authority end-upgrade`."""
     local_selectors: tuple[str, ...] = ()
     """The address ranges that clients may send to, from the local traffic selectors of all connections."""
+    marked_children: dict[str, bool] = {}
+    """For each `connection/child` with a fixed mark and no updown script: whether a VTI has that key."""
 
 
 class Examination(msgspec.Struct, frozen=True, kw_only=True):

@@ -31,6 +31,7 @@ def compare(gateways: Digests, *, own: str, is_complete: bool = True) -> Iterato
         *_compare_ports(with_charon),
         *_compare_forwarding(with_charon),
         *_compare_connections(with_charon, is_complete=is_complete and len(with_charon) == len(gateways)),
+        *_compare_vtis(gateways),
         *_compare_algorithms(with_charon),
         *_compare_pools(with_charon),
         *_compare_service_addresses(gateways, is_complete=is_complete),
@@ -156,6 +157,20 @@ def _compare_connections(gateways: Digests, *, is_complete: bool) -> Iterator[Fi
                 + (", and the connection requires reauthentication" if reauthenticates else ""),
                 "use one identity (`local.id`, `leftid`), with a certificate for it, on all gateways"
                 + (", or turn reauthentication off (`reauth_time = 0`, `reauth=no`)" * reauthenticates),
+            )
+
+
+def _compare_vtis(gateways: Digests) -> Iterator[Finding]:
+    """A gateway cannot tell by itself that it lacks a VTI, because a firewall may set the mark instead."""
+    with_vti = {child for each in gateways.values() for child, has in each.marked_children.items() if has}
+    for name, digest in gateways.items():
+        if lacking := sorted(child for child in with_vti if digest.marked_children.get(child) is False):
+            yield problem(
+                Check.CONNECTIONS,
+                f"{named(lacking)}: no VTI has the child's mark as its key, unlike on another gateway, so "
+                "the tunnel would have no traffic after a failover",
+                "create the same VTIs on all gateways (`ip tunnel show` lists them)",
+                gateway=name,
             )
 
 

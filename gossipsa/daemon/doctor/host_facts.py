@@ -14,13 +14,15 @@ from pathlib import Path
 
 import trio
 
+from gossipsa.backends.kernel.xfrm.netlink import NETLINK_ROUTE
 from gossipsa.backends.kernel.xfrm.offload_modules import has_segmentation
 from gossipsa.backends.kernel.xfrm.preload import preload_ciphers
+from gossipsa.backends.kernel.xfrm.request_socket import RequestSocket
+from gossipsa.backends.kernel.xfrm.tunnel_interfaces import TunnelInterface, dump_tunnel_interfaces
 from gossipsa.daemon.doctor.interfaces import (
     InterfaceAddress,
     mtu_of,
     read_interface_addresses,
-    read_interface_ids,
     source_address_for,
 )
 from gossipsa.errors import KernelError
@@ -29,6 +31,7 @@ from gossipsa.identifiers import Endpoint, IpAddress
 
 _PROC = Path("/proc")
 _SELINUX = Path("/sys/fs/selinux/enforce")
+_ANSWER_WAIT_S = 5.0
 _TIMEX_BYTES = 512
 _TIME_ERROR = 5
 """The result of adjtimex(2) if the clock is not synchronised."""
@@ -59,6 +62,8 @@ class HostFacts:
     """Those of the addresses given to `read_host` that the host has."""
     not_checked: tuple[NotChecked, ...] = ()
     """The checks whose facts could not be read."""
+    vti_keys: frozenset[int] = frozenset()
+    """The outbound key of each VTI."""
 
     def knows(self, check: Check) -> bool:
         """True if the facts for a check could be read."""
@@ -88,10 +93,10 @@ def read_host(*, tries_esp: bool = False, expected: Iterable[IpAddress] = ()) ->
     """
     gaps: list[NotChecked] = []
     addresses: tuple[InterfaceAddress, ...] = ()
-    interface_ids: frozenset[int] = frozenset()
+    tunnels: list[TunnelInterface] = []
     try:
         addresses = read_interface_addresses()
-        interface_ids = read_interface_ids()
+        tunnels = trio.run(_read_tunnel_interfaces)
     except KernelError as error:
         reason = f"cannot list the host's interfaces: {error}"
         gaps.append(not_checked(Check.ADDRESSES, Check.MTU, Check.CONNECTIONS, reason=reason, required=True))
@@ -114,12 +119,18 @@ def read_host(*, tries_esp: bool = False, expected: Iterable[IpAddress] = ()) ->
             for version, name in ((4, "ipv4/ip_forward"), (6, "ipv6/conf/all/forwarding"))
             if _text(_PROC / "sys/net" / name).strip() != "0"
         ),
-        interface_ids=interface_ids,
+        interface_ids=frozenset(each.interface_id for each in tunnels) - {0},
+        vti_keys=frozenset(each.key for each in tunnels) - {0},
         esp_refusal=_try_esp(gaps) if tries_esp else "",
         has_selinux=_text(_SELINUX).strip() == "1",
         confirmed=frozenset(each for each in expected if source_address_for(each) == each),
         not_checked=tuple(gaps),
     )
+
+
+async def _read_tunnel_interfaces() -> list[TunnelInterface]:
+    with RequestSocket(NETLINK_ROUTE, timeout_s=_ANSWER_WAIT_S) as route:
+        return await dump_tunnel_interfaces(route)
 
 
 def _listening(table: str, kind: type[IPv4Address | IPv6Address]) -> list[Endpoint]:
