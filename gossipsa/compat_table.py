@@ -266,7 +266,7 @@ MOVED_FROM_0_3 = {
     "backends.arrivals": "daemon._features.arrivals",
     "backends.arrivals.charon_queries": "daemon._features.arrivals.charon_queries",
     "backends.arrivals.links": "daemon._features.arrivals.links",
-    "backends.arrivals.neighbour_packets": "daemon._features.arrivals.neighbour_packets",
+    "backends.arrivals.neighbour_packets": "backends._packets.neighbours",
     "backends.arrivals.neighbour_socket": "daemon._features.arrivals.neighbour_socket",
     "backends.arrivals.proxied_networks": "daemon._features.arrivals.proxied_networks",
     "backends.arrivals.updown_calls": "daemon._features.arrivals.updown_calls",

@@ -18,10 +18,9 @@ from typing import NoReturn
 import trio
 
 from gossipsa.backends.kernel.xfrm.netlink import (
-    HEADER,
     NETLINK_XFRM,
-    NLM_F_REQUEST,
     NetlinkRefusal,
+    encode_request,
     split_attributes,
 )
 from gossipsa.backends.kernel.xfrm.request_socket import RequestSocket
@@ -146,9 +145,7 @@ async def serve_keys(channel: socket.socket) -> None:
 
 async def _read_key(kernel: RequestSocket, sa_id: bytes) -> Secret | None:
     """Look up an SA in the kernel and return its derived key, if any. Raises KernelError."""
-    size = HEADER.size + len(sa_id)
-    request = bytearray(HEADER.pack(size, XfrmMessageType.GETSA, NLM_F_REQUEST, 0, 0) + sa_id)
-    (found,) = await kernel.ask([request], _derived)
+    (found,) = await kernel.ask([encode_request(XfrmMessageType.GETSA, sa_id)], _derived)
     if not isinstance(found, NetlinkRefusal):
         return found
     if found.errno != errno.ESRCH:
@@ -160,8 +157,7 @@ async def _read_key(kernel: RequestSocket, sa_id: bytes) -> Secret | None:
         return _derived(buffer, start, end) if known_id == sa_id else None
 
     # A lookup by SPI misses an SA with a mark, so search a dump of all SAs.
-    request = bytearray(HEADER.pack(HEADER.size, XfrmMessageType.GETSA, NLM_F_REQUEST, 0, 0))
-    all_found = await kernel.dump(request, decode, what=_WHAT)
+    all_found = await kernel.dump(encode_request(XfrmMessageType.GETSA, b""), decode, what=_WHAT)
     return all_found[0] if all_found else None
 
 

@@ -8,23 +8,18 @@ from __future__ import annotations
 
 import socket
 from collections.abc import Awaitable, Callable, Collection, Iterator
-from contextlib import suppress
 from ipaddress import IPv4Address
 from pathlib import Path
 
 import msgspec
-import trio
 
+from gossipsa.backends._netlink.changes import ADDRESSES, next_change, subscribe
 from gossipsa.backends.kernel.host_addresses import HostAddress, read_host_addresses
-from gossipsa.backends.kernel.xfrm.netlink import NETLINK_ROUTE
 from gossipsa.backends.kernel.xfrm.request_socket import NetlinkSocket
 from gossipsa.client.connection import Connection
 from gossipsa.errors import KernelError
 from gossipsa.identifiers import Endpoint, IpAddress
 
-_GROUPS = (5, 9)
-"""RTNLGRP_IPV4_IFADDR and RTNLGRP_IPV6_IFADDR."""
-_RECEIVE_BUFFER_BYTES = 1 << 18
 _GATHER_S = 0.2
 """Delay after an address change, so that the accompanying route changes are complete."""
 _ROUTES = {4: Path("/proc/net/route"), 6: Path("/proc/net/ipv6_route")}
@@ -34,16 +29,13 @@ _REJECT = 0x0200
 
 def open_changes() -> NetlinkSocket:
     """Open a netlink socket that receives address changes. Raises KernelError without CAP_NET_ADMIN."""
-    return NetlinkSocket(NETLINK_ROUTE, receive_buffer_bytes=_RECEIVE_BUFFER_BYTES, groups=_GROUPS)
+    return subscribe(ADDRESSES)
 
 
 async def follow_changes(changes: NetlinkSocket, tell: Callable[[], Awaitable[None]]) -> None:
     """Call `tell` after each address change, until cancelled."""
     while True:
-        # An error means that notifications were lost, which also indicates a change.
-        with suppress(OSError, KernelError):
-            await changes.receive()
-        await trio.sleep(_GATHER_S)
+        await next_change(changes, gather_s=_GATHER_S)
         await tell()
 
 

@@ -1,12 +1,10 @@
-"""What the checks of `[track]` read: ICMP packets, and the kernel's description of a link."""
+"""What the checks of `[track]` read: ICMP packets."""
 
 from __future__ import annotations
 
 from collections.abc import Iterator
 from functools import partial
 
-from gossipsa.backends.kernel.xfrm.netlink import NetlinkFormatError
-from gossipsa.backends.kernel.xfrm.routing_messages import decode_link_flags
 from gossipsa.daemon._features.tracking.hosts import decode_echo_reply
 from tests.fuzz.target import Target, name_of
 
@@ -24,11 +22,3 @@ def targets() -> Iterator[Target]:
             input_bytes_max=_BYTES_MAX,
             covers=(name_of(decode_echo_reply),),
         )
-    yield Target(
-        name="track-link-flags",
-        run=lambda data: decode_link_flags(memoryview(data), 0, len(data)),
-        refuses=(NetlinkFormatError,),
-        seeds=(bytes(16),),
-        input_bytes_max=_BYTES_MAX,
-        covers=(name_of(decode_link_flags),),
-    )

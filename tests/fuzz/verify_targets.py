@@ -1,4 +1,4 @@
-"""What failover drills read: captured packets, and the kernel's neighbours."""
+"""What failover drills read: captured packets."""
 
 from __future__ import annotations
 
@@ -6,8 +6,7 @@ from collections.abc import Iterator
 from functools import partial
 from ipaddress import ip_address
 
-from gossipsa.backends.kernel.xfrm.netlink import NetlinkFormatError
-from gossipsa.daemon._features.verify.forwarding import decode_neighbour_state
+from gossipsa.backends._packets.ip import decode_ip
 from gossipsa.daemon._features.verify.packets import TOKENS, build_request, decode_packet
 from gossipsa.identifiers import Endpoint
 from tests.fuzz.target import Target, name_of
@@ -26,13 +25,5 @@ def targets() -> Iterator[Target]:
             build_request(each, Endpoint(each, port), _TOKEN) for each in _ADDRESSES for port in (0, 80)
         ),
         input_bytes_max=_BYTES_MAX,
-        covers=(name_of(decode_packet),),
-    )
-    yield Target(
-        name="drill-neighbour",
-        run=lambda data: decode_neighbour_state(memoryview(data), 0, len(data)),
-        refuses=(NetlinkFormatError,),
-        seeds=(bytes(12),),
-        input_bytes_max=_BYTES_MAX,
-        covers=(name_of(decode_neighbour_state),),
+        covers=(name_of(decode_packet), name_of(decode_ip)),
     )

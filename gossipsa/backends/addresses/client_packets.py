@@ -14,7 +14,9 @@ from typing import Any
 
 import trio
 
-from gossipsa.backends.kernel.xfrm.ike_sockets import Instruction, open_raw_socket
+from gossipsa.backends._packets import bpf
+from gossipsa.backends._packets.bpf import Instruction
+from gossipsa.backends.kernel.xfrm.ike_sockets import open_raw_socket
 from gossipsa.backends.kernel.xfrm.uapi import family_of, unpack_address
 from gossipsa.core.addresses.listening import ClientHeard, ListenForClients
 from gossipsa.core.model.inputs import Input
@@ -32,11 +34,6 @@ _PAUSE_S = 0.02
 _READ_BYTES = 128
 _IPV6_PKTINFO = 50
 _PORTS = struct.Struct("!HH")
-
-_LOAD_WORD = 0x20  # BPF_LD | BPF_W | BPF_ABS
-_JUMP_EQUAL = 0x15  # BPF_JMP | BPF_JEQ | BPF_K
-_RETURN = 0x06  # BPF_RET | BPF_K
-_NETWORK_HEADER = 0x100000000 - 0x100000  # SKF_NET_OFF
 _SOURCE_AT = {socket.AF_INET: 12, socket.AF_INET6: 8 + 12}
 """Offset in the IP header of the source address, or for IPv6 of its last four bytes."""
 
@@ -115,11 +112,13 @@ class ClientPackets:
 
 def source_filter(family: int, sources: Iterable[IpAddress]) -> list[Instruction]:
     """Build a BPF filter that accepts packets from these addresses, comparing their last four bytes."""
-    program = [Instruction(_LOAD_WORD, 0, 0, _NETWORK_HEADER + _SOURCE_AT[socket.AddressFamily(family)])]
+    program = [
+        Instruction(bpf.LOAD_WORD, 0, 0, bpf.NETWORK_HEADER_AT + _SOURCE_AT[socket.AddressFamily(family)])
+    ]
     words = dict.fromkeys(int.from_bytes(source.packed[-4:], "big") for source in sources)
     for word in list(words)[:_SOURCES_MAX]:
-        program += [Instruction(_JUMP_EQUAL, 0, 1, word), Instruction(_RETURN, 0, 0, _READ_BYTES)]
-    return [*program, Instruction(_RETURN, 0, 0, 0)]
+        program += [Instruction(bpf.JUMP_IF_EQUAL, 0, 1, word), Instruction(bpf.RETURN, 0, 0, _READ_BYTES)]
+    return [*program, bpf.DROP]
 
 
 def decode_client_packet(

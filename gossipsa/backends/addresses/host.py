@@ -12,43 +12,30 @@ from __future__ import annotations
 
 import errno
 import socket
-import struct
-import sys
 from collections.abc import AsyncIterator, Iterable
 from contextlib import asynccontextmanager
-from functools import partial
-from typing import Any, NamedTuple
+from ipaddress import ip_network
+from typing import NamedTuple
 
-from pyroute2.netlink.rtnl.ifaddrmsg import ifaddrmsg
-from pyroute2.netlink.rtnl.ifinfmsg import ifinfmsg
-from pyroute2.netlink.rtnl.rtmsg import rtmsg
-
-from gossipsa.backends.kernel.xfrm.netlink import (
-    HEADER,
-    NETLINK_ROUTE,
-    NLM_F_CREATE,
-    NLM_F_REPLACE,
-    NLM_F_REQUEST,
-    NetlinkRefusal,
-    split_attributes,
+from gossipsa.backends._netlink import rtnl
+from gossipsa.backends._netlink.addresses import list_addresses
+from gossipsa.backends._netlink.links import IFF_UP
+from gossipsa.backends._netlink.routes import (
+    TableRoute,
+    decode_next_hop,
+    encode_lookup,
+    encode_route,
+    list_routes,
 )
+from gossipsa.backends.kernel.xfrm.netlink import NETLINK_ROUTE, NLM_F_CREATE, NLM_F_REPLACE, NetlinkRefusal
 from gossipsa.backends.kernel.xfrm.request_socket import RequestSocket
-from gossipsa.backends.kernel.xfrm.routes import decode_next_hop, decode_own_route, encode_lookup
-from gossipsa.backends.kernel.xfrm.uapi import family_of, unpack_address
+from gossipsa.backends.kernel.xfrm.uapi import family_of
 from gossipsa.errors import GossipsaError, KernelError
 from gossipsa.identifiers import Epoch, IpAddress
 
-_RTM_NEWLINK = 16
-_RTM_NEWADDR, _RTM_DELADDR, _RTM_GETADDR = 20, 21, 22
-_RTM_NEWROUTE, _RTM_DELROUTE, _RTM_GETROUTE = 24, 25, 26
-_IFA_ADDRESS, _IFA_LOCAL, _IFA_RT_PRIORITY = 1, 2, 9
-_IFADDRMSG = struct.Struct("=BBBBI")
 _IFA_F_NODAD = 0x02
 _IFA_F_NOPREFIXROUTE = 0x200
-_FOREVER_S = 0xFFFFFFFF
-_IFF_UP = 1
-_RTN_UNICAST = 1
-_SCOPE_LINK, _SCOPE_NOWHERE = 253, 255
+_DEPRECATED_FOREVER = {"ifa_preferred": 0, "ifa_valid": 0xFFFFFFFF}
 METRIC_FIRST = 10_000_000
 """The metric at epoch 0. It fits OSPF's 24 bits."""
 _METRIC_LAST = 1_000_000
@@ -85,10 +72,12 @@ class HostAddresses:
 
     async def listed(self) -> list[PlacedAddress]:
         """Return all addresses of the host. Raises KernelError."""
-        request = HEADER.pack(HEADER.size + _IFADDRMSG.size, _RTM_GETADDR, NLM_F_REQUEST, 0, 0)
-        return await self._requests.dump(
-            bytearray(request + bytes(_IFADDRMSG.size)), _decode, what="cannot list addresses"
-        )
+        return [
+            PlacedAddress(
+                each.address, each.interface, each.prefix_bits < each.address.max_prefixlen, each.metric
+            )
+            for each in await list_addresses(self._requests)
+        ]
 
     async def among(self, candidates: Iterable[IpAddress]) -> tuple[PlacedAddress, ...]:
         """Return the candidates that the host has. Raises KernelError."""
@@ -107,9 +96,16 @@ class HostAddresses:
 
     async def add(self, address: IpAddress, interface: int, epoch: Epoch) -> None:
         """Add an address to an interface, without a prefix route. Raises KernelError."""
-        refusal = await self._execute(_RTM_NEWADDR, address, interface, metric=metric_of(epoch))
-        if refusal is not None and refusal.errno != errno.EEXIST:
-            raise refusal.to_error(f"cannot add {address}")
+        is_ipv6 = address.version == 6
+        request = rtnl.request(
+            "RTM_NEWADDR",
+            NLM_F_CREATE | NLM_F_REPLACE,
+            **_host_address(address, interface),
+            IFA_FLAGS=_IFA_F_NOPREFIXROUTE | (_IFA_F_NODAD if is_ipv6 else 0),
+            IFA_CACHEINFO=_DEPRECATED_FOREVER if is_ipv6 else None,
+            IFA_RT_PRIORITY=metric_of(epoch),
+        )
+        await self._execute(request, f"cannot add {address}", done=errno.EEXIST)
 
     @asynccontextmanager
     async def adding(self, address: IpAddress, interface: int, epoch: Epoch) -> AsyncIterator[None]:
@@ -131,86 +127,44 @@ class HostAddresses:
         """Remove an address from every interface that has it. Raises KernelError."""
         for placed in await self.listed():
             if placed.address == address:
-                refusal = await self._execute(_RTM_DELADDR, address, placed.interface)
-                if refusal is not None and refusal.errno != errno.EADDRNOTAVAIL:
-                    raise refusal.to_error(f"cannot remove {address}")
+                request = rtnl.request("RTM_DELADDR", **_host_address(address, placed.interface))
+                await self._execute(request, f"cannot remove {address}", done=errno.EADDRNOTAVAIL)
 
     async def make_device(self, name: str) -> None:
         """Create a dummy device unless it exists, and bring it up. Raises KernelError."""
-        message = ifinfmsg()
-        message["header"]["type"] = _RTM_NEWLINK
-        message["header"]["flags"] = NLM_F_REQUEST | NLM_F_CREATE
-        message["flags"] = message["change"] = _IFF_UP
-        message["attrs"] = [
-            ("IFLA_IFNAME", name),
-            ("IFLA_LINKINFO", {"attrs": [("IFLA_INFO_KIND", "dummy")]}),
-        ]
-        message.encode()
-        (refusal,) = await self._requests.execute([message.data])
-        if refusal is not None and refusal.errno != errno.EEXIST:
-            raise refusal.to_error(f"cannot create the device {name}")
+        dummy = {"attrs": [("IFLA_INFO_KIND", "dummy")]}
+        request = rtnl.request(
+            "RTM_NEWLINK", NLM_F_CREATE, flags=IFF_UP, change=IFF_UP, IFLA_IFNAME=name, IFLA_LINKINFO=dummy
+        )
+        await self._execute(request, f"cannot create the device {name}", done=errno.EEXIST)
 
     async def route(
         self, address: IpAddress, interface: int, *, protocol: int, table: int, metric: int
     ) -> None:
         """Replace the host route to an address, which a routing daemon announces. Raises KernelError."""
         await self.unroute(address, protocol=protocol, table=table)
-        message = _route(_RTM_NEWROUTE, address, protocol=protocol, table=table)
-        message["header"]["flags"] |= NLM_F_CREATE | NLM_F_REPLACE
-        message["type"] = _RTN_UNICAST
-        message["scope"] = _SCOPE_LINK if address.version == 4 else 0
-        message["attrs"] += [("RTA_OIF", interface), ("RTA_PRIORITY", metric)]
-        message.encode()
-        (refusal,) = await self._requests.execute([message.data])
-        if refusal is not None:
-            raise refusal.to_error(f"cannot add a route to {address}")
+        route = TableRoute(table, ip_network(address), interface, metric, protocol=protocol)
+        await self._execute(encode_route(route, present=True), f"cannot add a route to {address}")
 
     async def is_routed(self, placed: PlacedAddress, *, protocol: int, table: int) -> bool:
         """Tell whether the route that `route` adds is there. Raises KernelError."""
-        message = rtmsg()
-        message["header"]["type"] = _RTM_GETROUTE
-        message["header"]["flags"] = NLM_F_REQUEST
-        message["family"] = family_of(placed.address)
-        message["proto"] = protocol
-        message["attrs"] = [("RTA_OIF", placed.interface)]
-        message.encode()
-        decode = partial(decode_own_route, protocol=protocol, table=table)
-        return placed.address in await self._requests.dump(message.data, decode, what="cannot list routes")
+        routes = await list_routes(
+            self._requests, placed.address.version, table=table, protocol=protocol, interface=placed.interface
+        )
+        return ip_network(placed.address) in (route.destination for route in routes)
 
     async def unroute(self, address: IpAddress, *, protocol: int, table: int) -> None:
         """Delete all of gossipsa's host routes to an address. Raises KernelError."""
-        while True:
-            # Without a metric, each request deletes the first route of this protocol.
-            message = _route(_RTM_DELROUTE, address, protocol=protocol, table=table)
-            message["scope"] = _SCOPE_NOWHERE
-            message.encode()
-            (refusal,) = await self._requests.execute([message.data])
-            if refusal is not None:
-                if refusal.errno == errno.ESRCH:
-                    return
-                raise refusal.to_error(f"cannot delete the route to {address}")
+        request = encode_route(TableRoute(table, ip_network(address), protocol=protocol), present=False)
+        while await self._execute(request, f"cannot delete the route to {address}", done=errno.ESRCH):
+            pass
 
-    async def _execute(
-        self, message_type: int, address: IpAddress, interface: int, *, metric: int = 0
-    ) -> NetlinkRefusal | None:
-        message = ifaddrmsg()
-        message["header"]["type"] = message_type
-        message["header"]["flags"] = NLM_F_REQUEST | NLM_F_CREATE | NLM_F_REPLACE
-        message["family"] = family_of(address)
-        message["prefixlen"] = address.max_prefixlen
-        message["index"] = interface
-        lifetime = {"ifa_preferred": 0, "ifa_valid": _FOREVER_S, "cstamp": 0, "tstamp": 0}
-        is_old = address.version == 4
-        message["attrs"] = [
-            ("IFA_LOCAL", str(address)),
-            ("IFA_ADDRESS", str(address)),
-            ("IFA_FLAGS", _IFA_F_NOPREFIXROUTE | (0 if is_old else _IFA_F_NODAD)),
-            *([] if is_old else [("IFA_CACHEINFO", lifetime)]),
-            *([("IFA_RT_PRIORITY", metric)] if metric else []),
-        ]
-        message.encode()
-        (refusal,) = await self._requests.execute([message.data])
-        return refusal
+    async def _execute(self, request: bytearray, what: str, *, done: int | None = None) -> bool:
+        """Returns False for the error number `done`, which means that there was nothing to do."""
+        (refusal,) = await self._requests.execute([request])
+        if refusal is not None and refusal.errno != done:
+            raise refusal.to_error(what)
+        return refusal is None
 
 
 def interface_index(name: str) -> int:
@@ -230,27 +184,6 @@ def has_interface(index: int) -> bool:
     return True
 
 
-def _route(message_type: int, address: IpAddress, *, protocol: int, table: int) -> Any:
-    message = rtmsg()
-    message["header"]["type"] = message_type
-    message["header"]["flags"] = NLM_F_REQUEST
-    message["family"] = family_of(address)
-    message["dst_len"] = address.max_prefixlen
-    message["proto"] = protocol
-    message["attrs"] = [("RTA_DST", str(address)), ("RTA_TABLE", table)]
-    return message
-
-
-def _decode(buffer: bytes | bytearray | memoryview, start: int, end: int) -> PlacedAddress | None:
-    family, prefix_bits, _, _, interface = _IFADDRMSG.unpack_from(buffer, start)
-    values = {
-        kind: bytes(buffer[value:value_end])
-        for kind, value, value_end in split_attributes(buffer, start + _IFADDRMSG.size, end)
-    }
-    # On a point-to-point link, IFA_ADDRESS is the peer's address.
-    packed = values.get(_IFA_LOCAL, values.get(_IFA_ADDRESS))
-    if packed is None or family not in (socket.AF_INET, socket.AF_INET6):
-        return None
-    address = unpack_address(packed, family)
-    metric = int.from_bytes(values.get(_IFA_RT_PRIORITY, b""), sys.byteorder)
-    return PlacedAddress(address, interface, prefix_bits < address.max_prefixlen, metric)
+def _host_address(address: IpAddress, interface: int) -> dict[str, object]:
+    fields = {"family": family_of(address), "prefixlen": address.max_prefixlen, "index": interface}
+    return {**fields, "IFA_LOCAL": address, "IFA_ADDRESS": address}

@@ -14,10 +14,12 @@ from contextlib import suppress
 from functools import cache
 
 from gossipsa.backends.kernel.xfrm.netlink import (
-    HEADER,
+    NETLINK_NETFILTER,
+    NLA_F_NESTED,
     NLM_F_CREATE,
-    NLM_F_REQUEST,
     NetlinkRefusal,
+    encode_request,
+    pack_attributes,
     read_answer,
     split_messages,
 )
@@ -26,14 +28,14 @@ from gossipsa.ikev2.registry import ExchangeType
 from gossipsa.ipsec.security_association import IkeSpis
 
 TABLE = "gossipsa-freeze"
-_NETLINK_NETFILTER, _NFTABLES, _BATCH_BEGIN, _BATCH_END = 12, 10, 16, 17
+_NFTABLES, _BATCH_BEGIN, _BATCH_END = 10, 16, 17
 _NEW_TABLE, _DELETE_TABLE, _NEW_CHAIN, _NEW_RULE, _DELETE_RULES = 0, 2, 3, 6, 8
 _NEW_SET, _NEW_ELEMENTS, _DELETE_ELEMENTS = 9, 12, 14
 _INET, _INPUT, _OUTPUT = 1, 1, 3
 _NETWORK, _TRANSPORT = 1, 2
 _META_FAMILY, _META_PROTOCOL = 15, 16
 _REGISTER = 1
-_HAS_TIMEOUTS, _NESTED, _APPEND = 0x10, 0x8000, 0x800
+_HAS_TIMEOUTS, _APPEND = 0x10, 0x800
 _SETS = {"ike_sas": (4, 16), "ipv4": (7, 4), "ipv6": (8, 16)}
 """The type of each set's key as the program nft numbers it, and its length."""
 _ELEMENTS_AT_ONCE = 1_024
@@ -81,10 +83,10 @@ class IkeFilter:
         refusal = None
         try:
             self._socket = self._socket or socket.socket(
-                socket.AF_NETLINK, socket.SOCK_RAW, _NETLINK_NETFILTER
+                socket.AF_NETLINK, socket.SOCK_RAW, NETLINK_NETFILTER
             )
             self._socket.send(
-                _framed(_BATCH_BEGIN, 0, subsystem) + messages + _framed(_BATCH_END, 0, subsystem)
+                encode_request(_BATCH_BEGIN, subsystem) + messages + encode_request(_BATCH_END, subsystem)
             )
             # The kernel has processed the transaction by now, and answers only with errors.
             with suppress(BlockingIOError):
@@ -171,11 +173,7 @@ def _message(kind: int, attributes: dict[int, _Value]) -> bytes:
     is_deletion = kind in (_DELETE_TABLE, _DELETE_RULES, _DELETE_ELEMENTS)
     body = b"".join(_attribute(*each) for each in {1: TABLE, **attributes}.items())
     flags = 0 if is_deletion else NLM_F_CREATE | _APPEND
-    return _framed(_NFTABLES << 8 | kind, flags, struct.pack("!BBH", _INET, 0, 0) + body)
-
-
-def _framed(kind: int, flags: int, body: bytes) -> bytes:
-    return HEADER.pack(HEADER.size + len(body), kind, NLM_F_REQUEST | flags, 0, 0) + body
+    return bytes(encode_request(_NFTABLES << 8 | kind, struct.pack("!BBH", _INET, 0, 0) + body, flags=flags))
 
 
 def _attribute(kind: int, value: _Value) -> bytes:
@@ -187,7 +185,7 @@ def _attribute(kind: int, value: _Value) -> bytes:
         case str():
             data = value.encode() + b"\0"
         case dict():
-            kind, data = kind | _NESTED, b"".join(_attribute(*each) for each in value.items())
+            kind, data = kind | NLA_F_NESTED, b"".join(_attribute(*each) for each in value.items())
         case list():
-            kind, data = kind | _NESTED, b"".join(_attribute(1, each) for each in value)
-    return struct.pack("=HH", 4 + len(data), kind) + data + bytes(-len(data) % 4)
+            kind, data = kind | NLA_F_NESTED, b"".join(_attribute(1, each) for each in value)
+    return pack_attributes([(kind, data)])

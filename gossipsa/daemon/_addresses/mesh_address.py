@@ -3,19 +3,13 @@
 from __future__ import annotations
 
 from collections.abc import Awaitable, Callable, Collection
-from contextlib import suppress
 
 import trio
 
+from gossipsa.backends._netlink.changes import ADDRESSES, next_change, subscribe
 from gossipsa.backends.kernel.host_addresses import HostAddress, ask_host_addresses
-from gossipsa.backends.kernel.xfrm.netlink import NETLINK_ROUTE
-from gossipsa.backends.kernel.xfrm.request_socket import NetlinkSocket
-from gossipsa.errors import KernelError
 from gossipsa.identifiers import IpAddress
 
-_GROUPS = (5, 9)
-"""RTNLGRP_IPV4_IFADDR and RTNLGRP_IPV6_IFADDR."""
-_RECEIVE_BUFFER_BYTES = 1 << 18
 _GATHER_S = 0.2
 """Time for a removal and an addition to arrive together. A later addition triggers another check."""
 
@@ -56,17 +50,12 @@ class MeshAddress:
         Raises:
             KernelError: changes of the host's addresses cannot be followed.
         """
-        with NetlinkSocket(
-            NETLINK_ROUTE, receive_buffer_bytes=_RECEIVE_BUFFER_BYTES, groups=_GROUPS
-        ) as changes:
+        with subscribe(ADDRESSES) as changes:
             # The latest listing that included the mesh address.
             before = await ask_host_addresses()
             task_status.started()
             while True:
-                # Lost notifications do no harm, because the addresses are listed again.
-                with suppress(OSError, KernelError):
-                    await changes.receive()
-                await trio.sleep(_GATHER_S)
+                await next_change(changes, gather_s=_GATHER_S)
                 now = await ask_host_addresses()
                 found = successor(self._address, before, now)
                 if found is not None:

@@ -3,20 +3,15 @@
 from __future__ import annotations
 
 from collections.abc import Awaitable, Callable, Collection
-from contextlib import suppress
 
 import trio
 
+from gossipsa.backends._netlink.changes import ADDRESSES, next_change, subscribe
 from gossipsa.backends.kernel.host_addresses import ask_host_addresses, local_mesh_address, serving_addresses
-from gossipsa.backends.kernel.xfrm.netlink import NETLINK_ROUTE
-from gossipsa.backends.kernel.xfrm.request_socket import NetlinkSocket
 from gossipsa.core.model.ike_addresses import replace_by_family
 from gossipsa.errors import KernelError
 from gossipsa.identifiers import IpAddress
 
-_GROUPS = (5, 9)
-"""RTNLGRP_IPV4_IFADDR and RTNLGRP_IPV6_IFADDR."""
-_RECEIVE_BUFFER_BYTES = 1 << 18
 _GATHER_S = 1.0
 """The debounce delay. Addresses change in bursts, and new IPv6 addresses are tentative at first."""
 
@@ -86,12 +81,8 @@ class OwnAddresses:
                     await tell(found)
 
     async def _listen(self, *, task_status: trio.TaskStatus[None] = trio.TASK_STATUS_IGNORED) -> None:
-        with NetlinkSocket(
-            NETLINK_ROUTE, receive_buffer_bytes=_RECEIVE_BUFFER_BYTES, groups=_GROUPS
-        ) as changes:
+        with subscribe(ADDRESSES) as changes:
             task_status.started()
             while True:
-                # Lost notifications do no harm, because the addresses are listed again.
-                with suppress(OSError, KernelError):
-                    await changes.receive()
+                await next_change(changes)
                 self._changed.set()

@@ -12,10 +12,11 @@ from pathlib import Path
 
 import trio
 
+from gossipsa.backends._netlink.routes import decode_next_hop, encode_lookup
 from gossipsa.backends.kernel.host_addresses import read_host_addresses
+from gossipsa.backends.kernel.host_addresses import source_address_for as source_address_for  # noqa: PLC0414
 from gossipsa.backends.kernel.xfrm.netlink import NETLINK_ROUTE, NetlinkRefusal
 from gossipsa.backends.kernel.xfrm.request_socket import RequestSocket
-from gossipsa.backends.kernel.xfrm.routes import decode_next_hop, encode_lookup
 from gossipsa.backends.kernel.xfrm.tunnel_interfaces import dump_tunnel_interfaces
 from gossipsa.identifiers import IpAddress
 
@@ -26,7 +27,6 @@ _PRIVATE = tuple(
     map(ip_network, ("10.0.0.0/8", "172.16.0.0/12", "192.168.0.0/16", "100.64.0.0/10", "fc00::/7"))
 )
 """RFC 1918, RFC 6598 and RFC 4193. Python's `is_private` also counts the documentation ranges."""
-_DISCARD_PORT = 9
 _ANSWER_WAIT_S = 5.0
 _NO_ROUTE = frozenset({errno.ENETUNREACH, errno.EHOSTUNREACH, errno.EACCES, errno.EINVAL})
 """No route at all, or one of the kinds unreachable, prohibit and blackhole."""
@@ -95,17 +95,6 @@ async def _without_route(addresses: Sequence[IpAddress]) -> frozenset[IpAddress]
         for address, way in zip(addresses, ways, strict=True)
         if isinstance(way, NetlinkRefusal) and way.errno in _NO_ROUTE
     )
-
-
-def source_address_for(destination: IpAddress) -> IpAddress | None:
-    """The source address of this host's packets to a destination; None without a route. Sends nothing."""
-    try:
-        family = socket.AF_INET if destination.version == 4 else socket.AF_INET6
-        with socket.socket(family, socket.SOCK_DGRAM) as probe:
-            probe.connect((str(destination), _DISCARD_PORT))
-            return ip_address(probe.getsockname()[0])
-    except (OSError, ValueError):
-        return None
 
 
 def mtu_of(interface: str) -> int | None:

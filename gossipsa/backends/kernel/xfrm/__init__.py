@@ -3,7 +3,7 @@
 - SAs: `security_associations`, `sa_messages`, `sa_record`, `algorithms`, `preload`.
 - Packet limits: `expiry`, `segmentation`, `fence_renewal`, `offload_modules`.
 - Policies: `policies`, `policy_listing`.
-- Routes: `client_routes`, `routes`, `route_metrics`, `ike_routes`, `tunnel_interfaces`, `routing_messages`.
+- Routes: `client_routes`, `routes`, `route_metrics`, `ike_routes`, `tunnel_interfaces`.
 - Guards against cleartext leaks: `guards`, `guard_tables`, `departure_routes`, `departures`.
 - IKE on raw sockets: `ike_sockets`, `udp_header`.
 - Netlink: `request_socket`, `netlink`, `uapi`, `messages`, `pyroute2_messages`.

@@ -13,7 +13,9 @@ from socket import htonl, htons
 import trio
 from pyroute2.netlink import rtnl
 
-from gossipsa.backends.kernel.xfrm.ike_sockets import Instruction, attach_filter
+from gossipsa.backends._netlink import changes
+from gossipsa.backends._netlink.routes import PROTOCOL_STATIC
+from gossipsa.backends._packets import bpf
 from gossipsa.backends.kernel.xfrm.netlink import (
     HEADER,
     NETLINK_ROUTE,
@@ -22,20 +24,13 @@ from gossipsa.backends.kernel.xfrm.netlink import (
     NetlinkRefusal,
 )
 from gossipsa.backends.kernel.xfrm.request_socket import OWN_SENDER, NetlinkSocket
-from gossipsa.backends.kernel.xfrm.routing_messages import PROTOCOL_STATIC
 from gossipsa.backends.kernel.xfrm.uapi import Group, XfrmMessageType
 
 _TYPE_AT, _SENDER_AT = 4, 12
 _TABLE_AT, _PROTOCOL_AT = HEADER.size + 4, HEADER.size + 5
 _LARGE_TABLE = 252
 """RT_TABLE_COMPAT: stands in a route's header for all table numbers above 255, such as those of guards."""
-_LOAD_WORD, _LOAD_HALF, _LOAD_BYTE, _JUMP_EQUAL, _RETURN = 0x20, 0x28, 0x30, 0x15, 0x06
-_ACCEPT, _DROP = Instruction(_RETURN, 0, 0, 2**32 - 1), Instruction(_RETURN, 0, 0, 0)
-
-_ROUTING_GROUPS = (1, 5, 7, 8, 9, 11, 19)
-"""RTNLGRP_*: links, and the addresses, routes and rules of both families."""
-_ROUTING_BUFFER_BYTES = 1 << 12
-"""Small: these notifications only prompt a listing, so a burst of them may overflow."""
+_ROUTING_GROUPS = changes.LINKS + changes.ADDRESSES + changes.ROUTES + changes.RULES
 _READ_AT_ONCE = 512
 
 _Pattern = tuple[int, Mapping[int, int]]
@@ -56,7 +51,7 @@ class Notifications(NetlinkSocket):
     ) -> None:
         super().__init__(protocol, receive_buffer_bytes=buffer_bytes, groups=groups)
         try:
-            attach_filter(self._plain, _filter(patterns, own))
+            bpf.attach_filter(self._plain, _filter(patterns, own))
         except OSError as error:
             self.close()
             raise NetlinkRefusal(error.errno or 0, "").to_error("cannot filter a netlink socket") from error
@@ -97,7 +92,7 @@ def routing_notifications(*, protocol: int, own_port: int) -> Notifications:
         *((kind, {}) for kind in (rtnl.RTM_DELRULE, rtnl.RTM_DELADDR, rtnl.RTM_NEWLINK, rtnl.RTM_DELLINK)),
     ]
     return Notifications(
-        NETLINK_ROUTE, _ROUTING_GROUPS, patterns, own=own_port, buffer_bytes=_ROUTING_BUFFER_BYTES
+        NETLINK_ROUTE, _ROUTING_GROUPS, patterns, own=own_port, buffer_bytes=changes.BUFFER_BYTES
     )
 
 
@@ -114,21 +109,10 @@ def xfrm_notifications(*, buffer_bytes: int) -> Notifications:
     )
 
 
-def _filter(patterns: Sequence[_Pattern], own: int) -> list[Instruction]:
+def _filter(patterns: Sequence[_Pattern], own: int) -> list[bpf.Instruction]:
     """Compile a classic BPF program. It loads in network byte order, whereas netlink uses the host's."""
-    program = _if_all([(_LOAD_WORD, _SENDER_AT, htonl(own))], _DROP)
+    program = bpf.if_all([(bpf.LOAD_WORD, _SENDER_AT, htonl(own))], bpf.DROP)
     for kind, fields in patterns:
-        tests = [(_LOAD_BYTE, offset, value) for offset, value in fields.items()]
-        program += _if_all([(_LOAD_HALF, _TYPE_AT, htons(kind)), *tests], _ACCEPT)
-    return [*program, _DROP]
-
-
-def _if_all(tests: Sequence[tuple[int, int, int]], outcome: Instruction) -> list[Instruction]:
-    program = [outcome]
-    for load, offset, value in reversed(tests):
-        program = [
-            Instruction(load, 0, 0, offset),
-            Instruction(_JUMP_EQUAL, 0, len(program), value),
-            *program,
-        ]
-    return program
+        tests = [(bpf.LOAD_BYTE, offset, value) for offset, value in fields.items()]
+        program += bpf.if_all([(bpf.LOAD_HALF, _TYPE_AT, htons(kind)), *tests], bpf.ACCEPT)
+    return [*program, bpf.DROP]

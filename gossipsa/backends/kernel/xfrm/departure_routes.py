@@ -14,12 +14,13 @@ from ipaddress import IPv4Network
 
 import trio
 
+from gossipsa.backends._netlink.routes import TableRoute
+from gossipsa.backends._netlink.rules import Rule, any_source
 from gossipsa.backends.kernel.backend import Answer, ClientRoute, Destination
 from gossipsa.backends.kernel.covering_network import network_of
 from gossipsa.backends.kernel.xfrm.departures import GUARDED_S
 from gossipsa.backends.kernel.xfrm.guard_tables import DEPARTURE_TABLES, RULE_PRIORITY, GuardTables, table_for
 from gossipsa.backends.kernel.xfrm.ike_routes import IkeRoutes
-from gossipsa.backends.kernel.xfrm.routing_messages import Rule, TableRoute, any_source
 from gossipsa.errors import KernelError
 from gossipsa.identifiers import IpAddress
 from gossipsa.ipsec.traffic_selector import Network

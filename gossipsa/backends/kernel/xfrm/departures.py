@@ -14,6 +14,7 @@ from itertools import islice
 
 import trio
 
+from gossipsa.backends._netlink.routes import decode_next_hop, decode_route, encode_lookup
 from gossipsa.backends.kernel.backend import Answer, ClientRoute
 from gossipsa.backends.kernel.covering_network import network_of
 from gossipsa.backends.kernel.xfrm.guards import LAST_PRIORITY
@@ -27,7 +28,6 @@ from gossipsa.backends.kernel.xfrm.policies import (
     execute_groups,
 )
 from gossipsa.backends.kernel.xfrm.request_socket import RequestSocket
-from gossipsa.backends.kernel.xfrm.routes import decode_default_interface, decode_next_hop, encode_lookup
 from gossipsa.backends.kernel.xfrm.uapi import Selector
 from gossipsa.errors import KernelError
 
@@ -66,15 +66,15 @@ class Departures:
             for address, way in zip(towards, ways, strict=True)
         }
         networks = [network_of(route.destination) for route in routes]
-        defaults = await self._route.ask(
-            [encode_lookup(network.network_address, tells_route=True) for network in networks],
-            decode_default_interface,
+        matches = await self._route.ask(
+            [encode_lookup(network.network_address, tells_route=True) for network in networks], decode_route
         )
         messages = []
-        for route, network, default in zip(routes, networks, defaults, strict=True):
-            interfaces = {to_client[route.towards], 0 if isinstance(default, NetlinkRefusal) else default} - {
-                0
-            }
+        for route, network, match in zip(routes, networks, matches, strict=True):
+            default = (
+                0 if isinstance(match, NetlinkRefusal) or match.destination.prefixlen else match.interface
+            )
+            interfaces = {to_client[route.towards], default} - {0}
             selectors = [
                 selector._replace(interface_index=interface)
                 for interface in sorted(interfaces)

@@ -19,22 +19,12 @@ from contextlib import suppress
 
 import trio
 
+from gossipsa.backends._netlink.links import encode_device
+from gossipsa.backends._netlink.routes import MAIN_TABLE, TableRoute, encode_route, list_routes
+from gossipsa.backends._netlink.rules import Rule, any_source, encode_rule, list_rules
 from gossipsa.backends.kernel._repair import Repaired
 from gossipsa.backends.kernel.xfrm.pacing import paced
 from gossipsa.backends.kernel.xfrm.request_socket import RequestSocket
-from gossipsa.backends.kernel.xfrm.routing_messages import (
-    MAIN_TABLE,
-    Rule,
-    TableRoute,
-    any_source,
-    decode_route,
-    decode_rule,
-    encode_device,
-    encode_route,
-    encode_route_dump,
-    encode_rule,
-    encode_rule_dump,
-)
 from gossipsa.errors import KernelError
 from gossipsa.ipsec.traffic_selector import Network
 
@@ -50,7 +40,6 @@ _DEVICE_KINDS = ("dummy", "bridge")
 """A bridge without ports serves on kernels that lack the dummy driver."""
 _MTU = 65_535
 """The kernel limits encrypted packets to the MTU of the inner route as well."""
-_NO_SUCH_FAMILY = (errno.EOPNOTSUPP, errno.EAFNOSUPPORT)
 _ABSENT = (errno.ENOENT, errno.ESRCH)
 _DEFAULT_METRIC = {4: 0, 6: 1024}
 
@@ -79,7 +68,7 @@ class GuardTables:
     async def adopt(self) -> list[TableRoute]:
         """Keep the rules and routes of an earlier instance from now on. Returns the routes."""
         for version in self._rules:
-            rules, routes = await self._listed_rules(version), await self.routes(version)
+            rules, routes = await list_rules(self._requests, version), await self.routes(version)
             self._rules[version] = dict.fromkeys(filter(_is_ours, rules))
             self._routes.update({_key(route): route for route in routes if _is_ours(route)})
         return list(self._routes.values())
@@ -118,13 +107,7 @@ class GuardTables:
         """Return the routes into the device; of all tables unless one is given."""
         if (interface := _device_index()) is None:
             return []
-        request = encode_route_dump(version, interface=interface, table=table)
-        try:
-            return await self._requests.dump(request, decode_route, what="cannot list routes")
-        except KernelError as error:
-            if error.errno in (*_ABSENT, *_NO_SUCH_FAMILY):
-                return []
-            raise
+        return await list_routes(self._requests, version, table=table, interface=interface)
 
     async def add_routes(self, routes: Sequence[TableRoute]) -> None:
         """Add routes into the device, which is created if necessary."""
@@ -158,7 +141,7 @@ class GuardTables:
 
     async def _write_rules(self, version: int, rules: Collection[Rule], *, replaced_table: int = 0) -> int:
         """Add rules, and delete all others that lead to `replaced_table`. Returns how many were added."""
-        listed = await self._listed_rules(version)
+        listed = await list_rules(self._requests, version)
         first = Rule(RULE_PRIORITY, MAIN_TABLE, any_source(version), DEFAULT_LENGTH[version])
         ours = list(filter(_is_ours, listed))
         obsolete = [rule for rule in ours if rule.table == replaced_table and rule not in rules]
@@ -171,20 +154,11 @@ class GuardTables:
             added, obsolete = [first, *kept, *added], ours
         elif first in listed and not kept and not added:
             obsolete.append(first)
-        await self._execute(_encode_rules(added, present=True), "cannot add a routing rule")
+        await self._execute(await _encode_rules(added, present=True), "cannot add a routing rule")
         await self._execute(
-            _encode_rules(obsolete, present=False), "cannot delete a routing rule", done=_ABSENT
+            await _encode_rules(obsolete, present=False), "cannot delete a routing rule", done=_ABSENT
         )
         return len(added)
-
-    async def _listed_rules(self, version: int) -> list[Rule]:
-        request = encode_rule_dump(version)
-        try:
-            return await self._requests.dump(request, decode_rule, what="cannot list routing rules")
-        except KernelError as error:
-            if error.errno in _NO_SUCH_FAMILY:
-                return []
-            raise
 
     async def create_device(self) -> None:
         """Create the device ahead of need. A failure is reported when a guard is added.
@@ -219,8 +193,8 @@ def _key(route: TableRoute) -> _RouteKey:
     return route.table, route.destination, route.metric or _DEFAULT_METRIC[route.destination.version]
 
 
-def _encode_rules(rules: Iterable[Rule], *, present: bool) -> list[bytearray]:
-    return [encode_rule(rule, present=present) for rule in rules]
+async def _encode_rules(rules: Iterable[Rule], *, present: bool) -> list[bytearray]:
+    return [encode_rule(rule, present=present) async for rule in paced(rules)]
 
 
 def _device_index() -> int | None:

@@ -12,19 +12,19 @@ from __future__ import annotations
 import errno
 from collections.abc import Sequence
 
+from gossipsa.backends._netlink.routes import (
+    PROTOCOL_STATIC,
+    TableRoute,
+    decode_next_hop,
+    decode_route,
+    encode_lookup,
+    encode_route,
+)
 from gossipsa.backends.kernel.backend import ClientRoute
 from gossipsa.backends.kernel.covering_network import network_of
 from gossipsa.backends.kernel.xfrm.guard_tables import DEFAULT_LENGTH, DEPARTURE_TABLES
 from gossipsa.backends.kernel.xfrm.netlink import NetlinkRefusal
 from gossipsa.backends.kernel.xfrm.request_socket import RequestSocket
-from gossipsa.backends.kernel.xfrm.routes import decode_next_hop, encode_lookup
-from gossipsa.backends.kernel.xfrm.routing_messages import (
-    PROTOCOL_STATIC,
-    TableRoute,
-    decode_route,
-    encode_route,
-    encode_route_match,
-)
 from gossipsa.errors import KernelError
 from gossipsa.identifiers import IpAddress
 from gossipsa.ipsec.traffic_selector import Network
@@ -94,6 +94,6 @@ class IkeRoutes:
     async def _look_up(self, networks: Sequence[Network]) -> list[TableRoute | None]:
         if not networks:
             return []
-        requests = [encode_route_match(network.network_address) for network in networks]
+        requests = [encode_lookup(network.network_address, tells_route=True) for network in networks]
         found = await self._requests.ask(requests, decode_route)
         return [None if isinstance(each, NetlinkRefusal) else each for each in found]

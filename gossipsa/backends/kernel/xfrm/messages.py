@@ -12,6 +12,7 @@ from typing import Any
 
 from pyroute2.netlink import nla, nlmsg
 
+from gossipsa.backends.kernel.xfrm.netlink import HEADER, encode_request
 from gossipsa.backends.kernel.xfrm.uapi import (
     SELECTOR,
     AeventIdField,
@@ -150,10 +151,6 @@ _BODIES = {
     for kind, message in MESSAGE_CLASSES.items()
 }
 """For each message type, the function that packs its structure, and the zeros that follow it."""
-_PADDING = tuple(bytes(-length % 4) for length in range(4))
-_HEADER = struct.Struct("=IHHII")
-_ATTRIBUTE = struct.Struct("=HH")
-_NLM_F_REQUEST = 1
 
 
 def encode(
@@ -173,15 +170,11 @@ def encode(
         flags: NLM_F_* beside NLM_F_REQUEST.
     """
     pack_body, zeros = _BODIES[message_type]
-    parts = [pack_body(*body), zeros]
+    packed = []
     for name, value in attributes:
         kind, pack = _ATTRIBUTES[name]
-        packed = pack(value)
-        parts += (_ATTRIBUTE.pack(_ATTRIBUTE.size + len(packed), kind), packed, _PADDING[len(packed) % 4])
-    payload = b"".join(parts)
-    return bytearray(
-        _HEADER.pack(_HEADER.size + len(payload), message_type, _NLM_F_REQUEST | flags, 0, 0) + payload
-    )
+        packed.append((kind, pack(value)))
+    return encode_request(message_type, pack_body(*body) + zeros, packed, flags)
 
 
 def interface_attributes(interface_id: int) -> list[tuple[str, Any]]:
@@ -191,4 +184,4 @@ def interface_attributes(interface_id: int) -> list[tuple[str, Any]]:
 
 def around_selector(message: bytearray) -> tuple[bytes, bytes]:
     """Return what precedes and follows the selector of a policy message, for use with other selectors."""
-    return bytes(message[: _HEADER.size]), bytes(message[_HEADER.size + SELECTOR.size :])
+    return bytes(message[: HEADER.size]), bytes(message[HEADER.size + SELECTOR.size :])

@@ -6,24 +6,16 @@ SAD.
 
 from __future__ import annotations
 
-import errno
-import itertools
-import socket
-import struct
 from collections.abc import Iterable, Iterator
+from functools import partial
 from ipaddress import IPv4Address
 
 import trio
 
+from gossipsa.backends._netlink.blocking import exchange
 from gossipsa.backends.kernel.backend import NewSa, SaId
 from gossipsa.backends.kernel.xfrm.messages import encode
-from gossipsa.backends.kernel.xfrm.netlink import (
-    NETLINK_XFRM,
-    NLM_F_ACK,
-    NetlinkRefusal,
-    read_answer,
-    split_messages,
-)
+from gossipsa.backends.kernel.xfrm.netlink import NETLINK_XFRM, NetlinkRefusal
 from gossipsa.backends.kernel.xfrm.offload_modules import built_in_modules
 from gossipsa.backends.kernel.xfrm.sa_messages import encode_new_sa, sa_identity
 from gossipsa.backends.kernel.xfrm.uapi import XfrmMessageType
@@ -70,20 +62,14 @@ def _preload(ciphers: tuple[Cipher, ...]) -> tuple[Cipher, ...]:
     built_in_modules()
     missing: dict[Cipher, None] = {}
     last_refusal: NetlinkRefusal | None = None
-    try:
-        with socket.socket(socket.AF_NETLINK, socket.SOCK_RAW | socket.SOCK_CLOEXEC, NETLINK_XFRM) as plain:
-            plain.settimeout(_TIMEOUT_S)
-            sequences = itertools.count(1)
-            for cipher in ciphers:
-                for sa in _samples(cipher):
-                    added = encode_new_sa(sa, window_packets=32, now_s=0)
-                    refusal = _execute(plain, added, next(sequences))
-                    if refusal is not None:
-                        missing[cipher] = None
-                        last_refusal = refusal
-                    _execute(plain, encode(XfrmMessageType.DELSA, sa_identity(sa.id)), next(sequences))
-    except OSError as error:
-        raise NetlinkRefusal(error.errno or errno.ETIMEDOUT, "").to_error("cannot load ciphers") from error
+    execute = partial(exchange, NETLINK_XFRM, timeout_s=_TIMEOUT_S, what="cannot load ciphers")
+    for cipher in ciphers:
+        for sa in _samples(cipher):
+            answer = execute(encode_new_sa(sa, window_packets=32, now_s=0))
+            if isinstance(answer, NetlinkRefusal):
+                missing[cipher] = None
+                last_refusal = answer
+            execute(encode(XfrmMessageType.DELSA, sa_identity(sa.id)))
     if len(missing) == len(ciphers) and last_refusal is not None:
         raise last_refusal.to_error(
             "the kernel refused ESP SAs with every cipher (are the modules xfrm_user, esp4 and esp6 "
@@ -106,14 +92,3 @@ def _samples(cipher: Cipher) -> Iterator[NewSa]:
             integrity_key=Secret(bytes(suite.integrity_key_bytes)),
             esn=esn,
         )
-
-
-def _execute(plain: socket.socket, message: bytearray, sequence: int) -> NetlinkRefusal | None:
-    struct.pack_into("=HI", message, 6, *struct.unpack_from("=H", message, 6), sequence)
-    message[6] |= NLM_F_ACK
-    plain.send(message)
-    while True:
-        answer = plain.recv(0x10000)
-        for header in split_messages(answer):
-            if header.sequence == sequence:
-                return read_answer(answer, header)

@@ -11,7 +11,7 @@ from functools import lru_cache
 from typing import NamedTuple
 
 from gossipsa.backends.kernel.backend import KernelSa, SaId
-from gossipsa.backends.kernel.xfrm.netlink import NetlinkFormatError, split_attributes
+from gossipsa.backends.kernel.xfrm.netlink import ATTRIBUTE, NetlinkFormatError, split_attributes
 from gossipsa.backends.kernel.xfrm.offload_modules import had_segmentation
 from gossipsa.backends.kernel.xfrm.uapi import (
     ALGORITHM_NAME_BYTES,
@@ -53,7 +53,6 @@ _AUTHENTICATOR = struct.Struct(f"={ALGORITHM_NAME_BYTES}sII")
 # packets, bytes, packets, reqid, family, mode, flags; all else is skipped.
 _MINIMAL = struct.Struct("=56x16s4sB3x16s8xQ8xQ32xQQ32xIHBxB7x")
 assert _MINIMAL.size == 224
-_ATTRIBUTE = struct.Struct("=HH")
 _ALGORITHMS = frozenset(
     int(kind) for kind in (XfrmAttribute.ALG_AEAD, XfrmAttribute.ALG_AUTH_TRUNC, XfrmAttribute.ALG_CRYPT)
 )
@@ -148,7 +147,7 @@ def decode_kernel_sa(buffer: Buffer, start: int, end: int) -> KernelSa | None:
         is_larval, is_encapsulated = True, False
         offset = start + _INFO_BYTES
         while offset < end:
-            length, kind = _ATTRIBUTE.unpack_from(buffer, offset)
+            length, kind = ATTRIBUTE.unpack_from(buffer, offset)
             if not 4 <= length <= end - offset:
                 raise NetlinkFormatError("netlink attribute has a wrong length")
             if kind in _ALGORITHMS:

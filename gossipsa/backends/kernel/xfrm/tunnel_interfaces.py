@@ -7,11 +7,17 @@ from __future__ import annotations
 
 import struct
 from collections.abc import Iterable, Sequence
-from ipaddress import IPv4Address, IPv6Address
+from socket import ntohl
 from typing import NamedTuple
 
+from gossipsa.backends._netlink.links import IFF_UP, IFINFOMSG
 from gossipsa.backends.kernel.backend import SaId
-from gossipsa.backends.kernel.xfrm.netlink import HEADER, NLM_F_REQUEST, NetlinkFormatError, split_attributes
+from gossipsa.backends.kernel.xfrm.netlink import (
+    NetlinkFormatError,
+    encode_request,
+    split_attributes,
+    split_payload,
+)
 from gossipsa.backends.kernel.xfrm.request_socket import RequestSocket
 from gossipsa.backends.kernel.xfrm.sa_record import decode_usersa_info
 from gossipsa.backends.kernel.xfrm.uapi import (
@@ -25,9 +31,6 @@ from gossipsa.backends.kernel.xfrm.uapi import (
 from gossipsa.identifiers import IpAddress
 
 _RTM_GETLINK = 18
-_IFINFOMSG = struct.Struct("=BxHiII")
-_IFF_UP = 1
-
 _IFLA_IFNAME = 3
 _IFLA_LINKINFO = 18
 _IFLA_EXT_MASK = 29
@@ -42,8 +45,7 @@ _IFLA_VTI_OKEY = 3
 _IFLA_VTI_LOCAL = 4
 _IFLA_VTI_REMOTE = 5
 
-_XFRM = b"xfrm"
-_VTI_VERSIONS = {b"vti": 4, b"vti6": 6}
+_VTI_VERSIONS = {"vti": 4, "vti6": 6}
 _KINDS = (b"xfrm\0", b"vti\0", b"vti6\0")
 
 
@@ -120,9 +122,8 @@ def interface_for(
 
 async def dump_tunnel_interfaces(route: RequestSocket) -> list[TunnelInterface]:
     """Return all XFRM interfaces and VTIs. Raises KernelError."""
-    attribute = struct.pack("=HHI", 8, _IFLA_EXT_MASK, _RTEXT_FILTER_SKIP_STATS)
-    body = _IFINFOMSG.pack(0, 0, 0, 0, 0) + attribute
-    request = bytearray(HEADER.pack(HEADER.size + len(body), _RTM_GETLINK, NLM_F_REQUEST, 0, 0) + body)
+    without_statistics = (_IFLA_EXT_MASK, struct.pack("=I", _RTEXT_FILTER_SKIP_STATS))
+    request = encode_request(_RTM_GETLINK, bytes(IFINFOMSG.size), [without_statistics])
     return await route.dump(request, decode_tunnel_interface, what="cannot list interfaces")
 
 
@@ -138,40 +139,21 @@ def decode_tunnel_interface(
     message = bytes(buffer[start:end])
     if not any(kind in message for kind in _KINDS):
         return None
-    try:
-        _, _, index, flags, _ = _IFINFOMSG.unpack_from(message)
-        attributes = _attributes(message, _IFINFOMSG.size, len(message))
-        info = attributes.get(_IFLA_LINKINFO, b"")
-        parts = _attributes(info, 0, len(info))
-        kind = parts.get(_IFLA_INFO_KIND, b"").rstrip(b"\0")
-        data = parts.get(_IFLA_INFO_DATA, b"")
-        of_kind = _attributes(data, 0, len(data))
-        name = attributes.get(_IFLA_IFNAME, b"").rstrip(b"\0").decode("utf-8", "replace")
-        port = parts.get(_IFLA_INFO_SLAVE_DATA, b"") if parts.get(_IFLA_INFO_SLAVE_KIND) == b"vrf\0" else b""
-        (table,) = struct.unpack("=I", _attributes(port, 0, len(port)).get(_IFLA_VRF_PORT_TABLE, bytes(4)))
-        if kind == _XFRM:
-            # An interface without an ID takes it from each packet's route. gossipsa adds no such routes.
-            (interface_id,) = struct.unpack("=I", of_kind.get(_IFLA_XFRM_IF_ID, bytes(4)))
-            is_up = bool(flags & _IFF_UP)
-            return (
-                TunnelInterface(name, index, is_up, interface_id, vrf_table=table) if interface_id else None
-            )
-        version = _VTI_VERSIONS.get(kind)
-        if version is None:
-            return None
-        (key,) = struct.unpack("!I", of_kind.get(_IFLA_VTI_OKEY, bytes(4)))
-        return TunnelInterface(
-            name,
-            index,
-            bool(flags & _IFF_UP),
-            version=version,
-            key=key,
-            local=_end(of_kind.get(_IFLA_VTI_LOCAL, b"")),
-            remote=_end(of_kind.get(_IFLA_VTI_REMOTE, b"")),
-            vrf_table=table,
-        )
-    except struct.error as error:
-        raise NetlinkFormatError("attribute of an interface has a wrong length") from error
+    (_, _, index, flags, _), attributes = split_payload(IFINFOMSG, buffer, start, end)
+    info = attributes.nested(_IFLA_LINKINFO)
+    kind, data = info.text(_IFLA_INFO_KIND), info.nested(_IFLA_INFO_DATA)
+    found = TunnelInterface(attributes.text(_IFLA_IFNAME), index, bool(flags & IFF_UP))
+    if info.text(_IFLA_INFO_SLAVE_KIND) == "vrf":
+        found = found._replace(vrf_table=info.nested(_IFLA_INFO_SLAVE_DATA).number(_IFLA_VRF_PORT_TABLE))
+    # An XFRM interface without an ID takes it from each packet's route. gossipsa adds no such routes.
+    if kind == "xfrm" and (interface_id := data.number(_IFLA_XFRM_IF_ID)):
+        return found._replace(interface_id=interface_id)
+    if kind not in _VTI_VERSIONS:
+        return None
+    ends = map(data.address, (_IFLA_VTI_LOCAL, _IFLA_VTI_REMOTE))
+    local, remote = (None if each is None or not int(each) else each for each in ends)
+    key = ntohl(data.number(_IFLA_VTI_OKEY))
+    return found._replace(version=_VTI_VERSIONS[kind], key=key, local=local, remote=remote)
 
 
 def decode_carrier(buffer: bytes | bytearray | memoryview, start: int, end: int) -> Carrier | None:
@@ -198,17 +180,3 @@ def decode_carrier(buffer: bytes | bytearray | memoryview, start: int, end: int)
         mark=mark if mark is not None and mark.mask else None,
         interface_id=interface_id,
     )
-
-
-def _attributes(buffer: bytes, start: int, end: int) -> dict[int, bytes]:
-    return {kind: buffer[value:value_end] for kind, value, value_end in split_attributes(buffer, start, end)}
-
-
-def _end(packed: bytes) -> IpAddress | None:
-    if not any(packed):
-        return None
-    if len(packed) == 4:
-        return IPv4Address(packed)
-    if len(packed) == 16:
-        return IPv6Address(packed)
-    raise NetlinkFormatError("address of an interface has a wrong length")

@@ -4,8 +4,9 @@ from __future__ import annotations
 
 import struct
 
+from gossipsa.backends._packets.ip import Packet
 from gossipsa.errors import PeerError
-from gossipsa.identifiers import Endpoint, IpAddress
+from gossipsa.identifiers import Endpoint
 
 IPPROTO_UDP = 17
 HEADER_BYTES = 8
@@ -30,7 +31,7 @@ def build_datagram(source: Endpoint, destination: Endpoint, payload: bytes) -> b
         )
     blank = _HEADER.pack(source.port, destination.port, length, 0) + payload
     # A checksum of zero means none, so it is sent as all ones (RFC 768, RFC 8200 section 8.1).
-    checksum = _checksum(source.address, destination.address, blank) or 0xFFFF
+    checksum = Packet(source.address, destination.address, IPPROTO_UDP, blank).body_checksum() or 0xFFFF
     return _HEADER.pack(source.port, destination.port, length, checksum) + payload
 
 
@@ -46,16 +47,3 @@ def read_datagram(datagram: bytes) -> tuple[int, int, bytes]:
     if not HEADER_BYTES <= length <= len(datagram):
         raise UdpHeaderError("UDP datagram has a wrong length")
     return source_port, destination_port, datagram[HEADER_BYTES:length]
-
-
-def _checksum(source: IpAddress, destination: IpAddress, datagram: bytes) -> int:
-    if source.version == 4:
-        pseudo = struct.pack("!4s4sBBH", source.packed, destination.packed, 0, IPPROTO_UDP, len(datagram))
-    else:
-        pseudo = struct.pack("!16s16sI3xB", source.packed, destination.packed, len(datagram), IPPROTO_UDP)
-    covered = pseudo + datagram
-    covered += b"\0" * (len(covered) % 2)
-    total: int = sum(struct.unpack(f"!{len(covered) // 2}H", covered))
-    while total >> 16:
-        total = (total & 0xFFFF) + (total >> 16)
-    return ~total & 0xFFFF

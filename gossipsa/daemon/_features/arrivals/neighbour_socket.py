@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-import fcntl
-import os
 import socket
 import struct
 from contextlib import suppress
@@ -11,24 +9,20 @@ from typing import NamedTuple
 
 import trio
 
-from gossipsa.backends.kernel.xfrm.ike_sockets import attach_filter
-from gossipsa.daemon._features.arrivals import neighbour_packets
-from gossipsa.daemon._features.arrivals.neighbour_packets import ETHERTYPES, EVERYONE, Question
+from gossipsa.backends._packets import bpf, ip
+from gossipsa.backends._packets.link import (
+    ARPHRD_ETHER,
+    ethernet_address,
+    open_packet_socket,
+    send_announcements,
+)
+from gossipsa.backends._packets.neighbours import ETHERTYPES, Question, build_answer, decode_question
 from gossipsa.identifiers import IpAddress
 
-_SIOCGIFHWADDR = 0x8927
 _SOL_PACKET, _PACKET_ADD_MEMBERSHIP, _PACKET_MR_ALLMULTI = 263, 1, 2
-_ETHERNET = 1
 _PACKET_BYTES_MAX = 256
-_SOLICITATIONS_ONLY = (
-    # Classic BPF: accept if the next header (byte 6) is ICMPv6, and the ICMPv6 type (byte 40) is 135.
-    (0x30, 0, 0, 6),
-    (0x15, 0, 3, 58),
-    (0x30, 0, 0, 40),
-    (0x15, 0, 1, 135),
-    (0x06, 0, 0, _PACKET_BYTES_MAX),
-    (0x06, 0, 0, 0),
-)
+_IS_SOLICITATION = ((bpf.LOAD_BYTE, ip.PROTOCOL_AT[6], ip.ICMP[6]), (bpf.LOAD_BYTE, ip.HEADER_BYTES[6], 135))
+_SOLICITATIONS_ONLY = (*bpf.if_all(_IS_SOLICITATION, bpf.ACCEPT), bpf.DROP)
 
 
 class HeardQuestion(NamedTuple):
@@ -46,12 +40,8 @@ class NeighbourSocket:
     def __init__(self, version: int) -> None:
         self._version = version
         self._ethertype = ETHERTYPES[version]
-        self._socket = socket.socket(
-            socket.AF_PACKET, socket.SOCK_DGRAM | socket.SOCK_NONBLOCK, socket.htons(self._ethertype)
-        )
+        self._socket = open_packet_socket(self._ethertype, _SOLICITATIONS_ONLY if version == 6 else ())
         self._joined: set[int] = set()
-        if version == 6:
-            attach_filter(self._socket, _SOLICITATIONS_ONLY)
 
     def close(self) -> None:
         self._socket.close()
@@ -69,28 +59,15 @@ class NeighbourSocket:
             await trio.lowlevel.wait_readable(self._socket)
             with suppress(BlockingIOError):
                 packet, (interface, _, kind, link_type, sender) = self._socket.recvfrom(_PACKET_BYTES_MAX)
-                question = neighbour_packets.decode_question(self._version, packet)
-                if question is not None and link_type == _ETHERNET and kind <= socket.PACKET_MULTICAST:
+                question = decode_question(self._version, packet)
+                if question is not None and link_type == ARPHRD_ETHER and kind <= socket.PACKET_MULTICAST:
                     return HeardQuestion(question, interface, sender, kind != socket.PACKET_HOST)
 
     def answer(self, heard: HeardQuestion) -> None:
-        if (hardware := _hardware_of(heard.interface)) is not None:
-            packet = neighbour_packets.build_answer(
-                heard.question, hardware=hardware, asker_hardware=heard.asker_hardware
-            )
+        if (hardware := ethernet_address(heard.interface)) is not None:
+            packet = build_answer(heard.question, hardware=hardware, asker_hardware=heard.asker_hardware)
             self._socket.sendto(packet, (heard.interface, self._ethertype, 0, 0, heard.asker_hardware))
 
     def announce(self, address: IpAddress, interface: str) -> None:
         """Does nothing on a link without hardware addresses."""
-        if (hardware := _hardware_of(interface)) is not None:
-            for packet in neighbour_packets.announcements(address, hardware):
-                self._socket.sendto(packet, (interface, self._ethertype, 0, 0, EVERYONE[self._version]))
-
-
-def _hardware_of(interface: str) -> bytes | None:
-    """Return the current hardware address of an Ethernet interface."""
-    # An ioctl, because closing a packet socket that is bound to the interface would block for milliseconds.
-    with socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as any_socket:
-        answer = fcntl.ioctl(any_socket, _SIOCGIFHWADDR, struct.pack("40s", os.fsencode(interface)))
-    link_type, hardware = struct.unpack_from("H6s", answer, 16)
-    return bytes(hardware) if link_type == _ETHERNET else None
+        send_announcements(self._socket, address, interface)

@@ -6,7 +6,7 @@ from collections import Counter
 from collections.abc import Iterator
 from ipaddress import ip_network
 
-from gossipsa.daemon._features.arrivals.neighbour_packets import Question
+from gossipsa.backends._packets.neighbours import Question
 from gossipsa.identifiers import ClientId, IpAddress, IpNetwork
 from gossipsa.ipsec.security_association import ClientState, IpsecMode
 from gossipsa.ipsec.traffic_selector import TrafficSelector

@@ -12,7 +12,17 @@ from collections.abc import Mapping
 from functools import cache
 from operator import itemgetter
 
-from gossipsa.backends.kernel.xfrm.netlink import HEADER, NLM_F_CREATE, NLM_F_REQUEST, NetlinkFormatError
+from gossipsa.backends.kernel.xfrm.netlink import (
+    ATTRIBUTE,
+    HEADER,
+    NLA_F_NESTED,
+    NLM_F_CREATE,
+    NLM_F_EXCL,
+    NLM_F_REQUEST,
+    Buffer,
+    NetlinkFormatError,
+)
+from gossipsa.backends.kernel.xfrm.netlink import NETLINK_NETFILTER as NETLINK_NETFILTER  # noqa: PLC0414
 from gossipsa.core.model.flows import (
     ICMP,
     ICMPV6,
@@ -24,13 +34,10 @@ from gossipsa.core.model.flows import (
     addresses_of,
 )
 
-NETLINK_NETFILTER = 12
 EVENT_GROUPS = (1, 2, 3)
 """New, updated and destroyed entries."""
 CT_NEW, CT_GET, CT_DELETE = 0x100, 0x101, 0x102
 
-_NLM_F_EXCL = 0x200
-_NESTED = 0x8000
 _TUPLE_ORIG, _TUPLE_REPLY, _STATUS, _PROTOINFO, _NAT_SRC, _TIMEOUT, _MARK = 1, 2, 3, 4, 6, 7, 8
 _NAT_DST, _ZONE = 13, 18
 _SEEN_REPLY, _ASSURED, _CONFIRMED = 2, 4, 8
@@ -41,7 +48,6 @@ _NFGENMSG_BYTES = 4
 _TCP_STATE_OFFSET = 12
 """From the start of CTA_PROTOINFO: after its header, and those of CTA_PROTOINFO_TCP and its state."""
 
-_ATTRIBUTE = struct.Struct("=HH")
 _TUPLES = {
     struct.calcsize(layout): (struct.Struct(2 * layout), protocols)
     for layout, protocols in (
@@ -57,8 +63,6 @@ _ORIGINAL, _REPLY = itemgetter(3, 1, 2, 4, 5, 6), itemgetter(10, 8, 9, 11, 12, 1
 """Put those values in the order of a `Flow`'s tuples."""
 _REPLY_SIZE = 7
 
-Buffer = bytes | bytearray | memoryview
-
 
 def decode_flow(buffer: Buffer, start: int, end: int) -> Flow | None:
     """Decode the payload of a message about an entry. None for another protocol, or an entry in a zone.
@@ -67,7 +71,7 @@ def decode_flow(buffer: Buffer, start: int, end: int) -> Flow | None:
         NetlinkFormatError: a length field is invalid.
     """
     start += _NFGENMSG_BYTES
-    if end - start < _ATTRIBUTE.size or not (found := _TUPLES.get(_ATTRIBUTE.unpack_from(buffer, start)[0])):
+    if end - start < ATTRIBUTE.size or not (found := _TUPLES.get(ATTRIBUTE.unpack_from(buffer, start)[0])):
         return None
     tuples, protocols = found
     if end - start < tuples.size:
@@ -79,15 +83,15 @@ def decode_flow(buffer: Buffer, start: int, end: int) -> Flow | None:
         return None
     is_answered, mark, tcp_state = False, 0, 0
     start += tuples.size
-    while end - start >= _ATTRIBUTE.size:
-        size, kind = _ATTRIBUTE.unpack_from(buffer, start)
-        if not _ATTRIBUTE.size <= size <= end - start:
+    while end - start >= ATTRIBUTE.size:
+        size, kind = ATTRIBUTE.unpack_from(buffer, start)
+        if not ATTRIBUTE.size <= size <= end - start:
             raise NetlinkFormatError("ctnetlink attribute has a wrong length")
         if kind == _STATUS:
             is_answered = bool(buffer[start + size - 1] & _SEEN_REPLY)
         elif kind == _MARK:
             mark = int.from_bytes(buffer[start + size - 4 : start + size])
-        elif kind == _PROTOINFO | _NESTED and size > _TCP_STATE_OFFSET:
+        elif kind == _PROTOINFO | NLA_F_NESTED and size > _TCP_STATE_OFFSET:
             tcp_state = buffer[start + _TCP_STATE_OFFSET]
         elif kind == _ZONE:
             return None
@@ -102,7 +106,7 @@ def decode_flow(buffer: Buffer, start: int, end: int) -> Flow | None:
 def entry_of(event: bytes) -> bytes:
     """Return bytes that are equal for all events of one entry: the first attribute, its original tuple."""
     start = HEADER.size + _NFGENMSG_BYTES
-    return event[start : start + _ATTRIBUTE.unpack_from(event, start)[0]]
+    return event[start : start + ATTRIBUTE.unpack_from(event, start)[0]]
 
 
 def encode_creation(flow: Flow, timeouts_s: Mapping[tuple[int, int], int]) -> bytearray:
@@ -166,7 +170,7 @@ def _creation(size: int, protocol: int, tcp_state: int, is_answered: bool, nat: 
     if protocol == TCP:
         flags = _attribute(4, [_TCP_FLAGS]) + _attribute(5, [_TCP_FLAGS])
         pieces += _nest(_PROTOINFO, _nest(1, _attribute(1, [bytes([tcp_state])]) + flags))
-    return _message(CT_NEW, NLM_F_CREATE | _NLM_F_EXCL, _family(size), pieces)
+    return _message(CT_NEW, NLM_F_CREATE | NLM_F_EXCL, _family(size), pieces)
 
 
 @cache
@@ -197,11 +201,11 @@ def _size(pieces: _Pieces) -> int:
 
 def _attribute(kind: int, value: _Pieces) -> _Pieces:
     size = _size(value)
-    return [_ATTRIBUTE.pack(_ATTRIBUTE.size + size, kind), *value, bytes(-size % 4)]
+    return [ATTRIBUTE.pack(ATTRIBUTE.size + size, kind), *value, bytes(-size % 4)]
 
 
 def _nest(kind: int, attributes: _Pieces) -> _Pieces:
-    return _attribute(kind | _NESTED, attributes)
+    return _attribute(kind | NLA_F_NESTED, attributes)
 
 
 def _message(kind: int, flags: int, family: int, attributes: _Pieces) -> bytes:

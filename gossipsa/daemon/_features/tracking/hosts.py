@@ -8,12 +8,9 @@ import struct
 
 import trio
 
+from gossipsa.backends._packets.ip import ECHO_REPLY, ECHO_REQUEST, FAMILIES, ICMP, checksum
 from gossipsa.identifiers import Endpoint, IpAddress
 
-_FAMILIES = {4: socket.AF_INET, 6: socket.AF_INET6}
-_PROTOCOLS = {4: socket.IPPROTO_ICMP, 6: socket.IPPROTO_ICMPV6}
-_ECHO_REQUEST = {4: 8, 6: 128}
-_ECHO_REPLY = {4: 0, 6: 129}
 _HEADER = struct.Struct("!BBH")
 """ICMP type, code and checksum."""
 _TOKEN_BYTES = 20
@@ -25,7 +22,7 @@ async def check_ping(address: IpAddress, *, timeout_s: float) -> str:
     """Send one echo request. Returns the problem, or an empty string if the host answered."""
     version, token = address.version, os.urandom(_TOKEN_BYTES)
     try:
-        raw = trio.socket.socket(_FAMILIES[version], socket.SOCK_RAW, _PROTOCOLS[version])
+        raw = trio.socket.socket(FAMILIES[version], socket.SOCK_RAW, ICMP[version])
     except OSError as error:
         return f"cannot open an ICMP socket, which needs CAP_NET_RAW: {error.strerror}"
     try:
@@ -44,7 +41,7 @@ async def check_tcp(endpoint: Endpoint, *, timeout_s: float) -> str:
     """Open a connection and close it. Returns the problem, or an empty string if the host accepted it."""
     try:
         with (
-            trio.socket.socket(_FAMILIES[endpoint.address.version], socket.SOCK_STREAM) as stream,
+            trio.socket.socket(FAMILIES[endpoint.address.version], socket.SOCK_STREAM) as stream,
             trio.move_on_after(timeout_s),
         ):
             await stream.connect((str(endpoint.address), endpoint.port))
@@ -57,14 +54,13 @@ async def check_tcp(endpoint: Endpoint, *, timeout_s: float) -> str:
 def decode_echo_reply(packet: bytes, *, version: int) -> bytes | None:
     """What an echo reply repeats; None for any other packet. IPv4 packets start with the IP header."""
     message = packet[4 * (packet[0] & 0x0F) :] if version == 4 and packet else packet
-    return message[_HEADER.size :] if message[:2] == bytes([_ECHO_REPLY[version], 0]) else None
+    return message[_HEADER.size :] if message[:2] == bytes([ECHO_REPLY[version], 0]) else None
 
 
 def _echo_request(token: bytes, version: int) -> bytes:
     """The kernel replaces the checksum of ICMPv6, which also covers the addresses."""
-    # The one's complement sum of 16-bit words (RFC 1071) is their value modulo 0xFFFF.
-    total = int.from_bytes(_HEADER.pack(_ECHO_REQUEST[version], 0, 0) + token, "big")
-    return _HEADER.pack(_ECHO_REQUEST[version], 0, -total % 0xFFFF) + token
+    blank = _HEADER.pack(ECHO_REQUEST[version], 0, 0) + token
+    return _HEADER.pack(ECHO_REQUEST[version], 0, checksum(blank)) + token
 
 
 def _in_words(error: OSError) -> str:

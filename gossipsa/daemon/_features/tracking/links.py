@@ -9,29 +9,26 @@ from contextlib import suppress
 
 import trio
 
-from gossipsa.backends.kernel.xfrm.netlink import NETLINK_ROUTE, NetlinkRefusal
-from gossipsa.backends.kernel.xfrm.request_socket import NetlinkSocket, RequestSocket
-from gossipsa.backends.kernel.xfrm.routing_messages import (
-    TableRoute,
+from gossipsa.backends._netlink import changes
+from gossipsa.backends._netlink.links import (
+    IFF_LOWER_UP,
+    IFF_RUNNING,
+    IFF_UP,
     decode_link_flags,
-    decode_route,
     encode_link_query,
-    encode_route_match,
 )
+from gossipsa.backends._netlink.routes import TableRoute, decode_route, encode_lookup
+from gossipsa.backends.kernel.xfrm.netlink import NETLINK_ROUTE, NetlinkRefusal
+from gossipsa.backends.kernel.xfrm.request_socket import RequestSocket
 from gossipsa.errors import KernelError
 from gossipsa.identifiers import IpAddress
 
-_LINK_GROUPS = (1,)
-"""RTNLGRP_LINK."""
-_ROUTE_GROUPS = (1, 5, 7, 8, 9, 11, 19, 32)
-"""Also addresses, routes, rules and next hops. IPv4 does not report the routes that vanish with those."""
-_RECEIVE_BUFFER_BYTES = 1 << 12
-"""Small: notifications only trigger new queries, so a burst of them may overflow."""
+_ROUTE_GROUPS = changes.ROUTES + changes.RULES + changes.LINKS + changes.ADDRESSES + changes.NEXT_HOPS
+"""IPv4 does not report the routes that vanish with a link, an address or a next hop."""
 _ANSWER_WAIT_S = 5.0
 _PAUSE_S = 0.05
 """The least time between two queries. A takeover changes thousands of routes."""
 _RETRY_S = 1.0
-_IFF_UP, _IFF_RUNNING, _IFF_LOWER_UP = 0x1, 0x40, 0x10000
 _UNUSABLE_ROUTES = {errno.EINVAL: "a blackhole route", errno.EACCES: "a prohibit route"}
 
 
@@ -46,25 +43,23 @@ async def follow_links(
     Args:
         prompted: returns when there is another reason to query the kernel.
     """
-    groups = _ROUTE_GROUPS if routes else _LINK_GROUPS
+    groups = _ROUTE_GROUPS if routes else changes.LINKS
     while True:
         try:
             with (
-                NetlinkSocket(
-                    NETLINK_ROUTE, receive_buffer_bytes=_RECEIVE_BUFFER_BYTES, groups=groups
-                ) as changes,
+                changes.subscribe(groups) as notifications,
                 RequestSocket(NETLINK_ROUTE, timeout_s=_ANSWER_WAIT_S) as kernel,
             ):
                 while True:
                     await tell(await _problems(kernel, interfaces, routes))
                     # The kernel announces a link's change before it updates the routes, so ask twice.
                     await trio.sleep(_PAUSE_S)
-                    has_changed = _discard_waiting(changes)
+                    has_changed = changes.discard_waiting(notifications)
                     await tell(await _problems(kernel, interfaces, routes))
                     if has_changed:
                         await trio.sleep(_PAUSE_S)
                     else:
-                        await _wait_for_either(changes.receive, prompted)
+                        await _wait_for_either(notifications.receive, prompted)
         except KernelError as error:
             await tell([f"cannot be checked: {error}"] * (len(interfaces) + len(routes)))
             await trio.sleep(_RETRY_S)
@@ -82,33 +77,22 @@ async def _wait_for_either(*waits: Callable[[], Awaitable[object]]) -> None:
             nursery.start_soon(end_after, wait)
 
 
-def _discard_waiting(changes: NetlinkSocket) -> bool:
-    """Empty the socket. Returns True if there were notifications."""
-    count = 0
-    while True:
-        # An overflow is reported once, as an error.
-        with suppress(OSError):
-            if changes.receive_nowait() is None:
-                return count > 0
-        count += 1
-
-
 async def _problems(
     kernel: RequestSocket, interfaces: Sequence[str], routes: Sequence[IpAddress]
 ) -> list[str]:
     links = await kernel.ask([encode_link_query(name) for name in interfaces], decode_link_flags)
-    matches = await kernel.ask([encode_route_match(address) for address in routes], decode_route)
+    matches = await kernel.ask([encode_lookup(address, tells_route=True) for address in routes], decode_route)
     return [*map(_link_problem, links), *map(_route_problem, matches)]
 
 
 def _link_problem(flags: int | NetlinkRefusal) -> str:
     if not isinstance(flags, int):
         return "does not exist" if flags.errno == errno.ENODEV else _refused(flags)
-    if not flags & _IFF_UP:
+    if not flags & IFF_UP:
         return "is administratively down"
-    if not flags & _IFF_LOWER_UP:
+    if not flags & IFF_LOWER_UP:
         return "has no carrier"
-    return "" if flags & _IFF_RUNNING else "is not operational"
+    return "" if flags & IFF_RUNNING else "is not operational"
 
 
 def _route_problem(route: TableRoute | NetlinkRefusal) -> str:

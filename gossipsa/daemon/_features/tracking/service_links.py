@@ -4,19 +4,13 @@ from __future__ import annotations
 
 import socket
 from collections.abc import Iterable
-from contextlib import suppress
-from ipaddress import ip_address, ip_interface
-from typing import Any, NamedTuple
+from ipaddress import ip_interface
+from typing import NamedTuple
 
-from pyroute2.netlink.rtnl import RTM_GETADDR, RTM_GETNEIGH, RTM_GETROUTE
-from pyroute2.netlink.rtnl.ifaddrmsg import ifaddrmsg
-from pyroute2.netlink.rtnl.ndmsg import NUD_NOARP, NUD_PERMANENT, NUD_REACHABLE, ndmsg
-from pyroute2.netlink.rtnl.rtmsg import rtmsg
-
-from gossipsa.backends.kernel.xfrm.netlink import HEADER, NLM_F_REQUEST
+from gossipsa.backends._netlink.addresses import AddressEntry, list_addresses
+from gossipsa.backends._netlink.neighbours import NUD_NOARP, NUD_PERMANENT, NUD_REACHABLE, list_neighbours
+from gossipsa.backends._netlink.routes import MAIN_TABLE, TableRoute, list_routes
 from gossipsa.backends.kernel.xfrm.request_socket import RequestSocket
-from gossipsa.backends.kernel.xfrm.routing_messages import MAIN_TABLE, TableRoute, decode_route
-from gossipsa.errors import KernelError
 from gossipsa.identifiers import IpAddress, IpNetwork
 
 _ROUTE_PROTOCOLS = (3, 4, 9, 16)
@@ -36,16 +30,12 @@ class Router(NamedTuple):
 class HostLinks:
     """A snapshot of the host's addresses and configured routes."""
 
-    def __init__(self, addresses: Iterable[Any], routes: Iterable[TableRoute]) -> None:
+    def __init__(self, addresses: Iterable[AddressEntry], routes: Iterable[TableRoute]) -> None:
         self._names = dict(socket.if_nameindex())
         self._addresses = [
-            (
-                name,
-                ip_interface((each.get_attr("IFA_LOCAL") or each.get_attr("IFA_ADDRESS"), each["prefixlen"])),
-            )
+            (name, ip_interface((each.address.packed, each.prefix_bits)))
             for each in addresses
-            if each["family"] in (socket.AF_INET, socket.AF_INET6)
-            and (name := self._names.get(each["index"]))
+            if (name := self._names.get(each.interface))
         ]
         # A service address is a /32. It must not be the source of an ARP request, which would announce it.
         self._addresses.sort(key=lambda each: each[1].network.num_addresses == 1)
@@ -55,13 +45,10 @@ class HostLinks:
     async def read(cls, kernel: RequestSocket) -> HostLinks:
         """Query the kernel. Raises KernelError."""
         routes: list[TableRoute] = []
-        for family in (socket.AF_INET, socket.AF_INET6):
+        for version in (4, 6):
             for protocol in _ROUTE_PROTOCOLS:
-                request = _request(rtmsg, RTM_GETROUTE, family=family, proto=protocol, table=MAIN_TABLE)
-                # The dump fails for a family that is disabled or has never had a route.
-                with suppress(KernelError):
-                    routes += await kernel.dump(request, decode_route, what="cannot list routes")
-        return cls(await _dump(kernel, ifaddrmsg, RTM_GETADDR), routes)
+                routes += await list_routes(kernel, version, table=MAIN_TABLE, protocol=protocol)
+        return cls(await list_addresses(kernel), routes)
 
     def carrying(self, networks: Iterable[IpNetwork]) -> set[str]:
         """The interfaces, except loopback, whose subnets contain one of these networks or addresses."""
@@ -92,27 +79,12 @@ class HostLinks:
 
 async def works_without_answers(kernel: RequestSocket, interface: str, routers: Iterable[Router]) -> bool:
     """True if the kernel reaches a neighbour on the link or needs no ARP for a router. Raises KernelError."""
-    names, addresses = dict(socket.if_nameindex()), {router.address for router in routers}
+    try:
+        index = socket.if_nametoindex(interface)
+    except OSError:
+        return False
+    addresses = {router.address for router in routers}
     return any(
-        each["state"] & NUD_REACHABLE
-        or (each["state"] & (NUD_PERMANENT | NUD_NOARP) and ip_address(each.get_attr("NDA_DST")) in addresses)
-        for each in await _dump(kernel, ndmsg, RTM_GETNEIGH)
-        if names.get(each["ifindex"]) == interface
+        state & NUD_REACHABLE or (state & (NUD_PERMANENT | NUD_NOARP) and address in addresses)
+        for address, state in await list_neighbours(kernel, index)
     )
-
-
-def _request(kind: Any, message_type: int, **fields: int) -> bytearray:
-    message = kind()
-    message.update(fields)
-    message["header"].update(type=message_type, flags=NLM_F_REQUEST)
-    message.encode()
-    return bytearray(message.data)
-
-
-async def _dump(kernel: RequestSocket, kind: Any, message_type: int) -> list[Any]:
-    def decode(buffer: memoryview, start: int, end: int) -> Any:
-        message = kind(bytes(buffer[start - HEADER.size : end]))
-        message.decode()
-        return message
-
-    return await kernel.dump(_request(kind, message_type), decode, what="cannot query the host's links")

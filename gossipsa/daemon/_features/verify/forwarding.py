@@ -3,33 +3,28 @@
 from __future__ import annotations
 
 import socket
-import struct
 from contextlib import suppress
 from enum import IntEnum
 from pathlib import Path
 
-from gossipsa.backends.kernel.xfrm.netlink import NetlinkFormatError, NetlinkRefusal
-from gossipsa.backends.kernel.xfrm.request_socket import RequestSocket
-from gossipsa.backends.kernel.xfrm.routes import RTM_GETROUTE, NextHop, decode_next_hop, encode_lookup
-from gossipsa.backends.kernel.xfrm.routing_messages import (
-    FAMILIES,
+from gossipsa.backends._netlink import rtnl
+from gossipsa.backends._netlink.neighbours import NUD_FAILED, NUD_INCOMPLETE, neighbour_state
+from gossipsa.backends._netlink.routes import (
+    PROTOCOL_KERNEL,
+    NextHop,
     TableRoute,
+    decode_next_hop,
     decode_route,
-    encode_request,
-    encode_route_match,
+    encode_lookup,
 )
+from gossipsa.backends._packets.ip import FAMILIES
+from gossipsa.backends.kernel.xfrm.netlink import NetlinkRefusal
+from gossipsa.backends.kernel.xfrm.request_socket import RequestSocket
 from gossipsa.identifiers import IpAddress
 
 LOCAL_TABLE = 255
-_PROTOCOL_KERNEL = 2
 
 _SETTINGS = Path("/proc/sys/net")
-_RTM_GETNEIGH = 30
-_RTA_DST, _RTA_SRC, _RTA_IIF = 1, 2, 3
-_NDA_DST = 1
-_NUD_INCOMPLETE, _NUD_FAILED = 0x01, 0x20
-_RTMSG = struct.Struct("=3B9x")
-_NDMSG = struct.Struct("=B3xiH2x")
 _STRICT = 1
 
 
@@ -55,27 +50,28 @@ async def find_obstacle(
     version = source.version
     if _setting(f"ipv4/conf/{interface}/forwarding" if version == 4 else "ipv6/conf/all/forwarding") == 0:
         return Obstacle.FORWARDING_OFF
-    header = _RTMSG.pack(FAMILIES[version], destination.max_prefixlen, source.max_prefixlen)
-    index = struct.pack("=I", socket.if_nametoindex(interface))
-    attributes = [(_RTA_DST, destination.packed), (_RTA_SRC, source.packed), (_RTA_IIF, index)]
-    forwarded, local = await requests.ask(
-        [encode_request(RTM_GETROUTE, header, attributes), encode_lookup(destination)], decode_next_hop
+    lookup = rtnl.request(
+        "RTM_GETROUTE",
+        family=FAMILIES[version],
+        dst_len=destination.max_prefixlen,
+        src_len=source.max_prefixlen,
+        RTA_DST=destination,
+        RTA_SRC=source,
+        RTA_IIF=socket.if_nametoindex(interface),
     )
+    forwarded, local = await requests.ask([lookup, encode_lookup(destination)], decode_next_hop)
     if isinstance(forwarded, NetlinkRefusal):
         # The error number for a failed source check differs between kernel versions.
         mode = max(_setting(f"ipv4/conf/{name}/rp_filter") or 0 for name in ("all", interface))
         is_filtered = version == 4 and mode >= _STRICT and isinstance(local, NextHop)
         return Obstacle.REVERSE_PATH if is_filtered else Obstacle.NO_ROUTE
-    header = _NDMSG.pack(FAMILIES[version], forwarded.interface_index, 0)
-    neighbour = [(_NDA_DST, (forwarded.gateway or destination).packed)]
-    (state,) = await requests.ask([encode_request(_RTM_GETNEIGH, header, neighbour)], decode_neighbour_state)
-    is_silent = isinstance(state, int) and state & (_NUD_INCOMPLETE | _NUD_FAILED)
-    return Obstacle.NO_NEIGHBOUR if is_silent else Obstacle.NONE
+    state = await neighbour_state(requests, forwarded.interface_index, forwarded.gateway or destination)
+    return Obstacle.NO_NEIGHBOUR if state & (NUD_INCOMPLETE | NUD_FAILED) else Obstacle.NONE
 
 
 async def route_to(requests: RequestSocket, address: IpAddress) -> TableRoute | None:
     """Return the route that this host uses for an address. Raises KernelError."""
-    (route,) = await requests.ask([encode_route_match(address)], decode_route)
+    (route,) = await requests.ask([encode_lookup(address, tells_route=True)], decode_route)
     return None if isinstance(route, NetlinkRefusal) else route
 
 
@@ -85,16 +81,8 @@ def is_local(route: TableRoute) -> bool:
     On a host without routing rules, an IPv4 lookup reports such a route as part of the main table.
     """
     return route.table == LOCAL_TABLE or (
-        route.protocol == _PROTOCOL_KERNEL and route.destination.num_addresses == 1
+        route.protocol == PROTOCOL_KERNEL and route.destination.num_addresses == 1
     )
-
-
-def decode_neighbour_state(buffer: memoryview, start: int, end: int) -> int:
-    """Decode the NUD_ state of a neighbour. Raises NetlinkFormatError."""
-    if end - start < _NDMSG.size:
-        raise NetlinkFormatError("neighbour message is truncated")
-    state: int = _NDMSG.unpack_from(buffer, start)[2]
-    return state
 
 
 def _setting(name: str) -> int | None:

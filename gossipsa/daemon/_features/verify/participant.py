@@ -10,6 +10,7 @@ from dataclasses import dataclass, field
 import trio
 from msgspec.structs import replace
 
+from gossipsa.backends._packets.link import ethernet_address
 from gossipsa.backends.kernel.backend import Kernel
 from gossipsa.backends.kernel.xfrm.netlink import NETLINK_ROUTE, NETLINK_XFRM
 from gossipsa.backends.kernel.xfrm.request_socket import RequestSocket
@@ -40,7 +41,7 @@ from gossipsa.daemon._features.verify.pools import bindings, is_leasable
 from gossipsa.daemon._features.verify.proxy_arp import answering_for
 from gossipsa.daemon._features.verify.relay import ReplyRelay, deliver
 from gossipsa.daemon._features.verify.settings import is_host_address
-from gossipsa.daemon._features.verify.tap import Tap, hardware_address
+from gossipsa.daemon._features.verify.tap import Tap
 from gossipsa.daemon._features.verify.tunnel import DrillKernel, Tunnel, UntestableError
 from gossipsa.daemon.config import Configuration
 from gossipsa.daemon.request_boundary import RequestBoundary
@@ -278,8 +279,8 @@ class Participant:
             for address in addresses:
                 found = await route_to(route, address) if address.version == version else None
                 if found is not None and found.interface and found.gateway is None:
-                    hardware = hardware_address(socket.if_indextoname(found.interface))
-                    links += [Link(address=address, hardware=hardware)] if len(hardware) == 6 else []
+                    hardware = ethernet_address(socket.if_indextoname(found.interface))
+                    links += [Link(address=address, hardware=hardware)] if hardware else []
         return tuple(links[:LINKS_MAX])
 
 

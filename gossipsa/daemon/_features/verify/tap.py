@@ -7,19 +7,12 @@ from typing import NamedTuple
 
 import trio
 
-from gossipsa.backends.kernel.xfrm.ike_sockets import Instruction, attach_filter
+from gossipsa.backends._packets import bpf, ip
+from gossipsa.backends._packets.link import ETH_P_ALL, open_packet_socket
 from gossipsa.daemon._features.verify.packets import TOKEN_MASK
 from gossipsa.identifiers import IpAddress
 
-_ALL_PROTOCOLS = 0x0003
-_ETHERTYPES = {4: 0x0800, 6: 0x86DD}
 _BYTES_MAX = 2_048
-# Classic BPF (linux/filter.h). An instruction is the opcode, two jump distances and an operand.
-_LOAD_WORD, _LOAD_WORD_AFTER_X, _SET_X, _SET_X_TO_HEADER_LENGTH = 0x20, 0x40, 0x01, 0xB1
-_AND, _JUMP_IF_EQUAL, _RETURN = 0x54, 0x15, 0x06
-_ETHERTYPE_OFFSET = 0xFFFF_F000
-_Instruction = tuple[int, int, int, int]
-_ACCEPT: _Instruction = (_RETURN, 0, 0, _BYTES_MAX)
 
 
 class Captured(NamedTuple):
@@ -38,18 +31,8 @@ class Tap:
     """
 
     def __init__(self, token: int, address: IpAddress) -> None:
-        self._ethertype = _ETHERTYPES[address.version]
-        self._socket = socket.socket(
-            socket.AF_PACKET, socket.SOCK_DGRAM | socket.SOCK_NONBLOCK, socket.htons(_ALL_PROTOCOLS)
-        )
-        try:
-            attach_filter(self._socket, [Instruction(*each) for each in _filter(token, address)])
-            # Discard the unfiltered packets that arrived in between.
-            while self._receive_nowait() is not None:
-                pass
-        except OSError:
-            self._socket.close()
-            raise
+        self._ethertype = ip.ETHERTYPES[address.version]
+        self._socket = open_packet_socket(ETH_P_ALL, _filter(token, address))
 
     async def aclose(self) -> None:
         """Close the socket in a thread: the kernel waits for all processors, which can take a while."""
@@ -77,32 +60,20 @@ class Tap:
                 return Captured(data, interface, kind == socket.PACKET_OUTGOING)
 
 
-def hardware_address(interface: str) -> bytes:
-    """Return an interface's link-layer address. Raises OSError."""
-    with socket.socket(socket.AF_PACKET, socket.SOCK_RAW, 0) as link:
-        link.bind((interface, 0))
-        hardware: bytes = link.getsockname()[4]
-        return hardware
-
-
-def _filter(token: int, address: IpAddress) -> list[_Instruction]:
-    program: list[_Instruction] = []
-    for version, ethertype in _ETHERTYPES.items():
-        tests = _accept_destination(address) if version == address.version else []
-        tests.append((_SET_X_TO_HEADER_LENGTH, 0, 0, 0) if version == 4 else (_SET_X, 0, 0, 40))
-        # The TCP sequence number, and then the acknowledgement number, an echo's data or the SPI in UDP.
-        for offset in (4, 8):
-            tests += [(_LOAD_WORD_AFTER_X, 0, 0, offset), (_AND, 0, 0, TOKEN_MASK)]
-            tests += [(_JUMP_IF_EQUAL, 0, 1, token), _ACCEPT]
-        program += [(_LOAD_WORD, 0, 0, _ETHERTYPE_OFFSET), (_JUMP_IF_EQUAL, 0, len(tests), ethertype), *tests]
-    return [*program, (_RETURN, 0, 0, 0)]
-
-
-def _accept_destination(address: IpAddress) -> list[_Instruction]:
-    """Covers ICMP errors and later fragments, which have no token."""
-    start = 16 if address.version == 4 else 24
-    tests = [_ACCEPT]
-    for offset in range(0, len(address.packed), 4):
-        word = int.from_bytes(address.packed[offset : offset + 4], "big")
-        tests = [(_LOAD_WORD, 0, 0, start + offset), (_JUMP_IF_EQUAL, 0, len(tests), word), *tests]
-    return tests
+def _filter(token: int, address: IpAddress) -> list[bpf.Instruction]:
+    is_version = {version: (bpf.LOAD_WORD, bpf.ETHERTYPE_AT, kind) for version, kind in ip.ETHERTYPES.items()}
+    # The address covers ICMP errors and later fragments, which have no token.
+    is_for_client = bpf.has_address(ip.DESTINATION_AT[address.version], address)
+    program = bpf.if_all([is_version[address.version], *is_for_client], bpf.ACCEPT)
+    accept_token = []
+    # The TCP sequence number, and then the acknowledgement number, an echo's data or the SPI in UDP.
+    for offset in (4, 8):
+        accept_token += [
+            bpf.Instruction(bpf.LOAD_WORD_AFTER_X, 0, 0, offset),
+            bpf.Instruction(bpf.AND, 0, 0, TOKEN_MASK),
+            bpf.Instruction(bpf.JUMP_IF_EQUAL, 0, 1, token),
+            bpf.ACCEPT,
+        ]
+    for version, code, operand in ((4, bpf.SET_X_TO_HEADER_LENGTH, 0), (6, bpf.SET_X, ip.HEADER_BYTES[6])):
+        program += bpf.if_all([is_version[version]], bpf.Instruction(code, 0, 0, operand), *accept_token)
+    return [*program, bpf.DROP]

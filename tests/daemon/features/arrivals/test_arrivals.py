@@ -10,7 +10,7 @@ import msgspec
 from hypothesis import given
 from hypothesis import strategies as st
 
-from gossipsa.daemon._features.arrivals.neighbour_packets import Question, announcements, decode_question
+from gossipsa.backends._packets.neighbours import Question, announcements, decode_question
 from gossipsa.daemon._features.arrivals.proxied_networks import ProxiedNetworks
 from gossipsa.daemon._features.arrivals.updown_calls import Script, calls_for
 from gossipsa.identifiers import ClientId

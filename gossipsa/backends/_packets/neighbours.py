@@ -6,19 +6,20 @@ import struct
 from ipaddress import IPv4Address, IPv6Address
 from typing import NamedTuple
 
+from gossipsa.backends._packets.ip import ICMP, Packet, decode_ip
 from gossipsa.identifiers import IpAddress
 
 ETHERTYPES = {4: 0x0806, 6: 0x86DD}
 """By IP version."""
 EVERYONE = {4: b"\xff" * 6, 6: bytes.fromhex("333300000001")}
 """The hardware address for announcements, by IP version."""
+HOPS = 255
+"""Receivers ignore neighbour discovery with any other hop limit, because it may come from another link."""
 
 _ARP = struct.Struct("!6sH6s4s6s4s")
 _ETHERNET_IPV4 = bytes.fromhex("000108000604")
 _REQUEST, _REPLY = 1, 2
-_IPV6 = struct.Struct("!IHBB16s16s")
 _DISCOVERY = struct.Struct("!BBHI16s")
-_ICMPV6, _HOPS = 58, 255
 _SOLICITATION, _ADVERTISEMENT = 135, 136
 _SOLICITED, _OVERRIDE = 0x40000000, 0x20000000
 _TARGET_LINK_LAYER_OPTION = bytes((2, 1))
@@ -41,15 +42,36 @@ def decode_question(version: int, packet: bytes) -> Question | None:
         # A request for the sender's own address is an announcement.
         is_question = kinds == _ETHERNET_IPV4 and operation == _REQUEST and asker != target
         return Question(IPv4Address(asker), IPv4Address(target)) if is_question else None
-    if len(packet) < _IPV6.size + _DISCOVERY.size:
+    found = decode_ip(packet)
+    if found is None or found.source.version != 6 or found.is_fragment or len(found.body) < _DISCOVERY.size:
         return None
-    _, length, protocol, hops, source, destination = _IPV6.unpack_from(packet)
-    kind, code, _, _, target = _DISCOVERY.unpack_from(packet, _IPV6.size)
-    if (protocol, hops, kind, code) != (_ICMPV6, _HOPS, _SOLICITATION, 0) or length < _DISCOVERY.size:
+    kind, code, _, _, target = _DISCOVERY.unpack_from(found.body)
+    if (found.protocol, found.hops, kind, code) != (ICMP[6], HOPS, _SOLICITATION, 0) or found.body_checksum():
         return None
-    if _checksum(source, destination, packet[_IPV6.size : _IPV6.size + length]):
-        return None
-    return Question(IPv6Address(source), IPv6Address(target))
+    return Question(found.source, IPv6Address(target))
+
+
+def arp_request(question: Question, hardware: bytes) -> bytes:
+    """Build the request of an asker with this hardware address."""
+    asker, target = question
+    return _ARP.pack(_ETHERNET_IPV4, _REQUEST, hardware, asker.packed, bytes(6), target.packed)
+
+
+def hardware_in_reply(packet: bytes, target: IpAddress) -> bytes | None:
+    """Return the target's hardware address if the packet is its ARP reply."""
+    kinds, operation, hardware, sender, _, _ = _ARP.unpack_from(packet.ljust(_ARP.size, b"\0"))
+    return bytes(hardware) if (kinds, operation, sender) == (_ETHERNET_IPV4, _REPLY, target.packed) else None
+
+
+def solicitation(target: IpAddress) -> bytes:
+    """Build a message for an ICMPv6 socket, which adds the IP header and the checksum."""
+    return _DISCOVERY.pack(_SOLICITATION, 0, 0, 0, target.packed)
+
+
+def advertises(message: bytes, target: IpAddress) -> bool:
+    """True if a message from an ICMPv6 socket is an advertisement of the target."""
+    kind, *_, advertised = _DISCOVERY.unpack_from(message.ljust(_DISCOVERY.size, b"\0"))
+    return (kind, advertised) == (_ADVERTISEMENT, target.packed)
 
 
 def build_answer(question: Question, *, hardware: bytes, asker_hardware: bytes) -> bytes:
@@ -70,24 +92,10 @@ def announcements(address: IpAddress, hardware: bytes) -> tuple[bytes, ...]:
     """
     if address.version == 6:
         return (_advertisement(address, _ALL_NODES, _OVERRIDE, hardware),)
-    return tuple(
-        _ARP.pack(_ETHERNET_IPV4, operation, hardware, address.packed, target, address.packed)
-        for operation, target in ((_REQUEST, bytes(6)), (_REPLY, hardware))
-    )
+    own = Question(address, address)
+    return arp_request(own, hardware), build_answer(own, hardware=hardware, asker_hardware=hardware)
 
 
 def _advertisement(target: IpAddress, destination: IpAddress, flags: int, hardware: bytes) -> bytes:
-    def message(checksum: int) -> bytes:
-        head = _DISCOVERY.pack(_ADVERTISEMENT, 0, checksum, flags, target.packed)
-        return head + _TARGET_LINK_LAYER_OPTION + hardware
-
-    body = message(_checksum(target.packed, destination.packed, message(0)))
-    return _IPV6.pack(6 << 28, len(body), _ICMPV6, _HOPS, target.packed, destination.packed) + body
-
-
-def _checksum(source: bytes, destination: bytes, message: bytes) -> int:
-    """The ICMPv6 checksum (RFC 4443 section 2.3). It is 0 for a message with a correct checksum field."""
-    data = (
-        source + destination + struct.pack("!II", len(message), _ICMPV6) + message + bytes(len(message) % 2)
-    )
-    return -int.from_bytes(data, "big") % 0xFFFF
+    body = _DISCOVERY.pack(_ADVERTISEMENT, 0, 0, flags, target.packed) + _TARGET_LINK_LAYER_OPTION + hardware
+    return Packet(target, destination, ICMP[6], body, HOPS).encode(checksum_at=2)

@@ -1,0 +1,37 @@
+"""Creates and queries network devices."""
+
+from __future__ import annotations
+
+import struct
+
+from gossipsa.backends._netlink import rtnl
+from gossipsa.backends.kernel.xfrm.netlink import NLM_F_CREATE, NLM_F_EXCL, Buffer
+
+IFF_UP, IFF_RUNNING, IFF_NOARP, IFF_LOWER_UP = 0x1, 0x40, 0x80, 0x10000
+IFINFOMSG = struct.Struct("=BxHiII")
+"""Family, device type, index, flags, and the mask of the flags to change."""
+
+
+def encode_device(name: str, kind: str, *, mtu: int, is_new: bool) -> bytearray:
+    """Create a device that is up and does not use ARP, or bring an existing one into that state."""
+    return rtnl.request(
+        "RTM_NEWLINK",
+        NLM_F_CREATE | NLM_F_EXCL if is_new else 0,
+        flags=IFF_UP | IFF_NOARP,
+        change=IFF_UP | IFF_NOARP,
+        IFLA_IFNAME=name,
+        IFLA_MTU=mtu,
+        IFLA_LINKINFO={"attrs": [("IFLA_INFO_KIND", kind)]} if is_new else None,
+    )
+
+
+def encode_link_query(name: str) -> bytearray:
+    """Ask for the device with this name."""
+    # As bytes, because pyroute2 would size the attribute by the number of characters.
+    return rtnl.request("RTM_GETLINK", IFLA_IFNAME=name.encode())
+
+
+def decode_link_flags(buffer: Buffer, start: int, end: int) -> int:
+    """Decode the IFF_ flags of a device, and skip its attributes. Raises NetlinkFormatError."""
+    with rtnl.decoded("RTM_NEWLINK", buffer[start:end][: IFINFOMSG.size]) as link:
+        return int(link["flags"])
