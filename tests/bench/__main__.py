@@ -19,6 +19,7 @@ mesh: gossipsa's mesh, against Serf's (Debian's package `serf`). Needs iproute2 
 state: the state of many clients, against plain MessagePack and PyNaCl in one process.
 takeover: very many clients of a dead gateway, against the same cryptography in one loop.
 connections: replicating and writing connection tracking entries. Needs root and nftables.
+netlink: gossipsa's own netlink encoders and decoders, against pyroute2's.
 sim: the speed of the simulator, with whole gateways and clients.
 simmesh: membership in simulated meshes over many sites, and Lifeguard's experiment.
 compiled: the core compiled by mypyc, against the same source in Python. Needs gcc and Debian's python3-dev.
@@ -50,6 +51,7 @@ from tests.bench.mesh import beside_serf
 from tests.bench.mesh.plan import QUICK, Plan
 from tests.bench.mesh.table import mesh_table
 from tests.bench.move_table import move_table
+from tests.bench.netlink import netlink_table
 from tests.bench.state import measure as state
 from tests.bench.state.measure import RECORDS, RECORDS_MIN
 from tests.bench.state.table import state_table
@@ -157,6 +159,10 @@ def _connections(options: argparse.Namespace) -> Iterator[Table]:
     yield connections_table()
 
 
+def _netlink(options: argparse.Namespace) -> Iterator[Table]:
+    yield netlink_table()
+
+
 def _simulator(options: argparse.Namespace) -> Iterator[Table]:
     yield speed_table(SPEED_SIZES_FULL if options.full else SPEED_SIZES)
 
@@ -181,6 +187,7 @@ _TABLES: dict[str, Callable[[argparse.Namespace], Iterator[Table]]] = {
     "state": _state,
     "takeover": _takeover,
     "connections": _connections,
+    "netlink": _netlink,
     "sim": _simulator,
     "simmesh": _simulated_mesh,
     "compiled": _compiled,

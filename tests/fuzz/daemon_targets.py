@@ -19,12 +19,6 @@ from gossipsa.backends.kernel.xfrm.expiry import decode_expire
 from gossipsa.backends.kernel.xfrm.ike_sockets import decode_ipv4, decode_ipv6
 from gossipsa.backends.kernel.xfrm.netlink import read_answer, split_attributes, split_messages
 from gossipsa.backends.kernel.xfrm.policies import decode_own_policy, decode_policy_record
-from gossipsa.backends.kernel.xfrm.routes import (
-    decode_attached_network,
-    decode_default_interface,
-    decode_next_hop,
-    decode_own_route,
-)
 from gossipsa.backends.kernel.xfrm.sa_record import (
     decode_kernel_sa,
     decode_mark,
@@ -242,31 +236,6 @@ def _kernel() -> Iterator[Target]:
             (name_of(decode_tunnel_interface),),
         ),
         (
-            "kernel-next-hop",
-            lambda data: decode_next_hop(data, 0, len(data)),
-            _routes(),
-            (name_of(decode_next_hop),),
-        ),
-        (
-            "kernel-default-interface",
-            lambda data: decode_default_interface(data, 0, len(data)),
-            _routes(),
-            (name_of(decode_default_interface),),
-        ),
-        (
-            "kernel-own-route",
-            lambda data: decode_own_route(data, 0, len(data), protocol=118, table=254),
-            _routes(),
-            (name_of(decode_own_route),),
-        ),
-        (
-            "kernel-address",
-            lambda data: decode_attached_network(data, 0, len(data)),
-            # ifaddrmsg with IFA_ADDRESS.
-            (struct.pack("=BBBBIHH4s", 2, 24, 0, 0, 1, 8, 1, b"\xc0\x00\x02\x01"),),
-            (name_of(decode_attached_network),),
-        ),
-        (
             "kernel-attributes",
             lambda data: list(split_attributes(data, 0, len(data))),
             tuple(payload[224:] for payload in payloads if len(payload) > 224),
@@ -327,16 +296,6 @@ def _netlink(message_type: int, payload: bytes, *, flags: int = 0) -> bytes:
 
 def _split(data: bytes) -> object:
     return [read_answer(data, message) for message in split_messages(data) if message.type == 2]
-
-
-def _routes() -> tuple[bytes, ...]:
-    """An IPv4 host route of protocol 118, and one with a gateway."""
-    header = struct.pack("=BBBBBBBBI", 2, 32, 0, 0, 254, 118, 0, 1, 0)
-    destination = struct.pack("=HH", 8, 1) + b"\x0a\xc8\x00\x01"
-    table = struct.pack("=HHI", 8, 15, 254)
-    interface = struct.pack("=HHI", 8, 4, 2)
-    gateway = struct.pack("=HH", 8, 5) + b"\xc0\x00\x02\x01"
-    return header + destination + table + interface, header + destination + gateway + interface
 
 
 # The operator

@@ -7,17 +7,18 @@ exempts the socket from IPsec, which would otherwise encrypt or block messages t
 
 from __future__ import annotations
 
-import ctypes
 import errno
 import os
 import socket
 import struct
 from collections.abc import Sequence
 from types import TracebackType
-from typing import Any, NamedTuple, Self
+from typing import Any, Self
 
 import trio
 
+from gossipsa.backends._packets import bpf
+from gossipsa.backends._packets.bpf import Instruction
 from gossipsa.backends.kernel.backend import IkeDatagram
 from gossipsa.backends.kernel.xfrm.counters import XfrmCounters
 from gossipsa.backends.kernel.xfrm.uapi import (
@@ -47,7 +48,6 @@ _AT_ONCE_MAX = 64
 _BUFFER_BYTES = 4 << 20
 """Holds the responses of a few thousand clients. The default buffer holds about 200."""
 _SO_RCVBUFFORCE = 33
-_SO_ATTACH_FILTER = 26
 _IP_PKTINFO = 8
 _IP_XFRM_POLICY = 17
 _IP_TRANSPARENT = 19
@@ -58,40 +58,21 @@ _IPV6_XFRM_POLICY = 35
 _IPV4_HEADER_BYTES_MIN = 20
 
 
-class Instruction(NamedTuple):
-    """sock_filter: one instruction of classic BPF (include/uapi/linux/filter.h)."""
-
-    code: int
-    jump_true: int
-    jump_false: int
-    operand: int
-
-
-_LOAD_HALF = 0x48  # BPF_LD | BPF_H | BPF_IND
-_LOAD_WORD = 0x40  # BPF_LD | BPF_W | BPF_IND
-_LOAD_X_HEADER = 0xB1  # BPF_LDX | BPF_B | BPF_MSH: 4 * (byte & 15)
-_LOAD_X = 0x01  # BPF_LDX | BPF_IMM
-_JUMP_EQUAL = 0x15  # BPF_JMP | BPF_JEQ | BPF_K
-_RETURN = 0x06  # BPF_RET | BPF_K
-
-
 def ike_filter(family: int, *, ike_port: int, nat_port: int) -> tuple[Instruction, ...]:
     """Build a filter that accepts UDP to `ike_port`, and UDP to `nat_port` with a non-ESP marker.
 
     Raw IPv4 sockets see the IP header, raw IPv6 sockets do not. A load past the end drops the datagram.
     """
-    find_udp = (
-        Instruction(_LOAD_X_HEADER, 0, 0, 0) if family == socket.AF_INET else Instruction(_LOAD_X, 0, 0, 0)
-    )
+    find_udp = bpf.SET_X_TO_HEADER_LENGTH if family == socket.AF_INET else bpf.SET_X
     return (
-        find_udp,
-        Instruction(_LOAD_HALF, 0, 0, 2),  # destination port
-        Instruction(_JUMP_EQUAL, 3, 0, ike_port),
-        Instruction(_JUMP_EQUAL, 0, 3, nat_port),
-        Instruction(_LOAD_WORD, 0, 0, 8),  # first bytes of the payload
-        Instruction(_JUMP_EQUAL, 0, 1, 0),
-        Instruction(_RETURN, 0, 0, _RECEIVE_BYTES),
-        Instruction(_RETURN, 0, 0, 0),
+        Instruction(find_udp, 0, 0, 0),
+        Instruction(bpf.LOAD_HALF_AFTER_X, 0, 0, 2),  # destination port
+        Instruction(bpf.JUMP_IF_EQUAL, 3, 0, ike_port),
+        Instruction(bpf.JUMP_IF_EQUAL, 0, 3, nat_port),
+        Instruction(bpf.LOAD_WORD_AFTER_X, 0, 0, 8),  # first bytes of the payload
+        Instruction(bpf.JUMP_IF_EQUAL, 0, 1, 0),
+        Instruction(bpf.RETURN, 0, 0, _RECEIVE_BYTES),
+        bpf.DROP,
     )
 
 
@@ -306,9 +287,8 @@ def open_raw_socket(family: int, protocol: int, program: Sequence[Instruction]) 
             return None
         raise _to_error(error, "CAP_NET_RAW") from error
     try:
-        attach_filter(raw, program)
-        # Discard datagrams that arrived before the filter was attached.
-        _drain(raw)
+        raw.setblocking(False)
+        bpf.receive_only(raw, program)
         if family == socket.AF_INET:
             level, option = socket.IPPROTO_IP, _IP_XFRM_POLICY
         else:
@@ -328,23 +308,3 @@ def _to_error(error: OSError, capability: str) -> KernelError:
     return KernelError(
         f"cannot open a raw socket: {os.strerror(error.errno or 0)}{hint}", errno=error.errno or 0
     )
-
-
-def attach_filter(raw: socket.socket, program: Sequence[tuple[int, int, int, int]]) -> None:
-    """Attach a classic BPF program to a socket. Raises OSError."""
-    code = ctypes.create_string_buffer(b"".join(struct.pack("=HBBI", *line) for line in program))
-    # sock_fprog: u16 length, padding, pointer.
-    raw.setsockopt(
-        socket.SOL_SOCKET,
-        _SO_ATTACH_FILTER,
-        struct.pack("@HP", len(program), ctypes.addressof(code)),
-    )
-
-
-def _drain(raw: socket.socket) -> None:
-    raw.setblocking(False)
-    try:
-        while True:
-            raw.recv(1)
-    except BlockingIOError:
-        return

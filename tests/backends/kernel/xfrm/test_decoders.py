@@ -10,6 +10,8 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
+from gossipsa.backends._netlink.addresses import decode_address
+from gossipsa.backends._netlink.routes import decode_next_hop, decode_route
 from gossipsa.backends.kernel.backend import SaExpireEvent, SaId
 from gossipsa.backends.kernel.xfrm.expiry import decode_expire
 from gossipsa.backends.kernel.xfrm.ike_sockets import decode_ipv4, decode_ipv6
@@ -22,7 +24,6 @@ from gossipsa.backends.kernel.xfrm.netlink import (
     split_messages,
 )
 from gossipsa.backends.kernel.xfrm.policies import decode_own_policy, decode_policy_record
-from gossipsa.backends.kernel.xfrm.routes import decode_attached_network, decode_next_hop, decode_own_route
 from gossipsa.backends.kernel.xfrm.sa_record import (
     decode_kernel_sa,
     decode_mark,
@@ -55,8 +56,8 @@ KERNEL_DECODERS: list[Callable[[bytes, int, int], Any]] = [
     decode_expire,
     decode_policy_record,
     decode_next_hop,
-    lambda data, start, end: decode_own_route(data, start, end, protocol=118, table=254),
-    decode_attached_network,
+    decode_route,
+    decode_address,
     decode_own_policy,
     decode_tunnel_interface,
     decode_carrier,

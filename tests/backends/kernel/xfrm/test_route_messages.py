@@ -6,17 +6,9 @@ import pytest
 from pyroute2.netlink.rtnl.rtmsg import rtmsg
 
 from gossipsa.backends.kernel.xfrm.request_socket import RequestSocket
-from gossipsa.backends.kernel.xfrm.routes import (
-    RTM_DELROUTE,
-    RTM_GETROUTE,
-    RTM_NEWROUTE,
-    NextHop,
-    Routes,
-    encode_lookup,
-)
+from gossipsa.backends.kernel.xfrm.routes import RTM_DELROUTE, RTM_NEWROUTE, NextHop, Routes
 
 REPLACE = 0x501
-FIB_MATCH = 0x2000
 
 
 def made_by_pyroute2(message_type, flags, fields, attributes):
@@ -57,11 +49,3 @@ def test_routes_are_asked_for_as_pyroute2_does(destination, gateway, scope):
         attributes.append(("RTA_GATEWAY", gateway))
     addition = made_by_pyroute2(RTM_NEWROUTE, REPLACE, {**fields, "scope": scope}, attributes)
     assert routes._encode(RTM_NEWROUTE, network, NextHop(3, hop)) == addition
-
-
-@pytest.mark.parametrize("tells_route", [False, True])
-def test_the_way_to_an_address_is_asked_for_as_pyroute2_does(tells_route):
-    address = ipaddress.ip_address("192.0.2.9")
-    fields = {"family": 2, "dst_len": 32, "flags": FIB_MATCH if tells_route else 0}
-    asked = made_by_pyroute2(RTM_GETROUTE, 1, fields, [("RTA_DST", str(address))])
-    assert encode_lookup(address, tells_route=tells_route) == asked
