@@ -21,9 +21,15 @@ from tests.daemon.features.tracking.test_checks import run_ip
 
 
 @pytest.fixture
-def kernel():
-    with network_namespace(), RequestSocket(NETLINK_ROUTE, timeout_s=5) as requests:
+def namespace():
+    with network_namespace():
         run_ip("link add lan type veth peer name büro\nlink set lan up")
+        yield
+
+
+@pytest.fixture
+async def kernel(namespace):
+    with RequestSocket(NETLINK_ROUTE, timeout_s=5) as requests:
         yield requests
 
 
@@ -66,7 +72,7 @@ async def test_neighbours_are_those_of_one_interface(kernel, address):
     assert await neighbour_state(kernel, lan, address + 1) == 0
 
 
-async def test_a_blocking_request_returns_the_answer_or_the_refusal(kernel):
+def test_a_blocking_request_returns_the_answer_or_the_refusal(namespace):
     (link,), refusal = (
         exchange(NETLINK_ROUTE, encode_link_query(name), timeout_s=5, what="") for name in ("büro", "absent")
     )
@@ -74,7 +80,7 @@ async def test_a_blocking_request_returns_the_answer_or_the_refusal(kernel):
     assert refusal.errno == errno.ENODEV
 
 
-async def test_changes_are_still_noticed_after_an_overflow(kernel):
+async def test_changes_are_still_noticed_after_an_overflow(namespace):
     with changes.subscribe(changes.ADDRESSES) as notifications, trio.fail_after(30):
         for hosts in (range(1, 200), [200]):
             run_ip("\n".join(f"address add 10.7.0.{host}/32 dev lan" for host in hosts))

@@ -11,11 +11,11 @@ from gossipsa.backends.kernel.xfrm.netlink import (
     NETLINK_XFRM,
     NetlinkFormatError,
     NetlinkRefusal,
+    encode_request,
     split_attributes,
 )
 from gossipsa.backends.kernel.xfrm.policies import PolicyRecord, decode_own_policy
 from gossipsa.backends.kernel.xfrm.request_socket import RequestSocket
-from gossipsa.backends.kernel.xfrm.routing_messages import encode_request
 from gossipsa.backends.kernel.xfrm.uapi import (
     SELECTOR,
     UserPolicyId,

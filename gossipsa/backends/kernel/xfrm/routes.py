@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import errno
 from collections.abc import Container, Mapping, Sequence
+from typing import NamedTuple
 
 import trio
 
