@@ -67,5 +67,6 @@ NOT_DECODERS = {
     "gossipsa.backends.kernel.xfrm.uapi:_AlgorithmField.decode_from": "used by tests to read back",
     "gossipsa.core.addresses.paths:PathProbes.hear": "looks at a message as `ike-sign-of-life` does",
     "gossipsa.core.failover.redirect:Redirect.hear": "opens by `open_message`, and never raises",
+    "gossipsa.core.failover._bursts:Burst.hear": "passes the message to `Redirect.hear`",
 }
 """Functions that the search finds, with the reason why no target runs them."""

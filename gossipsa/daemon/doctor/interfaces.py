@@ -17,7 +17,6 @@ from gossipsa.backends.kernel.host_addresses import read_host_addresses
 from gossipsa.backends.kernel.host_addresses import source_address_for as source_address_for  # noqa: PLC0414
 from gossipsa.backends.kernel.xfrm.netlink import NETLINK_ROUTE, NetlinkRefusal
 from gossipsa.backends.kernel.xfrm.request_socket import RequestSocket
-from gossipsa.backends.kernel.xfrm.tunnel_interfaces import dump_tunnel_interfaces
 from gossipsa.identifiers import IpAddress
 
 _ROUTES = Path("/proc/net/route")
@@ -70,16 +69,6 @@ def read_routers() -> tuple[tuple[IpAddress, str], ...]:
         if len(line) > 2 and int(line[2], 16)
     )
     return tuple(dict.fromkeys(found))
-
-
-def read_interface_ids() -> frozenset[int]:
-    """The if_id of each XFRM interface. Raises KernelError."""
-    return trio.run(_read_interface_ids)
-
-
-async def _read_interface_ids() -> frozenset[int]:
-    with RequestSocket(NETLINK_ROUTE, timeout_s=_ANSWER_WAIT_S) as route:
-        return frozenset(each.interface_id for each in await dump_tunnel_interfaces(route)) - {0}
 
 
 def without_route(addresses: Sequence[IpAddress]) -> frozenset[IpAddress]:

@@ -37,5 +37,6 @@ def test_messages_are_freed_without_the_garbage_collector():
 
 
 def test_the_client_agent_and_host_surveys_start_without_pyroute2():
-    program = "import sys, gossipsa.client.agent, gossipsa.daemon.doctor.interfaces; print('pyroute2' in sys.modules)"
+    modules = "gossipsa.client.agent, gossipsa.daemon.doctor.interfaces"
+    program = f"import sys, {modules}; print('pyroute2' in sys.modules)"
     assert subprocess.check_output([sys.executable, "-c", program], text=True) == "False\n"

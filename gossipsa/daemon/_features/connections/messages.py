@@ -1,6 +1,6 @@
 """Encodes and decodes ctnetlink messages (include/uapi/linux/netfilter/nfnetlink_conntrack.h).
 
-pyroute2 has these messages too, but takes thirty times as long for each, and a gateway sees several events
+pyroute2 has these messages too, but takes many times as long for each, and a gateway sees several events
 for every connection of every client.
 """
 
