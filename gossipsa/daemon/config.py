@@ -1,15 +1,16 @@
 """The operator's configuration: one TOML file, read strictly.
 
-The first paragraph of each field's docstring is its description in docs/reference/settings.md.
+To add a setting, add a field to its table's settings class, or else to `Configuration`. The first paragraph
+of the field's docstring is its description in docs/reference/settings.md.
 """
 
 from __future__ import annotations
 
 from collections.abc import Collection, Mapping
 from contextlib import suppress
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from pathlib import Path
-from typing import TYPE_CHECKING, Literal
+from typing import TYPE_CHECKING, Any, Literal
 
 from gossipsa.backends.addresses.settings import KINDS, AddressBackendSettings, take_linked
 from gossipsa.backends.strongswan.settings import CharonSettings
@@ -29,6 +30,18 @@ from gossipsa.daemon._features.radius.settings import RadiusSettings
 from gossipsa.daemon._features.stops.drain_progress import STOP_LIMIT_MAX_S
 from gossipsa.daemon._features.tracking.settings import TrackSettings, take_track
 from gossipsa.daemon._features.verify.settings import VerifySettings, take_verify
+from gossipsa.daemon._settings.declaration import (
+    Key,
+    Table,
+    declared,
+    endpoint,
+    fields_of,
+    flag,
+    holds,
+    milliseconds,
+    number,
+    path,
+)
 from gossipsa.daemon._state.state_files import newest_identity, newest_trust_list
 from gossipsa.errors import CallerError, ConfigurationError, KernelError
 from gossipsa.identifiers import Endpoint, IpAddress
@@ -53,28 +66,9 @@ _DRAIN_ON_STOP_MS = 60_000
 _METRICS_PORT = 7947
 _MS_PER_S = 1_000
 _HIGHEST_PORT = 65_535
-_DEFAULT_MEANS = AddressBackendSettings()
-_DEFAULT_CONNECTIONS = ConnectionSettings()
-_NO_TRACKING = TrackSettings()
-_NO_DRILLS = VerifySettings()
-_DEFAULT_RADIUS = RadiusSettings()
-_TABLES = (
-    "gateway",
-    "mesh",
-    "ike",
-    "addresses",
-    "kernel",
-    "replication",
-    "connections",
-    "takeover",
-    "track",
-    "verify",
-    "radius",
-    "swim",
-    "admin",
-    "metrics",
-    "log",
-)
+_CHOICES = {"ike": ("daemon", ("strongswan", "none")), "kernel": ("backend", ("xfrm", "memory"))}
+"""By table, the key that selects an implementation, and its values with the default first."""
+_XFRM_PORTS = ("ike_port", "ike_nat_port")
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -90,79 +84,151 @@ class LogConfiguration:
     file, rename it: gossipsa creates a new one."""
 
 
+def _take_log(table: ConfigTable) -> LogConfiguration:
+    level = table.take_choice("level", ("debug", "info", "warning", "error"), "info")
+    line_format = table.take_choice("format", ("text", "json"), "text")
+    events_file = table.take_path("events_file") if "events_file" in table else None
+    table.end()
+    return LogConfiguration(
+        level=level, format="json" if line_format == "json" else "text", events_file=events_file
+    )
+
+
+def _take_swim(table: ConfigTable) -> SwimSettings:
+    profile = table.take_choice("profile", tuple(PROFILES), "lan")
+    return table.take_settings(PROFILES[profile])
+
+
+def _take_ike_addresses(ike: ConfigTable, key: str) -> tuple[IpAddress, ...]:
+    addresses = ike.take_addresses(key, ())
+    for address in addresses:
+        if address.is_unspecified:
+            raise ike.error(key, f"clients cannot connect to {address}; name a specific address")
+    if len({address.version for address in addresses}) != len(addresses):
+        listed = ", ".join(map(str, addresses))
+        raise ike.error(key, f"has {listed}, but must have at most one address of each family")
+    return addresses
+
+
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Configuration:
-    """All settings in the configuration file."""
+    """All settings in the configuration file. If several fields hold one key, the first describes it."""
 
     file: Path
-    gateway: GatewaySettings
-    listen: Endpoint
+    listen: Endpoint = field(metadata=holds(Key("gateway", "listen", endpoint(MESH_PORT, required=True))))
     """The local address and port for mesh traffic, UDP and TCP. The default port is 7946. Allow it through
     the firewall from other gateways only."""
-    private_key_file: Path
+    private_key_file: Path = field(metadata=holds(Key("gateway", "private_key_file", path(PRIVATE_KEY_FILE))))
     """This gateway's private key, created by `gossipsa init` or `gossipsa genkey`. The file is refused if its
     group or other users have any permission on it."""
-    identity_file: Path
+    identity_file: Path = field(metadata=holds(Key("gateway", "identity_file", path(IDENTITY_FILE))))
     """This gateway's mesh identity, signed by the mesh authority. It holds the gateway's name, site, zone and
     expiry date. A renewed identity takes effect without a restart, through `gossipsa renew` or a reload. An
     identity with another name or key needs a restart."""
-    trust_file: Path
+    trust_file: Path = field(metadata=holds(Key("mesh", "trust_file", path(TRUST_FILE))))
     """The trust list to start with, written by `gossipsa join` or `gossipsa authority`. Newer versions arrive
     from other gateways and are stored in `state_directory`."""
-    state_directory: Path
+    state_directory: Path = field(metadata=holds(Key("gateway", "state_directory", path(STATE_DIRECTORY))))
     """The directory for state that must survive a restart, such as the newest trust list, the addresses of
     other gateways, and whether this gateway is draining. It holds no keys."""
-    leave_on_stop: bool
+    leave_on_stop: bool = field(
+        metadata=holds(Key("gateway", "leave_on_stop", flag(default=True)), reloads=True)
+    )
     """Whether a stopping daemon tells the mesh that it is leaving. If true, the gateway is shown as `left`,
     and otherwise as `failed`. Either way, it keeps its clients for as long as its IKE daemon answers liveness
     probes."""
-    charon: CharonSettings | None
+    charon: CharonSettings | None = field(metadata=holds(Table("ike", chosen_by="daemon")))
     """The IKE daemon on this gateway: `"strongswan"`, or `"none"` for demos and tests, where clients are
     added through the admin socket. `ike = "none"` at the top of the file is short for this table with `daemon
     = "none"`.
 
     The field is None for `"none"`."""
-    xfrm: XfrmSettings | None
+    xfrm: XfrmSettings | None = field(
+        metadata=holds(Table("kernel", chosen_by="backend", without=_XFRM_PORTS))
+    )
     """Where SAs are installed: `"xfrm"` for the Linux kernel, or `"memory"` for an ESP implementation inside
     the daemon, which is for demos and needs `[ike] daemon = "none"`. `kernel = "memory"` at the top of the
     file is short for this table with `backend = "memory"`.
 
     The field is None for `"memory"`. The in-memory kernel then listens on `gateway.ike_port`."""
-    finds_ike_addresses: bool = False
+    gateway: GatewaySettings = field(
+        metadata=holds(
+            Key("gateway", "advertise", inner="mesh_endpoint"),
+            Key("gateway", "capacity", number(100, lowest=0, highest=1_000_000), inner="capacity"),
+            Key("mesh", "seeds", inner="seeds"),
+            Key("ike", "addresses", _take_ike_addresses, inner="ike_addresses"),
+            Key("ike", "addresses", inner="translated_ike_addresses"),
+            Key("ike", "port", number(IKE_NAT_PORT, lowest=1, highest=_HIGHEST_PORT), inner="ike_port"),
+            Table("addresses", inner="addresses"),
+            Table("replication", fields_of(ReplicationSettings), inner="replication"),
+            Table("takeover", inner="takeover"),
+            Table("swim", _take_swim, inner="swim", chosen_by="profile"),
+        )
+    )
+    """The settings of the core."""
+    finds_ike_addresses: bool = field(default=False, metadata=holds(Key("ike", "addresses")))
     """True if `gateway.ike_addresses` follow from the host's addresses, and change with them."""
-    public_ike_addresses: tuple[IpAddress, ...] = ()
+    public_ike_addresses: tuple[IpAddress, ...] = field(
+        default=(), metadata=holds(Key("ike", "public_addresses", _take_ike_addresses))
+    )
     """For a gateway behind a 1:1 NAT: the addresses to which clients and other gateways send IKE, at most one
     of each family. If this is not set and the host does not have the `advertise` address itself, IKE is
     assumed to pass the same NAT as the mesh.
 
     These are the values as written. `gateway.ike_addresses` has the values in effect."""
-    ike_probe_port: int
+    ike_probe_port: int = field(metadata=holds(Key("ike", "probe_port")))
     """The UDP port to which liveness probes for other gateways' IKE daemons are sent. On any port but 500, a
     probe carries the non-ESP marker. With the in-memory kernel the default is `port`."""
-    counters_interval_s: float
+    counters_interval_s: float = field(
+        metadata=holds(Key("kernel", "counters_interval_ms", milliseconds(1_000, lowest=100, highest=60_000)))
+    )
     """How often ESP sequence numbers are read from the kernel and sent to the replicas; 100 ms to 60 s. After
     a failover, packets from the last interval can be replayed until the client is rekeyed."""
-    admin_socket: Path
+    admin_socket: Path = field(metadata=holds(Key("admin", "socket", path(ADMIN_SOCKET))))
     """The Unix socket through which commands such as `gossipsa status` talk to the daemon. It is created with
     mode 0600."""
-    metrics_listen: Endpoint | None = None
+    metrics_listen: Endpoint | None = field(
+        default=None,
+        metadata=holds(Key("metrics", "listen", endpoint(_METRICS_PORT, required=False)), reloads=True),
+    )
     """The address and port on which Prometheus metrics are served over HTTP, such as `"192.0.2.10:7947"`.
     There is no authentication, so restrict access with a firewall. If this is not set, metrics are available
     only from `gossipsa metrics`."""
-    log: LogConfiguration
-    address_means: AddressBackendSettings = _DEFAULT_MEANS
+    log: LogConfiguration = field(metadata=holds(Table("log", _take_log), reloads=True))
+    address_means: AddressBackendSettings = field(
+        default_factory=AddressBackendSettings, metadata=holds(Table("addresses"))
+    )
     """How this host attracts the traffic for the service addresses that it holds."""
-    seed_names: tuple[SeedName, ...] = ()
+    seed_names: tuple[SeedName, ...] = field(default=(), metadata=holds(Key("mesh", "seeds"), reloads=True))
     """The entries of `[mesh] seeds` that are DNS names. `gateway.seeds` has the addresses."""
-    track: TrackSettings = _NO_TRACKING
+    track: TrackSettings = field(
+        default_factory=TrackSettings, metadata=holds(Table("track", take_track), reloads=True)
+    )
     """The checks whose failure drains this gateway."""
-    connections: ConnectionSettings = _DEFAULT_CONNECTIONS
+    connections: ConnectionSettings = field(
+        default_factory=ConnectionSettings,
+        metadata=holds(Table("connections", fields_of(ConnectionSettings))),
+    )
     """Whether and how connection tracking entries follow their clients."""
-    verify: VerifySettings = _NO_DRILLS
+    verify: VerifySettings = field(
+        default_factory=VerifySettings, metadata=holds(Table("verify", take_verify), reloads=True)
+    )
     """The failover drills of this gateway's clients."""
-    radius: RadiusSettings = _DEFAULT_RADIUS
+    radius: RadiusSettings = field(
+        default_factory=RadiusSettings, metadata=holds(Table("radius", fields_of(RadiusSettings)))
+    )
     """How RADIUS sessions continue after a move."""
-    drain_on_stop_s: float = _DRAIN_ON_STOP_MS / _MS_PER_S
+    drain_on_stop_s: float = field(
+        default=_DRAIN_ON_STOP_MS / _MS_PER_S,
+        metadata=holds(
+            Key(
+                "gateway",
+                "drain_on_stop_ms",
+                milliseconds(_DRAIN_ON_STOP_MS, lowest=0, highest=STOP_LIMIT_MAX_S * _MS_PER_S),
+            ),
+            reloads=True,
+        ),
+    )
     """How long a shutdown, or a stop or restart of strongSwan's unit, may wait for clients and service
     addresses to move to other gateways; at most 80 s. With 0, nothing is moved, and charon disconnects its
     clients."""
@@ -188,127 +254,23 @@ class Configuration:
 def load_configuration(file: Path) -> Configuration:
     """Reads a configuration file. Raises ConfigurationError, which names the file, the key and the fault."""
     top = ConfigTable(read_toml(file), file=file, known=_known_keys)
-    # First, so that a misspelt table is not reported as the settings that are missing from it.
-    top.end(keeping=_TABLES)
-    gateway = top.take_table("gateway")
-    listen = gateway.take_endpoint("listen", default_port=MESH_PORT)
-    advertise = gateway.take_endpoint("advertise", listen, default_port=listen.port)
-    if advertise.address.is_unspecified or advertise.port == 0:
-        raise gateway.error(
-            "advertise",
-            f"other gateways cannot connect to {advertise}; set `advertise` to the address and port at which "
-            "they reach this gateway",
-        )
-    private_key_file = gateway.take_path("private_key_file", PRIVATE_KEY_FILE)
-    identity_file = gateway.take_path("identity_file", IDENTITY_FILE)
-    state_directory = gateway.take_path("state_directory", STATE_DIRECTORY)
-    leave_on_stop = gateway.take("leave_on_stop", bool, True)
-    drain_on_stop_ms = gateway.take_number(
-        "drain_on_stop_ms", _DRAIN_ON_STOP_MS, lowest=0, highest=STOP_LIMIT_MAX_S * _MS_PER_S
-    )
-    mesh = top.take_table("mesh")
-    trust_file = mesh.take_path("trust_file", TRUST_FILE)
-    seeds, seed_names = take_seeds(mesh, most=SEEDS_MAX)
-    mesh.end()
-    kernel = _take_section(top, "kernel", "backend", ("xfrm", "memory"))
-    ike = _take_section(top, "ike", "daemon", ("strongswan", "none"))
-    has_ike_daemon = ike.take_choice("daemon", ("strongswan", "none"), "strongswan") == "strongswan"
-    is_memory = kernel.take_choice("backend", ("xfrm", "memory"), "xfrm") == "memory"
-    if is_memory and has_ike_daemon:
-        raise kernel.error("backend", 'is "memory", which cannot serve strongSwan; set [ike] daemon = "none"')
-
-    local, public = (_take_ike_addresses(ike, key) for key in ("addresses", "public_addresses"))
-    # The in-memory kernel has only the clients that a demo gives it, so host addresses do not matter.
-    finds_addresses = not local and not is_memory
-    if is_memory:
-        ike_addresses = IkeAddresses.of(local or (advertise.address,), public)
-    else:
-        ike_addresses = _pair_addresses(local, public, listen=listen.address, advertised=advertise.address)
-    for address in public:
-        if address not in ike_addresses.public:
-            raise ike.error(
-                "public_addresses",
-                f"{address} needs a local IPv{address.version} address: add one to `addresses`",
-            )
-    ike_port = ike.take_number("port", IKE_NAT_PORT, lowest=1, highest=_HIGHEST_PORT)
-    default_probe_port = ike_port if is_memory else IKE_PORT
-    probe_port = ike.take_number("probe_port", default_probe_port, lowest=1, highest=_HIGHEST_PORT)
-    charon = _take_charon(ike) if has_ike_daemon else None
-    _refuse_unused(ike, 'daemon = "strongswan"')
-
-    counters_interval_ms = kernel.take_number("counters_interval_ms", 1000, lowest=100, highest=60_000)
-    xfrm = None if is_memory else _take_xfrm(kernel, ike_port=ike_port)
-    _refuse_unused(kernel, 'backend = "xfrm"')
-
-    addresses = top.take_table("addresses")
-    service_addresses = _take_service_addresses(addresses, _DemoAddresses if is_memory else AddressSettings)
-    address_means = addresses.take_settings(
-        AddressBackendSettings(),
-        exclude=frozenset({"by", "command", "linked", "nat"}),
-        linked=take_linked(addresses, service_addresses),
-        nat=take_linked(addresses, service_addresses, key="nat"),
-        by=addresses.take_choice("by", KINDS, "lan"),
-        command=addresses.take_texts("command"),
-    )
-    if is_memory and (
-        address_means.companions or (service_addresses.has_any and address_means.by == "route")
-    ):
-        raise addresses.error(
-            "", '`linked`, `nat` and by = "route" need [kernel] backend = "xfrm"; remove them'
-        )
-    settings = _take_gateway(
-        gateway,
-        mesh_endpoint=advertise,
-        seeds=seeds,
-        ike_addresses=ike_addresses,
-        ike_port=ike_port,
-        swim=_take_swim(top),
-        replication=top.take_table("replication").take_settings(ReplicationSettings()),
-        takeover=top.take_table("takeover").take_settings(
-            CookieOnlySettings() if is_memory else TakeoverSettings()
-        ),
-        addresses=service_addresses,
-    )
-    admin = top.take_table("admin")
-    admin_socket = admin.take_path("socket", ADMIN_SOCKET)
-    admin.end()
-    metrics = top.take_table("metrics")
-    metrics_listen = (
-        metrics.take_endpoint("listen", default_port=_METRICS_PORT) if "listen" in metrics else None
-    )
-    metrics.end()
-    log = _take_log(top.take_table("log"))
-    connections = top.take_table("connections").take_settings(ConnectionSettings())
-    track = take_track(top.take_table("track"))
-    verify = take_verify(top.take_table("verify"))
-    radius = top.take_table("radius").take_settings(_DEFAULT_RADIUS)
-    top.end()
-    return Configuration(
-        file=file,
-        gateway=settings,
-        listen=listen,
-        private_key_file=private_key_file,
-        identity_file=identity_file,
-        trust_file=trust_file,
-        state_directory=state_directory,
-        leave_on_stop=leave_on_stop,
-        drain_on_stop_s=drain_on_stop_ms / _MS_PER_S,
-        charon=charon,
-        xfrm=xfrm,
-        finds_ike_addresses=finds_addresses,
-        public_ike_addresses=public,
-        ike_probe_port=probe_port,
-        counters_interval_s=counters_interval_ms / _MS_PER_S,
-        admin_socket=admin_socket,
-        metrics_listen=metrics_listen,
-        log=log,
-        address_means=address_means,
-        seed_names=seed_names,
-        track=track,
-        connections=connections,
-        verify=verify,
-        radius=radius,
-    )
+    tables = _take_tables(top)
+    values: dict[str, Any] = {"file": file}
+    for attribute, setting in declared(Configuration):
+        if isinstance(setting, Key) and setting.read is not None:
+            values[attribute] = setting.read(tables[setting.table], setting.name)
+        elif isinstance(setting, Table) and setting.read is not None:
+            values[attribute] = setting.read(tables[setting.table])
+    _take_dependent(tables, values)
+    for table in tables.values():
+        table.end()
+    core = {name.removeprefix("gateway."): values.pop(name) for name in tuple(values) if "." in name}
+    try:
+        return Configuration(gateway=GatewaySettings(**core), **values)
+    except SettingError as error:
+        # All other fields were checked when they were read.
+        key = "addresses.own" if error.key == "own" else "ike.addresses"
+        raise ConfigurationError(f"{file}: {key}: {error.complaint}") from None
 
 
 def admin_socket_of(file: Path) -> Path:
@@ -338,23 +300,71 @@ def _refuse_unused(table: ConfigTable, choice: str) -> None:
     table.end()
 
 
-def _take_section(top: ConfigTable, name: str, key: str, choices: tuple[str, ...]) -> ConfigTable:
+def _take_tables(top: ConfigTable) -> dict[str, ConfigTable]:
+    names = dict.fromkeys(setting.table for _, setting in declared(Configuration))
+    # First, so that a misspelt table is not reported as the settings that are missing from it.
+    top.end(keeping=names)
+    return {name: _take_table(top, name) for name in names}
+
+
+def _take_table(top: ConfigTable, name: str) -> ConfigTable:
     """A table, or its short form: `ike = "none"` means `[ike]` with `daemon = "none"`."""
-    if not top.is_text(name):
+    if name not in _CHOICES or not top.is_text(name):
         return top.take_table(name)
+    key, choices = _CHOICES[name]
     choice = top.take_choice(name, choices, choices[0])
     return ConfigTable({key: choice}, file=top.file, path=name, known=top.known)
 
 
-def _take_ike_addresses(ike: ConfigTable, key: str) -> tuple[IpAddress, ...]:
-    addresses = ike.take_addresses(key, ())
-    for address in addresses:
-        if address.is_unspecified:
-            raise ike.error(key, f"clients cannot connect to {address}; name a specific address")
-    if len({address.version for address in addresses}) != len(addresses):
-        listed = ", ".join(map(str, addresses))
-        raise ike.error(key, f"has {listed}, but must have at most one address of each family")
-    return addresses
+def _take_choice(table: ConfigTable) -> str:
+    key, choices = _CHOICES[table.path]
+    return table.take_choice(key, choices, choices[0])
+
+
+def _take_dependent(tables: Mapping[str, ConfigTable], values: dict[str, Any]) -> None:
+    """Add the settings whose default or meaning depends on others to `values`, by their attribute."""
+    gateway, ike, kernel = tables["gateway"], tables["ike"], tables["kernel"]
+    listen, ike_port = values["listen"], values["gateway.ike_port"]
+    advertise = gateway.take_endpoint("advertise", listen, default_port=listen.port)
+    if advertise.address.is_unspecified or advertise.port == 0:
+        raise gateway.error(
+            "advertise",
+            f"other gateways cannot connect to {advertise}; set `advertise` to the address and port at which "
+            "they reach this gateway",
+        )
+    values["gateway.mesh_endpoint"] = advertise
+    values["gateway.seeds"], values["seed_names"] = take_seeds(tables["mesh"], most=SEEDS_MAX)
+    has_ike_daemon, is_memory = _take_choice(ike) == "strongswan", _take_choice(kernel) == "memory"
+    if is_memory and has_ike_daemon:
+        raise kernel.error("backend", 'is "memory", which cannot serve strongSwan; set [ike] daemon = "none"')
+
+    local, public = values["gateway.ike_addresses"], values["public_ike_addresses"]
+    # The in-memory kernel has only the clients that a demo gives it, so host addresses do not matter.
+    values["finds_ike_addresses"] = not local and not is_memory
+    if is_memory:
+        ike_addresses = IkeAddresses.of(local or (advertise.address,), public)
+    else:
+        ike_addresses = _pair_addresses(local, public, listen=listen.address, advertised=advertise.address)
+    for address in public:
+        if address not in ike_addresses.public:
+            raise ike.error(
+                "public_addresses",
+                f"{address} needs a local IPv{address.version} address: add one to `addresses`",
+            )
+    values["gateway.ike_addresses"] = ike_addresses.public
+    values["gateway.translated_ike_addresses"] = ike_addresses.translated
+    probe_port = ike_port if is_memory else IKE_PORT
+    values["ike_probe_port"] = ike.take_number("probe_port", probe_port, lowest=1, highest=_HIGHEST_PORT)
+    values["charon"] = _take_charon(ike) if has_ike_daemon else None
+    _refuse_unused(ike, 'daemon = "strongswan"')
+
+    values["xfrm"] = None if is_memory else _take_xfrm(kernel, ike_port=ike_port)
+    _refuse_unused(kernel, 'backend = "xfrm"')
+    values["gateway.addresses"], values["address_means"] = _take_addresses(
+        tables["addresses"], is_memory=is_memory
+    )
+    takeover = CookieOnlySettings() if is_memory else TakeoverSettings()
+    values["gateway.takeover"] = tables["takeover"].take_settings(takeover)
 
 
 def _pair_addresses(
@@ -376,37 +386,25 @@ def _pair_addresses(
     return IkeAddresses.of(local, (*public, advertised) if inside in local else public)
 
 
-def _take_gateway(
-    table: ConfigTable,
-    *,
-    mesh_endpoint: Endpoint,
-    seeds: tuple[Endpoint, ...],
-    ike_addresses: IkeAddresses,
-    ike_port: int,
-    swim: SwimSettings,
-    replication: ReplicationSettings,
-    takeover: TakeoverSettings,
-    addresses: AddressSettings,
-) -> GatewaySettings:
-    capacity = table.take_number("capacity", 100, lowest=0, highest=1_000_000)
-    table.end()
-    try:
-        return GatewaySettings(
-            capacity=capacity,
-            mesh_endpoint=mesh_endpoint,
-            seeds=seeds,
-            ike_addresses=ike_addresses.public,
-            translated_ike_addresses=ike_addresses.translated,
-            ike_port=ike_port,
-            swim=swim,
-            replication=replication,
-            takeover=takeover,
-            addresses=addresses,
+def _take_addresses(
+    addresses: ConfigTable, *, is_memory: bool
+) -> tuple[AddressSettings, AddressBackendSettings]:
+    service_addresses = _take_service_addresses(addresses, _DemoAddresses if is_memory else AddressSettings)
+    address_means = addresses.take_settings(
+        AddressBackendSettings(),
+        exclude=frozenset({"by", "command", "linked", "nat"}),
+        linked=take_linked(addresses, service_addresses),
+        nat=take_linked(addresses, service_addresses, key="nat"),
+        by=addresses.take_choice("by", KINDS, "lan"),
+        command=addresses.take_texts("command"),
+    )
+    if is_memory and (
+        address_means.companions or (service_addresses.has_any and address_means.by == "route")
+    ):
+        raise addresses.error(
+            "", '`linked`, `nat` and by = "route" need [kernel] backend = "xfrm"; remove them'
         )
-    except SettingError as error:
-        # All other fields were checked when they were read.
-        key = "addresses.own" if error.key == "own" else "ike.addresses"
-        raise ConfigurationError(f"{table.file}: {key}: {error.complaint}") from None
+    return service_addresses, address_means
 
 
 class _DemoAddresses(AddressSettings, frozen=True):
@@ -422,12 +420,6 @@ def _take_service_addresses(table: ConfigTable, kind: type[AddressSettings]) -> 
         return kind(own=own, takes=takes)
 
 
-def _take_swim(top: ConfigTable) -> SwimSettings:
-    table = top.take_table("swim")
-    profile = table.take_choice("profile", tuple(PROFILES), "lan")
-    return table.take_settings(PROFILES[profile])
-
-
 def _take_charon(ike: ConfigTable) -> CharonSettings:
     pools = ike.take_networks("address_pools")
     return ike.take_settings(CharonSettings(), exclude=frozenset({"address_pools"}), address_pools=pools)
@@ -437,16 +429,4 @@ def _take_xfrm(table: ConfigTable, *, ike_port: int) -> XfrmSettings:
     # Imported late: it loads pyroute2, which the in-memory kernel and the command line do not need.
     from gossipsa.backends.kernel.xfrm.kernel import XfrmSettings  # noqa: PLC0415
 
-    return table.take_settings(
-        XfrmSettings(), exclude=frozenset({"ike_port", "ike_nat_port"}), ike_nat_port=ike_port
-    )
-
-
-def _take_log(table: ConfigTable) -> LogConfiguration:
-    level = table.take_choice("level", ("debug", "info", "warning", "error"), "info")
-    line_format = table.take_choice("format", ("text", "json"), "text")
-    events_file = table.take_path("events_file") if "events_file" in table else None
-    table.end()
-    return LogConfiguration(
-        level=level, format="json" if line_format == "json" else "text", events_file=events_file
-    )
+    return table.take_settings(XfrmSettings(), exclude=frozenset(_XFRM_PORTS), ike_nat_port=ike_port)

@@ -5,11 +5,13 @@ from __future__ import annotations
 import re
 import tempfile
 from collections.abc import Iterator, Mapping
+from operator import attrgetter
 from pathlib import Path
 
 from gossipsa.client.settings import CLIENT_FILE, ClientSettings
 from gossipsa.core.swim.settings import PROFILES, SwimSettings
 from gossipsa.daemon._settings.config_keys import KEYS, Source, fields_as_keys
+from gossipsa.daemon._settings.declaration import Table, declared
 from gossipsa.daemon.config import load_configuration
 from gossipsa.setting_checks import as_typed, key_of_field
 from tools.reference.docstrings import field_text
@@ -115,20 +117,8 @@ def _defaults() -> dict[type, object]:
         file = Path(directory, "gossipsa.toml")
         file.write_text(_SMALLEST_FILE)
         loaded = load_configuration(file)
-    core = loaded.gateway
-    parts = (
-        loaded,
-        loaded.charon,
-        loaded.xfrm,
-        loaded.log,
-        loaded.address_means,
-        loaded.connections,
-        loaded.track,
-        loaded.verify,
-        loaded.radius,
-        ClientSettings(),
-    )
-    return {type(part): part for part in (*parts, core, core.replication, core.takeover, core.addresses)}
+    tables = (attrgetter(path)(loaded) for path, setting in declared(loaded) if isinstance(setting, Table))
+    return {type(part): part for part in (loaded, loaded.gateway, *tables, ClientSettings())}
 
 
 def _row(name: str, key: str, source: Source, defaults: Mapping[type, object]) -> tuple[str, ...]:

@@ -1,1 +1,4 @@
-"""The keys of the configuration file, and its reload."""
+"""What follows from the settings that `config` declares with the types in `declaration`.
+
+`config_keys` lists every key. `reload` applies a changed file, and reports its `configuration_changes`.
+"""

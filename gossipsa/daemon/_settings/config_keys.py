@@ -1,27 +1,16 @@
 """Every key of the gateway's configuration file, and the field that holds its value and its description.
 
-Errors about unknown keys suggest names from this list, and the settings reference is generated from it.
+The list follows from the declarations in `Configuration`. Errors about unknown keys suggest names from it,
+and the settings reference is generated from it.
 """
 
 from __future__ import annotations
 
-from typing import NamedTuple
+from typing import NamedTuple, get_args, get_type_hints
 
-from gossipsa.backends.addresses.settings import AddressBackendSettings
 from gossipsa.backends.kernel.xfrm.kernel import XfrmSettings
-from gossipsa.backends.strongswan.settings import CharonSettings
-from gossipsa.core.model.settings import (
-    AddressSettings,
-    GatewaySettings,
-    ReplicationSettings,
-    TakeoverSettings,
-)
-from gossipsa.core.swim.settings import SwimSettings
-from gossipsa.daemon._features.connections.settings import ConnectionSettings
-from gossipsa.daemon._features.radius.settings import RadiusSettings
-from gossipsa.daemon._features.tracking.settings import TrackSettings
-from gossipsa.daemon._features.verify.settings import VerifySettings
-from gossipsa.daemon.config import Configuration, LogConfiguration
+from gossipsa.daemon._settings.declaration import Key, declared
+from gossipsa.daemon.config import Configuration
 from gossipsa.setting_checks import key_of_field
 
 
@@ -37,44 +26,28 @@ def fields_as_keys(owner: type, *, without: tuple[str, ...] = ()) -> dict[str, S
     return {key_of_field(name): Source(owner, name) for name in owner.__annotations__ if name not in without}
 
 
-KEYS: dict[str, dict[str, Source]] = {
-    "gateway": {
-        "listen": Source(Configuration, "listen"),
-        "advertise": Source(GatewaySettings, "mesh_endpoint"),
-        "private_key_file": Source(Configuration, "private_key_file"),
-        "identity_file": Source(Configuration, "identity_file"),
-        "state_directory": Source(Configuration, "state_directory"),
-        "capacity": Source(GatewaySettings, "capacity"),
-        "leave_on_stop": Source(Configuration, "leave_on_stop"),
-        "drain_on_stop_ms": Source(Configuration, "drain_on_stop_s"),
-    },
-    "mesh": {
-        "seeds": Source(GatewaySettings, "seeds"),
-        "trust_file": Source(Configuration, "trust_file"),
-    },
-    "ike": {
-        "daemon": Source(Configuration, "charon"),
-        "addresses": Source(GatewaySettings, "ike_addresses"),
-        "public_addresses": Source(Configuration, "public_ike_addresses"),
-        "port": Source(GatewaySettings, "ike_port"),
-        "probe_port": Source(Configuration, "ike_probe_port"),
-        **fields_as_keys(CharonSettings),
-    },
-    "addresses": {**fields_as_keys(AddressSettings), **fields_as_keys(AddressBackendSettings)},
-    "kernel": {
-        "backend": Source(Configuration, "xfrm"),
-        "counters_interval_ms": Source(Configuration, "counters_interval_s"),
-        **fields_as_keys(XfrmSettings, without=("ike_port", "ike_nat_port")),
-    },
-    "replication": fields_as_keys(ReplicationSettings),
-    "connections": fields_as_keys(ConnectionSettings),
-    "takeover": fields_as_keys(TakeoverSettings),
-    "track": fields_as_keys(TrackSettings),
-    "verify": fields_as_keys(VerifySettings),
-    "radius": fields_as_keys(RadiusSettings),
-    "swim": {"profile": Source(GatewaySettings, "swim"), **fields_as_keys(SwimSettings)},
-    "admin": {"socket": Source(Configuration, "admin_socket")},
-    "metrics": {"listen": Source(Configuration, "metrics_listen")},
-    "log": fields_as_keys(LogConfiguration),
-}
+def _class_of(source: Source) -> type:
+    """The class of a field's value if that is not None."""
+    hint = get_type_hints(source.owner, localns={"XfrmSettings": XfrmSettings})[source.field]
+    kind: type = next(iter(get_args(hint)), hint)
+    return kind
+
+
+def _keys() -> dict[str, dict[str, Source]]:
+    tables: dict[str, dict[str, Source]] = {}
+    for attribute, setting in declared(Configuration):
+        keys = tables.setdefault(setting.table, {})
+        source = Source(Configuration, attribute.partition(".")[0])
+        if setting.inner:
+            source = Source(_class_of(source), setting.inner)
+        if isinstance(setting, Key):
+            keys.setdefault(setting.name, source)
+            continue
+        if setting.chosen_by:
+            keys[setting.chosen_by] = source
+        keys.update(fields_as_keys(_class_of(source), without=setting.without))
+    return tables
+
+
+KEYS = _keys()
 """By table and key."""

@@ -17,6 +17,7 @@ from gossipsa.core.model.settings import GatewaySettings
 from gossipsa.daemon._events.appended_file import AppendedFile
 from gossipsa.daemon._events.event_log import EventLog, level_number, open_events_file
 from gossipsa.daemon._settings.configuration_changes import changed_settings
+from gossipsa.daemon._settings.declaration import reloadable
 from gossipsa.daemon.config import Configuration, load_configuration
 from gossipsa.errors import GossipsaError
 from gossipsa.wire.codec import encode
@@ -107,14 +108,8 @@ class Reloader:
         return dataclasses.replace(
             running,
             gateway=msgspec.structs.replace(gateway, seeds=wanted.gateway.seeds),
-            seed_names=wanted.seed_names,
             public_ike_addresses=public,
-            leave_on_stop=wanted.leave_on_stop,
-            drain_on_stop_s=wanted.drain_on_stop_s,
-            log=wanted.log,
-            metrics_listen=wanted.metrics_listen,
-            track=wanted.track,
-            verify=wanted.verify,
+            **reloadable(wanted),
         )
 
 
