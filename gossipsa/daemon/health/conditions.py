@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from enum import StrEnum
+from typing import Self
 
 import msgspec
 
@@ -21,93 +22,72 @@ class Severity(StrEnum):
 
 
 class Condition(StrEnum):
-    """The kinds of reasons. Scripts and alert rules can rely on these names."""
+    """The kinds of reasons. Scripts and alert rules can rely on these names.
 
-    CLIENTS_NOT_SERVED = "clients-not-served"
+    Each has its name, its severity, and optionally a headline for the summary line. Reasons are shown in this
+    order, so keep it by severity.
+    """
+
+    CLIENTS_NOT_SERVED = "clients-not-served", Severity.CRITICAL, "clients without service"
     """Clients could not be taken over, or their gateway cannot restore something that they need."""
-    ADDRESS_NOT_SERVED = "address-not-served"
+    ADDRESS_NOT_SERVED = "address-not-served", Severity.CRITICAL, "service address down"
     """A service address has no holder, or its holder's charon or uplink is down."""
-    IDENTITY_REFUSED = "identity-refused"
+    IDENTITY_REFUSED = "identity-refused", Severity.CRITICAL, "mesh identity refused"
     """A gateway is excluded from the mesh: its mesh identity is invalid, is refused, or is used twice."""
-    NO_STANDBY = "no-standby"
+    NO_STANDBY = "no-standby", Severity.CRITICAL, "no standby"
     """A gateway cannot reach any other gateway."""
-    GATEWAY_FAULT = "gateway-fault"
+    GATEWAY_FAULT = "gateway-fault", Severity.CRITICAL, "gateway fault"
     """A fault in a gateway's configuration, kernel or charon prevents failover."""
-    IDENTITY_EXPIRES_NOW = "identity-expires-now"
+    IDENTITY_EXPIRES_NOW = "identity-expires-now", Severity.CRITICAL, "mesh identity about to expire"
     """A mesh identity expires within 3 days."""
-    GATEWAY_DOWN = "gateway-down"
+    GATEWAY_DOWN = "gateway-down", Severity.DEGRADED
     """A gateway has been declared dead, or was shut down."""
-    FAILOVER_IN_PROGRESS = "failover-in-progress"
+    FAILOVER_IN_PROGRESS = "failover-in-progress", Severity.DEGRADED, "failover in progress"
     """Clients of a gateway that is down are being taken over."""
-    CLIENTS_UNPROTECTED = "clients-unprotected"
+    CLIENTS_UNPROTECTED = "clients-unprotected", Severity.DEGRADED, "unprotected clients"
     """Some clients would not fail over."""
-    ADDRESS_UNPROTECTED = "address-unprotected"
+    ADDRESS_UNPROTECTED = "address-unprotected", Severity.DEGRADED, "service address without standby"
     """No standby would take over a service address."""
-    VIRTUAL_IP_CONFLICT = "virtual-ip-conflict"
+    VIRTUAL_IP_CONFLICT = "virtual-ip-conflict", Severity.DEGRADED, "duplicate virtual IP"
     """Two clients have the same virtual IP."""
-    CHECK_PROBLEM = "check-problem"
+    CHECK_PROBLEM = "check-problem", Severity.DEGRADED, "failed checks"
     """Another check of `gossipsa doctor` found a problem."""
-    TRACK_FAILED = "track-failed"
+    TRACK_FAILED = "track-failed", Severity.DEGRADED
     """A check of `[track]` has failed on a gateway."""
-    DRILL_FAILED = "drill-failed"
+    DRILL_FAILED = "drill-failed", Severity.DEGRADED, "failed drill"
     """A standby did not carry the test traffic of `gossipsa verify`."""
-    NOT_VERIFIED = "not-verified"
+    NOT_VERIFIED = "not-verified", Severity.DEGRADED, "failover not verified"
     """`[verify]` has targets, but a standby has no recent drill that passed or failed."""
-    NOT_CHECKED = "not-checked"
+    NOT_CHECKED = "not-checked", Severity.DEGRADED, "incomplete checks"
     """Something that failover depends on could not be checked."""
-    GATEWAY_SUSPECTED = "gateway-suspected"
+    GATEWAY_SUSPECTED = "gateway-suspected", Severity.WARNING
     """A gateway has just missed a probe. It either answers again or is declared dead within moments."""
-    GATEWAY_FLAPPING = "gateway-flapping"
+    GATEWAY_FLAPPING = "gateway-flapping", Severity.WARNING
     """A gateway has failed and returned repeatedly."""
-    GATEWAY_REFUSED = "gateway-refused"
+    GATEWAY_REFUSED = "gateway-refused", Severity.WARNING
     """A host tries to join the mesh, and its mesh identity is refused."""
-    PATH_BLOCKED = "path-blocked"
+    PATH_BLOCKED = "path-blocked", Severity.WARNING
     """UDP or TCP is blocked between two gateways that are both up."""
-    IDENTITY_EXPIRES = "identity-expires"
+    IDENTITY_EXPIRES = "identity-expires", Severity.WARNING
     """A mesh identity expires within 30 days."""
-    FEW_REPLICAS = "few-replicas"
+    FEW_REPLICAS = "few-replicas", Severity.WARNING
     """Clients are protected, but by fewer replicas than are configured and available."""
-    DRAINING = "draining"
+    DRAINING = "draining", Severity.WARNING
     """A gateway is drained."""
-    RADIUS_ACCOUNTING = "radius-accounting"
+    RADIUS_ACCOUNTING = "radius-accounting", Severity.WARNING
     """RADIUS accounting would not survive a move, or its server does not answer."""
-    OLDER_RELEASE = "older-release"
+    OLDER_RELEASE = "older-release", Severity.WARNING
     """A gateway runs an older version of gossipsa."""
-    CHECK_WARNING = "check-warning"
+    CHECK_WARNING = "check-warning", Severity.WARNING
     """A check of `gossipsa doctor` gave a warning."""
 
-    @property
-    def severity(self) -> Severity:
-        """The severity of this condition, wherever it is shown."""
-        if self in _CRITICAL:
-            return Severity.CRITICAL
-        return Severity.DEGRADED if self in _DEGRADED else Severity.WARNING
+    severity: Severity
+    headline: str
 
-
-_CRITICAL = frozenset(
-    {
-        Condition.CLIENTS_NOT_SERVED,
-        Condition.ADDRESS_NOT_SERVED,
-        Condition.IDENTITY_REFUSED,
-        Condition.IDENTITY_EXPIRES_NOW,
-        Condition.NO_STANDBY,
-        Condition.GATEWAY_FAULT,
-    }
-)
-_DEGRADED = frozenset(
-    {
-        Condition.GATEWAY_DOWN,
-        Condition.FAILOVER_IN_PROGRESS,
-        Condition.CLIENTS_UNPROTECTED,
-        Condition.ADDRESS_UNPROTECTED,
-        Condition.VIRTUAL_IP_CONFLICT,
-        Condition.CHECK_PROBLEM,
-        Condition.TRACK_FAILED,
-        Condition.DRILL_FAILED,
-        Condition.NOT_VERIFIED,
-        Condition.NOT_CHECKED,
-    }
-)
+    def __new__(cls, name: str, severity: Severity = Severity.WARNING, headline: str = "") -> Self:
+        member = str.__new__(cls, name)
+        member._value_, member.severity, member.headline = name, severity, headline
+        return member
 
 
 class Reason(msgspec.Struct, frozen=True, kw_only=True):

@@ -36,22 +36,6 @@ _SKIPPED = "not checked"
 """How the cause begins if a daemon reports a required check that could not run: see `as_warnings`."""
 _UNRELIABLE_VERSION = "0.1.0"
 """What version 0.2.0 reports as its version. It counts clients behind a NAT as protected, for example."""
-_HEADLINES = {
-    Condition.CLIENTS_NOT_SERVED: "clients without service",
-    Condition.ADDRESS_NOT_SERVED: "service address down",
-    Condition.IDENTITY_REFUSED: "mesh identity refused",
-    Condition.IDENTITY_EXPIRES_NOW: "mesh identity about to expire",
-    Condition.NO_STANDBY: "no standby",
-    Condition.GATEWAY_FAULT: "gateway fault",
-    Condition.FAILOVER_IN_PROGRESS: "failover in progress",
-    Condition.CLIENTS_UNPROTECTED: "unprotected clients",
-    Condition.ADDRESS_UNPROTECTED: "service address without standby",
-    Condition.VIRTUAL_IP_CONFLICT: "duplicate virtual IP",
-    Condition.CHECK_PROBLEM: "failed checks",
-    Condition.DRILL_FAILED: "failed drill",
-    Condition.NOT_VERIFIED: "failover not verified",
-    Condition.NOT_CHECKED: "incomplete checks",
-}
 
 
 class State(StrEnum):
@@ -236,7 +220,7 @@ def _summary(health: Health, status: GatewayStatus | None, total: int) -> str:
     if health.unprotected:
         # The client counts in the summary line already show this.
         conditions.pop(Condition.CLIENTS_UNPROTECTED, None)
-    parts = [_HEADLINES[each] for each in conditions if each in _HEADLINES][:1]
+    parts = [each.headline for each in conditions if each.headline][:1]
     if status is None:
         parts = ["no status from gossipsa on this gateway"]
     else:
