@@ -1,14 +1,17 @@
 """The daemon process: the sockets, clock, randomness and tasks around the core, which does no IO itself.
 
-Start with `service`, which wires one gateway together. `run_loop` feeds inputs to the core, and
-`effect_dispatch` routes the core's effects to the modules that perform them.
+`main` opens the backends that `config` names, and `service` wires one gateway together. `run_loop` feeds
+inputs to the core, bundled by `gathered_inputs`, and `_effect_dispatch` routes its effects.
 
-- Process: `main`, `supervisor`, `hardening`, `graceful_restart`, `waiting_start`, `collector`.
-- Configuration and stored state: `config`, `config_keys`, `reload`, `state_files`, `state_keeper`.
-- Mesh transport: `udp`, `unread_datagrams`, `stream_listener`, `stream_sender`, `single_frames`, `framing`,
-  `seed_resolver`.
-- Clients: `counters` (ESP sequence numbers), `ike_messages`, `ike_probe`, `network_guards`.
-- Addresses: `address_watch`, `address_holder`, `own_addresses`, `mesh_address`.
-- Operator requests: `admin`, `admin_client`, `mesh_questions`, `gateway_answers`.
-- Monitoring: `event_log`, `event_catalogue`, `metrics`, `counts`, and the packages `health` and `doctor`.
+- What failover needs: `_transport` (the mesh's sockets), `_clients`, `_addresses` and `_state`.
+- What is built on failover: `_features`, with one package for each, such as health tracking or RADIUS.
+- What operators use: `_admin`, `_settings`, `_events`, `_metrics`, `health` and `doctor`.
+- Start, restart and supervision: `_process`.
+- Shared by all: `clock`, `request_boundary` and `_declarations`.
+
+To add a check, ask what its failure should do:
+
+- Move the clients to a healthier gateway: see `_features/tracking`.
+- Show in `gossipsa status` and the alerts, from what the daemon already knows: see `health`.
+- The same, after a look at the host or at charon's configuration: see `doctor`.
 """

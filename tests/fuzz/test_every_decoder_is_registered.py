@@ -28,7 +28,7 @@ IN_A_DECODER = {
     "daemon/_admin/admin.py",
     "daemon/_admin/admin_client.py",
     "cli/demo/happenings.py",
-    "backends/guards/formats.py",
+    "daemon/_features/guards/formats.py",
     "cli/host_setup/configuration_plan.py",
     "cli/host_setup/toml_edit.py",
     "cli/web/server.py",

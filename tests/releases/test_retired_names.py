@@ -10,9 +10,12 @@ from ipaddress import ip_address
 import pytest
 import trio
 
+from gossipsa.core.model.effects import RecheckLinks
 from gossipsa.core.replication.rendezvous import Draws
+from gossipsa.daemon.admin import AdminActions, AdminRequests
 from gossipsa.daemon.clock import monotonic_ns
 from gossipsa.daemon.counts import Counts
+from gossipsa.daemon.effect_dispatch import EffectDispatch
 from gossipsa.daemon.run_loop import RunLoop
 from gossipsa.daemon.udp import MeshSocket
 from gossipsa.wire import handshake
@@ -79,3 +82,19 @@ async def test_the_mesh_socket_feeds_the_run_loop_as_in_the_first_release():
             nursery.start_soon(MeshSocket(udp, counts=Counts()).receive, loop.inputs)
             assert (await handled.receive()).data == b"ping"
             nursery.cancel_scope.cancel()
+
+
+async def test_admin_actions_still_take_a_features_callback():
+    async def verify(targets, owner):
+        return [targets, owner]
+
+    unused = dict.fromkeys(("status", "metrics", "leave", "trust", "drain", "offer"))
+    requests = AdminRequests(AdminActions(**unused, verify=verify), counts=Counts())
+    assert await requests.answer(b'{"op": "verify", "targets": ["t"], "about": "b"}') == b'[["t"],"b"]'
+
+
+def test_effect_dispatch_still_takes_a_features_callback():
+    calls = []
+    unused = ("mesh", "streams", "single_frames", "prober", "ike_messages", "installer", "counters", "state")
+    dispatch = EffectDispatch(**dict.fromkeys(unused), report=None, recheck_links=lambda: calls.append(1))
+    assert (dispatch.carry_out([RecheckLinks()]), calls) == ([], [1])

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator
 
 from gossipsa.daemon._declarations import Family
-from gossipsa.daemon._metrics import metrics, process_metrics
+from gossipsa.daemon._metrics import metrics
 from gossipsa.daemon._metrics.metric_texts import COUNTERS, GAUGES, RENAMED
 from gossipsa.daemon._metrics.metrics import metric_families
 from gossipsa.status import GatewayStatus, IdentityStatus
@@ -53,7 +53,7 @@ def metrics_page() -> Iterator[str]:
         "The standard process metrics are served over HTTP only. `process_open_fds` is missing if the daemon "
         "may not read its own entry in `/proc`."
     )
-    yield _table(process_metrics.process_families(), prefix=process_metrics.PREFIX)
+    yield _table(sorted(metrics.process_families()), prefix=metrics.PROCESS_PREFIX)
     yield "## Deprecated"
     yield (
         "These metrics are still exported, so that existing dashboards keep working. `promtool check "

@@ -1,6 +1,6 @@
-"""Keeps traffic between a gateway's clients off the default route once they are on different gateways.
+"""Computes the networks that guards against cleartext traffic must cover. No IO.
 
-There it would leave unencrypted. This package tracks which networks need a guard; start with `home_networks`.
-`exchange` and `formats` share those networks between gateways, and `cover` bounds their number. The routing
-rules themselves are installed by `gossipsa.backends.kernel.xfrm`.
+`home_networks` has those of one gateway's clients, and `_traffic` those of one client. `cover` and
+`_quick_cover` bound their number. `daemon._features.guards` decides when a guard is needed, and
+`backends.kernel.xfrm` installs it.
 """

@@ -24,7 +24,7 @@ from gossipsa.backends.strongswan.activation import Activation, Activator
 from gossipsa.backends.strongswan.address_pools import AddressPools
 from gossipsa.backends.strongswan.client_table import ClientTable, TableLimits
 from gossipsa.backends.strongswan.errors import CharonRefusedError, CharonUnavailableError
-from gossipsa.backends.strongswan.follower import CLIENTS_A_TURN, CharonFollower, CharonSession
+from gossipsa.backends.strongswan.follower import CLIENTS_A_TURN, CharonFollower, CharonSession, CounterName
 from gossipsa.backends.strongswan.ha_attributes import Attribute, MessageType
 from gossipsa.backends.strongswan.ha_codec import HaMessage, IkeId, encode_in_each
 from gossipsa.backends.strongswan.ha_sender import HaDelivery
@@ -113,13 +113,13 @@ class Charon:
     def counters(self) -> dict[str, int]:
         """Counts of errors and ignored messages, by name."""
         neglected = {f"neglected_{why.name.lower()}": count for why, count in self._table.neglected.items()}
-        return {
+        counts: dict[CounterName, int] = {
             **self._follower.counters,
-            **neglected,
             "ha_refused": self._socket.refused_count,
             "ha_foreign": self._socket.foreign_count,
             "ha_overflow": self._socket.overflow_count,
         }
+        return dict([*counts.items(), *neglected.items()])
 
     @property
     def heeds_expiry(self) -> bool:
@@ -233,7 +233,7 @@ class Charon:
                 if isinstance(answer, CharonUnavailableError) or (answer and clients[number].with_decoy_keys):
                     # charon may already have the import queued, and install it when it resumes.
                     self._follower.owe(delete_messages(clients[number].state))
-        self._report("import", answers)
+        self._report("import", "import_refused", answers)
         return tuple(answers)
 
     async def activate_clients(self, clients: Sequence[ActivateIkeSa]) -> tuple[Answer, ...]:
@@ -268,7 +268,7 @@ class Charon:
                     self._passive.discard(each.client)
                     self._sent.discard(each.client)
                     self._follower.take(message_id_message(state.ike_sa, each.message_id_initiator))
-        self._report("activation", answers)
+        self._report("activation", "activation_refused", answers)
         return tuple(answers)
 
     async def expect_requests(self, requests: Sequence[ExpectRequest]) -> tuple[Answer, ...]:
@@ -572,10 +572,10 @@ class Charon:
         datagrams = encode_in_each((_NO_OPERATION,), session.wire_formats)
         return await self._follower.sender.send_until_read(datagrams) is HaDelivery.READ
 
-    def _report(self, what: str, answers: Sequence[Answer]) -> None:
+    def _report(self, what: str, counter: CounterName, answers: Sequence[Answer]) -> None:
         reasons = Counter(str(answer) for answer in answers if answer is not None)
         for reason, count in reasons.items():
-            self._follower.counters[f"{what}_refused"] += count
+            self._follower.counters[counter] += count
             logger.warning("%s failed for %s: %s", what, plural(count, "client"), reason)
 
 

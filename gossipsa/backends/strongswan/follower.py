@@ -12,6 +12,7 @@ from collections import Counter
 from collections.abc import Iterable, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field
+from typing import Literal
 
 import trio
 
@@ -132,6 +133,20 @@ class CharonSession:
         self.events.close()
 
 
+CounterName = Literal[
+    "activation_refused",
+    "charon_stops",
+    "ha_foreign",
+    "ha_overflow",
+    "ha_refused",
+    "ha_undecodable",
+    "ha_untrusted",
+    "import_refused",
+    "resyncs",
+]
+"""The counters of the adapter. Each is a metric with the prefix `ike_`."""
+
+
 class CharonFollower:
     """Keeps the client table in sync with charon.
 
@@ -165,7 +180,7 @@ class CharonFollower:
         self.sender = HaSender(ha_socket, queue, timeout_ns=settings.command_timeout_ns, peer=self.peer)
         self.changing = trio.Lock()
         self.segment_count = settings.segment_count
-        self.counters: Counter[str] = Counter()
+        self.counters: Counter[CounterName] = Counter()
         self._complaints: Counter[str] = Counter()
         self._session: CharonSession | None = None
         self._last_process: CharonProcess | str | None = None

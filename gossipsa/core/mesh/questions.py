@@ -40,7 +40,8 @@ class AskGateway(Value, frozen=True, tag=80):
     """For `events`: the number of the last event that the sender already has."""
     body: Secret = _NO_BODY
     """For the topic `verify`, whose numbers start at 2^63: a request of a failover drill, which may contain
-    the key of a synthetic client. It and its answer are MessagePack, as in `daemon/verify/messages.py`."""
+    the key of a synthetic client. It and its answer are MessagePack, as in
+    `daemon/_features/verify/messages.py`."""
 
 
 class AnswerGateway(Value, frozen=True, tag=81):

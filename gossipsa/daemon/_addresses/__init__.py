@@ -1,1 +1,5 @@
-"""The host's mesh, IKE and service addresses."""
+"""The gateway's addresses on the host. `address_watch` starts the other modules.
+
+`address_holder` adds and removes service addresses. `own_addresses` follows the IKE addresses,
+`mesh_address` the mesh address, and `host_address_list` all addresses of the host.
+"""

@@ -25,6 +25,7 @@ from gossipsa.daemon._admin.admin_operations import OPERATIONS
 from gossipsa.daemon._admin.mesh_questions import MeshQuestions
 from gossipsa.daemon._admin.request import Request, RequestError, RequestHandler, StreamHandler, client_of
 from gossipsa.daemon._metrics.counts import Count, Counts
+from gossipsa.daemon._metrics.metrics import load_library
 from gossipsa.daemon._process.version import release
 from gossipsa.daemon.request_boundary import RequestBoundary, log_failure
 from gossipsa.errors import ConfigurationError, GossipsaError
@@ -140,6 +141,7 @@ class AdminRequests:
             case "summary":
                 return msgspec.structs.replace(self._actions.status(), clients=(), version=release())
             case "metrics":
+                await load_library()
                 return {"text": self._actions.metrics()}
             case "leave":
                 self._actions.leave()

@@ -1,1 +1,7 @@
-"""The core's link to clients and IKE daemons, apart from installation."""
+"""The daemon's work on clients, apart from installing them, which `backends._reconciler` does.
+
+- IKE: `ike_messages` (redirects and their responses), `ike_probe` (liveness of other gateways) and
+  `freezer` (no rekeys during a switchover).
+- Kernel: `counters` reads sequence numbers, and `upkeep` restores what other programs delete.
+- `owned_clients` lets the rest of the daemon follow this gateway's clients.
+"""

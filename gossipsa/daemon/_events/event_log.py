@@ -19,7 +19,6 @@ from gossipsa.daemon._events.appended_file import AppendedFile
 from gossipsa.daemon._events.event_details import detail_in_words
 from gossipsa.daemon._events.event_levels import REPEATED, level_of
 from gossipsa.daemon._events.line_writer import LineStream, LineWriter, Trouble
-from gossipsa.daemon._events.repeats import Repeats
 from gossipsa.daemon.clock import NS_PER_S, monotonic_ns
 from gossipsa.daemon.config import LogConfiguration
 from gossipsa.errors import ConfigurationError
@@ -31,6 +30,8 @@ LineFormat = Literal["text", "json"]
 _LINES_A_SECOND_MAX = 200
 """The rate limit for each event that names no client. Unauthenticated hosts can trigger some of these."""
 _CLIENT_LINES_A_SECOND_MAX = 20_000
+_REPEAT_INTERVAL_S = 60
+_REPEATS_MAX = 256
 _LEVEL_NAMES = {logging.INFO: "info", logging.WARNING: "warning", logging.ERROR: "error"}
 _SYNTAX = re.compile(r'[ "=\\]')
 
@@ -78,6 +79,32 @@ def format_text(line: EventLine) -> str:
 @lru_cache(maxsize=1)
 def _moment(second: int) -> str:
     return datetime.fromtimestamp(second, UTC).isoformat().removesuffix("+00:00")
+
+
+class _Suppression(msgspec.Struct):
+    due_s: int
+    untold: int = 0
+
+
+class Repeats:
+    """Allows each distinct message once a minute, with the number of occurrences since the last time."""
+
+    def __init__(self) -> None:
+        self._said: dict[tuple[str, ...], _Suppression] = {}
+
+    def take(self, words: tuple[str, ...], *, count: int, now_s: int) -> int:
+        """Record `count` occurrences of a message. Returns the count to log, or 0 to suppress it."""
+        said = self._said.get(words)
+        if said is None:
+            if len(self._said) >= _REPEATS_MAX:
+                self._said.clear()
+            self._said[words] = _Suppression(now_s + _REPEAT_INTERVAL_S)
+            return count
+        said.untold += count
+        if now_s < said.due_s:
+            return 0
+        told, said.untold, said.due_s = said.untold, 0, now_s + _REPEAT_INTERVAL_S
+        return told
 
 
 class EventLog:

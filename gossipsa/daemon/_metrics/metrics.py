@@ -1,9 +1,13 @@
-"""A gateway's metrics, and the text format of Prometheus (version 0.0.4) for the admin socket."""
+"""A gateway's metrics, and their rendering by prometheus-client."""
 
 from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Iterable, Iterator, Mapping, Sequence
+from importlib import import_module
+from types import SimpleNamespace
+
+import trio
 
 from gossipsa.core.model.ineligible_reasons import IneligibleReason
 from gossipsa.daemon._declarations import Family, gauge, labelled_gauge
@@ -15,6 +19,7 @@ from gossipsa.daemon.health.summary import State, assess
 from gossipsa.status import GatewayStatus, MemberStatus
 
 PREFIX = "gossipsa"
+PROCESS_PREFIX = "process"
 _MEMBER_STATES = ("alive", "suspect", "failed", "left")
 _ROLES = ("owner", "replica")
 
@@ -156,16 +161,48 @@ def metric_families(
     )
 
 
+async def load_library() -> None:
+    """Import prometheus-client before the first rendering. It would delay the start, or stall the core."""
+    await trio.to_thread.run_sync(import_module, "prometheus_client")
+
+
 def render_text(families: Iterable[Family], *, prefix: str = PREFIX) -> str:
     """Render metrics in the Prometheus text format."""
-    lines: list[str] = []
+    from prometheus_client import generate_latest  # noqa: PLC0415
+    from prometheus_client.core import CounterMetricFamily, GaugeMetricFamily  # noqa: PLC0415
+
+    metrics = []
     for family in families:
-        name = f"{prefix}_{family.name}"
-        lines += [f"# HELP {name} {family.text}", f"# TYPE {name} {family.kind}"]
+        kind = CounterMetricFamily if family.kind == "counter" else GaugeMetricFamily
+        metric = kind(f"{prefix}_{family.name}", family.text, labels=[family.label] if family.label else [])
         for key, value in sorted(family.values.items()):
-            label = f'{{{family.label}="{_escaped(key)}"}}' if family.label else ""
-            lines.append(f"{name}{label} {value}")
-    return "\n".join(lines) + "\n"
+            metric.add_metric([key] if family.label else [], value)
+        metrics.append(metric)
+    text = generate_latest(SimpleNamespace(collect=lambda: metrics)).decode()
+    return "\n".join(map(_with_plain_integer, text.split("\n")))
+
+
+def _with_plain_integer(line: str) -> str:
+    """The library writes `3.0` and `1.9e+09`, which shell scripts that read `gossipsa metrics` cannot use."""
+    series, _, value = line.rpartition(" ")
+    is_integer = line and not line.startswith("#") and float(value).is_integer()
+    return f"{series} {float(value):.0f}" if is_integer else line
+
+
+def process_families() -> tuple[Family, ...]:
+    """The standard metrics of this process, named without `PROCESS_PREFIX`."""
+    from prometheus_client import PROCESS_COLLECTOR  # noqa: PLC0415
+
+    return tuple(
+        Family(
+            sample.name.removeprefix(f"{PROCESS_PREFIX}_"),
+            metric.type,
+            metric.documentation,
+            {"": sample.value},
+        )
+        for metric in PROCESS_COLLECTOR.collect()
+        for sample in metric.samples
+    )
 
 
 def _counters(counts: Iterable[tuple[str, int]]) -> Iterator[Family]:
@@ -186,7 +223,3 @@ def _count_flapping(members: Sequence[MemberStatus]) -> int:
 
 def _seconds(milliseconds: float) -> float:
     return round(milliseconds / 1000, 6)
-
-
-def _escaped(value: str) -> str:
-    return value.replace("\\", r"\\").replace('"', r"\"").replace("\n", r"\n")

@@ -10,8 +10,7 @@ import trio
 
 from gossipsa.core.model.effects import Report
 from gossipsa.daemon._declarations import Family
-from gossipsa.daemon._metrics.metrics import render_text
-from gossipsa.daemon._metrics.process_metrics import PREFIX, process_families
+from gossipsa.daemon._metrics.metrics import PROCESS_PREFIX, load_library, process_families, render_text
 from gossipsa.daemon.request_boundary import RequestBoundary, log_failure
 from gossipsa.errors import GossipsaError
 from gossipsa.identifiers import Endpoint
@@ -90,6 +89,7 @@ async def _serve(
             ):
                 method = await _read_method(stream)
                 if method:
+                    await load_library()
                     await stream.send_all(_answer(method, collect))
         finally:
             free.release()
@@ -110,7 +110,7 @@ def _answer(method: bytes, collect: Callable[[], Iterable[Family]]) -> bytes:
     status, body = "405 Method Not Allowed", b""
     if method in (b"GET", b"HEAD"):
         status = "200 OK"
-        body = (render_text(collect()) + render_text(process_families(), prefix=PREFIX)).encode()
+        body = (render_text(collect()) + render_text(process_families(), prefix=PROCESS_PREFIX)).encode()
     head = (
         f"HTTP/1.1 {status}\r\n"
         "Content-Type: text/plain; version=0.0.4; charset=utf-8\r\n"

@@ -1,1 +1,8 @@
-"""The daemon as a process: systemd, hardening, memory and restarts."""
+"""The daemon as a process.
+
+- Start: `hardening` protects the keys in memory, `collector` tunes garbage collection, and `supervisor`
+  speaks to systemd.
+- Restart in place: `graceful_restart`, with `waiting_start` for the first release, and `shared_ha_socket`
+  where there is no systemd.
+- `version` names the release.
+"""

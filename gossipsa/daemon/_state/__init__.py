@@ -1,1 +1,5 @@
-"""What the daemon remembers across restarts."""
+"""What survives a restart.
+
+`state_files` reads and writes the files, and `state_keeper` does the writing in a thread. `roster` decides
+which gateways are remembered.
+"""

@@ -9,9 +9,8 @@ import pytest
 
 from gossipsa.core.model.effects import Report
 from gossipsa.daemon._events.event_levels import level_of
-from gossipsa.daemon._events.event_log import EventLog, EventLogHandler
+from gossipsa.daemon._events.event_log import EventLog, EventLogHandler, Repeats
 from gossipsa.daemon._events.line_writer import LineWriter
-from gossipsa.daemon._events.repeats import Repeats
 from gossipsa.daemon._metrics.counts import Count, Counts
 from gossipsa.daemon.config import LogConfiguration
 from gossipsa.errors import ConfigurationError

@@ -1,1 +1,5 @@
-"""Linux's connection tracking table: its netlink messages, its sockets and its settings."""
+"""Connection tracking and NAT entries that follow their clients. `core.flows` replicates them.
+
+`flow_keeper` connects the core to the kernel's `table`, which uses `messages`, `event_socket` and
+`sysctls`. `checks` finds firewall rules whose state a failover would lose.
+"""

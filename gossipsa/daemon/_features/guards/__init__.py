@@ -1,1 +1,8 @@
-"""Routes and rules that keep clients' traffic from leaving in the clear."""
+"""Routes and rules that keep clients' traffic from leaving in the clear.
+
+- `network_guards` guards the traffic between the clients of one home gateway. It learns their networks from
+  records and `charon_pools`, and shares them through `exchange`, in the encoding of `formats`.
+- `move_guards` guards the traffic of `absent_clients`, whose SAs have left or not yet arrived.
+
+`backends.guards` computes the networks, and `backends.kernel.xfrm` installs the guards.
+"""

@@ -8,12 +8,12 @@ from typing import TYPE_CHECKING
 
 import trio
 
-from gossipsa.backends.guards._absent_clients import CLIENT_LINGER_S, AbsentClients
 from gossipsa.backends.guards._traffic import Match, traffic_of
 from gossipsa.backends.kernel.backend import Kernel
 from gossipsa.backends.kernel.prefix import host_prefix
 from gossipsa.core.model.effects import NoteClientNetworks, OwnedClientChanged, OwnershipCause, Report
 from gossipsa.core.model.settings import AddressSettings
+from gossipsa.daemon._features.guards.absent_clients import CLIENT_LINGER_S, AbsentClients
 from gossipsa.errors import KernelError
 from gossipsa.identifiers import ClientId, IpAddress
 from gossipsa.ipsec.security_association import ClientState

@@ -17,8 +17,6 @@ import trio
 
 from gossipsa._input_files import RECORDS_BYTES_MAX, file_bytes
 from gossipsa.backends.guards.cover import cover
-from gossipsa.backends.guards.exchange import Exchange
-from gossipsa.backends.guards.formats import decode_answer, decode_saved, encode_answer, encode_saved
 from gossipsa.backends.guards.home_networks import HomeNetworks
 from gossipsa.backends.install.client_parts import client_networks
 from gossipsa.backends.kernel.backend import Kernel
@@ -26,6 +24,8 @@ from gossipsa.backends.kernel.prefix import Prefix, host_prefix, prefix_of
 from gossipsa.core.mesh.questions import AnswerGateway, AskGateway, HeardFromGateway, Question, SayToGateway
 from gossipsa.core.model.effects import NoteClientNetworks, Report
 from gossipsa.core.model.inputs import Input
+from gossipsa.daemon._features.guards.exchange import Exchange
+from gossipsa.daemon._features.guards.formats import decode_answer, decode_saved, encode_answer, encode_saved
 from gossipsa.daemon._features.task import Topic
 from gossipsa.errors import KernelError
 from gossipsa.identifiers import ClientId, GatewayName, IpNetwork

@@ -6,5 +6,6 @@ gossipsa learns a session by listening to charon's RADIUS packets, so it is neve
   gateway's clients) and `unserved` (the sessions that no gateway may be serving).
 - With IO: `servers`, `capture`, `charon_sas`, `sender` and `session_file`.
 
-`gossipsa.daemon._features.radius.accounting` connects them.
+`accountant` keeps the former in step with the clients, and `accounting` connects it to the latter. The
+messages between gateways are in `wire._relayed`.
 """

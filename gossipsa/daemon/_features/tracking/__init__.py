@@ -1,4 +1,13 @@
-"""The checks of `[track]`: links and routes, hosts that must answer, and an operator's command.
+"""Health tracking: checks whose failure moves the clients to a healthier gateway.
 
-A check returns its problem in words, or an empty string if it passes. `core.tracking` decides what follows.
+A check returns its problem in words, or an empty string if it passes. `core.tracking` decides what follows,
+and `health` reports it.
+
+- `track_watch` runs the checks in `settings`: `links` (interfaces and routes), `hosts` (ping and TCP), and
+  the operator's command.
+- `link_watch` runs a `link_check`, with a `router_probe`, on each of the `service_links`. It needs no
+  settings.
+
+To add a kind of check, give it a field in `settings`, and a line in `_probes` in `track_watch`. Delays,
+drain, status, events and metrics then apply to it.
 """

@@ -61,7 +61,7 @@ class TrackWatch:
 
     async def run(self, *, task_status: trio.TaskStatus[None] = trio.TASK_STATUS_IGNORED) -> None:
         """Run until cancelled. It counts as started once the core has been told which checks there are."""
-        if self._settings.has_any:
+        if _link_names(self._settings) or _probes(self._settings):
             await self._apply(self._settings)
         task_status.started()
         while True:

@@ -4,6 +4,10 @@ The owner plays a synthetic client in user space, and sends its ESP to a standby
 serves it with kernel SAs, policies and a client route. Every gateway records where it saw the packets, and
 the owner works out from that where one was lost.
 
-`verifier` keeps the results, `drills` runs the owner's side, `participant` the side of every gateway, and
-`diagnosis` names the step and the fix. The core only relays `messages`.
+- The owner: `verifier` keeps the schedule and the results. `drills` runs a `synthetic_client` for each of the
+  `pools`, and `diagnosis` names the step that failed and the fix.
+- Every gateway: `participant` installs the `tunnel`, with `proxy_arp` or a `relay` where replies need them.
+  It watches for the `packets` with a `tap`, and asks the kernel about their `forwarding`.
+- `exchange` carries the `messages` between them.
+- `janitor` and `janitor_program` clean up if the daemon is killed.
 """

@@ -1,11 +1,11 @@
 from __future__ import annotations
 
-import re
 import shutil
 import subprocess
 import time
 import urllib.request
 from functools import partial
+from typing import get_args
 
 import pytest
 import trio
@@ -14,13 +14,13 @@ from prometheus_client import CollectorRegistry, ProcessCollector, generate_late
 from gossipsa.backends.kernel.memory import MemoryKernelCounters
 from gossipsa.backends.kernel.xfrm.counters import XfrmCounters
 from gossipsa.backends.strongswan.client_table import Neglected
+from gossipsa.backends.strongswan.follower import CounterName
 from gossipsa.daemon._metrics.counts import Count
 from gossipsa.daemon._metrics.metric_texts import RENAMED, TEXTS
 from gossipsa.daemon._metrics.metrics import Family, metric_families, render_text
 from gossipsa.daemon._metrics.metrics_server import MetricsUnavailableError, serve_metrics
 from gossipsa.status import GatewayStatus, IdentityStatus, MemberStatus, Rehearsal
 from tests.daemon.loopback import unused_endpoint
-from tests.product_files import product_files
 from tools.reference.metrics_page import all_families
 
 ENDS_S = 1_900_000_000
@@ -112,11 +112,8 @@ def test_every_number_of_the_driver_has_a_text() -> None:
 
 
 def test_every_counter_of_the_charon_adapter_has_a_text() -> None:
-    source = "".join(file.read_text() for file in product_files())
     names = {
-        *re.findall(r'counters\["(\w+)"\] \+=', source),
-        *re.findall(r'"(ha_\w+)": self\._socket', source),
-        *(f"{what}_refused" for what in re.findall(r'_report\("(\w+)", answers', source)),
+        *get_args(CounterName),
         *(f"neglected_{why.name.lower()}" for why in Neglected),
     }
     assert {f"ike_{name}" for name in names} == {name for name in TEXTS if name.startswith("ike_")} - {*Count}

@@ -13,10 +13,10 @@ import pytest
 import trio
 import trio.testing
 
-from gossipsa.backends.guards.formats import encode_answer
 from gossipsa.backends.kernel.prefix import prefix_of
 from gossipsa.core.mesh.questions import AnswerGateway, HeardFromGateway, SayToGateway
 from gossipsa.core.model.effects import NoteClientNetworks, Report
+from gossipsa.daemon._features.guards.formats import encode_answer
 from gossipsa.daemon._features.guards.network_guards import QUESTION_NUMBER, STATE_FILE, NetworkGuards
 from gossipsa.errors import KernelError
 from gossipsa.identifiers import BootId, GatewayInstance, GatewayName, IpNetwork

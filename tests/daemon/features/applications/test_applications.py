@@ -21,7 +21,7 @@ from gossipsa.daemon._clients.owned_clients import OwnedClients
 from gossipsa.daemon._features.applications import requests as applications
 from tests.daemon.test_three_gateways import CLIENTS, running_mesh, until
 
-_ROOT = Path(__file__).parents[3]
+_ROOT = Path(__file__).parents[4]
 _EXAMPLE = _ROOT / "examples" / "visit_counter.py"
 _NAME = "example.visits"
 
