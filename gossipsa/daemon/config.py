@@ -273,11 +273,6 @@ def load_configuration(file: Path) -> Configuration:
         raise ConfigurationError(f"{file}: {key}: {error.complaint}") from None
 
 
-def admin_socket_of(file: Path) -> Path:
-    """The admin socket that a configuration names, without reading the rest. Raises ConfigurationError."""
-    return ConfigTable(read_toml(file), file=file).take_table("admin").take_path("socket", ADMIN_SOCKET)
-
-
 def private_key_file_of(file: Path) -> Path:
     """The private key file that a configuration names. Raises ConfigurationError."""
     gateway = ConfigTable(read_toml(file), file=file).take_table("gateway")

@@ -13,7 +13,7 @@ import msgspec
 import pytest
 from msgspec import Meta
 
-from gossipsa.daemon._events.event_levels import ERRORS, WARNINGS
+from gossipsa.daemon._events.event_catalogue import ERRORS, WARNINGS
 from gossipsa.daemon._metrics.metric_texts import TEXTS
 from gossipsa.daemon._metrics.metrics import PREFIX, metric_families
 from gossipsa.daemon.health.conditions import Condition, Severity

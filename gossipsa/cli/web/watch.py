@@ -25,8 +25,8 @@ from gossipsa.cli.web.films import Film, make_films
 from gossipsa.cli.web.history import History, Sample, sample_of
 from gossipsa.cli.web.outlook import Outlook, look_out
 from gossipsa.daemon._admin.admin_client import DaemonRefusedError
+from gossipsa.daemon._events.event_catalogue import level_of
 from gossipsa.daemon._events.event_details import detail_in_words
-from gossipsa.daemon._events.event_levels import level_of
 from gossipsa.errors import GossipsaError
 from gossipsa.plain_text import plain
 from gossipsa.status import ClientStatus, GatewayStatus, TakeoverAccount, Unserved

@@ -7,6 +7,8 @@ modules. A test fails if the code reports an event that is not declared.
 
 from __future__ import annotations
 
+import logging
+
 from gossipsa.daemon._declarations import EventKind
 from gossipsa.daemon._events import client_events, host_events, mesh_events
 from gossipsa.daemon._features.registry import FEATURES
@@ -26,3 +28,28 @@ GROUPS: dict[str, tuple[EventKind, ...]] = {
 }
 """By heading in the reference."""
 EVENTS = {kind.name: kind for group in GROUPS.values() for kind in group}
+
+ERRORS = frozenset(name for name, kind in EVENTS.items() if kind.level == "error")
+WARNINGS = frozenset(name for name, kind in EVENTS.items() if kind.level == "warning")
+_WARNING_ENDINGS = (
+    "dropped",
+    "failed",
+    "hit",
+    "incomplete",
+    "late",
+    "refused",
+    "stopped",
+    "unread",
+    "unusable",
+)
+"""Classifies events that are not in the catalogue, such as those of a gateway with a newer version."""
+REPEATED = frozenset(name for name, kind in EVENTS.items() if kind.is_repeated)
+"""Events that other hosts can cause at any rate, such as an expelled gateway that keeps sending."""
+
+
+def level_of(event: str) -> int:
+    """ERROR, WARNING, or INFO for what happens in a healthy mesh, as the `logging` module numbers them."""
+    if event in ERRORS:
+        return logging.ERROR
+    is_warning = event in WARNINGS if event in EVENTS else event.endswith(_WARNING_ENDINGS)
+    return logging.WARNING if is_warning else logging.INFO

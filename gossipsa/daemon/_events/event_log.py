@@ -16,8 +16,8 @@ import msgspec
 from gossipsa.compat import released_path
 from gossipsa.core.model.effects import Report
 from gossipsa.daemon._events.appended_file import AppendedFile
+from gossipsa.daemon._events.event_catalogue import REPEATED, level_of
 from gossipsa.daemon._events.event_details import detail_in_words
-from gossipsa.daemon._events.event_levels import REPEATED, level_of
 from gossipsa.daemon._events.line_writer import LineStream, LineWriter, Trouble
 from gossipsa.daemon.clock import NS_PER_S, monotonic_ns
 from gossipsa.daemon.config import LogConfiguration

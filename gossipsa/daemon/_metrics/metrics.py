@@ -11,7 +11,7 @@ import trio
 
 from gossipsa.core.model.ineligible_reasons import IneligibleReason
 from gossipsa.daemon._declarations import Family, gauge, labelled_gauge
-from gossipsa.daemon._events.event_levels import ERRORS, WARNINGS
+from gossipsa.daemon._events.event_catalogue import ERRORS, WARNINGS
 from gossipsa.daemon._features.registry import FEATURES
 from gossipsa.daemon._metrics.metric_texts import RENAMED, text_of
 from gossipsa.daemon.health.conditions import Condition

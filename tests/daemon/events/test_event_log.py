@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 
 from gossipsa.core.model.effects import Report
-from gossipsa.daemon._events.event_levels import level_of
+from gossipsa.daemon._events.event_catalogue import level_of
 from gossipsa.daemon._events.event_log import EventLog, EventLogHandler, Repeats
 from gossipsa.daemon._events.line_writer import LineWriter
 from gossipsa.daemon._metrics.counts import Count, Counts

@@ -14,7 +14,7 @@ from gossipsa.core.failover.redirect import SendRedirect
 from gossipsa.core.model.effects import Report
 from gossipsa.daemon._clients.ike_messages import IkeMessages
 from gossipsa.daemon._clients.ike_probe import IkeProber
-from gossipsa.daemon._events.event_levels import level_of
+from gossipsa.daemon._events.event_catalogue import level_of
 from gossipsa.daemon._metrics.counts import Count, Counts
 from gossipsa.daemon._transport.send_failures import DESTINATIONS_MAX, REPEAT_S, SendFailures
 from gossipsa.errors import KernelError
