@@ -16,6 +16,7 @@ from gossipsa.backends.strongswan.suitability import integrity_name
 from gossipsa.daemon._features.registry import FEATURES
 from gossipsa.daemon.config import Configuration
 from gossipsa.daemon.doctor._forecast_check import check_forecast
+from gossipsa.daemon.doctor._site_checks import check_sites, marked_children, read_children
 from gossipsa.daemon.doctor.charon_checks import check_charon
 from gossipsa.daemon.doctor.charon_coverage import charon_gaps
 from gossipsa.daemon.doctor.charon_facts import CharonFacts, addresses_with_clients, find_charon
@@ -103,6 +104,10 @@ def examine(configuration: Configuration, *, is_running: bool) -> Examination:
         },
         accepts_first_release=accepts_first_release,
     )
+    if charon is not None and host.knows(Check.CONNECTIONS):
+        children = read_children(charon)
+        survey.add(check_sites(children, service))
+        digest = replace(digest, marked_children=marked_children(children, host.vti_keys))
     for feature in FEATURES:
         survey.add(feature.check_gateway(configuration, charon))
         digest = feature.add_to_digest(digest, configuration)
