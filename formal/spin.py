@@ -84,7 +84,20 @@ SHARED_LANES = Model(
         "SEPARATION",
     ),
 )
-MODELS = (TAKEOVER, SHARED_LANES, ADDRESSES, TICKETS, RECONCILER)
+ARMING = Model(
+    path=Path(__file__).with_name("arming.pml"),
+    rules=(
+        "ONCE",
+        "SPENDING",
+        "RESERVING",
+        "DISARMING_FOR_LANE",
+        "DISARMING_FOR_CEILING",
+        "CEILING",
+        "APPLYING_FIRST",
+    ),
+    is_small=True,
+)
+MODELS = (TAKEOVER, SHARED_LANES, ARMING, ADDRESSES, TICKETS, RECONCILER)
 
 _DEPTH_MAX = 1_000_000
 _STATES = re.compile(r"^\s*([\d.e+]+) states, stored", re.MULTILINE)

@@ -34,7 +34,7 @@ _NATT_PORT = 4500
 _SWEEP_MARGIN_S = 0.1
 
 
-async def _refuse_none(_: reconciled.States) -> dict[ClientId, str]:
+async def _refuse_none(_: object) -> dict[ClientId, str]:
     return {}
 
 

@@ -29,7 +29,7 @@ from gossipsa.identifiers import Epoch
 from gossipsa.ikev2.message import seal_message
 from gossipsa.ipsec.lanes import ALL_LANES, LaneBook
 from sim.host import Host
-from sim.mutations import drivers, of_addresses
+from sim.mutations import drivers, of_addresses, of_arming
 from sim.mutations.mutation import Mutation, both, patched, planted
 from sim.observations import EspAccepted
 
@@ -432,4 +432,5 @@ MUTATIONS = (
         plant=lambda: patched(RecordStore, "put", lambda *_: 1 // 0),
     ),
     *of_addresses.MUTATIONS,
+    *of_arming.MUTATIONS,
 )

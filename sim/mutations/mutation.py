@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import AbstractContextManager, contextmanager
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import Any
 
 from sim.scenarios import SCENARIOS
@@ -27,7 +27,7 @@ class Mutation:
     summary: str
     """What is wrong, in one line."""
     where: str
-    """Name of a scenario, STANDARD, or a schedule."""
+    """STANDARD, a schedule, or the name of a scenario, which then runs without arming."""
     checker: str
     """The checker that is expected to find the bug first."""
     plant: Planted
@@ -89,5 +89,5 @@ def _run(where: str, seed: int, planted: Mapping[str, Any]) -> Outcome:
     if where == STANDARD:
         return run_schedule(draw_schedule(seed), seed, **planted)
     if where in SCENARIOS:
-        return run(SCENARIOS[where], seed, **planted)
+        return run(replace(SCENARIOS[where], arms=False), seed, **planted)
     return run_schedule(parse_schedule(where), seed, **planted)

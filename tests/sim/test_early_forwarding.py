@@ -19,7 +19,9 @@ pytestmark = pytest.mark.long
 
 def test_clients_that_wait_for_their_redirect_have_traffic() -> None:
     with watched(["installing + installed ahead"]) as reached:
-        outcome = run_schedule(parse_schedule("g2 c6; 0 service lan; 0 forward 2; 100 crash g1 +3000"), 2)
+        outcome = run_schedule(
+            parse_schedule("g2 c6; 0 service lan; 0 forward 2; 0 defer 100; 0 arm; 100 crash g1 +3000"), 2
+        )
     assert outcome.violation is None
     assert reached
     assert outcome.cluster.trace.counts["client-forwarding"] == 3
@@ -40,6 +42,8 @@ def test_next_holder_continues_above_the_numbers_of_a_failed_takeover(has_bug: b
 
     bug = patched(Attempt, "begin_forwarding", _withdraw_ceilings_later) if has_bug else nullcontext()
     with bug, patched(NumbersAreUsedOnce, "observe", note):
-        run_schedule(parse_schedule(f"{schedule}; 2000 drain g3 +2000; 0 steps 500 +4000"), 2)
+        run_schedule(
+            parse_schedule(f"{schedule}; 0 defer 100; 0 arm; 2000 drain g3 +2000; 0 steps 500 +4000"), 2
+        )
     assert list(first_numbers) == ["g1", "g3", "g2"]
     assert (first_numbers["g2"] < first_numbers["g3"]) == has_bug

@@ -10,7 +10,7 @@ from sim.standard import run_schedule
 
 _CAUSES = {
     "install": "100 crash g1 +4000",
-    "forward": "0 service lan; 0 forward 64; 100 crash g1 +4000",
+    "forward": "0 service lan; 0 forward 64; 0 defer 100; 0 arm; 100 crash g1 +4000",
     "activate": "100 crash g1 +4000",
     "remove": "100 drain g1 +4000",
     "restore": "100 charon g1 +100; 100 drift g1 0 +4000",

@@ -155,6 +155,13 @@ FAILOVER = (
         action="Check the route to the client, the firewall's output chain and `[ike] addresses`.",
     ),
     EventKind(
+        "clients-forwarding",
+        "info",
+        "has traffic for the armed clients of {gateway}",
+        "This standby has sent the prepared SAs of `count` clients to its kernel. The events of each client "
+        "follow.",
+    ),
+    EventKind(
         "client-forwarding",
         "info",
         "has traffic through the service address taken from {gateway}",
