@@ -27,8 +27,10 @@ POLICY_HASHING = """\
                     lbits = 0
                 }
             }"""
-"""Advised in charon.plugins.kernel-netlink for thousands of clients. `gossipsa init` does not write it: on
-Linux 6.1 it changes which of two overlapping policies of equal priority applies."""
+"""Advised in charon.plugins.kernel-netlink for thousands of clients. On Linux 6.1 it changes which of two
+overlapping policies of equal priority applies."""
+POLICY_HASH_BITS = "charon.plugins.kernel-netlink.spdh_thresh.ipv{}.lbits"
+HASHED_FROM_CLIENTS = 1_000
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -4,7 +4,7 @@ Start with `planner`, which turns a `survey` and the operator's `options` into a
 the result.
 
 - Parts of the plan: `configuration_plan` (gossipsa.toml, starting from `_new_configuration`), `charon_plan`,
-  `pool_plan`, `track_plan`, `vrrp_plan`.
+  `pool_plan`, `_policy_hashing`, `track_plan`, `vrrp_plan`.
 - Questions about charon: `plugins`, `restart`, `ha_cluster`.
 - Editing one setting: `toml_edit` with `_toml_layout` for gossipsa.toml, `settings_edit` for strongSwan.
 """

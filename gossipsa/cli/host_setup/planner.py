@@ -6,12 +6,13 @@ from collections.abc import Iterator
 
 from gossipsa.backends.ha_guard.protection import inspect_protection
 from gossipsa.cli.host_setup import track_plan, vrrp_plan
+from gossipsa.cli.host_setup._policy_hashing import policy_hashing
 from gossipsa.cli.host_setup.charon_plan import WITHOUT_ROAMING, basic_settings, plan_charon
 from gossipsa.cli.host_setup.configuration_plan import plan_configuration
 from gossipsa.cli.host_setup.ha_cluster import refuse_ha_cluster
 from gossipsa.cli.host_setup.options import SetupOptions
 from gossipsa.cli.host_setup.plan import Plan
-from gossipsa.cli.host_setup.pool_plan import plan_pools
+from gossipsa.cli.host_setup.pool_plan import ha_pools, plan_pools
 from gossipsa.cli.host_setup.restart import restart_cost, why_restart
 from gossipsa.cli.host_setup.survey import HostSurvey
 from gossipsa.daemon.config import Configuration
@@ -54,6 +55,7 @@ def preparations(survey: HostSurvey, options: SetupOptions, configuration: Confi
     refuse_ha_cluster(survey)
     plan = Plan()
     wanted = [*basic_settings(configuration.charon), *plan_pools(plan, survey, options)]
+    wanted += policy_hashing(survey.files, ha_pools(survey, options).values())
     if configuration.gateway.addresses.has_any:
         wanted.append(WITHOUT_ROAMING)
     plan_charon(plan, survey, wanted)

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 import time
 from collections.abc import Iterator
 from datetime import UTC, datetime
@@ -16,6 +17,7 @@ from gossipsa.backends.strongswan.suitability import integrity_name
 from gossipsa.daemon._features.registry import FEATURES
 from gossipsa.daemon.config import Configuration
 from gossipsa.daemon.doctor._forecast_check import check_forecast
+from gossipsa.daemon.doctor._hashing_check import check_policy_hashing
 from gossipsa.daemon.doctor._site_checks import check_sites, marked_children, read_children
 from gossipsa.daemon.doctor.charon_checks import check_charon
 from gossipsa.daemon.doctor.charon_coverage import charon_gaps
@@ -191,6 +193,7 @@ def _examine_charon(host: HostFacts, configuration: Configuration, survey: Surve
         survey.add(check_configured_children(charon.configuration, interface_ids=host.interface_ids))
     survey.add(check_forecast(charon.configuration, charon.plugins))
     if settings is not None:
+        survey.add(check_policy_hashing(settings, ike_sas=charon.ike_sas, kernel=os.uname().release))
         survey.add(check_charon_on_host(host, configuration, settings))
         if not is_enabled(settings.get(INSTALL_ROUTES), default=True):
             survey.add(_check_pool_routes(charon))

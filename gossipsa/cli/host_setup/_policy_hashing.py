@@ -1,0 +1,24 @@
+"""Decides whether `gossipsa init` has the kernel hash IPsec policies by the client's address alone."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator
+
+from gossipsa.backends.strongswan.charon_configuration import CharonConfiguration
+from gossipsa.backends.strongswan.settings import HASHED_FROM_CLIENTS, POLICY_HASH_BITS
+from gossipsa.cli.host_setup.charon_plan import Wanted
+from gossipsa.identifiers import IpNetwork
+
+
+def policy_hashing(files: CharonConfiguration, pools: Iterable[IpNetwork]) -> Iterator[Wanted]:
+    """The settings for a gateway with thousands of road warriors, and no site whose policies could tie."""
+    addresses = sum(pool.num_addresses for pool in pools if pool.version == 4)
+    children = [child for each in files.connections.values() for child in each.children.values()]
+    is_safe = children and not files.unreadable and not any(child.remote_selectors for child in children)
+    if is_safe and addresses >= 2 * HASHED_FROM_CLIENTS:
+        effect = (
+            "The kernel finds policies by the client's address, which speeds up large failovers.\n"
+            "Remove this before you add a site or a shunt policy that overlaps a pool."
+        )
+        yield Wanted(POLICY_HASH_BITS.format(4), "0", effect, is_required=False)
+        yield Wanted(POLICY_HASH_BITS.format(6), "0", "", is_required=False)
