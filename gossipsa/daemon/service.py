@@ -301,7 +301,7 @@ class Service:
             self._ike,
             paths=paths,
             safeguards=Safeguards(
-                guard_arriving=guards.networks.guard_arriving,
+                guard_arriving=guards.networks.guard_networks,
                 flows_written=self._features.before_clients,
                 is_own=guards.networks.is_own,
                 guard_own=guards.networks.guard_own,

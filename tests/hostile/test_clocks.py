@@ -27,7 +27,8 @@ GATEWAYS = 4
 MAY_ASK_FOR_THE_DATE = {
     "daemon/_events/event_log.py": "lines of the log",
     "backends/kernel/xfrm/security_associations.py": "when an SA was made, for those who look at it",
-    "cli/_authority/authority_commands.py": "which identities count",
+    "cli/_authority/show.py": "which identities count",
+    "cli/_authority/trust_changes.py": "which identities a revocation covers",
     "cli/demo/mesh_authority.py": "from when to when the demo's identities are valid",
     "cli/_common/times.py": "when something was, for those who look at it",
     "cli/_enrolment/join.py": "whether the identity in a token is valid",
@@ -47,7 +48,6 @@ MAY_ASK_FOR_THE_DATE = {
     "cli/_inspect/checking.py": "whether an identity is valid",
     "daemon/_settings/reload.py": "whether identities are valid",
     "daemon/main.py": "whether identities are valid",
-    "daemon/_metrics/process_metrics.py": "when the process began, for those who look at it",
 }
 DATES = {"time.time", "time.time_ns", "datetime.now", "datetime.utcnow", "date.today"}
 STEPS = {

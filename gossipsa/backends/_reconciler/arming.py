@@ -4,11 +4,12 @@ from __future__ import annotations
 
 import math
 from collections.abc import Awaitable, Callable, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 
 from msgspec.structs import replace
 
 from gossipsa.backends._child_policies import ChildPolicy
+from gossipsa.backends._reconciler.entry import Entry, HandOver, KernelOnly
 from gossipsa.backends._reconciler.host import Host
 from gossipsa.backends._reconciler.numbers import KeyHistory
 from gossipsa.backends._reconciler.obstacles import Needs, needs_of, why_unfit
@@ -34,13 +35,16 @@ class Armed:
 
     offer: ArmedClient
     buffer: Buffer
+    entry: Entry
+    """Not in the table yet."""
     needs: Needs
     policies: tuple[ChildPolicy | None, ...]
     """The configuration that the messages follow."""
-    sas: tuple[SaId, ...]
+    sas: frozenset[SaId]
     routes: tuple[ClientRoute, ...]
     history: KeyHistory
     """As it will be once the messages are sent, for a client that has never been here."""
+    phase: KernelOnly = field(default_factory=lambda: KernelOnly(HandOver()))
     counters: tuple[SaCounters, ...] = ()
     """The replay windows in the messages, if they are newer than the offer."""
 
@@ -123,7 +127,10 @@ class Arming:
                 ranked = tuple(replace(each, generation=offer.route_generation or None) for each in routes)
                 blueprints.append(Blueprint(history.take(state, offer.numbers), settings, ranked))
                 drafts.append(
-                    (offer, (needs, host.scopes.policies_of(state), sa_ids(state), routes, history))
+                    (
+                        offer,
+                        (needs, host.scopes.policies_of(state), frozenset(sa_ids(state)), routes, history),
+                    )
                 )
         try:
             buffers = await host.calls.in_time(host.paths.encode(blueprints))
@@ -133,7 +140,8 @@ class Arming:
             if buffer is None:
                 self._review_s = min(self._review_s, host.runtime.now_s() + RETRY_S)
             else:
-                self._armed[offer.client] = Armed(offer, buffer, *facts)
+                entry = Entry(offer.client, offer.state, KeyHistory())
+                self._armed[offer.client] = Armed(offer, buffer, entry, *facts)
 
 
 def _can_arm(host: Host, offer: ArmedClient, needs: Needs, routes: Sequence[ClientRoute]) -> bool:

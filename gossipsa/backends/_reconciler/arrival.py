@@ -24,7 +24,7 @@ from gossipsa.backends._reconciler.host import Host, as_import
 from gossipsa.backends._reconciler.obstacles import Needs, needs_of, why_in_use, why_unfit
 from gossipsa.backends._reconciler.plan import may_unblock
 from gossipsa.backends.ike_daemon import ActivateIkeSa
-from gossipsa.backends.install.client_parts import client_routes
+from gossipsa.backends.install.client_parts import client_networks, client_routes
 from gossipsa.backends.kernel._buffers import Blueprint, Buffers, UndoneError
 from gossipsa.backends.kernel.data_paths import NotInstalledError
 from gossipsa.core.model.effects import Report
@@ -46,7 +46,7 @@ async def install(host: Host, batch: Batch) -> None:
         batch.fail(entry, _lacks_numbers(entry) or why_unfit(host, needs[entry]))
     _refuse_in_use(host, batch, needs)
     # Before the SAs: with them, the kernel decrypts and forwards the clients' packets.
-    unguarded = await host.safeguards.guard_arriving(batch.states())
+    unguarded = await host.safeguards.guard_arriving({e.client: client_networks(e.state) for e in batch})
     for entry in batch:
         batch.fail(entry, unguarded.get(entry.client))
     await host.blocks.add(
@@ -161,6 +161,8 @@ async def _check_interfaces(host: Host, batch: Batch) -> None:
 def _may_bypass_ike_daemon(host: Host, entry: Entry) -> bool:
     """False if the client shares its policies, needs a rekey first, or may be known to the IKE daemon."""
     goal, history = _goal(entry), entry.history
+    if goal.imports_first:
+        return False
     if isinstance(entry.phase, Unknown) or history.has_unconfirmed_import or goal.is_beside:
         return False
     return all(map(history.can_send, goal.numbers)) and not host.blocks.awaits_earlier_imports(entry)

@@ -27,6 +27,7 @@ class Staged:
 
     numbers: tuple[OutboundNumbers, ...]
     is_beside: bool
+    imports_first: bool = False
 
 
 @dataclass(frozen=True, slots=True)

@@ -21,6 +21,7 @@ from gossipsa.backends.install.client_parts import Sas, counters_in, sa_ids
 from gossipsa.backends.kernel._buffers import Buffers
 from gossipsa.backends.kernel._sa_keys import KeyedSa, SaKey, keyed_sas
 from gossipsa.backends.kernel.backend import Answer, Kernel, KernelSa, SaId
+from gossipsa.backends.kernel.prefix import Prefix
 from gossipsa.core.model.effects import OutboundNumbers, Report
 from gossipsa.core.model.inputs import Input
 from gossipsa.errors import KernelError
@@ -38,7 +39,7 @@ _SAS_POLL_S = 0.02
 class Safeguards:
     """The parts of the driver that must act before a client's traffic starts or its policies go."""
 
-    guard_arriving: Callable[[States], Awaitable[Mapping[ClientId, str]]]
+    guard_arriving: Callable[[Mapping[ClientId, tuple[Prefix, ...]]], Awaitable[Mapping[ClientId, str]]]
     """Guards the networks of clients that move here. Returns why some must not be installed."""
     flows_written: Callable[[list[ClientId]], Awaitable[None]]
     """Returns once the clients' connection tracking entries are in the kernel."""
@@ -60,6 +61,7 @@ class Host:
     Attributes:
         served: the clients whose traffic is never blocked or unrouted for another client's sake.
         answers: the inputs that the loop has yet to pass to the core.
+        arms: False on a host that behaves like those before hot standbys, as in some simulations.
         on_reconfigured: called when the IKE daemon's files or the tunnel interfaces have changed.
     """
 
@@ -87,6 +89,7 @@ class Host:
         self.routes = Routes(kernel, self.calls, self.table.entries, announces_own=announces_own)
         self.leftovers = Leftovers(self.scopes)
         self.ike_restarts = 0
+        self.arms = False
         self.answers: list[Input] = []
         self.on_reconfigured: Callable[[], None] = lambda: None
 

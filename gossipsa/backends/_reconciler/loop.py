@@ -120,7 +120,7 @@ class Loop:
         self._changed.notify()
 
     def release(self, batch: Batch) -> None:
-        """Take reserved entries back. Those without an error have reached their goal."""
+        """Take reserved entries back. Those without an error are `Forwarding`."""
         self.unanswered -= len(batch.all)
         self._arrived_s = self.host.runtime.now_s()
         for entry in batch.all:
@@ -128,7 +128,7 @@ class Loop:
             if entry.backlog or entry in batch.errors:
                 self.replan(entry)
             else:
-                self.host.table.refresh(entry)
+                self.host.table.note_forwarding(entry)
         self._changed.notify()
 
     def postpone(self, entry: Entry, step: Step, delay_s: float, *, failures: int) -> None:

@@ -72,7 +72,7 @@ def accept(host: Host, entry: Entry, effect: Effect) -> None:
     match effect:
         case effects.InstallClient():
             _start_over(host, entry, effect.state, Empty() if entry.phase == Empty() else Unknown())
-            entry.goal = Staged(effect.numbers, effect.is_beside)
+            entry.goal = Staged(effect.numbers, effect.is_beside, effect.imports_first and host.arms)
             if effect.is_beside:
                 host.served.take(entry.client, entry.state)
         case effects.StartForwarding() if isinstance(entry.goal, Staged):

@@ -9,7 +9,7 @@ from collections import deque
 
 from gossipsa.backends._reconciler.arming import Armed, Arming
 from gossipsa.backends._reconciler.calls import Batch
-from gossipsa.backends._reconciler.entry import Empty, Entry, Forwarding, HandOver, KernelOnly, Step, Unknown
+from gossipsa.backends._reconciler.entry import Empty, Entry, Forwarding, Step, Unknown
 from gossipsa.backends._reconciler.host import Host
 from gossipsa.backends._reconciler.loop import Loop
 from gossipsa.backends._reconciler.obstacles import why_in_use
@@ -42,8 +42,8 @@ class Sending:
             if (armed := self._arming.take(client)) is None or client in host.table.entries:
                 skipped.append(client)
             else:
-                entries.append(entry := host.table.open(client, armed.offer.state))
-                self._messages[entry] = armed
+                entries.append(host.table.admit(armed.entry))
+                self._messages[armed.entry] = armed
         if skipped:
             host.answers.append(ArmedForwarded(skipped=tuple(skipped)))
         self._loop.reserve(entries, Step.SEND)
@@ -67,7 +67,9 @@ class Sending:
     async def _send(self, host: Host, batch: Batch) -> None:
         assert host.paths is not None
         armed = {entry: self._messages.pop(entry) for entry in batch}
-        unguarded = await host.safeguards.guard_arriving(batch.states())
+        unguarded = await host.safeguards.guard_arriving(
+            {e.client: armed[e].needs.virtual_ips for e in batch}
+        )
         await host.safeguards.flows_written([entry.client for entry in batch])
         for entry, each in armed.items():
             if entry.client in unguarded or not _is_free(host, entry, each):
@@ -79,7 +81,7 @@ class Sending:
         skipped, failed = [entry.client for entry in batch.errors], []
         for entry, error in zip(sent, answers, strict=True):
             if error is None:
-                entry.goal, entry.phase = _FORWARDING, KernelOnly(HandOver())
+                entry.goal, entry.phase = _FORWARDING, armed[entry].phase
                 continue
             batch.fail(entry, error)
             host.abandon(entry, Empty() if isinstance(error, NotInstalledError | UndoneError) else Unknown())
@@ -100,7 +102,7 @@ def _is_free(host: Host, entry: Entry, armed: Armed) -> bool:
         entry.history.has_unconfirmed_import
         or entry.history.has_used(offer.numbers)
         or not host.table.by_sa.keys().isdisjoint(armed.sas)
-        or why_in_use(host, armed.needs)
+        or (host.served.overlaps(armed.needs.traffic) and why_in_use(host, armed.needs))
         or host.blocks.holds_any(armed.needs.traffic)
         or host.blocks.inherited_by(offer.state)
         or host.leftovers.of(offer.state)

@@ -47,6 +47,10 @@ class ServedTraffic:
             if not self._in_scope[key]:
                 del self._in_scope[key]
 
+    def overlaps(self, traffic: tuple[Traffic, ...]) -> bool:
+        """A quick test: if it is False, `users_of` finds no client."""
+        return any(self._by_remote.overlapping(each.remote) for each in traffic)
+
     def users_of(self, traffic: Traffic, *, besides: ClientId | None) -> Iterator[ClientId]:
         """Yield the served clients, other than `besides`, that this traffic would displace."""
         for client in (

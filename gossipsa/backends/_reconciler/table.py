@@ -24,7 +24,7 @@ _HISTORIES_MAX = 32_768
 
 
 class Table:
-    """Only `refresh` writes the indexes.
+    """Only `refresh` and `note_forwarding` write the indexes.
 
     Attributes:
         staged: the clients that have no traffic yet.
@@ -48,8 +48,19 @@ class Table:
         self._histories: OrderedDict[ClientId, KeyHistory] = OrderedDict()
 
     def open(self, client: ClientId, state: ClientState) -> Entry:
-        entry = self.entries[client] = Entry(client, state, self._histories.pop(client, KeyHistory()))
+        return self.admit(Entry(client, state, KeyHistory()))
+
+    def admit(self, entry: Entry) -> Entry:
+        """Add a new entry, and give it the history of the client's earlier stay."""
+        entry.history = self._histories.pop(entry.client, entry.history)
+        self.entries[entry.client] = entry
         return entry
+
+    def note_forwarding(self, entry: Entry) -> None:
+        """A quicker `refresh`, for a new entry whose goal is `Forwarding`."""
+        self.unconfirmed.add(entry)
+        self._indexed[entry] = (entry.state, ())
+        self.by_ike_sa[entry.state.ike_sa.spis] = entry
 
     def close(self, entry: Entry) -> None:
         del self.entries[entry.client], self._kinds[entry]

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Collection, Iterable
 
 from gossipsa.backends.guards.cover import SHORTEST_LENGTH, cover, widen
 from gossipsa.backends.kernel.prefix import Prefix
@@ -36,6 +36,16 @@ class HomeNetworks:
         """True if all addresses of a network are already known."""
         wider = (widen(network, length) for length in self._lengths if length <= network.length)
         return any(each in self.seen or each in (self.published or ()) for each in wider)
+
+    def covered(self, networks: Collection[Prefix]) -> set[Prefix]:
+        """Like `covers`, but several times as fast for many networks. Returns the known ones."""
+        return {
+            each
+            for length in self._lengths
+            for each in networks
+            if length <= each.length
+            and ((wider := widen(each, length)) in self.seen or wider in (self.published or ()))
+        }
 
     def publishes(self, network: Prefix) -> bool:
         """True if a network lies within the published ones."""

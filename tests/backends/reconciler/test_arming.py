@@ -152,3 +152,11 @@ async def test_failed_encoding_is_tried_again(bench, armed, autojump_clock) -> N
     bench.paths.can_encode = False
     assert await bench.do(arm_of(*armed)) == (ClientsArmed(refused=armed[:1]),)
     assert await bench.wait(RETRY_S + 1) == (ArmingPossible(),)
+
+
+async def test_client_of_a_switchover_is_in_charon_before_its_redirect(bench, armed, autojump_clock) -> None:
+    await bench.do(replace(install_of(*armed), imports_first=True))
+    (activated,) = await bench.do(activate_of(*armed))
+    await bench.stop()
+    assert not activated.is_kernel_only
+    assert armed[0] in bench.ike.active

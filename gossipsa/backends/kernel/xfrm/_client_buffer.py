@@ -15,6 +15,7 @@ from gossipsa.backends.kernel._buffers import Blueprint, ChildSettings
 from gossipsa.backends.kernel.backend import SaId, SetNumbers, SetPacketLimit
 from gossipsa.backends.kernel.client_sas import client_sas
 from gossipsa.backends.kernel.number_setting import sequence_max
+from gossipsa.backends.kernel.xfrm._policy_ledger import PreparedPolicy
 from gossipsa.backends.kernel.xfrm.client_routes import GuardedRoute
 from gossipsa.backends.kernel.xfrm.data_path_messages import (
     ChildShape,
@@ -122,7 +123,9 @@ def encode_client(blueprint: Blueprint) -> ClientBuffer:
         identities += [(each, settings.outbound.interface_id) for each in policies]
         for policy, message in zip(policies, encode_policies(state, child, shape), strict=True):
             is_outbound = policy.direction is Direction.OUT
-            (buffer.outbound_policies if is_outbound else buffer.inbound_policies).append(message)
+            (buffer.outbound_policies if is_outbound else buffer.inbound_policies).append(
+                PreparedPolicy(message)
+            )
         for sa, own, limit, encoded in (
             (out, shape.outbound, limits[out.id], buffer.outbound_sas),
             (back, shape.inbound, None, buffer.inbound_sas),

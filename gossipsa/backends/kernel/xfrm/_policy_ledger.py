@@ -4,6 +4,8 @@ from __future__ import annotations
 
 import errno
 from collections.abc import Iterable, Sequence
+from itertools import compress
+from operator import not_
 
 from gossipsa.backends.kernel.xfrm.messages import encode
 from gossipsa.backends.kernel.xfrm.netlink import (
@@ -50,6 +52,17 @@ def decode_key(payload: bytes, layout: tuple[int, int] = _INFO) -> PolicyKey:
     return payload[: SELECTOR.size], payload[direction_at], mark, interface_id
 
 
+class PreparedPolicy(bytearray):
+    """A NEWPOLICY message that brings its entry in the ledger along."""
+
+    __slots__ = ("entry",)
+
+    def __init__(self, message: bytearray) -> None:
+        super().__init__(message)
+        payload = bytes(message[HEADER.size :])
+        self.entry = (decode_key(payload), payload)
+
+
 class PolicyLedger(RequestSocket):
     """Records each policy that is added or deleted through it.
 
@@ -80,6 +93,12 @@ class PolicyLedger(RequestSocket):
         return found
 
     async def execute(self, messages: Sequence[bytearray]) -> list[NetlinkRefusal | None]:
+        entries = [each.entry for each in messages if isinstance(each, PreparedPolicy)]
+        if len(entries) == len(messages):
+            # Nothing deletes the policies of a client while they are being sent.
+            refusals = await super().execute(messages)
+            self.policies.update(compress(entries, map(not_, refusals)))
+            return refusals
         added = []
         for index, message in enumerate(messages):
             kind = HEADER.unpack_from(message)[1]

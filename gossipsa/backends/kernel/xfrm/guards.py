@@ -12,6 +12,7 @@ from collections.abc import Iterable, Mapping, Sequence
 from typing import NamedTuple
 
 from gossipsa.backends.kernel.backend import Answer
+from gossipsa.backends.kernel.xfrm._policy_ledger import PreparedPolicy
 from gossipsa.backends.kernel.xfrm.policies import (
     GUARD_USER,
     PolicyRecord,
@@ -33,15 +34,15 @@ class EncodedGuard(NamedTuple):
     """The guard policies of one network, ready to be sent."""
 
     network: Network
-    messages: dict[Selector, bytearray]
+    selectors: dict[Selector, None]
+    messages: list[bytearray]
 
 
 def encode_guard(network: Network, sources: Sequence[Network]) -> EncodedGuard:
     """Encode a guard against traffic from these sources, or from anywhere if there are none."""
     selectors = drop_selectors([network], sources, user=GUARD_USER)
-    return EncodedGuard(
-        network, {each: encode_block(each, priority=LAST_PRIORITY, interface_id=0) for each in selectors}
-    )
+    messages = (encode_block(each, priority=LAST_PRIORITY, interface_id=0) for each in selectors)
+    return EncodedGuard(network, dict.fromkeys(selectors), [*map(PreparedPolicy, messages)])
 
 
 class Guards:
@@ -69,11 +70,11 @@ class Guards:
 
     async def send(self, guards: Sequence[EncodedGuard]) -> tuple[Answer, ...]:
         """Add guards that were encoded earlier."""
-        for network, messages in guards:
-            self._selectors.setdefault(network, {}).update(dict.fromkeys(messages))
+        for network, selectors, _ in guards:
+            self._selectors.setdefault(network, selectors).update(selectors)
         return await execute_groups(
             self._requests,
-            [[*each.messages.values()] for each in guards],
+            [each.messages for each in guards],
             lambda index: f"cannot block unencrypted traffic to {guards[index].network}",
             done=(errno.EEXIST,),
         )

@@ -11,7 +11,9 @@ from __future__ import annotations
 import errno
 import socket
 import struct
+from bisect import bisect_right
 from collections.abc import Callable, Iterator, Sequence
+from itertools import accumulate
 from types import TracebackType
 from typing import Any, Self, TypeVar
 
@@ -44,6 +46,7 @@ _SO_RCVBUFFORCE = 33
 
 _FLAGS_OFFSET = 6
 _SEQUENCE_OFFSET = 8
+_pack_numbers = struct.Struct("=II").pack_into
 
 _BATCH_BYTES_MAX = 64 * 1024
 # Bounds the answers that wait in the receive buffer (about 4 KiB each there) while a batch runs.
@@ -295,8 +298,8 @@ class RequestSocket(NetlinkSocket):
         base = self._next_sequence
         if base + len(messages) > 0xFFFFFFFF:
             base = 1
-        for index, message in enumerate(messages):
-            struct.pack_into("=II", message, _SEQUENCE_OFFSET, base + index, OWN_SENDER)
+        for sequence, message in enumerate(messages, base):
+            _pack_numbers(message, _SEQUENCE_OFFSET, sequence, OWN_SENDER)
         self._next_sequence = base + len(messages)
         self._taken += len(messages)
         return base
@@ -344,14 +347,12 @@ class RequestSocket(NetlinkSocket):
 
 def _batches(messages: Sequence[bytearray]) -> Iterator[tuple[int, int]]:
     """Split messages into batches. Yields each batch's first index and length."""
-    first = size = 0
-    for index, message in enumerate(messages):
-        if index > first and (size + len(message) > _BATCH_BYTES_MAX or index - first >= _BATCH_MESSAGES_MAX):
-            yield first, index - first
-            first, size = index, 0
-        size += len(message)
-    if first < len(messages):
-        yield first, len(messages) - first
+    first, starts = 0, [0, *accumulate(map(len, messages))]
+    while first < len(messages):
+        fitting = bisect_right(starts, starts[first] + _BATCH_BYTES_MAX) - 1 - first
+        count = max(1, min(fitting, _BATCH_MESSAGES_MAX))
+        yield first, count
+        first += count
 
 
 def _set_flags(message: bytearray, flags: int) -> None:

@@ -156,23 +156,22 @@ class NetworkGuards:
 
     async def guard_arriving(self, states: Mapping[ClientId, ClientState]) -> dict[ClientId, str]:
         """Guard the networks of clients that move here. A client with a reason must not be installed."""
+        return await self.guard_networks({client: client_networks(each) for client, each in states.items()})
+
+    async def guard_networks(self, of_clients: Mapping[ClientId, Iterable[Prefix]]) -> dict[ClientId, str]:
+        """Like `guard_arriving`, for a caller that has the clients' networks."""
+        networks = {each for of_client in of_clients.values() for each in of_client}
+        by_home = {name: own for name, home in self._homes.items() if (own := home.covered(networks))}
+        if unknown := networks.difference(*by_home.values()):
+            self._home(_UNKNOWN_HOME).add(unknown)
+            self._note_change()
+            by_home.setdefault(_UNKNOWN_HOME, set()).update(unknown)
         refused: dict[ClientId, str] = {}
-        needs: dict[ClientId, set[tuple[GatewayName, int]]] = {}
-        for client, state in states.items():
-            needs[client] = set()
-            for network in client_networks(state):
-                names = [name for name, home in self._homes.items() if home.covers(network)]
-                if not names:
-                    self._home(_UNKNOWN_HOME).add((network,))
-                    self._note_change()
-                needs[client].update((name, network.width) for name in names or (_UNKNOWN_HOME,))
-        failures = {
-            name: await self._guard(name) for name in {name for of in needs.values() for name, _ in of}
-        }
-        for client, of_client in needs.items():
-            for name, width in of_client:
-                if width in failures[name]:
-                    refused[client] = f"the client's traffic could leave unencrypted: {failures[name][width]}"
+        for name, own in by_home.items():
+            for width, error in (await self._guard(name)).items():
+                for client, of_client in of_clients.items():
+                    if any(each.width == width and each in own for each in of_client):
+                        refused[client] = f"the client's traffic could leave unencrypted: {error}"
         return refused
 
     async def guard_own(self) -> None:
