@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import shutil
+import statistics
 from collections.abc import Sequence
 from pathlib import Path
 from typing import Any
@@ -18,11 +19,12 @@ REAL = (1, 50, 500)
 INVENTED = (1_000, 10_000)
 _TIMEOUT_S = 1_800.0
 _RIVALS = {"race_ha_pair": "keepalived and ha", "race_reconnection": "keepalived, reconnecting"}
-_METHODS = {"race_crowd_at_address": "service address", "race_crowd_redirected": "redirect"}
+_RUNS, _ONE_RUN_FROM = 3, 10_000
+_FAULTS = ("unanswered", "repeated", "false_failures")
 
 
 def failover_table(results: Path, *, real: Sequence[int], invented: Sequence[int]) -> Table:
-    """Run one lab scenario for each figure. Findings and logs stay in `results`.
+    """Run lab scenarios for each figure. Findings and logs stay in `results`.
 
     Raises:
         KernelUnavailableError: no lab on this machine.
@@ -32,8 +34,8 @@ def failover_table(results: Path, *, real: Sequence[int], invented: Sequence[int
         raise RuntimeError("keepalived is missing: install Debian's package keepalived")
     table = Table(
         title="Failover on a real kernel; one emulated processor",
-        caption="Real clients: from the power cut until the last one has traffic. Invented clients: from the "
-        "declaration of death, including all round trips.",
+        caption="Real clients: a pair, from the power cut until the last one has traffic. Invented clients: "
+        "from the declaration of death, including all round trips. Medians of three, below 10,000.",
     )
     for heading in ("clients", "method", "gossipsa, s", "compared with", "s", "ratio", "note"):
         table.add_column(heading, justify="right")
@@ -48,10 +50,17 @@ def failover_table(results: Path, *, real: Sequence[int], invented: Sequence[int
                 row, note = (*row[:2], "-", "-"), f"{found['unanswered']} clients did not recover"
             table.add_row(f"{clients:,} real", "service address", *row, note)
     for clients in invented:
-        for scenario, method in _METHODS.items():
-            found = _own(scenario, clients, results)
-            row = _compared(found["traffic_s"], "floor", found["floor_s"])
-            table.add_row(f"{clients:,} invented", method, *row, f"in charon: {found['in_charon_s']:.1f} s")
+        label = f"{clients:,} invented"
+        at_address = _own("race_crowd_rebooted", clients, results)
+        redirected = _own("race_crowd_redirected", clients, results)
+        for method, found in (("service address", at_address), ("redirect", redirected)):
+            note = f"in charon: {found['in_charon_s']:.1f} s, with pauses of up to {found['pause_s']:.1f} s"
+            table.add_row(label, method, *_compared(found["traffic_s"], "floor", found["floor_s"]), note)
+        row = _compared(at_address["reboot_outage_s"], "power cut", at_address["outage_s"])
+        table.add_row(label, "reboot", *row, f"drain: {at_address['drained_s']:.1f} s")
+        size, share = (max(at_address[key], redirected[key]) for key in ("armed_bytes", "armed_core_share"))
+        note = f"{size / 1e3:.1f} kB a client; an estimated {share:.1%} of a core with hourly rekeys"
+        table.add_row(label, "armed standby", *"----", note)
     return table
 
 
@@ -61,13 +70,23 @@ def _compared(own_s: float, other: str, other_s: float) -> tuple[str, ...]:
 
 def _own(scenario: str, clients: int, results: Path) -> dict[str, Any]:
     found = _run(scenario, clients, results)
-    if found["unanswered"] or found["repeated"]:
+    if any(map(found.get, _FAULTS)):
         raise RuntimeError(f"{scenario} with {clients} clients failed: {found}")
     return found
 
 
 def _run(scenario: str, clients: int, results: Path) -> dict[str, Any]:
-    kept = results / f"{scenario}-{clients}"
+    """Return the median of each figure, and the worst count of each fault."""
+    numbers = range(1 if clients >= _ONE_RUN_FROM else _RUNS)
+    runs = [_run_once(scenario, clients, results / f"{scenario}-{clients}-{each}") for each in numbers]
+    return {
+        key: (max if key in _FAULTS else statistics.median)(run[key] for run in runs)
+        for key in runs[0]
+        if all(isinstance(run[key], int | float) for run in runs)
+    }
+
+
+def _run_once(scenario: str, clients: int, kept: Path) -> dict[str, Any]:
     done = run_scenario(
         scenario,
         system=systems.own(),

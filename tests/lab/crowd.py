@@ -7,18 +7,20 @@ import base64
 import os
 import socket
 import threading
+import time
 from collections import Counter
 from collections.abc import Iterable, Iterator, Sequence
 from contextlib import contextmanager
 from ipaddress import IPv4Address, ip_network
+from itertools import pairwise
 from types import TracebackType
 
 from examples.demo.client import Client
 from examples.demo.client_states import invent_client
 from msgspec.structs import replace
 
+from gossipsa.cli._common.asking import admin_socket
 from gossipsa.daemon._admin.admin_client import ask_daemon
-from gossipsa.daemon.config import admin_socket_of
 from gossipsa.identifiers import IKE_SPI_BYTES, ClientId, Endpoint
 from gossipsa.ikev2.header import NON_ESP_MARKER
 from gossipsa.ikev2.nat_detection import NatCondition
@@ -76,7 +78,9 @@ class Crowd:
         node.configuration.write_text(text.replace(ike, without_charon))
         node.start()
         wait_until(node.sees_all_members, timeout_s=30, what="the crowd's gateway to see the mesh")
-        admin = admin_socket_of(node.configuration)
+        address = str(self._states[0][1].ike_sa.local.address)
+        wait_until(lambda: topology.has_address(node.gateway, address), timeout_s=90, what="their address")
+        admin = admin_socket(node.configuration)
         for client, state in self._states:
             encoded = base64.b64encode(encode(state)).decode()
             ask_daemon(admin, {"op": "offer", "client": client.hex(), "state": encoded})
@@ -114,6 +118,11 @@ class Crowd:
 
     def first_reply_ns(self, index: int, *, after_ns: int) -> int | None:
         return next((each for each in self._pinger(index).replies_ns if each > after_ns), None)
+
+    def silence_s(self, index: int, *, since_ns: int) -> float:
+        """The longest time without a reply, until now."""
+        replies_ns = [each for each in self._pinger(index).replies_ns if each > since_ns]
+        return max(end - start for start, end in pairwise([since_ns, *replies_ns, time.time_ns()])) / 1e9
 
     def repeated_sequence_numbers(self) -> int:
         numbers = (pinger.sequence_numbers for pinger in self._pingers.values())

@@ -47,6 +47,7 @@ class Report:
     gateway: str | None
     client: str | None
     detail: str
+    count: int = 1
 
     @property
     def about(self) -> str:
@@ -184,12 +185,14 @@ class GossipsaNode:
         """Count the lines of an event, at next to no cost to the processor that the daemons need."""
         return self.log.read_bytes().count(f'"event":"{event}"'.encode())
 
-    def reports(self) -> list[Report]:
-        """Return what it logged so far, all its starts together."""
+    def reports(self, event: str = "") -> list[Report]:
+        """Return what it logged so far, all its starts together; by default, every event."""
         if not self.log.exists():
             return []
         found = []
         for line in self.log.read_text(errors="replace").splitlines():
+            if event and f'"event":"{event}"' not in line:
+                continue
             with contextlib.suppress(ValueError, KeyError, TypeError):
                 entry = json.loads(line)
                 found.append(
@@ -199,6 +202,7 @@ class GossipsaNode:
                         gateway=entry.get("gateway"),
                         client=entry.get("client"),
                         detail=entry.get("detail", ""),
+                        count=entry.get("count", 1),
                     )
                 )
         return found

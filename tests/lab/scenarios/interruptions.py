@@ -1,7 +1,6 @@
 """gossipsa and charon are killed or stalled at each step of an installation, on a pair of gateways."""
 
 import itertools
-import math
 import os
 import signal
 import subprocess
@@ -11,9 +10,9 @@ from functools import partial
 from pathlib import Path
 from typing import Any, NamedTuple
 
-from gossipsa.backends.kernel.xfrm import data_paths
+from gossipsa.backends.kernel.xfrm._buffers import XfrmBuffers
+from gossipsa.cli._common.asking import admin_socket
 from gossipsa.daemon._admin.admin_client import ask_daemon
-from gossipsa.daemon.config import admin_socket_of
 from tests.lab import topology
 from tests.lab.laboratory import Laboratory
 from tests.lab.number_watch import NumberWatch
@@ -88,12 +87,13 @@ class _Pair:
 
     def __init__(self, lab: Laboratory, *, is_kernel_first: bool) -> None:
         self._lab = lab
-        self._is_kernel_first = is_kernel_first
-        self._has_shapes: set[int | None] = set()
         self._cases: list[dict[str, Any]] = []
         self._tripwire = Tripwire()
         # The daemons are forks of this process.
-        data_paths.SHAPE_LASTS_S = math.inf if is_kernel_first else 0
+        if is_kernel_first:
+            XfrmBuffers.worthwhile_from = 0
+        else:
+            XfrmBuffers.covers = lambda *_: False
         lab.start_gateways()
         lab.start_gossipsa(replicas=1, rekey_delay_ms=_NEVER_MS, ike_daemon_absence_ms=20_000)
         lab.nodes["c"].command("leave", timeout_s=_TIMEOUT_S).check_returncode()
@@ -172,21 +172,19 @@ class _Pair:
 
     def _prepare(self) -> tuple[str, str]:
         """Gather the clients on one gateway, with copies on the other. Return owner and standby."""
-        nodes = self._lab.nodes
         while True:
             self._lab.wait_replicated(copies=1, without=["c"])
             self._watch.note_keys()
             owner, standby = _PAIR if self._has_all("a") else _PAIR[::-1]
-            if self._has_all(owner) and (not self._is_kernel_first or nodes[standby].pid in self._has_shapes):
+            if self._has_all(owner):
                 return owner, standby
             self._set_draining(owner, draining=True)
             _wait(partial(self._has_all, standby), "a move without faults")
             self._set_draining(owner, draining=False)
-            self._has_shapes.add(nodes[standby].pid)
 
     def _set_draining(self, name: str, *, draining: bool) -> None:
         ask_daemon(
-            admin_socket_of(self._lab.nodes[name].configuration), {"op": "drain" if draining else "undrain"}
+            admin_socket(self._lab.nodes[name].configuration), {"op": "drain" if draining else "undrain"}
         )
 
     def _has_all(self, name: str) -> bool:

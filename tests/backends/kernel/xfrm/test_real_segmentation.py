@@ -15,12 +15,15 @@ from gossipsa.backends.kernel.backend import SetNumbers, SetPacketLimit
 from gossipsa.backends.kernel.xfrm.netlink import NETLINK_XFRM
 from gossipsa.backends.kernel.xfrm.offload_modules import has_segmentation
 from gossipsa.backends.kernel.xfrm.request_socket import RequestSocket
+from gossipsa.backends.kernel.xfrm.sa_record import SEGMENT_BYTES_MIN
 from gossipsa.backends.kernel.xfrm.security_associations import SecurityAssociations
 from gossipsa.backends.kernel.xfrm.segmentation import used_part
 from tests.backends.kernel.rigs import XfrmRig, find, run
 from tests.backends.kernel.samples import INNER, gcm_sa
 from tests.backends.kernel.xfrm.far_host import FAR, TO_FAR, far_host, highest_received, sas_near
 from tests.backends.kernel.xfrm.guest import guest
+from tests.backends.kernel.xfrm.test_real_buffers import client_at, encoded
+from tests.daemon.recorders import numbers_of
 
 FIRST = 2**30
 RANGE = 24_000
@@ -40,6 +43,22 @@ def segmentation() -> None:
         pytest.skip("the module esp4_offload is not loaded, and this kernel is not ours to change")
     modprobe = Path("/proc/sys/kernel/modprobe").read_text().strip()
     run(f"{modprobe} esp4_offload")
+
+
+async def test_armed_sas_get_byte_limits_even_if_the_module_is_loaded_later(
+    real_rig: XfrmRig, request
+) -> None:
+    states = [client_at(INNER + 1), client_at(INNER + 2)]
+    early = await encoded(real_rig, states[0])
+    request.getfixturevalue("segmentation")
+    assert has_segmentation(socket.AF_INET)
+    assert await real_rig.kernel.buffers.send([early, await encoded(real_rig, states[1])]) == (None, None)
+    await real_rig.kernel.delete_routes([INNER + 1, INNER + 2])
+    records = await real_rig.kernel.kept.associations.dump_records()
+    (limits,) = {(each.info.hard_packets - each.sent, each.info.hard_bytes) for each in records if each.sent}
+    (lane,) = numbers_of(states[0])
+    assert 0 < limits[0] + limits[1] // SEGMENT_BYTES_MIN < lane.packet_limit - lane.sent
+    assert {sa.packet_limit for sa in await real_rig.kernel.sas() if sa.sent} == {lane.packet_limit}
 
 
 async def is_worn(associations: SecurityAssociations) -> bool:
