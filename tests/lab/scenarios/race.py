@@ -180,11 +180,14 @@ def _arm(lab: Laboratory, crowd: Crowd, clients: int) -> dict[str, float]:
     if lab.kind.service:
         lab.wait_until_held("a", by="a", timeout_s=30)
     armed_s, armed_bytes = used()
+    # A daemon's first examination loads many modules. In the lab, it always has findings.
+    _await(lambda: all(lab.nodes[name].count_logged("check-failed") for name in "bc"), "the examinations")
+    idle_s = used()[0]
     time.sleep(_IDLE_S)
     return {
         "armed_bytes": (armed_bytes - before_bytes) / clients,
         # A rekey replaces the copy and its messages twice: with the new CHILD_SA, and without the old one.
-        "armed_core_share": 2 * (armed_s - before_s) / 3_600 + (used()[0] - armed_s) / _IDLE_S,
+        "armed_core_share": 2 * (armed_s - before_s) / 3_600 + (used()[0] - idle_s) / _IDLE_S,
     }
 
 
