@@ -1,20 +1,21 @@
-"""How the lab's tests get their findings: one kernel a scenario, booted when a test first asks."""
+"""How the lab's tests get their findings: a scenario runs when a test first asks for it."""
 
 import inspect
 import json
 import os
 import sys
 import time
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from pathlib import Path
 from typing import Any
 
 import pytest
 
-from tests.lab import kernel, scenario_job, systems
+from tests.lab import kernel, systems
 from tests.lab.acceptance.job import build_package
 from tests.lab.debian_root import cache, locked
 from tests.lab.run import SCENARIOS
+from tests.lab.shared_kernel import SharedKernel
 
 pytest.register_assert_rewrite("tests.lab.takeover_tests")
 
@@ -56,8 +57,10 @@ def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item
 
 
 @pytest.fixture(scope="session", params=systems.chosen())
-def run_scenario(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactory) -> RunScenario:
-    """Return a function that runs a scenario in a kernel of its own and returns its findings.
+def run_scenario(
+    request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactory
+) -> Iterator[RunScenario]:
+    """Return a function that runs a scenario and returns its findings.
 
     All tests that use it run on each system. A scenario runs once a session and system, however many tests
     ask for it. GOSSIPSA_LAB_RESULTS names a directory that keeps findings and logs.
@@ -65,13 +68,15 @@ def run_scenario(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPa
     system = systems.system(request.param)
     kept: dict[str, Findings | Exception] = {}
     """By scenario: its findings, or why it has none."""
+    directory = Path(os.environ.get("GOSSIPSA_LAB_RESULTS") or tmp_path_factory.getbasetemp()).resolve()
+    shared = SharedKernel(system, directory)
 
     def run(name: str, *, timeout_s: float) -> Findings:
         if name not in kept:
-            chosen = os.environ.get("GOSSIPSA_LAB_RESULTS")
-            directory = f"{name}-{system.name}"
-            results = Path(chosen).resolve() / directory if chosen else tmp_path_factory.mktemp(directory)
-            kept[name] = _findings(name, system, results, timeout_s)
+            results = directory / f"{name}-{system.name}"
+            if "GOSSIPSA_LAB_RESULTS" not in os.environ:
+                results = tmp_path_factory.mktemp(results.name)
+            kept[name] = _findings(name, shared, results, timeout_s)
         found = kept[name]
         if isinstance(found, kernel.KernelUnavailableError):
             reason = f"the lab cannot run on {system.name}: {found}"
@@ -84,21 +89,24 @@ def run_scenario(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPa
             pytest.fail(f"{name} on {system.name}: {found}", pytrace=False)
         return found
 
-    return run
+    yield run
+    shared.close()
 
 
 @pytest.fixture(scope="session")
 def package_for(tmp_path_factory):
-    """Return a function that builds the Debian package for a system, once a session."""
-    built = {}
+    """Return a function that builds the Debian package for a system, once for all workers."""
+    base = tmp_path_factory.getbasetemp()
+    common = base.parent if "PYTEST_XDIST_WORKER" in os.environ else base
 
     def package_for(system):
-        if system.name not in built:
-            cache().mkdir(parents=True, exist_ok=True)
-            # Two builds at once would disturb each other in the checkout.
-            with locked(cache() / "package.lock"):
-                built[system.name] = build_package(system, tmp_path_factory.mktemp("package"))
-        return built[system.name]
+        link = common / f"{system.name}.deb"
+        cache().mkdir(parents=True, exist_ok=True)
+        # Two builds at once would disturb each other in the checkout.
+        with locked(cache() / "package.lock"):
+            if not link.exists():
+                link.symlink_to(build_package(system, tmp_path_factory.mktemp("package")))
+        return link.resolve()
 
     return package_for
 
@@ -107,11 +115,11 @@ class ScenarioFailedError(Exception):
     """The scenario did not reach its end, or something passed a public link in the clear."""
 
 
-def _findings(name: str, system: systems.System, results: Path, timeout_s: float) -> Findings | Exception:
-    what = f"{name} on {system.name}"
+def _findings(name: str, shared: SharedKernel, results: Path, timeout_s: float) -> Findings | Exception:
+    what = f"{name} on {shared.system.name}"
     _say(f"{what}: {inspect.getdoc(SCENARIOS[name])}")
     try:
-        done = scenario_job.run_scenario(name, system=system, results=results, timeout_s=timeout_s)
+        done = shared.run_scenario(name, results=results, timeout_s=timeout_s)
     except (kernel.KernelUnavailableError, kernel.JobTimeoutError) as error:
         _say(f"{what}: {error}")
         return error

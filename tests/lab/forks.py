@@ -19,7 +19,10 @@ from pathlib import Path
 
 _DAEMON = (
     "gossipsa.cli._system.running",
+    "gossipsa.cli.commands",
     "gossipsa.daemon.main",
+    "gossipsa.daemon.doctor.examine",
+    "gossipsa.backends.ha_guard.protection",
     "gossipsa.backends.kernel.xfrm.kernel",
     "gossipsa.backends.kernel.xfrm.preload",
     "gossipsa.backends.strongswan.adapter",
@@ -74,6 +77,11 @@ class Fork:
         self.send_signal(signal.SIGKILL)
 
 
+def import_daemon() -> None:
+    for name in _DAEMON:
+        importlib.import_module(name)
+
+
 def fork_module(
     namespace: str,
     module: str,
@@ -92,8 +100,7 @@ def fork_module(
         passed: a descriptor that it gets as its third, by the protocol of sd_listen_fds(3).
     """
     if module == "gossipsa":
-        for name in _DAEMON:
-            importlib.import_module(name)
+        import_daemon()
     sys.stdout.flush()
     sys.stderr.flush()
     pid = os.fork()
@@ -132,11 +139,11 @@ def fork_module(
 def _enter(namespace: str) -> None:
     """As `ip netns exec` does."""
     descriptor = os.open(f"/run/netns/{namespace}", os.O_RDONLY)
-    _check(_LIBC.setns(descriptor, _CLONE_NEWNET))
-    _check(_LIBC.unshare(_CLONE_NEWNS))
-    _check(_LIBC.mount(b"", b"/", b"none", _MS_SLAVE | _MS_REC, None))
+    check(_LIBC.setns(descriptor, _CLONE_NEWNET))
+    check(_LIBC.unshare(_CLONE_NEWNS))
+    check(_LIBC.mount(b"", b"/", b"none", _MS_SLAVE | _MS_REC, None))
     _LIBC.umount2(b"/sys", _MNT_DETACH)
-    _check(_LIBC.mount(namespace.encode(), b"/sys", b"sysfs", 0, None))
+    check(_LIBC.mount(namespace.encode(), b"/sys", b"sysfs", 0, None))
 
 
 def _map_all_pages() -> None:
@@ -176,6 +183,7 @@ def _redirect(output: Path | None, errors: Path | None, passed: int | None) -> N
         signal.signal(number, signal.SIG_DFL)
 
 
-def _check(result: int) -> None:
+def check(result: int) -> None:
+    """Raise OSError if a call of libc has failed."""
     if result != 0:
         raise OSError(ctypes.get_errno(), os.strerror(ctypes.get_errno()))

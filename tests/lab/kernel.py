@@ -19,8 +19,9 @@ import subprocess
 import sys
 import tempfile
 import time
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from pathlib import Path
+from typing import Any, TextIO
 
 from tests.lab import qemu, systems
 from tests.lab.debian_root import PACKAGES, RootUnavailableError
@@ -67,7 +68,7 @@ MODULES = (
 
 _NEEDED_BY_INTERFACES = ("ipv6", "tunnel4", "tunnel6", "xfrm6_tunnel")
 
-_SHOW_INTERVAL_S = 0.5
+_SHOW_INTERVAL_S = 0.2
 SCRATCH_ENVIRONMENT_NAME = "LAB_SCRATCH"
 
 
@@ -98,6 +99,36 @@ class JobResult:
     console: str
     wall_s: float
     kernel: str
+
+
+@dataclasses.dataclass(frozen=True, slots=True, kw_only=True)
+class Job:
+    """A job that was started."""
+
+    process: subprocess.Popen[bytes]
+    console: TextIO
+    status_file: Path
+    kernel: str
+
+    def wait(
+        self,
+        timeout_s: float,
+        *,
+        until: Callable[[], bool] = lambda: False,
+        show: Callable[[str], None] = lambda text: None,
+    ) -> str:
+        """Wait for the job's end or for a condition, and return the new output. Raises JobTimeoutError."""
+        timeout_s *= slowdown() * (qemu.WALL_TIME_FACTOR if self.kernel == "qemu" else 1)
+        ends_at = time.monotonic() + timeout_s
+        text = ""
+        while time.monotonic() < ends_at:
+            time.sleep(_SHOW_INTERVAL_S)
+            is_done = self.process.poll() is not None or until()
+            show(new := self.console.read())
+            text += new
+            if is_done:
+                return text
+        raise JobTimeoutError(f"no end after {timeout_s:.0f} s; console ends:\n{text[-4000:]}")
 
 
 def slowdown() -> int:
@@ -170,11 +201,37 @@ def prepare(system: System) -> None:
 
 
 def run_job(
+    argv: Sequence[str], *, timeout_s: float, show: Callable[[str], None] = lambda text: None, **where: Any
+) -> JobResult:
+    """Run argv as root on a kernel with ESP and wait for it.
+
+    Args:
+        timeout_s: bound on boot and job together, on the job's clock.
+        show: is given what is printed, as it comes.
+        where: the arguments of `started_job`.
+
+    Raises:
+        KernelUnavailableError: no kernel with ESP can be had.
+        JobTimeoutError: the bound was reached; what the job wrote to results is kept.
+    """
+    with started_job(argv, **where) as job:
+        started = time.monotonic()
+        console = job.wait(timeout_s, show=show)
+        try:
+            exit_status = int(job.status_file.read_text())
+        except (FileNotFoundError, ValueError):
+            exit_status = -1
+        return JobResult(
+            exit_status=exit_status, console=console, wall_s=time.monotonic() - started, kernel=job.kernel
+        )
+
+
+@contextlib.contextmanager
+def started_job(
     argv: Sequence[str],
     *,
     results: Path,
     directory: Path,
-    timeout_s: float,
     environment: Mapping[str, str] | None = None,
     system: System | None = None,
     shared: Sequence[Path] = (),
@@ -182,15 +239,13 @@ def run_job(
     has_nftables: bool = False,
     needs_own_kernel: bool = False,
     uses_qemu: bool = False,
-    show: Callable[[str], None] = lambda text: None,
-) -> JobResult:
-    """Run argv as root on a kernel with ESP and wait for it.
+) -> Iterator[Job]:
+    """Start argv as root on a kernel with ESP. Leaving the context kills it.
 
     Args:
         argv: the command. Where it begins with this Python, the system's own takes its place.
         results: an existing directory, the only one the job can write to and that outlives it.
         directory: working directory of the job.
-        timeout_s: bound on boot and job together, on the job's clock.
         environment: variables added to a minimal environment.
         system: where it runs, by default on the machine's own.
         shared: other directories that it reads, at their paths.
@@ -198,11 +253,9 @@ def run_job(
         has_nftables: it needs nftables for filtering.
         needs_own_kernel: it changes kernel-wide state, so the machine's kernel must not be used.
         uses_qemu: it runs on Debian's ordinary kernel. `system` must come from `qemu.with_qemu`.
-        show: is given what is printed, as it comes.
 
     Raises:
         KernelUnavailableError: no kernel with ESP can be had.
-        JobTimeoutError: the bound was reached; what the job wrote to results is kept.
     """
     system = system or systems.own()
     prepare(system)
@@ -231,7 +284,6 @@ def run_job(
         init.chmod(0o755)
         if uses_qemu:
             command = system.command(qemu.command(boot, writable=(results, boot / "status")), shared=shared)
-            timeout_s *= qemu.WALL_TIME_FACTOR
         elif use_host:
             command = _host_command(init)
         else:
@@ -241,18 +293,11 @@ def run_job(
             if has_nftables or os.environ.get("GOSSIPSA_LAB_NFTABLES"):
                 shutil.copyfile(_module(system, NFTABLES), boot / "nf_tables.ko")
             command = system.command(_uml_command(init, boot), shared=shared)
-        started = time.monotonic()
-        console = _run_bounded(command, boot=boot, timeout_s=timeout_s * slowdown(), show=show)
-        try:
-            exit_status = int((boot / "status" / "exit").read_text())
-        except (FileNotFoundError, ValueError):
-            exit_status = -1
-        return JobResult(
-            exit_status=exit_status,
-            console=console,
-            wall_s=time.monotonic() - started,
-            kernel=kind,
-        )
+            if system.root is None:
+                command = ["unshare", "--mount", *command]
+        console = boot / "console"
+        with _running(command, console) as process, console.open(errors="replace") as output:
+            yield Job(process=process, console=output, status_file=boot / "status" / "exit", kernel=kind)
 
 
 def _host_command(init: Path) -> list[str]:
@@ -265,7 +310,12 @@ def _uml_command(init: Path, boot: Path) -> list[str]:
     # The workers of pytest-xdist, gw0 and on, boot theirs side by side, each on a processor of its own.
     processors = sorted(os.sched_getaffinity(0))
     worker = int(os.environ.get("PYTEST_XDIST_WORKER", "gw0").removeprefix("gw"))
+    # The guest's memory is a file in TMPDIR. Huge pages make its page faults, its main cost, cheaper.
+    memory = boot / "memory"
+    memory.mkdir()
+    mount = 'mount -t tmpfs -o huge=always memory "$0" 2>/dev/null && export TMPDIR="$0"; exec "$@"'
     return [
+        *("sh", "-c", mount, str(memory)),
         "taskset",
         "--cpu-list",
         str(processors[-1 - worker % len(processors)]),
@@ -319,35 +369,27 @@ def _module(system: System, module: Module) -> Path:
         raise InterfacesUnavailableError(str(error)) from None
 
 
-def _run_bounded(command: Sequence[str], *, boot: Path, timeout_s: float, show: Callable[[str], None]) -> str:
-    console_path = boot / "console"
-    ends_at = time.monotonic() + timeout_s
-    with console_path.open("wb") as console, console_path.open(errors="replace") as shown:
+@contextlib.contextmanager
+def _running(command: Sequence[str], console: Path) -> Iterator[subprocess.Popen[bytes]]:
+    with console.open("wb") as output:
         process = subprocess.Popen(
-            command,
+            # The kernel must also end if this process is killed.
+            ["setpriv", "--pdeathsig", "TERM", *command],
             stdin=subprocess.DEVNULL,
-            stdout=console,
+            stdout=output,
             stderr=subprocess.STDOUT,
             start_new_session=True,
         )
-        # Linux shares the processor between sessions first, and a new session does not inherit our niceness.
-        with contextlib.suppress(OSError):
-            Path(f"/proc/{process.pid}/autogroup").write_text(str(os.nice(0)))
-        try:
-            while process.poll() is None and time.monotonic() < ends_at:
-                with contextlib.suppress(subprocess.TimeoutExpired):
-                    process.wait(timeout=_SHOW_INTERVAL_S)
-                show(shown.read())
-        finally:
-            has_ended = process.poll() is not None
-            if not has_ended:
-                # User-mode Linux is a family of processes, all in the session made above.
-                os.killpg(process.pid, 9)
-                process.wait()
-    text = console_path.read_text(errors="replace")
-    if not has_ended:
-        raise JobTimeoutError(f"no end after {timeout_s:.0f} s; console ends:\n{text[-4000:]}")
-    return text
+    # Linux shares the processor between sessions first, and a new session does not inherit our niceness.
+    with contextlib.suppress(OSError):
+        Path(f"/proc/{process.pid}/autogroup").write_text(str(os.nice(0)))
+    try:
+        yield process
+    finally:
+        if process.poll() is None:
+            # User-mode Linux is a family of processes, all in the session made above.
+            os.killpg(process.pid, 9)
+            process.wait()
 
 
 def _init_script(
@@ -401,6 +443,8 @@ mount -o remount,bind,ro /"""
 def _uml_setup(scratch: Path, results: Path, status: Path) -> str:
     interfaces = scratch.parent / MODULE
     return f"""mount -t proc proc /proc
+# Otherwise the kernel starts a process for each new module and device.
+[ ! -e /proc/sys/kernel/hotplug ] || echo > /proc/sys/kernel/hotplug
 mount -t sysfs sys /sys
 mount -t tmpfs shm /dev/shm 2>/dev/null
 # Since Linux 6.12 the directory is an option with a name.

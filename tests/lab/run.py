@@ -39,17 +39,21 @@ def _found() -> dict[str, Callable[[Path], dict[str, Any]]]:
 SCENARIOS = _found()
 
 
+def run(name: str, results: Path) -> None:
+    findings = SCENARIOS[name](results)
+    findings["clear_text"] = json.loads((results / CLEAR_TEXT_FILE).read_text())
+    (results / f"{name}.json").write_text(json.dumps(findings, indent=1))
+    if findings["clear_text"] and not findings.get("leaks_on_purpose"):
+        seen = findings["clear_text"]
+        sys.exit("\n".join([f"{len(seen)} packets in the clear on public links:", *seen[:_SHOWN_MAX]]))
+
+
 def main() -> None:
     parser = argparse.ArgumentParser()
     parser.add_argument("scenario", choices=SCENARIOS)
     parser.add_argument("--results", type=Path, required=True)
     arguments = parser.parse_args()
-    findings = SCENARIOS[arguments.scenario](arguments.results)
-    findings["clear_text"] = json.loads((arguments.results / CLEAR_TEXT_FILE).read_text())
-    (arguments.results / f"{arguments.scenario}.json").write_text(json.dumps(findings, indent=1))
-    if findings["clear_text"] and not findings.get("leaks_on_purpose"):
-        seen = findings["clear_text"]
-        sys.exit("\n".join([f"{len(seen)} packets in the clear on public links:", *seen[:_SHOWN_MAX]]))
+    run(arguments.scenario, arguments.results)
 
 
 if __name__ == "__main__":

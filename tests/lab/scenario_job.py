@@ -42,12 +42,7 @@ def run_scenario(
     if uses_qemu := uses_qemu or _needs_qemu(name, system):
         system = qemu.with_qemu(system)
         kernel.prepare(system)
-    roots = getattr(SCENARIOS[name], "roots", ())
-    try:
-        for root in roots:
-            root.make()
-    except RootUnavailableError as error:
-        raise kernel.KernelUnavailableError(str(error)) from None
+    roots = make_roots(name)
     results = results.resolve()
     results.mkdir(parents=True, exist_ok=True)
     compile_sources(system)
@@ -57,13 +52,9 @@ def run_scenario(
         results=results,
         directory=REPOSITORY,
         timeout_s=timeout_s,
-        environment={
-            CACHE_ENVIRONMENT_NAME: str(cache()),
-            **{name: os.environ[name] for name in (PROFILE_ENVIRONMENT_NAME,) if name in os.environ},
-            **(environment or {}),
-        },
+        environment={**inherited_environment(), **(environment or {})},
         system=system,
-        shared=[root.path for root in roots],
+        shared=roots,
         has_interfaces=getattr(SCENARIOS[name], "has_interfaces", False),
         has_nftables=getattr(SCENARIOS[name], "has_nftables", False),
         uses_qemu=uses_qemu,
@@ -72,6 +63,25 @@ def run_scenario(
     )
     (results / "console.txt").write_text(done.console)
     return done
+
+
+def make_roots(name: str) -> list[Path]:
+    """Build the root file systems that a scenario needs. Raises KernelUnavailableError."""
+    roots = getattr(SCENARIOS[name], "roots", ())
+    try:
+        for root in roots:
+            root.make()
+    except RootUnavailableError as error:
+        raise kernel.KernelUnavailableError(str(error)) from None
+    return [root.path for root in roots]
+
+
+def inherited_environment() -> dict[str, str]:
+    """Return the settings of this process that a scenario needs too."""
+    return {
+        CACHE_ENVIRONMENT_NAME: str(cache()),
+        **{name: os.environ[name] for name in (PROFILE_ENVIRONMENT_NAME,) if name in os.environ},
+    }
 
 
 def _needs_qemu(name: str, system: System) -> bool:

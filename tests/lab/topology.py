@@ -21,12 +21,12 @@ with 10.0.9.0/24 (2001:db8:9::/64), where their service addresses are.
 import contextlib
 import dataclasses
 import fcntl
-import shlex
 import socket
 import struct
 import subprocess
 import time
 from collections.abc import Iterator
+from pathlib import Path
 
 from tests.backends.guards.kernel_state import REMOVE_GUARDS
 from tests.lab.namespaces import socket_in
@@ -148,14 +148,9 @@ def server_address(version: int) -> str:
 
 def build(*, has_ipv6: bool = False) -> None:
     """Make every namespace, link, address, route and delay. The namespaces must not exist yet."""
+    names = [ROUTER, SERVER, *(host.name for host in CLIENT_HOSTS), *(gateway.name for gateway in GATEWAYS)]
+    _ip("", [f"netns add {name}" for name in names])
     with _at_once():
-        names = [
-            ROUTER,
-            SERVER,
-            *(host.name for host in CLIENT_HOSTS),
-            *(gateway.name for gateway in GATEWAYS),
-        ]
-        _ip("", [f"netns add {name}" for name in names])
         for name in names:
             _prepare_namespace(name)
         _ip(SERVER, [f"address add {SERVER_ADDRESS}/32 dev lo"])
@@ -166,7 +161,11 @@ def build(*, has_ipv6: bool = False) -> None:
             _delay(ROUTER, towards(gateway.name))
             _delay(gateway.name, gateway.wan)
             _join_server(gateway)
-        if has_ipv6:
+    # The kernel answers all pings of a namespace from one socket. Replies that queue for the link address of
+    # a dead gateway would fill its send buffer and silence the other replies, so the queue is short.
+    _set(SERVER, {f"ipv4/neigh/{towards(name)}/unres_qlen_bytes": 2048 for name in GATEWAY})
+    if has_ipv6:
+        with _at_once():
             _add_ipv6()
 
 
@@ -212,8 +211,8 @@ def add_client_host(name: str, number: int) -> ClientHost:
         address_6=f"2001:db8:{number}::2",
         router_address_6=f"2001:db8:{number}::1",
     )
+    _ip("", [f"netns add {name}"])
     with _at_once():
-        _ip("", [f"netns add {name}"])
         _prepare_namespace(name)
         _join_router(host.name, host.wan, host.address, host.router_address)
     return host
@@ -302,9 +301,8 @@ def _others(gateway: Gateway, action: str) -> None:
         if other is not gateway
         for address in (other.address, f"10.0.9.{number}", other.service(4))
     )
-    with _at_once():
-        for rule in (f"INPUT -s {addresses}", f"OUTPUT -d {addresses}"):
-            _run(f"ip netns exec {gateway.name} iptables-legacy -w {action} {rule} -j DROP")
+    iptables = f"ip netns exec {gateway.name} iptables-legacy -w {action}"
+    _run(f"{iptables} INPUT -s {addresses} -j DROP; {iptables} OUTPUT -d {addresses} -j DROP")
 
 
 def keep_neighbour(address: str, gateway: Gateway) -> None:
@@ -426,11 +424,7 @@ def change_server(commands: list[str]) -> None:
 
 
 def _join_server(gateway: Gateway) -> None:
-    """Give the server a leg to a gateway.
-
-    The kernel answers all pings of a namespace from one socket. Replies that queue for the link address of a
-    dead gateway would fill its send buffer and silence the replies to everyone else: so the queue is short.
-    """
+    """Give the server a leg to a gateway."""
     leg = towards(gateway.name)
     _ip("", [f"link add {gateway.lan} netns {gateway.name} type veth peer name {leg} netns {SERVER}"])
     _ip(
@@ -438,7 +432,6 @@ def _join_server(gateway: Gateway) -> None:
         [f"address add {gateway.inner_address}/24 dev {gateway.lan}", f"link set {gateway.lan} up"],
     )
     _ip(SERVER, [f"link set {leg} up", *server_routes(gateway)])
-    _set(SERVER, {f"ipv4/neigh/{leg}/unres_qlen_bytes": 2048})
 
 
 def _add_ipv6() -> None:
@@ -479,41 +472,50 @@ def _prepare_ipv6(name: str) -> None:
 
 
 def _delay(namespace: str, interface: str) -> None:
-    _run(f"tc -n {namespace} qdisc add dev {interface} root netem delay {SITE_LINK_DELAY_MS}ms limit 100000")
+    netem = f"netem delay {SITE_LINK_DELAY_MS}ms limit 100000"
+    _batch(f"tc -n {namespace}", [f"qdisc add dev {interface} root {netem}"])
 
 
 def _set(namespace: str, settings: dict[str, int]) -> None:
-    """Of /proc/sys/net."""
-    script = "; ".join(f"echo {value} > /proc/sys/net/{key}" for key, value in settings.items())
-    _run(f"ip netns exec {namespace} sh -c {shlex.quote(script)}")
+    """Write settings of /proc/sys/net, without waiting for the end of `_at_once`."""
+    net = Path("/proc/sys/net")
+    socket_in(namespace, lambda: [(net / key).write_text(str(value)) for key, value in settings.items()])
 
 
 def _ip(namespace: str, commands: list[str]) -> None:
-    where = f"-n {namespace} " if namespace else ""
-    _run("\n".join([f"ip {where}-batch - <<'END'", *commands, "END"]))
+    _batch(f"ip -n {namespace}" if namespace else "ip", commands)
 
 
-_gathering: list[list[str]] = []
-"""What is to be run at once, while that is being said."""
+_gathering: list[dict[str, list[str]]] = []
+"""Within `_at_once`, the commands for each program."""
 
 
 @contextlib.contextmanager
 def _at_once() -> Iterator[None]:
-    """Have one shell run the commands: under user-mode Linux, this process needs 0.1 s to start another."""
-    commands: list[str] = []
-    _gathering.append(commands)
+    """Run `ip` and `tc` once per namespace: under user-mode Linux, each process takes 50 ms to start."""
+    batches: dict[str, list[str]] = {}
+    _gathering.append(batches)
     try:
         yield
     finally:
         _gathering.pop()
-    _run("\n".join(commands))
+    # Plain `ip`, which creates the links, sorts first.
+    _run("\n".join(_script(program, commands) for program, commands in sorted(batches.items())))
+
+
+def _batch(program: str, commands: list[str]) -> None:
+    if _gathering:
+        _gathering[-1].setdefault(program, []).extend(commands)
+    else:
+        _run(_script(program, commands))
+
+
+def _script(program: str, commands: list[str]) -> str:
+    return "\n".join([f"{program} -batch - <<'END'", *commands, "END"])
 
 
 def _run(script: str) -> None:
-    if _gathering:
-        _gathering[-1].append(script)
-    else:
-        subprocess.run(["sh", "-e", "-c", script], stdin=subprocess.DEVNULL, check=True)
+    subprocess.run(["sh", "-e", "-c", script], stdin=subprocess.DEVNULL, check=True)
 
 
 def in_namespace(name: str, argv: list[str]) -> str:

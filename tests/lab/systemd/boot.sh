@@ -69,9 +69,12 @@ StandardError=append:/var/log/gossipsa.log
 WatchdogSec=5s
 END
 
-# Private directories of services are made in /tmp. What is shared with us is there too.
-mkdir /run/findings && mount --bind "$gateway" /run/findings
-mount -t tmpfs tmp /tmp && mkdir -p "$gateway" && mount --bind /run/findings "$gateway"
+# Private directories of services are made in /tmp. The findings, the checkout and the guest's clock may be there too.
+mkdir /run/tmp && mount -t tmpfs tmp /run/tmp
+for kept in "$repository" "${PYTHON%/bin/*}" "${LAB_SCRATCH%/*}" "$gateway"; do
+    case $kept in /tmp/*) mkdir -p "/run$kept" && mount --bind "$kept" "/run$kept" ;; esac
+done
+mount --rbind /run/tmp /tmp
 mkdir /var/tmp
 
 mount -t cgroup2 cgroup2 /sys/fs/cgroup
