@@ -6,7 +6,10 @@ STAMP := $(VENV)/.installed
 # The demo does not wait for the development tools.
 DEMO_STAMP := $(VENV)/.installed-demo
 
-.PHONY: demo playground check test test-all pins lab lab-sid endurance browser bench package deb lint reference sim campaign fuzz model clean
+# Container images often set this. Every pytest process would then compile all tests again.
+unexport PYTHONDONTWRITEBYTECODE
+
+.PHONY: demo playground check collect test test-all test-long pins lab lab-sid endurance browser bench package deb lint reference sim campaign fuzz model clean
 
 demo: $(DEMO_STAMP)
 	$(BIN)/gossipsa demo --out out/demo --format png
@@ -20,6 +23,10 @@ playground: $(DEMO_STAMP)
 check: lint
 	$(BIN)/pytest -q -m 'quick and not (slow or long)' -n auto --dist worksteal
 
+# Imports every test, which also compiles it for the processes of tests/run.
+collect: $(STAMP)
+	$(BIN)/pytest --collect-only -qqq >$(VENV)/collected || { cat $(VENV)/collected; false; }
+
 test: $(STAMP)
 	tests/run
 
@@ -27,9 +34,17 @@ test: $(STAMP)
 test-all: $(STAMP)
 	GOSSIPSA_SLOW=1 tests/run
 
-# Real kernels, on Debian 12 and 13. Needs root. GOSSIPSA_LAB_SYSTEMS=debian13 selects one system.
+# test-all, test-long and lab together run every test. The last two record their results in out/results,
+# and with RESUME=1 they run only what failed or is missing there.
+RECORD = --record=out/results/$@$(PART:%=-%) $(if $(RESUME),--resume)
+
+test-long: $(STAMP)
+	$(BIN)/pytest -m 'long and not lab' -n auto --dist worksteal $(RECORD)
+
+# Real kernels, on Debian 12 and 13. Needs root. GOSSIPSA_LAB_SYSTEMS=debian13 selects one system,
+# and PART=scenarios, acceptance, matrix or other one part.
 lab: $(STAMP)
-	GOSSIPSA_LAB=required $(BIN)/pytest -m lab -n auto --dist loadgroup tests/lab tests/backends/kernel tests/client
+	GOSSIPSA_LAB=required $(BIN)/pytest -m lab$(PART:%=_%) -n auto --dist loadgroup --no-loadscope-reorder $(RECORD)
 
 # Takeovers on Debian unstable, which changes daily and is therefore not part of CI. Needs root.
 lab-sid: $(STAMP)

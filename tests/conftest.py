@@ -2,10 +2,16 @@
 
 from __future__ import annotations
 
+import contextlib
+import functools
+import gc
+from collections.abc import Generator, Iterator
 from pathlib import Path
 
 import pytest
 from hypothesis import HealthCheck, settings
+
+pytest_plugins = ["tests.resume"]
 
 # No test judges speed. `--hypothesis-profile explore` draws new examples on every run.
 settings.register_profile("explore", deadline=None, suppress_health_check=[HealthCheck.too_slow])
@@ -21,40 +27,102 @@ _MARKERS = {
     **dict.fromkeys(("daemon/features/radius", "daemon/features/connections"), _PARALLEL),
     # These never wait for a real clock, so their result does not depend on the load.
     **dict.fromkeys(("backends/guards", "core", "hostile", "ikev2", "ipsec", "sim"), _VIRTUAL_TIME),
-    **dict.fromkeys(("backends/reconciler", "vectors", "wire"), _VIRTUAL_TIME),
+    **dict.fromkeys(("backends/reconciler", "daemon/features/guards", "vectors", "wire"), _VIRTUAL_TIME),
 }
 """The marker for the tests below each directory. The longest matching path counts."""
 _WITH_REAL_TIMEOUTS = frozenset({"test_hetzner.py", "test_determinism.py"})
 _SLOW = (
-    *("bench/", "formal/", "sim/test_campaign.py", "sim/test_determinism.py", "sim/test_kept.py"),
-    *("manual/test_operator_pages.py", "test_distribution.py", "daemon/test_setup_mesh.py"),
-    *("releases/test_embedding.py", "releases/test_going_back.py", "releases/test_mixed_cores.py"),
-    *("releases/test_processes.py", "sim/mesh/", "sim/test_busy_standbys.py", "sim/test_mutations.py"),
-    *("sim/test_scenarios.py", "sim/test_many_clients.py", "sim/test_large_mesh.py"),
-    "sim/test_unmarked_schedules.py",
-    *("core/swim/test_mesh.py", "core/swim/test_slow_nodes.py", "core/failover/test_many_clients.py"),
-    *("core/failover/test_late_answers.py", "core/failover/test_install_queue.py"),
+    *("bench/", "formal/", "hostile/", "releases/", "sim/mesh/", "platforms/test_aws.py"),
+    *(
+        "core/swim/test_mesh.py",
+        "sim/test_connections.py",
+        "sim/test_planned_moves.py",
+        "sim/test_tickets.py",
+    ),
 )
 """Paths that `make test` leaves to `make test-all` and CI."""
+_SLOW_NAMES = {
+    # Simulations of many seeds, schedules or clients.
+    *("busy_standbys", "campaign", "determinism", "grid", "install_queue", "kept", "large_mesh"),
+    *("late_answers", "many_clients", "masquerade", "moves_among_rekeys", "mutations", "overload"),
+    *(
+        "scenarios",
+        "schedule",
+        "sleeping_client",
+        "slow_nodes",
+        "streams_only",
+        "twins",
+        "unmarked_schedules",
+    ),
+    # Builds, and daemons that wait for real timeouts.
+    *("addresses_of_the_mesh", "distribution", "full_disk", "narrow_paths", "on_real_kernels"),
+    *("operator_pages", "renewal", "second_implementation_takeover", "setup_mesh", "twin_daemons"),
+}
+"""Further slow files, by their name in any directory."""
 _QUICK = ("core/failover/", "core/mesh/", "core/test_", "ikev2/", "ipsec/", "wire/")
 """Paths that `make check` runs."""
+_LAB_PARTS = {
+    "lab_matrix": "run_layout",
+    "lab_acceptance": "package_for",
+    "lab_other": None,
+    "lab_scenarios": "run_scenario",
+}
+"""The parts of `make lab`, each with the fixture that its tests use. The longest jobs come first."""
 
 
 def pytest_configure(config: pytest.Config) -> None:
     config.addinivalue_line("markers", "virtual_time: deterministic; runs at low priority, is never retried")
     config.addinivalue_line("markers", "slow: `make test-all` and CI run it, and `make test` does not")
     config.addinivalue_line("markers", "quick: `make check` runs it")
+    for part in _LAB_PARTS:
+        config.addinivalue_line("markers", f"{part}: a part of `make lab`")
 
 
-def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
-    """Mark tests by their directory."""
+@contextlib.contextmanager
+def _rare_garbage_collection() -> Iterator[None]:
+    """Imports and simulations make many objects and little garbage, so collecting it often is wasted."""
+    before = gc.get_threshold()
+    gc.set_threshold(100_000, *before[1:])
+    try:
+        yield
+    finally:
+        gc.set_threshold(*before)
+
+
+@pytest.hookimpl(wrapper=True)
+def pytest_collection() -> Generator[None, object, object]:
+    with _rare_garbage_collection():
+        return (yield)
+
+
+@pytest.hookimpl(wrapper=True)
+def pytest_runtest_protocol(item: pytest.Item) -> Generator[None, object, object]:
+    simulates = item.nodeid.startswith(("tests/core/", "tests/sim/"))
+    with _rare_garbage_collection() if simulates else contextlib.nullcontext():
+        return (yield)
+
+
+@pytest.hookimpl(wrapper=True)
+def pytest_collection_modifyitems(items: list[pytest.Item]) -> Generator[None, None, None]:
+    """Mark the tests before pytest selects by marker, and then order the lab's parts."""
     for item in items:
-        path = item.path.relative_to(Path(__file__).parent)
-        if str(path).startswith(_SLOW):
-            item.add_marker("slow")
-        elif str(path).startswith(_QUICK):
-            item.add_marker("quick")
-        directories = map(str, path.parents)
-        marker = next((_MARKERS[each] for each in directories if each in _MARKERS), _PARALLEL)
-        if marker and item.path.name not in _WITH_REAL_TIMEOUTS:
+        for marker in filter(None, (*_markers_of(item.path), _lab_part(item))):
             item.add_marker(marker)
+    yield
+    items.sort(key=lambda item: ("", *_LAB_PARTS).index(_lab_part(item)))
+
+
+@functools.cache
+def _markers_of(file: Path) -> tuple[str, str]:
+    path = file.relative_to(Path(__file__).parent)
+    is_slow = str(path).startswith(_SLOW) or path.stem.removeprefix("test_") in _SLOW_NAMES
+    speed = "slow" if is_slow else "quick" if str(path).startswith(_QUICK) else ""
+    if path.name in _WITH_REAL_TIMEOUTS:
+        return speed, _PARALLEL
+    return speed, next((_MARKERS[each] for each in map(str, path.parents) if each in _MARKERS), _PARALLEL)
+
+
+def _lab_part(item: pytest.Item) -> str:
+    if not item.get_closest_marker("lab"):
+        return ""
+    return next((part for part, fixture in _LAB_PARTS.items() if fixture in item.fixturenames), "lab_other")

@@ -117,6 +117,10 @@ def fork_module(
             os.environ.update(environment)
         if passed is not None:
             os.environ.update(LISTEN_FDS="1", LISTEN_PID=str(os.getpid()))
+        if Path(module).is_dir() and not Path.cwd().samefile(Path(__file__).parents[2]):
+            # The working directory has another release than the one that this process has imported.
+            os.execv(sys.executable, [sys.executable, "-m", module, *arguments])
+        if passed is not None:
             _map_all_pages()
         random.seed()
         sys.argv = [module, *arguments]

@@ -13,6 +13,7 @@ def test_no_client_moves_or_misses_a_packet(
     if request.node.callspec.params["run_scenario"] != "debian12":
         pytest.skip("the first release cannot take clients over on newer kernels")
     findings: Findings = run_scenario("rolling_upgrade", timeout_s=300)
+    assert findings["upgraded"] == ["", "a", "ab", "ab", "b"]
     assert len(findings["same_ike_sas"]) == findings["clients"] == 6
     assert findings["serving"] == ["a"]
     assert findings["pings_lost"] == 0

@@ -65,12 +65,15 @@ async def upgrade(
     *,
     gateways: int,
     clients: int,
+    settings: str = "",
     say: Callable[[str], None] = lambda _: None,
 ) -> Findings:
-    """From an earlier release to this one, and back. Raises NoHistoryError."""
+    """From an earlier release to this one, and back. `settings` are further tables. Raises NoHistoryError."""
     source = earlier.source()
     addresses = LoopbackAddresses(os.urandom)
     *files, caller = write_mesh(directory, count=gateways + 1, addresses=addresses, draw=os.urandom)
+    for each in files:
+        each.configuration.write_text(each.configuration.read_text() + settings)
     owner, *others = mesh = [Gateway(each) for each in files]
     calls = Caller(caller)
     silences_s: tuple[list[float], list[float]] = ([], [])

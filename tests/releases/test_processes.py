@@ -9,6 +9,9 @@ import pytest
 from tests.releases.earlier_release import RELEASES, NoHistoryError, Release
 from tests.releases.rolling_upgrade import HARMLESS, upgrade
 
+PATIENT = "[swim]\nsuspicion_min_ms = 3000\nsuspicion_max_ms = 4000\nlate_ack_ms = 4000\n"
+"""On a busy machine a restart outlasts the default suspicion, and no charon answers in the meantime."""
+
 
 @pytest.mark.alone
 @pytest.mark.parametrize("earlier", RELEASES, ids=str)
@@ -18,7 +21,7 @@ async def test_gateways_are_upgraded_one_by_one_and_back(earlier: Release, tmp_p
         earlier.source()
     except NoHistoryError as error:
         pytest.skip(str(error))
-    found = await upgrade(tmp_path, earlier, gateways=3, clients=4)
+    found = await upgrade(tmp_path, earlier, gateways=3, clients=4, settings=PATIENT)
     assert not any(found.wrong.values()), found
     assert found.refusals <= HARMLESS
     assert [len(silences_s) for silences_s in found.silences_s] == [3, 3]

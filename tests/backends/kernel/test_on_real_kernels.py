@@ -15,25 +15,19 @@ import pytest
 from tests.backends.kernel.rigs import UNDER_TEST, WITH_ESP, WITHOUT_ESP
 from tests.lab import systems
 from tests.lab.conftest import SYSTEMS
-from tests.lab.kernel import KernelUnavailableError, run_job
+from tests.lab.kernel import KernelUnavailableError, prepare, run_job
 
 REPOSITORY = Path(__file__).resolve().parents[3]
-TESTS = [
-    "tests/backends/kernel/test_contract.py",
-    "tests/backends/kernel/test_decoys.py",
-    "tests/backends/kernel/xfrm/test_real_policies.py",
-    "tests/backends/kernel/xfrm/test_real_route_metrics.py",
-    "tests/backends/kernel/xfrm/test_real_guard_tables.py",
-    "tests/backends/kernel/xfrm/test_real_move_guards.py",
-    "tests/backends/kernel/xfrm/test_real_interfaces.py",
-    "tests/backends/kernel/xfrm/test_real_associations.py",
-    "tests/backends/kernel/xfrm/test_real_own_clients.py",
-    "tests/backends/kernel/xfrm/test_real_redelivery.py",
-    "tests/backends/kernel/xfrm/test_real_upkeep.py",
-    # The last one: it has the kernel load a module that stays.
-    "tests/backends/kernel/xfrm/test_real_segmentation.py",
+_HERE = Path(__file__).parent
+TESTS = sorted(
+    (_HERE / "test_contract.py", _HERE / "test_decoys.py", *_HERE.rglob("test_real_*.py")),
+    # This one comes last, because it loads a module that stays.
+    key=lambda file: (file.name == "test_real_segmentation.py", file),
+)
+PYTEST = [
+    *(sys.executable, "-m", "pytest", "-q", "--durations=5", "-k", "not memory"),
+    *("--disable-plugin-autoload", "-p", "trio", "-p", "no:cacheprovider", *map(str, TESTS)),
 ]
-PYTEST = [sys.executable, "-m", "pytest", "-q", "-p", "no:cacheprovider", "-k", "not memory", *TESTS]
 
 pytestmark = pytest.mark.skipif(UNDER_TEST in os.environ, reason="runs there already")
 
@@ -46,7 +40,7 @@ def passed(console: str) -> int:
 
 @pytest.mark.skipif(os.geteuid() != 0, reason="needs root for a network namespace")
 def test_policies_routes_and_raw_sockets_of_this_host() -> None:
-    environment = {**os.environ, UNDER_TEST: WITHOUT_ESP, "PYTHONDONTWRITEBYTECODE": "1"}
+    environment = {**os.environ, UNDER_TEST: WITHOUT_ESP}
     done = subprocess.run(
         ["unshare", "--net", *PYTEST],
         check=False,
@@ -59,10 +53,18 @@ def test_policies_routes_and_raw_sockets_of_this_host() -> None:
     assert passed(done.stdout) > 15
 
 
+def _compile(system: systems.System) -> None:
+    """Let pytest compile the tests at native speed. The job could not keep the result."""
+    prepare(system)
+    collect = ["env", "--unset=PYTHONDONTWRITEBYTECODE", f"--chdir={REPOSITORY}", system.python, *PYTEST[1:]]
+    subprocess.run(system.command([*collect, "--collect-only", "-q"], shared=[REPOSITORY]), check=True)
+
+
 @pytest.mark.lab
 @pytest.mark.parametrize("system", SYSTEMS)
 def test_kernel_with_esp(tmp_path: Path, system: str) -> None:
     try:
+        _compile(systems.system(system))
         result = run_job(
             PYTEST,
             results=tmp_path,
@@ -73,5 +75,6 @@ def test_kernel_with_esp(tmp_path: Path, system: str) -> None:
         )
     except KernelUnavailableError as error:
         pytest.skip(str(error))
-    assert result.exit_status == 0, result.console
-    assert passed(result.console) > 50, result.console
+    print(result.console)
+    assert result.exit_status == 0
+    assert passed(result.console) > 50

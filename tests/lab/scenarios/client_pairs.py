@@ -6,10 +6,11 @@ from collections.abc import Iterable
 from pathlib import Path
 from typing import Any
 
+from gossipsa.daemon._admin.admin_client import ask_daemon
 from tests.lab import topology
 from tests.lab.client_kind import ClientKind
 from tests.lab.laboratory import Laboratory
-from tests.lab.strongswan import client_charon, client_connections
+from tests.lab.strongswan import CHILD, client_charon, client_connections
 from tests.lab.traffic.plain_ping import PlainPing
 from tests.lab.waiting import wait_until
 
@@ -38,6 +39,7 @@ def client_pairs(results: Path) -> dict[str, Any]:
         lab.connect_clients()
         lab.connect_bystanders()
         lab.wait_replicated(copies=2)
+        _spread_over_both_standbys(lab)
         pairs = _ping_pairs(lab)
         wait_until(
             lambda: all(ping.replies_ns() for ping in pairs.values()),
@@ -93,6 +95,23 @@ def _split_clients(lab: Laboratory) -> None:
         client_charon(host, lab.scratch / "split", clients=clients, kind=lab.kind)
         for host, clients in ((topology.CLIENT, lab.clients), (topology.BYSTANDER, lab.bystanders))
     )
+
+
+def _spread_over_both_standbys(lab: Laboratory) -> None:
+    """Reconnect a client until each standby would get one. A client's standby follows from its random ID."""
+    name = lab.clients[0].name
+
+    def are_spread() -> bool:
+        predicted = ask_daemon(lab.nodes["a"].configuration.with_name("admin.sock"), {"op": "rehearse"})[
+            "carried"
+        ]
+        if list(predicted.values()) == [2 * _EACH_HOST]:
+            with lab.client_host.vici() as vici:
+                vici.request("terminate", {"ike": name, "timeout": "5000"})
+                vici.request("initiate", {"child": CHILD, "ike": name, "timeout": "10000"})
+        return len(predicted) == 2 and sum(predicted.values()) == 2 * _EACH_HOST
+
+    wait_until(are_spread, timeout_s=2 * _TIMEOUT_S, what="both standbys to have clients", interval_s=0.5)
 
 
 def _ping_pairs(lab: Laboratory) -> Pairs:

@@ -39,6 +39,7 @@ def rolling_upgrade(results: Path) -> dict[str, Any]:
         lab.connect_clients()
         lab.wait_replicated(copies=_COPIES)
         before = lab.client_statuses()
+        upgraded = [_upgraded(lab)]
         pings, others = lab.ping_clients(), lab.ping_bystanders()
         for name, release in (("a", ROOT), ("b", ROOT), ("b", ROOT), ("a", FIRST.source())):
             node = lab.nodes[name]
@@ -50,9 +51,11 @@ def rolling_upgrade(results: Path) -> dict[str, Any]:
                     node.start()
             wait_until(node.sees_all_members, timeout_s=_SEEN_S, what=f"gossipsa of {name} to see the mesh")
             lab.wait_replicated(copies=_COPIES)
+            upgraded.append(_upgraded(lab))
             lab.timeline.note(name, f"runs {'this' if release is ROOT else 'the first'} release")
         after = lab.client_statuses()
         return {
+            "upgraded": upgraded,
             "clients": len(before),
             "same_ike_sas": [name for name in before if after[name].ike_spis == before[name].ike_spis],
             "serving": sorted(set(lab.gateways_serving().values())),
@@ -67,6 +70,11 @@ def rolling_upgrade(results: Path) -> dict[str, Any]:
 
 
 rolling_upgrade.roots = (_FirstRelease(),)  # type: ignore[attr-defined]
+
+
+def _upgraded(lab: Laboratory) -> str:
+    """Return the gateways that run this release. The first release does not report its version."""
+    return "".join(name for name, node in lab.nodes.items() if "version" in node.status())
 
 
 @contextlib.contextmanager

@@ -1,0 +1,45 @@
+"""A resumed run repeats only the tests that failed or did not run."""
+
+import subprocess
+import sys
+from pathlib import Path
+
+TESTS = """
+import pathlib, pytest
+
+@pytest.fixture
+def cleanup():
+    yield
+    assert pathlib.Path(__file__).with_name("fixed").exists()
+
+def test_first(): pass
+def test_second(cleanup): pass
+def test_third(): pass
+"""
+
+
+def test_resuming_runs_only_the_rest(tmp_path):
+    (tmp_path / "test_sample.py").write_text(TESTS)
+    record = tmp_path / "results"
+
+    def run(*options):
+        command = [
+            sys.executable,
+            "-m",
+            "pytest",
+            "--disable-plugin-autoload",
+            "-p",
+            "tests.resume",
+            tmp_path,
+        ]
+        done = subprocess.run(
+            [*command, f"--record={record}", *options], cwd=Path(__file__).parents[1], check=False
+        )
+        lines = record.read_text().splitlines()
+        return done.returncode, [f"{line.rpartition('_')[2]} {line.split()[0]}" for line in lines]
+
+    before, after = ["first passed", "second failed"], ["second passed", "third passed"]
+    assert run("--exitfirst") == (1, before)
+    (tmp_path / "fixed").touch()
+    assert run("--resume") == run("--resume") == (0, before + after)
+    assert run() == (0, ["first passed", *after])
