@@ -43,7 +43,7 @@ _SLOW = (
 """Paths that `make test` leaves to `make test-all` and CI."""
 _SLOW_NAMES = {
     # Simulations of many seeds, schedules or clients.
-    *("busy_standbys", "campaign", "determinism", "grid", "install_queue", "kept", "large_mesh"),
+    *("busy_standbys", "campaign", "determinism", "grid", "priority_queue", "kept", "large_mesh"),
     *("late_answers", "many_clients", "masquerade", "moves_among_rekeys", "mutations", "overload"),
     *(
         "scenarios",

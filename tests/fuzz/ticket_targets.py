@@ -14,7 +14,7 @@ from gossipsa.core.model.ticket import open_ticket
 from gossipsa.core.model.ticket_datagrams import TICKET_BYTES_MAX, open_clear, open_sealed, peek_datagram
 from gossipsa.identifiers import Endpoint
 from gossipsa.ikev2.header import MESSAGE_BYTES_MAX
-from tests.core.tickets.test_datagrams import ABOUT, KEY, all_datagrams
+from tests.core.model.test_ticket_datagrams import ABOUT, KEY, all_datagrams
 from tests.core.tickets.test_ticket import KEYS, OWNER, write
 from tests.fuzz.target import Target, name_of
 

@@ -6,8 +6,8 @@ from gossipsa.core.failover.planned_moves import LOOKED_AT_AT_ONCE, PlannedMoves
 from gossipsa.identifiers import ClientId, GatewayInstance, GatewayName
 from tests.core.failover.shared import make_shared
 from tests.core.failover.test_conflict import AllLive
-from tests.core.replication.test_amendments import settled
 from tests.core.replication.test_replicator import OWNER, B, C, client_id
+from tests.core.replication.test_replicator_amendments import settled
 
 CLIENTS = 2 * LOOKED_AT_AT_ONCE + 10
 

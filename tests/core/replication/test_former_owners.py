@@ -8,7 +8,7 @@ from hypothesis import strategies as st
 from gossipsa.core.model.record import FORMER_OWNERS_MAX, ClientRecord
 from gossipsa.identifiers import BootId, Epoch, GatewayName
 from gossipsa.wire.codec import Decoder, encode
-from tests.core.replication.test_predecessors import make_record
+from tests.core.replication.test_store_predecessors import make_record
 
 _takers = st.lists(st.sampled_from([GatewayName(f"g{number}") for number in range(12)]), max_size=30)
 

@@ -13,8 +13,8 @@ from gossipsa.core.replication.replicator import PLACED_AT_ONCE, Outbox
 from gossipsa.core.replication.store import RecordStore, key_ids
 from gossipsa.identifiers import Epoch, GatewayName
 from tests.client_states import after_a_request, make_child, make_client_state
-from tests.core.replication.test_predecessors import make_record
 from tests.core.replication.test_replicator import SECOND, SETTINGS, B, C, D, Mesh, client_id, everywhere
+from tests.core.replication.test_store_predecessors import make_record
 
 OWNER = GatewayName("owner")
 

@@ -9,8 +9,8 @@ from gossipsa.core.model.replication_messages import CounterUpdate, RecordCopy
 from gossipsa.core.replication.lane_ledger import LaneLedger
 from gossipsa.core.replication.store import RecordStore
 from gossipsa.ipsec.security_association import SaCounters
-from tests.core.replication.test_amendments import amendment
-from tests.core.replication.test_predecessors import make_record
+from tests.core.replication.test_replicator_amendments import amendment
+from tests.core.replication.test_store_predecessors import make_record
 
 
 def update(record: ClientRecord, *, sent: int, received: int) -> CounterUpdate:
