@@ -17,11 +17,11 @@ from gossipsa.daemon._clients.upkeep import Upkeep
 from gossipsa.daemon._features.guards.move_guards import MoveGuards
 from gossipsa.identifiers import BootId, ClientId, GatewayInstance, GatewayName, IpAddress
 from gossipsa.ipsec.security_association import ClientState
-from tests.backends.guards.test_absent_clients import ONE, client_state
 from tests.backends.kernel.rigs import XfrmRig, run
 from tests.backends.kernel.samples import CLIENT, GATEWAY, GATEWAY6, INNER, selector
 from tests.backends.kernel.xfrm.test_real_guard_tables import POOL, having
 from tests.backends.kernel.xfrm.test_real_policies import FORWARDED_SOURCE, forwards
+from tests.daemon.features.guards.test_absent_clients import ONE, client_state
 
 L2TP_PORT = 1701
 OFFICE = selector(str(FORWARDED_SOURCE))

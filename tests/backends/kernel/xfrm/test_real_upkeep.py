@@ -22,12 +22,12 @@ from gossipsa.backends.kernel.xfrm.policies import decode_policy_record, encode_
 from gossipsa.backends.kernel.xfrm.uapi import XfrmMessageType
 from gossipsa.daemon._clients import upkeep as _upkeep
 from gossipsa.daemon._clients.upkeep import Upkeep
-from tests.backends.guards.test_absent_clients import client_state
 from tests.backends.kernel.rigs import XfrmRig, run
 from tests.backends.kernel.samples import CLIENT, CLIENT6, GATEWAY, INNER, gcm_sa, selector
 from tests.backends.kernel.xfrm.test_real_guard_tables import SITE_ROUTE, guard_pool, having
 from tests.backends.kernel.xfrm.test_real_move_guards import OFFICE, eventually
 from tests.backends.kernel.xfrm.test_real_policies import policies
+from tests.daemon.features.guards.test_absent_clients import client_state
 
 STATE = client_state(OFFICE, selector(str(INNER)), gateway=GATEWAY, peer=CLIENT)
 ((OUTBOUND, _),) = sa_pairs(STATE)
