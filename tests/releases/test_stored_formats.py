@@ -13,8 +13,7 @@ from pathlib import Path
 import pytest
 
 from gossipsa.cli._authority.authority_key_file import is_sealed, read_authority_key, write_authority_key
-from gossipsa.cli._authority.enrolment_keys import recorded_grants
-from gossipsa.cli._authority.issued_identities import issued_under
+from gossipsa.cli._authority.issued_identities import issued_under, recorded_grants
 from gossipsa.daemon._features.radius.session_file import read_state
 from gossipsa.daemon._state.state_files import (
     FORMAT_FILE,
