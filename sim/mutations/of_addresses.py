@@ -23,7 +23,7 @@ _CONNECT_TO_NEW_OWNER = (
     "g3 c3; 0 service lan; 0 oneway g2,g3 c1 ike +7900; 300 crash g1 +30000; 8000 reconnect c1 g2"
 )
 _LINGERS = "g3 c3; 0 service lan; 400 linger g1 +4000; 500 cutoff g1 all +6000"
-_FORWARDS = "g2 c1; 0 service lan; 0 forward 64; 0 defer 100; 0 arm; 100 crash g1 +5000"
+_FORWARDS = "g2 c1; 0 service lan; 0 forward 64; 0 defer 4000; 0 arm; 100 crash g1 +5000"
 _FIRE = ServiceAddresses._fire
 
 

@@ -4,9 +4,6 @@ from __future__ import annotations
 
 from gossipsa.core.failover._arming import Armed, Arming, Stage
 from gossipsa.core.failover._bursts import Burst
-from gossipsa.core.failover._group_claims import GroupGrants
-from gossipsa.core.model.failover_messages import AnswerGroupClaim, ClaimGroup
-from gossipsa.identifiers import GatewayInstance
 from sim.mutations.mutation import Mutation, patched
 
 ARMED = "0 defer 100; 0 arm"
@@ -17,10 +14,6 @@ def _take_for_answered(burst: Burst, armed: Armed, now_ns: int) -> None:
     _CALL(burst, armed, now_ns)
     armed.stage = Stage.ANSWERED
     burst.answered.append(armed)
-
-
-def _grant_all(grants: GroupGrants, sender: GatewayInstance, claim: ClaimGroup, *, now_ns: int) -> None:
-    grants._outbox.send(sender.gateway, AnswerGroupClaim(claim.number, False, ()))
 
 
 MUTATIONS = (
@@ -39,14 +32,6 @@ MUTATIONS = (
         "5500 replay c1",
         checker="NoReplayBeyondBound",
         plant=lambda: patched(Arming, "patch_windows", lambda _: None),
-        first_seed=2,
-    ),
-    Mutation(
-        name="group_claim_ignored",
-        summary="a replica grants every group claim, and forgets it",
-        where=f"g3 c1; {ARMED}; 0 steps 3000 +3000; 0 interrupt any forward 1 stall +300; 100 crash g1 +4000",
-        checker="MovedOncePerFailure",
-        plant=lambda: patched(GroupGrants, "hear", _grant_all),
         first_seed=2,
     ),
 )

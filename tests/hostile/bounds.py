@@ -39,6 +39,8 @@ BOUNDS = {
     "ClientIndex.clients[]": PARTS_MAX,
     # Takeovers are of records in the store.
     "ClientContexts.takeovers": PARTS_MAX,
+    "ClientContexts.deferred": PARTS_MAX,
+    "GroupGrants.grant_of": PARTS_MAX,
     "ClientContexts.contexts": PARTS_MAX + REMEMBERED_MAX,
     "ClientContexts.remembered": REMEMBERED_MAX,
     "Timers.deadlines": PARTS_MAX,
@@ -52,7 +54,7 @@ BOUNDS = {
     "Adoption.returned": RETURNED_MAX,
     "Adoption.unasked": RETURNED_MAX,
     "Adoption.present": RETURNED_MAX,
-    "Attempt.ranges": CHILDREN_MAX,
+    "TakeoverAttempt.ranges": CHILDREN_MAX,
     "FlowTable.clients": PARTS_MAX,
     "FlowReplication.to_sweep": PARTS_MAX,
     "FlowInstalls.written": PARTS_MAX,

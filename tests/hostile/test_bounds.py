@@ -34,7 +34,7 @@ MADE_WHEN_NEEDED = {
     "RecordStore.of_owner[]",
     "ClientIndex.clients[]",
     "Drops.versions[]",
-    "Attempt.ranges",
+    "TakeoverAttempt.ranges",
 }
 
 

@@ -6,7 +6,7 @@ from contextlib import nullcontext
 
 import pytest
 
-from gossipsa.core.failover.client_context import Attempt
+from gossipsa.core.failover._attempt import TakeoverAttempt
 from sim.checkers.sequence_numbers import NumbersAreUsedOnce
 from sim.marks import watched
 from sim.mutations.mutation import patched
@@ -27,8 +27,7 @@ def test_clients_that_wait_for_their_redirect_have_traffic() -> None:
     assert outcome.cluster.trace.counts["client-forwarding"] == 3
 
 
-def _withdraw_ceilings_later(attempt: Attempt) -> None:
-    attempt.is_forwarding = attempt.told = True
+_WITHDRAWS_CEILINGS = property(lambda attempt: attempt.epoch)
 
 
 @pytest.mark.parametrize("has_bug", [False, True])
@@ -40,7 +39,7 @@ def test_next_holder_continues_above_the_numbers_of_a_failed_takeover(has_bug: b
     def note(_: NumbersAreUsedOnce, sent: EspSent) -> None:
         first_numbers.setdefault(sent.gateway, sent.first)
 
-    bug = patched(Attempt, "begin_forwarding", _withdraw_ceilings_later) if has_bug else nullcontext()
+    bug = patched(TakeoverAttempt, "ended_claim", _WITHDRAWS_CEILINGS) if has_bug else nullcontext()
     with bug, patched(NumbersAreUsedOnce, "observe", note):
         run_schedule(
             parse_schedule(f"{schedule}; 0 defer 100; 0 arm; 2000 drain g3 +2000; 0 steps 500 +4000"), 2

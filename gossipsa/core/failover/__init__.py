@@ -28,6 +28,7 @@ The modules, by topic:
     State machine
         states                 states, events and transitions
         client_context         all state of one client
+        _attempt, _move        its data during a takeover, and during a switchover or a reclaim
         client_contexts        runs the state machine and the per-client timers
         part                   the components' base class and shared objects
     Takeover

@@ -18,9 +18,10 @@ from itertools import count, islice
 import msgspec
 
 from gossipsa.core.failover._arming import Armed, Arming, Cohort, Stage
+from gossipsa.core.failover._attempt import Exposure, TakeoverAttempt
 from gossipsa.core.failover._bursts import Burst
 from gossipsa.core.failover._group_claims import GroupClaim
-from gossipsa.core.failover.client_context import Attempt, ClientContext
+from gossipsa.core.failover.client_context import ClientContext
 from gossipsa.core.failover.numbers import TakerNumbers
 from gossipsa.core.failover.part import FailoverComponent, FailoverDependencies
 from gossipsa.core.failover.pinholes import NatPinholes
@@ -431,13 +432,13 @@ class GroupTakeovers(FailoverComponent):
         self._to_detach.pop(client, None)
         self._arming.end(client)
         stage, armed.stage = armed.stage, Stage.OUTDATED
-        attempt = Attempt.of(armed.record)
+        attempt = TakeoverAttempt.of(armed.record)
         attempt.epoch = attempt.promised = group.claim.epoch
         attempt.with_address, attempt.ranges = group.address, armed.ranges
         attempt.released = group.cause is not Cause.DIED and client not in group.unreleased
         group.unreleased.discard(client)
         if stage >= Stage.CALLED and armed.exchange is not None:
-            attempt.redirect, attempt.told = armed.exchange[0], True
+            attempt.redirect, attempt.exposure = armed.exchange[0], Exposure.REDIRECT
         context = self._contexts.begin_takeover(client, attempt, now_ns=now_ns)
         self._contexts.listen(context, armed.state.ike_sa.spis)
         if stage in (Stage.SENT, Stage.FORWARDED):
@@ -446,7 +447,7 @@ class GroupTakeovers(FailoverComponent):
                 self._takeovers.forwarded(client, has_traffic=True, now_ns=now_ns)
         else:
             if stage is Stage.FAILED:
-                attempt.has_forwarded = attempt.told = True
+                attempt.exposure = Exposure.EARLIER_ESP
                 self._numbers.spend(attempt, armed.record)
             self._contexts.wait(context, until_ns=now_ns)
         self._catch_up(context, group)
@@ -465,7 +466,7 @@ class GroupTakeovers(FailoverComponent):
         attempt, kept, now_ns = context.attempt, self._store.peek(context.client), self._now_ns
         if kept is None or kept.epoch != attempt.base:
             self._takeovers.superseded(context.client, None, by=kept.owner if kept else None, now_ns=now_ns)
-        elif attempt.is_forwarding:
+        elif attempt.exposure is Exposure.ESP:
             if group.is_owner_back:
                 self._notices.tell_of_call(context, attempt.owner, OfferOutcome.CALLED)
             if self._has_lost_address(group):

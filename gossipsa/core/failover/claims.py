@@ -13,7 +13,8 @@ from __future__ import annotations
 
 from collections.abc import Callable
 
-from gossipsa.core.failover.client_context import Attempt, ClientContext
+from gossipsa.core.failover._attempt import Claiming, TakeoverAttempt
+from gossipsa.core.failover.client_context import ClientContext
 from gossipsa.core.failover.dead_gateways import DeadGateways
 from gossipsa.core.failover.numbers import TakerNumbers
 from gossipsa.core.failover.part import FailoverComponent, FailoverDependencies
@@ -71,14 +72,14 @@ class Claims(FailoverComponent):
         address = record.state.ike_sa.local.address
         local_address = address if self._advertised_addresses.is_address_here(address) else None
         self._numbers.choose(attempt, record)
-        attempt.asked, attempt.with_address = self._gateways_to_ask(attempt, record), local_address
-        if not attempt.asked:
+        attempt.phase, attempt.with_address = Claiming(self._gateways_to_ask(attempt, record)), local_address
+        if not attempt.claiming.asked:
             self._contexts.fire(context, Event.CLAIM_WON, now_ns=now_ns)
             return
         ceilings = (CeilingClaim(outbound_spi=spi, ceiling=each.last) for spi, each in attempt.ranges.items())
         claim = ClientClaim(client=context.client, epoch=attempt.epoch, ceilings=tuple(ceilings))
         longest_ns = 0
-        for name in attempt.asked:
+        for name in attempt.claiming.asked:
             self._notices.claim(name, claim, owner=attempt.owner)
             # A round trip that was measured across a stall can be seconds long.
             round_trip_ns = min(self._peers.round_trip_ns(name), _ANSWER_MAX_NS)
@@ -86,7 +87,7 @@ class Claims(FailoverComponent):
         attempt.claimed_ns = now_ns
         self._contexts.wait(context, until_ns=now_ns + 2 * longest_ns + self._settings.claim_wait_ns)
 
-    def _gateways_to_ask(self, attempt: Attempt, record: ClientRecord) -> dict[GatewayName, None]:
+    def _gateways_to_ask(self, attempt: TakeoverAttempt, record: ClientRecord) -> dict[GatewayName, None]:
         """Return the other live replicas, or all live gateways if any of them may have a newer record."""
         if attempt.may_be_overtaken:
             names = self._peers.live()
@@ -122,20 +123,22 @@ class Claims(FailoverComponent):
 
     def _claim_timed_out(self, context: ClientContext, now_ns: int) -> None:
         """Timeout of `claiming`: skip the replicas that have not answered, unless one is busy (rule R3)."""
-        if any(now_ns < self._busy_until_ns.get(name, 0) for name in context.attempt.asked):
+        if any(now_ns < self._busy_until_ns.get(name, 0) for name in context.attempt.claiming.asked):
             # Wait in short steps, so that the wait for the silent replicas ends once the busy one answers.
             self._contexts.wait(context, until_ns=now_ns + self._settings.claim_wait_ns)
             return
-        for name in context.attempt.asked:
+        for name in context.attempt.claiming.asked:
             self._note_answer_time(context.attempt, name, now_ns)
-        self._outbox.report("claim-unanswered", client=context.client, count=len(context.attempt.asked))
+        self._outbox.report(
+            "claim-unanswered", client=context.client, count=len(context.attempt.claiming.asked)
+        )
         self._contexts.fire(context, Event.CLAIM_WON, now_ns=now_ns)
 
     def _note_busy(self, name: GatewayName, now_ns: int, *, has_many: bool = False) -> None:
         if has_many or now_ns < self._busy_until_ns.get(name, 0):
             self._busy_until_ns[name] = now_ns + _BUSY_NS
 
-    def _note_answer_time(self, attempt: Attempt, name: GatewayName, now_ns: int) -> None:
+    def _note_answer_time(self, attempt: TakeoverAttempt, name: GatewayName, now_ns: int) -> None:
         """Record how long a replica took to answer, or has been silent so far."""
         longest_ns = max(_ANSWER_MAX_NS, self._contexts.claimed * _WORK_MAX_NS)
         self._answer_ns[name] = min(now_ns - attempt.claimed_ns, longest_ns)
@@ -148,10 +151,10 @@ class Claims(FailoverComponent):
 
     def hear_claim(self, sender: GatewayInstance, message: Claim, *, now_ns: int) -> None:
         """Answer each of another replica's claims with a verdict."""
+        self._note_busy(sender.gateway, now_ns, has_many=self._store.count_of(message.owner) > SHARED_MIN)
         if not message.claims:
             # It follows a group claim. An answer would ask for single claims instead.
             return
-        self._note_busy(sender.gateway, now_ns, has_many=self._store.count_of(message.owner) > SHARED_MIN)
         answers = []
         for claim in message.claims:
             verdict, known = self.judge(sender, claim, message.owner, now_ns)
@@ -166,14 +169,14 @@ class Claims(FailoverComponent):
         for version in message.versions:
             context = self._contexts.being_taken(version.client)
             self._numbers.claim_ended(version.client, version.epoch)
-            if context is not None and context.attempt.rival == sender.gateway:
+            if context is not None and context.attempt.yielded_to == sender.gateway:
                 self._take_turn_again(context, now_ns)
 
     def rival_lost(self, name: GatewayName, *, now_ns: int) -> None:
         """Resume the takeovers that were yielded to a gateway that has failed, left or restarted."""
         self._busy_until_ns.pop(name, None)
         for context in self._contexts.takeovers():
-            if context.attempt.rival == name:
+            if context.attempt.yielded_to == name:
                 context.attempt.has_lost_rival = True
                 self._take_turn_again(context, now_ns)
 
@@ -243,7 +246,7 @@ class Claims(FailoverComponent):
                 context.state is State.CLAIMING and attempt.epoch > claim.epoch
             ):
                 return ClaimVerdict.OUTBID, attempt.epoch
-            if attempt.promised > claim.epoch and attempt.rival not in (None, sender.gateway):
+            if attempt.promised > claim.epoch and attempt.yielded_to not in (None, sender.gateway):
                 return ClaimVerdict.OUTBID, attempt.promised
         self.grant(sender.gateway, claim, record, now_ns)
         return ClaimVerdict.GRANTED, claim.epoch
@@ -252,7 +255,7 @@ class Claims(FailoverComponent):
         """Record a claim's ceilings, and yield to its sender."""
         context = self._contexts.being_taken(claim.client)
         if context is None:
-            context = self._contexts.begin_takeover(claim.client, Attempt.of(record), now_ns=now_ns)
+            context = self._contexts.begin_takeover(claim.client, TakeoverAttempt.of(record), now_ns=now_ns)
         self._numbers.claim_granted(claim, record)
         self._store.raise_ceilings(claim.client, {each.outbound_spi: each.ceiling for each in claim.ceilings})
         self._yield_to(context, to, claim.epoch, now_ns)

@@ -17,233 +17,20 @@ from __future__ import annotations
 
 import msgspec
 
+from gossipsa.core.failover._attempt import TakeoverAttempt
+from gossipsa.core.failover._move import Move
+from gossipsa.core.failover._move import Rival as Rival  # noqa: PLC0414
 from gossipsa.core.failover.redirect import Redirect
 from gossipsa.core.failover.states import IN_MOVE, IN_TAKEOVER, Event, State
 from gossipsa.core.model.record import ClientRecord
-from gossipsa.core.model.replication_messages import RecordVersion
 from gossipsa.core.model.sent_request import SentRequest
 from gossipsa.core.replication.owned_record import OwnedRecord
 from gossipsa.core.replication.packed_record import PackedRecord
-from gossipsa.identifiers import BootId, ClientId, Endpoint, Epoch, GatewayInstance, GatewayName, IpAddress
+from gossipsa.identifiers import BootId, ClientId, Endpoint, Epoch, GatewayInstance
 from gossipsa.ipsec.lanes import NumberRange
 from gossipsa.ipsec.security_association import MESSAGE_ID_MAX, ClientState, IkeSa, IkeSpis, SaCounters
 
 # Who owns the client?
-
-
-class Rival(msgspec.Struct, frozen=True):
-    """Another gateway that owns or claims a client, and its epoch."""
-
-    gateway: GatewayName
-    epoch: Epoch
-    obeyed: SentRequest | None = None
-    """The rival's `ClientRecord.obeyed`, if known: it shows which redirect the client confirmed last."""
-    connection: RecordVersion | None = None
-    """The rival's record, if it has another client ID, as after the client reconnected to either gateway."""
-    is_same: bool = False
-    """True if `connection` has the same IKE_SA as the local client. The rival adopted the client from its IKE
-    daemon when no copy was left, and gave it a new ID. Only one of the two gateways can keep it."""
-
-    @property
-    def holder(self) -> GatewayInstance:
-        return GatewayInstance(self.gateway, self.epoch.boot)
-
-
-class Attempt(msgspec.Struct, eq=False):
-    """The state of one takeover, across all its retries."""
-
-    owner: GatewayName
-    """The gateway that died, released the client, or asked for a switchover."""
-    base: Epoch
-    """The owner's epoch, according to the local copy."""
-    epoch: Epoch
-    """The epoch under which this gateway claims the client, and owns it once the client answers."""
-    promised: Epoch
-    """The highest epoch that another replica is known to have claimed. Initially `base`."""
-    is_brought: bool
-    """True if the record came from the client's ticket."""
-    ranges: dict[int, NumberRange] = msgspec.field(default_factory=dict)
-    """The sequence numbers that this gateway will use, by outbound SPI."""
-    failure: str = ""
-    """Why the last installation failed. Empty if it did not."""
-
-    # The owner and the other replicas.
-    consented: bool = False
-    """True in a switchover."""
-    released: bool = False
-    """True if the owner is alive but no longer has the client's SAs."""
-    with_address: IpAddress | None = None
-    """The client's service address, if this gateway held it or was about to when it made the claim."""
-    asked: dict[GatewayName, None] = msgspec.field(default_factory=dict)
-    """Replicas that have not answered the claim yet."""
-    claimed_ns: int = 0
-    """When the claim was sent."""
-    rival: GatewayName | None = None
-    """The replica to which this gateway has yielded."""
-    has_lost_rival: bool = False
-    """True if such a replica failed, left or restarted. It may have completed its takeover first, and placed
-    newer copies on any gateway."""
-    over: bool = False
-    """True if the takeover is superseded: it ends once the SAs are removed, and is not retried."""
-
-    # The redirect.
-    record: ClientRecord | None = None
-    """The version of the record from which the SAs were installed or the redirect was built."""
-    is_quiet: bool = False
-    """True if installation is deferred until the client answers. This gateway serves another connection of
-    the same peer, whose traffic the installation would block."""
-    quiet_ns: int = 0
-    """When `is_quiet` was set."""
-    spis: tuple[IkeSpis, ...] = ()
-    """The IKE_SAs whose incoming messages are passed to this takeover. Set by `ClientContexts.listen`."""
-    inbound_spis: tuple[int, ...] = ()
-    """The inbound SPIs of the CHILD_SAs that this takeover installed last. `ClientContexts` indexes them."""
-    redirect: Redirect | None = None
-    remote: Endpoint | None = None
-    """The source of the client's last authentic request during this takeover."""
-    called_ns: int = 0
-    """When the current round of redirects began."""
-    sendings: int = 0
-    told: bool = False
-    """True once a redirect or ESP was sent. From then on the client may have moved, or advanced its replay
-    window, even if no response arrives."""
-    held_until_ns: int | None = None
-    """When the client is given up. None if it has never been held."""
-
-    # Traffic before the response (_groups.py).
-    forwards_early: bool = False
-    """True if the installed SAs may be unblocked before the client answers."""
-    is_forwarding: bool = False
-    """True if they have been, so that the numbers in `ranges` may be used up."""
-    has_forwarded: bool = False
-    """True if any SAs of this takeover have been."""
-
-    @classmethod
-    def of(cls, record: ClientRecord | PackedRecord) -> Attempt:
-        """Return a new attempt to take over `record`."""
-        return cls(record.owner, record.epoch, record.epoch, record.epoch, record.is_brought)
-
-    @property
-    def may_be_overtaken(self) -> bool:
-        """True if gateways other than the record's replicas may hold a newer version of it."""
-        return self.released or self.is_brought or self.has_lost_rival or self.held_until_ns is not None
-
-    @classmethod
-    def with_consent(cls, record: ClientRecord) -> Attempt:
-        """Return the attempt for a switchover."""
-        attempt = cls.of(record)
-        attempt.consented = True
-        return attempt
-
-    @classmethod
-    def after_late_rekey(cls, record: ClientRecord, redirect: Redirect) -> Attempt:
-        """Return the attempt that reinstalls an owned client on the IKE_SA that `redirect` has reached."""
-        attempt = cls.of(record)
-        attempt.released, attempt.with_address, attempt.redirect = True, redirect.local.address, redirect
-        return attempt
-
-    def raise_epoch(self, known: Epoch, boot: BootId) -> None:
-        """Choose an epoch above `known`, above every known claim, and above this attempt's last one."""
-        self.epoch = Epoch.above(max(known.counter, self.promised.counter, self.epoch.counter), boot)
-
-    def use_numbers(self, ranges: dict[int, NumberRange]) -> None:
-        self.ranges = ranges
-
-    def stop_waiting_for(self, replica: GatewayName) -> bool:
-        """Return True if it was the last replica whose answer to the claim was missing."""
-        if replica not in self.asked:
-            return False
-        del self.asked[replica]
-        return not self.asked
-
-    def yield_to(self, rival: GatewayName, epoch: Epoch) -> None:
-        self.rival, self.promised = rival, max(self.promised, epoch)
-
-    @property
-    def is_owner_aware(self) -> bool:
-        """True if the owner offered the client, or released it with its service address.
-
-        That owner need not be told to reclaim its clients if we restart. Each reclaim skips sequence numbers.
-        """
-        return self.consented or (self.released and self.with_address is not None)
-
-    @property
-    def ended_claim(self) -> Epoch:
-        """The epoch for `EndClaims`. The claim's own withdraws its ceilings, which ESP may have reached."""
-        return self.base if self.has_forwarded else self.epoch
-
-    def defer_install(self, now_ns: int) -> None:
-        self.is_quiet, self.quiet_ns = True, now_ns
-
-    def prepare(self, record: ClientRecord, redirect: Redirect) -> None:
-        """Start a new round of redirects, built from `record`."""
-        self.record, self.redirect, self.sendings = record, redirect, 0
-
-    def begin_forwarding(self) -> None:
-        self.is_forwarding = self.has_forwarded = self.told = True
-
-    def end_forwarding(self) -> None:
-        self.forwards_early = self.is_forwarding = False
-
-    def redirect_began(self, now_ns: int) -> None:
-        self.told, self.called_ns = True, now_ns
-
-    def heard_at(self, source: Endpoint) -> None:
-        """Send further redirects to `source`, from which an authentic request came."""
-        self.remote = source
-        if self.redirect is not None:
-            self.redirect.remote = source
-
-    def hold(self, *, until_ns: int) -> int:
-        """Return when the client is given up. Only the first call sets that time."""
-        if self.held_until_ns is None:
-            self.held_until_ns = until_ns
-        return self.held_until_ns
-
-
-class ClientHandover(msgspec.Struct, eq=False):
-    """The owner's state of one switchover or reclaim."""
-
-    target: GatewayInstance
-    """The gateway to which the client is offered. In a reclaim, the gateway that may have redirected it."""
-    epoch: Epoch | None = None
-    """The epoch that the offer named."""
-    began_ns: int = 0
-    reserved: Redirect | None = None
-    is_reserved: bool = False
-    """Unused, like `reserved` and `unsent`: parameters of the released constructor."""
-    serves: bool = False
-    """True once the target reports that it serves the client. This can precede its ownership announcement,
-    which waits until the target's replicas have copies."""
-    left: tuple[ClientRecord, Rival] | None = None
-    """This gateway's last record and the new owner, once the target owns the client."""
-
-    # The reclaim.
-    is_called: bool = True
-    """False for a mere liveness check: the target never redirected the client on this IKE_SA."""
-    next_message_id: int = 0
-    rival: Rival | None = None
-    """The gateway that gets the client if the client does not answer the reclaim."""
-    redirect: Redirect | None = None
-    sendings: int = 0
-    unsent: tuple[bytes, ...] | None = None
-    is_prepared: bool = False
-    """True once the client is frozen, or is to be offered without a freeze."""
-
-    @property
-    def other(self) -> GatewayInstance:
-        """The other gateway that may have the client."""
-        return self.target if self.rival is None else self.rival.holder
-
-    def left_by(self, gateway: GatewayInstance) -> None:
-        """Stop treating `gateway` as a rival because it gave the client up. Otherwise both would yield."""
-        if self.rival is not None and self.rival.holder == gateway:
-            self.rival = None
-
-    def meet(self, rival: Rival) -> None:
-        """Record a rival. Of several, the one with the highest epoch gets a client that does not answer."""
-        if self.rival is None or self.rival.epoch < rival.epoch:
-            self.rival = rival
 
 
 class Contest(msgspec.Struct, frozen=True):
@@ -517,9 +304,9 @@ class ClientContext(msgspec.Struct, eq=False, gc=False):
     state: State = State.KEPT
     cause: Event = Event.DISOWNED
     """The event that led to `state`."""
-    in_takeover: Attempt | None = None
+    in_takeover: TakeoverAttempt | None = None
     in_ownership: OwnedRecord | None = None
-    in_move: ClientHandover | None = None
+    in_move: Move | None = None
     whereabouts: OwnershipEvidence = msgspec.field(default_factory=OwnershipEvidence)
     open_call: ForeignRedirect | None = None
     """Another gateway's redirect whose outcome that gateway has not reported yet."""
@@ -537,12 +324,12 @@ class ClientContext(msgspec.Struct, eq=False, gc=False):
     """Unused: a parameter of the released constructor."""
 
     @property
-    def attempt(self) -> Attempt:
+    def attempt(self) -> TakeoverAttempt:
         assert self.in_takeover is not None
         return self.in_takeover
 
     @property
-    def handover(self) -> ClientHandover:
+    def handover(self) -> Move:
         assert self.in_move is not None
         return self.in_move
 

@@ -10,7 +10,9 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from enum import IntEnum, auto
 
-from gossipsa.core.failover.client_context import Attempt, ClientContext, ClientHandover
+from gossipsa.core.failover._attempt import TakeoverAttempt
+from gossipsa.core.failover._move import Move
+from gossipsa.core.failover.client_context import ClientContext
 from gossipsa.core.failover.states import IN_MOVE, IN_TAKEOVER, INSTALLED, TRANSITIONS, Event, State
 from gossipsa.core.model.record import ClientRecord
 from gossipsa.core.replication.client_index import ClientIndex
@@ -258,7 +260,7 @@ class ClientContexts:
         released, self._released = self._released, []
         return released
 
-    def begin_takeover(self, client: ClientId, attempt: Attempt, *, now_ns: int) -> ClientContext:
+    def begin_takeover(self, client: ClientId, attempt: TakeoverAttempt, *, now_ns: int) -> ClientContext:
         """Interrupt any move, and enter `waiting`. The caller must set a timeout or fire an event."""
         context = self.open(client)
         self.fire(context, Event.INTERRUPTED, now_ns=now_ns)
@@ -267,7 +269,7 @@ class ClientContexts:
         self.fire(context, Event.BEGUN, now_ns=now_ns)
         return context
 
-    def begin_move(self, case: ClientContext, handover: ClientHandover, event: Event, *, now_ns: int) -> None:
+    def begin_move(self, case: ClientContext, handover: Move, event: Event, *, now_ns: int) -> None:
         """Start a switchover or a reclaim of a client in the state `ours`."""
         assert case.state is State.OURS
         case.in_move = handover

@@ -112,10 +112,10 @@ class Conflicts(FailoverComponent):
         """
         match resolve_owner(case, rival, now_ns=now_ns):
             case ResolvedOwner.TARGETS:
-                case.handover.left = (case.record, rival)
+                case.handover.switchover.left = (case.record, rival)
                 # Until the target serves the client, it can be reclaimed if the target dies. An owner that
                 # stays in service does not wait, because it must accept the target's copy.
-                if case.handover.serves or not self._peers.is_draining(self._me.gateway):
+                if case.handover.switchover.serves or not self._peers.is_draining(self._me.gateway):
                     self._contexts.fire(case, Event.TAKEN, now_ns=now_ns)
             case ResolvedOwner.OURS:
                 self.overtake(case, rival, now_ns=now_ns)

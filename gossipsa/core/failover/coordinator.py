@@ -11,6 +11,7 @@ from collections.abc import Callable, Iterator, Mapping
 from functools import partial
 
 from gossipsa.core.failover._arming import Arming
+from gossipsa.core.failover._attempt import Exposure
 from gossipsa.core.failover._group_claims import GroupGrants
 from gossipsa.core.failover._groups import Cause, GroupTakeovers
 from gossipsa.core.failover.announcer import Announcer
@@ -222,10 +223,10 @@ class Coordinator(FailoverComponent):
             may_obey = context.state in AWAITING_CLIENT or (
                 context.state is State.REMOVING and not attempt.over
             )
-            is_sending = attempt.is_forwarding and context.state is State.INSTALLING
-            if is_sending or (may_obey and (attempt.redirect is not None or attempt.told)):
+            is_sending = attempt.exposure is Exposure.ESP and context.state is State.INSTALLING
+            if is_sending or (may_obey and (attempt.redirect is not None or attempt.has_sent)):
                 self._notices.tell_of_call(context, name, OfferOutcome.CALLED)
-            if not attempt.is_forwarding:
+            if attempt.exposure is not Exposure.ESP:
                 self._contexts.fire(context, Event.OWNER_ALIVE, now_ns=now_ns)
         self._backlog.begin(self._leave_to_living_owner, idle, now_ns=now_ns)
 

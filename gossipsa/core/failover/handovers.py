@@ -22,7 +22,8 @@ and charon deletes an IKE_SA if it receives a response with the message ID of it
 from __future__ import annotations
 
 from gossipsa.core.failover._freezes import POLL_NS, Freezes, Readiness
-from gossipsa.core.failover.client_context import ClientContext, ClientHandover
+from gossipsa.core.failover._move import Move
+from gossipsa.core.failover.client_context import ClientContext
 from gossipsa.core.failover.conflict import Conflicts
 from gossipsa.core.failover.installing import Removals
 from gossipsa.core.failover.part import FailoverComponent, FailoverDependencies
@@ -109,7 +110,7 @@ class Handovers(FailoverComponent):
         context = self._contexts.open(client)
         if context.state is State.OURS and not context.record.awaits_keys:
             self._chosen[client] = context
-            self._contexts.begin_move(context, ClientHandover(target), Event.MOVE_WANTED, now_ns=now_ns)
+            self._contexts.begin_move(context, Move(target), Event.MOVE_WANTED, now_ns=now_ns)
         return context.in_move is not None
 
     def cancel_waiting(self, *, now_ns: int) -> None:
@@ -134,8 +135,7 @@ class Handovers(FailoverComponent):
                 context.note_heard_at(answer.remote)
             if handover is not None and answer.outcome is OfferOutcome.GAVE_UP:
                 handover.left_by(sender)
-            is_offered = handover is not None and (handover.target, handover.epoch) == (sender, answer.epoch)
-            if is_offered and context.state is not State.RECALLING:
+            if handover is not None and handover.is_offer(sender, answer.epoch):
                 self._handle_target_answer(context, answer, now_ns)
             else:
                 self._reclaim.hear_of_call(context, sender, answer, now_ns=now_ns)
@@ -163,16 +163,20 @@ class Handovers(FailoverComponent):
                 context.handover.next_message_id = answer.next_message_id
                 self._contexts.fire(context, Event.GAVE_UP, now_ns=now_ns)
             case OfferOutcome.SERVING:
-                context.handover.serves = True
+                context.handover.switchover.serves = True
                 self._contexts.fire(context, Event.SERVING, now_ns=now_ns)
                 self._yield_to_target(context, now_ns)
 
     def _yield_to_target(self, context: ClientContext, now_ns: int) -> bool:
         """Give a client up if its target has announced that it owns it, and is alive."""
         handover = context.in_move if context.state in AT_TARGET else None
-        if handover is None or handover.left is None or not self._peers.is_alive(handover.target.gateway):
+        if (
+            handover is None
+            or handover.switchover.left is None
+            or not self._peers.is_alive(handover.target.gateway)
+        ):
             return False
-        handover.left = (context.record, handover.left[1])
+        handover.switchover.left = (context.record, handover.switchover.left[1])
         self._contexts.fire(context, Event.TAKEN, now_ns=now_ns)
         return True
 
@@ -180,7 +184,7 @@ class Handovers(FailoverComponent):
         del self._chosen[context.client]
 
     def _reserve(self, context: ClientContext, now_ns: int) -> None:
-        context.handover.began_ns = now_ns
+        context.handover.switchover.began_ns = now_ns
         self._prepare(context, now_ns)
 
     def _prepare(self, context: ClientContext, now_ns: int) -> None:
@@ -190,7 +194,7 @@ class Handovers(FailoverComponent):
         if readiness is Readiness.NOT_YET:
             self._contexts.wait(context, until_ns=now_ns + POLL_NS)
             return
-        handover.began_ns, handover.is_prepared = now_ns, True
+        handover.switchover.began_ns, handover.switchover.is_prepared = now_ns, True
         if readiness is Readiness.UNFROZEN and self._peers.level(handover.target.gateway) >= _RESERVING_LEVEL:
             self._used_message_ids.reserve(context)
         self._offer(context, now_ns)
@@ -203,19 +207,19 @@ class Handovers(FailoverComponent):
             # The target lacks the final record.
             self._contexts.wait(context, until_ns=now_ns + _RECORD_NS)
             return
-        handover.epoch = record.epoch
+        handover.switchover.epoch = record.epoch
         offer = Offer(client=record.client, epoch=record.epoch, sequence=record.sequence)
         self._offers.setdefault(handover.target.gateway, []).append(offer)
         self._contexts.wait(context, until_ns=now_ns + _OFFER_REPEAT_NS)
 
     def _offer_again(self, context: ClientContext, now_ns: int) -> None:
         handover = context.handover
-        if not handover.is_prepared:
+        if not handover.switchover.is_prepared:
             self._prepare(context, now_ns)
         elif now_ns >= self._deadline_ns(context):
             self._lose_target(context, now_ns)
         # mark: unoffered-move-expires
-        elif handover.epoch is None and now_ns >= handover.began_ns + _UNOFFERED_NS:
+        elif handover.switchover.epoch is None and now_ns >= handover.switchover.began_ns + _UNOFFERED_NS:
             self._contexts.fire(context, Event.REFUSED, now_ns=now_ns)
         else:
             self._offer(context, now_ns)
@@ -225,7 +229,7 @@ class Handovers(FailoverComponent):
 
     def _deadline_ns(self, context: ClientContext) -> int:
         thaws_ns = self._freezes.ends_ns(context) if self._freezes else None
-        return thaws_ns or context.handover.began_ns + _TARGET_TIMEOUT_NS
+        return thaws_ns or context.handover.switchover.began_ns + _TARGET_TIMEOUT_NS
 
     def _lose_target(self, context: ClientContext, now_ns: int) -> None:
         # Only the target's report that it serves the client may have been lost.
@@ -234,13 +238,13 @@ class Handovers(FailoverComponent):
 
     def _let_go(self, context: ClientContext, now_ns: int) -> None:
         handover = context.handover
-        assert handover.left is not None
+        assert handover.switchover.left is not None
         self._contexts.wait(context, until_ns=now_ns + _LEAVING_NS)
-        self._conflicts.disown(context, handover.left[1], now_ns=now_ns)
-        if handover.serves:
+        self._conflicts.disown(context, handover.switchover.left[1], now_ns=now_ns)
+        if handover.switchover.serves:
             self._contexts.fire(context, Event.SERVING, now_ns=now_ns)
         self._outbox.report("client-handed-over", client=context.client, gateway=handover.target.gateway)
 
     def _take_out(self, context: ClientContext, _: int) -> None:
-        assert context.handover.left is not None
-        self._removals.take_out(context, *context.handover.left)
+        assert context.handover.switchover.left is not None
+        self._removals.take_out(context, *context.handover.switchover.left)

@@ -11,7 +11,8 @@ from collections.abc import Mapping
 
 import msgspec
 
-from gossipsa.core.failover.client_context import Attempt, ClientContext, Rival
+from gossipsa.core.failover._attempt import Exposure, TakeoverAttempt
+from gossipsa.core.failover.client_context import ClientContext, Rival
 from gossipsa.core.failover.numbers import TakerNumbers
 from gossipsa.core.failover.part import FailoverComponent, FailoverDependencies
 from gossipsa.core.failover.redirect import Redirect, local_endpoint, with_endpoints
@@ -84,7 +85,7 @@ class Installs(FailoverComponent):
             self._outbox.report("record-unusable", client=case.client, detail=str(error))
             return False
         case.installed.provisional = None
-        if not attempt.is_quiet:
+        if not attempt.is_deferred:
             self._install_sas(case, record, state)
         return True
 
@@ -145,9 +146,9 @@ class Installs(FailoverComponent):
         self.end_forwarding(case.attempt)
         self._outbox.do(RemoveClient(client=case.client, epoch=case.attempt.epoch, state=state))
 
-    def end_forwarding(self, attempt: Attempt) -> None:
+    def end_forwarding(self, attempt: TakeoverAttempt) -> None:
         """Give up the numbers of SAs that could send before the commit, and are being deleted."""
-        if attempt.is_forwarding:
+        if attempt.exposure is Exposure.ESP:
             assert attempt.record is not None
             # mark: forwarded-numbers-spent
             self._numbers.spend(attempt, attempt.record)
@@ -273,7 +274,7 @@ class Installs(FailoverComponent):
                 epoch=attempt.epoch,
                 state=state,
                 numbers=outbound_numbers(record, attempt.ranges),
-                is_beside=attempt.is_quiet,
+                is_beside=attempt.is_deferred,
                 imports_first=attempt.consented,
             )
         )

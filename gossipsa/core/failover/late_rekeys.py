@@ -20,7 +20,8 @@ from __future__ import annotations
 
 import msgspec
 
-from gossipsa.core.failover.client_context import Attempt, ClientContext
+from gossipsa.core.failover._attempt import TakeoverAttempt
+from gossipsa.core.failover.client_context import ClientContext
 from gossipsa.core.failover.client_contexts import Due
 from gossipsa.core.failover.installing import message_ids_for
 from gossipsa.core.failover.numbers import TakerNumbers
@@ -159,7 +160,7 @@ class LateRekeys(FailoverComponent):
             detail="the client rekeyed its IKE_SA with its former owner, and is being reinstalled",
         )
         record = _with_sas_of(context.record, probe)
-        self._take_again(context, record, Attempt.after_late_rekey(record, probe.redirect), now_ns)
+        self._take_again(context, record, TakeoverAttempt.after_late_rekey(record, probe.redirect), now_ns)
 
     def _recreate(self, context: ClientContext, lost: tuple[ChildSa, ...], now_ns: int) -> None:
         """Take an owned client over again, with placeholders that have no lanes and are rekeyed at once."""
@@ -173,14 +174,14 @@ class LateRekeys(FailoverComponent):
         state = msgspec.structs.replace(ours.state, children=tuple(placeholders))
         record = msgspec.structs.replace(ours, state=state, counters=())
         record = msgspec.structs.replace(record, keys=record.as_brought().keys)
-        attempt = Attempt.of(record)
+        attempt = TakeoverAttempt.of(record)
         attempt.released = True
         if self._advertised_addresses.is_address_here(ike_sa.local.address):
-            attempt.asked, attempt.with_address = {}, ike_sa.local.address
+            attempt.with_address = ike_sa.local.address
         self._take_again(context, record, attempt, now_ns)
 
     def _take_again(
-        self, context: ClientContext, record: ClientRecord, attempt: Attempt, now_ns: int
+        self, context: ClientContext, record: ClientRecord, attempt: TakeoverAttempt, now_ns: int
     ) -> None:
         ours = self._contexts.disown(context, is_released=True)
         self._outbox.do(RemoveClient(client=ours.client, epoch=ours.epoch, state=ours.state))

@@ -61,7 +61,7 @@ class Notices:
 
         The client may have followed the redirect although no response arrived.
         """
-        if case.attempt.told and not case.attempt.consented:
+        if case.attempt.has_sent and not case.attempt.consented:
             self.tell_of_call(case, owner, OfferOutcome.GAVE_UP)
 
     def leave_to(

@@ -26,7 +26,8 @@ from __future__ import annotations
 
 from collections import deque
 
-from gossipsa.core.failover.client_context import Attempt, ClientContext, OthersClaims
+from gossipsa.core.failover._attempt import TakeoverAttempt
+from gossipsa.core.failover.client_context import ClientContext, OthersClaims
 from gossipsa.core.failover.client_contexts import Due
 from gossipsa.core.failover.part import FailoverComponent, FailoverDependencies
 from gossipsa.core.model.effects import MoveNumbers, OutboundNumbers, RekeyChild, RekeyIkeSa
@@ -66,7 +67,7 @@ class TakerNumbers(FailoverComponent):
         if context is not None and context.claims is not None:
             context.claims.end(epoch)
 
-    def choose(self, attempt: Attempt, record: ClientRecord) -> bool:
+    def choose(self, attempt: TakeoverAttempt, record: ClientRecord) -> bool:
         """Give the attempt a new epoch and sequence numbers. Return False if a key has no usable lane."""
         attempt.raise_epoch(record.epoch, self._me.boot)
         attempt.use_numbers(self.free_ranges(record))
@@ -76,7 +77,7 @@ class TakerNumbers(FailoverComponent):
             return False
         return True
 
-    def suffice(self, attempt: Attempt, record: ClientRecord) -> bool:
+    def suffice(self, attempt: TakeoverAttempt, record: ClientRecord) -> bool:
         """Return False if a switchover lacks sequence numbers for some key.
 
         The client may have rekeyed while it was queued, so the numbers are chosen again if its keys have
@@ -88,7 +89,7 @@ class TakerNumbers(FailoverComponent):
             attempt.use_numbers(self.free_ranges(record))
         return len(attempt.ranges) == len(record.keys)
 
-    def spend(self, attempt: Attempt, record: ClientRecord) -> None:
+    def spend(self, attempt: TakeoverAttempt, record: ClientRecord) -> None:
         """Give up the attempt's numbers, because ESP may have used them, and choose others."""
         for key in record.keys:
             if (numbers := attempt.ranges.get(key.outbound_spi)) is not None:

@@ -19,7 +19,8 @@ from functools import partial
 
 import msgspec
 
-from gossipsa.core.failover.client_context import ClientContext, ClientHandover, ForeignRedirect, Rival
+from gossipsa.core.failover._move import Move, Reclaiming
+from gossipsa.core.failover.client_context import ClientContext, ForeignRedirect, Rival
 from gossipsa.core.failover.client_contexts import Due
 from gossipsa.core.failover.conflict import FRESH_NS, PATIENCE_NS, Conflicts
 from gossipsa.core.failover.numbers import RaisedCeilings
@@ -175,7 +176,7 @@ class Reclaim(FailoverComponent):
         """Redirect a silent client that has also connected to a rival. The client stays if it answers us."""
         handover = case.in_move
         if handover is None:
-            asking = ClientHandover(rival.holder, rival=rival, is_called=False)
+            asking = Move(rival.holder, rival=rival, is_called=False)
             self._contexts.begin_move(case, asking, Event.GAVE_UP, now_ns=now_ns)
         else:
             # A reclaim is already in progress, or follows if the target does not take the client.
@@ -212,9 +213,7 @@ class Reclaim(FailoverComponent):
                 self._end_foreign_redirect(context, msgspec.structs.replace(call, ended_ns=now_ns))
                 continue
             # mark: redirect-by-other-gateway-noted
-            handover = ClientHandover(
-                call.taker, next_message_id=call.next_message_id, is_called=not is_repeat
-            )
+            handover = Move(call.taker, next_message_id=call.next_message_id, is_called=not is_repeat)
             self._contexts.begin_move(context, handover, Event.GAVE_UP, now_ns=now_ns)
 
     def _end_foreign_redirect(self, context: ClientContext, call: ForeignRedirect) -> None:
@@ -257,6 +256,7 @@ class Reclaim(FailoverComponent):
 
     def _recall(self, context: ClientContext, now_ns: int) -> None:
         handover, state = context.handover, context.record.state
+        handover.phase = Reclaiming()
         if handover.is_called:
             self._outbox.report(
                 "handover-failed",
@@ -274,39 +274,47 @@ class Reclaim(FailoverComponent):
         """Have the redirect sent, and count the rounds until the client is considered silent."""
         handover, waits_ns = context.handover, self._settings.redirect_retransmit_ns
         if (
-            handover.sendings >= len(waits_ns)
-            or (handover.rival is not None and handover.sendings >= self._sendings_max(handover))
-            or (handover.sendings and (handover.redirect is None or handover.redirect.refusal is not None))
+            handover.reclaiming.sendings >= len(waits_ns)
+            or (handover.rival is not None and handover.reclaiming.sendings >= self._sendings_max(handover))
+            or (
+                handover.reclaiming.sendings
+                and (handover.reclaiming.redirect is None or handover.reclaiming.redirect.refusal is not None)
+            )
         ):
             self._contexts.fire(context, Event.UNANSWERED, now_ns=now_ns)
             return
         # Start again if the IKE_SA was rekeyed, or another gateway has used all the skipped IDs.
-        if not handover.sendings or context.window is None or not context.window.is_reclaim:
+        if not handover.reclaiming.sendings or context.window is None or not context.window.is_reclaim:
             # mark: reclaim-started
-            handover.redirect = self._used_message_ids.reclaim(
+            handover.reclaiming.redirect = self._used_message_ids.reclaim(
                 context,
-                first=0 if handover.sendings else handover.next_message_id,
+                first=0 if handover.reclaiming.sendings else handover.next_message_id,
                 count=_AFTER_FOREIGN_REDIRECT if handover.is_called else RESERVED,
                 was_called=handover.is_called,
                 now_ns=now_ns,
             )
-        self._contexts.wait(context, until_ns=now_ns + waits_ns[handover.sendings])
-        handover.sendings += 1
+        self._contexts.wait(context, until_ns=now_ns + waits_ns[handover.reclaiming.sendings])
+        handover.reclaiming.sendings += 1
 
-    def _sendings_max(self, handover: ClientHandover) -> int:
+    def _sendings_max(self, handover: Move) -> int:
         """Transmissions to a client that may be a rival's. The names break the tie, so one gives up first."""
         return self._settings.redirect_sendings_a_message_id + 1 + (self._me.gateway > handover.other.gateway)
 
     def ike_received(self, case: ClientContext, data: bytes, *, now_ns: int) -> None:
         """Check whether an IKE message is the client's answer to a reclaim."""
-        if case.state is State.RECALLING and case.handover.redirect and case.handover.redirect.hear(data):
+        if (
+            case.state is State.RECALLING
+            and case.handover.reclaiming.redirect
+            and case.handover.reclaiming.redirect.hear(data)
+        ):
             self._contexts.fire(case, Event.ANSWERED, now_ns=now_ns)
 
     # Finishing
 
     def _keep(self, context: ClientContext, now_ns: int) -> None:
         handover, cause = context.handover, context.cause
-        redirect, rival = handover.redirect, handover.rival
+        redirect = handover.phase.redirect if isinstance(handover.phase, Reclaiming) else None
+        rival = handover.rival
         # A rival that restarted has lost the client too, and one that is cut off may have given it up.
         name = handover.other.gateway
         is_there = self._peers.holder(name) == handover.other and self._peers.is_live(name)

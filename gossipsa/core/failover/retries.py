@@ -6,7 +6,8 @@ An unanswered takeover runs `_remove`, then `_hold`, then `retry_or_give_up`. Th
 
 from __future__ import annotations
 
-from gossipsa.core.failover.client_context import Attempt, ClientContext
+from gossipsa.core.failover._attempt import TakeoverAttempt
+from gossipsa.core.failover.client_context import ClientContext
 from gossipsa.core.failover.installing import Installs
 from gossipsa.core.failover.part import FailoverComponent, FailoverDependencies
 from gossipsa.core.failover.priority import TakeoverPriority
@@ -36,8 +37,8 @@ class TakeoverRetries(FailoverComponent):
 
     def _yield(self, context: ClientContext, now_ns: int) -> None:
         """Enter `yielded`: wait for the other replica, and retry if it reports no outcome."""
-        assert context.attempt.rival is not None
-        self._priority.claimed(context.attempt.owner, by=context.attempt.rival, now_ns=now_ns)
+        assert context.attempt.yielded_to is not None
+        self._priority.claimed(context.attempt.owner, by=context.attempt.yielded_to, now_ns=now_ns)
         self._contexts.wait(context, until_ns=now_ns + self._settings.hold_retry_ns)
 
     def _yield_timed_out(self, context: ClientContext, now_ns: int) -> None:
@@ -154,6 +155,6 @@ class TakeoverRetries(FailoverComponent):
         return True
 
 
-def _refusal_of(attempt: Attempt) -> str:
+def _refusal_of(attempt: TakeoverAttempt) -> str:
     """Return why the client refused the redirect, or an empty string if it did not."""
     return attempt.redirect.refusal or "" if attempt.redirect is not None else ""

@@ -8,6 +8,7 @@ contacted.
 
 from __future__ import annotations
 
+from gossipsa.core.failover._attempt import Redirecting
 from gossipsa.core.failover.client_context import ClientContext
 from gossipsa.core.failover.part import FailoverComponent, FailoverDependencies
 from gossipsa.core.failover.priority import InstallQueue
@@ -118,16 +119,17 @@ class TakeoverSlots(FailoverComponent):
 
     def transmitted(self, context: ClientContext) -> None:
         """Free a client's slot after too many transmissions, or if a later client has answered."""
-        attempt = context.attempt
-        is_passed_over = attempt.sendings > 1 and attempt.called_ns <= self._answered_redirect_ns
-        if is_passed_over or attempt.sendings > _SENDINGS_WITH_SLOT:
+        phase = context.attempt.redirecting
+        is_passed_over = phase.sendings > 1 and phase.began_ns <= self._answered_redirect_ns
+        if is_passed_over or phase.sendings > _SENDINGS_WITH_SLOT:
             self._free_slot(context)
 
     def answered(self, context: ClientContext, now_ns: int) -> None:
         """Take a client's response time as the current one."""
-        if now_ns - context.attempt.called_ns <= _ANSWERED_WITHIN_NS:
-            self._answer_ns = now_ns - context.attempt.called_ns
-            self._answered_redirect_ns = context.attempt.called_ns
+        phase = context.attempt.phase
+        if isinstance(phase, Redirecting) and now_ns - phase.began_ns <= _ANSWERED_WITHIN_NS:
+            self._answer_ns = now_ns - phase.began_ns
+            self._answered_redirect_ns = phase.began_ns
             self._free_stale_slots(sent_before_ns=now_ns - self.overdue_ns)
 
     def _free_stale_slots(self, *, sent_before_ns: int) -> None:

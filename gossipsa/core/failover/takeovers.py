@@ -12,7 +12,8 @@ from __future__ import annotations
 
 from collections.abc import Callable
 
-from gossipsa.core.failover.client_context import Attempt, ClientContext
+from gossipsa.core.failover._attempt import TakeoverAttempt
+from gossipsa.core.failover.client_context import ClientContext
 from gossipsa.core.failover.client_contexts import Action
 from gossipsa.core.failover.installing import Installs
 from gossipsa.core.failover.late_rekeys import LateRekeys
@@ -82,7 +83,7 @@ class Takeovers(FailoverComponent):
 
     def begin(self, record: ClientRecord, *, is_our_turn: bool = False, now_ns: int) -> ClientContext:
         """Begin a takeover. It first waits for nearer replicas, unless `is_our_turn` is set."""
-        context = self._contexts.begin_takeover(record.client, Attempt.of(record), now_ns=now_ns)
+        context = self._contexts.begin_takeover(record.client, TakeoverAttempt.of(record), now_ns=now_ns)
         turn_ns = 0 if is_our_turn else self._turn_ns(record)
         if turn_ns:
             self._contexts.wait(context, until_ns=now_ns + turn_ns)
@@ -97,7 +98,7 @@ class Takeovers(FailoverComponent):
             False if this gateway cannot serve the client, lacks a lane for one of its keys, or already has
             its IKE_SA under another client ID.
         """
-        attempt = Attempt.with_consent(record)
+        attempt = TakeoverAttempt.with_consent(record)
         # mark: move-without-lanes-declined
         if self._store.is_unfit(record.client) or not self._numbers.choose(attempt, record):
             return False
@@ -128,7 +129,7 @@ class Takeovers(FailoverComponent):
         else:
             # A service address that is still here is about to follow the client to a replica.
             # mark: client-kept-while-its-address-leaves
-            context = self._contexts.begin_takeover(record.client, Attempt.of(record), now_ns=now_ns)
+            context = self._contexts.begin_takeover(record.client, TakeoverAttempt.of(record), now_ns=now_ns)
             self._contexts.wait(context, until_ns=now_ns + FORMER_OWNER_WAIT_NS)
         context.attempt.released = True
 
@@ -217,7 +218,7 @@ class Takeovers(FailoverComponent):
 
     def _wait(self, context: ClientContext, now_ns: int) -> None:
         """Re-enter `waiting`: set the time of the next claim, unless the owner is alive."""
-        context.attempt.rival = None
+        context.attempt.phase = None
         record = self._store.get(context.client)
         if record is None:
             self._contexts.fire(context, Event.SUPERSEDED, now_ns=now_ns)
@@ -264,7 +265,7 @@ class Takeovers(FailoverComponent):
         assert record is not None
         if any(other != record.client for other in self._replicator.index.of_peer(record.state)):
             self.call_quietly(context, now_ns=now_ns)
-        if attempt.is_quiet and self._is_served_here(record):
+        if attempt.is_deferred and self._is_served_here(record):
             # An IKE_SA can be installed only once: see connections.py.
             # mark: twin-record-noted
             context.twin = record
@@ -283,7 +284,7 @@ class Takeovers(FailoverComponent):
                 now_ns=now_ns,
             )
             return
-        if attempt.is_quiet and not self._has_ike_daemon:
+        if attempt.is_deferred and not self._has_ike_daemon:
             # Do not redirect a client that could not be installed after its response.
             self.failed(context, "the IKE daemon is down", now_ns=now_ns)
             return
@@ -293,7 +294,7 @@ class Takeovers(FailoverComponent):
             self.failed(context, "the client's record cannot be installed on this gateway", now_ns=now_ns)
             return
         self._contexts.listen(context, record.state.ike_sa.spis)
-        if attempt.is_quiet:
+        if attempt.is_deferred:
             self._contexts.fire(context, Event.INSTALLED, now_ns=now_ns)
         else:
             self._probe_path(attempt)
@@ -312,7 +313,7 @@ class Takeovers(FailoverComponent):
         others = self._contexts.listening_on(record.state.ike_sa.spis)
         return any(other is not context and other.state in INSTALLED for other in others)
 
-    def _probe_path(self, attempt: Attempt) -> None:
+    def _probe_path(self, attempt: TakeoverAttempt) -> None:
         """Probe the path from a service address during installation, so the redirect is not delayed."""
         if attempt.redirect is not None:
             for effect in attempt.redirect.as_effects(attempt.redirect.way_tests() or ()):
@@ -359,12 +360,14 @@ class Takeovers(FailoverComponent):
         if self._retries.is_outdated(context):
             sending = None
         # A switchover gives up early, because the owner can go on serving the client.
-        is_exhausted = attempt.consented and attempt.sendings > self._settings.redirect_sendings_a_message_id
+        is_exhausted = (
+            attempt.consented and attempt.redirecting.sendings > self._settings.redirect_sendings_a_message_id
+        )
         if sending is None or is_exhausted:
             self._contexts.fire(context, Event.UNANSWERED, now_ns=now_ns)
             return
         requests, wait_ns = sending
-        attempt.sendings += 1
+        attempt.redirecting.sendings += 1
         self._slots.transmitted(context)
         remotes = [redirect.remote]
         if pinhole_endpoints := self._pinholes.of(context.client, now_ns=now_ns):
@@ -378,7 +381,7 @@ class Takeovers(FailoverComponent):
         # Back off when responses are slow. Retransmissions would add to the load.
         self._contexts.wait(context, until_ns=now_ns + max(wait_ns, self._slots.overdue_ns))
 
-    def _is_owner_back(self, attempt: Attempt) -> bool:
+    def _is_owner_back(self, attempt: TakeoverAttempt) -> bool:
         """True if the instance that was declared dead is alive, and still has the client and its address."""
         if attempt.released or attempt.consented or attempt.with_address:
             return False
@@ -455,7 +458,7 @@ class Takeovers(FailoverComponent):
     def leave_to_twin(self, client: ClientId, owner: GatewayName, twin: RecordVersion) -> None:
         """Ask the gateway that owns the same IKE_SA under another ID to reclaim a redirected client."""
         context = self._contexts.being_taken(client)
-        if context is not None and context.attempt.told:
+        if context is not None and context.attempt.has_sent:
             redirect = context.attempt.redirect
             next_message_id = redirect.message_ids_left().start if redirect is not None else 0
             self._notices.tell_owner(owner, twin.client, twin.epoch, OfferOutcome.GAVE_UP, next_message_id)
@@ -534,10 +537,10 @@ class Takeovers(FailoverComponent):
             installed.provisional = None
             if case.state is State.READY and attempt.redirect and attempt.redirect.answered is None:
                 self._contexts.fire(case, Event.SLOT_FREE, now_ns=now_ns)
-        if not attempt.is_quiet:
+        if not attempt.is_deferred:
             attempt.defer_install(now_ns)
             self._deferred[case.client] = case
 
     def called_quietly(self) -> list[tuple[ClientId, int]]:
         """Return the clients whose installation is deferred, held ones included, and since when."""
-        return [(client, context.attempt.quiet_ns) for client, context in self._deferred.items()]
+        return [(client, context.attempt.deferred_ns or 0) for client, context in self._deferred.items()]

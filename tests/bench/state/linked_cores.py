@@ -62,6 +62,8 @@ class LinkedCores:
         addresses: the service address settings of those gateways that have any.
     """
 
+    optional_effects: frozenset[type[Effect]] = frozenset()
+
     def __init__(
         self,
         names: tuple[str, ...],
@@ -172,4 +174,5 @@ class LinkedCores:
             boot=BootId(hashlib.blake2b(name.encode(), digest_size=16).digest()),
             random=self._random,
             entropy=self._random.randbytes,
+            optional_effects=self.optional_effects,
         )

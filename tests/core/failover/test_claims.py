@@ -1,7 +1,7 @@
 """Whom a taker awaits."""
 
 from gossipsa.core.failover import claims as module
-from gossipsa.core.failover.client_context import Attempt
+from gossipsa.core.failover._attempt import Claiming, TakeoverAttempt
 from gossipsa.core.failover.dead_gateways import DeadGateways
 from gossipsa.core.failover.numbers import TakerNumbers
 from gossipsa.core.failover.priority import TakeoverPriority
@@ -20,7 +20,9 @@ def test_silent_holder_is_awaited_no_longer_than_one_that_is_at_work(monkeypatch
     shared = make_shared(ME, peers=AllLive())
     cases, epoch = shared.cases, RIVAL.epoch
     asked = dict.fromkeys((BUSY.gateway, GatewayName("silent")))
-    case = cases.begin_takeover(CLIENT, Attempt(OTHER, epoch, epoch, epoch, False, asked=asked), now_ns=0)
+    case = cases.begin_takeover(
+        CLIENT, TakeoverAttempt(OTHER, epoch, epoch, epoch, False, phase=Claiming(asked)), now_ns=0
+    )
     cases.fire(case, Event.TURN_CAME, now_ns=0)
     cases.wait(case, until_ns=SECOND)
     dead_gateways = DeadGateways(shared, turns=TakeoverPriority(shared))

@@ -6,14 +6,9 @@ from hypothesis import strategies as st
 from hypothesis.stateful import RuleBasedStateMachine, invariant, rule
 
 from gossipsa.core.failover import client_contexts as module
-from gossipsa.core.failover.client_context import (
-    Attempt,
-    ClientContext,
-    ClientHandover,
-    ForeignRedirect,
-    Installed,
-    OwnershipEvidence,
-)
+from gossipsa.core.failover._attempt import TakeoverAttempt
+from gossipsa.core.failover._move import Move
+from gossipsa.core.failover.client_context import ClientContext, ForeignRedirect, Installed, OwnershipEvidence
 from gossipsa.core.failover.states import IN_MOVE, IN_TAKEOVER, Event, State
 from gossipsa.identifiers import ClientId
 from tests.client_states import make_client_state
@@ -52,7 +47,7 @@ class CasesMachine(RuleBasedStateMachine):
     @rule(client=_clients)
     def begin_takeover(self, client):
         if not self.cases.being_taken(client):
-            attempt = Attempt(OTHER, RIVAL.epoch, RIVAL.epoch, RIVAL.epoch, is_brought=False)
+            attempt = TakeoverAttempt(OTHER, RIVAL.epoch, RIVAL.epoch, RIVAL.epoch, is_brought=False)
             case = self.cases.begin_takeover(client, attempt, now_ns=0)
             assert case.state is State.WAITING
             self.cases.listen(case, STATES[client].ike_sa.spis)
@@ -63,7 +58,7 @@ class CasesMachine(RuleBasedStateMachine):
     def begin_move(self, client, event):
         case = self.cases.open(client)
         if case.state is State.OURS:
-            self.cases.begin_move(case, ClientHandover(RIVAL.holder), event, now_ns=0)
+            self.cases.begin_move(case, Move(RIVAL.holder), event, now_ns=0)
             self.cases.wait(case, until_ns=1)
 
     @rule(

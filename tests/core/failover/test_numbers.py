@@ -7,7 +7,7 @@ from random import Random
 import msgspec
 import pytest
 
-from gossipsa.core.failover.client_context import Attempt
+from gossipsa.core.failover._attempt import TakeoverAttempt
 from gossipsa.core.failover.numbers import TakerNumbers
 from gossipsa.core.model.failover_messages import CeilingClaim, ClientClaim
 from gossipsa.core.model.record import ClientRecord, KeyNumbers
@@ -41,7 +41,7 @@ class Taker:
             keys=(key,),
             replicas=(self.me,),
         )
-        self.attempt = Attempt.of(self.record)
+        self.attempt = TakeoverAttempt.of(self.record)
 
     def claim(self) -> ClientClaim:
         assert self.numbers.choose(self.attempt, self.record)

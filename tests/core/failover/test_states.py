@@ -61,7 +61,8 @@ def test_nothing_is_installed_without_a_claim_that_was_won_or_the_owners_consent
                     (State.WAITING, Event.OWNER_CONSENTED),
                 }
             if after is State.INSTALLING:
-                assert (state, event) == (State.QUEUED, Event.SLOT_FREE)
+                # A forwarded client's group has won the claim: see test_groups.py.
+                assert (state, event) in {(State.QUEUED, Event.SLOT_FREE), (State.WAITING, Event.FORWARDED)}
 
 
 def test_what_was_installed_is_removed_before_a_takeover_is_over() -> None:

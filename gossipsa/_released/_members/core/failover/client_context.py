@@ -1,9 +1,10 @@
-"""Setters that plain assignments have replaced, and the predecessors of `MessageIds`."""
+"""Setters and flags that assignments and phases have replaced, and the predecessors of `MessageIds`."""
 
 from __future__ import annotations
 
 import msgspec
 
+from gossipsa.core.failover import _attempt, _move
 from gossipsa.core.failover.redirect import Redirect
 from gossipsa.core.model.sent_request import SentRequest
 from gossipsa.ipsec.security_association import IkeSpis
@@ -98,7 +99,110 @@ class OutstandingRequests(msgspec.Struct, eq=False):
         self.told_ns = until_ns
 
 
-class ClientHandover:
+def _in_phase(kind, name, default, new):
+    """A field that is now part of a phase. Giving it a value enters that phase."""
+
+    def get(self):
+        return getattr(self.phase, name) if isinstance(self.phase, kind) else default
+
+    def put(self, value):
+        if not isinstance(self.phase, kind) and value != default:
+            self.phase = new()
+        if isinstance(self.phase, kind):
+            setattr(self.phase, name, value)
+
+    return property(get, put)
+
+
+def _exposed(level):
+    def put(self, value):
+        below = _attempt.Exposure(level - 1)
+        self.exposure = max(self.exposure, level) if value else min(self.exposure, below)
+
+    return property(lambda self: self.exposure >= level, put)
+
+
+def _unused(name, default):
+    return property(lambda self: vars(self).get(name, default), lambda self, v: vars(self).update({name: v}))
+
+
+def _assign(self, fields):
+    for name, value in fields.items():
+        if value and name not in ("self", "__class__"):
+            setattr(self, name, value)
+
+
+class ClientHandover(_move.Move):
+    def __init__(
+        self,
+        target,
+        epoch=None,
+        began_ns=0,
+        reserved=None,
+        is_reserved=False,
+        serves=False,
+        left=None,
+        is_called=True,
+        next_message_id=0,
+        rival=None,
+        redirect=None,
+        sendings=0,
+        unsent=None,
+        is_prepared=False,
+    ):
+        super().__init__(target, is_called=is_called)
+        _assign(self, locals())
+
+
+class Attempt(_attempt.TakeoverAttempt):
+    def __init__(
+        self,
+        owner,
+        base,
+        epoch,
+        promised,
+        is_brought,
+        ranges=None,
+        failure="",
+        consented=False,
+        released=False,
+        with_address=None,
+        asked=None,
+        claimed_ns=0,
+        rival=None,
+        has_lost_rival=False,
+        over=False,
+        record=None,
+        is_quiet=False,
+        quiet_ns=0,
+        spis=(),
+        inbound_spis=(),
+        redirect=None,
+        remote=None,
+        called_ns=0,
+        sendings=0,
+        told=False,
+        held_until_ns=None,
+        forwards_early=False,
+        is_forwarding=False,
+        has_forwarded=False,
+    ):
+        super().__init__(owner, base, epoch, promised, is_brought, held_until_ns=held_until_ns)
+        _assign(self, locals())
+
+
+class Move:
+    epoch = _in_phase(_move.Switchover, "epoch", None, _move.Switchover)
+    began_ns = _in_phase(_move.Switchover, "began_ns", 0, _move.Switchover)
+    serves = _in_phase(_move.Switchover, "serves", False, _move.Switchover)
+    left = _in_phase(_move.Switchover, "left", None, _move.Switchover)
+    is_prepared = _in_phase(_move.Switchover, "is_prepared", False, _move.Switchover)
+    redirect = _in_phase(_move.Reclaiming, "redirect", None, _move.Reclaiming)
+    sendings = _in_phase(_move.Reclaiming, "sendings", 0, _move.Reclaiming)
+    reserved = _unused("reserved", None)
+    is_reserved = _unused("is_reserved", False)
+    unsent = _unused("unsent", None)
+
     def begin(self, now_ns: int) -> None:
         self.began_ns = now_ns
 
@@ -261,7 +365,21 @@ class OwnershipEvidence:
         self.heard_at = (source, recorded)
 
 
-class Attempt:
+class TakeoverAttempt:
+    asked = _in_phase(_attempt.Claiming, "asked", {}, lambda: _attempt.Claiming({}))
+    rival = _in_phase(_attempt.Yielded, "rival", None, lambda: _attempt.Yielded(None))
+    called_ns = _in_phase(_attempt.Redirecting, "began_ns", 0, lambda: _attempt.Redirecting(0))
+    sendings = _in_phase(_attempt.Redirecting, "sendings", 0, lambda: _attempt.Redirecting(0))
+    told = _exposed(_attempt.Exposure.REDIRECT)
+    has_forwarded = _exposed(_attempt.Exposure.EARLIER_ESP)
+    is_forwarding = _exposed(_attempt.Exposure.ESP)
+    forwards_early = _unused("forwards_early", False)
+    quiet_ns = property(lambda self: self.deferred_ns or 0, lambda self, ns: self.defer_install(ns))
+    is_quiet = property(
+        lambda self: self.is_deferred,
+        lambda self, value: setattr(self, "deferred_ns", self.quiet_ns if value else None),
+    )
+
     def claim(self, replicas: dict[GatewayName, None], *, with_address: IpAddress | None) -> None:
         self.asked, self.with_address = replicas, with_address
 
