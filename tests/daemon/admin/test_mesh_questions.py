@@ -47,7 +47,9 @@ async def four_gateways(directory: Path) -> AsyncIterator[list[Host]]:
                 clients.append(Client(client=client, state=state))
 
             async def all_are_copied() -> bool:
-                return await hosts[0].copies() == {"2": CLIENTS}
+                # A replica acknowledges a copy before it has checked it.
+                status = await hosts[0].ask({"op": "status"})
+                return status["copies"] == {"2": CLIENTS} and all(it["movable"] for it in status["clients"])
 
             await until(all_are_copied)
             nursery.start_soon(exchange_packets, clients, sockets.sockets, 0.2)
