@@ -28,8 +28,8 @@ MUTATIONS = (
     Mutation(
         name="armed_windows_stale",
         summary="armed clients keep the replay windows with which they were armed",
-        where=f"g2 c1; {ARMED}; 0 service lan; 0 forward 64; 3000 crash g1 +5000; 3000 oneway g2 c1 ike +4000; "
-        "5500 replay c1",
+        where=f"g2 c1; {ARMED}; 0 service lan; 0 forward 64; 3000 crash g1 +5000; "
+        "3000 oneway g2 c1 ike +4000; 5500 replay c1",
         checker="NoReplayBeyondBound",
         plant=lambda: patched(Arming, "patch_windows", lambda _: None),
         first_seed=2,
