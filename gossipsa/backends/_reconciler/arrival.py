@@ -63,8 +63,7 @@ async def install(host: Host, batch: Batch) -> None:
     for entry in touched:
         entry.phase = Unknown()
     await host.withdraw(occupied)
-    arriving = len(host.table.unconfirmed) + len(host.table.not_imported)
-    if host.paths is not None and arriving >= host.paths.worthwhile_from:
+    if host.paths is not None and not host.has_few_arrivals:
         await _install_directly(host, host.paths, direct)
     await _import(host, batch.where(lambda entry: isinstance(entry.phase, Unknown)))
     _refuse_in_use(host, batch, needs)

@@ -115,6 +115,12 @@ class Host:
         if entry.client in self.served:
             self.served.take(entry.client, entry.state)
 
+    @property
+    def has_few_arrivals(self) -> bool:
+        """True if the IKE daemon can import all arriving clients without keeping any waiting for long."""
+        arriving = len(self.table.unconfirmed) + len(self.table.not_imported)
+        return self.paths is not None and arriving < self.paths.worthwhile_from
+
     def rivals(self, entry: Entry) -> list[Entry]:
         """Return served clients that have this one's traffic, such as the peer's next connection."""
         users = [self.served.user_of(each, besides=entry.client) for each in self.scopes.traffic(entry.state)]

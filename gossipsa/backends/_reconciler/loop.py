@@ -227,7 +227,7 @@ class Loop:
         return bool(self._running[Step.INSTALL] or self._queues[Step.INSTALL, False].entries)
 
     def _due_s(self, queue: _Queue) -> float:
-        if not queue.can_wait:
+        if not queue.can_wait or (queue.step is Step.HAND_OVER and self.host.has_few_arrivals):
             return -math.inf
         if queue.step is Step.HAND_OVER:
             return min(

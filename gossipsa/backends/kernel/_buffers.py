@@ -62,7 +62,7 @@ class Buffers(Protocol[B]):
     """Installs the SAs and policies that the IKE daemon would install, apart from reqid and lifetimes."""
 
     worthwhile_from: int
-    """Fewer unarmed clients than this go through the IKE daemon, which spares them the hand-over."""
+    """Fewer arriving clients than this go to the IKE daemon at once. Unarmed ones then need no hand-over."""
 
     def covers(self, state: ClientState, settings: tuple[ChildSettings | None, ...]) -> bool:
         """Tell whether it is known what the IKE daemon would install for a client."""

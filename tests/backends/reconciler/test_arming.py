@@ -160,3 +160,10 @@ async def test_client_of_a_switchover_is_in_charon_before_its_redirect(bench, ar
     await bench.stop()
     assert not activated.is_kernel_only
     assert armed[0] in bench.ike.active
+
+
+async def test_few_clients_reach_charon_without_delay(bench, armed, autojump_clock) -> None:
+    bench.paths.worthwhile_from, unarmed = 3, bench.client(2)
+    await bench.do(forward_of(armed[0]), activate_of(*armed), install_of(*unarmed), activate_of(*unarmed))
+    assert bench.ike.active.keys() == {armed[0], unarmed[0]}
+    assert ClientImported(client=unarmed[0]) not in bench.answers, "it has needed no hand-over"

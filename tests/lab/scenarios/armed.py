@@ -10,6 +10,7 @@ from typing import Any
 from unittest.mock import patch
 
 from gossipsa.backends._reconciler.loop import Loop
+from gossipsa.backends.kernel.xfrm._buffers import XfrmBuffers
 from tests.lab import topology
 from tests.lab.client_kind import ClientKind
 from tests.lab.laboratory import Laboratory
@@ -42,7 +43,10 @@ def armed(results: Path) -> dict[str, Any]:
         _add_variants(lab)
         lab.start_gateways()
         # The daemons are forks of this process.
-        with patch.multiple(Loop, quiet_s=math.inf, hand_over_wait_s=math.inf):
+        with (
+            patch.multiple(Loop, quiet_s=math.inf, hand_over_wait_s=math.inf),
+            patch.object(XfrmBuffers, "worthwhile_from", 0),
+        ):
             lab.start_gossipsa(rekey_delay_ms=_NEVER_MS)
         lab.connect_bystanders()
         own = {name: _shapes(name) for name in "bc"}

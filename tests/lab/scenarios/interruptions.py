@@ -10,8 +10,12 @@ from functools import partial
 from pathlib import Path
 from typing import Any, NamedTuple
 
+from msgspec.structs import replace
+
+from gossipsa.backends._reconciler.reconciler import Reconciler
 from gossipsa.backends.kernel.xfrm._buffers import XfrmBuffers
 from gossipsa.cli._common.asking import admin_socket
+from gossipsa.core.model.effects import InstallClient
 from gossipsa.daemon._admin.admin_client import ask_daemon
 from tests.lab import topology
 from tests.lab.laboratory import Laboratory
@@ -91,7 +95,7 @@ class _Pair:
         self._tripwire = Tripwire()
         # The daemons are forks of this process.
         if is_kernel_first:
-            XfrmBuffers.worthwhile_from = 0
+            _bypass_charon_in_switchovers()
         else:
             XfrmBuffers.covers = lambda *_: False
         lab.start_gateways()
@@ -204,6 +208,14 @@ class _Pair:
             subprocess.run([*ping, each], capture_output=True, check=False).returncode
             for each in self._addresses
         )
+
+
+def _bypass_charon_in_switchovers() -> None:
+    """Make each move take the steps of a large failover."""
+    submit, XfrmBuffers.worthwhile_from = Reconciler.submit, 0
+    Reconciler.submit = lambda self, effect: submit(
+        self, replace(effect, imports_first=False) if isinstance(effect, InstallClient) else effect
+    )
 
 
 def _wait(condition: Callable[[], Any], what: str) -> None:
