@@ -291,7 +291,7 @@ def started_job(
             if has_interfaces:
                 shutil.copyfile(xfrm_interface_module(system), boot / MODULE)
             if has_nftables or os.environ.get("GOSSIPSA_LAB_NFTABLES"):
-                shutil.copyfile(_module(system, NFTABLES), boot / "nf_tables.ko")
+                shutil.copyfile(built_module(system, NFTABLES), boot / "nf_tables.ko")
             command = system.command(_uml_command(init, boot), shared=shared)
             if system.root is None:
                 command = ["unshare", "--mount", *command]
@@ -357,10 +357,10 @@ def _build_preloaded(boot: Path, system: System, shared: Sequence[Path]) -> None
 
 def xfrm_interface_module(system: System) -> Path:
     """Return the XFRM interface module for a system's kernel. Raises InterfacesUnavailableError."""
-    return _module(system, XFRM_INTERFACE)
+    return built_module(system, XFRM_INTERFACE)
 
 
-def _module(system: System, module: Module) -> Path:
+def built_module(system: System, module: Module) -> Path:
     modules = UML_MODULES if system.root is None else system.root.path / UML_MODULES.relative_to("/")
     (release,) = (each.name for each in modules.iterdir())
     try:

@@ -1,4 +1,4 @@
-"""Builds and caches the root file systems and the kernel module that the lab needs in CI.
+"""Builds and caches the root file systems and the kernel modules that the lab needs in CI.
 
 The tests build them on demand too. Building them in advance keeps the lab's kernels from waiting for it.
 """
@@ -7,6 +7,7 @@ from tests.lab import kernel, systems
 from tests.lab.acceptance.drill import DEPLOYMENTS
 from tests.lab.acceptance.images import gateway_image
 from tests.lab.container_images import IMAGES
+from tests.lab.interface_module import NFTABLES
 from tests.lab.run import SCENARIOS
 
 
@@ -23,8 +24,9 @@ def main() -> None:
                 root.make()
     try:
         kernel.xfrm_interface_module(own)
+        kernel.built_module(own, NFTABLES)
     except kernel.InterfacesUnavailableError as error:
-        print(f"route-based tests will be skipped: {error}")
+        print(f"tests of XFRM interfaces or freezes will be skipped: {error}")
 
 
 if __name__ == "__main__":
