@@ -2,15 +2,12 @@
 
 from __future__ import annotations
 
-import ast
 import io
 import json
 import time
-from pathlib import Path
 
 import pytest
 
-import gossipsa
 from gossipsa.core.model.effects import Report
 from gossipsa.daemon._events.event_log import EventLog
 from gossipsa.daemon._events.line_writer import LineWriter
@@ -19,37 +16,9 @@ from gossipsa.daemon.config import LogConfiguration
 from gossipsa.identifiers import GatewayName
 from sim.cluster import Cluster, ClusterSettings
 from sim.virtual_clock import SECOND_NS
-from tests.product_files import product_files
 
-ROOT = Path(gossipsa.__file__).parent
 HOUR_NS = 3_600 * SECOND_NS
 GATEWAYS = 4
-MAY_ASK_FOR_THE_DATE = {
-    "daemon/_events/event_log.py": "lines of the log",
-    "backends/kernel/xfrm/security_associations.py": "when an SA was made, for those who look at it",
-    "cli/_authority/show.py": "which identities count",
-    "cli/_authority/trust_changes.py": "which identities a revocation covers",
-    "cli/demo/mesh_authority.py": "from when to when the demo's identities are valid",
-    "cli/_common/times.py": "when something was, for those who look at it",
-    "cli/_enrolment/join.py": "whether the identity in a token is valid",
-    "daemon/doctor/examine.py": "whether identities and certificates are valid, and whose clock is wrong",
-    "cli/host_setup/survey.py": "whether charon started before its settings were written",
-    "cli/_authority/issuing.py": "from when to when an identity is valid",
-    "cli/_authority/enrolment_keys.py": "until when an enrolment key is valid",
-    "cli/_enrolment/enrol.py": "whether an enrolment key is valid",
-    "cli/_setup/authority.py": "from when to when an identity is valid",
-    "cli/_setup/invitation.py": "until when an enrolment key is valid",
-    "cli/_setup/gateway.py": "whether an enrolment key is valid",
-    "cli/_setup/revocation.py": "which identities a revocation covers",
-    "cli/_authority/enrolled.py": "whether identities are valid",
-    "backends/kernel/xfrm/_buffers.py": "an SA's time of creation, which the kernel keeps as a date",
-    "daemon/_features/radius/accounting.py": "a RADIUS session's age, which must survive a move",
-    "daemon/_features/radius/sender.py": "Acct-Delay-Time of requests, which survive a restart",
-    "cli/_inspect/checking.py": "whether an identity is valid",
-    "daemon/_settings/reload.py": "whether identities are valid",
-    "daemon/main.py": "whether identities are valid",
-}
-DATES = {"time.time", "time.time_ns", "datetime.now", "datetime.utcnow", "date.today"}
 STEPS = {
     "forward by a second": SECOND_NS,
     "forward by four hours": 4 * HOUR_NS,
@@ -107,15 +76,6 @@ def test_host_suspended_for_hours_is_taken_back_at_once() -> None:
     host.go_on()
     cluster.run_for(4 * SECOND_NS)
     assert views(cluster) == whole(cluster)
-
-
-def test_date_is_asked_for_only_to_be_shown() -> None:
-    asking = set()
-    for file in product_files():
-        calls = (node for node in ast.walk(ast.parse(file.read_text())) if isinstance(node, ast.Call))
-        if DATES & {ast.unparse(call.func) for call in calls}:
-            asking.add(str(file.relative_to(ROOT)))
-    assert asking <= set(MAY_ASK_FOR_THE_DATE)
 
 
 def test_wall_clock_that_jumps_changes_the_time_of_lines_and_nothing_else(

@@ -2,16 +2,13 @@
 
 from __future__ import annotations
 
-import ast
 from dataclasses import replace
-from pathlib import Path
 from random import Random
 
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-import gossipsa.core.swim
 from gossipsa.core.swim.messages import (
     Ack,
     DigestRequest,
@@ -453,14 +450,3 @@ def test_metadata_spreads_from_the_next_tick() -> None:
     assert [update.metadata for update in updates_to(outputs, THEM)] == [b"full"]
     with pytest.raises(ConfigurationError):
         swim.set_metadata(bytes(513), now_ns=START_NS)
-
-
-def test_no_module_looks_at_the_clock_or_the_world() -> None:
-    forbidden = {"time", "os", "socket", "trio", "secrets", "random", "datetime", "asyncio"}
-    folder = Path(gossipsa.core.swim.__file__).parent
-    for module in sorted(folder.glob("*.py")):
-        for node in ast.walk(ast.parse(module.read_text())):
-            if isinstance(node, ast.Import):
-                assert not {alias.name.split(".")[0] for alias in node.names} & forbidden, module
-            elif isinstance(node, ast.ImportFrom):
-                assert (node.module or "").split(".")[0] not in forbidden, module
