@@ -58,8 +58,9 @@ def failover_table(results: Path, *, real: Sequence[int], invented: Sequence[int
             table.add_row(label, method, *_compared(found["traffic_s"], "floor", found["floor_s"]), note)
         row = _compared(at_address["reboot_outage_s"], "power cut", at_address["outage_s"])
         table.add_row(label, "reboot", *row, f"drain: {at_address['drained_s']:.1f} s")
-        size, share = (max(at_address[key], redirected[key]) for key in ("armed_bytes", "armed_core_share"))
-        note = f"{size / 1e3:.1f} kB a client; an estimated {share:.1%} of a core with hourly rekeys"
+        costs = ("armed_bytes", "idle_core_share", "armed_core_share")
+        size, idle, rekeys = (max(at_address[key], redirected[key]) for key in costs)
+        note = f"{size / 1e3:.1f} kB a client; CPU {idle:.1%} idle, plus about {rekeys:.1%} for hourly rekeys"
         table.add_row(label, "armed standby", *"----", note)
     return table
 

@@ -6,8 +6,10 @@ Here one thread stands in for that: it listens to every gateway's routing events
 routes.
 """
 
+import contextlib
 import dataclasses
 import errno
+import functools
 import select
 import socket
 import struct
@@ -30,7 +32,9 @@ _NLMSG = struct.Struct("=IHHII")
 # linux/rtnetlink.h, struct rtmsg: family, destination and source bits, tos, table, protocol, scope, type,
 # flags.
 _RTMSG = struct.Struct("=8BI")
-_REQUEST, _ACKNOWLEDGE, _CREATE_REPLACE = 0x1, 0x4, 0x400 | 0x100
+_AT_ONCE = 512
+"""This thread shares the processor with the gateways, and system calls are slow there."""
+_REQUEST, _CREATE_REPLACE = 0x1, 0x400 | 0x100
 _TABLE_MAIN, _PROTOCOL_STATIC, _SCOPE_UNIVERSE, _TYPE_UNICAST = 254, 4, 0, 1
 
 
@@ -65,6 +69,7 @@ class InnerRoutes:
         self._announced: dict[Network, topology.Gateway] = {}
         self._metrics: dict[tuple[str, Network], set[bytes]] = {}
         """A gateway announces a network while it has a route to it with any metric."""
+        self._changes: list[bytes] = []
         self._lock = threading.Lock()
         self._closing = threading.Event()
         self._thread = threading.Thread(target=self._follow, daemon=True)
@@ -77,6 +82,7 @@ class InnerRoutes:
             for network, gateway in list(self._announced.items()):
                 if gateway.name == name:
                     self._withdraw(network, gateway)
+            self._flush()
 
     def close(self) -> None:
         self._closing.set()
@@ -90,7 +96,7 @@ class InnerRoutes:
             with self._lock:
                 for route_socket in ready:
                     gateway = self._gateway_of[route_socket]
-                    for kind, network, metric in _routes(route_socket.recv(65536)):
+                    for kind, network, metric in _routes(_waiting(route_socket)):
                         metrics = self._metrics.setdefault((gateway.name, network), set())
                         if kind == _RTM_NEWROUTE:
                             metrics.add(metric)
@@ -99,6 +105,7 @@ class InnerRoutes:
                             metrics.discard(metric)
                             if not metrics:
                                 self._withdraw(network, gateway)
+                self._flush()
 
     def _announce(self, network: Network, gateway: topology.Gateway) -> None:
         self._announced[network] = gateway
@@ -115,12 +122,8 @@ class InnerRoutes:
 
     def _change(self, kind: int, flags: int, network: Network, gateway: topology.Gateway) -> None:
         family = socket.AF_INET if network.version == 4 else socket.AF_INET6
-        attributes = (
-            _attribute(_RTA_DST, network.network_address.packed)
-            + _attribute(_RTA_GATEWAY, ip_address(gateway.inside(network.version)).packed)
-            + _attribute(_RTA_OIF, struct.pack("=I", self._index_of[gateway.name]))
-            + _attribute(_RTA_PREFSRC, ip_address(topology.server_address(network.version)).packed)
-        )
+        way = _way(gateway.inside(network.version), self._index_of[gateway.name], network.version)
+        attributes = _attribute(_RTA_DST, network.network_address.packed) + way
         route = _RTMSG.pack(
             family,
             network.prefixlen,
@@ -133,11 +136,36 @@ class InnerRoutes:
             0,
         )
         body = route + attributes
-        header = _NLMSG.pack(_NLMSG.size + len(body), kind, _REQUEST | _ACKNOWLEDGE | flags, 0, 0)
-        self._server.send(header + body)
-        (error,) = struct.unpack_from("=i", self._server.recv(65536), _NLMSG.size)
-        if error not in (0, -errno.ESRCH):
-            raise OSError(-error, f"the server's route to {network} by {gateway.name}")
+        header = _NLMSG.pack(_NLMSG.size + len(body), kind, _REQUEST | flags, 0, 0)
+        self._changes.append(header + body)
+
+    def _flush(self) -> None:
+        changes, self._changes = self._changes, []
+        for start in range(0, len(changes), _AT_ONCE):
+            self._server.send(b"".join(changes[start : start + _AT_ONCE]))
+            refusals = _waiting(self._server)
+            while refusals:
+                (error,) = struct.unpack_from("=i", refusals, _NLMSG.size)
+                if error != -errno.ESRCH:
+                    raise OSError(-error, "cannot change a route of the server")
+                refusals = refusals[_NLMSG.unpack_from(refusals)[0] :]
+
+
+@functools.cache
+def _way(next_hop: str, interface: int, version: int) -> bytes:
+    return (
+        _attribute(_RTA_GATEWAY, ip_address(next_hop).packed)
+        + _attribute(_RTA_OIF, struct.pack("=I", interface))
+        + _attribute(_RTA_PREFSRC, ip_address(topology.server_address(version)).packed)
+    )
+
+
+def _waiting(route_socket: socket.socket) -> bytes:
+    messages = bytearray()
+    with contextlib.suppress(BlockingIOError):
+        for _ in range(_AT_ONCE):
+            messages += route_socket.recv(8192, socket.MSG_DONTWAIT)
+    return bytes(messages)
 
 
 def _route_socket(groups: int) -> socket.socket:

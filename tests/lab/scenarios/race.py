@@ -187,7 +187,8 @@ def _arm(lab: Laboratory, crowd: Crowd, clients: int) -> dict[str, float]:
     return {
         "armed_bytes": (armed_bytes - before_bytes) / clients,
         # A rekey replaces the copy and its messages twice: with the new CHILD_SA, and without the old one.
-        "armed_core_share": 2 * (armed_s - before_s) / 3_600 + (used()[0] - idle_s) / _IDLE_S,
+        "armed_core_share": 2 * (armed_s - before_s) / 3_600,
+        "idle_core_share": (used()[0] - idle_s) / _IDLE_S,
     }
 
 
