@@ -8,6 +8,7 @@ from collections.abc import Iterator, Mapping
 from gossipsa.backends.strongswan.settings import HASHED_FROM_CLIENTS, POLICY_HASH_BITS
 from gossipsa.daemon.doctor.remedies import RESTART_CHARON
 from gossipsa.examination import Check, Finding, warning
+from gossipsa.plain_text import plural
 
 _QUICK_KERNEL = (6, 12)
 
@@ -19,7 +20,7 @@ def check_policy_hashing(settings: Mapping[str, str], *, ike_sas: int, kernel: s
         yield warning(
             Check.CHARON,
             f"Linux {kernel} adds IPsec policies slowly when there are many, which can prolong the failover "
-            f"of {ike_sas} clients by seconds or minutes",
+            f"of {plural(ike_sas, 'client')} by seconds or minutes",
             "on every gateway, use Linux 6.12 or later. Or, if no site or shunt policy overlaps a pool, set "
             f"{name} = 0, likewise for ipv6, and {RESTART_CHARON}",
         )
