@@ -29,7 +29,6 @@ from gossipsa.backends.kernel.xfrm.uapi import (
     Mode,
     ReplayStateEsn,
     Selector,
-    UserPolicyId,
     UserPolicyInfo,
     UserSaInfo,
     UserTemplate,
@@ -170,18 +169,6 @@ def _policy_frame(direction: Direction, priority: int, flags: int, interface_id:
     head, rest = around_selector(message)
     middle, _, tail = rest.rpartition(UserTemplateField.pack(UserTemplate()))
     return head, middle, tail
-
-
-def encode_policy_request(
-    kind: XfrmMessageType, policy: Policy, outbound: SaShape, inbound: SaShape
-) -> bytearray:
-    """Encode a GETPOLICY or DELPOLICY."""
-    body = UserPolicyId(selector=SELECTOR.pack(*policy.selector), direction=policy.direction)
-    return encode(
-        kind,
-        body,
-        interface_attributes((outbound if policy.direction == Direction.OUT else inbound).interface_id),
-    )
 
 
 def key_attributes(sa: NewSa, *, is_encapsulated: bool) -> list[tuple[str, Any]]:
