@@ -66,7 +66,7 @@ def route_message(
             others = parts.groups.hear_single_answers(sender, message, now_ns=now_ns)
             parts.coordinator.claims.hear_answers(sender, others, now_ns=now_ns)
         case takeover.ClaimGroup():
-            parts.grants.hear(sender, message, now_ns=now_ns)
+            parts.coordinator.hear_group_claim(sender, message, now_ns=now_ns)
         case takeover.AnswerGroupClaim():
             parts.groups.hear_answer(sender, message, now_ns=now_ns)
         case takeover.EndClaims():

@@ -265,10 +265,10 @@ class Arming(FailoverComponent):
         return Method(local, needs_answer=not (stays and record.virtual_addresses))
 
     def _prepare(self, client: ClientId) -> Armed | None:
-        kept, context = self._store.peek(client), self._contexts.get(client)
+        kept = self._store.peek(client)
         if kept is None or kept.obstacle or kept.is_brought or kept.owner == self._me.gateway:
             return None
-        if (context is not None and (context.in_takeover or context.is_ours)) or not self._is_checked(client):
+        if self._contexts.busy_among((client,)) or not self._is_checked(client):
             return None
         record = self._store.get(client)
         assert record is not None

@@ -6,7 +6,7 @@ does not grant, and applies the grant to each of the others later, but before it
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from itertools import islice
 
 import msgspec
@@ -14,7 +14,7 @@ import msgspec
 from gossipsa.core.failover._arming import Armed, Cohort
 from gossipsa.core.failover.claims import Claims
 from gossipsa.core.failover.part import FailoverComponent, FailoverDependencies
-from gossipsa.core.failover.priority import TakeoverPriority
+from gossipsa.core.failover.priority import SHARED_MIN, TakeoverPriority
 from gossipsa.core.failover.states import Event, State
 from gossipsa.core.model.failover_messages import (
     GROUP_CLIENTS_MAX,
@@ -30,6 +30,8 @@ from gossipsa.core.model.replication_messages import in_parts
 from gossipsa.identifiers import ClientId, Epoch, GatewayInstance, GatewayName, IpAddress
 
 _ROUND_TRIP_MAX_NS = 500_000_000
+_BUSY_NS = 1_000_000_000
+"""The further wait for a replica that may be redirecting its own share of very many clients."""
 _REPEATS_MAX = 10
 """After this many objections that the owner is alive, the clients are claimed one by one."""
 _JUDGED_MAX = 512
@@ -78,6 +80,8 @@ class GroupClaim(FailoverComponent):
         self._unsent: dict[GatewayName, Iterator[tuple[ClientId, ...]]] = {}
         self._objecting: dict[GatewayName, None] = {}
         self._repeats = 0
+        is_shared = self._store.count_of(cohort.owner) > SHARED_MIN and cohort.method.local != cohort.address
+        self._wait_ns = self._settings.claim_wait_ns + (_BUSY_NS if is_shared else 0)
         self.due_ns = now_ns
         for name in self.asked:
             self._ask(name, now_ns)
@@ -152,7 +156,7 @@ class GroupClaim(FailoverComponent):
 
     def _wait_for(self, name: GatewayName, now_ns: int) -> None:
         round_trip_ns = min(self._peers.round_trip_ns(name), _ROUND_TRIP_MAX_NS)
-        self.due_ns = max(self.due_ns, now_ns + 2 * round_trip_ns + self._settings.claim_wait_ns)
+        self.due_ns = max(self.due_ns, now_ns + 2 * round_trip_ns + self._wait_ns)
 
 
 class _Grant(msgspec.Struct, eq=False):
@@ -168,11 +172,23 @@ class _Grant(msgspec.Struct, eq=False):
 
 
 class GroupGrants(FailoverComponent):
-    """Answers the group claims of other replicas."""
+    """Answers the group claims of other replicas.
 
-    def __init__(self, shared: FailoverDependencies, *, claims: Claims, turns: TakeoverPriority) -> None:
+    Args:
+        contest: `GroupTakeovers.contest`.
+    """
+
+    def __init__(
+        self,
+        shared: FailoverDependencies,
+        *,
+        claims: Claims,
+        turns: TakeoverPriority,
+        contest: Callable[[ClaimGroup, Epoch], set[ClientId]],
+    ) -> None:
         super().__init__(shared)
         self._claims = claims
+        self._contest = contest
         self._priority = turns
         self._grants: list[_Grant] = []
         self._grant_of: dict[ClientId, _Grant] = {}
@@ -184,14 +200,16 @@ class GroupGrants(FailoverComponent):
 
     def hear(self, sender: GatewayInstance, claim: ClaimGroup, *, now_ns: int) -> None:
         self._now_ns = now_ns
-        peek, base, busy = self._store.peek, claim.base, self._contexts.busy_among(claim.clients)
-        idle = {c: False for c in claim.clients if (kept := peek(c)) and kept.epoch == base and c not in busy}
-        if idle and not claim.is_released and self._peers.is_alive(claim.owner):
+        peek, base = self._store.peek, claim.base
+        if not claim.is_released and self._peers.is_alive(claim.owner):
             self._outbox.send(sender.gateway, AnswerGroupClaim(claim.number, True, ()))
             return
-        others = [c for c in claim.clients if c not in idle and (c in busy or c in self._store)]
+        ours = self._contest(claim, Epoch.above(base.counter, sender.boot))
+        busy = self._contexts.busy_among(claim.clients)
+        idle = {c: False for c in claim.clients if (kept := peek(c)) and kept.epoch == base and c not in busy}
+        others = [c for c in claim.clients if c not in idle and c not in ours and (c in busy or peek(c))]
         refused = [c for c in others[:_JUDGED_MAX] if not self._grants_singly(sender, claim, c, now_ns)]
-        answer = AnswerGroupClaim(claim.number, False, (*refused, *others[_JUDGED_MAX:]))
+        answer = AnswerGroupClaim(claim.number, False, (*sorted(ours), *refused, *others[_JUDGED_MAX:]))
         self._outbox.send(sender.gateway, answer)
         if idle:
             grant = _Grant(sender, claim, idle, now_ns + _APPLIED_AFTER_NS)

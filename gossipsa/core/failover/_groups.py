@@ -28,7 +28,13 @@ from gossipsa.core.failover.pinholes import NatPinholes
 from gossipsa.core.failover.states import Event, State
 from gossipsa.core.failover.takeovers import Takeovers
 from gossipsa.core.model.effects import ForwardArmed, SendIke
-from gossipsa.core.model.failover_messages import AnswerClaims, AnswerGroupClaim, ClaimVerdict, OfferOutcome
+from gossipsa.core.model.failover_messages import (
+    AnswerClaims,
+    AnswerGroupClaim,
+    ClaimGroup,
+    ClaimVerdict,
+    OfferOutcome,
+)
 from gossipsa.core.model.inputs import ArmedForwarded
 from gossipsa.core.model.record import ClientRecord
 from gossipsa.core.timers import earliest
@@ -140,6 +146,24 @@ class GroupTakeovers(FailoverComponent):
         if group is None or group.is_stopped:
             return None
         return group.claim.epoch if group.claim.is_won or group.claim.epoch > claimed else None
+
+    def contest(self, claim: ClaimGroup, claimed: Epoch) -> set[ClientId]:
+        """Return the clients for which a group prevails over another's claim. Groups that lose let theirs go.
+
+        Replicas that disagree on their distance may claim thousands of the same clients at once.
+        """
+        kept = set()
+        for client in filter(self._group_of.__contains__, claim.clients):
+            group = self._group_of[client]
+            is_plain = (
+                group.cause is Cause.DIED and not group.is_stopped and client not in self._arming.disturbed
+            )
+            if self.outbids(client, claimed) is not None:
+                kept.add(client)
+            elif is_plain and group.cohort.base == claim.base:
+                del self._contexts.deferred[client]
+                self._remove(client)
+        return kept
 
     # Forming groups
 
@@ -425,13 +449,18 @@ class GroupTakeovers(FailoverComponent):
             self._contexts.being_taken(client)
         self._groups = [group for group in self._groups if group.clients]
 
-    def _detach(self, client: ClientId) -> None:
-        """Give a client the context that it would have if it had come this far by itself."""
-        group, now_ns = self._group_of.pop(client), self._now_ns
-        armed = group.clients.pop(client)
+    def _remove(self, client: ClientId) -> tuple[Armed, Stage]:
+        """Take a client out of its group and of all queues. Return it with the stage that it had reached."""
+        armed = self._group_of.pop(client).clients.pop(client)
         self._to_detach.pop(client, None)
         self._arming.end(client)
         stage, armed.stage = armed.stage, Stage.OUTDATED
+        return armed, stage
+
+    def _detach(self, client: ClientId) -> None:
+        """Give a client the context that it would have if it had come this far by itself."""
+        group, now_ns = self._group_of[client], self._now_ns
+        armed, stage = self._remove(client)
         attempt = TakeoverAttempt.of(armed.record)
         attempt.epoch = attempt.promised = group.claim.epoch
         attempt.with_address, attempt.ranges = group.address, armed.ranges

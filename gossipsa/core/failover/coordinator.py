@@ -25,7 +25,7 @@ from gossipsa.core.failover.pinholes import NatPinholes
 from gossipsa.core.failover.priority import TakeoverPriority
 from gossipsa.core.failover.states import AWAITING_CLIENT, Event, State
 from gossipsa.core.failover.takeovers import Takeovers
-from gossipsa.core.model.failover_messages import EndClaims, Offer, OfferClients, OfferOutcome
+from gossipsa.core.model.failover_messages import ClaimGroup, EndClaims, Offer, OfferClients, OfferOutcome
 from gossipsa.core.model.record import ClientRecord
 from gossipsa.core.model.replication_messages import CounterUpdate, RecordVersion
 from gossipsa.core.model.sent_request import SentRequest
@@ -77,7 +77,6 @@ class Coordinator(FailoverComponent):
             paused_until_ns=self._dead_gateways.paused_until_ns,
         )
         self.arming = Arming(shared, installs=Installs(shared, numbers=numbers), is_checked=is_checked)
-        self.grants = GroupGrants(shared, claims=self.claims, turns=turns)
         self.groups = GroupTakeovers(
             shared,
             arming=self.arming,
@@ -87,6 +86,7 @@ class Coordinator(FailoverComponent):
             before_sending=calls_client_of,
             paused_until_ns=self._dead_gateways.paused_until_ns,
         )
+        self.grants = GroupGrants(shared, claims=self.claims, turns=turns, contest=self.groups.contest)
         self.claims.group_outbids = self.groups.outbids
 
     # Queries
@@ -255,6 +255,13 @@ class Coordinator(FailoverComponent):
         """Stop waiting for a gateway's takeovers, and for its answers to claims."""
         self.claims.rival_lost(name, now_ns=now_ns)
         self.claims.holder_lost(name, now_ns=now_ns)
+
+    def hear_group_claim(self, sender: GatewayInstance, claim: ClaimGroup, *, now_ns: int) -> None:
+        """Answer the claim. The granted clients no longer wait for this gateway's turn."""
+        self.grants.hear(sender, claim, now_ns=now_ns)
+        deferred = self._contexts.deferred
+        for _, pending in self._dead_gateways.pending():
+            pending.withdraw(lambda waiting: {c for c in claim.clients if c in waiting and c in deferred})
 
     def hear_end_of_claims(self, sender: GatewayInstance, message: EndClaims, *, now_ns: int) -> None:
         """Handle the end of another gateway's claims.

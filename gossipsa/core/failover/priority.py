@@ -186,6 +186,8 @@ class PendingTakeovers:
         """Remove the clients that `choose` selects, whether or not their turn has come."""
         for client in choose(self._clients):
             del self._clients[client]
+        if not self._clients:
+            self._groups, self._ordering = [], None
 
     def sift_again(self) -> None:
         for group in self._groups:

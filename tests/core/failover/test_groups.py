@@ -9,6 +9,7 @@ import pytest
 from gossipsa.core.failover import _group_claims, _groups
 from gossipsa.core.failover._arming import Arming
 from gossipsa.core.failover.claims import Claims
+from gossipsa.core.failover.priority import TakeoverPriority
 from gossipsa.core.failover.redirect import SendRedirect
 from gossipsa.core.model import inputs
 from gossipsa.core.model.effects import ForwardArmed, InstallClient, RemoveClient, Report, TakeAddress
@@ -55,6 +56,14 @@ def test_address_has_traffic_before_any_work_for_a_single_client(is_planned, mon
         assert status.roles == Counter(client.role for client in status.clients)
     mesh.wait(2)
     assert mesh.status(holder).roles == {"owner": 200}
+
+
+def test_replicas_that_claim_the_same_clients_leave_them_to_one(monkeypatch):
+    monkeypatch.setattr(TakeoverPriority, "wait_ns", lambda *_: 0)
+    mesh = ArmedMesh("redirect", 300)
+    mesh.frame_delay_ns = 300_000_000
+    fail_over(mesh)
+    assert sorted(mesh.named_in(SendRedirect)) == sorted(mesh.named_in(ForwardArmed)) == sorted(mesh.states)
 
 
 def test_address_without_any_packet_gets_no_traffic():
