@@ -43,6 +43,13 @@ class Burst(FailoverComponent):
         cancelled = set(clients)
         self._queue = deque(armed for armed in self._queue if armed not in cancelled)
 
+    def awaits(self, client: ClientId) -> bool:
+        return client in self._in_flight
+
+    def forget(self, client: ClientId, now_ns: int) -> int:
+        """Stop awaiting a client's response, and return when it would be overdue."""
+        return self._in_flight.pop(client, now_ns)
+
     def next_deadline_ns(self, *, now_ns: int) -> int | None:
         if self._queue and len(self._in_flight) < self._in_flight_max:
             return now_ns

@@ -4,8 +4,10 @@ A group is claimed as a whole. Its prepared messages go to the kernel once there
 client's packet at the service address (rule R10), or else each client's response to its redirect (rule R7).
 
 Until then the clients have no context. Each is **detached** from its group afterwards, or as soon as another
-component asks for its context. A client with traffic then continues in `ready`, and any other in `waiting`.
-So a group has no error handling of its own: whatever does not succeed at once is left to the state machine.
+component asks for its context. A client with traffic continues in `ready`, one in the middle of its exchange
+in `redirecting`, and any other in `waiting`.
+
+A group has no error handling of its own: whatever does not succeed at once is left to the state machine.
 """
 
 from __future__ import annotations
@@ -474,12 +476,22 @@ class GroupTakeovers(FailoverComponent):
             self._takeovers.continue_armed(context, self._as_sent(armed), armed.state, now_ns=now_ns)
             if stage is Stage.FORWARDED:
                 self._takeovers.forwarded(client, has_traffic=True, now_ns=now_ns)
+        elif stage is Stage.CALLED and self._may_have_moved(armed):
+            due_ns = self._burst.forget(client, now_ns)
+            self._takeovers.continue_called(context, self._as_sent(armed), due_ns=due_ns, now_ns=now_ns)
         else:
             if stage is Stage.FAILED:
                 attempt.exposure = Exposure.EARLIER_ESP
                 self._numbers.spend(attempt, armed.record)
             self._contexts.wait(context, until_ns=now_ns)
         self._catch_up(context, group)
+
+    def _may_have_moved(self, armed: Armed) -> bool:
+        """True if the client's response is not overdue, or left open whether it has followed the redirect."""
+        assert armed.exchange is not None
+        redirect = armed.exchange[0]
+        is_open = redirect.answered is None and redirect.refusal is None
+        return is_open and (redirect.next_message_id > 0 or self._burst.awaits(armed.record.client))
 
     def _as_sent(self, armed: Armed) -> ClientRecord:
         """Return the record of the SAs in the kernel, with the newest message IDs."""
@@ -495,7 +507,7 @@ class GroupTakeovers(FailoverComponent):
         attempt, kept, now_ns = context.attempt, self._store.peek(context.client), self._now_ns
         if kept is None or kept.epoch != attempt.base:
             self._takeovers.superseded(context.client, None, by=kept.owner if kept else None, now_ns=now_ns)
-        elif attempt.exposure is Exposure.ESP:
+        elif context.state is not State.WAITING:
             if group.is_owner_back:
                 self._notices.tell_of_call(context, attempt.owner, OfferOutcome.CALLED)
             if self._has_lost_address(group):

@@ -87,6 +87,8 @@ class Event(_Key):
     """The owner asked for a switchover, so no claim is needed."""
     FORWARDED = "forwarded"
     """The client was claimed in a group, and its prepared SAs were sent to the kernel."""
+    CALLED = "called"
+    """The client was claimed in a group, and has not confirmed the redirect of the burst."""
     CLAIM_WON = "claim won"
     CLAIM_DEFERRED = "claim deferred"
     """A replica answered that the owner is still alive."""
@@ -140,6 +142,7 @@ TRANSITIONS: Mapping[State, Mapping[Event, State]] = {
         Event.TURN_CAME: State.CLAIMING,
         Event.OWNER_CONSENTED: State.QUEUED,
         Event.FORWARDED: State.INSTALLING,
+        Event.CALLED: State.REDIRECTING,
         Event.OUTBID: State.YIELDED,
         **_ABORT_BEFORE_INSTALL,
     },

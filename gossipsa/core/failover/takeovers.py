@@ -75,6 +75,7 @@ class Takeovers(FailoverComponent):
         self._contexts.when_entered(State.INSTALLING, self._begin_forwarding, since=(State.WAITING,))
         self._contexts.when_entered(State.REDIRECTING, self._redirect)
         self._contexts.when_entered(State.REDIRECTING, self._redirect_ready, since=(State.READY,))
+        self._contexts.when_entered(State.REDIRECTING, self._note_burst, since=(State.WAITING,))
         self._contexts.when_waited(State.REDIRECTING, self._send_redirect)
         self._contexts.when_entered(State.ACTIVATING, self._commit)
         self._contexts.when_entered(State.OURS, self._serve, since=IN_TAKEOVER)
@@ -160,6 +161,25 @@ class Takeovers(FailoverComponent):
         state = with_endpoints(record.state, local=armed.ike_sa.local, remote=armed.ike_sa.remote)
         self._installs.note_installed(context, record, state)
         self._contexts.fire(context, Event.FORWARDED, now_ns=now_ns)
+
+    def continue_called(
+        self, context: ClientContext, record: ClientRecord, *, due_ns: int, now_ns: int
+    ) -> None:
+        """Retransmit a burst's redirect from `due_ns` on. The client is installed after its response."""
+        if (kept := self._store.peek(context.client)) is not None:
+            record = record.with_ceilings({key.outbound_spi: key.ceiling for key in kept.keys})
+            record = record.with_counters(kept.read_counters())
+        context.attempt.record, context.attempt.ranges = record, self._numbers.free_ranges(record)
+        self._contexts.fire(context, Event.CALLED, now_ns=now_ns)
+        self._contexts.wait(context, until_ns=due_ns)
+
+    def _note_burst(self, context: ClientContext, now_ns: int) -> None:
+        context.attempt.redirect_began(now_ns)
+        self._report_burst(context)
+
+    def _report_burst(self, context: ClientContext) -> None:
+        owner = context.attempt.owner
+        self._outbox.report("redirect-sent", client=context.client, gateway=owner, detail="in a burst")
 
     def _begin_forwarding(self, context: ClientContext, _: int) -> None:
         context.attempt.begin_forwarding()
@@ -323,9 +343,7 @@ class Takeovers(FailoverComponent):
         """Enter `redirecting` from `ready`: build the redirect, unless the client has answered a burst."""
         attempt = context.attempt
         if attempt.redirect is not None and attempt.redirect.answered is not None:
-            self._outbox.report(
-                "redirect-sent", client=context.client, gateway=attempt.owner, detail="in a burst"
-            )
+            self._report_burst(context)
             self._contexts.fire(context, Event.ANSWERED, now_ns=now_ns)
             self.on_late_commit(context, now_ns)
         elif attempt.redirect is not None or self._installs.prepare_redirect(context):
