@@ -68,9 +68,13 @@ class AddressPlaces(AddressComponent):
         if not self.is_here(address):
             return False
         known = self._known[address]
+        recent_ns = self._now_ns - _CONTESTED_NS
+        if self.is_in_one_place and known.reason is HoldReason.TAKEN:
+            # The election has overruled the earlier claims, and our announcement has displaced their senders.
+            recent_ns = max(recent_ns, known.since_ns)
         return not any(
             # mark: address-has-two-holders
-            self._peers.is_live(name) or self._now_ns - known.heard_ns[name] < _CONTESTED_NS
+            self._peers.is_live(name) or known.heard_ns[name] > recent_ns
             for name in known.claims
         )
 

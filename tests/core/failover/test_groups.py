@@ -66,6 +66,16 @@ def test_replicas_that_claim_the_same_clients_leave_them_to_one(monkeypatch):
     assert sorted(mesh.named_in(SendRedirect)) == sorted(mesh.named_in(ForwardArmed)) == sorted(mesh.states)
 
 
+def test_dead_holders_last_advertisement_does_not_delay_the_traffic():
+    mesh = ArmedMesh("lan", 1)
+    mesh.kill(OWNER)
+    holder, taken_ns = mesh.wait_for(TakeAddress), mesh.now_ns
+    (known,) = mesh.cores[holder]._clients.service_addresses
+    known.heard_ns[OWNER] = taken_ns - 200_000_000
+    mesh.wait_for(ForwardArmed)
+    assert mesh.now_ns - taken_ns < 100_000_000
+
+
 def test_address_without_any_packet_gets_no_traffic():
     mesh = ArmedMesh("lan", 20)
     mesh.silent.update(mesh.states)
