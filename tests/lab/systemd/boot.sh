@@ -8,7 +8,6 @@ if [ $$ != 1 ]; then
     exit
 fi
 repository=$1 gateway=$2 units=/etc/systemd/system check=${3:-check.sh}
-case $check in *.py) interpreter="$PYTHON -u" ;; *) interpreter=/bin/sh ;; esac
 
 keep() { # a copy of a directory that can be written
     mkdir -p "$LAB_SCRATCH/kept" && cp -a "$@" "$LAB_SCRATCH/kept/"
@@ -17,6 +16,12 @@ keep /etc/passwd /etc/group /etc/nsswitch.conf /etc/alternatives /etc/ld.so.cach
 mount -t tmpfs etc /etc && cp -a "$LAB_SCRATCH"/kept/. /etc/
 mount -t tmpfs var /var && mkdir -p /var/lib /var/log
 mount -t tmpfs bin /usr/local/bin && mkdir /usr/local/bin/lab
+# The services do not see this /tmp, so a virtual environment there needs another path.
+case $PYTHON in /tmp/*)
+    mkdir /usr/local/bin/venv && mount --bind "${PYTHON%/bin/*}" /usr/local/bin/venv
+    PYTHON=/usr/local/bin/venv/bin/python
+esac
+case $check in *.py) interpreter="$PYTHON -u" ;; *) interpreter=/bin/sh ;; esac
 # With their times, so that the compiled files stay valid.
 cp -r --preserve=timestamps "$repository/gossipsa" "$repository"/tests/lab/systemd/* /usr/local/bin/lab/
 cat > /usr/local/bin/gossipsa <<END
@@ -69,12 +74,9 @@ StandardError=append:/var/log/gossipsa.log
 WatchdogSec=5s
 END
 
-# Private directories of services are made in /tmp. The findings, the checkout and the guest's clock may be there too.
-mkdir /run/tmp && mount -t tmpfs tmp /run/tmp
-for kept in "$repository" "${PYTHON%/bin/*}" "${LAB_SCRATCH%/*}" "$gateway"; do
-    case $kept in /tmp/*) mkdir -p "/run$kept" && mount --bind "$kept" "/run$kept" ;; esac
-done
-mount --rbind /run/tmp /tmp
+# Private directories of services are made in /tmp. What is shared with us is there too.
+mkdir /run/findings && mount --bind "$gateway" /run/findings
+mount -t tmpfs tmp /tmp && mkdir -p "$gateway" && mount --bind /run/findings "$gateway"
 mkdir /var/tmp
 
 mount -t cgroup2 cgroup2 /sys/fs/cgroup
