@@ -4,10 +4,12 @@ import pytest
 
 from tests.lab.conftest import Findings, RunScenario
 
-pytestmark = [pytest.mark.lab, pytest.mark.long]
+pytestmark = pytest.mark.lab
+
+_LONG = ("_ipv6", "_interfaces", "_gossipsa_killed", "_charon_killed")
 
 
-@pytest.fixture(scope="module", params=["", "_ipv6", "_interfaces", "_gossipsa_killed", "_charon_killed"])
+@pytest.fixture(scope="module", params=["", *(pytest.param(name, marks=pytest.mark.long) for name in _LONG)])
 def findings(request: pytest.FixtureRequest, run_scenario: RunScenario) -> Findings:
     return run_scenario(f"kernel_first{request.param}", timeout_s=300)
 

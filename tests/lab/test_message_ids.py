@@ -4,7 +4,7 @@ import pytest
 
 from tests.lab.conftest import RunScenario
 
-pytestmark = [pytest.mark.lab, pytest.mark.long]
+pytestmark = pytest.mark.lab
 
 
 def test_client_is_rekeyed_from_behind_and_from_ahead(run_scenario: RunScenario) -> None:
