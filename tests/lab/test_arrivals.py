@@ -4,7 +4,7 @@ import pytest
 
 from tests.lab.conftest import RunScenario
 
-pytestmark = [pytest.mark.lab, pytest.mark.long]
+pytestmark = pytest.mark.lab
 
 _TIMEOUT_S = 200
 _OF_THE_GATEWAY = ("PLUTO_ME", "PLUTO_REQID", "PLUTO_UNIQUEID", "PLUTO_UDP_ENC")
@@ -42,6 +42,7 @@ def test_each_up_has_one_down_and_the_variables_of_charon(run_scenario: RunScena
     assert set(findings["rules_left"].values()) == {0}
 
 
+@pytest.mark.long
 def test_a_mass_takeover_announces_every_client_and_waits_for_no_script(run_scenario: RunScenario) -> None:
     findings = run_scenario("arrivals_crowd", timeout_s=400)
     assert len(findings["owners"]) == 200
@@ -53,6 +54,7 @@ def test_a_mass_takeover_announces_every_client_and_waits_for_no_script(run_scen
     assert findings["last_s"]["client-activated"] < findings["last_s"]["updown-failed"]
 
 
+@pytest.mark.long
 def test_a_mobile_node_is_reached_without_a_new_binding_update(run_scenario: RunScenario) -> None:
     findings = run_scenario("address_mobile_bindings", timeout_s=_TIMEOUT_S)
     (standby,) = findings["holders"]

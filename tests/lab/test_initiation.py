@@ -4,7 +4,7 @@ import json
 
 import pytest
 
-pytestmark = [pytest.mark.lab, pytest.mark.long]
+pytestmark = pytest.mark.lab
 
 _STEPS = ("power cut", "a boots", "failback")
 _PROTECTED = ("start-all", "start-on-a", "trap", "trap-restart", "both-start", "xcbc", "cmac")
@@ -35,27 +35,32 @@ def assert_survives(steps, name):
 
 
 @pytest.mark.parametrize("name", _PROTECTED)
+@pytest.mark.long
 def test_an_initiated_tunnel_moves_without_a_handshake(initiated, name):
     assert_survives(initiated["steps"], name)
 
 
 @pytest.mark.parametrize("name", [*_PROTECTED, "any-address"])
+@pytest.mark.long
 def test_an_initiated_tunnel_has_one_ike_sa_after_charon_restarts(initiated, name):
     assert_up(initiated["steps"]["charon restarts"][name], handshakes=[0, 1])
 
 
 @pytest.mark.parametrize("name", ["ikev1", "virtual-ip"])
 @pytest.mark.parametrize("step", ["power cut", "failback"])
+@pytest.mark.long
 def test_an_unprotected_tunnel_is_initiated_at_once(initiated, name, step):
     fate = initiated["steps"][step][name]
     assert_up(fate, handshakes=[1])
     assert fate["outage_s"] <= _OUTAGE_MAX_S
 
 
+@pytest.mark.long
 def test_the_former_holder_keeps_nothing_that_it_initiated(initiated):
     assert initiated["left_on_standby"] == []
 
 
+@pytest.mark.long
 def test_the_operator_is_told_which_initiated_tunnels_do_not_move(initiated):
     why = {
         each["connection"]: each["unprotected_because"]
@@ -80,5 +85,6 @@ def test_an_unused_or_terminated_tunnel_is_not_redialled(redialled, name):
 
 
 @pytest.mark.parametrize("name", ["branch", "vti-first", "vti-second", "xfrm", "bgp"])
+@pytest.mark.long
 def test_a_cloud_tunnel_moves_without_a_handshake(run_scenario, name):
     assert_survives(run_scenario("tunnels_cloud", timeout_s=300)["steps"], name)

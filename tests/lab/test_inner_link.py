@@ -4,7 +4,7 @@ import pytest
 
 from tests.lab.conftest import Findings, RunScenario
 
-pytestmark = [pytest.mark.lab, pytest.mark.long]
+pytestmark = pytest.mark.lab
 
 _OUTAGE_MAX_S = 4.0
 """Less than the time for which the scenario watches."""
@@ -14,8 +14,7 @@ _OUTAGE_MAX_S = 4.0
     scope="module",
     params=[
         "one",
-        "address_fifty",
-        *(pytest.param(name, marks=pytest.mark.long) for name in ("fifty", "address_one")),
+        *(pytest.param(name, marks=pytest.mark.long) for name in ("fifty", "address_one", "address_fifty")),
     ],
 )
 def findings(request: pytest.FixtureRequest, run_scenario: RunScenario) -> Findings:

@@ -4,7 +4,7 @@ import pytest
 
 from tests.lab.conftest import RunScenario
 
-pytestmark = [pytest.mark.lab, pytest.mark.long]
+pytestmark = pytest.mark.lab
 
 
 def test_client_has_traffic_again_on_the_same_ike_sa(run_scenario: RunScenario) -> None:

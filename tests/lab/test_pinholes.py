@@ -4,7 +4,7 @@ import pytest
 
 from tests.lab.conftest import Findings, RunScenario
 
-pytestmark = [pytest.mark.lab, pytest.mark.long]
+pytestmark = pytest.mark.lab
 
 _SILENCE_S = 60.0
 """About 1 s for a few clients, and 40 s for 200 on one processor. Whoever has to connect anew is silent for
@@ -14,11 +14,11 @@ minutes."""
 @pytest.fixture(
     scope="module",
     params=[
-        "doors_open",
-        "doors_open_for_each",
+        pytest.param("doors_open", marks=pytest.mark.long),
+        pytest.param("doors_open_for_each", marks=pytest.mark.long),
         "doors_open_ipv6",
-        "doors_open_for_many",
-        "doors_beside_no_nat",
+        pytest.param("doors_open_for_many", marks=pytest.mark.long),
+        pytest.param("doors_beside_no_nat", marks=pytest.mark.long),
     ],
 )
 def findings(request: pytest.FixtureRequest, run_scenario: RunScenario) -> Findings:

@@ -2,20 +2,29 @@
 
 import pytest
 
-pytestmark = [pytest.mark.lab, pytest.mark.long]
+pytestmark = pytest.mark.lab
 
 
-@pytest.mark.parametrize("scenario", ["redirects_among_rekeys", "address_among_rekeys"])
+@pytest.mark.parametrize(
+    "scenario", [pytest.param("redirects_among_rekeys", marks=pytest.mark.long), "address_among_rekeys"]
+)
 def test_sessions_survive_rekeys_and_the_death_of_gossipsa(run_scenario, scenario):
     found = run_scenario(scenario, timeout_s=240)
     assert "freeze-failed" not in found["reported"]["a"]
-    assert max(found["silences"].values()) < 1
     assert found["rekeyed_after_drain"] == found["clients"]
     assert found["was_frozen_when_killed"]
     assert found["rekeyed_after_kill"] == found["clients"]
     assert max(found["silences_after_kill"].values()) < 1
     assert found["new_connections"] == 0
     assert found["repeated_sequence_numbers"] == []
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("scenario", ["redirects_among_rekeys", "address_among_rekeys"])
+def test_a_drain_among_rekeys_interrupts_traffic_for_less_than_a_second(run_scenario, scenario):
+    """This needs an idle processor, which CI does not have."""
+    found = run_scenario(scenario, timeout_s=240)
+    assert max(found["silences"].values()) < 1
 
 
 def test_clients_that_cannot_be_moved_reconnect(run_scenario):
