@@ -99,6 +99,7 @@ def test_command_replays_a_schedule(capsys: pytest.CaptureFixture[str]) -> None:
     printed = capsys.readouterr().out
     assert "moved from g1" in printed
     assert (
-        "again: python -m sim replay 'g3 c2; 500 crash g1 +4000; 0 share; 0 defer 1000' --seed 4" in printed
+        "again: python -m sim replay 'g3 c2; 500 crash g1 +4000; 0 share; 0 defer 1000; 0 arm' --seed 4"
+        in printed
     )
     assert "c1 served" in printed
