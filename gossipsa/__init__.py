@@ -11,15 +11,19 @@ There are eight packages. Each imports only packages further down this list.
 - `ikev2`: IKEv2 messages and key derivation. It is independent of `wire`.
 - `ipsec`: SAs, ESP, replay windows and lanes of sequence numbers.
 
-The modules beside them hold shared definitions, such as `identifiers`, `errors` and `status`. `compat` keeps
-the import paths of earlier releases working.
+Beside them:
+
+- What programs see: `api`, and the schemas `status`, `examination` and `client_events`.
+- What operators supply: `_input` (settings), `key_files` and `file_kinds`.
+- What all packages share: `identifiers`, `errors` and `plain_text`.
+- Earlier releases: `_compat` keeps their import paths working, and `_released` holds their retired code.
 
 Start with docs/internals/architecture.md, then read `core.gateway`.
 """
 
-from gossipsa import compat as _compat
+from gossipsa._compat import importer as _importer
 
 __version__ = "0.4.0"
 """The only definition of the version. The wheel and the Debian packages read it from here."""
 
-_compat.install()
+_importer.install()

@@ -6,8 +6,8 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
+from gossipsa._input.seeds import SeedName, parse_seed
 from gossipsa.identifiers import Endpoint
-from gossipsa.seeds import SeedName, parse_seed
 
 
 @pytest.mark.parametrize(

@@ -17,13 +17,13 @@ from typing import NoReturn
 
 import trio
 
-from gossipsa.backends.kernel.xfrm.netlink import (
+from gossipsa.backends._netlink.framing import (
     NETLINK_XFRM,
     NetlinkRefusal,
     encode_request,
     split_attributes,
 )
-from gossipsa.backends.kernel.xfrm.request_socket import RequestSocket
+from gossipsa.backends._netlink.sockets import RequestSocket
 from gossipsa.backends.kernel.xfrm.uapi import (
     ALGORITHM_NAME_BYTES,
     IPPROTO_ESP,

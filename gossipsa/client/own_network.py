@@ -14,8 +14,8 @@ from pathlib import Path
 import msgspec
 
 from gossipsa.backends._netlink.changes import ADDRESSES, next_change, subscribe
+from gossipsa.backends._netlink.sockets import NetlinkSocket
 from gossipsa.backends.kernel.host_addresses import HostAddress, read_host_addresses
-from gossipsa.backends.kernel.xfrm.request_socket import NetlinkSocket
 from gossipsa.client.connection import Connection
 from gossipsa.errors import KernelError
 from gossipsa.identifiers import Endpoint, IpAddress

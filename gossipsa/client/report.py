@@ -7,7 +7,7 @@ from pathlib import Path
 
 import msgspec
 
-from gossipsa._input_files import file_bytes
+from gossipsa._input.input_files import file_bytes
 from gossipsa.client.pinhole_keeper import StandbyList
 from gossipsa.client.ticket_keeper import TicketStatus
 from gossipsa.errors import ConfigurationError

@@ -7,7 +7,7 @@ from pathlib import Path
 
 import msgspec
 
-from gossipsa.config_table import ConfigTable, read_toml
+from gossipsa._input.config_table import ConfigTable, read_toml
 
 CLIENT_FILE = Path("/etc/gossipsa/client.toml")
 STATUS_FILE = Path("/run/gossipsa-client/status.json")

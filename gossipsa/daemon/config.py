@@ -12,9 +12,12 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Literal
 
+from gossipsa._input.config_table import ConfigTable, read_toml
+from gossipsa._input.seeds import MESH_PORT as MESH_PORT  # noqa: PLC0414
+from gossipsa._input.seeds import SeedName, take_seeds
+from gossipsa._input.setting_checks import SettingError
 from gossipsa.backends.addresses.settings import KINDS, AddressBackendSettings, take_linked
 from gossipsa.backends.strongswan.settings import CharonSettings
-from gossipsa.config_table import ConfigTable, read_toml
 from gossipsa.core.model._cookie_only import CookieOnlySettings
 from gossipsa.core.model.ike_addresses import IkeAddresses
 from gossipsa.core.model.settings import (
@@ -46,9 +49,6 @@ from gossipsa.daemon._state.state_files import newest_identity, newest_trust_lis
 from gossipsa.errors import CallerError, ConfigurationError, KernelError
 from gossipsa.identifiers import Endpoint, IpAddress
 from gossipsa.key_files import read_gateway_keys, read_identity, read_trust_list
-from gossipsa.seeds import MESH_PORT as MESH_PORT  # noqa: PLC0414
-from gossipsa.seeds import SeedName, take_seeds
-from gossipsa.setting_checks import SettingError
 from gossipsa.wire.keyring import Keyring
 
 if TYPE_CHECKING:

@@ -12,9 +12,9 @@ from typing import Annotated
 
 from msgspec import Meta
 
+from gossipsa._input.seeds import SeedName, parse_seed
 from gossipsa.errors import PeerError
 from gossipsa.identifiers import Endpoint
-from gossipsa.seeds import SeedName, parse_seed
 from gossipsa.wire.codec import Decoder, MessageDecodeError, Value
 from gossipsa.wire.identity import (
     IDENTITY_BYTES_MAX,

@@ -12,8 +12,8 @@ from typing import Annotated
 import msgspec
 from msgspec import Meta
 
+from gossipsa._input.seeds import SeedName
 from gossipsa.identifiers import Endpoint, Secret
-from gossipsa.seeds import SeedName
 from gossipsa.wire.authority import AuthorityError, check_trusted
 from gossipsa.wire.codec import Decoder, MessageDecodeError, Value, encode
 from gossipsa.wire.enrolment import SEEDS_MAX, EnrolmentError, SeedText, seed_name

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections import defaultdict
 from collections.abc import Iterator
 
-from gossipsa.backends.kernel.xfrm.netlink import HEADER, NetlinkFormatError
+from gossipsa.backends._netlink.framing import HEADER, NetlinkFormatError
 from gossipsa.core.model.flows import ICMPV6
 from gossipsa.daemon._features.connections.messages import decode_flow, encode_creation
 from tests.flow_samples import flow

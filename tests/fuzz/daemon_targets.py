@@ -11,13 +11,16 @@ from collections.abc import Callable, Iterator
 from pathlib import Path
 from random import Random
 
+from gossipsa._input.config_table import parse_endpoint
+from gossipsa._input.seeds import parse_seed
+from gossipsa.backends._netlink.framing import read_answer, split_attributes, split_messages
+from gossipsa.backends._packets.udp import read_datagram
 from gossipsa.backends.addresses.client_packets import decode_client_packet
 from gossipsa.backends.kernel.xfrm._buffers import decode_own_traffic
 from gossipsa.backends.kernel.xfrm._policy_ledger import decode_key
 from gossipsa.backends.kernel.xfrm._sa_copies import decode_sa_copy
 from gossipsa.backends.kernel.xfrm.expiry import decode_expire
 from gossipsa.backends.kernel.xfrm.ike_sockets import decode_ipv4, decode_ipv6
-from gossipsa.backends.kernel.xfrm.netlink import read_answer, split_attributes, split_messages
 from gossipsa.backends.kernel.xfrm.policies import decode_own_policy, decode_policy_record
 from gossipsa.backends.kernel.xfrm.sa_record import (
     decode_kernel_sa,
@@ -26,7 +29,6 @@ from gossipsa.backends.kernel.xfrm.sa_record import (
     decode_usersa_info,
 )
 from gossipsa.backends.kernel.xfrm.tunnel_interfaces import decode_carrier, decode_tunnel_interface
-from gossipsa.backends.kernel.xfrm.udp_header import read_datagram
 from gossipsa.backends.strongswan.client_table import ClientTable
 from gossipsa.backends.strongswan.ha_codec import HaDecodeError, HaMessage, decode, format_of
 from gossipsa.backends.strongswan.sa_listing import connections_in, ike_sas_in
@@ -42,7 +44,6 @@ from gossipsa.backends.strongswan.vici_codec import (
 )
 from gossipsa.cli._authority.authority_key_file import read_authority_key, write_authority_key
 from gossipsa.cli.web.server import decode_wish
-from gossipsa.config_table import parse_endpoint
 from gossipsa.daemon._admin import admin, admin_client
 from gossipsa.daemon._state.state_files import (
     CALLED_FILE,
@@ -63,7 +64,6 @@ from gossipsa.key_files import (
     read_trust_list,
     trust_list_text,
 )
-from gossipsa.seeds import parse_seed
 from gossipsa.wire.codec import encode
 from gossipsa.wire.text_form import TextKind, to_text
 from tests.authorities import TRUST, identity_of

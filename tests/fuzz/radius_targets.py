@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from gossipsa.backends.kernel.xfrm.netlink import HEADER, NetlinkFormatError
+from gossipsa.backends._netlink.framing import HEADER, NetlinkFormatError
 from gossipsa.backends.kernel.xfrm.traffic import decode_sa_events
 from gossipsa.backends.kernel.xfrm.uapi import UserSaInfo, UserSaInfoField, XfrmMessageType
 from gossipsa.daemon._features.radius.capture import decode_datagram

@@ -7,11 +7,11 @@ from functools import partial
 from socket import AF_INET
 
 from gossipsa.backends._netlink.addresses import decode_address
+from gossipsa.backends._netlink.framing import NetlinkFormatError, split_payload
 from gossipsa.backends._netlink.links import decode_link_flags
 from gossipsa.backends._netlink.neighbours import decode_neighbour
 from gossipsa.backends._netlink.routes import decode_next_hop, decode_route
 from gossipsa.backends._netlink.rules import decode_rule
-from gossipsa.backends.kernel.xfrm.netlink import NetlinkFormatError, split_payload
 from tests.fuzz.target import Target, name_of
 
 _HEADER = bytes([AF_INET, 24, 24, 0, 254, 4, 0, 1, 0, 0, 0, 0])

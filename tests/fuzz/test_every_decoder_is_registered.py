@@ -24,7 +24,7 @@ TEXT_PARSERS = re.compile(r"^(parse_|from_text)")
 LIBRARIES = re.compile(r"\b(json\.Decoder|json\.decode|msgpack\.Decoder|msgpack\.decode|tomllib\.loads?)\(")
 IN_A_DECODER = {
     "client/report.py",
-    "config_table.py",
+    "_input/config_table.py",
     "daemon/_admin/admin.py",
     "daemon/_admin/admin_client.py",
     "cli/demo/happenings.py",

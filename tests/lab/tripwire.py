@@ -9,8 +9,8 @@ import os
 from collections.abc import Callable, Sequence
 from typing import Any
 
-from gossipsa.backends.kernel.xfrm.netlink import NETLINK_XFRM
-from gossipsa.backends.kernel.xfrm.request_socket import RequestSocket
+from gossipsa.backends._netlink.framing import NETLINK_XFRM
+from gossipsa.backends._netlink.sockets import RequestSocket
 from gossipsa.backends.kernel.xfrm.uapi import XfrmMessageType
 from gossipsa.backends.strongswan.ha_attributes import MessageType
 from gossipsa.backends.strongswan.ha_sender import HaSender

@@ -18,7 +18,7 @@ from typing import Any, ClassVar
 
 import msgspec
 
-from gossipsa.compat_table import MOVED, MOVED_FROM_0_1, RENAMED
+from gossipsa._compat.table import MOVED, MOVED_FROM_0_1, RENAMED
 from gossipsa.core.gateway import Gateway
 from gossipsa.core.model.effects import Effect
 from gossipsa.core.model.inputs import Input

@@ -12,7 +12,7 @@ import argparse
 import ast
 import contextlib
 import enum
-import importlib
+import importlib.util
 import inspect
 import json
 import pkgutil
@@ -41,7 +41,7 @@ _VARIADIC = (inspect.Parameter.VAR_POSITIONAL, inspect.Parameter.VAR_KEYWORD)
 def python_names() -> Iterator[Item]:
     """Modules, their public names, and the public members of classes."""
     present = [found.name for found in pkgutil.walk_packages(gossipsa.__path__, "gossipsa.")]
-    moved = getattr(gossipsa, "compat", None)
+    moved = importlib.util.find_spec("gossipsa.compat") and importlib.import_module("gossipsa.compat")
     for path in present + (moved.old_paths() if moved else []):
         if "._" in path:
             continue

@@ -7,8 +7,8 @@ import re
 
 import pytest
 
-from gossipsa import compat
-from gossipsa.compat_table import RENAMED
+from gossipsa._compat import importer as compat
+from gossipsa._compat.table import RENAMED
 from tests.product_files import PACKAGE, product_files
 from tests.releases.earlier_release import LATEST, ROOT
 

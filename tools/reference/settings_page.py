@@ -8,12 +8,12 @@ from collections.abc import Iterator, Mapping
 from operator import attrgetter
 from pathlib import Path
 
+from gossipsa._input.setting_checks import as_typed, key_of_field
 from gossipsa.client.settings import CLIENT_FILE, ClientSettings
 from gossipsa.core.swim.settings import PROFILES, SwimSettings
 from gossipsa.daemon._settings.config_keys import KEYS, Source, fields_as_keys
 from gossipsa.daemon._settings.declaration import Table, declared
 from gossipsa.daemon.config import load_configuration
-from gossipsa.setting_checks import as_typed, key_of_field
 from tools.reference.docstrings import field_text
 from tools.reference.markdown import anchored, link_to, prose, table
 

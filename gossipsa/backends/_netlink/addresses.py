@@ -10,8 +10,7 @@ from ipaddress import ip_network
 from typing import NamedTuple
 
 from gossipsa.backends._netlink.blocking import exchange
-from gossipsa.backends._packets.ip import FAMILIES
-from gossipsa.backends.kernel.xfrm.netlink import (
+from gossipsa.backends._netlink.framing import (
     NETLINK_ROUTE,
     NLM_F_DUMP,
     Buffer,
@@ -20,7 +19,8 @@ from gossipsa.backends.kernel.xfrm.netlink import (
     encode_request,
     split_payload,
 )
-from gossipsa.backends.kernel.xfrm.request_socket import RequestSocket
+from gossipsa.backends._netlink.sockets import RequestSocket
+from gossipsa.backends._packets.ip import FAMILIES
 from gossipsa.identifiers import IpAddress, IpNetwork
 
 IFA_F_SECONDARY, IFA_F_DADFAILED, IFA_F_DEPRECATED, IFA_F_TENTATIVE = 0x01, 0x08, 0x20, 0x40

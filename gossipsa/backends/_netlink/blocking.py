@@ -5,7 +5,7 @@ from __future__ import annotations
 import errno
 import socket
 
-from gossipsa.backends.kernel.xfrm.netlink import (
+from gossipsa.backends._netlink.framing import (
     HEADER,
     NLM_F_ACK,
     NLMSG_DONE,

@@ -10,8 +10,8 @@ from contextlib import suppress
 
 import trio
 
-from gossipsa.backends.kernel.xfrm.netlink import NETLINK_ROUTE
-from gossipsa.backends.kernel.xfrm.request_socket import NetlinkSocket
+from gossipsa.backends._netlink.framing import NETLINK_ROUTE
+from gossipsa.backends._netlink.sockets import NetlinkSocket
 from gossipsa.errors import KernelError
 
 # RTNLGRP_*, for both address families.

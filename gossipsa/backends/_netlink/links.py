@@ -5,7 +5,7 @@ from __future__ import annotations
 import struct
 
 from gossipsa.backends._netlink import rtnl
-from gossipsa.backends.kernel.xfrm.netlink import NLM_F_CREATE, NLM_F_EXCL, Buffer
+from gossipsa.backends._netlink.framing import NLM_F_CREATE, NLM_F_EXCL, Buffer
 
 IFF_UP, IFF_RUNNING, IFF_NOARP, IFF_LOWER_UP = 0x1, 0x40, 0x80, 0x10000
 IFINFOMSG = struct.Struct("=BxHiII")

@@ -6,9 +6,9 @@ from ipaddress import ip_address
 from typing import NamedTuple
 
 from gossipsa.backends._netlink import rtnl
+from gossipsa.backends._netlink.framing import Buffer
+from gossipsa.backends._netlink.sockets import RequestSocket
 from gossipsa.backends._packets.ip import FAMILIES
-from gossipsa.backends.kernel.xfrm.netlink import Buffer
-from gossipsa.backends.kernel.xfrm.request_socket import RequestSocket
 from gossipsa.identifiers import IpAddress
 
 NUD_INCOMPLETE, NUD_REACHABLE, NUD_FAILED, NUD_NOARP, NUD_PERMANENT = 0x01, 0x02, 0x20, 0x40, 0x80

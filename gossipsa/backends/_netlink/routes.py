@@ -7,15 +7,15 @@ import struct
 from typing import NamedTuple
 
 from gossipsa.backends._netlink import rtnl
-from gossipsa.backends._packets.ip import FAMILIES
-from gossipsa.backends.kernel.xfrm.netlink import (
+from gossipsa.backends._netlink.framing import (
     NLM_F_CREATE,
     NLM_F_REPLACE,
     Buffer,
     encode_request,
     split_payload,
 )
-from gossipsa.backends.kernel.xfrm.request_socket import RequestSocket
+from gossipsa.backends._netlink.sockets import RequestSocket
+from gossipsa.backends._packets.ip import FAMILIES
 from gossipsa.errors import KernelError
 from gossipsa.identifiers import IpAddress, IpNetwork
 

@@ -11,7 +11,7 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from typing import Any
 
-from gossipsa.backends.kernel.xfrm.netlink import NLM_F_REQUEST, Buffer, NetlinkFormatError, encode_request
+from gossipsa.backends._netlink.framing import NLM_F_REQUEST, Buffer, NetlinkFormatError, encode_request
 from gossipsa.identifiers import IpAddress
 
 

@@ -6,10 +6,10 @@ import ipaddress
 from typing import NamedTuple
 
 from gossipsa.backends._netlink import rtnl
+from gossipsa.backends._netlink.framing import NLM_F_CREATE, Buffer, split_payload
 from gossipsa.backends._netlink.routes import NO_SUCH_FAMILY, PROTOCOL_KERNEL, RTMSG
+from gossipsa.backends._netlink.sockets import RequestSocket
 from gossipsa.backends._packets.ip import FAMILIES
-from gossipsa.backends.kernel.xfrm.netlink import NLM_F_CREATE, Buffer, split_payload
-from gossipsa.backends.kernel.xfrm.request_socket import RequestSocket
 from gossipsa.errors import KernelError
 from gossipsa.identifiers import IpNetwork
 

@@ -19,6 +19,7 @@ from typing import NamedTuple
 
 from gossipsa.backends._netlink import rtnl
 from gossipsa.backends._netlink.addresses import list_addresses
+from gossipsa.backends._netlink.framing import NETLINK_ROUTE, NLM_F_CREATE, NLM_F_REPLACE, NetlinkRefusal
 from gossipsa.backends._netlink.links import IFF_UP
 from gossipsa.backends._netlink.routes import (
     TableRoute,
@@ -27,8 +28,7 @@ from gossipsa.backends._netlink.routes import (
     encode_route,
     list_routes,
 )
-from gossipsa.backends.kernel.xfrm.netlink import NETLINK_ROUTE, NLM_F_CREATE, NLM_F_REPLACE, NetlinkRefusal
-from gossipsa.backends.kernel.xfrm.request_socket import RequestSocket
+from gossipsa.backends._netlink.sockets import RequestSocket
 from gossipsa.backends.kernel.xfrm.uapi import family_of
 from gossipsa.errors import GossipsaError, KernelError
 from gossipsa.identifiers import Epoch, IpAddress

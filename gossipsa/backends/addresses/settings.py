@@ -5,11 +5,11 @@ from __future__ import annotations
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 
-from gossipsa._spellings import host_address
-from gossipsa.config_table import ConfigTable
+from gossipsa._input.config_table import ConfigTable
+from gossipsa._input.setting_checks import SettingError, check_range
+from gossipsa._input.spellings import host_address
 from gossipsa.core.model.settings import AddressSettings
 from gossipsa.identifiers import IpAddress
-from gossipsa.setting_checks import SettingError, check_range
 
 KINDS = ("lan", "route", "command")
 INTERFACE_CHARACTERS_MAX = 15

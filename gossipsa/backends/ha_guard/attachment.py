@@ -17,7 +17,7 @@ from contextlib import contextmanager, suppress
 from pathlib import Path
 from typing import NamedTuple
 
-from gossipsa._input_files import file_bytes
+from gossipsa._input.input_files import file_bytes
 from gossipsa.backends.ha_guard import bpf
 from gossipsa.backends.ha_guard.bpf import Hook
 from gossipsa.backends.ha_guard.programs import bind_filter, packet_filter

@@ -13,7 +13,7 @@ from collections.abc import Iterator, Sequence
 from contextlib import suppress
 from functools import cache
 
-from gossipsa.backends.kernel.xfrm.netlink import (
+from gossipsa.backends._netlink.framing import (
     NETLINK_NETFILTER,
     NLA_F_NESTED,
     NLM_F_CREATE,

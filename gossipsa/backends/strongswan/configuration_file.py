@@ -11,7 +11,7 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import NamedTuple
 
-from gossipsa._input_files import file_bytes
+from gossipsa._input.input_files import file_bytes
 from gossipsa.wire.text_form import saved_text
 
 STRONGSWAN_CONF = Path("/etc/strongswan.conf")

@@ -6,9 +6,9 @@ from dataclasses import dataclass
 from ipaddress import IPv4Address
 from pathlib import Path
 
+from gossipsa._input.setting_checks import SettingError, check_range
 from gossipsa.backends.strongswan.segments import SEGMENTS_MAX
 from gossipsa.identifiers import Endpoint, IpNetwork
-from gossipsa.setting_checks import SettingError, check_range
 
 HA_PORT = 4510
 """Hard-coded in charon."""

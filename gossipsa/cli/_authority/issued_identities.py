@@ -10,7 +10,7 @@ import logging
 from dataclasses import dataclass
 from pathlib import Path
 
-from gossipsa._input_files import RECORDS_BYTES_MAX, file_bytes
+from gossipsa._input.input_files import RECORDS_BYTES_MAX, file_bytes
 from gossipsa.errors import ConfigurationError, PeerError
 from gossipsa.key_files import append_to_file, read_text
 from gossipsa.wire.codec import encode

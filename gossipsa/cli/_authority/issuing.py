@@ -8,6 +8,7 @@ import time
 from collections.abc import Iterable, Sequence
 from pathlib import Path
 
+from gossipsa._input.seeds import SeedName, parse_seed
 from gossipsa.cli._authority.issued_identities import issued_under, list_issued, recorded_grants
 from gossipsa.cli._authority.known_places import known_places, list_place
 from gossipsa.cli._authority.passphrases import open_key
@@ -24,7 +25,6 @@ from gossipsa.key_files import (
     write_file,
 )
 from gossipsa.plain_text import plural
-from gossipsa.seeds import SeedName, parse_seed
 from gossipsa.wire.authority import issue
 from gossipsa.wire.codec import encode
 from gossipsa.wire.enrolment import SEEDS_MAX, GatewayRequest, JoinToken, decode_gateway_request

@@ -8,8 +8,8 @@ from __future__ import annotations
 import logging
 from pathlib import Path
 
-from gossipsa._input_files import file_bytes
-from gossipsa.config_table import parse_endpoint
+from gossipsa._input.config_table import parse_endpoint
+from gossipsa._input.input_files import file_bytes
 from gossipsa.identifiers import Endpoint
 from gossipsa.key_files import append_to_file
 from gossipsa.wire.text_form import saved_text

@@ -12,7 +12,7 @@ from functools import cache
 from pathlib import Path
 from typing import Any
 
-from gossipsa._input_files import CONFIGURATION_BYTES_MAX, file_bytes
+from gossipsa._input.input_files import CONFIGURATION_BYTES_MAX, file_bytes
 from gossipsa.errors import ConfigurationError
 from gossipsa.plain_text import plain, plain_json, plain_values
 
@@ -109,7 +109,7 @@ def admin_socket(config: Path) -> Path:
         ) from None
     except OSError as error:
         raise ConfigurationError(f"{config}: cannot be read: {error.strerror}") from None
-    from gossipsa.config_table import ConfigTable, toml_values  # noqa: PLC0415
+    from gossipsa._input.config_table import ConfigTable, toml_values  # noqa: PLC0415
 
     try:
         table = ConfigTable(toml_values(data, file=config), file=config).take_table("admin")

@@ -7,6 +7,7 @@ import os
 import time
 from pathlib import Path
 
+from gossipsa._input.seeds import SeedName
 from gossipsa.cli._authority.enrolment_keys import moment
 from gossipsa.cli._authority.issuing import seed_argument
 from gossipsa.cli._common.advice import advise, date
@@ -24,7 +25,6 @@ from gossipsa.key_files import (
     read_trust_list,
     write_gateway_key,
 )
-from gossipsa.seeds import SeedName
 from gossipsa.wire.enrolment import Invitation
 from gossipsa.wire.enrolment_key import EnrolmentKey, enrol
 from gossipsa.wire.gateway_keys import SEED_BYTES, GatewayKeys

@@ -12,7 +12,8 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import NamedTuple, TypeVar
 
-from gossipsa._spellings import host_address, network_or_address
+from gossipsa._input.config_table import parse_endpoint
+from gossipsa._input.spellings import host_address, network_or_address
 from gossipsa.backends.addresses.settings import KINDS
 from gossipsa.backends.strongswan.configuration_file import find_file
 from gossipsa.cli._common.advice import advise
@@ -33,7 +34,6 @@ from gossipsa.cli.host_setup.planner import make_plan
 from gossipsa.cli.host_setup.pool_plan import parse_pool
 from gossipsa.cli.host_setup.survey import survey_host
 from gossipsa.cli.host_setup.toml_edit import parse_setting
-from gossipsa.config_table import parse_endpoint
 from gossipsa.daemon.config import MESH_PORT, Configuration, load_configuration
 from gossipsa.daemon.doctor.charon_facts import CharonFacts
 from gossipsa.daemon.doctor.interfaces import InterfaceAddress

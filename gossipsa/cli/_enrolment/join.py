@@ -8,6 +8,7 @@ from collections.abc import Callable, Sequence
 from pathlib import Path
 from typing import TypeVar
 
+from gossipsa._input.seeds import SeedName
 from gossipsa.backends.services import (
     ADDRESSES_UNIT,
     CHARON_UNITS,
@@ -43,7 +44,6 @@ from gossipsa.key_files import (
     trust_list_text,
     write_file,
 )
-from gossipsa.seeds import SeedName
 from gossipsa.wire.codec import encode
 from gossipsa.wire.enrolment import Invitation, decode_token
 from gossipsa.wire.identity import EnrolledIdentity

@@ -8,7 +8,7 @@ from pathlib import Path
 
 import msgspec
 
-from gossipsa._spellings import host_address
+from gossipsa._input.spellings import host_address
 from gossipsa.cli._common.asking import add_config, add_json, ask, ask_summary, print_json
 from gossipsa.cli._common.text_table import print_table
 from gossipsa.cli._operate.address_move import move, take

@@ -7,6 +7,7 @@ import time
 from collections.abc import Iterator, Mapping
 from ipaddress import ip_network
 
+from gossipsa._input.config_table import parse_endpoint, read_toml
 from gossipsa.backends.strongswan.configuration_file import find_file, read_settings
 from gossipsa.cli._setup.authority import IDENTITY_LIFE_S, keyring_of
 from gossipsa.cli._setup.mesh import examine_mesh
@@ -15,7 +16,6 @@ from gossipsa.cli._setup.secret import Setting, SetupSecret
 from gossipsa.cli._setup.strongswan_edits import ATTR
 from gossipsa.cli._setup.terminal import say
 from gossipsa.cli.host_setup.charon_plan import own_file
-from gossipsa.config_table import parse_endpoint, read_toml
 from gossipsa.daemon.config import Configuration
 from gossipsa.identifiers import IpNetwork
 from gossipsa.wire.enrolment_key import make_enrolment_key

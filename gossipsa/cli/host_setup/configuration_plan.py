@@ -13,6 +13,7 @@ from ipaddress import ip_address, ip_network
 from pathlib import Path
 from typing import Any
 
+from gossipsa._input.config_table import read_toml
 from gossipsa.backends.strongswan.pool_listing import HA_POOLS
 from gossipsa.backends.strongswan.settings import HA_PORT, CharonSettings
 from gossipsa.cli._common.asking import CONFIG_FILE
@@ -24,7 +25,6 @@ from gossipsa.cli.host_setup.pool_plan import ha_pools
 from gossipsa.cli.host_setup.survey import HostSurvey, configured_vici
 from gossipsa.cli.host_setup.toml_edit import TomlValue, set_key, toml_text
 from gossipsa.cli.host_setup.track_plan import routed_links
-from gossipsa.config_table import read_toml
 from gossipsa.daemon._settings.config_keys import fields_as_keys
 from gossipsa.daemon.config import IKE_NAT_PORT, IKE_PORT, MESH_PORT, Configuration, load_configuration
 from gossipsa.errors import ConfigurationError

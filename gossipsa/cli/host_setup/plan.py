@@ -11,7 +11,7 @@ from difflib import SequenceMatcher
 from pathlib import Path
 from typing import NamedTuple
 
-from gossipsa._input_files import file_bytes
+from gossipsa._input.input_files import file_bytes
 from gossipsa.errors import ConfigurationError
 from gossipsa.key_files import make_directory, sync_directory
 

@@ -8,10 +8,10 @@ import secrets
 import sys
 from functools import partial
 
+from gossipsa._input.config_table import parse_endpoint
 from gossipsa.cli._common.asking import add_config, admin_socket, ask
 from gossipsa.cli._common.text_table import warning
 from gossipsa.cli.command_parser import describe
-from gossipsa.config_table import parse_endpoint
 from gossipsa.identifiers import Endpoint
 
 DEFAULT_LISTEN = "127.0.0.1:7948"

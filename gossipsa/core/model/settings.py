@@ -7,10 +7,10 @@ from __future__ import annotations
 
 import msgspec
 
+from gossipsa._input.setting_checks import SettingError, broken_rule, check_length, check_range
 from gossipsa.core.model.ike_addresses import IkeAddresses
 from gossipsa.core.swim.settings import SwimSettings
 from gossipsa.identifiers import Endpoint, IpAddress, IpNetwork
-from gossipsa.setting_checks import SettingError, broken_rule, check_length, check_range
 
 _MS = 1_000_000
 

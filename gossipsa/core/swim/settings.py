@@ -8,8 +8,8 @@ from __future__ import annotations
 from collections.abc import Callable
 from dataclasses import dataclass
 
+from gossipsa._input.setting_checks import broken_rule
 from gossipsa.core.swim.messages import EVIDENCE_MAX, STATE_PARTS_MAX, UPDATES_MAX
-from gossipsa.setting_checks import broken_rule
 
 MILLISECOND_NS = 1_000_000
 SECOND_NS = 1_000 * MILLISECOND_NS

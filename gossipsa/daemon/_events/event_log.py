@@ -13,7 +13,7 @@ from typing import Literal
 
 import msgspec
 
-from gossipsa.compat import released_path
+from gossipsa._compat.importer import released_path
 from gossipsa.core.model.effects import Report
 from gossipsa.daemon._events.appended_file import AppendedFile
 from gossipsa.daemon._events.event_catalogue import REPEATED, level_of

@@ -8,10 +8,10 @@ from __future__ import annotations
 
 from typing import NamedTuple, get_args, get_type_hints
 
+from gossipsa._input.setting_checks import key_of_field
 from gossipsa.backends.kernel.xfrm.kernel import XfrmSettings
 from gossipsa.daemon._settings.declaration import Key, declared
 from gossipsa.daemon.config import Configuration
-from gossipsa.setting_checks import key_of_field
 
 
 class Source(NamedTuple):

@@ -6,7 +6,7 @@ from collections import defaultdict
 from collections.abc import Iterator
 from operator import attrgetter, itemgetter
 
-from gossipsa.config_table import key_of_field, settings_fields
+from gossipsa._input.config_table import key_of_field, settings_fields
 from gossipsa.daemon._settings.declaration import Key, Table, declared
 from gossipsa.daemon.config import Configuration
 

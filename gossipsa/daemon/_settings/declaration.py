@@ -12,7 +12,7 @@ from dataclasses import KW_ONLY, dataclass
 from pathlib import Path
 from typing import Any
 
-from gossipsa.config_table import ConfigTable
+from gossipsa._input.config_table import ConfigTable
 
 ReadKey = Callable[[ConfigTable, str], object]
 _MS_PER_S = 1_000

@@ -16,8 +16,8 @@ from ipaddress import ip_address
 from pathlib import Path
 from typing import NamedTuple, TypeVar
 
-from gossipsa._input_files import file_bytes
-from gossipsa.config_table import parse_endpoint
+from gossipsa._input.config_table import parse_endpoint
+from gossipsa._input.input_files import file_bytes
 from gossipsa.core.failover.redirected_owners import CALLED_OWNERS_MAX
 from gossipsa.core.mesh.introductions import REMEMBERED_MAX
 from gossipsa.errors import ConfigurationError

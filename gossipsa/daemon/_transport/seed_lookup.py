@@ -9,9 +9,9 @@ from ipaddress import IPv6Address, ip_address
 
 import trio
 
+from gossipsa._input.seeds import SeedName
 from gossipsa.errors import GossipsaError
 from gossipsa.identifiers import Endpoint, IpAddress
-from gossipsa.seeds import SeedName
 
 Resolve = Callable[[str], Awaitable[tuple[IpAddress, ...]]]
 """Returns the addresses of a host name. Raises OSError."""

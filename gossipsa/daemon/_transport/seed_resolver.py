@@ -7,13 +7,13 @@ from itertools import chain
 
 import trio
 
+from gossipsa._input.seeds import SeedName
 from gossipsa.core.model.effects import Report
 from gossipsa.core.model.inputs import Input, SeedsChanged
 from gossipsa.core.model.settings import SEEDS_MAX
 from gossipsa.daemon._transport.seed_lookup import Resolve, SeedLookupError, look_up_seed, system_resolver
 from gossipsa.daemon.config import Configuration
 from gossipsa.identifiers import Endpoint
-from gossipsa.seeds import SeedName
 
 _REFRESH_S = 60
 _RETRY_S = 5

@@ -10,7 +10,7 @@ from contextlib import suppress
 from ipaddress import ip_address
 from typing import NamedTuple
 
-from gossipsa.config_table import parse_endpoint
+from gossipsa._input.config_table import parse_endpoint
 from gossipsa.daemon.doctor.comparison import pool_bounds
 from gossipsa.daemon.doctor.firewall_rules import FirewallHook, FirewallRule
 from gossipsa.examination import Check, Finding, GatewayDigest, named, warning

@@ -14,10 +14,10 @@ from pathlib import Path
 
 import trio
 
-from gossipsa.backends.kernel.xfrm.netlink import NETLINK_ROUTE
+from gossipsa.backends._netlink.framing import NETLINK_ROUTE
+from gossipsa.backends._netlink.sockets import RequestSocket
 from gossipsa.backends.kernel.xfrm.offload_modules import has_segmentation
 from gossipsa.backends.kernel.xfrm.preload import preload_ciphers
-from gossipsa.backends.kernel.xfrm.request_socket import RequestSocket
 from gossipsa.backends.kernel.xfrm.tunnel_interfaces import TunnelInterface, dump_tunnel_interfaces
 from gossipsa.daemon.doctor.interfaces import (
     InterfaceAddress,

@@ -13,7 +13,7 @@ from dataclasses import dataclass, field
 from ipaddress import ip_interface
 from pathlib import Path
 
-from gossipsa._input_files import file_bytes
+from gossipsa._input.input_files import file_bytes
 from gossipsa.daemon.config import Configuration
 from gossipsa.daemon.doctor.interfaces import InterfaceAddress
 from gossipsa.daemon.doctor.processes import command_lines

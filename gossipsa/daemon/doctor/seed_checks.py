@@ -4,10 +4,10 @@ from __future__ import annotations
 
 import trio
 
+from gossipsa._input.seeds import SeedName
 from gossipsa.daemon._transport.seed_lookup import Resolve, SeedLookupError, look_up_seed, system_resolver
 from gossipsa.daemon.config import Configuration
 from gossipsa.examination import Check, Outcome, named, not_checked, warning
-from gossipsa.seeds import SeedName
 
 _TIMEOUT_S = 1.0
 """Short, because `doctor` on another gateway may be waiting for this examination."""

@@ -7,6 +7,7 @@ from hypothesis import strategies as st
 from pyroute2.netlink.nfnetlink.nfctsocket import nfct_msg
 
 from gossipsa.backends._netlink.addresses import AddressEntry, decode_address
+from gossipsa.backends._netlink.framing import HEADER
 from gossipsa.backends._netlink.routes import (
     TableRoute,
     decode_next_hop,
@@ -16,7 +17,6 @@ from gossipsa.backends._netlink.routes import (
 )
 from gossipsa.backends._netlink.rules import Rule, decode_rule, encode_rule
 from gossipsa.backends.kernel.xfrm.messages import encode
-from gossipsa.backends.kernel.xfrm.netlink import HEADER
 from gossipsa.backends.kernel.xfrm.uapi import Algorithm, Mark, ReplayStateEsn, UserSaInfo, XfrmMessageType
 from gossipsa.core.model.flows import ICMP, ICMPV6, TCP, UDP
 from gossipsa.daemon._features.connections.messages import decode_flow, encode_creation

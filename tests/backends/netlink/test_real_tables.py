@@ -10,12 +10,12 @@ import trio
 from gossipsa.backends._netlink import changes
 from gossipsa.backends._netlink.addresses import list_addresses, list_addresses_blocking
 from gossipsa.backends._netlink.blocking import exchange
+from gossipsa.backends._netlink.framing import NETLINK_ROUTE
 from gossipsa.backends._netlink.links import encode_link_query
 from gossipsa.backends._netlink.neighbours import NUD_PERMANENT, list_neighbours, neighbour_state
 from gossipsa.backends._netlink.routes import list_routes
 from gossipsa.backends._netlink.rules import Rule, encode_rule, list_rules
-from gossipsa.backends.kernel.xfrm.netlink import NETLINK_ROUTE
-from gossipsa.backends.kernel.xfrm.request_socket import RequestSocket
+from gossipsa.backends._netlink.sockets import RequestSocket
 from tests.backends.strongswan.real_charon import network_namespace
 from tests.daemon.features.tracking.test_checks import run_ip
 

@@ -9,8 +9,8 @@ from socket import AF_INET
 import pytest
 
 from gossipsa.backends._netlink import rtnl
+from gossipsa.backends._netlink.framing import HEADER
 from gossipsa.backends._netlink.neighbours import decode_neighbour
-from gossipsa.backends.kernel.xfrm.netlink import HEADER
 
 
 def test_a_misspelt_attribute_is_an_error():

@@ -8,12 +8,12 @@ from pathlib import Path
 
 import pytest
 
+from gossipsa._input.config_table import read_toml
 from gossipsa.backends.strongswan.configuration_file import read_settings_file
 from gossipsa.cli._authority.known_places import known_places
 from gossipsa.cli._common.asking import admin_socket
 from gossipsa.client.report import read_report
 from gossipsa.client.settings import load_client_settings
-from gossipsa.config_table import read_toml
 from gossipsa.daemon._features.radius import session_file
 from gossipsa.daemon.config import load_configuration
 from gossipsa.daemon.doctor.keepalived import read_addresses

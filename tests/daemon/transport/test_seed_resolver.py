@@ -15,6 +15,7 @@ import pytest
 import trio
 from trio.testing import MockClock
 
+from gossipsa._input.seeds import SeedName
 from gossipsa.cli.demo.mesh_files import LoopbackAddresses, write_mesh
 from gossipsa.core.model.effects import Report
 from gossipsa.core.model.inputs import Input, SeedsChanged
@@ -24,7 +25,6 @@ from gossipsa.daemon.config import Configuration, load_configuration
 from gossipsa.daemon.doctor.seed_checks import check_seed_names
 from gossipsa.examination import Finding, NotChecked
 from gossipsa.identifiers import Endpoint, IpAddress
-from gossipsa.seeds import SeedName
 from tests.daemon.loopback import unused_endpoint
 from tests.daemon.process.test_process import Supervisor, change, events, reload, running, until
 

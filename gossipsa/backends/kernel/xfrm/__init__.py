@@ -5,8 +5,8 @@
 - Policies: `policies`, `policy_listing`.
 - Routes: `client_routes`, `routes`, `route_metrics`, `ike_routes`, `tunnel_interfaces`.
 - Guards against cleartext leaks: `guards`, `guard_tables`, `departure_routes`, `departures`.
-- IKE on raw sockets: `ike_sockets`, `udp_header`.
-- Netlink: `request_socket`, `netlink`, `uapi`, `messages`, `pyroute2_messages`.
+- IKE on raw sockets: `ike_sockets`.
+- Message layouts: `uapi`, `messages`, `pyroute2_messages`.
 
 Importing `kernel` loads pyroute2. The modules that other packages import do not.
 """

@@ -9,6 +9,7 @@ from __future__ import annotations
 import errno
 from collections.abc import Collection, Iterable, Mapping, Set
 
+from gossipsa.backends._netlink.sockets import RequestSocket
 from gossipsa.backends._packets.ip import FAMILIES
 from gossipsa.backends.guards._quick_cover import quick_cover
 from gossipsa.backends.guards._traffic import ANYWHERE, Match
@@ -29,7 +30,6 @@ from gossipsa.backends.kernel.xfrm.policies import (
     local_network,
     remote_network,
 )
-from gossipsa.backends.kernel.xfrm.request_socket import RequestSocket
 from gossipsa.backends.kernel.xfrm.uapi import Selector, pack_prefix
 from gossipsa.identifiers import IpAddress
 

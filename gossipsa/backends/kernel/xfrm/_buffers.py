@@ -17,6 +17,8 @@ from collections.abc import Callable, Iterable, Sequence
 from itertools import chain
 from socket import AF_INET, AF_INET6
 
+from gossipsa.backends._netlink.framing import HEADER, NetlinkRefusal, split_attributes
+from gossipsa.backends._netlink.sockets import RequestSocket
 from gossipsa.backends.kernel._buffers import Blueprint, ChildSettings, UndoneError
 from gossipsa.backends.kernel.backend import Answer, IkeDatagram
 from gossipsa.backends.kernel.data_paths import NotInstalledError, OwnPolicy, own_reqid
@@ -26,7 +28,6 @@ from gossipsa.backends.kernel.xfrm.client_routes import ClientRoutes
 from gossipsa.backends.kernel.xfrm.data_path_messages import kind_of
 from gossipsa.backends.kernel.xfrm.ike_sockets import IkeSockets
 from gossipsa.backends.kernel.xfrm.messages import encode, interface_attributes
-from gossipsa.backends.kernel.xfrm.netlink import HEADER, NetlinkRefusal, split_attributes
 from gossipsa.backends.kernel.xfrm.offload_modules import has_segmentation
 from gossipsa.backends.kernel.xfrm.policies import (
     PolicyRecord,
@@ -35,7 +36,6 @@ from gossipsa.backends.kernel.xfrm.policies import (
     local_network,
     remote_network,
 )
-from gossipsa.backends.kernel.xfrm.request_socket import RequestSocket
 from gossipsa.backends.kernel.xfrm.security_associations import SecurityAssociations
 from gossipsa.backends.kernel.xfrm.uapi import (
     SELECTOR,

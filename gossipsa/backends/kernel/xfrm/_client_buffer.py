@@ -11,6 +11,7 @@ from dataclasses import dataclass, field
 from functools import lru_cache
 from typing import NamedTuple
 
+from gossipsa.backends._netlink.framing import HEADER
 from gossipsa.backends.kernel._buffers import Blueprint, ChildSettings
 from gossipsa.backends.kernel.backend import SaId, SetNumbers, SetPacketLimit
 from gossipsa.backends.kernel.client_sas import client_sas
@@ -26,7 +27,6 @@ from gossipsa.backends.kernel.xfrm.data_path_messages import (
     is_encapsulated,
     policies_of,
 )
-from gossipsa.backends.kernel.xfrm.netlink import HEADER
 from gossipsa.backends.kernel.xfrm.sa_messages import ring_after
 from gossipsa.backends.kernel.xfrm.sa_record import decode_sa_record
 from gossipsa.backends.kernel.xfrm.segmentation import limited, may_segment

@@ -4,12 +4,12 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
 
+from gossipsa.backends._netlink.framing import NETLINK_XFRM, split_messages
+from gossipsa.backends._netlink.sockets import NetlinkSocket
 from gossipsa.backends.kernel._sa_keys import SaKey
 from gossipsa.backends.kernel.backend import KernelSa, SaId
 from gossipsa.backends.kernel.xfrm._sa_copies import decode_sa_copy
-from gossipsa.backends.kernel.xfrm.netlink import NETLINK_XFRM, split_messages
 from gossipsa.backends.kernel.xfrm.pacing import paced
-from gossipsa.backends.kernel.xfrm.request_socket import NetlinkSocket
 from gossipsa.backends.kernel.xfrm.sa_record import decode_kernel_sa
 from gossipsa.backends.kernel.xfrm.uapi import UserSaIdField, XfrmMessageType
 

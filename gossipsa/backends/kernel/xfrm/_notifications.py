@@ -14,16 +14,16 @@ import trio
 from pyroute2.netlink import rtnl
 
 from gossipsa.backends._netlink import changes
-from gossipsa.backends._netlink.routes import PROTOCOL_STATIC
-from gossipsa.backends._packets import bpf
-from gossipsa.backends.kernel.xfrm.netlink import (
+from gossipsa.backends._netlink.framing import (
     HEADER,
     NETLINK_ROUTE,
     NETLINK_XFRM,
     NetlinkFormatError,
     NetlinkRefusal,
 )
-from gossipsa.backends.kernel.xfrm.request_socket import OWN_SENDER, NetlinkSocket
+from gossipsa.backends._netlink.routes import PROTOCOL_STATIC
+from gossipsa.backends._netlink.sockets import OWN_SENDER, NetlinkSocket
+from gossipsa.backends._packets import bpf
 from gossipsa.backends.kernel.xfrm.uapi import Group, XfrmMessageType
 
 _TYPE_AT, _SENDER_AT = 4, 12

@@ -7,8 +7,7 @@ from collections.abc import Iterable, Sequence
 from itertools import compress
 from operator import not_
 
-from gossipsa.backends.kernel.xfrm.messages import encode
-from gossipsa.backends.kernel.xfrm.netlink import (
+from gossipsa.backends._netlink.framing import (
     HEADER,
     NETLINK_XFRM,
     NetlinkFormatError,
@@ -16,8 +15,9 @@ from gossipsa.backends.kernel.xfrm.netlink import (
     encode_request,
     split_attributes,
 )
+from gossipsa.backends._netlink.sockets import RequestSocket
+from gossipsa.backends.kernel.xfrm.messages import encode
 from gossipsa.backends.kernel.xfrm.policies import PolicyRecord, decode_own_policy
-from gossipsa.backends.kernel.xfrm.request_socket import RequestSocket
 from gossipsa.backends.kernel.xfrm.uapi import (
     SELECTOR,
     UserPolicyId,

@@ -9,10 +9,10 @@ import struct
 from hmac import compare_digest
 from typing import NamedTuple
 
+from gossipsa.backends._netlink.framing import split_attributes
 from gossipsa.backends.kernel._sa_keys import KeyedSa, SaKey
 from gossipsa.backends.kernel.number_setting import check_numbers
 from gossipsa.backends.kernel.xfrm.messages import encode
-from gossipsa.backends.kernel.xfrm.netlink import split_attributes
 from gossipsa.backends.kernel.xfrm.sa_messages import replay_attribute
 from gossipsa.backends.kernel.xfrm.sa_record import SaRecord, decode_sa_record
 from gossipsa.backends.kernel.xfrm.segmentation import check_numbering, limited

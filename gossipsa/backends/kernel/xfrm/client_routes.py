@@ -14,6 +14,7 @@ from typing import NamedTuple
 import trio
 from msgspec.structs import replace
 
+from gossipsa.backends._netlink.sockets import RequestSocket
 from gossipsa.backends.batches import in_turns
 from gossipsa.backends.kernel._repair import Repaired
 from gossipsa.backends.kernel.backend import Answer, ClientRoute, Destination
@@ -21,7 +22,6 @@ from gossipsa.backends.kernel.covering_network import destination_of, network_of
 from gossipsa.backends.kernel.xfrm._route_ways import Lead, Way, way_for
 from gossipsa.backends.kernel.xfrm.guard_tables import GuardTables
 from gossipsa.backends.kernel.xfrm.guards import EncodedGuard, Guards, encode_guard
-from gossipsa.backends.kernel.xfrm.request_socket import RequestSocket
 from gossipsa.backends.kernel.xfrm.routes import EncodedRoute, Routes
 from gossipsa.backends.kernel.xfrm.security_associations import SecurityAssociations
 from gossipsa.backends.kernel.xfrm.tunnel_interfaces import (

@@ -14,11 +14,12 @@ from itertools import islice
 
 import trio
 
+from gossipsa.backends._netlink.framing import NetlinkRefusal
 from gossipsa.backends._netlink.routes import decode_next_hop, decode_route, encode_lookup
+from gossipsa.backends._netlink.sockets import RequestSocket
 from gossipsa.backends.kernel.backend import Answer, ClientRoute
 from gossipsa.backends.kernel.covering_network import network_of
 from gossipsa.backends.kernel.xfrm.guards import LAST_PRIORITY
-from gossipsa.backends.kernel.xfrm.netlink import NetlinkRefusal
 from gossipsa.backends.kernel.xfrm.policies import (
     GUARD_USER,
     PolicyRecord,
@@ -27,7 +28,6 @@ from gossipsa.backends.kernel.xfrm.policies import (
     encode_unblock,
     execute_groups,
 )
-from gossipsa.backends.kernel.xfrm.request_socket import RequestSocket
 from gossipsa.backends.kernel.xfrm.uapi import Selector
 from gossipsa.errors import KernelError
 

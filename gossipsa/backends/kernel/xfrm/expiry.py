@@ -8,10 +8,10 @@ from typing import Self
 
 import trio
 
+from gossipsa.backends._netlink.framing import NETLINK_XFRM, NetlinkFormatError, split_messages
+from gossipsa.backends._netlink.sockets import NetlinkSocket
 from gossipsa.backends.kernel.backend import SaExpireEvent, SaId
 from gossipsa.backends.kernel.xfrm.counters import XfrmCounters
-from gossipsa.backends.kernel.xfrm.netlink import NETLINK_XFRM, NetlinkFormatError, split_messages
-from gossipsa.backends.kernel.xfrm.request_socket import NetlinkSocket
 from gossipsa.backends.kernel.xfrm.sa_record import address_of, decode_usersa_info
 from gossipsa.backends.kernel.xfrm.security_associations import SecurityAssociations
 from gossipsa.backends.kernel.xfrm.uapi import (

@@ -22,9 +22,9 @@ import trio
 from gossipsa.backends._netlink.links import encode_device
 from gossipsa.backends._netlink.routes import MAIN_TABLE, TableRoute, encode_route, list_routes
 from gossipsa.backends._netlink.rules import Rule, any_source, encode_rule, list_rules
+from gossipsa.backends._netlink.sockets import RequestSocket
 from gossipsa.backends.kernel._repair import Repaired
 from gossipsa.backends.kernel.xfrm.pacing import paced
-from gossipsa.backends.kernel.xfrm.request_socket import RequestSocket
 from gossipsa.errors import KernelError
 from gossipsa.ipsec.traffic_selector import Network
 

@@ -11,6 +11,7 @@ import errno
 from collections.abc import Iterable, Mapping, Sequence
 from typing import NamedTuple
 
+from gossipsa.backends._netlink.sockets import RequestSocket
 from gossipsa.backends.kernel.backend import Answer
 from gossipsa.backends.kernel.xfrm._policy_ledger import PreparedPolicy
 from gossipsa.backends.kernel.xfrm.policies import (
@@ -22,7 +23,6 @@ from gossipsa.backends.kernel.xfrm.policies import (
     execute_groups,
     remote_network,
 )
-from gossipsa.backends.kernel.xfrm.request_socket import RequestSocket
 from gossipsa.backends.kernel.xfrm.uapi import Selector
 from gossipsa.ipsec.traffic_selector import Network
 

@@ -12,6 +12,7 @@ from __future__ import annotations
 import errno
 from collections.abc import Sequence
 
+from gossipsa.backends._netlink.framing import NetlinkRefusal
 from gossipsa.backends._netlink.routes import (
     PROTOCOL_STATIC,
     TableRoute,
@@ -20,11 +21,10 @@ from gossipsa.backends._netlink.routes import (
     encode_lookup,
     encode_route,
 )
+from gossipsa.backends._netlink.sockets import RequestSocket
 from gossipsa.backends.kernel.backend import ClientRoute
 from gossipsa.backends.kernel.covering_network import network_of
 from gossipsa.backends.kernel.xfrm.guard_tables import DEFAULT_LENGTH, DEPARTURE_TABLES
-from gossipsa.backends.kernel.xfrm.netlink import NetlinkRefusal
-from gossipsa.backends.kernel.xfrm.request_socket import RequestSocket
 from gossipsa.errors import KernelError
 from gossipsa.identifiers import IpAddress
 from gossipsa.ipsec.traffic_selector import Network

@@ -19,6 +19,12 @@ import trio
 
 from gossipsa.backends._packets import bpf
 from gossipsa.backends._packets.bpf import Instruction
+from gossipsa.backends._packets.udp import (
+    IPPROTO_UDP,
+    UdpHeaderError,
+    build_datagram,
+    read_datagram,
+)
 from gossipsa.backends.kernel.backend import IkeDatagram
 from gossipsa.backends.kernel.xfrm.counters import XfrmCounters
 from gossipsa.backends.kernel.xfrm.uapi import (
@@ -29,12 +35,6 @@ from gossipsa.backends.kernel.xfrm.uapi import (
     UserPolicyInfo,
     UserPolicyInfoField,
     unpack_address,
-)
-from gossipsa.backends.kernel.xfrm.udp_header import (
-    IPPROTO_UDP,
-    UdpHeaderError,
-    build_datagram,
-    read_datagram,
 )
 from gossipsa.errors import KernelError
 from gossipsa.identifiers import Endpoint

@@ -8,6 +8,9 @@ from dataclasses import dataclass
 
 import trio
 
+from gossipsa._input.setting_checks import SettingError, broken_rule, check_range
+from gossipsa.backends._netlink.framing import NETLINK_ROUTE
+from gossipsa.backends._netlink.sockets import RequestSocket
 from gossipsa.backends.kernel._sa_keys import KeyedSa, SaKey
 from gossipsa.backends.kernel._scope import Scope, scope_of
 from gossipsa.backends.kernel.backend import (
@@ -41,10 +44,8 @@ from gossipsa.backends.kernel.xfrm.guard_tables import NETWORK_TABLES, GuardTabl
 from gossipsa.backends.kernel.xfrm.guards import Guards
 from gossipsa.backends.kernel.xfrm.ike_routes import IkeRoutes
 from gossipsa.backends.kernel.xfrm.ike_sockets import IkeSockets
-from gossipsa.backends.kernel.xfrm.netlink import NETLINK_ROUTE
 from gossipsa.backends.kernel.xfrm.policies import Policies, PolicyRecord
 from gossipsa.backends.kernel.xfrm.policy_listing import PolicyListing
-from gossipsa.backends.kernel.xfrm.request_socket import RequestSocket
 from gossipsa.backends.kernel.xfrm.routes import Routes
 from gossipsa.backends.kernel.xfrm.security_associations import SecurityAssociations
 from gossipsa.backends.kernel.xfrm.traffic import TrafficLedger, TrafficMeter
@@ -52,7 +53,6 @@ from gossipsa.backends.kernel.xfrm.tunnel_interfaces import dump_tunnel_interfac
 from gossipsa.identifiers import Endpoint
 from gossipsa.ipsec.replay_window import WINDOW_PACKETS_MAX
 from gossipsa.ipsec.traffic_selector import Network
-from gossipsa.setting_checks import SettingError, broken_rule, check_range
 
 _INTERFACE_IDS_FOUND_MAX = 64
 """The most XFRM interfaces on which to block a client of unknown scope. Each needs its own policies."""

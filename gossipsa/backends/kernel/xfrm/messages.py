@@ -12,7 +12,7 @@ from typing import Any
 
 from pyroute2.netlink import nla, nlmsg
 
-from gossipsa.backends.kernel.xfrm.netlink import HEADER, encode_request
+from gossipsa.backends._netlink.framing import HEADER, encode_request
 from gossipsa.backends.kernel.xfrm.uapi import (
     SELECTOR,
     AeventIdField,

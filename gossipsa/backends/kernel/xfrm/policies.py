@@ -16,14 +16,14 @@ from itertools import product
 from socket import AF_INET, AF_INET6
 from typing import NamedTuple
 
+from gossipsa.backends._netlink.framing import NetlinkFormatError, split_attributes
+from gossipsa.backends._netlink.sockets import RequestSocket
 from gossipsa.backends.kernel._scope import PLAIN, Scope, scope_of
 from gossipsa.backends.kernel.backend import Answer, BlockedTraffic, KernelSa, OutboundBlock, SaId
 from gossipsa.backends.kernel.covering_network import covering_network
 from gossipsa.backends.kernel.prefix import Prefix, covering_prefix, prefix_of
 from gossipsa.backends.kernel.xfrm.messages import around_selector, encode, interface_attributes
-from gossipsa.backends.kernel.xfrm.netlink import NetlinkFormatError, split_attributes
 from gossipsa.backends.kernel.xfrm.pacing import paced
-from gossipsa.backends.kernel.xfrm.request_socket import RequestSocket
 from gossipsa.backends.kernel.xfrm.uapi import (
     SELECTOR,
     Action,

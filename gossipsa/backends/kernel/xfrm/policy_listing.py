@@ -11,10 +11,10 @@ from collections.abc import Mapping
 
 import trio
 
+from gossipsa.backends._netlink.framing import NETLINK_XFRM, NetlinkFormatError, split_messages
+from gossipsa.backends._netlink.sockets import NetlinkSocket, RequestSocket
 from gossipsa.backends.kernel.xfrm.messages import encode
-from gossipsa.backends.kernel.xfrm.netlink import NETLINK_XFRM, NetlinkFormatError, split_messages
 from gossipsa.backends.kernel.xfrm.policies import PolicyRecord, decode_policy_record, remote_network
-from gossipsa.backends.kernel.xfrm.request_socket import NetlinkSocket, RequestSocket
 from gossipsa.backends.kernel.xfrm.uapi import Group, UserPolicyId, XfrmMessageType
 from gossipsa.ipsec.traffic_selector import Network
 

@@ -13,9 +13,9 @@ from ipaddress import IPv4Address
 import trio
 
 from gossipsa.backends._netlink.blocking import exchange
+from gossipsa.backends._netlink.framing import NETLINK_XFRM, NetlinkRefusal
 from gossipsa.backends.kernel.backend import NewSa, SaId
 from gossipsa.backends.kernel.xfrm.messages import encode
-from gossipsa.backends.kernel.xfrm.netlink import NETLINK_XFRM, NetlinkRefusal
 from gossipsa.backends.kernel.xfrm.offload_modules import built_in_modules
 from gossipsa.backends.kernel.xfrm.sa_messages import encode_new_sa, sa_identity
 from gossipsa.backends.kernel.xfrm.uapi import XfrmMessageType

@@ -12,6 +12,7 @@ from typing import NamedTuple
 import trio
 
 from gossipsa.backends._netlink.addresses import IFA_F_TENTATIVE, list_addresses
+from gossipsa.backends._netlink.framing import NetlinkRefusal
 from gossipsa.backends._netlink.routes import (
     RTM_DELROUTE,
     RTM_NEWROUTE,
@@ -22,11 +23,10 @@ from gossipsa.backends._netlink.routes import (
     encode_route,
     list_routes,
 )
+from gossipsa.backends._netlink.sockets import RequestSocket
 from gossipsa.backends.kernel.backend import Answer, ClientRoute, Destination
 from gossipsa.backends.kernel.covering_network import destination_of, network_of
-from gossipsa.backends.kernel.xfrm.netlink import NetlinkRefusal
 from gossipsa.backends.kernel.xfrm.pacing import paced
-from gossipsa.backends.kernel.xfrm.request_socket import RequestSocket
 from gossipsa.backends.kernel.xfrm.route_metrics import RouteMetrics
 from gossipsa.errors import KernelError
 from gossipsa.identifiers import IpAddress

@@ -5,11 +5,11 @@ from __future__ import annotations
 import os
 from typing import Any
 
+from gossipsa.backends._netlink.framing import NLM_F_REPLACE
 from gossipsa.backends.kernel.backend import NewSa, SaId, SetNumbers, SetPacketLimit
 from gossipsa.backends.kernel.number_setting import check_numbers, merge_window
 from gossipsa.backends.kernel.xfrm.algorithms import algorithm_attributes
 from gossipsa.backends.kernel.xfrm.messages import encode
-from gossipsa.backends.kernel.xfrm.netlink import NLM_F_REPLACE
 from gossipsa.backends.kernel.xfrm.sa_record import SaRecord, ring_of_legacy_bitmap
 from gossipsa.backends.kernel.xfrm.segmentation import check_numbering, limited
 from gossipsa.backends.kernel.xfrm.uapi import (

@@ -10,8 +10,8 @@ import struct
 from functools import lru_cache
 from typing import NamedTuple
 
+from gossipsa.backends._netlink.framing import ATTRIBUTE, NetlinkFormatError, split_attributes
 from gossipsa.backends.kernel.backend import KernelSa, SaId
-from gossipsa.backends.kernel.xfrm.netlink import ATTRIBUTE, NetlinkFormatError, split_attributes
 from gossipsa.backends.kernel.xfrm.offload_modules import had_segmentation
 from gossipsa.backends.kernel.xfrm.uapi import (
     ALGORITHM_NAME_BYTES,

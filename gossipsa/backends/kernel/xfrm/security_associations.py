@@ -12,14 +12,14 @@ from typing import Any, TypeVar
 import msgspec
 import trio
 
+from gossipsa.backends._netlink.framing import NetlinkRefusal
+from gossipsa.backends._netlink.sockets import RequestSocket
 from gossipsa.backends.kernel._sa_keys import KeyedSa, SaKey
 from gossipsa.backends.kernel.backend import Answer, KernelSa, NewSa, SaId, SetNumbers, SetPacketLimit
 from gossipsa.backends.kernel.xfrm._deletion_reports import DeletionReports
 from gossipsa.backends.kernel.xfrm._sa_copies import SaCopy, decode_sa_copy, encode_replacement
 from gossipsa.backends.kernel.xfrm.messages import encode
-from gossipsa.backends.kernel.xfrm.netlink import NetlinkRefusal
 from gossipsa.backends.kernel.xfrm.pacing import paced
-from gossipsa.backends.kernel.xfrm.request_socket import RequestSocket
 from gossipsa.backends.kernel.xfrm.sa_messages import (
     encode_new_sa,
     encode_numbers,

@@ -11,14 +11,14 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import NamedTuple
 
-from gossipsa.backends.kernel.backend import SaId
-from gossipsa.backends.kernel.xfrm.netlink import (
+from gossipsa.backends._netlink.framing import (
     NETLINK_XFRM,
     NetlinkFormatError,
     split_attributes,
     split_messages,
 )
-from gossipsa.backends.kernel.xfrm.request_socket import NetlinkSocket
+from gossipsa.backends._netlink.sockets import NetlinkSocket
+from gossipsa.backends.kernel.backend import SaId
 from gossipsa.backends.kernel.xfrm.sa_record import address_of, decode_usersa_info
 from gossipsa.backends.kernel.xfrm.security_associations import SecurityAssociations
 from gossipsa.backends.kernel.xfrm.uapi import IPPROTO_ESP, XfrmMessageType

@@ -10,15 +10,15 @@ from collections.abc import Iterable, Sequence
 from socket import ntohl
 from typing import NamedTuple
 
-from gossipsa.backends._netlink.links import IFF_UP, IFINFOMSG
-from gossipsa.backends.kernel.backend import SaId
-from gossipsa.backends.kernel.xfrm.netlink import (
+from gossipsa.backends._netlink.framing import (
     NetlinkFormatError,
     encode_request,
     split_attributes,
     split_payload,
 )
-from gossipsa.backends.kernel.xfrm.request_socket import RequestSocket
+from gossipsa.backends._netlink.links import IFF_UP, IFINFOMSG
+from gossipsa.backends._netlink.sockets import RequestSocket
+from gossipsa.backends.kernel.backend import SaId
 from gossipsa.backends.kernel.xfrm.sa_record import decode_usersa_info
 from gossipsa.backends.kernel.xfrm.uapi import (
     IPPROTO_ESP,

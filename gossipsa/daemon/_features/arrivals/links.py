@@ -6,9 +6,9 @@ import socket
 from contextlib import closing
 
 from gossipsa.backends._netlink.addresses import list_addresses
+from gossipsa.backends._netlink.framing import NETLINK_ROUTE, NetlinkRefusal
 from gossipsa.backends._netlink.routes import decode_next_hop, encode_lookup
-from gossipsa.backends.kernel.xfrm.netlink import NETLINK_ROUTE, NetlinkRefusal
-from gossipsa.backends.kernel.xfrm.request_socket import RequestSocket
+from gossipsa.backends._netlink.sockets import RequestSocket
 from gossipsa.identifiers import IpAddress, IpNetwork
 
 _TIMEOUT_S = 5.0

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import socket
 
+from gossipsa.backends._netlink.framing import NetlinkRefusal
+from gossipsa.backends._netlink.sockets import NetlinkSocket
 from gossipsa.backends._packets import bpf
-from gossipsa.backends.kernel.xfrm.netlink import NetlinkRefusal
-from gossipsa.backends.kernel.xfrm.request_socket import NetlinkSocket
 from gossipsa.daemon._features.connections.messages import CT_DELETE, EVENT_GROUPS, NETLINK_NETFILTER
 
 _BUFFER_BYTES = 16 << 20

@@ -12,7 +12,7 @@ from collections.abc import Mapping
 from functools import cache
 from operator import itemgetter
 
-from gossipsa.backends.kernel.xfrm.netlink import (
+from gossipsa.backends._netlink.framing import (
     ATTRIBUTE,
     HEADER,
     NLA_F_NESTED,
@@ -22,7 +22,7 @@ from gossipsa.backends.kernel.xfrm.netlink import (
     Buffer,
     NetlinkFormatError,
 )
-from gossipsa.backends.kernel.xfrm.netlink import NETLINK_NETFILTER as NETLINK_NETFILTER  # noqa: PLC0414
+from gossipsa.backends._netlink.framing import NETLINK_NETFILTER as NETLINK_NETFILTER  # noqa: PLC0414
 from gossipsa.core.model.flows import (
     ICMP,
     ICMPV6,

@@ -8,8 +8,8 @@ from contextlib import ExitStack
 
 import trio
 
-from gossipsa.backends.kernel.xfrm.netlink import HEADER, NetlinkRefusal
-from gossipsa.backends.kernel.xfrm.request_socket import RequestSocket
+from gossipsa.backends._netlink.framing import HEADER, NetlinkRefusal
+from gossipsa.backends._netlink.sockets import RequestSocket
 from gossipsa.core.model.flow_inputs import FlowsChanged
 from gossipsa.core.model.flows import (
     ICMP,

@@ -15,7 +15,7 @@ from pathlib import Path
 
 import trio
 
-from gossipsa._input_files import RECORDS_BYTES_MAX, file_bytes
+from gossipsa._input.input_files import RECORDS_BYTES_MAX, file_bytes
 from gossipsa.backends.guards.cover import cover
 from gossipsa.backends.guards.home_networks import HomeNetworks
 from gossipsa.backends.install.client_parts import client_networks

@@ -9,7 +9,7 @@ from __future__ import annotations
 import logging
 from pathlib import Path
 
-from gossipsa._input_files import RECORDS_BYTES_MAX, file_bytes
+from gossipsa._input.input_files import RECORDS_BYTES_MAX, file_bytes
 from gossipsa.backends.kernel.backend import SaId
 from gossipsa.daemon._features.radius.packet import RadiusFormatError, decode_attributes
 from gossipsa.daemon._features.radius.session import Request, Session

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
-from gossipsa.setting_checks import check_range
+from gossipsa._input.setting_checks import check_range
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -6,8 +6,8 @@ from contextlib import suppress
 
 import trio
 
+from gossipsa.backends._netlink.sockets import RequestSocket
 from gossipsa.backends._packets.link import has_neighbour_discovery
-from gossipsa.backends.kernel.xfrm.request_socket import RequestSocket
 from gossipsa.core.model._uplink import FAILURES_FOR_DOWN
 from gossipsa.daemon._features.tracking.links import _problems
 from gossipsa.daemon._features.tracking.router_probe import RouterProbe

@@ -9,8 +9,8 @@ from itertools import count
 
 import trio
 
-from gossipsa.backends.kernel.xfrm.netlink import NETLINK_ROUTE
-from gossipsa.backends.kernel.xfrm.request_socket import RequestSocket
+from gossipsa.backends._netlink.framing import NETLINK_ROUTE
+from gossipsa.backends._netlink.sockets import RequestSocket
 from gossipsa.core.model._uplink import FAILURES_FOR_DOWN, UplinkChecked
 from gossipsa.core.model.inputs import Input
 from gossipsa.daemon._features.tracking.link_check import INTERVAL_S, LinkCheck

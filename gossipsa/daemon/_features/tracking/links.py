@@ -10,6 +10,7 @@ from contextlib import suppress
 import trio
 
 from gossipsa.backends._netlink import changes
+from gossipsa.backends._netlink.framing import NETLINK_ROUTE, NetlinkRefusal
 from gossipsa.backends._netlink.links import (
     IFF_LOWER_UP,
     IFF_RUNNING,
@@ -18,8 +19,7 @@ from gossipsa.backends._netlink.links import (
     encode_link_query,
 )
 from gossipsa.backends._netlink.routes import TableRoute, decode_route, encode_lookup
-from gossipsa.backends.kernel.xfrm.netlink import NETLINK_ROUTE, NetlinkRefusal
-from gossipsa.backends.kernel.xfrm.request_socket import RequestSocket
+from gossipsa.backends._netlink.sockets import RequestSocket
 from gossipsa.errors import KernelError
 from gossipsa.identifiers import IpAddress
 

@@ -10,7 +10,7 @@ from typing import NamedTuple
 from gossipsa.backends._netlink.addresses import AddressEntry, list_addresses
 from gossipsa.backends._netlink.neighbours import NUD_NOARP, NUD_PERMANENT, NUD_REACHABLE, list_neighbours
 from gossipsa.backends._netlink.routes import MAIN_TABLE, TableRoute, list_routes
-from gossipsa.backends.kernel.xfrm.request_socket import RequestSocket
+from gossipsa.backends._netlink.sockets import RequestSocket
 from gossipsa.identifiers import IpAddress, IpNetwork
 
 _ROUTE_PROTOCOLS = (3, 4, 9, 16)

@@ -6,9 +6,9 @@ import re
 from collections.abc import Sequence
 from dataclasses import dataclass
 
-from gossipsa.config_table import ConfigTable, parse_endpoint
+from gossipsa._input.config_table import ConfigTable, parse_endpoint
+from gossipsa._input.setting_checks import SettingError, broken_rule, check_length, check_range
 from gossipsa.identifiers import Endpoint, IpAddress
-from gossipsa.setting_checks import SettingError, broken_rule, check_length, check_range
 
 _ENTRIES_MAX = 16
 _INTERFACE_BYTES_MAX = 15

@@ -8,6 +8,7 @@ from enum import IntEnum
 from pathlib import Path
 
 from gossipsa.backends._netlink import rtnl
+from gossipsa.backends._netlink.framing import NetlinkRefusal
 from gossipsa.backends._netlink.neighbours import NUD_FAILED, NUD_INCOMPLETE, neighbour_state
 from gossipsa.backends._netlink.routes import (
     PROTOCOL_KERNEL,
@@ -17,9 +18,8 @@ from gossipsa.backends._netlink.routes import (
     decode_route,
     encode_lookup,
 )
+from gossipsa.backends._netlink.sockets import RequestSocket
 from gossipsa.backends._packets.ip import FAMILIES
-from gossipsa.backends.kernel.xfrm.netlink import NetlinkRefusal
-from gossipsa.backends.kernel.xfrm.request_socket import RequestSocket
 from gossipsa.identifiers import IpAddress
 
 LOCAL_TABLE = 255

@@ -10,10 +10,10 @@ from dataclasses import dataclass, field
 import trio
 from msgspec.structs import replace
 
+from gossipsa.backends._netlink.framing import NETLINK_ROUTE, NETLINK_XFRM
+from gossipsa.backends._netlink.sockets import RequestSocket
 from gossipsa.backends._packets.link import ethernet_address
 from gossipsa.backends.kernel.backend import Kernel
-from gossipsa.backends.kernel.xfrm.netlink import NETLINK_ROUTE, NETLINK_XFRM
-from gossipsa.backends.kernel.xfrm.request_socket import RequestSocket
 from gossipsa.backends.strongswan.charon_configuration import CharonConfiguration, read_charon_configuration
 from gossipsa.core.model.effects import Report
 from gossipsa.daemon._features.arrivals.charon_queries import CharonQueries

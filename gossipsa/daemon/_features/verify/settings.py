@@ -6,9 +6,9 @@ from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 from ipaddress import ip_address
 
-from gossipsa.config_table import ConfigTable, parse_endpoint
+from gossipsa._input.config_table import ConfigTable, parse_endpoint
+from gossipsa._input.setting_checks import SettingError, broken_rule, check_length, check_range
 from gossipsa.identifiers import Endpoint, IpAddress
-from gossipsa.setting_checks import SettingError, broken_rule, check_length, check_range
 
 TARGETS_MAX = 8
 ADDRESSES_MAX = 8

@@ -16,15 +16,15 @@ from typing import Any
 
 import trio
 
+from gossipsa.backends._netlink.framing import NETLINK_ROUTE, NETLINK_XFRM
 from gossipsa.backends._netlink.routes import TableRoute, encode_route
+from gossipsa.backends._netlink.sockets import RequestSocket
 from gossipsa.backends.kernel.backend import ClientRoute, Kernel, SaId
 from gossipsa.backends.kernel.xfrm.algorithms import algorithm_attributes
 from gossipsa.backends.kernel.xfrm.guards import LAST_PRIORITY
 from gossipsa.backends.kernel.xfrm.kernel import XfrmSettings
 from gossipsa.backends.kernel.xfrm.messages import encode
-from gossipsa.backends.kernel.xfrm.netlink import NETLINK_ROUTE, NETLINK_XFRM
 from gossipsa.backends.kernel.xfrm.policies import GUARD_USER, drop_selectors, encode_unblock
-from gossipsa.backends.kernel.xfrm.request_socket import RequestSocket
 from gossipsa.backends.kernel.xfrm.sa_messages import sa_identity
 from gossipsa.backends.kernel.xfrm.tunnel_interfaces import (
     Carrier,

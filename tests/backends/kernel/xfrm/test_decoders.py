@@ -11,18 +11,19 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from gossipsa.backends._netlink.addresses import decode_address
-from gossipsa.backends._netlink.routes import decode_next_hop, decode_route
-from gossipsa.backends.kernel.backend import SaExpireEvent, SaId
-from gossipsa.backends.kernel.xfrm.expiry import decode_expire
-from gossipsa.backends.kernel.xfrm.ike_sockets import decode_ipv4, decode_ipv6
-from gossipsa.backends.kernel.xfrm.messages import encode
-from gossipsa.backends.kernel.xfrm.netlink import (
+from gossipsa.backends._netlink.framing import (
     NetlinkFormatError,
     NetlinkRefusal,
     read_answer,
     split_attributes,
     split_messages,
 )
+from gossipsa.backends._netlink.routes import decode_next_hop, decode_route
+from gossipsa.backends._packets.udp import UdpHeaderError
+from gossipsa.backends.kernel.backend import SaExpireEvent, SaId
+from gossipsa.backends.kernel.xfrm.expiry import decode_expire
+from gossipsa.backends.kernel.xfrm.ike_sockets import decode_ipv4, decode_ipv6
+from gossipsa.backends.kernel.xfrm.messages import encode
 from gossipsa.backends.kernel.xfrm.policies import decode_own_policy, decode_policy_record
 from gossipsa.backends.kernel.xfrm.sa_record import (
     decode_kernel_sa,
@@ -41,7 +42,6 @@ from gossipsa.backends.kernel.xfrm.uapi import (
     XfrmMessageType,
     pack_address,
 )
-from gossipsa.backends.kernel.xfrm.udp_header import UdpHeaderError
 from gossipsa.ipsec.replay_window import ReplayWindow
 from gossipsa.ipsec.security_association import IpsecMode
 from tests.backends.kernel.samples import CLIENT, GATEWAY, GCM_KEY

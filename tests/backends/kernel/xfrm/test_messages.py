@@ -7,8 +7,8 @@ from typing import Any
 
 import pytest
 
+from gossipsa.backends._netlink.framing import NLM_F_ACK, NLM_F_REPLACE
 from gossipsa.backends.kernel.xfrm.messages import MESSAGE_CLASSES, encode
-from gossipsa.backends.kernel.xfrm.netlink import NLM_F_ACK, NLM_F_REPLACE
 from gossipsa.backends.kernel.xfrm.uapi import (
     SELECTOR,
     STATE_AF_UNSPEC,

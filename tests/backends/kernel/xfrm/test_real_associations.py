@@ -6,12 +6,12 @@ import time
 
 import trio
 
+from gossipsa.backends._netlink.framing import NETLINK_XFRM, split_messages
+from gossipsa.backends._netlink.sockets import NetlinkSocket, RequestSocket
 from gossipsa.backends.kernel.backend import SaExpireEvent, SaId, SetNumbers, SetPacketLimit
 from gossipsa.backends.kernel.xfrm.kernel import XfrmSettings, open_xfrm_kernel
 from gossipsa.backends.kernel.xfrm.messages import encode
-from gossipsa.backends.kernel.xfrm.netlink import NETLINK_XFRM, split_messages
 from gossipsa.backends.kernel.xfrm.preload import COMMON_CIPHERS, preload_ciphers
-from gossipsa.backends.kernel.xfrm.request_socket import NetlinkSocket, RequestSocket
 from gossipsa.backends.kernel.xfrm.sa_record import decode_usersa_info
 from gossipsa.backends.kernel.xfrm.uapi import (
     Group,

@@ -9,12 +9,12 @@ from unittest import mock
 import pytest
 
 from gossipsa.backends._child_policies import ChildPolicy
+from gossipsa.backends._netlink.sockets import RequestSocket
 from gossipsa.backends._reconciler.traffic import Traffic
 from gossipsa.backends.kernel._scope import PLAIN, Scope
 from gossipsa.backends.kernel.backend import ClientRoute, OutboundBlock, SaId, SetNumbers
 from gossipsa.backends.kernel.prefix import prefix_of
 from gossipsa.backends.kernel.xfrm.kernel import XfrmSettings, open_xfrm_kernel
-from gossipsa.backends.kernel.xfrm.request_socket import RequestSocket
 from tests.backends.kernel.rigs import UNDER_TEST, WITH_ESP, XfrmRig, run
 from tests.backends.kernel.samples import CLIENT, GATEWAY, INNER, selector
 from tests.backends.kernel.xfrm.test_real_policies import policies

@@ -11,10 +11,10 @@ from pathlib import Path
 import pytest
 import trio
 
+from gossipsa.backends._netlink.framing import NETLINK_XFRM
+from gossipsa.backends._netlink.sockets import RequestSocket
 from gossipsa.backends.kernel.backend import SetNumbers, SetPacketLimit
-from gossipsa.backends.kernel.xfrm.netlink import NETLINK_XFRM
 from gossipsa.backends.kernel.xfrm.offload_modules import has_segmentation
-from gossipsa.backends.kernel.xfrm.request_socket import RequestSocket
 from gossipsa.backends.kernel.xfrm.sa_record import SEGMENT_BYTES_MIN
 from gossipsa.backends.kernel.xfrm.security_associations import SecurityAssociations
 from gossipsa.backends.kernel.xfrm.segmentation import used_part

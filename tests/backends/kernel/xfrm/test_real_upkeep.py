@@ -12,12 +12,12 @@ import trio
 import trio.testing
 from pyroute2.netlink.rtnl import RTM_NEWLINK
 
+from gossipsa.backends._netlink.framing import NETLINK_XFRM, encode_request
 from gossipsa.backends.install.client_parts import sa_pairs
 from gossipsa.backends.kernel.backend import ClientRoute, OutboundBlock, SaId
 from gossipsa.backends.kernel.xfrm._xfrm_watch import GRACE_S
 from gossipsa.backends.kernel.xfrm.guard_tables import DEVICE
 from gossipsa.backends.kernel.xfrm.kernel import XfrmKernel, XfrmSettings, open_xfrm_kernel
-from gossipsa.backends.kernel.xfrm.netlink import NETLINK_XFRM, encode_request
 from gossipsa.backends.kernel.xfrm.policies import decode_policy_record, encode_delete
 from gossipsa.backends.kernel.xfrm.uapi import XfrmMessageType
 from gossipsa.daemon._clients import upkeep as _upkeep

@@ -9,15 +9,15 @@ import pytest
 import trio
 from trio.testing import MockClock
 
-from gossipsa.backends.kernel.xfrm.messages import encode
-from gossipsa.backends.kernel.xfrm.netlink import (
+from gossipsa.backends._netlink.framing import (
     HEADER,
     NETLINK_ROUTE,
     NETLINK_XFRM,
     NLM_F_REQUEST,
     NetlinkRefusal,
 )
-from gossipsa.backends.kernel.xfrm.request_socket import RequestSocket
+from gossipsa.backends._netlink.sockets import RequestSocket
+from gossipsa.backends.kernel.xfrm.messages import encode
 from gossipsa.backends.kernel.xfrm.uapi import UserSaId, XfrmMessageType
 
 ASK = """

@@ -5,7 +5,7 @@ import ipaddress
 import pytest
 from pyroute2.netlink.rtnl.rtmsg import rtmsg
 
-from gossipsa.backends.kernel.xfrm.request_socket import RequestSocket
+from gossipsa.backends._netlink.sockets import RequestSocket
 from gossipsa.backends.kernel.xfrm.routes import RTM_DELROUTE, RTM_NEWROUTE, NextHop, Routes
 
 REPLACE = 0x501

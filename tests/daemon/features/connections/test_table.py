@@ -13,11 +13,11 @@ import pytest
 import trio
 import trio.testing
 
+from gossipsa.backends._netlink.framing import HEADER
 from gossipsa.backends.addresses.backend import open_means
 from gossipsa.backends.addresses.host import HostAddresses
 from gossipsa.backends.addresses.settings import AddressBackendSettings
 from gossipsa.backends.kernel.xfrm.kernel import XfrmSettings, open_xfrm_kernel
-from gossipsa.backends.kernel.xfrm.netlink import HEADER
 from gossipsa.core.model.effects import OwnedClientChanged, OwnershipCause, WriteFlows
 from gossipsa.core.model.flow_inputs import FlowListingBegan, FlowListingEnded, FlowsChanged
 from gossipsa.core.model.flows import ICMP, ICMPV6, TCP, TCP_ESTABLISHED, UDP

@@ -1,6 +1,6 @@
 """Keeps the import paths of earlier releases working.
 
-`compat_table` lists the modules that have moved. Importing an old path gives a proxy module that reads the
+`table` lists the modules that have moved. Importing an old path gives a proxy module that reads the
 attributes of the current one. A module that was replaced lies in `_released` and is loaded from there. The
 product itself imports neither kind.
 """
@@ -15,11 +15,11 @@ from importlib.machinery import ModuleSpec, PathFinder
 from types import ModuleType
 from typing import Any
 
-from gossipsa import _retired_members
-from gossipsa.compat_table import MOVED, MOVED_FROM_0_1, MOVED_FROM_0_3, RENAMED
+from gossipsa._compat import retired_members
+from gossipsa._compat.table import MOVED, MOVED_FROM_0_1, MOVED_FROM_0_3, RENAMED
 
 _PREFIX = "gossipsa."
-_RETIRED = os.path.join(os.path.dirname(__file__), "_released")
+_RETIRED = os.path.join(os.path.dirname(os.path.dirname(__file__)), "_released")
 _CURRENT = MOVED_FROM_0_1 | MOVED_FROM_0_3 | MOVED
 _PACKAGES = {old.rpartition(".")[0] for old in _CURRENT}
 _RELEASED = {
@@ -95,8 +95,8 @@ class _OldPathImporter:
         # A directory without `__init__.py` only holds the retired modules of a current package.
         if spec is None or spec.origin is None:
             spec = PathFinder.find_spec(name, path)
-        if spec and spec.origin and spec.origin.endswith(".py") and _retired_members.exist(name):
-            spec.loader = _retired_members.Loader(name, spec.origin)
+        if spec and spec.origin and spec.origin.endswith(".py") and retired_members.exist(name):
+            spec.loader = retired_members.Loader(name, spec.origin)
         return spec
 
     def create_module(self, spec: ModuleSpec) -> ModuleType:
@@ -104,8 +104,8 @@ class _OldPathImporter:
 
     def exec_module(self, module: ModuleType) -> None:
         module.__doc__ = import_module(_PREFIX + _CURRENT[module.__name__.removeprefix(_PREFIX)]).__doc__
-        if _retired_members.exist(module.__name__):
+        if retired_members.exist(module.__name__):
             # Under an old path, a retired name replaces the current one.
-            retired = _retired_members.load(module.__name__)
-            for name in _retired_members.names(module.__name__):
+            retired = retired_members.load(module.__name__)
+            for name in retired_members.names(module.__name__):
                 setattr(module, name, getattr(retired, name))

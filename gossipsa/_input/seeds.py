@@ -11,7 +11,7 @@ import msgspec
 from gossipsa.identifiers import Endpoint, IpAddress
 
 if TYPE_CHECKING:
-    from gossipsa.config_table import ConfigTable
+    from gossipsa._input.config_table import ConfigTable
 
 MESH_PORT = 7946
 

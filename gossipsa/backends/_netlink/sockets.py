@@ -19,7 +19,7 @@ from typing import Any, Self, TypeVar
 
 import trio
 
-from gossipsa.backends.kernel.xfrm.netlink import (
+from gossipsa.backends._netlink.framing import (
     NETLINK_XFRM,
     NLM_F_ACK,
     NLM_F_DUMP,

@@ -17,12 +17,12 @@ from typing import Any, TypeVar
 
 import msgspec
 
-from gossipsa._input_files import CONFIGURATION_BYTES_MAX, file_bytes
-from gossipsa._spellings import host_address, network_or_address
+from gossipsa._input.input_files import CONFIGURATION_BYTES_MAX, file_bytes
+from gossipsa._input.setting_checks import SettingError
+from gossipsa._input.setting_checks import key_of_field as key_of_field  # noqa: PLC0414
+from gossipsa._input.spellings import host_address, network_or_address
 from gossipsa.errors import CallerError, ConfigurationError
 from gossipsa.identifiers import Endpoint, IpAddress, IpNetwork
-from gossipsa.setting_checks import SettingError
-from gossipsa.setting_checks import key_of_field as key_of_field  # noqa: PLC0414
 
 _LOOKALIKES = {
     "\N{NO-BREAK SPACE}": "a no-break space",

@@ -1,4 +1,4 @@
-"""The module paths and names of earlier releases, and what they are now. `gossipsa.compat` applies them.
+"""The module paths and names of earlier releases, and what they are now. `importer` applies them.
 
 Paths are relative to `gossipsa`.
 """
@@ -97,14 +97,14 @@ MOVED = {
     "kernel.xfrm.ike_sockets": "backends.kernel.xfrm.ike_sockets",
     "kernel.xfrm.kernel": "backends.kernel.xfrm.kernel",
     "kernel.xfrm.messages": "backends.kernel.xfrm.messages",
-    "kernel.xfrm.netlink": "backends.kernel.xfrm.netlink",
+    "kernel.xfrm.netlink": "backends._netlink.framing",
     "kernel.xfrm.offload_modules": "backends.kernel.xfrm.offload_modules",
     "kernel.xfrm.pacing": "backends.kernel.xfrm.pacing",
     "kernel.xfrm.policies": "backends.kernel.xfrm.policies",
     "kernel.xfrm.policy_listing": "backends.kernel.xfrm.policy_listing",
     "kernel.xfrm.preload": "backends.kernel.xfrm.preload",
     "kernel.xfrm.pyroute2_messages": "backends.kernel.xfrm.pyroute2_messages",
-    "kernel.xfrm.request_socket": "backends.kernel.xfrm.request_socket",
+    "kernel.xfrm.request_socket": "backends._netlink.sockets",
     "kernel.xfrm.routes": "backends.kernel.xfrm.routes",
     "kernel.xfrm.sa_messages": "backends.kernel.xfrm.sa_messages",
     "kernel.xfrm.sa_record": "backends.kernel.xfrm.sa_record",
@@ -112,7 +112,7 @@ MOVED = {
     "kernel.xfrm.segmentation": "backends.kernel.xfrm.segmentation",
     "kernel.xfrm.tunnel_interfaces": "backends.kernel.xfrm.tunnel_interfaces",
     "kernel.xfrm.uapi": "backends.kernel.xfrm.uapi",
-    "kernel.xfrm.udp_header": "backends.kernel.xfrm.udp_header",
+    "kernel.xfrm.udp_header": "backends._packets.udp",
     "leases": "core.failover",
     "leases.address_book": "core.failover.address_book",
     "leases.kept_addresses": "core.failover.kept_addresses",
@@ -278,6 +278,9 @@ MOVED_FROM_0_3 = {
     "backends.conntrack.table": "daemon._features.connections.table",
     "backends.guards.exchange": "daemon._features.guards.exchange",
     "backends.guards.formats": "daemon._features.guards.formats",
+    "backends.kernel.xfrm.netlink": "backends._netlink.framing",
+    "backends.kernel.xfrm.request_socket": "backends._netlink.sockets",
+    "backends.kernel.xfrm.udp_header": "backends._packets.udp",
     "backends.radius": "daemon._features.radius",
     "backends.radius.accountant": "daemon._features.radius.accountant",
     "backends.radius.capture": "daemon._features.radius.capture",
@@ -356,6 +359,9 @@ MOVED_FROM_0_3 = {
     "cli.trust": "cli._authority.trust",
     "cli.trust_handover": "cli._authority.trust",
     "cli.verify": "cli._operate.verify",
+    "compat": "_compat.importer",
+    "compat_table": "_compat.table",
+    "config_table": "_input.config_table",
     "core.mesh.radius_messages": "wire._relayed",
     "daemon.address_holder": "daemon._addresses.address_holder",
     "daemon.address_watch": "daemon._addresses.address_watch",
@@ -428,6 +434,8 @@ MOVED_FROM_0_3 = {
     "daemon.verify.verifier": "daemon._features.verify.verifier",
     "daemon.version": "daemon._process.version",
     "daemon.waiting_start": "daemon._process.waiting_start",
+    "seeds": "_input.seeds",
+    "setting_checks": "_input.setting_checks",
 }
 """The paths of version 0.3.0."""
 

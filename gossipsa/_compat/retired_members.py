@@ -17,7 +17,7 @@ from importlib.util import module_from_spec, spec_from_file_location
 from types import ModuleType
 from typing import Any
 
-_DIRECTORY = os.path.join(os.path.dirname(__file__), "_released", "_members")
+_DIRECTORY = os.path.join(os.path.dirname(os.path.dirname(__file__)), "_released", "_members")
 
 
 def _file_of(module: str) -> str:
