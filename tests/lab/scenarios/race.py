@@ -130,8 +130,8 @@ def _crowd(results: Path, kind: ClientKind, *, reboots: bool = False) -> dict[st
         Crowd(clients, of=owner, at=kind.gateway_address(owner)) as crowd,
     ):
         lab.start_gateways()
-        # Invented clients cannot rekey.
-        lab.start_gossipsa(rekey_delay_ms=_NEVER_MS)
+        # Invented clients cannot rekey. Their gateway restarts to get them, and needs its address back.
+        lab.start_gossipsa(rekey_delay_ms=_NEVER_MS, return_after_ms=1_000)
         lab.gateways["a"].kill()
         found |= _arm(lab, crowd, clients)
         sample = range(0, clients, clients // _SAMPLE)
