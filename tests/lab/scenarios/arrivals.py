@@ -13,6 +13,8 @@ from tests.lab.laboratory import Laboratory
 from tests.lab.waiting import wait_until
 
 _TIMEOUT_S = 40.0
+_NEVER_MS = 3_600_000
+_REPLICATED_S = 1.5
 _LAN = "inner"
 _SCRIPT = """#!/bin/sh
 case $PLUTO_VERB in up*) action=-I;; *) action=-D;; esac
@@ -47,7 +49,8 @@ def arrivals(results: Path) -> dict[str, Any]:
             )
 
         lab.start_gateways()
-        lab.start_gossipsa()
+        # charon runs `down` once more for a client that leaves during a rekey, so the test times the rekey.
+        lab.start_gossipsa(rekey_delay_ms=_NEVER_MS)
         lab.connect_clients()
         lab.wait_replicated(copies=2)
         addresses = [each for status in lab.client_statuses().values() for each in status.virtual_addresses]
@@ -66,6 +69,8 @@ def arrivals(results: Path) -> dict[str, Any]:
         time.sleep(0.5)
         findings["resolved"] = _neighbours(addresses)
 
+        assert len(lab.rekey_children(list(lab.client_statuses()), timeout_s=_TIMEOUT_S)) == len(ipv4)
+        time.sleep(_REPLICATED_S)
         lab.wait_replicated(copies=1)
         dead = owners[ipv4[0]]
         moving = [name for name, owner in lab.gateways_serving().items() if owner == dead]

@@ -101,7 +101,8 @@ class XfrmWatch:
                 self._missing[key] = trio.current_time() + (GRACE_S if sender else 0)
         elif kind == XfrmMessageType.FLUSHPOLICY:
             self._missing = dict.fromkeys(policies, trio.current_time())
-        elif kind == XfrmMessageType.DELSA and sender != self._ike_daemon:
+        elif kind == XfrmMessageType.DELSA:
+            # The IKE daemon's deletions count too: nothing else shows at once that a rekey has ended.
             sa = UserSaId(*UserSaIdField.layout.unpack_from(payload))
             self._suspect([SaId(int.from_bytes(sa.spi, "big"), address_of(sa.destination, sa.family))])
         elif kind == XfrmMessageType.FLUSHSA:
