@@ -28,7 +28,8 @@ _FIRE = ServiceAddresses._fire
 
 
 def _never_yield(addresses: ServiceAddresses, known: Any, event: AddressEvent, now_ns: int) -> None:
-    if known.state is not AddressState.HELD or event is not AddressEvent.CLAIMED:
+    # Only g1: two such gateways would correct each other endlessly, which takes minutes to simulate.
+    if (addresses._me.gateway, known.state, event) != ("g1", AddressState.HELD, AddressEvent.CLAIMED):
         _FIRE(addresses, known, event, now_ns)
 
 
