@@ -1,5 +1,7 @@
 """Planned moves among rekeys, the death of gossipsa during one, and clients that no move can reach."""
 
+import os
+import signal
 import time
 from pathlib import Path
 from typing import Any
@@ -89,9 +91,7 @@ def _among_rekeys(results: Path, kind: ClientKind) -> dict[str, Any]:
         time.sleep(1)
 
         owner = lab.takers_of("a", start_ns)[0]
-        _drain(lab, owner)
-        time.sleep(0.03)
-        lab.nodes[owner].kill()
+        _kill_during_freeze(lab, owner)
         left_behind = topology.in_namespace(owner, ["nft", "list", "ruleset"])
         time.sleep(10)
         after_kill = lab.rekey_ike(clients.names)
@@ -121,6 +121,21 @@ def _drain_among_rekeys(lab: Laboratory) -> None:
                 _drain(lab, "a")
             elif number > 3:
                 time.sleep(_REKEYS_APART_S)
+
+
+def _kill_during_freeze(lab: Laboratory, owner: str) -> None:
+    """The clients' charon stands still meanwhile, so that the move cannot end before the kill."""
+    sa = _by_spi(lab.gateways[owner])[next(iter(_by_spi(lab.client_host)))]
+    os.kill(lab.client_host.pid, signal.SIGSTOP)
+    if lab.kind.service:
+        # A frozen address waits for the answer to this request.
+        with lab.gateways[owner].vici() as vici:
+            vici.request("rekey", {"ike-id": sa["uniqueid"]})
+        time.sleep(0.1)
+    _drain(lab, owner)
+    time.sleep(0.6 if lab.kind.service else 0.03)
+    lab.nodes[owner].kill()
+    os.kill(lab.client_host.pid, signal.SIGCONT)
 
 
 def _by_spi(charon: Charon) -> dict[str, Any]:
