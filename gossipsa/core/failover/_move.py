@@ -19,7 +19,7 @@ class Rival(msgspec.Struct, frozen=True):
     gateway: GatewayName
     epoch: Epoch
     obeyed: SentRequest | None = None
-    """The rival's `ClientRecord.obeyed`, if known: it shows which redirect the client confirmed last."""
+    """The message ID that the client expected next when it last confirmed the rival, if known."""
     connection: RecordVersion | None = None
     """The rival's record, if it has another client ID, as after the client reconnected to either gateway."""
     is_same: bool = False
