@@ -30,6 +30,7 @@ POLICY_HASHING = """\
 """Advised in charon.plugins.kernel-netlink for thousands of clients. On Linux 6.1 it changes which of two
 overlapping policies of equal priority applies."""
 POLICY_HASH_BITS = "charon.plugins.kernel-netlink.spdh_thresh.ipv{}.lbits"
+PROCESS_ROUTE = "charon.process_route"
 HASHED_FROM_CLIENTS = 1_000
 
 

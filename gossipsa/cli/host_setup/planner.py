@@ -6,7 +6,7 @@ from collections.abc import Iterator
 
 from gossipsa.backends.ha_guard.protection import inspect_protection
 from gossipsa.cli.host_setup import track_plan, vrrp_plan
-from gossipsa.cli.host_setup._policy_hashing import policy_hashing
+from gossipsa.cli.host_setup._many_clients import settings_for_many
 from gossipsa.cli.host_setup.charon_plan import WITHOUT_ROAMING, basic_settings, plan_charon
 from gossipsa.cli.host_setup.configuration_plan import plan_configuration
 from gossipsa.cli.host_setup.ha_cluster import refuse_ha_cluster
@@ -55,7 +55,7 @@ def preparations(survey: HostSurvey, options: SetupOptions, configuration: Confi
     refuse_ha_cluster(survey)
     plan = Plan()
     wanted = [*basic_settings(configuration.charon), *plan_pools(plan, survey, options)]
-    wanted += policy_hashing(survey.files, ha_pools(survey, options).values())
+    wanted += settings_for_many(survey.files, ha_pools(survey, options).values())
     if configuration.gateway.addresses.has_any:
         wanted.append(WITHOUT_ROAMING)
     plan_charon(plan, survey, wanted)

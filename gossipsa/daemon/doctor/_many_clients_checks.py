@@ -1,11 +1,11 @@
-"""Checks that the kernel can add the policies of many clients quickly. No IO."""
+"""Checks the settings of charon that slow down the failover of many clients. No IO."""
 
 from __future__ import annotations
 
 import re
 from collections.abc import Iterator, Mapping
 
-from gossipsa.backends.strongswan.settings import HASHED_FROM_CLIENTS, POLICY_HASH_BITS
+from gossipsa.backends.strongswan.settings import HASHED_FROM_CLIENTS, POLICY_HASH_BITS, PROCESS_ROUTE
 from gossipsa.daemon.doctor.remedies import RESTART_CHARON
 from gossipsa.examination import Check, Finding, warning
 from gossipsa.plain_text import plural
@@ -23,4 +23,15 @@ def check_policy_hashing(settings: Mapping[str, str], *, ike_sas: int, kernel: s
             f"of {plural(ike_sas, 'client')} by seconds or minutes",
             "on every gateway, use Linux 6.12 or later. Or, if no site or shunt policy overlaps a pool, set "
             f"{name} = 0, likewise for ipv6, and {RESTART_CHARON}",
+        )
+
+
+def check_route_events(settings: Mapping[str, str], *, ike_sas: int) -> Iterator[Finding]:
+    """Warn if charon reads each client's route, unless the operator has chosen that."""
+    if ike_sas >= HASHED_FROM_CLIENTS and not settings.get(PROCESS_ROUTE):
+        yield warning(
+            Check.CHARON,
+            f"charon reads every new route, which slows down the failover of {plural(ike_sas, 'client')}",
+            f"on every gateway, set {PROCESS_ROUTE} = no and {RESTART_CHARON}. Set it to yes instead if "
+            "charon must send MOBIKE updates when the gateway's routes change",
         )

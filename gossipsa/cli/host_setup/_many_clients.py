@@ -1,17 +1,17 @@
-"""Decides whether `gossipsa init` has the kernel hash IPsec policies by the client's address alone."""
+"""The settings of charon that `gossipsa init` adds on a gateway with thousands of road warriors."""
 
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
 
 from gossipsa.backends.strongswan.charon_configuration import CharonConfiguration
-from gossipsa.backends.strongswan.settings import HASHED_FROM_CLIENTS, POLICY_HASH_BITS
+from gossipsa.backends.strongswan.settings import HASHED_FROM_CLIENTS, POLICY_HASH_BITS, PROCESS_ROUTE
 from gossipsa.cli.host_setup.charon_plan import Wanted
 from gossipsa.identifiers import IpNetwork
 
 
-def policy_hashing(files: CharonConfiguration, pools: Iterable[IpNetwork]) -> Iterator[Wanted]:
-    """The settings for a gateway with thousands of road warriors, and no site whose policies could tie."""
+def settings_for_many(files: CharonConfiguration, pools: Iterable[IpNetwork]) -> Iterator[Wanted]:
+    """Yields none beside a site: its policies could tie, and charon may have to find a new path to it."""
     addresses = sum(pool.num_addresses for pool in pools if pool.version == 4)
     children = [child for each in files.connections.values() for child in each.children.values()]
     is_safe = children and not files.unreadable and not any(child.remote_selectors for child in children)
@@ -22,3 +22,8 @@ def policy_hashing(files: CharonConfiguration, pools: Iterable[IpNetwork]) -> It
         )
         yield Wanted(POLICY_HASH_BITS.format(4), "0", effect, is_required=False)
         yield Wanted(POLICY_HASH_BITS.format(6), "0", "", is_required=False)
+        effect = (
+            "charon ignores route changes, of which a failover makes one for each client.\n"
+            "A changed route then causes no MOBIKE update from this gateway."
+        )
+        yield Wanted(PROCESS_ROUTE, "no", effect, is_required=False)

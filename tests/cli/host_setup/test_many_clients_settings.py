@@ -15,3 +15,4 @@ def test_policies_are_hashed_for_large_pools_without_sites(gateway: Gateway, len
     gateway.write("swanctl/swanctl.conf", f"connections {{ staff {{ pools = staff\n{children} }} }}")
     gateway.init(f"--pool staff=10.99.0.0/{length}")
     assert gateway.settings.get("charon.plugins.kernel-netlink.spdh_thresh.ipv4.lbits") == bits
+    assert gateway.settings.get("charon.process_route") == (bits and "no")
