@@ -32,9 +32,7 @@ class Staged:
 
 @dataclass(frozen=True, slots=True)
 class Forwarding:
-    """Traffic flows, but the IKE daemon does not answer the client."""
-
-    was_armed: bool = False
+    """The armed messages were sent. Traffic flows, but the IKE daemon does not answer the client."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -61,7 +61,6 @@ class Host:
     Attributes:
         served: the clients whose traffic is never blocked or unrouted for another client's sake.
         answers: the inputs that the loop has yet to pass to the core.
-        arms: False on a host that behaves like those before hot standbys, as in some simulations.
         on_reconfigured: called when the IKE daemon's files or the tunnel interfaces have changed.
     """
 
@@ -89,7 +88,6 @@ class Host:
         self.routes = Routes(kernel, self.calls, self.table.entries, announces_own=announces_own)
         self.leftovers = Leftovers(self.scopes)
         self.ike_restarts = 0
-        self.arms = False
         self.answers: list[Input] = []
         self.on_reconfigured: Callable[[], None] = lambda: None
 

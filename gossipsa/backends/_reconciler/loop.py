@@ -27,7 +27,7 @@ from gossipsa.backends._reconciler.calls import Batch
 from gossipsa.backends._reconciler.entry import Empty, Entry, Retry, Step
 from gossipsa.backends._reconciler.host import Host
 from gossipsa.backends._reconciler.runtime import Nursery, Signal
-from gossipsa.core.model.effects import ActivateClient, InstallClient, StartForwarding
+from gossipsa.core.model.effects import ActivateClient, InstallClient
 from gossipsa.core.model.inputs import Input
 
 BATCH_MAX = dict.fromkeys(Step, 256) | {
@@ -44,7 +44,7 @@ _ACTIVATION_DELAY_S = 1.0
 """How long activations yield to clients without traffic. Clients retransmit IKE requests after seconds."""
 _READY_PER_STAGED = 4
 """They stop waiting for redirected clients once this many are ready for each, because some never answer."""
-_ARRIVALS = (InstallClient, StartForwarding, ActivateClient)
+_ARRIVALS = (InstallClient, ActivateClient)
 
 
 @dataclass(slots=True)

@@ -49,7 +49,6 @@ class Changed(Effect, frozen=True):
 
 ClientEffect = (
     effects.InstallClient
-    | effects.StartForwarding
     | effects.ActivateClient
     | effects.UnblockClient
     | effects.RemoveClient
@@ -72,12 +71,9 @@ def accept(host: Host, entry: Entry, effect: Effect) -> None:
     match effect:
         case effects.InstallClient():
             _start_over(host, entry, effect.state, Empty() if entry.phase == Empty() else Unknown())
-            entry.goal = Staged(effect.numbers, effect.is_beside, effect.imports_first and host.arms)
+            entry.goal = Staged(effect.numbers, effect.is_beside, effect.imports_first)
             if effect.is_beside:
                 host.served.take(entry.client, entry.state)
-        case effects.StartForwarding() if isinstance(entry.goal, Staged):
-            _arrive(host, entry, effect)
-            entry.goal = Forwarding()
         case effects.ActivateClient():
             _activate(host, entry, order, effect)
         case effects.RemoveClient():
@@ -138,8 +134,6 @@ def answer(host: Host, entry: Entry, order: Order) -> inputs.Input | None:
             )
         case effects.InstallClient():
             return inputs.ClientInstalled(client=client, epoch=effect.epoch)
-        case effects.StartForwarding() if isinstance(entry.goal, Forwarding) and not host.blocks.has(entry):
-            return inputs.ForwardingStarted(client=client, epoch=effect.epoch)
         case effects.ActivateClient():
             is_kernel_only = isinstance(entry.phase, KernelOnly)
             return inputs.ClientActivated(client=client, epoch=effect.epoch, is_kernel_only=is_kernel_only)
@@ -159,20 +153,14 @@ def _start_over(host: Host, entry: Entry, state: ClientState, phase: Empty | Unk
     host.abandon(entry, phase)
 
 
-def _arrive(host: Host, entry: Entry, effect: effects.StartForwarding | effects.ActivateClient) -> None:
-    host.served.take(entry.client, entry.state)
-    host.routes.want(entry, effect.epoch.counter + effect.route_offset, has_moved=True)
-
-
 def _activate(host: Host, entry: Entry, order: Order, effect: effects.ActivateClient) -> None:
-    if entry.goal == Forwarding(was_armed=True):
+    if isinstance(entry.goal, Forwarding):
         # Message IDs and next hops are those of the time of arming.
         expected = effect.state.ike_sa.message_id_responder
         entry.state = entry.state.with_message_ids(initiator=effect.message_id_initiator, responder=expected)
-        _arrive(host, entry, effect)
-    if isinstance(entry.goal, Staged):
-        _arrive(host, entry, effect)
     if isinstance(entry.goal, Staged | Forwarding):
+        host.served.take(entry.client, entry.state)
+        host.routes.want(entry, effect.epoch.counter + effect.route_offset, has_moved=True)
         entry.goal = Serving(effect.stays_blocked)
         entry.retries.clear()
         if isinstance(entry.phase, Passive) and entry.phase.imported_by != host.ike_restarts:

@@ -61,7 +61,7 @@ class Reconciler:
         self._loop = loop
         self._host = host = loop.host
         self._repairs = repairs
-        host.arms = arms and host.paths is not None
+        self._arms = arms and host.paths is not None
         self._arming = Arming(host, loop.answer)
         self._sending = Sending(loop, self._arming)
         self._forecast = Forecast(host)
@@ -83,7 +83,7 @@ class Reconciler:
             nursery.start_soon(self._lift_inherited_blocks)
             if self._forecast.is_watching:
                 nursery.start_soon(self._keep_forecast)
-            if self._host.arms:
+            if self._arms:
                 nursery.start_soon(self._arming.run)
                 nursery.start_soon(self._sending.run)
             await self._loop.run(nursery)

@@ -23,7 +23,7 @@ from gossipsa.core.model.inputs import ArmedForwarded
 _BATCH_MIN, _BATCH_MAX = 16, 256
 _BATCH_S = 0.1
 """What the size of a batch aims at. A write holds up the daemon, and may be slow among many policies."""
-_FORWARDING = Forwarding(was_armed=True)
+_FORWARDING = Forwarding()
 
 
 class Sending:

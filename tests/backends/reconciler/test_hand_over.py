@@ -14,7 +14,6 @@ from gossipsa.backends.kernel.backend import (
 from gossipsa.core.model.effects import (
     AdoptClients,
     KeepAddresses,
-    StartForwarding,
     UnblockClient,
 )
 from gossipsa.core.model.inputs import (
@@ -22,7 +21,6 @@ from gossipsa.core.model.inputs import (
     ClientImported,
     ClientNotImported,
     ClientRestored,
-    ForwardingStarted,
 )
 from gossipsa.identifiers import ClientId
 from gossipsa.ipsec.security_association import ClientState
@@ -74,37 +72,6 @@ async def test_traffic_flows_before_the_import_and_continues_above_its_numbers(
     _assert_numbers_rise(bench, state)
     assert bench.outbound(state).packet_limit == LAST
     assert not bench.reconciler.kernel_only()
-
-
-@pytest.mark.parametrize("is_direct", [True, False])
-async def test_traffic_flows_before_the_activation_once_forwarding_has_started(
-    bench: Bench, autojump_clock, is_direct
-) -> None:
-    await bench.start(is_direct=is_direct)
-    client, state = bench.client(1)
-    await bench.do(install_of(client, state))
-    bench.kernel.send_traffic()
-    assert not bench.escaped(state)
-
-    answers = await bench.do(StartForwarding(client, EPOCH, state))
-    bench.kernel.send_traffic()
-    before = len(bench.escaped(state))
-    await bench.do(activate_of(client, state))
-    bench.kernel.send_traffic()
-
-    assert answers == (ForwardingStarted(client=client, epoch=EPOCH),)
-    assert len(bench.escaped(state)) > before > 0
-    _assert_numbers_rise(bench, state)
-    assert not bench.reconciler.awaiting_answer
-
-
-async def test_a_client_whose_installation_failed_is_not_forwarded(bench: Bench, autojump_clock) -> None:
-    bench.ike.refuses.add("import")
-    client, state = bench.client(1)
-    await bench.do(install_of(client, state))
-
-    assert await bench.do(StartForwarding(client, EPOCH, state)) == ()
-    assert not await bench.kernel.routes()
 
 
 async def test_a_bounded_number_of_requests_is_delivered_again_after_the_activation(
