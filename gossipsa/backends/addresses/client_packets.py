@@ -32,6 +32,7 @@ _AT_ONCE_MAX = 64
 _PAUSE_S = 0.02
 """Pause between reads. One packet per client is enough, so it does not matter if the socket overflows."""
 _READ_BYTES = 128
+_BUFFER_BYTES = 128 << 10
 _IPV6_PKTINFO = 50
 _PORTS = struct.Struct("!HH")
 _SOURCE_AT = {socket.AF_INET: 12, socket.AF_INET6: 8 + 12}
@@ -58,56 +59,72 @@ class ClientPackets:
         else:
             self._awaited.pop(effect.address, None)
         self._changed.set()
+        self._changed = trio.Event()
 
     async def run(self) -> None:
         """Listen for the awaited clients until cancelled."""
-        while True:
-            changed = self._changed = trio.Event()
-            async with trio.open_nursery() as nursery:
-                for family in (socket.AF_INET, socket.AF_INET6):
-                    sources = [
-                        source
-                        for address, sources in self._awaited.items()
-                        if family_of(address) == family
-                        for source in sources
-                    ]
-                    if sources:
-                        for protocol in (socket.IPPROTO_UDP, socket.IPPROTO_ESP):
-                            nursery.start_soon(self._hear, family, protocol, sources)
-                await changed.wait()
-                nursery.cancel_scope.cancel()
+        async with trio.open_nursery() as nursery:
+            for family in (socket.AF_INET, socket.AF_INET6):
+                for protocol in (socket.IPPROTO_UDP, socket.IPPROTO_ESP):
+                    nursery.start_soon(self._watch, family, protocol)
 
-    async def _hear(self, family: int, protocol: int, sources: Iterable[IpAddress]) -> None:
+    def _sources(self, family: int) -> list[IpAddress]:
+        return [each for at, sources in self._awaited.items() if family_of(at) == family for each in sources]
+
+    async def _watch(self, family: int, protocol: int) -> None:
+        """Keep one socket open while clients are awaited. Reopening it would discard the unread packets."""
+        while True:
+            if self._sources(family) and (raw := self._open(family, protocol)) is not None:
+                with raw:
+                    async with trio.open_nursery() as nursery:
+                        nursery.start_soon(self._hear, raw, family, protocol)
+                        while sources := self._sources(family):
+                            self._set_filter(raw, source_filter(family, sources))
+                            await self._changed.wait()
+                        nursery.cancel_scope.cancel()
+            else:
+                await self._changed.wait()
+
+    def _open(self, family: int, protocol: int) -> socket.socket | None:
         try:
-            raw = open_raw_socket(family, protocol, source_filter(family, sources))
+            return open_raw_socket(family, protocol, [bpf.DROP])
         except KernelError as error:
-            # Not fatal: the address's clients are still contacted once they send an IKE message.
-            if not self._has_warned:
-                logger.warning(
-                    "cannot watch for ESP packets and NAT keepalives, so clients of service addresses are "
-                    "detected only by their IKE messages: %s",
-                    error,
-                )
-            self._has_warned = True
-            return
-        if raw is None:
-            return
-        with raw:
-            while True:
-                await trio.lowlevel.wait_readable(raw)
-                heard: dict[ClientHeard, None] = {}
-                for _ in range(_AT_ONCE_MAX):
-                    try:
-                        packet, ancillary, _, sender = raw.recvmsg(_READ_BYTES, 64)
-                    except BlockingIOError:
-                        break
-                    heard.update(
-                        dict.fromkeys(decode_client_packet(family, protocol, packet, ancillary, sender))
-                    )
-                for each in heard:
-                    if each.destination.address in self._awaited:
-                        await self._tell(each)
-                await trio.sleep(_PAUSE_S)
+            self._warn(error)
+            return None
+
+    def _set_filter(self, raw: socket.socket, program: list[Instruction]) -> None:
+        try:
+            # The kernel charges the socket for the old filter and the new one, which may not fit together.
+            bpf.attach_filter(raw, [bpf.DROP])
+            bpf.attach_filter(raw, program)
+        except OSError as error:
+            self._warn(error)
+
+    def _warn(self, error: Exception) -> None:
+        if not self._has_warned:
+            logger.warning(
+                "cannot watch for ESP packets and NAT keepalives, so clients of service addresses are "
+                "detected only by their IKE messages: %s",
+                error,
+            )
+        self._has_warned = True
+
+    async def _hear(self, raw: socket.socket, family: int, protocol: int) -> None:
+        # A packet is evidence of a path only while it is recent, so the socket must not hold a backlog.
+        raw.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, _BUFFER_BYTES)
+        while True:
+            await trio.lowlevel.wait_readable(raw)
+            heard: dict[ClientHeard, None] = {}
+            for _ in range(_AT_ONCE_MAX):
+                try:
+                    packet, ancillary, _, sender = raw.recvmsg(_READ_BYTES, 64)
+                except BlockingIOError:
+                    break
+                heard.update(dict.fromkeys(decode_client_packet(family, protocol, packet, ancillary, sender)))
+            for each in heard:
+                if each.destination.address in self._awaited:
+                    await self._tell(each)
+            await trio.sleep(_PAUSE_S)
 
 
 def source_filter(family: int, sources: Iterable[IpAddress]) -> list[Instruction]:

@@ -74,6 +74,10 @@ async def test_inside_packets_of_awaited_clients_are_heard(loopback):
         )
         ways = [(Endpoint(CLIENT, port), Endpoint(SERVICE, port)) for port in (500, 4500)]
         await heard_again(lambda: send_esp(CLIENT), *ways)
+        # A single keepalive is heard although the awaited clients change before it is read.
+        send_udp(CLIENT, KEEPALIVE)
+        packets.listen(ListenForClients(address=SERVICE, sources=(CLIENT, CLIENT + 100)))
+        await heard_again(lambda: None, way)
         packets.listen(ListenForClients(address=SERVICE, sources=()))
         packets.listen(ListenForClients(address=SERVICE_6, sources=()))
         await trio.testing.wait_all_tasks_blocked()
