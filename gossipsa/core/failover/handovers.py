@@ -169,14 +169,12 @@ class Handovers(FailoverComponent):
 
     def _yield_to_target(self, context: ClientContext, now_ns: int) -> bool:
         """Give a client up if its target has announced that it owns it, and is alive."""
-        handover = context.in_move if context.state in AT_TARGET else None
-        if (
-            handover is None
-            or handover.switchover.left is None
-            or not self._peers.is_alive(handover.target.gateway)
-        ):
+        if context.state not in AT_TARGET:
             return False
-        handover.switchover.left = (context.record, handover.switchover.left[1])
+        target, phase = context.handover.target, context.handover.switchover
+        if phase.left is None or not self._peers.is_alive(target.gateway):
+            return False
+        phase.left = (context.record, phase.left[1])
         self._contexts.fire(context, Event.TAKEN, now_ns=now_ns)
         return True
 
@@ -189,13 +187,13 @@ class Handovers(FailoverComponent):
 
     def _prepare(self, context: ClientContext, now_ns: int) -> None:
         """Freeze the client, or else reserve message IDs for the target, and go on to the offer."""
-        handover = context.handover
+        target, phase = context.handover.target, context.handover.switchover
         readiness = self._freezes.client(context, now_ns=now_ns) if self._freezes else Readiness.UNFROZEN
         if readiness is Readiness.NOT_YET:
             self._contexts.wait(context, until_ns=now_ns + POLL_NS)
             return
-        handover.switchover.began_ns, handover.switchover.is_prepared = now_ns, True
-        if readiness is Readiness.UNFROZEN and self._peers.level(handover.target.gateway) >= _RESERVING_LEVEL:
+        phase.began_ns, phase.is_prepared = now_ns, True
+        if readiness is Readiness.UNFROZEN and self._peers.level(target.gateway) >= _RESERVING_LEVEL:
             self._used_message_ids.reserve(context)
         self._offer(context, now_ns)
 
@@ -213,13 +211,13 @@ class Handovers(FailoverComponent):
         self._contexts.wait(context, until_ns=now_ns + _OFFER_REPEAT_NS)
 
     def _offer_again(self, context: ClientContext, now_ns: int) -> None:
-        handover = context.handover
-        if not handover.switchover.is_prepared:
+        phase = context.handover.switchover
+        if not phase.is_prepared:
             self._prepare(context, now_ns)
         elif now_ns >= self._deadline_ns(context):
             self._lose_target(context, now_ns)
         # mark: unoffered-move-expires
-        elif handover.switchover.epoch is None and now_ns >= handover.switchover.began_ns + _UNOFFERED_NS:
+        elif phase.epoch is None and now_ns >= phase.began_ns + _UNOFFERED_NS:
             self._contexts.fire(context, Event.REFUSED, now_ns=now_ns)
         else:
             self._offer(context, now_ns)
@@ -237,14 +235,15 @@ class Handovers(FailoverComponent):
             self._contexts.fire(context, Event.TARGET_LOST, now_ns=now_ns)
 
     def _let_go(self, context: ClientContext, now_ns: int) -> None:
-        handover = context.handover
-        assert handover.switchover.left is not None
+        target, phase = context.handover.target, context.handover.switchover
+        assert phase.left is not None
         self._contexts.wait(context, until_ns=now_ns + _LEAVING_NS)
-        self._conflicts.disown(context, handover.switchover.left[1], now_ns=now_ns)
-        if handover.switchover.serves:
+        self._conflicts.disown(context, phase.left[1], now_ns=now_ns)
+        if phase.serves:
             self._contexts.fire(context, Event.SERVING, now_ns=now_ns)
-        self._outbox.report("client-handed-over", client=context.client, gateway=handover.target.gateway)
+        self._outbox.report("client-handed-over", client=context.client, gateway=target.gateway)
 
     def _take_out(self, context: ClientContext, _: int) -> None:
-        assert context.handover.switchover.left is not None
-        self._removals.take_out(context, *context.handover.switchover.left)
+        left = context.handover.switchover.left
+        assert left is not None
+        self._removals.take_out(context, *left)

@@ -273,28 +273,26 @@ class Reclaim(FailoverComponent):
     def _send_redirect(self, context: ClientContext, now_ns: int) -> None:
         """Have the redirect sent, and count the rounds until the client is considered silent."""
         handover, waits_ns = context.handover, self._settings.redirect_retransmit_ns
+        phase = handover.reclaiming
         if (
-            handover.reclaiming.sendings >= len(waits_ns)
-            or (handover.rival is not None and handover.reclaiming.sendings >= self._sendings_max(handover))
-            or (
-                handover.reclaiming.sendings
-                and (handover.reclaiming.redirect is None or handover.reclaiming.redirect.refusal is not None)
-            )
+            phase.sendings >= len(waits_ns)
+            or (handover.rival is not None and phase.sendings >= self._sendings_max(handover))
+            or (phase.sendings and (phase.redirect is None or phase.redirect.refusal is not None))
         ):
             self._contexts.fire(context, Event.UNANSWERED, now_ns=now_ns)
             return
         # Start again if the IKE_SA was rekeyed, or another gateway has used all the skipped IDs.
-        if not handover.reclaiming.sendings or context.window is None or not context.window.is_reclaim:
+        if not phase.sendings or context.window is None or not context.window.is_reclaim:
             # mark: reclaim-started
-            handover.reclaiming.redirect = self._used_message_ids.reclaim(
+            phase.redirect = self._used_message_ids.reclaim(
                 context,
-                first=0 if handover.reclaiming.sendings else handover.next_message_id,
+                first=0 if phase.sendings else handover.next_message_id,
                 count=_AFTER_FOREIGN_REDIRECT if handover.is_called else RESERVED,
                 was_called=handover.is_called,
                 now_ns=now_ns,
             )
-        self._contexts.wait(context, until_ns=now_ns + waits_ns[handover.reclaiming.sendings])
-        handover.reclaiming.sendings += 1
+        self._contexts.wait(context, until_ns=now_ns + waits_ns[phase.sendings])
+        phase.sendings += 1
 
     def _sendings_max(self, handover: Move) -> int:
         """Transmissions to a client that may be a rival's. The names break the tie, so one gives up first."""
@@ -302,11 +300,8 @@ class Reclaim(FailoverComponent):
 
     def ike_received(self, case: ClientContext, data: bytes, *, now_ns: int) -> None:
         """Check whether an IKE message is the client's answer to a reclaim."""
-        if (
-            case.state is State.RECALLING
-            and case.handover.reclaiming.redirect
-            and case.handover.reclaiming.redirect.hear(data)
-        ):
+        redirect = case.handover.reclaiming.redirect if case.state is State.RECALLING else None
+        if redirect is not None and redirect.hear(data):
             self._contexts.fire(case, Event.ANSWERED, now_ns=now_ns)
 
     # Finishing
