@@ -12,6 +12,7 @@ from typing import Any
 from rich.table import Table
 
 from tests.lab import systems
+from tests.lab.kernel import MEMORY_VARIABLE
 from tests.lab.scenario_job import run_scenario
 from tests.lab.scenarios.race import CLIENTS_VARIABLE
 
@@ -93,7 +94,7 @@ def _run_once(scenario: str, clients: int, kept: Path) -> dict[str, Any]:
         system=systems.own(),
         results=kept,
         timeout_s=_TIMEOUT_S,
-        environment={CLIENTS_VARIABLE: str(clients)},
+        environment={CLIENTS_VARIABLE: str(clients), MEMORY_VARIABLE: f"{1536 + clients // 4}M"},
     )
     if done.exit_status != 0:
         raise RuntimeError(f"{scenario} ended with status {done.exit_status}: see {kept}")

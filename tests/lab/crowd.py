@@ -4,15 +4,17 @@ Their gateway has no IKE daemon. They answer its requests, and send ESP only whe
 """
 
 import base64
+import json
 import os
 import socket
 import threading
 import time
 from collections import Counter
 from collections.abc import Iterable, Iterator, Sequence
-from contextlib import contextmanager
+from contextlib import ExitStack, contextmanager
 from ipaddress import IPv4Address, ip_network
 from itertools import pairwise
+from pathlib import Path
 from types import TracebackType
 
 from examples.demo.client import Client
@@ -20,7 +22,7 @@ from examples.demo.client_states import invent_client
 from msgspec.structs import replace
 
 from gossipsa.cli._common.asking import admin_socket
-from gossipsa.daemon._admin.admin_client import ask_daemon
+from gossipsa.daemon._admin.admin_client import decode_answer
 from gossipsa.identifiers import IKE_SPI_BYTES, ClientId, Endpoint
 from gossipsa.ikev2.header import NON_ESP_MARKER
 from gossipsa.ikev2.nat_detection import NatCondition
@@ -46,6 +48,7 @@ _ID_FQDN = 2
 _ANY_NAT = 1 << 0
 _SO_RCVBUFFORCE = 33
 _BUFFER_BYTES = 16 << 20
+_OFFERS_AT_ONCE = 30
 
 
 class Crowd:
@@ -80,10 +83,7 @@ class Crowd:
         wait_until(node.sees_all_members, timeout_s=30, what="the crowd's gateway to see the mesh")
         address = str(self._states[0][1].ike_sa.local.address)
         wait_until(lambda: topology.has_address(node.gateway, address), timeout_s=90, what="their address")
-        admin = admin_socket(node.configuration)
-        for client, state in self._states:
-            encoded = base64.b64encode(encode(state)).decode()
-            ask_daemon(admin, {"op": "offer", "client": client.hex(), "state": encoded})
+        _offer(admin_socket(node.configuration), self._states)
 
     def gateways(self) -> Counter[str]:
         """How many of them use which."""
@@ -142,6 +142,22 @@ class Crowd:
             answer = client and client.receive(data, source=Endpoint(IPv4Address(host), port), now_ns=0)
             if answer:
                 self._udp.sendto(answer.data, (host, port))
+
+
+def _offer(admin: Path, clients: Sequence[tuple[ClientId, ClientState]]) -> None:
+    """Use several connections, so that the gateway replicates the clients in batches."""
+    with ExitStack() as stack:
+        streams = [stack.enter_context(socket.socket(socket.AF_UNIX)) for _ in range(_OFFERS_AT_ONCE)]
+        for stream in streams:
+            stream.connect(str(admin))
+        for start in range(0, len(clients), len(streams)):
+            some = clients[start : start + len(streams)]
+            for stream, (client, state) in zip(streams, some, strict=False):
+                encoded = base64.b64encode(encode(state)).decode()
+                request = {"op": "offer", "client": client.hex(), "state": encoded}
+                stream.sendall(json.dumps(request).encode() + b"\n")
+            for stream in streams[: len(some)]:
+                decode_answer(stream.recv(4_096))
 
 
 def _open() -> socket.socket:

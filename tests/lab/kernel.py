@@ -38,6 +38,8 @@ from tests.lab.systems import System
 UML_PROGRAM = "linux.uml"
 UML_MODULES = Path("/usr/lib/uml/modules")
 UML_MEMORY = "1536M"
+MEMORY_VARIABLE = "GOSSIPSA_LAB_MEMORY"
+"""In the environment of a job that needs more."""
 UML_MODPROBE = Path(__file__).with_name("uml_modprobe.c")
 UML_PRELOADED = tuple(Path(__file__).with_name(name) for name in ("uml_registers.c", "uml_clock.c"))
 _PRELOADED = "preloaded.so"
@@ -292,7 +294,8 @@ def started_job(
                 shutil.copyfile(xfrm_interface_module(system), boot / MODULE)
             if has_nftables or os.environ.get("GOSSIPSA_LAB_NFTABLES"):
                 shutil.copyfile(built_module(system, NFTABLES), boot / "nf_tables.ko")
-            command = system.command(_uml_command(init, boot), shared=shared)
+            size = (environment or {}).get(MEMORY_VARIABLE, UML_MEMORY)
+            command = system.command(_uml_command(init, boot, size), shared=shared)
             if system.root is None:
                 command = ["unshare", "--mount", *command]
         console = boot / "console"
@@ -305,7 +308,7 @@ def _host_command(init: Path) -> list[str]:
     return ["unshare", "--mount", "--net", "--pid", "--fork", "--kill-child", "--mount-proc", str(init)]
 
 
-def _uml_command(init: Path, boot: Path) -> list[str]:
+def _uml_command(init: Path, boot: Path, size: str) -> list[str]:
     # One of its processes runs at a time: handed from processor to processor, they take twice as long.
     # The workers of pytest-xdist, gw0 and on, boot theirs side by side, each on a processor of its own.
     processors = sorted(os.sched_getaffinity(0))
@@ -322,7 +325,7 @@ def _uml_command(init: Path, boot: Path) -> list[str]:
         "env",
         f"LD_PRELOAD={boot / _PRELOADED}",
         UML_PROGRAM,
-        f"mem={UML_MEMORY}",
+        f"mem={size}",
         "rootfstype=hostfs",
         "rootflags=/",
         "ro",

@@ -2,6 +2,7 @@
 
 import contextlib
 import dataclasses
+import functools
 import json
 import os
 import shutil
@@ -175,12 +176,15 @@ class Laboratory:
             charon.wait_ready()
         self.timeline.note("lab", "gateways accept clients")
 
-    def start_gossipsa(self, *, replicas: int = 2, more: str = "", **takeover: int) -> None:
+    def start_gossipsa(
+        self, *, replicas: int = 2, more: str = "", without: Sequence[str] = (), **takeover: int
+    ) -> None:
         """Start the daemon on every gateway and wait until each sees all others.
 
         Args:
             replicas: copies of each client.
             more: further tables of the configuration.
+            without: gateways that never join.
             takeover: settings of that table of the configuration that are not to have their defaults.
         """
         configurations = write_configurations(
@@ -202,17 +206,20 @@ class Laboratory:
                 charon_settings=self.gateways[name].directory / "strongswan.conf",
             )
             for name, path in configurations.items()
+            if name not in without
         }
         for node in self.nodes.values():
             node.start()
         for name, node in self.nodes.items():
             wait_until(
-                node.sees_all_members, timeout_s=_START_TIMEOUT_S, what=f"gossipsa of {name} to see the mesh"
+                functools.partial(node.sees_all_members, without),
+                timeout_s=_START_TIMEOUT_S,
+                what=f"gossipsa of {name} to see the mesh",
             )
         self.timeline.note("lab", "every gossipsa sees the others")
         if self.kind.service is not None:
-            for gateway in topology.GATEWAYS:
-                self.wait_until_held(gateway.name, by=gateway.name, timeout_s=_START_TIMEOUT_S)
+            for name in self.nodes:
+                self.wait_until_held(name, by=name, timeout_s=_START_TIMEOUT_S)
 
     def address_holders(self, name: str) -> list[str]:
         """Return the gateways that have the service address of one of them."""

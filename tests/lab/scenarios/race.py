@@ -4,8 +4,11 @@ The gateways are on one LAN without delay, and the clients are a round trip of 4
 the number of clients in `GOSSIPSA_LAB_CLIENTS`.
 """
 
+import gc
 import os
 import time
+from contextlib import ExitStack
+from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
@@ -22,6 +25,8 @@ from tests.lab.waiting import wait_until
 
 CLIENTS_VARIABLE = "GOSSIPSA_LAB_CLIENTS"
 _BEHIND_NAT = ClientKind(service="lan", is_masqueraded=True)
+_MANY = ClientKind(installs_routes=False, processes_routes=False)
+_MANY_AT_ADDRESS = replace(_MANY, service="lan")
 _TIMEOUT_S = 600.0
 _NEVER_MS = 3_600_000
 _SAMPLE = 10
@@ -34,10 +39,9 @@ def race_gossipsa(results: Path) -> dict[str, Any]:
     """Cut the power of one gateway of a pair with real clients, with the `local` profile."""
     with _laboratory(results, _clients(1), _BEHIND_NAT) as lab:
         lab.start_gateways()
-        lab.start_gossipsa(replicas=1, more='[swim]\nprofile = "local"\n')
-        lab.nodes["c"].command("leave", timeout_s=_TIMEOUT_S).check_returncode()
+        lab.start_gossipsa(replicas=1, without=["c"], more='[swim]\nprofile = "local"\n')
         lab.connect_clients()
-        lab.wait_replicated(copies=1, without=["c"])
+        lab.wait_replicated(copies=1)
         return _outage(lab)
 
 
@@ -81,17 +85,17 @@ def race_reconnection(results: Path) -> dict[str, Any]:
 
 def race_crowd_at_address(results: Path) -> dict[str, Any]:
     """Time the floor, then the takeover of as many invented clients of a service address."""
-    return _crowd(results, ClientKind(service="lan", installs_routes=False))
+    return _crowd(results, _MANY_AT_ADDRESS)
 
 
 def race_crowd_redirected(results: Path) -> dict[str, Any]:
     """The same by redirect."""
-    return _crowd(results, ClientKind(installs_routes=False))
+    return _crowd(results, _MANY)
 
 
 def race_crowd_rebooted(results: Path) -> dict[str, Any]:
     """After the takeover of a service address, its new holder drains as for a reboot, and goes down."""
-    return _crowd(results, ClientKind(service="lan", installs_routes=False), reboots=True)
+    return _crowd(results, _MANY_AT_ADDRESS, reboots=True)
 
 
 def _clients(default: int) -> int:
@@ -125,14 +129,14 @@ def _outage(lab: Laboratory) -> dict[str, Any]:
 def _crowd(results: Path, kind: ClientKind, *, reboots: bool = False) -> dict[str, Any]:
     clients, owner = _clients(1_000), topology.GATEWAY["a"]
     found = {"floor_s": floor_s(clients)}
-    with (
-        _laboratory(results, 0, kind) as lab,
-        Crowd(clients, of=owner, at=kind.gateway_address(owner)) as crowd,
-    ):
+    with _laboratory(results, 0, kind) as lab, ExitStack() as stack:
         lab.start_gateways()
         # Invented clients cannot rekey. Their gateway restarts to get them, and needs its address back.
         lab.start_gossipsa(rekey_delay_ms=_NEVER_MS, return_after_ms=1_000)
         lab.gateways["a"].kill()
+        # The daemons are forks of this process, and would otherwise each have a copy of the crowd.
+        crowd = stack.enter_context(Crowd(clients, of=owner, at=kind.gateway_address(owner)))
+        gc.freeze()
         found |= _arm(lab, crowd, clients)
         sample = range(0, clients, clients // _SAMPLE)
         with crowd.pinging(sample, interval_s=_SAMPLE_INTERVAL_S):
