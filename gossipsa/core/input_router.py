@@ -22,6 +22,7 @@ class InputRouter:
 
     def __init__(self, parts: Parts) -> None:
         self._parts = parts
+        parts.activation_retries.on_active = self._imported_from_record
         self._has_ike_daemon = True
 
     def handle(self, event: inputs.Input, *, now_ns: int) -> None:
@@ -207,7 +208,7 @@ class InputRouter:
             header = peek_header(data)
         except IkeMessageError:
             return
-        if parts.groups and parts.groups.ike_received(header, data, source):
+        if parts.groups and parts.groups.ike_received(header, data, source, now_ns=now_ns):
             return
         parts.service_addresses.paths.hear(header, data, source=source, destination=event.destination)
         for answered in parts.coordinator.ike_received(header, data, source, now_ns=now_ns):

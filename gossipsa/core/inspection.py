@@ -347,7 +347,7 @@ class Inspection:
                 str(number): _age_s(since_ns, now_ns) for number, (_, since_ns) in lack.by_copies().items()
             },
             armed=self._clients.count_armed(),
-            roles=dict(sorted(self._roles().items())),
+            roles=dict(sorted(self.roles().items())),
             short_since_s=None if lack.since_ns is None else _age_s(lack.since_ns, now_ns),
             counts=dict(sorted(counts.items())),
             draining=bool(self._drain_state.reasons),
@@ -461,7 +461,8 @@ class Inspection:
         self._described[client] = (aspect, status)
         return status
 
-    def _roles(self) -> Counter[str]:
+    def roles(self) -> Counter[str]:
+        """Count the clients by role, as in the status."""
         roles = Counter({state.value: count for state, count in self._clients.count_takeovers().items()})
         roles[_REPLICA_ROLE] += len(self._store) - roles.total()
         roles[_OWNER_ROLE] += len(self._replicator) + len(self._ikev1())

@@ -221,7 +221,7 @@ class Service:
         )
         self._progress = ProgressWatch(
             is_busy=lambda: self._installer.waiting() > 0,
-            roles=lambda: self._status().roles,
+            roles=self.gateway.inspection.roles,
             events=log.counts,
             report=log.report,
         )

@@ -61,3 +61,17 @@ def test_an_earlier_release_sees_a_failed_check_as_a_drain(earlier: type[Earlier
     assert outcome.violation is None, f"{outcome.violation}\n{outcome.reproduction}"
     assert seen == {False, True}
     assert outcome.cluster.gateway_of(outcome.cluster.clients["c1"]).name == "g2"
+
+
+@pytest.mark.parametrize("earlier", [FirstCore, CoreBefore, LatestCore])
+def test_an_earlier_release_answers_the_claims_of_an_armed_standby(earlier: type[EarlierCore]) -> None:
+    def make_core(**arguments: object) -> Core:
+        core: Core = (earlier if arguments["keyring"].name == "g2" else Gateway)(**arguments)
+        return core
+
+    schedule = parse_schedule("g3 c6; 0 defer 100; 0 arm; 100 crash g1 +3000")
+    outcome = run_schedule(schedule, 2, make_core=make_core)
+    assert outcome.violation is None, f"{outcome.violation}\n{outcome.reproduction}"
+    counts = outcome.cluster.trace.counts
+    assert counts["clients-forwarding"]
+    assert not counts["claim-unanswered"]

@@ -26,6 +26,7 @@ class AddressPlaces(AddressComponent):
     Attributes:
         paths: probes the paths from the addresses on this host to their clients.
         is_in_one_place: as the driver reported in `AddressesThere`.
+        has_predecessor: the IKE daemon was serving before this instance started.
     """
 
     def __init__(
@@ -41,6 +42,7 @@ class AddressPlaces(AddressComponent):
         self._can_take = can_take
         self._now_ns = 0
         self.is_in_one_place = False
+        self.has_predecessor = False
         self.paths = PathProbes(
             is_here=self.is_held_alone, is_nowhere_else=self._are_all_reachable, entropy=entropy
         )
@@ -84,7 +86,8 @@ class AddressPlaces(AddressComponent):
         An instance that inherited the address from its predecessor cannot know which gateways are missing.
         """
         known = self._known[address]
-        if known.reason is HoldReason.FOUND and known.was_left_here:
+        if known.reason is HoldReason.FOUND and (known.was_left_here or self.has_predecessor):
+            # mark: inherited-address-needs-path
             return False
         return all(map(self._peers.is_alive, self._standbys.able(address)))
 
@@ -115,11 +118,14 @@ class AddressPlaces(AddressComponent):
     def moves_with_clients(self, address: IpAddress) -> bool:
         """True if the address's clients need no individual switchover.
 
-        Either we hold the address and it has a standby, or we are passing it on.
+        Either we hold the address and it has a standby, or we are passing it on, or another gateway holds it
+        and our clients are queued for their release.
         """
         known = self._known.get(address)
         if known is not None and known.state in (AddressState.LEAVING, AddressState.YIELDED):
             return known.passed_to is not None
+        if known is not None and known.state is AddressState.ELSEWHERE:
+            return any(map(self._peers.is_live, known.claims))
         return self.is_here(address) and bool(self._standbys.order(address))
 
     def first_standby(self, address: IpAddress) -> GatewayName | None:

@@ -211,6 +211,7 @@ class ServiceAddresses(AddressComponent):
             has_clients: the IKE daemon may have clients for which there is no record yet.
         """
         self._has_ike_daemon = there
+        self.places.has_predecessor |= has_clients
         self._settled_ns = self._now_ns + SETTLING_NS if has_clients else 0
 
     def clients_released(

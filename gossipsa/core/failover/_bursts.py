@@ -12,10 +12,15 @@ from gossipsa.identifiers import ClientId, Endpoint
 
 _IN_FLIGHT_PER_SLOT = 4
 """With the default of 64 slots, the responses in flight fit into a socket's receive buffer."""
+_WORK_NS = 4_000_000
+"""How long each request in flight may delay the others, in the queues of a slow gateway."""
 
 
 class Burst(FailoverComponent):
     """Sends each request once. A client that needs more is left to a takeover of its own.
+
+    Responses arrive roughly in the order of the requests. So a response is soon overdue if a later request
+    has been answered. Until then, it may only be queued behind the others.
 
     Attributes:
         answered: clients that have confirmed their redirect. The caller takes them.
@@ -28,15 +33,20 @@ class Burst(FailoverComponent):
         self._in_flight_max = _IN_FLIGHT_PER_SLOT * self._settings.installs_at_once_max
         self._queue: deque[Armed] = deque()
         self._in_flight: OrderedDict[ClientId, int] = OrderedDict()
-        """Until when each response is awaited, earliest first."""
+        """When each unanswered request was sent, earliest first."""
+        self._answered_sent_ns = self._heard_ns = 0
+        """When the latest of the answered requests was sent, and answered."""
         self.answered: list[Armed] = []
         self.left: list[ClientId] = []
 
     @property
-    def has_unsent(self) -> bool:
-        return bool(self._queue)
+    def is_busy(self) -> bool:
+        """True until only a few responses are missing."""
+        return bool(self._queue) or len(self._in_flight) > self._settings.installs_at_once_max
 
     def add(self, clients: Iterable[Armed]) -> None:
+        if not self._in_flight:
+            self._answered_sent_ns = self._heard_ns = 0
         self._queue.extend(clients)
 
     def cancel(self, clients: Iterable[Armed]) -> None:
@@ -48,16 +58,25 @@ class Burst(FailoverComponent):
 
     def forget(self, client: ClientId, now_ns: int) -> int:
         """Stop awaiting a client's response, and return when it would be overdue."""
-        return self._in_flight.pop(client, now_ns)
+        sent_ns = self._in_flight.pop(client, None)
+        return now_ns if sent_ns is None else sent_ns + self._settings.redirect_retransmit_ns[0]
 
     def next_deadline_ns(self, *, now_ns: int) -> int | None:
         if self._queue and len(self._in_flight) < self._in_flight_max:
             return now_ns
-        return next(iter(self._in_flight.values()), None)
+        return self._overdue_ns() if self._in_flight else None
+
+    def _overdue_ns(self) -> int:
+        """When the oldest request is given up."""
+        sent_ns, wait_ns = next(iter(self._in_flight.values())), self._settings.redirect_retransmit_ns[0]
+        if sent_ns < self._answered_sent_ns:
+            return sent_ns + wait_ns
+        took_ns = self._heard_ns - self._answered_sent_ns
+        return max(sent_ns, self._heard_ns) + max(wait_ns, 2 * took_ns, len(self._in_flight) * _WORK_NS)
 
     def send(self, now_ns: int) -> None:
         """Give up the overdue clients, and send as many requests as there is room for."""
-        while self._in_flight and next(iter(self._in_flight.values())) <= now_ns:
+        while self._in_flight and self._overdue_ns() <= now_ns:
             self.left.append(self._in_flight.popitem(last=False)[0])
         for _ in range(min(len(self._queue), self._in_flight_max - len(self._in_flight))):
             armed = self._queue.popleft()
@@ -75,15 +94,16 @@ class Burst(FailoverComponent):
         tests = redirect.way_tests()
         self._outbox.effects += (request,) if tests is None else redirect.as_effects(tests)
         armed.stage = Stage.CALLED
-        self._in_flight[request.client] = now_ns + self._settings.redirect_retransmit_ns[0]
+        self._in_flight[request.client] = now_ns
         self._in_flight.move_to_end(request.client)
 
-    def hear(self, armed: Armed, data: bytes, source: Endpoint) -> None:
+    def hear(self, armed: Armed, data: bytes, source: Endpoint, now_ns: int) -> None:
         """Handle a response on the IKE_SA of a client that was called."""
         assert armed.exchange is not None
         redirect, request = armed.exchange
         if redirect.hear(data):
-            self._in_flight.pop(request.client, None)
+            if (sent_ns := self._in_flight.pop(request.client, -1)) >= self._answered_sent_ns:
+                self._answered_sent_ns, self._heard_ns = sent_ns, now_ns
             if source == request.destination:
                 armed.stage = Stage.ANSWERED
                 self.answered.append(armed)

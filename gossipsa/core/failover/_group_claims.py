@@ -31,7 +31,7 @@ from gossipsa.identifiers import ClientId, Epoch, GatewayInstance, GatewayName, 
 
 _ROUND_TRIP_MAX_NS = 500_000_000
 _BUSY_NS = 1_000_000_000
-"""The further wait for a replica that may be redirecting its own share of very many clients."""
+"""The further wait if the owner has many clients. Both sides need time for them, and may be redirecting."""
 _REPEATS_MAX = 10
 """After this many objections that the owner is alive, the clients are claimed one by one."""
 _JUDGED_MAX = 512
@@ -80,8 +80,8 @@ class GroupClaim(FailoverComponent):
         self._unsent: dict[GatewayName, Iterator[tuple[ClientId, ...]]] = {}
         self._objecting: dict[GatewayName, None] = {}
         self._repeats = 0
-        is_shared = self._store.count_of(cohort.owner) > SHARED_MIN and cohort.method.local != cohort.address
-        self._wait_ns = self._settings.claim_wait_ns + (_BUSY_NS if is_shared else 0)
+        has_many = self._store.count_of(cohort.owner) > SHARED_MIN
+        self._wait_ns = self._settings.claim_wait_ns + (_BUSY_NS if has_many else 0)
         self.due_ns = now_ns
         for name in self.asked:
             self._ask(name, now_ns)

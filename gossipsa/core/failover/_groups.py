@@ -85,8 +85,9 @@ class _Group(msgspec.Struct, eq=False):
     """Contacting these would start a conflict with their owner, so that waits until `releasing_ns`."""
     releasing_ns: int
     forwarded: list[ClientId] = []
-    """Clients with traffic that are not yet queued to be detached."""
-    reported: int = 0
+    """Clients with traffic that are not yet reported."""
+    held_back: dict[ClientId, None] = {}
+    """Reported ones that are still unreleased."""
     is_stopped: bool = False
     is_owner_back: bool = False
 
@@ -134,7 +135,7 @@ class GroupTakeovers(FailoverComponent):
 
     def is_urgent(self, *, now_ns: int) -> bool:
         """True while traffic is being restored, so that all other work for clients should wait."""
-        return bool(self._groups) and (self._unanswered > 0 or self._burst.has_unsent)
+        return bool(self._groups) and (self._unanswered > 0 or self._burst.is_busy)
 
     def deferred(self) -> Iterator[tuple[GatewayName, State, Mapping[ClientId, object]]]:
         """Yield the clients without a context, in groups, with their owner and state."""
@@ -250,6 +251,8 @@ class GroupTakeovers(FailoverComponent):
             return False
         group.unreleased.discard(client)
         group.releasing_ns = now_ns + _RELEASING_NS
+        if client in group.held_back:
+            self._to_detach[client] = group.held_back.pop(client)
         return True
 
     def gateway_alive(self, name: GatewayName) -> None:
@@ -272,7 +275,7 @@ class GroupTakeovers(FailoverComponent):
                 self._exclude(group, [a.client for a in answers if a.verdict is not ClaimVerdict.GRANTED])
         return AnswerClaims(tuple(each for each in message.answers if each.client not in self._group_of))
 
-    def ike_received(self, header: Header, data: bytes, source: Endpoint) -> bool:
+    def ike_received(self, header: Header, data: bytes, source: Endpoint, *, now_ns: int) -> bool:
         """Return True for a response to a burst. A request detaches its client, which then goes first."""
         for client in self._store.with_responder_spi(header.spi_r):
             if (group := self._group_of.get(client)) is None:
@@ -280,7 +283,7 @@ class GroupTakeovers(FailoverComponent):
             if not header.is_response:
                 self._contexts.being_taken(client)
             elif (armed := group.clients[client]).stage is Stage.CALLED:
-                self._burst.hear(armed, data, source)
+                self._burst.hear(armed, data, source, now_ns)
                 return True
         return False
 
@@ -323,8 +326,8 @@ class GroupTakeovers(FailoverComponent):
                 start_ns = now_ns if self._has_path(group) else None
                 deadlines += waiting.until_ns, waiting.probe_ns
                 deadlines.append(start_ns if group.claim.is_won else group.claim.due_ns)
-            elif group.forwarded and is_calm:
-                deadlines.append(group.releasing_ns if group.unreleased else now_ns)
+            elif (group.forwarded or group.held_back) and is_calm:
+                deadlines.append(now_ns if group.forwarded else group.releasing_ns)
         return earliest(*deadlines)
 
     def finish(self, *, now_ns: int) -> None:
@@ -441,19 +444,23 @@ class GroupTakeovers(FailoverComponent):
 
     def _detach_some(self) -> None:
         for group in self._groups:
-            if unreported := len(group.forwarded) - group.reported:
-                self._outbox.report("clients-forwarding", gateway=group.cohort.owner, count=unreported)
-            if not group.unreleased or self._now_ns >= group.releasing_ns:
-                self._to_detach.update(dict.fromkeys(filter(group.clients.__contains__, group.forwarded)))
-                group.forwarded.clear()
-            group.reported = len(group.forwarded)
+            forwarded, group.forwarded = group.forwarded, []
+            if forwarded:
+                self._outbox.report("clients-forwarding", gateway=group.cohort.owner, count=len(forwarded))
+            for client in filter(group.clients.__contains__, forwarded):
+                (group.held_back if client in group.unreleased else self._to_detach)[client] = None
+            if self._now_ns >= group.releasing_ns:
+                self._to_detach.update(group.held_back)
+                group.held_back.clear()
         for client in tuple(islice(self._to_detach, _DETACHED_AT_ONCE)):
             self._contexts.being_taken(client)
         self._groups = [group for group in self._groups if group.clients]
 
     def _remove(self, client: ClientId) -> tuple[Armed, Stage]:
         """Take a client out of its group and of all queues. Return it with the stage that it had reached."""
-        armed = self._group_of.pop(client).clients.pop(client)
+        group = self._group_of.pop(client)
+        armed = group.clients.pop(client)
+        group.held_back.pop(client, None)
         self._to_detach.pop(client, None)
         self._arming.end(client)
         stage, armed.stage = armed.stage, Stage.OUTDATED

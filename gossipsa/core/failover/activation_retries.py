@@ -6,10 +6,13 @@ when its next IKE request times out.
 
 from __future__ import annotations
 
+from collections.abc import Callable
+
 from gossipsa.core.failover.client_context import ClientContext
 from gossipsa.core.failover.client_contexts import Due
 from gossipsa.core.failover.part import FailoverComponent, FailoverDependencies
 from gossipsa.core.model.effects import ActivateClient
+from gossipsa.identifiers import ClientId
 from gossipsa.ipsec.security_association import IkeSa
 
 _DELAYS_NS = tuple(seconds * 1_000_000_000 for seconds in (1, 2, 4, 8))
@@ -22,6 +25,8 @@ class ActivationRetries(FailoverComponent):
     def __init__(self, shared: FailoverDependencies) -> None:
         super().__init__(shared)
         self._deadlines.on(Due.ACTIVATION, self._retry)
+        self.on_active: Callable[[ClientId, int], None] = lambda client, now_ns: None
+        """Called for a client whose activation has timed out, and succeeded later."""
 
     def failed(self, case: ClientContext, *, now_ns: int) -> None:
         """Handle a failed activation of an owned client."""
@@ -29,9 +34,14 @@ class ActivationRetries(FailoverComponent):
         if failures <= len(_DELAYS_NS):
             self._deadlines.set(Due.ACTIVATION, case, now_ns + _DELAYS_NS[failures - 1])
 
-    def _retry(self, context: ClientContext, _: int) -> None:
+    def _retry(self, context: ClientContext, now_ns: int) -> None:
         installed = context.installed
-        if context.is_ours and not installed.is_lost and _is_passive(installed.passive, context.ike_sa):
+        if not context.is_ours or installed.is_lost or installed.passive is None:
+            return
+        if not _is_passive(installed.passive, context.ike_sa):
+            # mark: late-activation-noticed
+            self.on_active(context.client, now_ns)
+        else:
             record = context.record
             # mark: activation-repeated
             self._outbox.do(
@@ -45,12 +55,9 @@ class ActivationRetries(FailoverComponent):
             )
 
 
-def _is_passive(failed: IkeSa | None, now: IkeSa) -> bool:
+def _is_passive(failed: IkeSa, now: IkeSa) -> bool:
     """False if the IKE_SA was rekeyed or has sent a request since the failure. It must then keep its IDs.
 
     The ID of the client's next request proves nothing, because gossipsa corrects it on a passive IKE_SA too.
     """
-    return failed is not None and (failed.spis, failed.message_id_initiator) == (
-        now.spis,
-        now.message_id_initiator,
-    )
+    return (failed.spis, failed.message_id_initiator) == (now.spis, now.message_id_initiator)

@@ -239,6 +239,11 @@ class Redirect:
             return None
         return self._paths.test(self.local, self.remote, self.spis)
 
+    def await_path(self) -> bool:
+        """If the exchange has ended for want of a path, keep listening for it. True if it is open now."""
+        has_ended = self._tests > len(self._settings.redirect_retransmit_ns)
+        return has_ended and self._paths is not None and self.way_tests() is None
+
     def begin_again(self) -> None:
         """Restart the retransmission schedule, because the client may have just become reachable."""
         self._sendings = self._tests = 0

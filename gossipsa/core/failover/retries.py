@@ -96,6 +96,10 @@ class TakeoverRetries(FailoverComponent):
         # mark: outdated-redirect-retried
         if context.cause is Event.REMOVED and self.is_outdated(context):
             wait_ns = 0
+        is_unanswered = context.cause is Event.REMOVED and not attempt.failure
+        if is_unanswered and attempt.redirect and attempt.redirect.await_path():
+            # The path opened while the SAs were being removed.
+            wait_ns = 0
         self._contexts.wait(context, until_ns=min(now_ns + wait_ns, held_until_ns))
         self._contexts.listen(context, record.state.ike_sa.spis)
         if context.cause is Event.UNFIT:

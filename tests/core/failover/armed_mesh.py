@@ -37,6 +37,8 @@ class ArmedMesh(LinkedCores):
         """Gateway, client, first and last number of each SA that a kernel was given."""
         self.effects = []
         self.silent = set()
+        self.delays_ns = Counter()
+        """How long the answer to each kind of effect takes."""
         self.result = "forwarded"
         self.wait(0.1)
         for name in NAMES:
@@ -79,7 +81,7 @@ class ArmedMesh(LinkedCores):
         super()._carry_out(name, effect, at_ns)
         self.effects.append((name, effect))
         if (answer := self._answer(name, effect)) is not None:
-            self._put(name, answer, at_ns)
+            self._put(name, answer, at_ns + self.delays_ns[type(effect)])
 
     def _answer(self, name, effect):
         match effect:

@@ -6,13 +6,22 @@ from collections import Counter
 
 import pytest
 
+from gossipsa.core import timers
+from gossipsa.core.addresses.listening import ClientHeard
 from gossipsa.core.failover import _group_claims, _groups
 from gossipsa.core.failover._arming import Arming
 from gossipsa.core.failover.claims import Claims
 from gossipsa.core.failover.priority import TakeoverPriority
 from gossipsa.core.failover.redirect import SendRedirect
 from gossipsa.core.model import inputs
-from gossipsa.core.model.effects import ForwardArmed, InstallClient, RemoveClient, Report, TakeAddress
+from gossipsa.core.model.effects import (
+    ActivateClient,
+    ForwardArmed,
+    InstallClient,
+    RemoveClient,
+    Report,
+    TakeAddress,
+)
 from gossipsa.core.model.failover_messages import AnswerClaims
 from gossipsa.core.replication.store import key_ids
 from gossipsa.ipsec.lanes import LANE_COUNT
@@ -58,6 +67,19 @@ def test_address_has_traffic_before_any_work_for_a_single_client(is_planned, mon
     assert mesh.status(holder).roles == {"owner": 200}
 
 
+def test_slow_drain_of_an_address_moves_each_client_on_its_release(monkeypatch):
+    monkeypatch.setattr(timers, "BACKLOG_AT_ONCE", 1)
+    mesh = ArmedMesh("lan", 200)
+    mesh.cost_ns = 2_000_000
+    mesh.give(OWNER, inputs.DrainRequested(draining=True))
+    holder = mesh.wait_for(ActivateClient)
+    assert mesh.events()["client-released"] < 200
+    mesh.wait(8)
+    assert mesh.status(holder).roles == {"owner": 200}
+    assert mesh.events()["client-released"] == 200
+    assert not mesh.events()["client-kept"]
+
+
 def test_replicas_that_claim_the_same_clients_leave_them_to_one(monkeypatch):
     monkeypatch.setattr(TakeoverPriority, "wait_ns", lambda *_: 0)
     mesh = ArmedMesh("redirect", 300)
@@ -91,6 +113,34 @@ def test_silent_client_is_withdrawn(method):
     fail_over(mesh, 19)
     assert (silent in mesh.named_in(ForwardArmed)) == (method == "lan")
     assert mesh.named_in(RemoveClient) == [silent]
+    assert mesh.events()["client-moved"] == 2
+
+
+def test_slow_gateway_keeps_its_clients_in_the_burst():
+    mesh = ArmedMesh("redirect", 480)
+    mesh.delays_ns[SendRedirect] = 500_000_000
+    fail_over(mesh)
+    assert sorted(mesh.named_in(ForwardArmed)) == sorted(mesh.states)
+    assert not mesh.named_in(InstallClient)
+
+
+def test_claim_of_many_clients_waits_for_a_slow_replica():
+    mesh = ArmedMesh("lan", 300)
+    mesh.frame_delay_ns = 200_000_000
+    fail_over(mesh)
+    assert mesh.events()["client-moved"] == 300
+    assert not mesh.events()["claim-unanswered"]
+
+
+def test_client_that_is_heard_during_its_withdrawal_is_retried_at_once():
+    mesh = ArmedMesh("lan", 2)
+    mesh.silent.add(silent := next(iter(mesh.states)))
+    mesh.delays_ns[RemoveClient] = 100_000_000
+    fail_over(mesh, 10)
+    holder, ike_sa = mesh.wait_for(RemoveClient), mesh.states[silent].ike_sa
+    mesh.silent.clear()
+    mesh.give(holder, ClientHeard(ike_sa.remote, ike_sa.local))
+    mesh.wait(1)
     assert mesh.events()["client-moved"] == 2
 
 

@@ -203,7 +203,8 @@ class StopDrain:
                 return "a service address has no standby" if held else ""
             if not self._standbys(status) and (status.owned or held or in_transit):
                 return _NO_STANDBY
-            left = status.owned + status.unconfirmed
+            # An owned client has two steps to go: its release, and the new owner's confirmation.
+            left = 2 * status.owned + status.unconfirmed
             kept = sum(max(each.kept.values(), default=0) for each in held)
             if left < least or kept > most_kept or in_transit:
                 least, most_kept, progress_s = min(left, least), max(kept, most_kept), now_s
