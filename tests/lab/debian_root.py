@@ -29,6 +29,8 @@ _PROJECT = Path(__file__).resolve().parents[2] / "pyproject.toml"
 _SEARCH_PATH = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
 _VIRTUAL_ENVIRONMENT = Path("/opt/gossipsa-lab")
 _CERTIFICATES = "/etc/ssl/of-this-machine.crt"
+_CERTIFICATE_VARIABLES = ("SSL_CERT_FILE", "PIP_CERT", "REQUESTS_CA_BUNDLE", "CURL_CA_BUNDLE")
+"""In Debian 12's pip, the last two override PIP_CERT."""
 _TEST_TOOLS = ("pytest", "hypothesis")
 """Of what the project is developed with, these run in the lab."""
 _DIGEST_LENGTH = 12
@@ -199,7 +201,7 @@ def _install_in(root: Path, argv: Sequence[str]) -> list[str]:
     Packages run scripts there: nothing that belongs to the machine is mounted for them to change. Debootstrap
     has made the devices that they need.
     """
-    trust = [f"{name}={_CERTIFICATES}" for name in ("SSL_CERT_FILE", "PIP_CERT")]
+    trust = [f"{name}={_CERTIFICATES}" for name in _CERTIFICATE_VARIABLES]
     mounts = [f"mount -t proc -o ro proc {shlex.quote(str(root / 'proc'))}"]
     return _chroot(root, ["env", "DEBIAN_FRONTEND=noninteractive", *trust, *argv], mounts)
 
