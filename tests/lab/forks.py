@@ -103,11 +103,12 @@ def fork_module(
         import_daemon()
     sys.stdout.flush()
     sys.stderr.flush()
+    # In the child, a collected file would close a descriptor that has been reused. In the parent, a full
+    # collection would fault on every shared page, and stop the scenario's threads for seconds.
+    gc.freeze()
     pid = os.fork()
     if pid:
         return Fork(pid, f"python -m {module}")
-    # What this process holds open is closed here: nothing may close its number again.
-    gc.freeze()
     status = 1
     try:
         _enter(namespace)
