@@ -12,6 +12,7 @@ from typing import Any, NamedTuple
 
 from msgspec.structs import replace
 
+from gossipsa.backends._reconciler import hand_over
 from gossipsa.backends._reconciler.reconciler import Reconciler
 from gossipsa.backends.kernel.xfrm._buffers import XfrmBuffers
 from gossipsa.cli._common.asking import admin_socket
@@ -93,7 +94,8 @@ class _Pair:
         self._lab = lab
         self._cases: list[dict[str, Any]] = []
         self._tripwire = Tripwire()
-        # The daemons are forks of this process.
+        # The daemons are forks of this process. A stall must not shrink groups, and so renumber the steps.
+        hand_over._PAUSE_S = _TIMEOUT_S
         if is_kernel_first:
             _bypass_charon_in_switchovers()
         else:
