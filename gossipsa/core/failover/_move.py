@@ -8,7 +8,7 @@ import msgspec
 
 from gossipsa.core.failover.redirect import Redirect
 from gossipsa.core.model.record import ClientRecord
-from gossipsa.core.model.replication_messages import RecordVersion
+from gossipsa.core.model.replication_messages import RecordCopy, RecordVersion
 from gossipsa.core.model.sent_request import SentRequest
 from gossipsa.identifiers import Epoch, GatewayInstance, GatewayName
 
@@ -43,6 +43,8 @@ class Switchover:
     which waits until the target's replicas have copies."""
     left: tuple[ClientRecord, Rival] | None = None
     """This gateway's last record and the new owner, once the target owns the client."""
+    copy: RecordCopy | None = None
+    """The target's record, if it arrived while this gateway was the owner. It may be the only copy."""
 
 
 @dataclass(slots=True)

@@ -239,6 +239,8 @@ class Handovers(FailoverComponent):
         assert phase.left is not None
         self._contexts.wait(context, until_ns=now_ns + _LEAVING_NS)
         self._conflicts.disown(context, phase.left[1], now_ns=now_ns)
+        if phase.copy is not None:
+            self._store.put(phase.copy)
         if phase.serves:
             self._contexts.fire(context, Event.SERVING, now_ns=now_ns)
         self._outbox.report("client-handed-over", client=context.client, gateway=target.gateway)

@@ -10,6 +10,7 @@ from gossipsa.core.failover.conflict import Conflicts
 from gossipsa.core.failover.connections import Connections
 from gossipsa.core.failover.installing import Removals
 from gossipsa.core.failover.part import FailoverComponent, FailoverDependencies
+from gossipsa.core.failover.states import AT_TARGET
 from gossipsa.core.failover.takeovers import Takeovers
 from gossipsa.core.model.failover_messages import AcknowledgeOwnership, AnnounceOwnership, Ownership
 from gossipsa.core.model.replication_messages import (
@@ -69,6 +70,8 @@ class KeptRecords(FailoverComponent):
                     continue
                 rival = Rival(sender.gateway, record.epoch, record.obeyed)
                 if not self._conflicts.meet(context, rival, now_ns=now_ns):
+                    if context.state in AT_TARGET and context.handover.target == sender:
+                        context.handover.switchover.copy = copy
                     continue
             newer = self._keep(sender, copy, now_ns)
             if newer is not None:
