@@ -32,6 +32,8 @@ _UNANSWERED_NS = 1_000 * _MS
 """How long to probe before trusting membership instead. A lost standby is noticed within this time."""
 _PROBE_INTERVAL_NS = 20 * _MS
 """Minimum interval between probes of one path. One probe serves all clients that share an endpoint."""
+_BACKLOG_NS = 200 * _MS
+"""The time to read the packets that arrived during a stall."""
 _PATHS_MAX = 65_536
 _LISTEN_UPDATE_INTERVAL_NS = 100 * _MS
 """Minimum interval between `ListenForClients` updates. Most clients answer the probe sooner."""
@@ -86,11 +88,17 @@ class PathProbes:
         self._listen_changed: dict[IpAddress, None] = {}
         """Addresses whose set of awaited clients has changed since the driver was last told."""
         self._listen_updated_ns = -_LISTEN_UPDATE_INTERVAL_NS
-        self._now_ns = 0
+        self._now_ns = self._stale_until_ns = 0
 
     def advance(self, now_ns: int) -> None:
         """Set the current time."""
         self._now_ns = now_ns
+
+    def stood_still(self) -> None:
+        """Distrust the packets that have waited in the sockets during a stall. The address may have moved."""
+        self._stale_until_ns = self._now_ns + _BACKLOG_NS
+        for test in self._tests.values():
+            test.first_ns = None
 
     def is_open(self, local: Endpoint, remote: Endpoint) -> bool:
         """True if the client recently sent on this path, or its response cannot reach another gateway."""
@@ -133,6 +141,8 @@ class PathProbes:
 
     def hear(self, header: Header, data: bytes, *, source: Endpoint, destination: Endpoint) -> None:
         """Open or refresh a path when an IKE message arrives on it."""
+        if self._now_ns < self._stale_until_ns:
+            return
         path = (destination, source)
         test = self._tests.get(path)
         if test is None:
@@ -148,7 +158,7 @@ class PathProbes:
         """Open a path that is being probed, because a packet from the client arrived on it."""
         path = (destination, source)
         test = self._tests.get(path)
-        if test is not None:
+        if test is not None and self._now_ns >= self._stale_until_ns:
             self._open(path, test)
 
     def _open(self, path: Way, test: _Test) -> None:
