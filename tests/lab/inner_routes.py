@@ -113,9 +113,13 @@ class InnerRoutes:
         self.moves.append(RouteMove(wall_ns=time.time_ns(), network=network, gateway=gateway.name))
 
     def _withdraw(self, network: Network, gateway: topology.Gateway) -> None:
-        """Another gateway may have announced it meanwhile: then it stays there."""
+        """The route stays with, or falls back to, another gateway that announces the network."""
         if self._announced.get(network) != gateway:
             return
+        for other in self._gateway_of.values():
+            if self._metrics.get((other.name, network)):
+                self._announce(network, other)
+                return
         del self._announced[network]
         self._change(_RTM_DELROUTE, 0, network, gateway)
         self.moves.append(RouteMove(wall_ns=time.time_ns(), network=network, gateway=None))
