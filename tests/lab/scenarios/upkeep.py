@@ -61,14 +61,14 @@ def _bring_home_back(lab: Laboratory, _: str) -> None:
 
 
 Begin = Callable[[Laboratory, str], None]
-_STEPS: tuple[tuple[str, str, Begin, str], ...] = (
-    ("gateway dies", "a", _cut_power, "client-activated"),
-    ("gossipsa restarts", "b", _restart_gossipsa, "client-adopted"),
-    ("charon restarts", "b", _restart_charon, "client-restored"),
-    ("drain", "b", _drain, "client-activated"),
-    ("return", "c", _bring_home_back, "client-activated"),
+_STEPS: tuple[tuple[str, Begin, str], ...] = (
+    ("gateway dies", _cut_power, "client-activated"),
+    ("gossipsa restarts", _restart_gossipsa, "client-adopted"),
+    ("charon restarts", _restart_charon, "client-restored"),
+    ("drain", _drain, "client-activated"),
+    ("return", _bring_home_back, "client-activated"),
 )
-"""Each with the gateway that it meets, and the event that tells of one client."""
+"""Each meets the gateway with the most clients, and has an event for each of them."""
 
 
 def _keep_up(results: Path, *, clients: int) -> dict[str, Any]:
@@ -84,8 +84,8 @@ def _keep_up(results: Path, *, clients: int) -> dict[str, Any]:
             lab.nodes[name].replace()
         crowd.connect(lab.nodes["a"])
         steps = {}
-        for what, name, begin, event in _STEPS:
-            count = crowd.gateways()[name]
+        for what, begin, event in _STEPS:
+            ((name, count),) = crowd.gateways().most_common(1)
             if what != "return":
                 _await_copies(lab, name, count)
             steps[what] = _measure(lab, name, begin, event, count)
