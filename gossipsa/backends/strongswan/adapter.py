@@ -258,6 +258,9 @@ class Charon:
                 for each, state in zip(clients, states, strict=True)
                 if state is not None and each.client not in rekeyed
             ]
+            for each in clients:
+                if each.client in self._passive:
+                    self._table.set_message_id(each.client, each.message_id_initiator)
             failed = await self._activate(activations, {each.client for each in clients})
             for each, state in zip(clients, states, strict=True):
                 if state is None:

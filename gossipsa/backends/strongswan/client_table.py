@@ -256,6 +256,12 @@ class ClientTable:
         found.uncarried |= told.uncarried
         self._enforce_bounds(found)
 
+    def set_message_id(self, client: ClientId, number: int) -> None:
+        """Note the ID of a passive client's first request, which may be below the imported one."""
+        if (found := self._clients.get(client)) is not None:
+            sa = found.sas[found.current]
+            found.sas[sa.spis] = msgspec.structs.replace(sa, message_id_initiator=number)
+
     def forget(self, client: ClientId) -> None:
         """Stop tracking a client, without an event."""
         found = self._clients.get(client)

@@ -422,6 +422,23 @@ async def test_a_client_that_is_served_gets_a_message_id_and_no_segment_is_switc
         assert "remote node takes segment" not in gateway.log
 
 
+async def test_an_activation_below_the_imported_message_id_is_reported(
+    gateway: RealCharon, client: RealCharon
+) -> None:
+    """The core uses the IDs below the reported one, and charon would delete the IKE_SA on the response."""
+    await gateway.start()
+    async with beside(gateway) as follower:
+        await connect(client, 0)
+        name, state = await follower.only_client()
+        await follower.charon.forget_clients([name])
+        reserved = state.with_message_ids(initiator=4, responder=state.ike_sa.message_id_responder)
+        assert await follower.charon.import_clients([ImportClient(client=name, state=reserved)]) == (None,)
+        await follower.charon.activate_clients([ActivateIkeSa(client=name, message_id_initiator=1)])
+        await client.request("rekey", {"child": "c0"})
+        await follower.until(lambda: follower.state.children[-1] != state.children[-1])
+        assert follower.state.ike_sa.message_id_initiator == 1
+
+
 async def test_both_kinds_of_sas_are_rekeyed_and_listed_once(gateway: RealCharon, client: RealCharon) -> None:
     await gateway.start()
     async with beside(gateway) as follower:
