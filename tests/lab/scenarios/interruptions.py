@@ -16,6 +16,7 @@ from gossipsa.backends._reconciler import hand_over
 from gossipsa.backends._reconciler.reconciler import Reconciler
 from gossipsa.backends.kernel.xfrm._buffers import XfrmBuffers
 from gossipsa.cli._common.asking import admin_socket
+from gossipsa.core.failover.own_clients import _ADOPTION_GRACE_NS
 from gossipsa.core.model.effects import InstallClient
 from gossipsa.daemon._admin.admin_client import ask_daemon
 from tests.lab import topology
@@ -143,6 +144,9 @@ class _Pair:
         self._set_draining(owner, draining=False)
         _wait(self._is_served, "traffic")
         self._watch.note_keys()
+        if adoptions := node.reports("client-adopted"):
+            # An earlier key would get no lanes until gossipsa's own rekey, which is turned off here.
+            time.sleep(max(0, adoptions[-1].wall_ns + _ADOPTION_GRACE_NS - time.time_ns()) / 1e9)
         rekeyed = lab.rekey_children(list(self._clients), timeout_s=_TIMEOUT_S)
         assert len(rekeyed) == _CLIENTS, "a client cannot rekey"
         time.sleep(_REPLICATED_S)
