@@ -132,7 +132,6 @@ class InputRouter:
                 if (ours := parts.cases.ours(client)) is not None:
                     # An IKE daemon that is down gets its message IDs from the record when it is back.
                     parts.used_message_ids.skipped(ours, is_applied=not self._has_ike_daemon, now_ns=now_ns)
-                ours = parts.cases.ours(client) if self._has_ike_daemon else None
                 if ours is not None and (ours.state is State.ACTIVATING or ours.installed.passive):
                     parts.activation_retries.failed(ours, now_ns=now_ns)
                 is_missing = parts.coordinator.failed(client, epoch, reason, now_ns=now_ns)
@@ -149,6 +148,7 @@ class InputRouter:
             case inputs.IkeDaemonStarted(resumed=resumed):
                 self._has_ike_daemon = True
                 parts.takeovers.ike_daemon_is(there=True, now_ns=now_ns)
+                parts.activation_retries.ike_daemon_started(resumed=resumed, now_ns=now_ns)
                 parts.service_addresses.ike_daemon_is(there=True, has_clients=resumed)
                 parts.kept_addresses.ike_daemon_started(
                     address
@@ -162,6 +162,7 @@ class InputRouter:
             case inputs.IkeDaemonStopped():
                 self._has_ike_daemon = False
                 parts.takeovers.ike_daemon_is(there=False, now_ns=now_ns)
+                parts.activation_retries.ike_daemon_stopped()
                 parts.service_addresses.ike_daemon_is(there=False)
                 parts.eligibility.ike_daemon_is(there=False)
                 parts.outbox.report("ike-daemon-stopped")
