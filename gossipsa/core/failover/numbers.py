@@ -31,7 +31,7 @@ from gossipsa.core.failover.client_context import ClientContext, OthersClaims
 from gossipsa.core.failover.client_contexts import Due
 from gossipsa.core.failover.part import FailoverComponent, FailoverDependencies
 from gossipsa.core.model.effects import MoveNumbers, OutboundNumbers, RekeyChild, RekeyIkeSa
-from gossipsa.core.model.failover_messages import ClientClaim
+from gossipsa.core.model.failover_messages import ClientClaim, CloseWindows
 from gossipsa.core.model.inputs import PacketLimitReached
 from gossipsa.core.model.record import ClientRecord
 from gossipsa.core.replication.packed_record import PackedRecord
@@ -190,6 +190,17 @@ class RaisedCeilings(FailoverComponent):
             if not self._go_above(case, key.outbound_spi, above, now_ns):
                 # The client may drop lower numbers as replays now, so only a new key helps.
                 self._outbox.do(_replacement(record, key.outbound_spi))
+
+    def hear_last_numbers(self, message: CloseWindows, *, now_ns: int) -> None:
+        """Move above a rival that took the same client over, in a range that this gateway never heard of."""
+        for update in message.updates:
+            if (context := self._contexts.ours(update.client)) is None:
+                continue
+            sent = {each.outbound_spi: each.sent for each in update.counters}
+            for key in context.record.keys:
+                if SHARED_FIRST <= key.ceiling < sent.get(key.outbound_spi, 0):
+                    # mark: rivals-numbers-passed
+                    self._go_above(context, key.outbound_spi, sent[key.outbound_spi], now_ns)
 
     def use_known(self, case: ClientContext, now_ns: int) -> None:
         """Give the kernel the new ranges once all replicas have acknowledged them or timed out (rule J2)."""
