@@ -75,3 +75,14 @@ def test_an_earlier_release_answers_the_claims_of_an_armed_standby(earlier: type
     counts = outcome.cluster.trace.counts
     assert counts["clients-forwarding"]
     assert not counts["claim-unanswered"]
+
+
+def test_the_latest_release_takes_over_a_lan_address() -> None:
+    def make_core(**arguments: object) -> Core:
+        core: Core = (LatestCore if arguments["keyring"].name == "g2" else Gateway)(**arguments)
+        return core
+
+    schedule = parse_schedule("g2 c6; 0 service lan; 0 forward 2; 500 crash g1 +9000")
+    outcome = run_schedule(schedule, 2, make_core=make_core)
+    assert outcome.violation is None, f"{outcome.violation}\n{outcome.reproduction}"
+    assert outcome.cluster.trace.counts["client-moved"]
