@@ -130,8 +130,7 @@ class InputRouter:
                     # mark: counters-kept-after-failed-install
                     parts.store.received_here(client, event.counters)
                 if (ours := parts.cases.ours(client)) is not None:
-                    # An IKE daemon that is down gets its message IDs from the record when it is back.
-                    parts.used_message_ids.skipped(ours, is_applied=not self._has_ike_daemon, now_ns=now_ns)
+                    parts.used_message_ids.skipped(ours, is_applied=False, now_ns=now_ns)
                 if ours is not None and (ours.state is State.ACTIVATING or ours.installed.passive):
                     parts.activation_retries.failed(ours, now_ns=now_ns)
                 is_missing = parts.coordinator.failed(client, epoch, reason, now_ns=now_ns)
@@ -156,13 +155,15 @@ class InputRouter:
                     for address in owned.record.virtual_addresses
                 )
                 parts.own_clients.ike_daemon_started(resumed=resumed, now_ns=now_ns)
+                parts.used_message_ids.ike_daemon_started(resumed=resumed, now_ns=now_ns)
                 parts.eligibility.ike_daemon_is(there=True)
                 parts.protection.ike_daemon_obstacle = event.obstacle
                 parts.unused_routes.started(now_ns=now_ns)
-            case inputs.IkeDaemonStopped():
+            case inputs.IkeDaemonStopped(is_hung=is_hung):
                 self._has_ike_daemon = False
                 parts.takeovers.ike_daemon_is(there=False, now_ns=now_ns)
                 parts.activation_retries.ike_daemon_stopped()
+                parts.used_message_ids.ike_daemon_stopped(is_hung=is_hung)
                 parts.service_addresses.ike_daemon_is(there=False)
                 parts.eligibility.ike_daemon_is(there=False)
                 parts.outbox.report("ike-daemon-stopped")

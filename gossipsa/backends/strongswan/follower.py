@@ -456,7 +456,8 @@ class CharonFollower:
                 await self._follow_one_session()
             except IkeDaemonError as error:
                 if self._session is not None:
-                    self._stopped(self._session.silence or error)
+                    silence = self._session.silence
+                    self._stopped(silence or error, is_hung=silence is not None)
                 elif str(error) != complaint:
                     complaint = str(error)
                     logger.warning("cannot connect to charon, retrying: %s", complaint)
@@ -538,7 +539,7 @@ class CharonFollower:
         self.outbox.put(IkeDaemonStarted(resumed=resumed, obstacle=plugin_obstacle(plugins)))
         self._has_session.set()
 
-    def _stopped(self, error: Exception) -> None:
+    def _stopped(self, error: Exception, *, is_hung: bool) -> None:
         logger.warning("lost the connection to charon: %s", error)
         self.counters["charon_stops"] += 1
         # Report charon's last messages, such as the deletions of an orderly shutdown, before its stop.
@@ -548,7 +549,7 @@ class CharonFollower:
         self._has_session = trio.Event()
         self.sender.is_heard = False
         self._from_dead_charon = self.table.clients()
-        self.outbox.put(IkeDaemonStopped())
+        self.outbox.put(IkeDaemonStopped(is_hung=is_hung))
 
     def _take_vici(self, name: str, message: ViciMessage) -> None:
         local, remote = endpoint(message, "local"), endpoint(message, "remote")

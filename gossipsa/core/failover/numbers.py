@@ -192,7 +192,10 @@ class RaisedCeilings(FailoverComponent):
                 self._outbox.do(_replacement(record, key.outbound_spi))
 
     def hear_last_numbers(self, message: CloseWindows, *, now_ns: int) -> None:
-        """Move above a rival that took the same client over, in a range that this gateway never heard of."""
+        """Move above a rival that took the same client over, in a range that this gateway never heard of.
+
+        The rival may be unknown here, so any member's counters are accepted. They can only skip numbers.
+        """
         for update in message.updates:
             if (context := self._contexts.ours(update.client)) is None:
                 continue

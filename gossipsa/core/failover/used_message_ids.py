@@ -28,6 +28,7 @@ from gossipsa.core.failover.states import AT_TARGET, State
 from gossipsa.core.model.effects import ActivateClient, RekeyChild, RekeyUnknownChildren
 from gossipsa.core.model.sent_request import SentRequest
 from gossipsa.errors import CallerError
+from gossipsa.identifiers import ClientId
 from gossipsa.ikev2.authenticity import is_authentic
 from gossipsa.ikev2.header import Header
 from gossipsa.ikev2.registry import PayloadType
@@ -56,6 +57,9 @@ class UsedMessageIds(FailoverComponent):
         super().__init__(shared)
         self._second = self._rounds = 0
         self._deadlines.on(Due.UNTAKEN, self._retransmit)
+        self._is_down = self._is_hung = False
+        self._missed: dict[ClientId, tuple[MessageIds, int]] = {}
+        """The clients whose skip a hung IKE daemon has missed, with the ID that it has really passed."""
 
     # Takeovers, switchovers, reclaims and restarts
 
@@ -138,13 +142,29 @@ class UsedMessageIds(FailoverComponent):
 
     # What the IKE daemon and the client report
 
+    def ike_daemon_stopped(self, *, is_hung: bool) -> None:
+        self._is_down, self._is_hung = True, is_hung
+
+    def ike_daemon_started(self, *, resumed: bool, now_ns: int) -> None:
+        """Repeat the skips that it missed while it hung. A restarted one gets its IDs from the records."""
+        self._is_down = self._is_hung = False
+        missed, self._missed = self._missed, {}
+        for client, (ids, passed) in missed.items():
+            if (context := self._contexts.ours(client)) is not None and context.window is ids:
+                if resumed:
+                    ids.passed = min(ids.passed, passed)
+                self.begin_again(context, now_ns=now_ns)
+
     def skipped(self, case: ClientContext, *, is_applied: bool, now_ns: int) -> None:
         """Handle the IKE daemon's answer to a skip. The next round repeats one that has failed."""
         ids = case.window
         if ids is None or ids.skipping is None:
             return
         message_id, ids.skipping = ids.skipping, None
-        if is_applied:
+        if self._is_hung and not is_applied:
+            self._missed.setdefault(case.client, (ids, ids.passed))
+        # A switchover must go on without the IKE daemon, so the record takes the skip in its place.
+        if is_applied or self._is_down:
             # mark: ike-daemon-told-of-skipped-ids
             ids.passed, ids.reported = max(ids.passed, message_id), max(ids.reported, message_id)
             state = case.record.state.with_message_ids(
@@ -273,6 +293,9 @@ class UsedMessageIds(FailoverComponent):
     def _fill(self, context: ClientContext, ids: MessageIds, message_ids: Sequence[int]) -> None:
         # A target or a rival may need the IDs.
         if not message_ids or context.state in AT_TARGET or (context.is_contested and not ids.is_reclaim):
+            return
+        if context.client in self._missed:
+            # The IKE daemon would read the responses when it resumes, before it has skipped their IDs.
             return
         if ids.redirect is None:
             # mark: lost-requests-filled

@@ -76,7 +76,10 @@ class IkeDaemonStarted(Input, frozen=True):
 
 
 class IkeDaemonStopped(Input, frozen=True):
-    """The IKE daemon died; the kernel may still forward ESP."""
+    """The IKE daemon died or hangs; the kernel may still forward ESP."""
+
+    is_hung: bool = False
+    """True if it left a request unanswered, so that it may resume with the state that it had."""
 
 
 class CountersRead(Input, frozen=True):

@@ -252,7 +252,7 @@ async def test_a_killed_charon_takes_its_clients_back_and_they_rekey(
         await follower.until(lambda: follower.state.ike_sa.virtual_addresses != ())
 
         await gateway.kill()
-        await follower.until(lambda: follower.daemon_events[-1] == IkeDaemonStopped())
+        await follower.until(lambda: isinstance(follower.daemon_events[-1], IkeDaemonStopped))
         state = follower.states[name]
         await gateway.start()
         await follower.until(lambda: follower.daemon_events[-1] == IkeDaemonStarted(resumed=False))
@@ -542,7 +542,7 @@ async def test_clients_of_a_dead_charon_are_held_by_nobody(gateway: RealCharon, 
         await connect(client, 0)
         name, _ = await follower.only_client()
         await gateway.kill()
-        await follower.until(lambda: follower.daemon_events[-1] == IkeDaemonStopped())
+        await follower.until(lambda: isinstance(follower.daemon_events[-1], IkeDaemonStopped))
         (answer,) = await follower.charon.forget_clients([name])
         assert isinstance(answer, ClientNotHeldError)
         await gateway.start()
@@ -606,7 +606,7 @@ async def test_what_could_be_taken_over_follows_the_configuration(
         assert IneligibleReason.of(str(answer)) is IneligibleReason.NO_CONNECTION
 
         await gateway.kill()
-        await follower.until(lambda: follower.daemon_events[-1] == IkeDaemonStopped())
+        await follower.until(lambda: isinstance(follower.daemon_events[-1], IkeDaemonStopped))
         (answer,) = await follower.charon.check_clients(kept)
         assert isinstance(answer, CharonUnavailableError)
         assert isinstance(answer, IkeDaemonUnavailableError), "the reconciler would take it for a refusal"
@@ -756,7 +756,7 @@ async def test_a_charon_that_hangs_counts_as_absent_until_it_answers(
             # Begun before anybody knows.
             answers = await follower.charon.import_clients(newcomers)
         assert all(isinstance(answer, CharonUnavailableError) for answer in answers)
-        await follower.until(lambda: follower.daemon_events[-1] == IkeDaemonStopped())
+        await follower.until(lambda: follower.daemon_events[-1] == IkeDaemonStopped(is_hung=True))
         (answer,) = await follower.charon.forget_clients([forgotten])
         assert isinstance(answer, ClientNotHeldError)
 
@@ -929,7 +929,7 @@ async def test_without_charon_every_request_is_refused(gateway: RealCharon, clie
         await connect(client, 0)
         name, state = await follower.only_client()
         await gateway.kill()
-        await follower.until(lambda: follower.daemon_events[-1] == IkeDaemonStopped())
+        await follower.until(lambda: isinstance(follower.daemon_events[-1], IkeDaemonStopped))
         charon = follower.charon
         (imported,) = await charon.import_clients([ImportClient(client=name, state=state)])
         (activated,) = await charon.activate_clients([ActivateIkeSa(client=name, message_id_initiator=1)])
@@ -949,7 +949,7 @@ async def test_an_orderly_stop_reports_the_deletes_before_the_end(
         await follower.only_client()
         assert gateway.process is not None
         gateway.process.terminate()
-        await follower.until(lambda: follower.daemon_events[-1] == IkeDaemonStopped())
+        await follower.until(lambda: isinstance(follower.daemon_events[-1], IkeDaemonStopped))
         assert follower.states == {}
 
 
