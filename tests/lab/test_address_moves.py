@@ -4,7 +4,7 @@ import pytest
 
 from tests.lab.conftest import Findings, RunScenario
 
-pytestmark = [pytest.mark.lab, pytest.mark.long]
+pytestmark = pytest.mark.lab
 
 _SILENCE_S = 10.0
 _TIMEOUT_S = 150
@@ -12,6 +12,7 @@ _HARM_S = 6.0
 _TRAPS = ("trap_untested_path", "trap_roam_events", "trap_path_returns", "trap_route_lingers", "trap_boot")
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("trap", _TRAPS)
 class TestTrap:
     """Each way in which an address can cost a living gateway its clients."""
@@ -28,6 +29,7 @@ class TestTrap:
         assert min(findings["silences_s"].values()) > _HARM_S
 
 
+@pytest.mark.long
 class TestPartition:
     """A living gateway is out of the others' sight, so that two have its address: twice."""
 
@@ -77,6 +79,7 @@ class TestThereAndBack:
         assert findings["rekeyed_children"] == findings["rekeyed_ike"] == clients
 
 
+@pytest.mark.long
 def test_a_route_that_lingers_harms_nobody(run_scenario: RunScenario) -> None:
     """The router knows both, that of the dead gateway until the hold time of BGP ends."""
     findings = run_scenario("address_by_route", timeout_s=_TIMEOUT_S)
@@ -103,6 +106,7 @@ def test_a_server_goes_on_with_tunnel_and_transport_mode(run_scenario: RunScenar
     assert findings["served"] == findings["hosts"]
 
 
+@pytest.mark.long
 def test_nobody_is_left_behind_by_a_server_with_a_thousand_sas(run_scenario: RunScenario) -> None:
     """Its hosts have addresses of their own, which charon sorts into segments."""
     findings = run_scenario("address_thousand", timeout_s=2 * _TIMEOUT_S)
@@ -110,6 +114,7 @@ def test_nobody_is_left_behind_by_a_server_with_a_thousand_sas(run_scenario: Run
     assert findings["served"] == findings["hosts"] == 500
 
 
+@pytest.mark.long
 def test_a_mobile_node_registers_anew_at_the_same_address(run_scenario: RunScenario) -> None:
     """Its home agent lost power. The other one knew of no binding."""
     findings = run_scenario("address_mobile", timeout_s=_TIMEOUT_S)

@@ -5,7 +5,7 @@ import pytest
 from tests.lab import systems
 from tests.lab.conftest import RunScenario
 
-pytestmark = [pytest.mark.lab, pytest.mark.long]
+pytestmark = pytest.mark.lab
 
 
 @pytest.mark.parametrize("run_scenario", [systems.own().name], indirect=True)

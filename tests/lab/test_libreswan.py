@@ -4,7 +4,7 @@ import pytest
 
 from tests.lab.conftest import Findings, RunScenario
 
-pytestmark = [pytest.mark.lab, pytest.mark.long]
+pytestmark = pytest.mark.lab
 
 _SILENCE_MAX_S = 10.0
 """On a busy machine, with detection."""

@@ -4,7 +4,7 @@ import pytest
 
 from tests.lab.conftest import Findings, RunScenario
 
-pytestmark = [pytest.mark.lab, pytest.mark.long]
+pytestmark = pytest.mark.lab
 
 
 @pytest.fixture(scope="module")

@@ -4,7 +4,7 @@ import pytest
 
 from tests.lab.conftest import Findings, RunScenario
 
-pytestmark = [pytest.mark.lab, pytest.mark.long]
+pytestmark = pytest.mark.lab
 
 _TIMEOUT_S = 900
 _OUTAGE_MAX_S = 2.0 + 0.4
@@ -14,7 +14,11 @@ _EXTRA_S = {"bgp": 1.0, "script": 1.5}
 _UNHARMED = {"is_down": False, "handshakes": 0, "ike_sas": 1, "clear": 0, "reused": 0, "forbidden": 0}
 
 
-@pytest.fixture(scope="module", params=["tunnels_vti", "tunnels_xfrm", "tunnels_nested"])
+def _long(*values):
+    return pytest.param(*values, marks=pytest.mark.long)
+
+
+@pytest.fixture(scope="module", params=[_long("tunnels_vti"), _long("tunnels_xfrm"), "tunnels_nested"])
 def findings(request: pytest.FixtureRequest, run_scenario: RunScenario) -> Findings:
     return run_scenario(request.param, timeout_s=_TIMEOUT_S)
 
@@ -33,7 +37,7 @@ def test_no_block_is_left(findings: Findings) -> None:
 
 @pytest.mark.parametrize(
     ("scenario", "tunnel", "reason"),
-    [("tunnels_xfrm", "any", "no-interface"), ("tunnels_nested", "branch", "in-use")],
+    [_long("tunnels_xfrm", "any", "no-interface"), ("tunnels_nested", "branch", "in-use")],
 )
 def test_obstacle_shows_while_it_lasts(
     run_scenario: RunScenario, scenario: str, tunnel: str, reason: str
