@@ -33,10 +33,17 @@ class _Recorder:
     def __init__(self, file: Path) -> None:
         self._file = file
         self._was_empty = not file.read_text()
+        self._failures = file.with_name(f"{file.name}.failures")
+        """pytest itself explains failures only at the end, which may be hours away."""
+        if self._was_empty:
+            self._failures.unlink(missing_ok=True)
         self._reports: dict[str, list[pytest.TestReport]] = {}
 
     def pytest_runtest_logreport(self, report: pytest.TestReport) -> None:
         self._reports.setdefault(report.nodeid, []).append(report)
+        if report.failed:
+            with self._failures.open("a") as text:
+                print(f"== {report.nodeid}", report.longreprtext, report.capstdout, sep="\n", file=text)
         if report.when == "teardown":
             reports = self._reports.pop(report.nodeid)
             result = min((each.outcome for each in reports), key=("failed", "skipped", "passed").index)

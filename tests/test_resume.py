@@ -40,6 +40,8 @@ def test_resuming_runs_only_the_rest(tmp_path):
 
     before, after = ["first passed", "second failed"], ["second passed", "third passed"]
     assert run("--exitfirst") == (1, before)
+    assert 'with_name("fixed")' in (tmp_path / "results.failures").read_text()
     (tmp_path / "fixed").touch()
     assert run("--resume") == run("--resume") == (0, before + after)
     assert run() == (0, ["first passed", *after])
+    assert not (tmp_path / "results.failures").exists()

@@ -22,10 +22,7 @@ def test_the_adapter_works_beside_this_charon(name: str) -> None:
     system.root.make()
     pytest_there = [system.python, "-m", "pytest", "-q", "-p", "no:cacheprovider", "-rs", *_TESTS]
     script = f'cd {shlex.quote(str(_REPOSITORY))} && exec "$@"'
-    command = system.command(
-        ["sh", "-c", script, "sh", *pytest_there, "tests/backends/strongswan/test_real_charon.py"],
-        shared=[_REPOSITORY],
-    )
+    command = system.command(["sh", "-c", script, "sh", *pytest_there], shared=[_REPOSITORY])
     # The tests mount something themselves, which takes a root directory that is a mount.
     root = shlex.quote(str(system.root.path))
     mounted = ["unshare", "--mount", "sh", "-c", f'mount --rbind {root} {root} && exec "$@"', "sh", *command]
