@@ -6,6 +6,7 @@ A scenario itself fails if a packet passes in the clear, or if a client ends wit
 import pytest
 
 from tests.lab.conftest import RunScenario
+from tests.lab.scenarios.interruptions import CRITICAL_STEPS
 
 pytestmark = pytest.mark.lab
 
@@ -27,5 +28,5 @@ def test_no_interruption_repeats_a_number(run_scenario: RunScenario, procedures:
     findings = run_scenario(f"interrupted_{procedures}", timeout_s=1_800)
     assert findings["repeated_sequence_numbers"] == []
     assert findings["real_packets"] > findings["decoy_packets"]
-    for step in ("CHILD_ADD", "DELSA+NEWSA", "DELPOLICY", "SEGMENT_TAKE"):
+    for step in CRITICAL_STEPS:
         assert len({case["fault"] for case in findings["cases"] if step in case["before"]}) == 5, step

@@ -26,6 +26,7 @@ from tests.lab.tripwire import Tripwire
 from tests.lab.vici_client import ViciClient, ViciError
 from tests.lab.waiting import wait_until
 
+CRITICAL_STEPS = ("CHILD_ADD", "DELSA+NEWSA", "DELPOLICY", "SEGMENT_TAKE")
 _PAIR = ("a", "b")
 _CLIENTS = 2
 _NEVER_MS = 3_600_000
@@ -85,6 +86,10 @@ def _at_each_step(results: Path, procedure: str, *, is_kernel_first: bool = Fals
             for step in itertools.count(1):
                 if not pair.interrupt(procedure, fault, step=step):
                     break
+            # Other work, such as closing replay windows, shifts the steps' numbers from case to case.
+            for message in CRITICAL_STEPS:
+                if not pair.has_interrupted(fault, message):
+                    pair.interrupt(procedure, fault, having=message)
         return pair.findings()
 
 
@@ -151,6 +156,9 @@ class _Pair:
         assert len(rekeyed) == _CLIENTS, "a client cannot rekey"
         time.sleep(_REPLICATED_S)
         return bool(wire.tripped_by)
+
+    def has_interrupted(self, fault: str, message: str) -> bool:
+        return any(case["fault"] == fault and message in case["before"] for case in self._cases)
 
     def findings(self) -> dict[str, Any]:
         self._pings.stop()
