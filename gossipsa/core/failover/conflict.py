@@ -132,7 +132,7 @@ class Conflicts(FailoverComponent):
 
     def hear(self, case: ClientContext, *, now_ns: int) -> None:
         """Record authentic ESP or IKE from an owned client. Traffic sent during a contest wins it."""
-        case.whereabouts.heard_ns = now_ns
+        case.whereabouts.hear(now_ns)
         contest = case.whereabouts.contest
         if contest is not None and now_ns - contest.since_ns >= FRESH_NS:
             self.overtake(case, contest.rival, now_ns=now_ns)

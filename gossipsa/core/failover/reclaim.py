@@ -245,6 +245,9 @@ class Reclaim(FailoverComponent):
         """True if we have sent the client a reclaim since the other redirect, or received its packets."""
         if context.whereabouts.called_ns > call.ended_ns:
             return True
+        if call.was_told and context.whereabouts.heard_before_ns < call.ended_ns + FRESH_NS // 2:
+            # On a busy gateway, or during an import, a single reading can be late by any time.
+            return False
         since_ns = call.ended_ns + (FRESH_NS if call.was_told else -FRESH_NS)
         return context.whereabouts.is_heard_since(since_ns) and not self._uses_service_address(context)
 
