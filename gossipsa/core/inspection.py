@@ -60,6 +60,7 @@ _FOUND_BY_OWNER = tuple(
         IneligibleReason.NOT_CHECKED,
         IneligibleReason.DRILL_FAILED,
         IneligibleReason.NO_LANE,
+        IneligibleReason.UNKNOWN_KEYS,
     )
 )
 

@@ -51,6 +51,9 @@ class ClientsEndHealthy(Checker):
         for client in self.cluster.clients.values() if best else ():
             host = self.cluster.gateway_of(client)
             owned = self.cluster.holders()[client.name].get(host.name)
+            if owned and not owned.children and owned.unprotected_because.startswith("unknown-keys"):
+                # No other gateway could carry its traffic, and the operator is told so.
+                continue
             is_served = self.now_ns - min(client.received_ns, client.heard_ns) < SECOND_NS
             if is_served and owned and owned.role == "owner" and len(_broken(host)) > fewest:
                 raise self.violated(

@@ -21,6 +21,10 @@ _BEHIND_NAT = IneligibleReason.BEHIND_NAT.because(
     "the client's NAT will probably drop a redirect from another gateway; connect the client to a service "
     "address, or run the client agent (docs/planning.md)"
 )
+_UNKNOWN_KEYS = IneligibleReason.UNKNOWN_KEYS.because(
+    "the client connected before gossipsa started, and no gateway had its copy; wait for its next rekey, or "
+    "reconnect it"
+)
 
 
 class OwnerChecks:
@@ -59,6 +63,8 @@ class OwnerChecks:
         """Why a local client is unprotected even if a standby has a usable copy; empty if it is not."""
         if self.ike_daemon_obstacle:
             return self.ike_daemon_obstacle
+        if owned.record.awaits_keys:
+            return _UNKNOWN_KEYS
         address = owned.record.state.ike_sa.local.address
         if self._addresses.is_unknown(address):
             return IneligibleReason.UNKNOWN_ADDRESS.because(

@@ -36,6 +36,7 @@ class IneligibleReason(StrEnum):
     DRILL_FAILED = "drill-failed"
     IKEV1 = "ikev1"
     NO_LANE = "no-lane"
+    UNKNOWN_KEYS = "unknown-keys"
     OTHER = "other"
 
     def because(self, particulars: str) -> str:
@@ -98,5 +99,6 @@ _SUMMARIES = {
     IneligibleReason.DRILL_FAILED: "whose standby failed the last drill of `gossipsa verify`",
     IneligibleReason.IKEV1: "using IKEv1",
     IneligibleReason.NO_LANE: "whose standby has no sequence numbers left for their keys",
+    IneligibleReason.UNKNOWN_KEYS: "whose ESP keys gossipsa learns only at their next rekey",
     IneligibleReason.OTHER: "for other reasons",
 }

@@ -148,3 +148,13 @@ def test_a_client_behind_a_closed_nat_is_unprotected(pair):
     pair.connect(conditions=NatCondition.CLIENT_BEHIND_NAT)
     assert pair.verdict() == "behind-nat"
     assert pair.rehearsal(by=STANDBY).left == {"behind-nat": 1}
+
+
+def test_a_client_found_without_its_record_is_unprotected_until_its_rekey(pair):
+    state = make_client_state(Random(1)).with_message_ids(initiator=3, responder=2)
+    state = with_endpoints(state, local=Endpoint(OWNER_AT, 4500), remote=state.ike_sa.remote)
+    state = msgspec.structs.replace(state, ike_sas=(msgspec.structs.replace(state.ike_sa, conditions=0),))
+    for reported, verdict in ((msgspec.structs.replace(state, children=()), "unknown-keys"), (state, "")):
+        pair.give(OWNER, inputs.ClientChanged(client=ANN, state=reported))
+        pair.wait(1)
+        assert pair.verdict() == verdict
