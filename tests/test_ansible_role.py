@@ -40,7 +40,7 @@ def test_role_passes_the_strictest_profile(tmp_path):
     assert done.returncode == 0, done.stdout + done.stderr
 
 
-def _play(top, *, host, authority):
+def _play(top, *, host, authority, tasks_from="main"):
     """Run the role on this machine, with a directory below `top` for each gateway's files."""
     (top / "gossipsa").write_text(_WITHOUT_DAEMON)
     (top / "gossipsa").chmod(0o755)
@@ -58,7 +58,8 @@ def _play(top, *, host, authority):
     }
     hosts = {"north": {"gossipsa_listen": "127.0.9.1"}, "south": {"gossipsa_listen": "127.0.9.2"}}
     on_host = {"PATH": f"{top}:/usr/bin:/bin", "HOST": str(top / host), "STRONGSWAN_CONF": str(top / "none")}
-    play = {"hosts": host, "gather_facts": False, "environment": on_host, "roles": ["gossipsa"]}
+    role = {"import_role": {"name": "gossipsa", "tasks_from": tasks_from}}
+    play = {"hosts": host, "gather_facts": False, "environment": on_host, "tasks": [role]}
     (top / "inventory.yml").write_text(json.dumps({"gateways": {"hosts": hosts}}))
     (top / "site.yml").write_text(json.dumps([play]))
     settings = {
@@ -103,3 +104,12 @@ def test_role_creates_one_authority_and_passes_tables(tmp_path):
     alone = _play(tmp_path, host="south", authority="first")
     assert (tmp_path / "south/identity").exists()
     assert '"msg": "not ready"' in alone.stdout, "only the first gateway may be alone"
+
+
+@pytest.mark.slow
+@pytest.mark.skipif(find_spec("ansible") is None, reason="needs Ansible")
+def test_a_failed_check_of_the_mesh_is_the_only_error(tmp_path):
+    done = _play(tmp_path, host="gateways", authority="authority", tasks_from="verify")
+    assert done.returncode
+    assert "fatal: [north]" in done.stdout
+    assert "fatal: [south]" not in done.stdout

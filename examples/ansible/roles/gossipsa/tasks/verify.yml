@@ -25,3 +25,5 @@
     - name: Show the result
       ansible.builtin.debug:
         msg: "{{ gossipsa_verified.stdout_lines | default([]) + gossipsa_doctor.stdout_lines }}"
+      # If the first host has failed, the next one is now the first.
+      when: gossipsa_doctor is not skipped
