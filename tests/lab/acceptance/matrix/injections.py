@@ -4,6 +4,7 @@ import signal
 import time
 from collections.abc import Callable, Iterator
 
+from gossipsa.backends.addresses.lan import LanBackend
 from tests.lab.acceptance.deployment import INTERNET
 from tests.lab.acceptance.gateway import Gateway
 from tests.lab.acceptance.matrix.mesh import Mesh
@@ -158,6 +159,8 @@ def partition(mesh: Mesh, victim: Gateway) -> Iterator[None]:
     def sent_by(*gateways: Gateway) -> list[str]:
         return [f"-s {port.address.partition('/')[0]}" for each in gateways for port in each.node.ports]
 
+    # The previous cell's last gratuitous ARP would take the service address back in the middle of this one.
+    time.sleep(max(LanBackend.announced_after_s))
     others = mesh.others(victim)
     yield from dropped({victim: sent_by(*others), **dict.fromkeys(others, sent_by(victim))})
 
