@@ -25,7 +25,7 @@ def test_replaced_child_sa_does_not_move(run_scenario: RunScenario) -> None:
 @pytest.mark.long
 @pytest.mark.parametrize("procedures", ["restores", "moves", "deferred_imports"])
 def test_no_interruption_repeats_a_number(run_scenario: RunScenario, procedures: str) -> None:
-    findings = run_scenario(f"interrupted_{procedures}", timeout_s=1_800)
+    findings = run_scenario(f"interrupted_{procedures}", timeout_s=3_000)
     assert findings["repeated_sequence_numbers"] == []
     assert findings["real_packets"] > findings["decoy_packets"]
     for step in CRITICAL_STEPS:

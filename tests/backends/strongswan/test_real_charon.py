@@ -82,6 +82,10 @@ class Follower:
 
     async def only_client(self) -> tuple[ClientId, ClientState]:
         await self.until(lambda: len(self.states) == 1 and len(self.state.children) == 1)
+        # charon reports the message ID after IKE_AUTH only after the CHILD_SA.
+        await self.until(
+            lambda: self.state.ike_sa.we_initiated or self.state.ike_sa.message_id_responder >= 2
+        )
         return next(iter(self.states.items()))
 
     @property
@@ -631,7 +635,7 @@ async def test_an_interface_id_of_the_connection_keeps_a_client_where_it_is(
     async with beside(gateway) as follower:
         await connect(client, 0)
         await follower.until(lambda: any(state.uncarried for state in follower.states.values()))
-        ((name, state),) = follower.states.items()
+        name, state = await follower.only_client()
         (answer,) = await follower.charon.check_clients([ImportClient(client=name, state=state)])
         assert "if_id" in str(answer)
 
