@@ -31,6 +31,7 @@ from gossipsa.backends._netlink.framing import (
     read_answer,
     split_messages,
 )
+from gossipsa.backends._packets import bpf
 from gossipsa.errors import KernelError
 
 T = TypeVar("T")
@@ -60,16 +61,18 @@ _MESSAGES_AT_ONCE = 128
 
 
 class NetlinkSocket:
-    """A bound netlink socket.
+    """A bound netlink socket. It receives the messages of `groups` that pass the filter `only`.
 
     Raises:
         KernelError: on construction, if the kernel has no such protocol or buffers may not be enlarged.
     """
 
-    def __init__(self, protocol: int, *, receive_buffer_bytes: int, groups: Sequence[int] = ()) -> None:
+    def __init__(
+        self, protocol: int, *, receive_buffer_bytes: int, groups: Sequence[int] = (), only: bpf.Program = ()
+    ) -> None:
         self.protocol = protocol
         self._buffer = bytearray(_RECEIVE_BYTES)
-        self._plain = _open(protocol, receive_buffer_bytes, groups)
+        self._plain = _open(protocol, receive_buffer_bytes, groups, only)
         self._socket = trio.socket.from_stdlib_socket(self._plain)
 
     @property
@@ -122,7 +125,9 @@ class NetlinkSocket:
         self.close()
 
 
-def _open(protocol: int, receive_buffer_bytes: int, groups: Sequence[int]) -> socket.socket:
+def _open(
+    protocol: int, receive_buffer_bytes: int, groups: Sequence[int], only: bpf.Program
+) -> socket.socket:
     try:
         plain = socket.socket(socket.AF_NETLINK, socket.SOCK_RAW | socket.SOCK_CLOEXEC, protocol)
     except OSError as error:
@@ -136,6 +141,9 @@ def _open(protocol: int, receive_buffer_bytes: int, groups: Sequence[int]) -> so
         # Lets the kernel filter dumps of routes; without effect on XFRM.
         plain.setsockopt(_SOL_NETLINK, _NETLINK_GET_STRICT_CHK, 1)
         plain.setsockopt(socket.SOL_SOCKET, _SO_RCVBUFFORCE, receive_buffer_bytes)
+        if only:
+            # Before the subscription, so that no message gets past it.
+            bpf.attach_filter(plain, only)
         plain.bind((0, sum(1 << (group - 1) for group in groups)))
     except OSError as error:
         plain.close()

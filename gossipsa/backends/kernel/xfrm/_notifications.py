@@ -19,7 +19,6 @@ from gossipsa.backends._netlink.framing import (
     NETLINK_ROUTE,
     NETLINK_XFRM,
     NetlinkFormatError,
-    NetlinkRefusal,
 )
 from gossipsa.backends._netlink.routes import PROTOCOL_STATIC
 from gossipsa.backends._netlink.sockets import OWN_SENDER, NetlinkSocket
@@ -49,12 +48,9 @@ class Notifications(NetlinkSocket):
         own: int,
         buffer_bytes: int,
     ) -> None:
-        super().__init__(protocol, receive_buffer_bytes=buffer_bytes, groups=groups)
-        try:
-            bpf.attach_filter(self._plain, _filter(patterns, own))
-        except OSError as error:
-            self.close()
-            raise NetlinkRefusal(error.errno or 0, "").to_error("cannot filter a netlink socket") from error
+        super().__init__(
+            protocol, receive_buffer_bytes=buffer_bytes, groups=groups, only=_filter(patterns, own)
+        )
 
     async def wait(self) -> None:
         """Wait until there is something to `read`."""

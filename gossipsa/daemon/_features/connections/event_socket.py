@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import socket
 
-from gossipsa.backends._netlink.framing import NetlinkRefusal
 from gossipsa.backends._netlink.sockets import NetlinkSocket
 from gossipsa.backends._packets import bpf
 from gossipsa.daemon._features.connections.messages import CT_DELETE, EVENT_GROUPS, NETLINK_NETFILTER
@@ -38,9 +37,9 @@ class EventSocket(NetlinkSocket):
     """Receives one event in each datagram. Raises KernelError on construction."""
 
     def __init__(self) -> None:
-        super().__init__(NETLINK_NETFILTER, receive_buffer_bytes=_BUFFER_BYTES, groups=EVENT_GROUPS)
-        try:
-            bpf.attach_filter(self._plain, _WITHOUT_BRIEF_TCP_STATES)
-        except OSError as error:
-            self.close()
-            raise NetlinkRefusal(error.errno or 0, "").to_error("cannot filter connection events") from None
+        super().__init__(
+            NETLINK_NETFILTER,
+            receive_buffer_bytes=_BUFFER_BYTES,
+            groups=EVENT_GROUPS,
+            only=_WITHOUT_BRIEF_TCP_STATES,
+        )

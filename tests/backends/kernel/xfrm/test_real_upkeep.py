@@ -13,6 +13,7 @@ import trio.testing
 from pyroute2.netlink.rtnl import RTM_NEWLINK
 
 from gossipsa.backends._netlink.framing import NETLINK_XFRM, encode_request
+from gossipsa.backends._packets import bpf
 from gossipsa.backends.install.client_parts import sa_pairs
 from gossipsa.backends.kernel.backend import ClientRoute, OutboundBlock, SaId
 from gossipsa.backends.kernel.xfrm._xfrm_watch import GRACE_S
@@ -184,6 +185,18 @@ async def test_own_changes_and_other_routes_notify_nobody(real_policy_rig: XfrmR
             assert await each.read(lambda kind, *_: kinds.add(kind))
         # The guard device of this test may still be coming up.
         assert kinds <= {RTM_NEWLINK}
+
+
+async def test_nothing_gets_in_before_the_filter(real_policy_rig: XfrmRig, monkeypatch) -> None:
+    def attach_late(*arguments, attach=bpf.attach_filter):
+        with having("route", f"{INNER} dev lo proto bgp"):
+            attach(*arguments)
+
+    monkeypatch.setattr(bpf, "attach_filter", attach_late)
+    kinds = set()
+    with real_policy_rig.kernel.kept.routing_notifications() as routing:
+        assert await routing.read(lambda kind, *_: kinds.add(kind))
+    assert kinds <= {RTM_NEWLINK}
 
 
 async def test_repair_does_not_undo_a_deletion_that_runs_beside_it(real_policy_rig: XfrmRig) -> None:
