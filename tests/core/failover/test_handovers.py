@@ -517,7 +517,8 @@ def test_a_client_that_is_heard_after_its_taker_was_lost_is_left_alone() -> None
     stays.hear(OfferOutcome.CALLED)
     stays.now_ns += SETTINGS.hold_retry_ns
     stays.handovers.gateway_lost(OTHER, now_ns=stays.now_ns)
-    stays.owner.conflicts.hear(stays.case, now_ns=stays.now_ns + 2 * SECOND)
+    for reading in (1, 2):
+        stays.owner.conflicts.hear(stays.case, now_ns=stays.now_ns + reading * SECOND)
     stays.pass_time()
     assert stays.redirects() == []
 
