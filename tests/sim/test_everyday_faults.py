@@ -2,7 +2,7 @@
 
 import pytest
 
-from gossipsa.core.model.inputs import AddressAction, AddressRequested
+from gossipsa.core.model.inputs import AddressAction, AddressRequested, DrainRequested
 from sim.addresses.service_cluster import ServiceCluster
 from sim.cluster import Cluster, ClusterSettings
 from sim.faults import Faults
@@ -74,6 +74,21 @@ def test_a_holder_without_its_uplink_withdraws_and_does_not_disturb_on_its_retur
     mesh.faults.mend(cuts)
     assert mesh.outage_in(8) < NO_OUTAGE_S
     assert (mesh.holders, mesh.owner) == (["g2"], "g2")
+
+
+@pytest.mark.parametrize("down_s", [6, 7, 8, 11])
+def test_an_owner_that_drained_without_its_uplink_does_not_reclaim_on_its_return(down_s):
+    """By then the new owner has replaced the keys. The client is reachable sooner than the other gateways."""
+    mesh = Mesh(Cluster, gateways=3)
+    cable, rest = mesh.faults.partition(["g1"], ["c1", ROUTER]), mesh.faults.partition(["g1"], ["g2", "g3"])
+    mesh.cluster.hosts["g1"].process.feed(DrainRequested(draining=True))
+    assert mesh.outage_in(down_s) < 2
+    owner = mesh.owner
+    mesh.faults.mend(cable)
+    assert mesh.outage_in(1) < NO_OUTAGE_S
+    mesh.faults.mend(rest)
+    assert mesh.outage_in(8) < NO_OUTAGE_S
+    assert mesh.owner == owner
 
 
 def test_the_client_and_the_pin_stay_when_the_switch_of_all_gateways_restarts():

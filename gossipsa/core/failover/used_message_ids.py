@@ -48,6 +48,8 @@ _ROUNDS_A_SECOND = 100
 _SECOND_NS = 1_000_000_000
 _URGENT_NS, _PATIENT_NS = 5 * _SECOND_NS, 30 * _SECOND_NS
 """The wait before a leap, which aborts the IKE daemon's request: charon retransmits once, or three times."""
+_CATCHING_UP_NS = 5 * _SECOND_NS
+"""After its uplink has returned, a gateway learns within this time which clients it has lost."""
 
 
 class UsedMessageIds(FailoverComponent):
@@ -55,6 +57,7 @@ class UsedMessageIds(FailoverComponent):
 
     def __init__(self, shared: FailoverDependencies) -> None:
         super().__init__(shared)
+        self._uplink = shared.uplink
         self._second = self._rounds = 0
         self._deadlines.on(Due.UNTAKEN, self._retransmit)
         self._is_down = self._is_hung = False
@@ -225,6 +228,12 @@ class UsedMessageIds(FailoverComponent):
         """Run one round, and schedule the next. A silent client is retried for as long as we own it."""
         ids = case.window
         if ids is None or ids.is_in_sync:
+            return
+        was_cut_off = self._uplink.was_down(since_ns=now_ns - _CATCHING_UP_NS)
+        if was_cut_off and not case.whereabouts.is_heard_since(now_ns - RECENT_NS):
+            # The client has probably failed over. A redirect would bring it back, to outdated keys.
+            ids.since_ns = now_ns
+            self._deadlines.set(Due.UNTAKEN, case, now_ns + _SECOND_NS)
             return
         self._skip(case, ids)
         if ids.skipping is None:

@@ -28,15 +28,21 @@ class Uplink:
         self._passed_ns: int | None = None
         self._steady_ns: int | None = None
         """The start of the current period without a failure; None if no check has ever failed."""
+        self._returned_ns: int | None = None
 
     @property
     def is_down(self) -> bool:
         return self._failures >= FAILURES_FOR_DOWN
 
+    def was_down(self, *, since_ns: int) -> bool:
+        return self.is_down or (self._returned_ns is not None and self._returned_ns > since_ns)
+
     def checked(self, *, works: bool, now_ns: int) -> None:
         if not works:
             self._failures += 1
             return
+        if self.is_down:
+            self._returned_ns = now_ns
         if self._failures:
             steady_ns = now_ns + (_SETTLING_NS if self.is_down else 0)
             self._steady_ns = max(steady_ns, self._steady_ns or steady_ns)
