@@ -45,8 +45,6 @@ class OwnershipEvidence(msgspec.Struct, gc=False):
 
     heard_ns: int | None = None
     """When authentic ESP or IKE last arrived from the client."""
-    heard_before_ns: int = 0
-    """The `heard_ns` before that. A reading of the counters shows only that packets arrived since then."""
     heard_at: tuple[Endpoint, Endpoint] | None = None
     """The source of the client's last request to any gateway, and its address in the record at that time."""
     contest: Contest | None = None
@@ -68,6 +66,8 @@ class OwnershipEvidence(msgspec.Struct, gc=False):
     """When a switchover or a reclaim last ended with the client still here."""
     rekey: SentRequest | None = None
     """The client's last CREATE_CHILD_SA request to this gateway."""
+    heard_before_ns: int = 0
+    """The previous `heard_ns`. A reading of the counters shows only that packets arrived since then."""
 
     def hear(self, now_ns: int) -> None:
         self.heard_before_ns, self.heard_ns = self.heard_ns or 0, now_ns
