@@ -20,6 +20,8 @@ CONFIG_FILE = Path("/etc/gossipsa/gossipsa.toml")
 ADMIN_SOCKET = Path("/run/gossipsa/admin.sock")
 """Both repeat `config.py`, because importing that module would load most of the daemon."""
 
+_EXAMINATION_S = 45.0
+"""The daemon's checks wait up to 5 s each for charon, the kernel and FRR, and the host may be overloaded."""
 _PRINTS_JSON = ContextVar("prints_json", default=False)
 _TABLE = re.compile(r"^\s*\[([^\]]*)\]")
 _SOCKET = re.compile(r"""^\s*socket\s*=\s*(["'])([^"'\\]+)\1\s*(#.*)?$""")
@@ -66,9 +68,10 @@ def ask(config: Path, op: str, **arguments: object) -> dict[str, Any]:
     Answers contain texts from clients and other gateways. Control characters in them are escaped here, for
     all commands and the web page, so that no such text can control the terminal or start a line of its own.
     """
-    from gossipsa.daemon._admin.admin_client import ask_daemon  # noqa: PLC0415
+    from gossipsa.daemon._admin.admin_client import TIMEOUT_S, ask_daemon  # noqa: PLC0415
 
-    answer = ask_daemon(admin_socket(config), {"op": op, **arguments})
+    within_s = _EXAMINATION_S if op == "doctor" else TIMEOUT_S
+    answer = ask_daemon(admin_socket(config), {"op": op, **arguments}, within_s=within_s)
     # The answer to `metrics` is one text of many lines, whose labels the daemon has escaped.
     if op != "metrics" and not _PRINTS_JSON.get():
         answer = plain_values(answer)

@@ -84,12 +84,13 @@ def _diagnose(options: argparse.Namespace) -> Diagnosis:
         gaps = (not_checked(*others, reason="the configuration cannot be used", required=True),)
         health = assess(None, findings=findings, unchecked=gap_reasons(gaps, own=""))
         return Diagnosis(gateway="", findings=findings, not_checked=gaps, health=health)
+    status = None
     try:
         status = msgspec.convert(ask(options.config, "status"), GatewayStatus)
+        reports = _ask_mesh(options, status)
     except DaemonUnreachableError as error:
         silence = problem(Check.MESH, error.cause, error.remedy)
-        return diagnose_alone(examine(configuration, is_running=False), silence)
-    reports = _ask_mesh(options, status)
+        return diagnose_alone(examine(configuration, is_running=status is not None), silence)
     firewall = None if configuration.xfrm is None else list_firewall()
     return diagnose_mesh(examine(configuration, is_running=True), reports, firewall=firewall)
 

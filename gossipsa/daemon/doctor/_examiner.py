@@ -22,7 +22,8 @@ _GAP_S = 30.0
 _SETTLE_S = 5.0
 """Gives a charon that has just started time to load its connections."""
 _BUSY_POLL_S = 5.0
-_FRESH_S = 2.0
+_FRESH_S, _FRESH_MAX_S = 2.0, 10.0
+"""How long a result is reused. That of a slow examination lasts longer, until `doctor` asks again."""
 
 
 class Examiner:
@@ -43,7 +44,7 @@ class Examiner:
         self._configuration = configuration
         self._report = report
         self._last: Examination | None = None
-        self._last_s = 0.0
+        self._last_s = self._stale_s = 0.0
         self._is_busy = is_busy
         self._interval_s = _INTERVAL_S
         self._settled_s = math.inf
@@ -83,18 +84,20 @@ class Examiner:
     def _due_s(self) -> float:
         if any((each.check, each.severity) == (Check.CHARON, "problem") for each in self.findings):
             # charon may be back, and the gateway stays critical until it is examined.
-            return min(self._last_s + self._interval_s, max(self._settled_s, self._last_s + 2 * _FRESH_S))
+            return min(self._last_s + self._interval_s, max(self._settled_s, self._stale_s + _FRESH_S))
         return max(self._last_s + _GAP_S, min(self._last_s + self._interval_s, self._settled_s))
 
     async def examine(self) -> Examination:
         """Examine this gateway, or return the last result if it is fresh."""
         async with self._looking:
-            if self._last is None or trio.current_time() - self._last_s > _FRESH_S:
-                if self._settled_s <= trio.current_time():
+            begun_s = trio.current_time()
+            if self._last is None or begun_s > self._stale_s:
+                if self._settled_s <= begun_s:
                     self._settled_s = math.inf
                 look = partial(_examine, self._configuration())
                 before, self._last = set(self.findings), await trio.to_thread.run_sync(look)
                 self._last_s = trio.current_time()
+                self._stale_s = self._last_s + min(_FRESH_S + self._last_s - begun_s, _FRESH_MAX_S)
                 self._interval_s = _interval_s(self.findings, before)
                 self._rescheduled.set()
                 for finding in self.findings:

@@ -10,9 +10,11 @@ import msgspec
 import pytest
 import trio
 
+from gossipsa.cli._common import asking
 from gossipsa.cli.commands import EXIT_FAILED, main
 from gossipsa.cli.demo.mesh_authority import MeshAuthority
 from gossipsa.cli.demo.mesh_files import LoopbackAddresses, write_mesh
+from gossipsa.daemon.doctor._examiner import Examiner
 from gossipsa.daemon.health.summary import assess
 from gossipsa.status import GatewayStatus
 from tests.daemon.test_three_gateways import _power_up, until
@@ -76,3 +78,21 @@ async def test_doctor_compares_the_gateways_of_a_mesh(
     assert not {"kernel", "charon"} & {*diagnosis["healthy"], *diagnosis["healthy_here"]}
     assert (status, diagnosis["health"]["state"]) == (0, "healthy")
     assert any("authority end-upgrade" in each["remedy"] for each in diagnosis["findings"])
+
+
+async def test_findings_are_printed_if_the_daemon_does_not_finish_its_checks(tmp_path, capsys, monkeypatch):
+    async def hang(_):
+        await trio.sleep_forever()
+
+    monkeypatch.setattr(Examiner, "examine", hang)
+    monkeypatch.setattr(asking, "_EXAMINATION_S", 0.2)
+    (files,) = write_mesh(tmp_path, count=1, addresses=LoopbackAddresses(os.urandom), draw=os.urandom)
+    async with trio.open_nursery() as nursery:
+        host, _ = await nursery.start(_power_up, files, nursery)
+        await host.start()
+        status = await trio.to_thread.run_sync(main, ("doctor", "--config", str(files.configuration)))
+        nursery.cancel_scope.cancel()
+    printed = capsys.readouterr().out
+    assert status == EXIT_FAILED
+    assert "CRITICAL [mesh]: the daemon is running, but did not answer" in printed
+    assert "on this gateway: configuration, identity" in printed

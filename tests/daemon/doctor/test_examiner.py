@@ -14,10 +14,11 @@ NO_NTP = warning(Check.CLOCK, "the clock is not synchronised", "run chrony")
 
 @pytest.fixture
 async def host(monkeypatch, nursery):
-    host = SimpleNamespace(findings=(), is_busy=False, examined=0)
+    host = SimpleNamespace(findings=(), is_busy=False, examined=0, takes_s=0)
 
     async def examine_without_thread(_):
         host.examined += 1
+        await trio.sleep(host.takes_s)
         return Examination(findings=host.findings, digest=GatewayDigest(unix_s=0))
 
     # The virtual clock would run ahead of a thread.
@@ -82,3 +83,14 @@ async def test_a_problem_of_charon_ends_soon_after_charon_is_back(host, autojump
     host.examiner.note_change()
     await trio.sleep(6)
     assert host.examiner.findings == ()
+
+
+@pytest.mark.parametrize(("takes_s", "examinations"), [(0.1, 2), (5, 1)])
+async def test_only_a_slow_result_is_kept_for_a_query_three_seconds_later(
+    host, takes_s, examinations, autojump_clock
+):
+    host.takes_s = takes_s
+    await host.examiner.examine()
+    await trio.sleep(3)
+    await host.examiner.examine()
+    assert host.examined == examinations

@@ -172,7 +172,8 @@ class Rollout:
         wait_until(lambda: self._status(host)["health"]["protected"], timeout_s=60, what="a protected client")
         self.findings["members"] = {each["name"]: each["state"] for each in self._status(host)["members"]}
         self.findings["enrolled"] = self._operator.type("alpha", "gossipsa enrolled").stdout
-        self.findings["doctor"] = self._operator.type("alpha", "gossipsa doctor").stdout
+        self.findings["doctor"] = self._operator.type("alpha", "gossipsa doctor 2>&1").stdout
+        say(f"{host.name} loses its power")
         host.cut_power()
 
         def owners() -> list[str]:
