@@ -107,6 +107,16 @@ def schedule_parts(p: Parts) -> Scheduler:
         Entry(p.rules, {Step.PREPARE: p.rules.before_slots}),
         # Planned moves and reclaims.
         Entry(
+            p.isolation,
+            changes={
+                Membership.ALIVE: lambda m: p.isolation.gateway_alive(m.name, now_ns=m.now_ns),
+                Membership.FAILED: lambda m: p.isolation.gateway_failed(
+                    m.name, live=set(p.members.live()), now_ns=m.now_ns
+                ),
+                Membership.RESTARTED: lambda m: p.isolation.gateway_restarted(m.name),
+            },
+        ),
+        Entry(
             p.handovers,
             {Step.PREPARE: p.handovers.finish},
             {

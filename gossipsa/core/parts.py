@@ -142,6 +142,7 @@ class Parts:
             random=random,
             entropy=entropy,
         )
+        self.isolation = shared.isolation
         self.pinholes = NatPinholes(
             store=store, replicator=replicator, takers=told_addresses.of_takers, outbox=outbox
         )

@@ -77,10 +77,11 @@ def test_a_holder_without_its_uplink_withdraws_and_does_not_disturb_on_its_retur
 
 
 @pytest.mark.parametrize("down_s", [6, 7, 8, 11])
-def test_an_owner_that_drained_without_its_uplink_does_not_reclaim_on_its_return(down_s):
+@pytest.mark.parametrize("lost", [("c1", ROUTER), ("c1",)], ids=["cable", "beyond the router"])
+def test_an_owner_that_drained_while_cut_off_does_not_reclaim_on_its_return(lost, down_s):
     """By then the new owner has replaced the keys. The client is reachable sooner than the other gateways."""
     mesh = Mesh(Cluster, gateways=3)
-    cable, rest = mesh.faults.partition(["g1"], ["c1", ROUTER]), mesh.faults.partition(["g1"], ["g2", "g3"])
+    cable, rest = mesh.faults.partition(["g1"], lost), mesh.faults.partition(["g1"], ["g2", "g3"])
     mesh.cluster.hosts["g1"].process.feed(DrainRequested(draining=True))
     assert mesh.outage_in(down_s) < 2
     owner = mesh.owner

@@ -99,6 +99,7 @@ class Conflicts(FailoverComponent):
         self, shared: FailoverDependencies, *, announcer: Announcer, rekeys: PacedRekeys, removals: Removals
     ) -> None:
         super().__init__(shared)
+        self._isolation = shared.isolation
         self._announcer = announcer
         self._rekeys = rekeys
         self._removals = removals
@@ -133,6 +134,7 @@ class Conflicts(FailoverComponent):
     def hear(self, case: ClientContext, *, now_ns: int) -> None:
         """Record authentic ESP or IKE from an owned client. Traffic sent during a contest wins it."""
         case.whereabouts.hear(now_ns)
+        self._isolation.client_heard(now_ns=now_ns)
         contest = case.whereabouts.contest
         if contest is not None and now_ns - contest.since_ns >= FRESH_NS:
             self.overtake(case, contest.rival, now_ns=now_ns)

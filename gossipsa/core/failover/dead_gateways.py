@@ -17,6 +17,7 @@ from collections import Counter, deque
 from collections.abc import Callable, Container, Iterator
 from enum import Enum
 
+from gossipsa.core.failover._isolation import REJOINING_NS
 from gossipsa.core.failover.part import FailoverComponent, FailoverDependencies
 from gossipsa.core.failover.priority import PendingTakeovers, Sift, TakeoverPriority
 from gossipsa.core.model._uplink import Uplink
@@ -31,8 +32,6 @@ _RECORDS_READ = 16
 _BEGUN_AT_ONCE = 64
 """Takeovers begun in one tick, about 3 ms of work. This bounds how long the answers to the first claims, and
 so the first installations, have to wait."""
-_REJOINING_NS = 5_000_000_000
-"""After a partition has ended, membership finds the other gateways alive within this time."""
 
 
 class _DeadGateway:
@@ -174,7 +173,7 @@ class DeadGateways(FailoverComponent):
         if dead is not None:
             dead.liveness.hear_answer(address, now_ns=now_ns)
             if dead.begun and self._is_probed(name, dead) and address in self._peers.ike_addresses(name):
-                dead.paused_until_ns = now_ns + _REJOINING_NS
+                dead.paused_until_ns = now_ns + REJOINING_NS
         return dead is not None
 
     def pending(self) -> list[tuple[GatewayName, PendingTakeovers]]:

@@ -7,6 +7,7 @@ from random import Random
 
 import msgspec
 
+from gossipsa.core.failover._isolation import Isolation
 from gossipsa.core.failover.advertised_addresses import AdvertisedAddresses
 from gossipsa.core.failover.client_contexts import ClientContexts
 from gossipsa.core.failover.notices import Notices
@@ -47,6 +48,7 @@ class FailoverDependencies(msgspec.Struct, frozen=True, kw_only=True):
     entropy: Callable[[int], bytes]
     """Returns the given number of fresh random bytes."""
     uplink: Uplink = msgspec.field(default_factory=Uplink)
+    isolation: Isolation = msgspec.field(default_factory=Isolation)
 
 
 class FailoverComponent:

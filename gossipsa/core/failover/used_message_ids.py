@@ -19,6 +19,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
 
+from gossipsa.core.failover._isolation import REJOINING_NS
 from gossipsa.core.failover.client_context import ClientContext, MessageIds
 from gossipsa.core.failover.client_contexts import Due
 from gossipsa.core.failover.conflict import RECENT_NS
@@ -48,8 +49,6 @@ _ROUNDS_A_SECOND = 100
 _SECOND_NS = 1_000_000_000
 _URGENT_NS, _PATIENT_NS = 5 * _SECOND_NS, 30 * _SECOND_NS
 """The wait before a leap, which aborts the IKE daemon's request: charon retransmits once, or three times."""
-_CATCHING_UP_NS = 5 * _SECOND_NS
-"""After its uplink has returned, a gateway learns within this time which clients it has lost."""
 
 
 class UsedMessageIds(FailoverComponent):
@@ -57,7 +56,7 @@ class UsedMessageIds(FailoverComponent):
 
     def __init__(self, shared: FailoverDependencies) -> None:
         super().__init__(shared)
-        self._uplink = shared.uplink
+        self._uplink, self._isolation = shared.uplink, shared.isolation
         self._second = self._rounds = 0
         self._deadlines.on(Due.UNTAKEN, self._retransmit)
         self._is_down = self._is_hung = False
@@ -229,7 +228,9 @@ class UsedMessageIds(FailoverComponent):
         ids = case.window
         if ids is None or ids.is_in_sync:
             return
-        was_cut_off = self._uplink.was_down(since_ns=now_ns - _CATCHING_UP_NS)
+        was_cut_off = self._uplink.was_down(since_ns=now_ns - REJOINING_NS) or (
+            ids.is_reclaim and ids.rounds > 0 and self._isolation.is_presumed(now_ns=now_ns)
+        )
         if was_cut_off and not case.whereabouts.is_heard_since(now_ns - RECENT_NS):
             # The client has probably failed over. A redirect would bring it back, to outdated keys.
             ids.since_ns = now_ns
