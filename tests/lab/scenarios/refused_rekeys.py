@@ -16,6 +16,8 @@ from tests.lab.waiting import wait_until
 _KIND = ClientKind(service="lan", is_masqueraded=True)
 _GROUP = "-modp3072"
 """The gateways lack this group. IKE_AUTH ignores it, so only later CHILD_SAs fail."""
+_LATER_CHILD = "later"
+"""Lacks the group. Loaded from the start, because a reload of strongSwan 6 deletes childless IKE_SAs."""
 _MOVES = 10
 _TIMEOUT_S = 30.0
 _DELETION_TIMEOUT_S = 90.0
@@ -35,10 +37,12 @@ def refused_rekeys(results: Path) -> dict[str, Any]:
         swanctl = charon.swanctl_directory / "swanctl.conf"
         proposals = f"esp_proposals = {connection.esp_proposal}"
         _edit(swanctl, proposals, proposals + _GROUP)
+        later = f"{_LATER_CHILD} {{\n remote_ts = {_KIND.inner_networks}\n {proposals}\n }}"
+        _edit(swanctl, "children {", f"children {{\n {later}")
         _edit(charon.directory / "strongswan.conf", "reuse_ikesa = no", "")
         charon.start()
         charon.wait_ready()
-        _initiate(charon)
+        _initiate(charon, CHILD)
         wait_until(charon.established_children, timeout_s=_TIMEOUT_S, what="the client")
         source = charon.sas()[0][1]["local-vips"][0]
         # Without a CHILD_SA, a strongSwan client would send from its virtual IP in the clear.
@@ -75,9 +79,7 @@ def refused_rekeys(results: Path) -> dict[str, Any]:
         _drain(lab, owner, to=standby)
         wait_until(lambda: not _spis(charon)["children"], timeout_s=_DELETION_TIMEOUT_S, what="the deletion")
         # Windows would now create a CHILD_SA by itself.
-        _edit(swanctl, proposals + _GROUP, proposals)
-        charon.load_all()
-        _initiate(charon)
+        _initiate(charon, _LATER_CHILD)
         recovered = has_traffic()
         ping.stop()
         packets = capture.stop()
@@ -96,9 +98,9 @@ def _edit(file: Path, old: str, new: str) -> None:
     file.write_text(file.read_text().replace(old, new))
 
 
-def _initiate(charon: Charon) -> None:
+def _initiate(charon: Charon, child: str) -> None:
     with charon.vici() as vici:
-        vici.request("initiate", {"child": CHILD, "timeout": "-1"})
+        vici.request("initiate", {"child": child, "timeout": "-1"})
 
 
 def _spis(charon: Charon) -> dict[str, list[str]]:
