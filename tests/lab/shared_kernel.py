@@ -7,9 +7,11 @@ scenario's processes, files and network namespaces end with it.
 
 import contextlib
 import ctypes
+import faulthandler
 import itertools
 import os
 import random
+import signal
 import socket
 import subprocess
 import sys
@@ -52,7 +54,7 @@ class SharedKernel:
         job = self._job or self._boot()
         request = self._requests / str(next(self._numbers))
         answer = request.with_suffix(".answer")
-        _publish(request, f"{name} {results.resolve()}")
+        _publish(request, f"{name} {timeout_s} {results.resolve()}")
         status, state = "-1", ""
         try:
             console = job.wait(timeout_s, until=answer.exists)
@@ -107,20 +109,23 @@ def _serve(requests: Path) -> None:
         request = requests / str(number)
         while not request.exists():
             time.sleep(_POLL_S)
-        name, results = request.read_text().split(" ", 1)
-        status = _run_contained(name, Path(results))
+        name, timeout_s, results = request.read_text().split(" ", 2)
+        status = _run_contained(name, Path(results), float(timeout_s))
         # Once a tunnel driver is loaded, every network namespace has one more device.
         is_reusable = status == 0 and socket.if_nameindex() == links
         _publish(request.with_suffix(".answer"), f"{status} {_REUSABLE if is_reusable else 'spent'}")
 
 
-def _run_contained(name: str, results: Path) -> int:
+def _run_contained(name: str, results: Path, timeout_s: float) -> int:
     """Run a scenario in a new PID namespace, end what it leaves there, and return its exit status."""
     with open("/proc/self/ns/pid") as own:
         forks.check(_LIBC.unshare(_CLONE_NEWPID))
         # The first process inherits the orphans, and ignoring SIGCHLD reaps them.
         first = subprocess.Popen(["env", "--ignore-signal=CHLD", "sleep", "infinity"])
         if (pid := os.fork()) == 0:
+            # A scenario that hangs prints its stacks before its time is up.
+            faulthandler.register(signal.SIGALRM)
+            signal.alarm(int(0.8 * timeout_s))
             _run_and_exit(name, results)
         forks.check(_LIBC.setns(own.fileno(), _CLONE_NEWPID))
     status = os.waitstatus_to_exitcode(os.waitpid(pid, 0)[1])
