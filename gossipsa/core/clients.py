@@ -155,6 +155,11 @@ class Clients:
             self._parts.handovers.forget_failures(now_ns=now_ns)
         self._parts.planned_moves.drain(draining=draining, now_ns=now_ns)
 
+    def prepare_stop(self, *, is_stopping: bool, now_ns: int) -> None:
+        """Note whether the drain precedes a stop of the IKE daemon, and so cannot wait for later retries."""
+        self._parts.planned_moves.prepare_stop(is_stopping=is_stopping, now_ns=now_ns)
+        self._parts.service_addresses.review_now(now_ns=now_ns)
+
     def evacuate(self, *, is_faulty: bool) -> None:
         """Note whether the gateway is unable to serve. Its drain then waits for nothing."""
         self._parts.service_addresses.evacuate(is_faulty=is_faulty)

@@ -381,7 +381,7 @@ class Gateway:
             case StopDrainRequested(draining=draining):
                 self._drain_state.drain_for_stop(draining=draining)
                 self._apply_drain_state(now_ns)
-                self._clients.service_addresses.review_now(now_ns=now_ns)
+                self._clients.prepare_stop(is_stopping=draining, now_ns=now_ns)
             case inputs.TrackResults():
                 self._is_tracking = self._is_tracking_due = True
                 self._tracker.take(event, now_ns=now_ns)

@@ -49,8 +49,8 @@ class SimulatedIkeAdapter:
         return (None,) * len(clients)
 
     async def check_clients(self, clients: Sequence[ImportClient]) -> tuple[Answer, ...]:
-        """Every simulated IKE daemon is configured for every client."""
-        return (None,) * len(clients)
+        """Every simulated IKE daemon is configured for every client, once it runs."""
+        return await self.await_configured(clients)
 
     async def import_clients(self, clients: Sequence[ImportClient]) -> tuple[Answer, ...]:
         """Add passive sessions. As with charon, their SAs are usable at once and count from zero."""

@@ -1,8 +1,13 @@
 """One fault and its repair, judged from the client's side: how long it had no traffic, and where it is."""
 
+import errno
+
 import pytest
 
+from gossipsa.backends.kernel.memory_sad import Operation
+from gossipsa.core.drain import StopDrainRequested
 from gossipsa.core.model.inputs import AddressAction, AddressRequested, DrainRequested
+from gossipsa.core.model.settings import TakeoverSettings
 from sim.addresses.service_cluster import ServiceCluster
 from sim.cluster import Cluster, ClusterSettings
 from sim.faults import Faults
@@ -15,10 +20,12 @@ BOTH_METHODS = pytest.mark.parametrize("kind", [Cluster, ServiceCluster], ids=["
 
 
 class Mesh:
-    """Gateways, of which g1 serves the only client."""
+    """Gateways, of which g1 serves the only client. They have the daemon's default timers."""
 
     def __init__(self, kind=ServiceCluster, *, gateways=2, seed=1):
-        settings = ClusterSettings(gateways=gateways, clients=1, packet_interval_ns=PACKET_NS)
+        settings = ClusterSettings(
+            gateways=gateways, clients=1, packet_interval_ns=PACKET_NS, takeover=TakeoverSettings()
+        )
         self.cluster = cluster = kind(settings, seed=seed)
         self.faults = Faults(cluster)
         cluster.start()
@@ -39,6 +46,12 @@ class Mesh:
 
     def isolate(self, name, *more):
         return self.faults.partition([name], {*self.cluster.hosts, "c1", *more} - {name})
+
+    def restart_without_ike_daemon(self, name):
+        self.faults.kill_gossipsa(name)
+        self.faults.kill_ike_daemon(name)
+        self.faults.start_gossipsa(name)
+        assert self.outage_in(1) < NO_OUTAGE_S
 
     def request(self, name, action):
         self.cluster.hosts[name].process.feed(AddressRequested(address=self.address, action=action))
@@ -90,6 +103,43 @@ def test_an_owner_that_drained_while_cut_off_does_not_reclaim_on_its_return(lost
     mesh.faults.mend(rest)
     assert mesh.outage_in(8) < NO_OUTAGE_S
     assert mesh.owner == owner
+
+
+@pytest.mark.parametrize("drain", [DrainRequested, StopDrainRequested])
+def test_a_drain_waits_for_the_ike_daemon_of_a_standby_that_has_just_booted(drain):
+    mesh = Mesh(Cluster)
+    mesh.restart_without_ike_daemon("g2")
+    mesh.cluster.hosts["g1"].process.feed(drain(draining=True))
+    assert mesh.outage_in(1.5) < NO_OUTAGE_S
+    mesh.faults.start_ike_daemon("g2")
+    assert mesh.outage_in(2) < 0.5
+    assert mesh.owner == "g2"
+
+
+def test_a_takeover_is_retried_when_the_ike_daemon_starts_for_the_first_time():
+    mesh = Mesh(Cluster)
+    mesh.restart_without_ike_daemon("g2")
+    mesh.faults.crash_host("g1")
+    assert mesh.outage_in(1.5) > 1
+    mesh.faults.start_ike_daemon("g2")
+    assert mesh.outage_in(3) < 2.5
+    assert mesh.owner == "g2"
+
+
+@pytest.mark.parametrize("first", [DrainRequested, StopDrainRequested])
+def test_a_stop_retries_a_failed_switchover_before_it_gives_up(first):
+    mesh = Mesh(Cluster)
+    owner = mesh.cluster.hosts["g1"].process
+    for operation in Operation:
+        mesh.faults.refuse("g2", operation, errno.ENOMEM, 8)
+    owner.feed(first(draining=True))
+    assert mesh.outage_in(2) < 0.5
+    assert mesh.cluster.statuses()["g1"].counts["handover-failed"]
+    mesh.cluster.hosts["g2"].refusals.clear()
+    if first is DrainRequested:
+        owner.feed(StopDrainRequested(draining=True))
+    assert mesh.outage_in(5) < 0.5
+    assert mesh.owner == "g2"
 
 
 def test_the_client_and_the_pin_stay_when_the_switch_of_all_gateways_restarts():

@@ -24,6 +24,8 @@ _MS = 1_000_000
 _DRAIN_INTERVAL_NS = 200 * _MS
 _REFILL_INTERVAL_NS = 20 * _MS
 """The interval while clients wait for a slot, so that only `moves_at_once_max` limits the speed."""
+_STOP_RETRY_NS = 3_000 * _MS
+"""A stop ends the sessions that stay, and gives up long before `hold_retry_ns` has passed."""
 _SEARCH_INTERVAL_NS = 1_000 * _MS
 _SEARCH_STEP_NS = 100 * _MS
 _SEARCHED_AT_ONCE = 256
@@ -61,6 +63,10 @@ class PlannedMoves(FailoverComponent):
         self._is_empty = False
         self._drain_position = 0
         """The drain's position in the list of our clients."""
+        self._stop_retry_ns: int | None = None
+        """When the drain before a stop tries its remaining clients again; None without a stop."""
+        self._patient_until_ns = 0
+        """Until when the drain waits for a standby to check its copy."""
         self._back_since_ns: dict[GatewayName, int] = {}
         self._returning: deque[ClientId] = deque()
         self._unsearched: deque[ClientId] = deque()
@@ -73,11 +79,17 @@ class PlannedMoves(FailoverComponent):
         """Start or stop draining this gateway."""
         self._is_draining = draining
         self._is_empty = False
+        self._patient_until_ns = now_ns + self._settings.hold_retry_ns if draining else 0
         self._returning.clear()
         self._due_ns = now_ns
         if not draining:
             self._handovers.cancel_waiting(now_ns=now_ns)
             self._replicator.dismiss_guests()
+
+    def prepare_stop(self, *, is_stopping: bool, now_ns: int) -> None:
+        """Note whether the IKE daemon is about to be stopped."""
+        self._stop_retry_ns = now_ns + _STOP_RETRY_NS if is_stopping else None
+        self._patient_until_ns = min(self._patient_until_ns, now_ns + _STOP_RETRY_NS)
 
     def gateway_alive(self, name: GatewayName, *, now_ns: int) -> None:
         """Restart the time for which a gateway must be healthy before clients fail back to it."""
@@ -136,7 +148,7 @@ class PlannedMoves(FailoverComponent):
             if self._advertised_addresses.moves_with_address(owned.record):
                 continue
             if client not in self._replicator.immovable and self._handovers.may_try(client, now_ns=now_ns):
-                target = self._first_standby(owned)
+                target = self._first_standby(owned, now_ns)
                 if target is not None:
                     self._handovers.begin(client, target, now_ns=now_ns)
                     room -= 1
@@ -144,6 +156,11 @@ class PlannedMoves(FailoverComponent):
                     # In a mesh without copies, create a temporary replica for the switchover.
                     self._invite_one(client)
                     room -= 1
+        # Only after a whole pass, so that failing clients do not take the slots of untried ones.
+        is_pass_complete = self._drain_position >= len(self._replicator)
+        if is_pass_complete and self._stop_retry_ns is not None and now_ns >= self._stop_retry_ns:
+            self._stop_retry_ns = now_ns + _STOP_RETRY_NS
+            self._handovers.forget_failures(now_ns=now_ns)
 
     def _reconnect(self, client: ClientId, now_ns: int) -> bool:
         """Tell a client to reconnect if it cannot be moved. Return True if that is in progress."""
@@ -165,12 +182,17 @@ class PlannedMoves(FailoverComponent):
         if nearest:
             self._replicator.invite(client, nearest[client[0] % len(nearest)])
 
-    def _first_standby(self, owned: OwnedRecord) -> GatewayInstance | None:
-        """The first replica whose current copy would let it take the client over."""
+    def _first_standby(self, owned: OwnedRecord, now_ns: int) -> GatewayInstance | None:
+        """The first replica whose current copy would let it take the client over.
+
+        One that cannot check its copy probably lacks its IKE daemon, and is tried only as a last resort.
+        """
         standbys = owned.takers()
-        return next(
-            (holder for holder in owned.record.replicas if holder in standbys and self._is_fit(holder)), None
+        fit = [holder for holder in owned.record.replicas if holder in standbys and self._is_fit(holder)]
+        last_resort = (
+            fit[0] if fit and (now_ns >= self._patient_until_ns or self._peers.is_evacuating()) else None
         )
+        return next((holder for holder in fit if not owned.copies[holder].is_unchecked), last_resort)
 
     def _is_fit(self, holder: GatewayInstance) -> bool:
         name, peers = holder.gateway, self._peers
@@ -230,7 +252,7 @@ class PlannedMoves(FailoverComponent):
         for client, (to, until_ns) in tuple(self._requests.items()):
             owned = self._replicator.get(client)
             if owned is not None and now_ns < until_ns:
-                target = self._first_standby(owned) if to is None else self._peers.holder(to)
+                target = self._first_standby(owned, now_ns) if to is None else self._peers.holder(to)
                 if target is None or not self._is_fit(target) or not self._move(owned, target, now_ns):
                     continue
             del self._requests[client]

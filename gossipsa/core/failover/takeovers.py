@@ -532,9 +532,9 @@ class Takeovers(FailoverComponent):
             self._retries.retry(context, now_ns)
 
     def ike_daemon_is(self, *, there: bool, now_ns: int) -> None:
-        """Record whether the IKE daemon is running. When it returns, retry the failed installations."""
-        is_back, self._has_ike_daemon = there and not self._has_ike_daemon, there
-        for context in self._contexts.takeovers() if is_back else ():
+        """Record whether the IKE daemon is running. When it starts, retry the failed installations."""
+        self._has_ike_daemon = there
+        for context in self._contexts.takeovers() if there else ():
             if context.attempt.failure:
                 self.try_again(context.client, now_ns=now_ns)
 
