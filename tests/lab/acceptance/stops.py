@@ -23,6 +23,9 @@ from tests.lab.acceptance.testbed import PATIENCE_S, Testbed
 from tests.lab.acceptance.traffic import Traffic
 from tests.lab.waiting import wait_until
 
+_LATE_CHARON = "[Service]\nExecStartPre=sh -c 'until [ -S /run/gossipsa/admin.sock ]; do sleep 0.2; done'\n"
+"""With this drop-in, a booting gateway joins the mesh before it has a charon."""
+
 
 class Stops(Testbed):
     """Maintenance on a pair of gateways with a service address."""
@@ -54,6 +57,7 @@ class Stops(Testbed):
         with self._step("restart together with gossipsa") as (holder, _):
             self._type(holder, f"systemctl restart gossipsa {self._unit}")
         with self._step("second reboot during the first") as (holder, standby), ThreadPoolExecutor() as pool:
+            holder.write(f"/etc/systemd/system/{self._unit}.service.d/late.conf", _LATE_CHARON)
             holder.shut_down("reboot")
             second = pool.submit(standby.shut_down, "reboot")
             self._boot([holder])
