@@ -23,7 +23,6 @@ class InputRouter:
     def __init__(self, parts: Parts) -> None:
         self._parts = parts
         parts.activation_retries.on_active = self._imported_from_record
-        self._has_ike_daemon = True
 
     def handle(self, event: inputs.Input, *, now_ns: int) -> None:
         """Pass one input to the parts that it concerns."""
@@ -122,7 +121,7 @@ class InputRouter:
             case inputs.ClientFailed(client=client, epoch=epoch, reason=reason):
                 if event.has_spent_numbers:
                     parts.coordinator.numbers_spent(client, epoch)
-                if self._has_ike_daemon:
+                if not parts.ike_daemon.is_stopped:
                     # Without an IKE daemon every client fails, and that is reported once.
                     parts.outbox.report("client-failed", client=client, detail=reason)
                 parts.removals.removed(client, ())
@@ -145,27 +144,24 @@ class InputRouter:
                 parts.adoption.adopted(event, now_ns=now_ns)
                 parts.unused_routes.started(now_ns=now_ns)
             case inputs.IkeDaemonStarted(resumed=resumed):
-                self._has_ike_daemon = True
-                parts.takeovers.ike_daemon_is(there=True, now_ns=now_ns)
-                parts.activation_retries.ike_daemon_started(resumed=resumed, now_ns=now_ns)
-                parts.service_addresses.ike_daemon_is(there=True, has_clients=resumed)
+                parts.ike_daemon.started()
+                parts.takeovers.ike_daemon_started(now_ns=now_ns)
+                parts.activation_retries.retry_postponed(resumed=resumed, now_ns=now_ns)
+                parts.service_addresses.ike_daemon_changed(has_clients=resumed)
                 parts.kept_addresses.ike_daemon_started(
                     address
                     for owned in parts.replicator.owned()
                     for address in owned.record.virtual_addresses
                 )
                 parts.own_clients.ike_daemon_started(resumed=resumed, now_ns=now_ns)
-                parts.used_message_ids.ike_daemon_started(resumed=resumed, now_ns=now_ns)
-                parts.eligibility.ike_daemon_is(there=True)
+                parts.used_message_ids.repeat_missed(resumed=resumed, now_ns=now_ns)
+                parts.eligibility.ike_daemon_changed()
                 parts.protection.ike_daemon_obstacle = event.obstacle
                 parts.unused_routes.started(now_ns=now_ns)
             case inputs.IkeDaemonStopped(is_hung=is_hung):
-                self._has_ike_daemon = False
-                parts.takeovers.ike_daemon_is(there=False, now_ns=now_ns)
-                parts.activation_retries.ike_daemon_stopped()
-                parts.used_message_ids.ike_daemon_stopped(is_hung=is_hung)
-                parts.service_addresses.ike_daemon_is(there=False)
-                parts.eligibility.ike_daemon_is(there=False)
+                parts.ike_daemon.stopped(is_hung=is_hung)
+                parts.service_addresses.ike_daemon_changed()
+                parts.eligibility.ike_daemon_changed()
                 parts.outbox.report("ike-daemon-stopped")
             case inputs.ClientsChecked():
                 parts.eligibility.checked(event)

@@ -47,6 +47,7 @@ from gossipsa.core.failover.unused_routes import UnusedRoutes
 from gossipsa.core.failover.used_message_ids import UsedMessageIds
 from gossipsa.core.flows.replication import FlowReplication
 from gossipsa.core.joint_rules import JointRules
+from gossipsa.core.model._ike_daemon import IkeDaemon
 from gossipsa.core.model._uplink import Uplink
 from gossipsa.core.model.members import Members
 from gossipsa.core.model.outbox import Outbox
@@ -94,6 +95,7 @@ class Parts:
         """True once this gateway has learned all members of the mesh."""
         self.backlog = Backlog()
         self.uplink = Uplink()
+        self.ike_daemon = IkeDaemon()
         self.cases = ClientContexts(replicator)
         self.attaching = Attaching(replicator, outbox)
         self.ownership_changes = OwnershipChanges(replicator, self.cases, outbox)
@@ -116,6 +118,7 @@ class Parts:
             awaited=self._awaited,
             freezes=self.freezes,
             uplink=self.uplink,
+            ike_daemon=self.ike_daemon,
             outbox=outbox,
             entropy=entropy,
         )
@@ -138,6 +141,7 @@ class Parts:
             notices=Notices(peers=peers, outbox=outbox),
             backlog=self.backlog,
             uplink=self.uplink,
+            ike_daemon=self.ike_daemon,
             outbox=outbox,
             random=random,
             entropy=entropy,
@@ -165,7 +169,7 @@ class Parts:
         self.arming = self.coordinator.arming
         self.groups = self.coordinator.groups
         self.grants = self.coordinator.grants
-        self.eligibility.on_checked = self.arming.review
+        self._connect_arming(ledger)
         takeovers = self.takeovers = self.coordinator.takeovers
         self.left_gateways = LeftGateways(shared, is_being_taken=self._is_being_taken)
         self.rekeys = PacedRekeys(shared)
@@ -266,6 +270,17 @@ class Parts:
             newcomers=self.newcomers,
             rekeys=self.rekeys,
         )
+
+    def _connect_arming(self, ledger: LaneLedger) -> None:
+        """Report every change of a copy, its lanes or its ownership to `Arming` (rule R12).
+
+        Without this, prepared SAs could be sent with sequence numbers that this gateway no longer holds.
+        """
+        arming = self.arming
+        self.store.on_change = ledger.before_loss = self.cases.on_begin = arming.disarm
+        self.store.on_amendment = self.eligibility.on_checked = arming.review
+        self.store.on_counters = arming.note_counters
+        self.cases.armed_with_inbound_spi = arming.by_inbound_spi
 
     def committed(self, context: ClientContext, now_ns: int) -> None:
         """Watch the message IDs of a client that has just been taken over."""

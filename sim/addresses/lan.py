@@ -12,6 +12,7 @@ from typing import cast
 
 from gossipsa.core.addresses.service_addresses import ServiceAddresses
 from gossipsa.core.addresses.states import AddressState
+from gossipsa.core.model._ike_daemon import IkeDaemon
 from gossipsa.core.model.address_messages import AddressMessage
 from gossipsa.core.model.effects import (
     AddressEffect,
@@ -129,6 +130,9 @@ class Host:
         self.boot = BootId(self.lan.random.randbytes(BOOT_ID_BYTES))
         self.seen = {}
         self.outbox = Outbox()
+        charon = IkeDaemon()
+        if self.has_charon:
+            charon.started()
         self.core = ServiceAddresses(
             me=GatewayInstance(self.name, self.boot),
             settings=GatewaySettings(
@@ -141,11 +145,11 @@ class Host:
             peers=self,
             copies=self,
             awaited=tuple,
+            ike_daemon=charon,
             outbox=self.outbox,
             entropy=self.lan.random.randbytes,
         )
         self.run(lambda core, now_ns: core.start(now_ns=now_ns))
-        self.run(lambda core, _: core.ike_daemon_is(there=self.has_charon))
         self.feed(
             AddressesThere(addresses=tuple(self.has), counters=tuple(self.has.values()), pinned=self.pins)
         )

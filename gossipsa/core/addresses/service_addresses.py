@@ -31,6 +31,7 @@ from gossipsa.core.addresses.states import OURS, TRANSITIONS, AddressEvent, Addr
 from gossipsa.core.addresses.table import AddressTable
 from gossipsa.core.failover._freezes import POLL_NS, Freezes
 from gossipsa.core.failover.unused_routes import SETTLING_NS
+from gossipsa.core.model._ike_daemon import IkeDaemon
 from gossipsa.core.model._uplink import Uplink
 from gossipsa.core.model.address_messages import (
     AddressClaim,
@@ -99,6 +100,7 @@ class ServiceAddresses(AddressComponent):
         entropy: Callable[[int], bytes],
         uplink: Uplink | None = None,
         freezes: Freezes | None = None,
+        ike_daemon: IkeDaemon | None = None,
     ) -> None:
         shared = AddressDependencies(
             me=me,
@@ -136,7 +138,7 @@ class ServiceAddresses(AddressComponent):
         self._regained: dict[IpAddress, GatewayInstance] = {}
         self._has_host_addresses = False
         """True once the driver has reported which addresses the host has."""
-        self._has_ike_daemon = False
+        self._ike_daemon = ike_daemon or IkeDaemon()
         self._settled_ns = 0
         """Until then, the IKE daemon may have clients that we do not know of."""
         self._is_draining = False
@@ -209,13 +211,12 @@ class ServiceAddresses(AddressComponent):
             # mark: packets-from-a-stall-ignored
             self.paths.stood_still()
 
-    def ike_daemon_is(self, *, there: bool, has_clients: bool = False) -> None:
-        """Note whether the IKE daemon runs. Without it, we take no further address.
+    def ike_daemon_changed(self, *, has_clients: bool = False) -> None:
+        """Handle a start or stop of the IKE daemon.
 
         Args:
             has_clients: the IKE daemon may have clients for which there is no record yet.
         """
-        self._has_ike_daemon = there
         self.places.has_predecessor |= has_clients
         self._settled_ns = self._now_ns + SETTLING_NS if has_clients else 0
 
@@ -381,7 +382,7 @@ class ServiceAddresses(AddressComponent):
             self._news.changed()
 
     def _force(self, address: IpAddress, now_ns: int) -> None:
-        if self._has_ike_daemon and self._settings.can_hold(address):
+        if self._ike_daemon.is_running and self._settings.can_hold(address):
             known = self._known.meet(address)
             if not any(map(self._peers.is_live, known.claims)):
                 self._fire(known, AddressEvent.FORCED, now_ns)
@@ -421,7 +422,11 @@ class ServiceAddresses(AddressComponent):
         return is_willing and self._can_serve(known)
 
     def _can_serve(self, known: ServiceAddress) -> bool:
-        return self._has_ike_daemon and not self._uplink.is_down and self._settings.can_hold(known.address)
+        return (
+            self._ike_daemon.is_running
+            and not self._uplink.is_down
+            and self._settings.can_hold(known.address)
+        )
 
     # The state machine
 

@@ -130,8 +130,6 @@ class Arming(FailoverComponent):
     def possible(self, lost: Iterable[ClientId]) -> None:
         if not self._is_possible and ArmClients not in self._outbox.ignored:
             self._is_possible = True
-            self._store.on_change = self._ledger.before_loss = self._contexts.on_begin = self.disarm
-            self._store.on_amendment, self._store.on_counters = self.review, self._note_counters
             self._refused = dict.fromkeys(self._store.clients())
         # The refusals of an unanswered order may predate this input.
         self._to_review |= self._refused | dict.fromkeys(self._ordered)
@@ -182,7 +180,7 @@ class Arming(FailoverComponent):
             key_id = (armed.record.client, key.outbound_spi, key.creator)
             self._ledger.reserve(key_id, armed.ranges[key.outbound_spi])
 
-    def _note_counters(self, client: ClientId) -> None:
+    def note_counters(self, client: ClientId) -> None:
         if client in self._armed:
             self._counted[client] = None
 

@@ -254,7 +254,7 @@ class GroupGrants(FailoverComponent):
         if self._grants:
             due = (client for grant in self._grants if now_ns >= grant.due_ns for client in grant.clients)
             for client in tuple(islice(due, _APPLIED_AT_ONCE)):
-                self._contexts.being_taken(client)
+                self._contexts.detach(client)
             self._grants = [grant for grant in self._grants if grant.clients]
 
     def _apply(self, client: ClientId) -> None:

@@ -4,7 +4,7 @@ A group is claimed as a whole. Its prepared messages go to the kernel once there
 client's packet at the service address (rule R10), or else each client's response to its redirect (rule R7).
 
 Until then the clients have no context. Each is **detached** from its group afterwards, or as soon as another
-component asks for its context. A client with traffic continues in `ready`, one in the middle of its exchange
+component has to act on it. A client with traffic continues in `ready`, one in the middle of its exchange
 in `redirecting`, and any other in `waiting`.
 
 A group has no error handling of its own: whatever does not succeed at once is left to the state machine.
@@ -126,7 +126,6 @@ class GroupTakeovers(FailoverComponent):
         self._unanswered = 0
         """The number of clients for which the driver has yet to answer `ForwardArmed`."""
         self._now_ns = 0
-        self._contexts.armed_with_inbound_spi = arming.by_inbound_spi
 
     # Queries
 
@@ -236,7 +235,7 @@ class GroupTakeovers(FailoverComponent):
     def _is_possible(self, sample: Armed) -> bool:
         record, method = sample.record, sample.cohort.method
         return (
-            self._takeovers.has_ike_daemon
+            not self._ike_daemon.is_stopped
             and self._arming.method_for(record) == method
             and self._advertised_addresses.serving(record, record.state.ike_sa.remote) == method.local
             and (method.needs_answer or bool(self._advertised_addresses.is_address_here(method.local)))
@@ -281,7 +280,7 @@ class GroupTakeovers(FailoverComponent):
             if (group := self._group_of.get(client)) is None:
                 continue
             if not header.is_response:
-                self._contexts.being_taken(client)
+                self._contexts.detach(client)
             elif (armed := group.clients[client]).stage is Stage.CALLED:
                 self._burst.hear(armed, data, source, now_ns)
                 return True
@@ -337,7 +336,7 @@ class GroupTakeovers(FailoverComponent):
         if not self._groups:
             return
         while self._arming.disturbed:
-            self._contexts.being_taken(self._arming.disturbed.popitem()[0])
+            self._contexts.detach(self._arming.disturbed.popitem()[0])
         for group in self._groups:
             if not group.is_stopped and self._must_stop(group):
                 self._stop(group)
@@ -352,7 +351,7 @@ class GroupTakeovers(FailoverComponent):
             group.is_owner_back
             or group.claim.is_refused
             or self._has_lost_address(group)
-            or not self._takeovers.has_ike_daemon
+            or self._ike_daemon.is_stopped
             or (group.cause is Cause.DIED and self._now_ns < self._paused_until_ns(group.cohort.owner))
             or (group.waiting is not None and self._now_ns >= group.waiting.until_ns)
         )
@@ -453,7 +452,7 @@ class GroupTakeovers(FailoverComponent):
                 self._to_detach.update(group.held_back)
                 group.held_back.clear()
         for client in tuple(islice(self._to_detach, _DETACHED_AT_ONCE)):
-            self._contexts.being_taken(client)
+            self._contexts.detach(client)
         self._groups = [group for group in self._groups if group.clients]
 
     def _remove(self, client: ClientId) -> tuple[Armed, Stage]:

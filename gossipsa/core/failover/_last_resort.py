@@ -117,7 +117,7 @@ class LastResort(FailoverComponent):
 
     def tick(self, *, now_ns: int) -> None:
         for client in self._failing.pop_due(now_ns, at_most=64):
-            context = self._contexts.being_taken(client)
+            context = self._contexts.single_takeover(client)
             if context is not None and context.state is State.HELD and self._is_abandoned(context):
                 why = f"it cannot be taken over: {self._failures[client][1]}"
                 self.reconnect(context, why, applies=self._is_abandoned, now_ns=now_ns)

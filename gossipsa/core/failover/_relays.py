@@ -80,6 +80,8 @@ class Relays(FailoverComponent):
         spis = IkeSpis(header.spi_i, header.spi_r)
         if header.is_response or (record := self._being_taken(spis)) is None:
             return
+        if self._contexts.detach(record.client) is None:
+            return
         context = self._contexts.open(record.client)
         attempt, before = context.attempt, context.attempt.remote
         # A NAT may give the client another port for each gateway, so a known address is left alone.
@@ -94,4 +96,4 @@ class Relays(FailoverComponent):
 
     def _being_taken(self, spis: IkeSpis) -> ClientRecord | None:
         record = self._store.of_ike_sa(spis) if self._contexts.has_takeovers else None
-        return record if record is not None and self._contexts.being_taken(record.client) else None
+        return record if record is not None and self._contexts.is_being_taken(record.client) else None

@@ -27,22 +27,19 @@ class ActivationRetries(FailoverComponent):
         self._deadlines.on(Due.ACTIVATION, self._retry)
         self.on_active: Callable[[ClientId, int], None] = lambda client, now_ns: None
         """Called for a client whose activation has timed out, and succeeded later."""
-        self._postponed: dict[ClientId, None] | None = None
+        self._postponed: dict[ClientId, None] = {}
         """While the IKE daemon is down or hangs, the clients that wait for it."""
 
-    def ike_daemon_stopped(self) -> None:
-        self._postponed = self._postponed or {}
-
-    def ike_daemon_started(self, *, resumed: bool, now_ns: int) -> None:
+    def retry_postponed(self, *, resumed: bool, now_ns: int) -> None:
         """Retry in an IKE daemon that has only hung. A restarted one gets all clients by a restore."""
-        postponed, self._postponed = self._postponed or {}, None
+        postponed, self._postponed = self._postponed, {}
         for context in filter(None, map(self._contexts.ours, postponed if resumed else ())):
             self._deadlines.set(Due.ACTIVATION, context, now_ns)
 
     def failed(self, case: ClientContext, *, now_ns: int) -> None:
         """Handle a failed activation of an owned client."""
         failures = case.installed.activation_failed(case.ike_sa)
-        if self._postponed is not None:
+        if self._ike_daemon.is_stopped:
             self._postponed[case.client] = None
         elif failures <= len(_DELAYS_NS):
             self._deadlines.set(Due.ACTIVATION, case, now_ns + _DELAYS_NS[failures - 1])

@@ -130,7 +130,7 @@ class AddressBook(FailoverComponent):
 
     def _note_awaited(self) -> None:
         """Add the clients whose takeover may outlast their home's restart, and drop those given up."""
-        for client in [each for each in self._awaited if self._contexts.being_taken(each) is None]:
+        for client in [each for each in self._awaited if not self._contexts.is_being_taken(each)]:
             home = self._homes.get(self._awaited.pop(client))
             if home is not None and client in home.held and client not in self._replicator:
                 del home.held[client]

@@ -99,7 +99,7 @@ class Claims(FailoverComponent):
         """Handle answers to claims. A claim is won when all have granted it; one objection ends it."""
         self._note_busy(sender.gateway, now_ns)
         for answer in message.answers:
-            context = self._contexts.being_taken(answer.client)
+            context = self._contexts.detach(answer.client)
             if context is None or context.attempt.epoch != answer.claimed:
                 continue
             self._note_answer_time(context.attempt, sender.gateway, now_ns)
@@ -167,7 +167,7 @@ class Claims(FailoverComponent):
     def hear_end(self, sender: GatewayInstance, message: EndClaims, *, now_ns: int) -> None:
         """Handle the end of another replica's claims: its takeovers failed, so this gateway may try."""
         for version in message.versions:
-            context = self._contexts.being_taken(version.client)
+            context = self._contexts.detach(version.client)
             self._numbers.claim_ended(version.client, version.epoch)
             if context is not None and context.attempt.yielded_to == sender.gateway:
                 self._take_turn_again(context, now_ns)
@@ -231,7 +231,7 @@ class Claims(FailoverComponent):
             return ClaimVerdict.OUTBID, record.epoch
         if (ours := self.group_outbids(claim.client, claim.epoch)) is not None:
             return ClaimVerdict.OUTBID, ours
-        context = self._contexts.being_taken(claim.client)
+        context = self._contexts.detach(claim.client)
         if record.owner != sender.gateway and not (context is not None and context.attempt.released):
             if self._peers.is_alive(record.owner):
                 # A restarted owner may have released the client to the claimant only, unaware of this copy.
@@ -253,7 +253,7 @@ class Claims(FailoverComponent):
 
     def grant(self, to: GatewayName, claim: ClientClaim, record: PackedRecord, now_ns: int) -> ClientContext:
         """Record a claim's ceilings, and yield to its sender."""
-        context = self._contexts.being_taken(claim.client)
+        context = self._contexts.detach(claim.client)
         if context is None:
             context = self._contexts.begin_takeover(claim.client, TakeoverAttempt.of(record), now_ns=now_ns)
         self._numbers.claim_granted(claim, record)

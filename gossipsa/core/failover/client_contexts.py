@@ -117,8 +117,8 @@ class ClientContexts:
         self._waited: dict[State, Action] = {}
         self._left: dict[State, Callable[[ClientContext], object]] = {}
         self.deferred: dict[ClientId, Callable[[ClientId], None]] = {}
-        """Clients that are being taken over in a group, here or elsewhere. `open` and `being_taken` first
-        call the client's function, which creates its context, so other components need not know of groups."""
+        """Clients that are being taken over in a group, here or elsewhere. They have no takeover context
+        until `detach` calls their function."""
         self.armed_with_inbound_spi: Mapping[int, ClientId] = {}
         self.on_begin: Callable[[ClientId], None] = lambda _: None
         """Observes the clients whose takeover or ownership begins."""
@@ -140,19 +140,30 @@ class ClientContexts:
         """Run `action` on leaving `state`, to free the client's slot or its place in a queue."""
         self._left[state] = action
 
-    # Lookup
+    # Getting a context in order to act on it
 
-    def get(self, client: ClientId) -> ClientContext | None:
-        return self._contexts.get(client)
+    def detach(self, client: ClientId) -> ClientContext | None:
+        """Take a client out of its group, if any, and return the context of its takeover, if any.
+
+        This can fire transitions and emit effects.
+        """
+        if client in self.deferred:
+            self.deferred.pop(client)(client)
+        return self._takeovers.get(client)
 
     def open(self, client: ClientId) -> ClientContext:
         """Return the client's context, creating it if necessary, and mark it as changed."""
-        self.being_taken(client)
+        self.detach(client)
         context = self._contexts.get(client)
         if context is None:
             context = self._contexts[client] = ClientContext(client)
         self._changed[client] = context
         return context
+
+    # Lookups, which change nothing
+
+    def get(self, client: ClientId) -> ClientContext | None:
+        return self._contexts.get(client)
 
     def ours(self, client: ClientId | None) -> ClientContext | None:
         context = self._contexts.get(client) if client is not None else None
@@ -161,9 +172,12 @@ class ClientContexts:
     def all_ours(self) -> Iterator[ClientContext]:
         return (self._contexts[owned.record.client] for owned in self._replicator.owned())
 
-    def being_taken(self, client: ClientId) -> ClientContext | None:
-        if client in self.deferred:
-            self.deferred.pop(client)(client)
+    def is_being_taken(self, client: ClientId) -> bool:
+        """True if the client is being taken over, singly or in a group."""
+        return client in self._takeovers or client in self.deferred
+
+    def single_takeover(self, client: ClientId) -> ClientContext | None:
+        """Return the context of the client's takeover. A client in a group has none."""
         return self._takeovers.get(client)
 
     def busy_among(self, clients: Iterable[ClientId]) -> set[ClientId]:
@@ -217,8 +231,6 @@ class ClientContexts:
 
     def states_with_inbound_spi(self, spi: int) -> Iterator[tuple[ClientId, ClientState]]:
         """Yield the clients, owned or being taken over, that have this inbound SPI in the kernel."""
-        if (armed := self.armed_with_inbound_spi.get(spi)) is not None:
-            self.being_taken(armed)
         for client in self._replicator.index.all_with_inbound_spi(spi):
             yield client, self._contexts[client].record.state
         for client in self._by_inbound_spi.of(spi):

@@ -93,7 +93,7 @@ class Connections(FailoverComponent):
             return
         self._note_other_connections(case, self._rivals_of(case.record))
         for other in others:
-            if (takeover := self._contexts.being_taken(other.client)) is not None:
+            if (takeover := self._contexts.detach(other.client)) is not None:
                 self._takeovers.call_quietly(takeover, now_ns=now_ns)
         if case.installed.found_ns is None:
             # The client has just connected or answered a redirect. An adopted client may have done neither.

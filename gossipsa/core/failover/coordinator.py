@@ -98,7 +98,7 @@ class Coordinator(FailoverComponent):
         """Return the client's takeover state, or None if it is not being taken over."""
         if client in self._contexts.deferred:
             return next(state for _, state, clients in self._deferred() if client in clients)
-        context = self._contexts.being_taken(client)
+        context = self._contexts.single_takeover(client)
         if context is None:
             return State.WAITING if client in self._dead_gateways else None
         return context.state
@@ -110,7 +110,7 @@ class Coordinator(FailoverComponent):
         for _, state, clients in self._deferred():
             yield from dict.fromkeys(clients, state).items()
         for client in self._dead_gateways:
-            if client not in self._contexts.deferred and self._contexts.being_taken(client) is None:
+            if not self._contexts.is_being_taken(client):
                 yield client, State.WAITING
 
     def awaited(self) -> Iterator[tuple[IpAddress, tuple[GatewayInstance, ...], int]]:
@@ -161,7 +161,7 @@ class Coordinator(FailoverComponent):
             pending.withdraw(partial(self.groups.take_at_addresses, owner, now_ns=now_ns))
         sift = partial(self.groups.take, now_ns=now_ns)
         for client in self._dead_gateways.tick(room=self.takeovers.room_for_many, sift=sift, now_ns=now_ns):
-            record = self._store.get(client) if self._contexts.being_taken(client) is None else None
+            record = self._store.get(client) if self._contexts.detach(client) is None else None
             if record is not None:
                 self.takeovers.begin(record, is_our_turn=True, now_ns=now_ns)
         self.takeovers.tick(now_ns=now_ns)
@@ -186,7 +186,7 @@ class Coordinator(FailoverComponent):
         self._is_leaving = True
         self._dead_gateways.forget_all()
         for client in tuple(self._contexts.deferred):
-            self._contexts.being_taken(client)
+            self._contexts.detach(client)
         for context in self._contexts.takeovers():
             # mark: leaving-ends-takeovers
             if context.state is not State.ACTIVATING:
@@ -231,7 +231,7 @@ class Coordinator(FailoverComponent):
         self._backlog.begin(self._leave_to_living_owner, idle, now_ns=now_ns)
 
     def _leave_to_living_owner(self, client: ClientId, now_ns: int) -> None:
-        context = self._contexts.being_taken(client)
+        context = self._contexts.detach(client)
         is_idle = context is not None and context.state in _IDLE and not context.attempt.released
         if context is not None and is_idle and self._peers.is_live(context.attempt.owner):
             self._contexts.fire(context, Event.OWNER_ALIVE, now_ns=now_ns)
@@ -294,7 +294,7 @@ class Coordinator(FailoverComponent):
             self.groups.address_passed(sender, address, now_ns=now_ns)
 
     def _take_with_address(self, address: IpAddress, client: ClientId, now_ns: int) -> None:
-        context, kept = self._contexts.being_taken(client), self._store.peek(client)
+        context, kept = self._contexts.detach(client), self._store.peek(client)
         if context is None or kept is None or kept.address != address:
             return
         if context.state is State.WAITING:
@@ -341,7 +341,7 @@ class Coordinator(FailoverComponent):
                 continue
             record = self._store.get(client)
             assert record is not None
-            context = self._contexts.being_taken(client) or self.takeovers.begin(record, now_ns=now_ns)
+            context = self._contexts.detach(client) or self.takeovers.begin(record, now_ns=now_ns)
             self.takeovers.released(context, now_ns=now_ns)
 
     def resume(self, record: ClientRecord, *, now_ns: int) -> bool:
@@ -382,7 +382,7 @@ class Coordinator(FailoverComponent):
 
     def _accept(self, sender: GatewayInstance, offer: Offer, now_ns: int) -> bool:
         """Begin a switchover, or confirm a repeated offer. Return False to refuse the offer."""
-        context = self._contexts.being_taken(offer.client)
+        context = self._contexts.detach(offer.client)
         if context is not None:
             # mark: consented-takeover-checked
             return context.attempt.consented and context.attempt.base == offer.epoch
@@ -407,7 +407,7 @@ class Coordinator(FailoverComponent):
 
     def _in_flight(self, client: ClientId, epoch: Epoch) -> ClientContext | None:
         """Return the client's context if its takeover under `epoch` is still in progress."""
-        context = self._contexts.being_taken(client)
+        context = self._contexts.single_takeover(client)
         return context if context is not None and context.attempt.epoch == epoch else None
 
     def installed(self, client: ClientId, epoch: Epoch, *, now_ns: int) -> None:
@@ -432,7 +432,7 @@ class Coordinator(FailoverComponent):
         # windows of a later installation.
         # mark: counters-kept-after-removal
         self._store.received_here(client, counters)
-        context = self._contexts.being_taken(client)
+        context = self._contexts.detach(client)
         if context is None:
             return
         attempt = context.attempt

@@ -54,7 +54,6 @@ class Eligibility(FailoverComponent):
         """New, changed or unchecked copies. They are checked first, even while capabilities settle."""
         self._unchecked = UncheckedCopies()
         self._retry_ns = 0
-        self._has_ike_daemon = True
         self._being_checked: dict[ClientId, Epoch] | None = None
         """The clients of the check that the driver is running, if any."""
         self._capability_changes = 0
@@ -85,10 +84,9 @@ class Eligibility(FailoverComponent):
         """False for a copy of which it is not known whether we could take its client over."""
         return client not in self._unchecked
 
-    def ike_daemon_is(self, *, there: bool) -> None:
-        """Note whether the IKE daemon runs. Without it, all copies count as unchecked."""
-        self._has_ike_daemon = there
-        if there:
+    def ike_daemon_changed(self) -> None:
+        """Check all copies again. Without an IKE daemon, they count as unchecked."""
+        if self._ike_daemon.is_running:
             self.means_changed()
         else:
             self.kept(self._store.clients())
@@ -103,7 +101,7 @@ class Eligibility(FailoverComponent):
     def checked(self, event: ClientsChecked) -> None:
         """Handle the driver's results. Clients without a result stay unchecked, and are retried later."""
         asked, self._being_checked = self._being_checked or {}, None
-        reasons = dict(event.reasons) if self._has_ike_daemon else {}
+        reasons = {} if self._ike_daemon.is_stopped else dict(event.reasons)
         for client in asked:
             if client in self._store:
                 self._conclude(client, reasons.get(client))
@@ -165,7 +163,7 @@ class Eligibility(FailoverComponent):
 
     def _can_check(self) -> bool:
         has_work = self._arrived or (self._to_recheck and self._settled_ns is None)
-        return bool(has_work) and self._being_checked is None and self._has_ike_daemon
+        return bool(has_work) and self._being_checked is None and not self._ike_daemon.is_stopped
 
     def _look(self) -> None:
         """Check a batch of copies, and pass those that need the IKE daemon to the driver."""

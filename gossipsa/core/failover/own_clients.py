@@ -179,7 +179,7 @@ class OwnClients(FailoverComponent):
         kept = self._store.peek(client)
         if kept is None or kept.owner == self._me.gateway or not self._peers.is_live(kept.owner):
             return None
-        if self._contexts.being_taken(client) is not None or self._contexts.is_leaving(client):
+        if self._contexts.is_being_taken(client) or self._contexts.is_leaving(client):
             return None
         return Rival(kept.owner, kept.epoch, is_same=True)
 

@@ -11,6 +11,7 @@ from gossipsa.core.failover._isolation import Isolation
 from gossipsa.core.failover.advertised_addresses import AdvertisedAddresses
 from gossipsa.core.failover.client_contexts import ClientContexts
 from gossipsa.core.failover.notices import Notices
+from gossipsa.core.model._ike_daemon import IkeDaemon
 from gossipsa.core.model._uplink import Uplink
 from gossipsa.core.model.members import Members
 from gossipsa.core.model.outbox import Outbox
@@ -49,6 +50,7 @@ class FailoverDependencies(msgspec.Struct, frozen=True, kw_only=True):
     """Returns the given number of fresh random bytes."""
     uplink: Uplink = msgspec.field(default_factory=Uplink)
     isolation: Isolation = msgspec.field(default_factory=Isolation)
+    ike_daemon: IkeDaemon = msgspec.field(default_factory=IkeDaemon)
 
 
 class FailoverComponent:
@@ -58,6 +60,7 @@ class FailoverComponent:
         self._me = shared.me
         self._settings = shared.settings.takeover
         self._peers = shared.peers
+        self._ike_daemon = shared.ike_daemon
         self._replicator = shared.replicator
         self._store = shared.store
         self._advertised_addresses = shared.told_addresses

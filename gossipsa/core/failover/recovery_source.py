@@ -80,7 +80,7 @@ class RecoverySource(FailoverComponent):
         past the claim."""
         for client in clients:
             kept = self._store.peek(client)
-            context = self._contexts.being_taken(client)
+            context = self._contexts.detach(client)
             if (
                 kept is not None
                 and kept.epoch.boot != owner.boot

@@ -62,7 +62,6 @@ class Takeovers(FailoverComponent):
         self._slots = TakeoverSlots(shared)
         self._retries = TakeoverRetries(shared, priority=turns, installs=self._installs)
         self.late_rekeys = LateRekeys(shared, numbers=numbers)
-        self._has_ike_daemon = True
         self.on_late_commit: Action = lambda context, now_ns: None
         """Called after the commit of a client that had answered in a burst."""
         self._deferred: dict[ClientId, ClientContext] = {}
@@ -119,7 +118,7 @@ class Takeovers(FailoverComponent):
 
         A stranded client is taken over at once.
         """
-        is_known = record.client in self._store or self._contexts.being_taken(record.client) is not None
+        is_known = record.client in self._store or self._contexts.is_being_taken(record.client)
         if is_known or not self._replicator.is_released(record.client) or not self._store.has_room(record):
             return
         if self._peers.is_draining(self._me.gateway):
@@ -138,7 +137,7 @@ class Takeovers(FailoverComponent):
         """Shorten the wait for released clients that have no live replica left."""
         is_service_address = self._advertised_addresses.is_service_address
         for client in self._store.clients_of(self._me.gateway):
-            context, kept = self._contexts.being_taken(client), self._store.peek(client)
+            context, kept = self._contexts.detach(client), self._store.peek(client)
             if context is None or kept is None or context.state is not State.WAITING:
                 continue
             # A client of a service address is taken over when the address comes back.
@@ -186,7 +185,7 @@ class Takeovers(FailoverComponent):
 
     def forwarded(self, client: ClientId, *, has_traffic: bool, now_ns: int) -> None:
         """Handle the driver's result for such a client. Without traffic, it is installed like any other."""
-        context = self._contexts.being_taken(client)
+        context = self._contexts.detach(client)
         if context is None or context.state is not State.INSTALLING or context.cause is not Event.FORWARDED:
             return
         if has_traffic:
@@ -203,10 +202,6 @@ class Takeovers(FailoverComponent):
     def await_turn(self, context: ClientContext, now_ns: int) -> None:
         """Let a waiting client's other replicas go first, as far as they come before this gateway."""
         self._wait(context, now_ns)
-
-    @property
-    def has_ike_daemon(self) -> bool:
-        return self._has_ike_daemon
 
     # Scheduling: see slots.py
 
@@ -304,7 +299,7 @@ class Takeovers(FailoverComponent):
                 now_ns=now_ns,
             )
             return
-        if attempt.is_deferred and not self._has_ike_daemon:
+        if attempt.is_deferred and self._ike_daemon.is_stopped:
             # Do not redirect a client that could not be installed after its response.
             self.failed(context, "the IKE daemon is down", now_ns=now_ns)
             return
@@ -458,7 +453,7 @@ class Takeovers(FailoverComponent):
                 not above the copy's aborts nothing.
             by: the client's owner. It is asked to reclaim the client if a redirect was already sent.
         """
-        context = self._contexts.being_taken(client)
+        context = self._contexts.detach(client)
         if context is None or (epoch is not None and epoch <= context.attempt.base):
             return
         context.attempt.over = True
@@ -475,7 +470,7 @@ class Takeovers(FailoverComponent):
 
     def leave_to_twin(self, client: ClientId, owner: GatewayName, twin: RecordVersion) -> None:
         """Ask the gateway that owns the same IKE_SA under another ID to reclaim a redirected client."""
-        context = self._contexts.being_taken(client)
+        context = self._contexts.detach(client)
         if context is not None and context.attempt.has_sent:
             redirect = context.attempt.redirect
             next_message_id = redirect.message_ids_left().start if redirect is not None else 0
@@ -512,7 +507,7 @@ class Takeovers(FailoverComponent):
 
     def door_opened(self, client: ClientId, door: Endpoint, *, now_ns: int) -> None:
         """Send the pending redirect through a newly opened NAT pinhole, or retry a held client."""
-        context = self._contexts.being_taken(client)
+        context = self._contexts.detach(client)
         if (
             context is not None
             and context.state is State.REDIRECTING
@@ -527,14 +522,13 @@ class Takeovers(FailoverComponent):
 
     def try_again(self, client: ClientId, *, now_ns: int) -> None:
         """Retry a held client now, because the cause of its failure may be gone."""
-        context = self._contexts.being_taken(client)
+        context = self._contexts.detach(client)
         if context is not None and context.state is State.HELD:
             self._retries.retry(context, now_ns)
 
-    def ike_daemon_is(self, *, there: bool, now_ns: int) -> None:
-        """Record whether the IKE daemon is running. When it starts, retry the failed installations."""
-        self._has_ike_daemon = there
-        for context in self._contexts.takeovers() if there else ():
+    def ike_daemon_started(self, *, now_ns: int) -> None:
+        """Retry the failed installations."""
+        for context in self._contexts.takeovers():
             if context.attempt.failure:
                 self.try_again(context.client, now_ns=now_ns)
 

@@ -59,7 +59,6 @@ class UsedMessageIds(FailoverComponent):
         self._uplink, self._isolation = shared.uplink, shared.isolation
         self._second = self._rounds = 0
         self._deadlines.on(Due.UNTAKEN, self._retransmit)
-        self._is_down = self._is_hung = False
         self._missed: dict[ClientId, tuple[MessageIds, int]] = {}
         """The clients whose skip a hung IKE daemon has missed, with the ID that it has really passed."""
 
@@ -144,12 +143,8 @@ class UsedMessageIds(FailoverComponent):
 
     # What the IKE daemon and the client report
 
-    def ike_daemon_stopped(self, *, is_hung: bool) -> None:
-        self._is_down, self._is_hung = True, is_hung
-
-    def ike_daemon_started(self, *, resumed: bool, now_ns: int) -> None:
-        """Repeat the skips that it missed while it hung. A restarted one gets its IDs from the records."""
-        self._is_down = self._is_hung = False
+    def repeat_missed(self, *, resumed: bool, now_ns: int) -> None:
+        """Repeat the skips that a hung IKE daemon missed. A restarted one gets its IDs from the records."""
         missed, self._missed = self._missed, {}
         for client, (ids, passed) in missed.items():
             if (context := self._contexts.ours(client)) is not None and context.window is ids:
@@ -163,10 +158,10 @@ class UsedMessageIds(FailoverComponent):
         if ids is None or ids.skipping is None:
             return
         message_id, ids.skipping = ids.skipping, None
-        if self._is_hung and not is_applied:
+        if self._ike_daemon.is_hung and not is_applied:
             self._missed.setdefault(case.client, (ids, ids.passed))
         # A switchover must go on without the IKE daemon, so the record takes the skip in its place.
-        if is_applied or self._is_down:
+        if is_applied or self._ike_daemon.is_stopped:
             # mark: ike-daemon-told-of-skipped-ids
             ids.passed, ids.reported = max(ids.passed, message_id), max(ids.reported, message_id)
             state = case.record.state.with_message_ids(

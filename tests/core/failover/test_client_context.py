@@ -46,7 +46,7 @@ class CasesMachine(RuleBasedStateMachine):
 
     @rule(client=_clients)
     def begin_takeover(self, client):
-        if not self.cases.being_taken(client):
+        if not self.cases.is_being_taken(client):
             attempt = TakeoverAttempt(OTHER, RIVAL.epoch, RIVAL.epoch, RIVAL.epoch, is_brought=False)
             case = self.cases.begin_takeover(client, attempt, now_ns=0)
             assert case.state is State.WAITING

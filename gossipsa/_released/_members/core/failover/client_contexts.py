@@ -21,3 +21,6 @@ class ClientContexts:
                 self.when_waited(state, timeout)
             if leave := method(actions.leave):
                 self.when_left(state, leave)
+
+    def being_taken(self, client):
+        return self.detach(client)

@@ -2,6 +2,13 @@
 
 
 class UsedMessageIds:
+    def ike_daemon_stopped(self, *, is_hung):
+        self._ike_daemon.stopped(is_hung=is_hung)
+
+    def ike_daemon_started(self, *, resumed, now_ns):
+        self._ike_daemon.started()
+        self.repeat_missed(resumed=resumed, now_ns=now_ns)
+
     def skip(self, case, redirect):
         """Make our IKE daemon skip a redirect's message IDs. Returns False if that is not necessary."""
         ids = case.watch_message_ids()

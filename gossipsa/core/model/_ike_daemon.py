@@ -1,0 +1,40 @@
+"""Whether the local IKE daemon runs. `InputRouter` records it here, and all other parts read it."""
+
+from __future__ import annotations
+
+from enum import Enum, auto
+
+
+class IkeDaemonState(Enum):
+    UNSEEN = auto()
+    """The driver has not reported on it yet. A driver without an IKE daemon never does."""
+    RUNNING = auto()
+    HUNG = auto()
+    """It has left a request unanswered, and may resume with the clients that it had."""
+    DOWN = auto()
+
+
+class IkeDaemon:
+    """The state of the local IKE daemon. An unseen one is neither running nor stopped."""
+
+    def __init__(self) -> None:
+        self.state = IkeDaemonState.UNSEEN
+
+    @property
+    def is_running(self) -> bool:
+        return self.state is IkeDaemonState.RUNNING
+
+    @property
+    def is_hung(self) -> bool:
+        return self.state is IkeDaemonState.HUNG
+
+    @property
+    def is_stopped(self) -> bool:
+        """True if it is known to hang or to be down."""
+        return self.state in (IkeDaemonState.HUNG, IkeDaemonState.DOWN)
+
+    def started(self) -> None:
+        self.state = IkeDaemonState.RUNNING
+
+    def stopped(self, *, is_hung: bool = False) -> None:
+        self.state = IkeDaemonState.HUNG if is_hung else IkeDaemonState.DOWN
