@@ -21,9 +21,10 @@ from gossipsa.ikev2.header import decode_header
 from gossipsa.ikev2.registry import ExchangeType
 from gossipsa.ipsec.security_association import ChildSa, ClientState, IkeSpis
 from gossipsa.status import ClientStatus
-from sim.habits import REFUSING_REKEYS
+from sim.habits import BEHIND_NAT, REFUSING_REKEYS, Habits, Lull, Quirk
 from sim.ike_session import IkeSession
 from sim.kernel import SimulatedKernel
+from sim.nat import KEEPALIVE, NatMapping
 from sim.negotiation import refusal_of
 from sim.virtual_clock import VirtualClock
 
@@ -60,6 +61,11 @@ class Client:
         self.spis_ever: set[str] = set()
         """All outbound SPIs ever used, in hex. A record with none of them is of an earlier connection."""
         self.is_dismissed = False
+        self.is_terminated = False
+        """Whether an operator has ended this connection."""
+        self.nat: NatMapping | None = None
+        self.lulls: list[Lull] = []
+        """The lulls in progress, which may overlap."""
         self.asks = True
         """Whether the client sends periodic liveness checks (DPD)."""
         self.refuses = state.ike_sa.spis.initiator[0] % 4 != 0
@@ -87,6 +93,56 @@ class Client:
         """Address of the gateway that it talks to."""
         return self.session.state.ike_sa.remote.address
 
+    @property
+    def is_asleep(self) -> bool:
+        return Lull.SLEEP in self.lulls
+
+    @property
+    def served_ns(self) -> int:
+        """When the client last had all the traffic that one faultless gateway would give it."""
+        if not self.lulls:
+            return min(self.received_ns, self.heard_ns)
+        is_receiving = set(self.lulls) == {Lull.RECEIVE} and (self.nat is None or self.nat.is_announced)
+        return self.received_ns if is_receiving else self._clock.now_ns
+
+    def take_habits(self, habits: Habits) -> None:
+        self.asks = habits.asks
+        self.refuses = self.refuses and Quirk.NO_PATH_TEST not in habits.quirks
+        self.session.quirks = habits.quirks
+        self.session.is_behind_nat = bool(habits.quirks & BEHIND_NAT)
+        if Quirk.NAT in habits.quirks:
+            self.nat = NatMapping({self.gateway})
+
+    def begin_lull(self, lull: Lull) -> None:
+        self.lulls.append(lull)
+        if lull is Lull.SLEEP:
+            self.session.suspend()
+
+    def end_lull(self, lull: Lull) -> None:
+        self.lulls.remove(lull)
+        if lull is Lull.SLEEP and not self.is_asleep:
+            self.session.resume()
+            if Quirk.ANDROID in self.session.quirks:
+                self.session.check_peer()
+
+    def admits(self, source: IpAddress) -> bool:
+        """Return whether the client's NAT, if it has one, lets packets from an address in."""
+        return self.nat is None or source in self.nat.peers
+
+    def hears(self, source: IpAddress, port: int) -> bool:
+        """Return whether a packet to this port of the client's public address reaches the client."""
+        return port == self.endpoint.port and not self.is_asleep and self.admits(source)
+
+    def rebind(self) -> None:
+        """Give the client another public port, if it is behind a NAT. The client does not notice."""
+        if self.nat is not None:
+            self.nat = NatMapping(is_announced=False)
+            self.endpoint = Endpoint(self.endpoint.address, self.endpoint.port + 1)
+
+    def keep_nat_alive(self) -> None:
+        if self.nat is not None and self.lulls and not self.is_dismissed:
+            self._world.send_from_client(self, KEEPALIVE, self.gateway, is_ike=False)
+
     def is_meant_by(self, record: ClientStatus) -> bool:
         """Return whether the record is of this connection, and not of an earlier one."""
         return (
@@ -100,8 +156,17 @@ class Client:
         self.is_dismissed = True
         self.session.close()
 
-    def roam(self, endpoint: Endpoint) -> None:
-        """Change the client's address, and queue a MOBIKE update to the gateway."""
+    def roam(self, endpoint: Endpoint, *, behind_nat: bool | None = None) -> None:
+        """Change the client's address, and queue a MOBIKE update to the gateway.
+
+        Args:
+            behind_nat: whether the new network has a NAT; None if it is like the old one.
+        """
+        if behind_nat is None:
+            behind_nat = self.nat is not None
+        else:
+            self.session.is_behind_nat = behind_nat
+        self.nat = NatMapping() if behind_nat else None
         children = self.session.state.children
         old = [self._sas_of(self.session, child) for child in children]
         self.endpoint = endpoint
@@ -133,11 +198,13 @@ class Client:
 
     def send_data(self, serial: int) -> None:
         """Sends one packet into the tunnel."""
-        if self.is_dismissed:
+        if self.is_dismissed or self.lulls:
             return
         payload = serial.to_bytes(SERIAL_BYTES, "big") + self.name.encode()
         sealed = self.kernel.seal_outbound(self._inner, payload)
         if sealed is not None:
+            if self.nat is not None:
+                self.nat.is_announced = True
             self._world.send_from_client(self, sealed.packet, self.gateway, is_ike=False)
         elif self.session.quirks & REFUSING_REKEYS:
             self.session.create_missing_child()

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from collections import deque
 from collections.abc import Callable, Iterable, Mapping
-from dataclasses import dataclass, field, replace
+from dataclasses import dataclass, field
 from functools import partial
 from ipaddress import IPv4Address
 from typing import IO, ClassVar, Protocol
@@ -27,9 +27,11 @@ from gossipsa.status import ClientStatus, GatewayStatus
 from gossipsa.wire.keyring import Keyring
 from sim.client import Client
 from sim.driver import Driver
-from sim.habits import Quirk, draw_habits
+from sim.habits import Lull, Quirk, draw_habits
 from sim.host import Host
+from sim.ike_daemon import DaemonSession
 from sim.mesh_authority import START_S, MeshAuthority
+from sim.nat import KEEPALIVE_NS
 from sim.network import Network, Traffic, Weather
 from sim.observations import ClientConnected, ClientDismissed, ClientMoved, EspDelivered, Observation
 from sim.process import Core, Process
@@ -216,7 +218,7 @@ class Cluster:
             sites=self.settings.sites,
             connections_a_peer=self.settings.connections_a_peer,
         )
-        habits = replace(habits, quirks=frozenset(each for of, each in self.settings.quirks if of == name))
+        habits = habits.with_quirks(frozenset(each for of, each in self.settings.quirks if of == name))
         state = gateway.ike_daemon.connect(
             name,
             local=Endpoint(self.address_of(gateway), IKE_PORT),
@@ -230,8 +232,7 @@ class Cluster:
         self.started_at[name] = gateway.name
         self._put_at(client, endpoint.address)
         self.observe(ClientConnected(client=name, gateway=gateway.name))
-        client.asks = habits.asks
-        client.session.quirks = habits.quirks
+        client.take_habits(habits)
         client.session.reconnect = lambda to: self._follow_redirect(client, number, to)
         self._generate_traffic(client)
         return client
@@ -253,7 +254,7 @@ class Cluster:
         self.told_to_reconnect.append(client)
         self.clock.after(SECOND_NS // 5, attempt)
 
-    def roam(self, name: str) -> None:
+    def roam(self, name: str, *, behind_nat: bool | None = None) -> None:
         """Give a client a new outer address. The old one becomes unreachable."""
         client = self.clients[name]
         if client.is_dismissed:
@@ -261,7 +262,7 @@ class Cluster:
         self._roams += 1
         endpoint = Endpoint(_ROAMING_NETWORK + self._roams, IKE_PORT)
         self._put_at(client, endpoint.address)
-        client.roam(endpoint)
+        client.roam(endpoint, behind_nat=behind_nat)
         self.trace.note(name, f"roamed to {endpoint.address}")
 
     def replay_traffic(self, name: str) -> None:
@@ -285,6 +286,12 @@ class Cluster:
         """The gateway that the client talks to."""
         return self.host_at(client.gateway, client)
 
+    def gateway_side(self, client: Client) -> DaemonSession | None:
+        """Return the other end of the client's current IKE_SA, on the host that gets the client's packets."""
+        spis = client.session.state.ike_sa.spis
+        sessions = self.gateway_of(client).ike_daemon or ()
+        return next((known for known in sessions if known.state.ike_sa.spis == spis), None)
+
     def address_of(self, gateway: Host) -> IpAddress:
         """Return the address to which the gateway's clients connect."""
         return gateway.ike_address
@@ -294,8 +301,8 @@ class Cluster:
         return self._by_ike[address]
 
     def can_be_at(self, client: Client, host: Host) -> bool:
-        """Return False if the client uses a service address at which this host cannot serve it."""
-        return True
+        """Return False if the client cannot be served at any address of this host."""
+        return client.gateway == host.ike_address or client.admits(host.ike_address)
 
     def is_home(self, client: str, gateway: str) -> bool:
         """Return whether failback leads the client to this gateway."""
@@ -355,7 +362,7 @@ class Cluster:
 
     def reaches(self, host: Host, client: Client) -> bool:
         """True if IKE and ESP pass between them, both ways."""
-        return all(
+        return not client.is_asleep and all(
             self.network.passes(host.name, client.name, traffic) for traffic in (Traffic.IKE, Traffic.ESP)
         )
 
@@ -372,6 +379,11 @@ class Cluster:
     def client_at(self, address: IpAddress, host: Host) -> Client | None:
         """Return the client that receives what the host sends to an address."""
         return self._by_client_address.get(address)
+
+    def arrives(self, host: Host, client: Client, source: Endpoint, destination: Endpoint) -> bool:
+        """Return whether a packet that has crossed the network still finds the client."""
+        is_there = self.client_at(destination.address, host) is client
+        return is_there and client.hears(source.address, destination.port)
 
     def gateway_at(self, address: IpAddress, host: Host) -> Host | None:
         """Return the gateway that receives what the host sends to an address."""
@@ -409,23 +421,23 @@ class Cluster:
         self.network.send_frame(host.name, target.name, data, deliver)
 
     def send_to_client_or_gateway(
-        self, host: Host, destination: IpAddress, data: bytes, *, source: Endpoint, is_ike: bool
+        self, host: Host, destination: Endpoint, data: bytes, *, source: Endpoint, is_ike: bool
     ) -> None:
         traffic = Traffic.IKE if is_ike else Traffic.ESP
-        other = self.gateway_at(destination, host)
-        client = self.client_at(destination, host)
+        other = self.gateway_at(destination.address, host)
+        client = self.client_at(destination.address, host)
 
         def receive_ike(client: Client, arrived: bytes) -> None:
-            if self.client_at(destination, host) is client:
+            if self.arrives(host, client, source, destination):
                 client.receive_ike(arrived, source)
 
         def receive_esp(client: Client, arrived: bytes) -> None:
-            if self.client_at(destination, host) is client:
+            if self.arrives(host, client, source, destination):
                 self._speaks = host
                 client.receive_esp(arrived, source.address)
 
         if other is not None:
-            there = Endpoint(destination, IKE_PORT)
+            there = Endpoint(destination.address, IKE_PORT)
             self.network.send(
                 host.name,
                 other.name,
@@ -512,6 +524,10 @@ class Cluster:
     # ClientWorld
 
     def send_from_client(self, client: Client, data: bytes, to: IpAddress, *, is_ike: bool) -> None:
+        if client.is_asleep:
+            return
+        if client.nat is not None:
+            client.nat.peers.add(to)
         host = self.host_at(to, client)
         source = self.endpoint_towards(host, client)
         if is_ike:
@@ -573,7 +589,7 @@ class Cluster:
         serial = 0
 
         def to_client() -> None:
-            if client.is_dismissed:
+            if client.is_dismissed or Lull.IDLE in client.lulls:
                 return
             for host in tuple(self._carriers.get(client.inner_address, ())):
                 host.send_inner(client.name, client.inner_address)
@@ -584,7 +600,7 @@ class Cluster:
             client.send_data(serial)
 
         def check_peer() -> None:
-            if not client.is_dismissed:
+            if not client.is_dismissed and not client.lulls:
                 client.session.check_peer()
 
         rekeys = 0
@@ -603,6 +619,7 @@ class Cluster:
 
         self.clock.every(interval_ns, to_client, first_ns=random.randrange(interval_ns))
         self.clock.every(interval_ns, from_client, first_ns=random.randrange(interval_ns))
+        self.clock.every(KEEPALIVE_NS, client.keep_nat_alive, first_ns=KEEPALIVE_NS)
         check_ns = self.settings.peer_check_interval_ns
         if client.asks:
             self.clock.every(check_ns, check_peer, first_ns=random.randrange(check_ns))
@@ -617,7 +634,7 @@ class Cluster:
         for host in self.hosts.values():
             self.trace.mark(host.name, host.symbol)
         for client in self.clients.values():
-            if self.clock.now_ns - min(client.received_ns, client.heard_ns) > 5 * SAMPLE_INTERVAL_NS:
+            if self.clock.now_ns - client.served_ns > 5 * SAMPLE_INTERVAL_NS:
                 self.trace.mark(client.name, "-")
         if not self.watchers:
             return

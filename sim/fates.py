@@ -11,6 +11,7 @@ from collections.abc import Callable, Iterable
 from enum import StrEnum
 from functools import partial
 
+from gossipsa.ikev2.nat_detection import is_encapsulated
 from sim.client import Client
 from sim.cluster import SAMPLE_INTERVAL_NS, Cluster
 from sim.ike_session import IkeSession
@@ -18,7 +19,7 @@ from sim.virtual_clock import SECOND_NS
 
 _RECOVERY_NS = 20 * SECOND_NS
 """A run can end with excused clients that are still recovering. They get this much more time."""
-_ANSWER_NS = 40 * SECOND_NS
+_ANSWER_NS = 45 * SECOND_NS
 """Longer than any pause between two retransmissions."""
 
 
@@ -29,6 +30,12 @@ class Fate(StrEnum):
     """It has traffic both ways, and it and its gateway answer each other's IKE requests."""
     RECONNECTED = "reconnected"
     """Like `SERVED`, but over a new connection."""
+    TERMINATED = "terminated"
+    """The operator has ended its session, and no gateway serves it."""
+    REVIVED = "revived"
+    """The operator has ended its session, but a gateway still serves it."""
+    ENCAPSULATION = "wrong encapsulation"
+    """It and its gateway disagree on whether ESP travels in UDP, so real kernels would drop its traffic."""
     LOST_SESSION = "told to reconnect"
     """It is served over a new connection, because gossipsa gave its session up."""
     NO_TRAFFIC = "no traffic"
@@ -39,12 +46,16 @@ class Fate(StrEnum):
 
     @property
     def is_broken(self) -> bool:
-        return self not in (Fate.SERVED, Fate.RECONNECTED)
+        return self not in (Fate.SERVED, Fate.RECONNECTED, Fate.TERMINATED)
 
 
 def find_fates(cluster: Cluster) -> dict[str, Fate]:
     """Test every client of a repaired cluster. This sends IKE requests, and advances the clock."""
-    _wait(cluster, _RECOVERY_NS, lambda: not any(_defect(cluster, name) for name in cluster.clients))
+    _wait(
+        cluster,
+        _RECOVERY_NS,
+        lambda: all(_defect(cluster, name) in (None, Fate.TERMINATED) for name in cluster.clients),
+    )
     # A request would help a gateway to find a lost client, so only the others are tested further.
     defects = {name: _defect(cluster, name) for name in cluster.clients}
     tests = {name: _IkeTest(cluster, name) for name, defect in defects.items() if defect is None}
@@ -82,7 +93,8 @@ class _IkeTest:
     def advance(self) -> bool:
         """Send the requests that are still missing, and return whether both have been answered."""
         client = self._cluster.clients[self._name]
-        sides = (client.session, _gateway_side(self._cluster, client))
+        known = self._cluster.gateway_side(client)
+        sides = (client.session, known.session if known else None)
         for side in sides:
             if side is not None and side not in self._asked:
                 self._asked.add(side)
@@ -93,19 +105,24 @@ class _IkeTest:
 def _defect(cluster: Cluster, name: str) -> Fate | None:
     """Return what the client visibly lacks, if anything."""
     client = cluster.clients[name]
+    if client.is_terminated:
+        return Fate.REVIVED if _is_alive_somewhere(cluster, client) else Fate.TERMINATED
     silence_ns = cluster.clock.now_ns - min(client.received_ns, client.heard_ns)
     if silence_ns > max(SECOND_NS, 2 * cluster.settings.packet_interval_ns):
         return Fate.NO_TRAFFIC
-    if client.is_dismissed or client.gave_up or _gateway_side(cluster, client) is None:
+    known = cluster.gateway_side(client)
+    if client.is_dismissed or client.gave_up or known is None:
         return Fate.NO_IKE_SA
+    if is_encapsulated(known.state.ike_sa) != client.session.is_behind_nat:
+        return Fate.ENCAPSULATION
     return None
 
 
-def _gateway_side(cluster: Cluster, client: Client) -> IkeSession | None:
-    """Return the other end of the client's current IKE_SA, on the host that gets the client's packets."""
-    spis = client.session.state.ike_sa.spis
-    sessions = cluster.gateway_of(client).ike_daemon or ()
-    return next((known.session for known in sessions if known.state.ike_sa.spis == spis), None)
+def _is_alive_somewhere(cluster: Cluster, client: Client) -> bool:
+    return any(
+        cluster.serves(host, client) or (host.ike_daemon is not None and host.ike_daemon.serves(client.name))
+        for host in cluster.hosts.values()
+    )
 
 
 def _wait(cluster: Cluster, limit_ns: int, is_done: Callable[[], bool]) -> None:

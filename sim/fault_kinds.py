@@ -16,7 +16,7 @@ from gossipsa.backends.kernel.memory_sad import Operation
 from sim.addresses.service_cluster import ServiceCluster
 from sim.cluster import Cluster
 from sim.faults import Faults
-from sim.habits import Quirk
+from sim.habits import Lull, Quirk
 from sim.install.step_faults import PROCEDURES, Interruption
 from sim.network import ALL_TRAFFIC, Traffic, Weather
 from sim.scenarios.scenario import WARM_UP_NS
@@ -34,7 +34,10 @@ _COPIES_BESIDE_TICKETS = ("0", "1", "2")
 _DRAWN_QUIRKS = (Quirk.WINDOWS, Quirk.NO_REKEY, Quirk.BUSY_ROAMING, Quirk.NO_COOKIE)
 """The other quirks remove a capability that a redirect or the last resort needs."""
 _OFF = "off"
-_SHIPPED = (Fault(0, "share"), Fault(0, "defer", ("1000",)), Fault(0, "arm"))
+_LINK_CHECK_LAG_NS = 150 * MILLISECOND_NS
+"""With the check's own delay, a lost carrier counts after 0.4 s, as in the daemon."""
+_BEHIND_NAT: Mapping[Words, bool | None] = MappingProxyType({(): None, ("nat",): True, ("public",): False})
+_SHIPPED = (Fault(0, "share"), Fault(0, "defer", ("1000",)), Fault(0, "arm"), Fault(0, "timers", ("daemon",)))
 """The entries that make gateways behave like today's daemon."""
 
 
@@ -273,6 +276,23 @@ def _unplug(scene: Scene, words: Words, lasts_ns: int) -> None:
         scene.cluster.clock.after(lasts_ns, lambda: scene.faults.mend(cuts))
 
 
+def _reboot_switch(scene: Scene, words: Words, lasts_ns: int) -> None:
+    """Take the carrier from all gateways, or from the named ones. Their tracked link check fails too."""
+    for name in _names(scene, *words) if words else scene.cluster.hosts:
+        _unplug(scene, (name,), lasts_ns)
+        if lasts_ns > _LINK_CHECK_LAG_NS:
+            fail = partial(scene.faults.break_check, name, "link", lasts_ns - _LINK_CHECK_LAG_NS)
+            scene.cluster.clock.after(_LINK_CHECK_LAG_NS, fail)
+
+
+def _lull(lull: Lull, faults: Faults, name: str, words: Words, lasts_ns: int) -> None:
+    if words not in ((), ("rebind",)) or not lasts_ns:
+        raise ValueError("it takes a client, optionally the word rebind, and a duration")
+    faults.lull(name, lull, lasts_ns)
+    if words:
+        faults.rebind(name)
+
+
 def _change_weather(scene: Scene, words: Words, lasts_ns: int) -> None:
     values = {name: int(value) for name, value in (word.split("=") for word in words)}
     scene.faults.weather(
@@ -373,6 +393,14 @@ def arms(schedule: Schedule) -> bool:
     return any(fault.kind == "arm" and fault.arguments != (_OFF,) for fault in schedule.faults)
 
 
+def has_short_timers(schedule: Schedule) -> bool:
+    """Return whether the `timers` entry shortens the daemon's timers. Raises ScheduleError."""
+    text = next((" ".join(fault.arguments) for fault in schedule.faults if fault.kind == "timers"), "short")
+    if text not in ("daemon", "short"):
+        raise ScheduleError(f"timers takes 'daemon' or 'short', not {text!r}")
+    return text == "short"
+
+
 def as_shipped(schedule: Schedule) -> Schedule:
     """Enable lane sharing, deferred imports and arming, unless the schedule has its own entries for them."""
     return _with_defaults(schedule, _SHIPPED)
@@ -380,7 +408,9 @@ def as_shipped(schedule: Schedule) -> Schedule:
 
 def for_replay(schedule: Schedule) -> Schedule:
     """Return an equivalent schedule that `as_shipped` does not change."""
-    return _with_defaults(schedule, [Fault(0, entry.kind, (_OFF,)) for entry in _SHIPPED])
+    return _with_defaults(
+        schedule, [Fault(0, entry.kind, ("short" if entry.kind == "timers" else _OFF,)) for entry in _SHIPPED]
+    )
 
 
 def _with_defaults(schedule: Schedule, defaults: Sequence[Fault]) -> Schedule:
@@ -450,7 +480,7 @@ def _drain(scene: Scene, words: Words, lasts_ns: int) -> None:
 
 def has_tracking(schedule: Schedule) -> bool:
     """True if the gateways track checks, because the schedule makes some fail."""
-    return any(fault.kind in ("break", "flap") for fault in schedule.faults)
+    return any(fault.kind in ("break", "flap", "switch") for fault in schedule.faults)
 
 
 def _break(scene: Scene, words: Words, lasts_ns: int) -> None:
@@ -586,7 +616,9 @@ KINDS: Mapping[str, FaultKind] = MappingProxyType(
             weight=2,
             lasts_ms=None,
             draw=_client,
-            inflict=_for_a_node(lambda faults, name, _, __: faults.roam(name)),
+            inflict=_for_a_node(
+                lambda faults, name, words, _: faults.roam(name, behind_nat=_BEHIND_NAT[words])
+            ),
         ),
         "rekey": FaultKind(
             weight=3,
@@ -621,6 +653,34 @@ KINDS: Mapping[str, FaultKind] = MappingProxyType(
         "arm": FaultKind(weight=0, lasts_ms=None, draw=lambda *_: (), inflict=_nothing_at_its_time),
         "nofilter": FaultKind(weight=0, lasts_ms=None, draw=_gateway, inflict=_remove_nftables),
         "quirk": FaultKind(weight=0, lasts_ms=None, draw=_quirk, inflict=_nothing_at_its_time),
+        "timers": FaultKind(
+            weight=0, lasts_ms=None, draw=lambda *_: ("short",), inflict=_nothing_at_its_time
+        ),
+        "switch": FaultKind(weight=0, lasts_ms=(300, 12_000), draw=lambda *_: (), inflict=_reboot_switch),
+        **{
+            lull.value: FaultKind(
+                weight=0, lasts_ms=(1_000, 25_000), draw=_client, inflict=_for_a_node(partial(_lull, lull))
+            )
+            for lull in Lull
+        },
+        "rebind": FaultKind(
+            weight=0,
+            lasts_ms=None,
+            draw=_client,
+            inflict=_for_a_node(lambda faults, name, _, __: faults.rebind(name)),
+        ),
+        "ask": FaultKind(
+            weight=0,
+            lasts_ms=None,
+            draw=_client,
+            inflict=_for_a_node(lambda faults, name, _, __: faults.ask(name)),
+        ),
+        "terminate": FaultKind(
+            weight=0,
+            lasts_ms=None,
+            draw=_client,
+            inflict=_for_a_node(lambda faults, name, _, __: faults.terminate(name)),
+        ),
         # Drawn only by sim/tracking/campaign.py.
         "break": FaultKind(weight=0, lasts_ms=(100, 9_000), draw=_breakage, inflict=_break),
         "flap": FaultKind(weight=0, lasts_ms=(2_000, 9_000), draw=_flapping, inflict=_flap),

@@ -11,6 +11,7 @@ from gossipsa.backends.kernel.memory_sad import Operation
 from gossipsa.core.model import inputs
 from gossipsa.ipsec.security_association import ClientState
 from sim.cluster import Cluster
+from sim.habits import Lull
 from sim.host import Host
 from sim.install.step_faults import Interruption
 from sim.negotiation import client_name
@@ -72,12 +73,12 @@ class Faults:
         daemon = self._host(name).ike_daemon
         if daemon is None:
             return
-        daemon.stall()
+        self._host(name).stall_ike_daemon(daemon)
         self._tell("ike-daemon-stalled", name)
 
         def resume() -> None:
             self._tell("ike-daemon-resumed", name)
-            daemon.resume()
+            self._host(name).resume_ike_daemon(daemon)
 
         self._cluster.clock.after(duration_ns, resume)
 
@@ -195,11 +196,45 @@ class Faults:
             self._extra_packets += 1
             client.send_data(_EXTRA_SERIALS + self._extra_packets)
 
-    def roam(self, client: str) -> None:
+    def roam(self, client: str, *, behind_nat: bool | None = None) -> None:
         """Change the client's outer address."""
         if client in self._cluster.clients:
-            self._cluster.roam(client)
+            self._cluster.roam(client, behind_nat=behind_nat)
             self._tell("roamed", client)
+
+    def lull(self, name: str, lull: Lull, duration_ns: int) -> None:
+        """Let a client's current connection sleep, idle or only receive for that long."""
+        client = self._cluster.clients[name]
+        client.begin_lull(lull)
+        self._tell(f"{lull}-begins", name)
+
+        def end() -> None:
+            self._tell(f"{lull}-ends", name)
+            client.end_lull(lull)
+
+        self._cluster.clock.after(duration_ns, end)
+
+    def rebind(self, client: str) -> None:
+        """The client's NAT forgets its mapping, and uses another port from now on."""
+        self._cluster.clients[client].rebind()
+        self._tell("rebound", client)
+
+    def ask(self, name: str) -> None:
+        """The IKE daemon of the client's gateway sends a liveness check, as with `dpd_delay`."""
+        known = self._cluster.gateway_side(self._cluster.clients[name])
+        if known is not None and not known.session.is_passive:
+            self._tell("asked", name)
+            known.session.check_peer()
+
+    def terminate(self, name: str) -> None:
+        """The operator ends a client's session at its gateway, if the IKE daemon there has it."""
+        client = self._cluster.clients[name]
+        daemon, known = self._cluster.gateway_of(client).ike_daemon, self._cluster.gateway_side(client)
+        if daemon is not None and known is not None and not daemon.is_stalled:
+            self._tell("terminated", name)
+            client.is_terminated = True
+            client.leave()
+            daemon.terminate(known)
 
     def rekey(self, client: str, *, ike: bool) -> None:
         """The client rekeys its IKE_SA, or its newest CHILD_SA."""

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from enum import StrEnum
 from ipaddress import IPv4Address
 from random import Random
@@ -31,9 +31,31 @@ class Quirk(StrEnum):
     """Does not support the REDIRECT of RFC 5685."""
     NO_MOBIKE = "no-mobike"
     """Answers an address update, but does not follow it."""
+    NO_PATH_TEST = "no-path-test"
+    """Ignores an IKE_SA_INIT request, as clients that only initiate do."""
+    NO_DPD = "no-dpd"
+    """Sends no periodic liveness checks."""
+    NAT = "nat"
+    """Connects from behind a NAT that admits only replies."""
+    ANDROID = "android"
+    """Sends a liveness check on waking. While that is unanswered, it refuses a rekey with the wrong exchange
+    type, for which charon deletes the IKE_SA. Implies `BUSY_ROAMING`, `NO_PATH_TEST` and `NO_DPD`."""
+
+
+class Lull(StrEnum):
+    """A period in which a client sends no ESP and no liveness checks."""
+
+    SLEEP = "sleep"
+    """It hears and sends nothing, and its timers stop. Gateways still get packets for it."""
+    IDLE = "idle"
+    """It has no traffic in either direction, but answers IKE requests."""
+    RECEIVE = "receive"
+    """It gets traffic, and answers IKE requests."""
 
 
 REFUSING_REKEYS = frozenset({Quirk.WINDOWS, Quirk.NO_REKEY})
+BEHIND_NAT = frozenset({Quirk.WINDOWS, Quirk.NAT})
+_OF_ANDROID = frozenset({Quirk.BUSY_ROAMING, Quirk.NO_PATH_TEST, Quirk.NO_DPD})
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -49,6 +71,12 @@ class Habits:
     behind: tuple[TrafficSelector, ...]
     """The client's traffic selectors. The first is unique to this client."""
     quirks: frozenset[Quirk] = frozenset()
+
+    def with_quirks(self, quirks: frozenset[Quirk]) -> Habits:
+        """Return these habits with the quirks, and with those that they imply."""
+        if Quirk.ANDROID in quirks:
+            quirks |= _OF_ANDROID
+        return replace(self, quirks=quirks, asks=self.asks and Quirk.NO_DPD not in quirks)
 
 
 def draw_habits(

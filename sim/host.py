@@ -8,6 +8,7 @@ from __future__ import annotations
 import hashlib
 from collections import OrderedDict, deque
 from collections.abc import Callable
+from functools import partial
 from random import Random
 from typing import Protocol
 
@@ -32,6 +33,7 @@ from sim.client import SERIAL_BYTES
 from sim.host_clock import HostClock
 from sim.ike_daemon import DaemonSession, SimulatedIkeDaemon
 from sim.ike_filter import SimulatedIkeFilter
+from sim.ike_session import CHARON_WAITS_NS
 from sim.install.step_faults import StepFaults
 from sim.kernel import SimulatedKernel
 from sim.mesh_authority import Enrolment
@@ -55,6 +57,9 @@ COUNTER_INTERVAL_NS = SECOND_NS
 _EVENT_DELAY_NS = 400 * MICROSECOND_NS
 """From the IKE daemon, over the HA socket, to the core."""
 _FILTER_DELAY_NS = 2_000 * MICROSECOND_NS
+_HANG_NOTICED_NS = 1_250_000 * MICROSECOND_NS
+"""The daemon polls charon twice a second, and waits a second for the answer."""
+_RECONNECTED_NS = 50_000 * MICROSECOND_NS
 _PROBES_MAX = 256
 BACKLOG_MAX = 4096
 _UPTIME_MAX_NS = 3_600 * SECOND_NS
@@ -70,7 +75,7 @@ class HostWorld(Protocol):
     def send_frame(self, host: Host, destination: Endpoint, data: bytes) -> None: ...
 
     def send_to_client_or_gateway(
-        self, host: Host, destination: IpAddress, data: bytes, *, source: Endpoint, is_ike: bool
+        self, host: Host, destination: Endpoint, data: bytes, *, source: Endpoint, is_ike: bool
     ) -> None: ...
 
     def observe(self, observation: Observation) -> None: ...
@@ -136,6 +141,10 @@ class Host:
         self.refusals: dict[Operation, deque[int]] = {}
         """By operation: the errors with which the kernel will fail gossipsa's next requests."""
         self.step_faults = StepFaults()
+        self.ike_waits_ns = CHARON_WAITS_NS
+        self._hangs = 0
+        self._awaits_ike_daemon: Process | None = None
+        """The process that has found the IKE daemon hung."""
         self.import_delay_max_ns = 0
         """If set, takeovers bypass the IKE daemon, which imports each client within this time."""
         self.arms = False
@@ -238,15 +247,49 @@ class Host:
             self.checks.start()
         if self.is_drained:
             process.feed(inputs.DrainRequested(draining=True))
-        if self.ike_daemon is not None:
-            resumed = any(True for _ in self.ike_daemon)
-            self.note_ike_daemon(inputs.IkeDaemonStarted(resumed=resumed))
-            process.feed(inputs.IkeDaemonStarted(resumed=resumed))
-            # The supervisor's socket has buffered the HA messages about clients that connected meanwhile.
-            for known in self.ike_daemon:
-                if known.told is None:
-                    self.client_changed(known)
+        if self.ike_daemon is not None and self.ike_daemon.is_stalled:
+            self._awaits_ike_daemon = process
+        elif self.ike_daemon is not None:
+            self._attach(process, resumed=any(True for _ in self.ike_daemon))
         self._read_counters_every(process)
+
+    def _attach(self, process: Process, *, resumed: bool) -> None:
+        """Connect gossipsa to an IKE daemon that is already running."""
+        self._awaits_ike_daemon = None
+        self.note_ike_daemon(inputs.IkeDaemonStarted(resumed=resumed))
+        process.feed(inputs.IkeDaemonStarted(resumed=resumed))
+        # The supervisor's socket has buffered the HA messages about clients that connected meanwhile.
+        for known in self.ike_daemon or ():
+            if known.told is None:
+                self.client_changed(known)
+
+    def stall_ike_daemon(self, daemon: SimulatedIkeDaemon) -> None:
+        """Make the IKE daemon hang. gossipsa notices if that lasts."""
+        self._hangs += 1
+        hang = self._hangs
+        daemon.stall()
+
+        def notice() -> None:
+            still_hangs = self.ike_daemon is daemon and daemon.is_stalled and self._hangs == hang
+            if still_hangs and self._awaits_ike_daemon is not self.process:
+                self._awaits_ike_daemon = self.process
+                self._feed(inputs.IkeDaemonStopped(is_hung=True))
+
+        self.clock.after(_HANG_NOTICED_NS, notice)
+
+    def resume_ike_daemon(self, daemon: SimulatedIkeDaemon) -> None:
+        """End a hang. gossipsa's attempt to reconnect waits behind what the IKE daemon has queued."""
+
+        def reconnect() -> None:
+            if (
+                self.ike_daemon is daemon
+                and self.process is not None
+                and self._awaits_ike_daemon is self.process
+            ):
+                self._attach(self.process, resumed=True)
+
+        daemon.resume()
+        self.clock.after(_RECONNECTED_NS, partial(daemon.submit, reconnect))
 
     def track(self) -> None:
         """Configure checks. Must be called before the host is first powered on."""
@@ -275,6 +318,7 @@ class Host:
             kernel=self.kernel,
             clock=self.clock,
             random=self.random_stream("ike", self._ike_daemons),
+            waits_ns=self.ike_waits_ns,
         )
         self._broke("ike-daemon-started")
         if self.process is not None:
@@ -286,7 +330,7 @@ class Host:
         if self.ike_daemon is None:
             return
         self.ike_daemon.stop()
-        self.ike_daemon = None
+        self.ike_daemon = self._awaits_ike_daemon = None
         self._broke("ike-daemon-killed")
         if self.process is not None:
             self._feed_soon(inputs.IkeDaemonStopped())
@@ -393,8 +437,11 @@ class Host:
             self.ike_daemon.receive(data, source, destination)
 
     def _receive_esp(self, packet: bytes, source: Endpoint, destination: IpAddress) -> None:
-        opened = self.kernel.open_inbound(packet, destination=destination, source=source)
+        opened = self.kernel.open_inbound(packet, destination=destination)
         if isinstance(opened, OpenedPacket):
+            if self.ike_daemon is not None and not self.kernel.is_from_peer(opened.id, source):
+                # Linux only reports a new NAT mapping. The IKE daemon moves the SAs.
+                self.ike_daemon.submit(partial(self.ike_daemon.follow_mapping, opened.id.spi, source))
             client = opened.payload[SERIAL_BYTES:].decode()
             self._world.client_heard(client, self)
             self._world.observe(EspAccepted(gateway=self.name, client=client, packet=packet))
@@ -429,7 +476,7 @@ class Host:
                     digest=digest,
                 )
             )
-        self._world.send_to_client_or_gateway(self, destination.address, data, source=source, is_ike=True)
+        self._world.send_to_client_or_gateway(self, destination, data, source=source, is_ike=True)
 
     def send_inner(self, client: str, inner_address: IpAddress) -> None:
         """Forward a packet from the inner network to the client, if the kernel has an SA for it."""
@@ -461,7 +508,7 @@ class Host:
         )
         self._world.send_to_client_or_gateway(
             self,
-            sealed.destination.address,
+            sealed.destination,
             sealed.packet,
             source=Endpoint(self.kernel.source_of(sa_id), 4500),
             is_ike=False,

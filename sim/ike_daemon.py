@@ -16,12 +16,13 @@ from gossipsa.backends.strongswan.client_table import client_id_of
 from gossipsa.identifiers import BootId, ClientId, Endpoint
 from gossipsa.ikev2.errors import IkeMessageError
 from gossipsa.ikev2.header import Header, decode_header
+from gossipsa.ikev2.nat_detection import is_encapsulated
 from gossipsa.ikev2.registry import ExchangeType
 from gossipsa.ipsec.security_association import ChildSa, ClientState, IkeSpis
 from gossipsa.ipsec.traffic_selector import Network
 from sim import negotiation
 from sim.habits import Habits
-from sim.ike_session import IkeSession
+from sim.ike_session import CHARON_WAITS_NS, IkeSession
 from sim.kernel import SimulatedKernel
 from sim.virtual_clock import MILLISECOND_NS, VirtualClock
 
@@ -90,8 +91,15 @@ class SimulatedIkeDaemon:
     """One IKE daemon process. The SAs that it installs in the kernel outlive it."""
 
     def __init__(
-        self, *, world: DaemonWorld, kernel: SimulatedKernel, clock: VirtualClock, random: Random
+        self,
+        *,
+        world: DaemonWorld,
+        kernel: SimulatedKernel,
+        clock: VirtualClock,
+        random: Random,
+        waits_ns: tuple[int, ...] = CHARON_WAITS_NS,
     ) -> None:
+        self._waits_ns = waits_ns
         self._world = world
         self._kernel = kernel
         self._clock = clock
@@ -106,7 +114,7 @@ class SimulatedIkeDaemon:
         """The networks behind each client."""
         self._awaiting_outbound: set[int] = set()
         """The outbound SPIs that a rekey has yet to install. Like charon, it keeps no other ESP keys."""
-        self._is_stalled = False
+        self.is_stalled = False
         self._queued: deque[Callable[[], object]] = deque()
 
     def __iter__(self) -> Iterator[DaemonSession]:
@@ -115,15 +123,15 @@ class SimulatedIkeDaemon:
     @property
     def is_behind(self) -> bool:
         """True while the daemon is stalled, or is working off what was queued meanwhile."""
-        return self._is_stalled or bool(self._queued)
+        return self.is_stalled or bool(self._queued)
 
     def stall(self) -> None:
         """Stop reading IKE messages and gossipsa's requests. They wait in the daemon's sockets."""
-        self._is_stalled = True
+        self.is_stalled = True
 
     def resume(self) -> None:
         """Work off the queue, slowly enough for packets and faults to come between its entries."""
-        self._is_stalled = False
+        self.is_stalled = False
         self._work_off()
 
     def submit(self, work: Callable[[], object]) -> None:
@@ -134,7 +142,7 @@ class SimulatedIkeDaemon:
             work()
 
     def _work_off(self) -> None:
-        if self._queued and not self._is_stalled and not self._stopped:
+        if self._queued and not self.is_stalled and not self._stopped:
             self._queued.popleft()()
             self._clock.after(MILLISECOND_NS, self._work_off)
 
@@ -216,6 +224,20 @@ class SimulatedIkeDaemon:
         """Rekey a CHILD_SA that reaches its packet limit, as charon does on the kernel's expire event."""
         for known in self._sessions:
             known.session.rekey_child(outbound_spi)
+
+    def follow_mapping(self, inbound_spi: int, source: Endpoint) -> None:
+        """Follow a client behind a NAT to the source of its authentic ESP, which the kernel has reported."""
+        for known in self._sessions:
+            ike_sa = known.state.ike_sa
+            is_its = any(child.inbound_spi == inbound_spi for child in known.state.children)
+            if is_its and is_encapsulated(ike_sa) and ike_sa.remote != source:
+                self.session_moved(known.session, source)
+                self.session_changed(known.session)
+
+    def terminate(self, known: DaemonSession) -> None:
+        """Send a Delete, and drop the client without waiting for its answer."""
+        known.session.dismiss()
+        self._delete(known.session)
 
     def forget(self, known: DaemonSession) -> None:
         """Drops a client without telling it."""
@@ -309,7 +331,12 @@ class SimulatedIkeDaemon:
     def _add(self, client: ClientId, state: ClientState, *, is_passive: bool) -> DaemonSession:
         added = DaemonSession(client)
         added.session = IkeSession(
-            state, owner=self, clock=self._clock, random=self._random, is_passive=is_passive
+            state,
+            owner=self,
+            clock=self._clock,
+            random=self._random,
+            is_passive=is_passive,
+            waits_ns=self._waits_ns,
         )
         self._sessions.append(added)
         self._keep_policies(added.session, state.children)

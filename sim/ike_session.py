@@ -21,7 +21,7 @@ from gossipsa.ikev2.errors import IkeMessageError
 from gossipsa.ikev2.header import Header
 from gossipsa.ikev2.keymat import IkeKeys
 from gossipsa.ikev2.message import Message, open_message, seal_message
-from gossipsa.ikev2.nat_detection import NAT_DETECTION_TYPES, nat_detection_between
+from gossipsa.ikev2.nat_detection import NAT_DETECTION_TYPES, NatCondition, nat_detection_between
 from gossipsa.ikev2.notify import Notify, update_sa_addresses
 from gossipsa.ikev2.payloads import Delete, Payload
 from gossipsa.ikev2.registry import ExchangeType, NotifyType, PayloadType, ProtocolId
@@ -31,13 +31,15 @@ from sim import negotiation
 from sim.habits import REFUSING_REKEYS, Quirk
 from sim.virtual_clock import MILLISECOND_NS, Scheduled, VirtualClock
 
-_RETRANSMISSION_NS = 1_000 * MILLISECOND_NS
-_RETRANSMISSION_FACTOR = 1.8
-_SENDINGS_MAX = 7
+CHARON_WAITS_NS = tuple(int(4_000 * MILLISECOND_NS * 1.8**count) for count in range(6))
+"""The wait after each transmission of a request, with charon's defaults. It gives up after 165 s."""
+SHORT_WAITS_NS = tuple(int(1_000 * MILLISECOND_NS * 1.8**count) for count in range(7))
+"""The same for a client, which gives up after 75 s."""
 _STUCK_SENDINGS = 4
 _RETRY_MIN_NS, _RETRY_MAX_NS = 5_000 * MILLISECOND_NS, 15_000 * MILLISECOND_NS
 """charon's RETRY_INTERVAL and RETRY_JITTER."""
 
+_PRIVATE_ENDPOINT = Endpoint(ip_address("192.168.1.2"), 4500)
 _MOVING = frozenset(
     {
         NotifyType.UPDATE_SA_ADDRESSES,
@@ -87,6 +89,7 @@ class _Request:
     is_rekey: bool = False
     deletes_child: bool = False
     updates_addresses: bool = False
+    checks_liveness: bool = False
 
 
 @dataclass(slots=True, kw_only=True)
@@ -115,12 +118,16 @@ class IkeSession:
         clock: VirtualClock,
         random: Random,
         is_passive: bool = False,
+        waits_ns: tuple[int, ...] = SHORT_WAITS_NS,
     ) -> None:
         self.state = state
         self.is_passive = is_passive
         self.quirks: frozenset[Quirk] = frozenset()
         self.reconnect: Callable[[IpAddress], None] = lambda _: None
         """Called with the gateway that a REDIRECT names (RFC 5685)."""
+        self.is_behind_nat = False
+        self._waits_ns = waits_ns
+        self._is_suspended = False
         self._owner = owner
         self._clock = clock
         self._random = random
@@ -159,7 +166,12 @@ class IkeSession:
     def probe(self, answered: Callable[[], None]) -> None:
         """Queue an empty INFORMATIONAL request, and call `answered` on its response."""
         self._ask(
-            _Request(exchange=ExchangeType.INFORMATIONAL, build=lambda: (), complete=lambda _: answered())
+            _Request(
+                exchange=ExchangeType.INFORMATIONAL,
+                build=lambda: (),
+                complete=lambda _: answered(),
+                checks_liveness=True,
+            )
         )
 
     def rekey_child(self, outbound_spi: int) -> None:
@@ -282,7 +294,7 @@ class IkeSession:
         self._ask(
             _Request(
                 exchange=ExchangeType.INFORMATIONAL,
-                build=lambda: (update_sa_addresses(),),
+                build=lambda: (update_sa_addresses(), *self._nat_detection(self.state.ike_sa.remote)),
                 updates_addresses=True,
                 complete=lambda _: self._report(),
             )
@@ -303,6 +315,18 @@ class IkeSession:
         self._closed = True
         self._waiting.clear()
         self._finish()
+
+    def suspend(self) -> None:
+        """Stop transmitting requests, as a sleeping device does."""
+        self._is_suspended = True
+        if self._in_flight is not None and self._in_flight.timer is not None:
+            self._in_flight.timer.cancel()
+
+    def resume(self) -> None:
+        """End `suspend`, and transmit the request in flight."""
+        self._is_suspended = False
+        if self._in_flight is not None:
+            self._transmit(self._in_flight)
 
     def activate(self, message_id_initiator: int) -> None:
         """Make a passive session active, with this message ID for its next request."""
@@ -391,14 +415,37 @@ class IkeSession:
             return
         self._set_current(message_id_responder=message.message_id + 1)
         before = self.state.ike_sa
-        payloads = self._answer(message, source)
+        exchange = message.exchange
+        payloads: tuple[Payload, ...] | None
+        if exchange == ExchangeType.CREATE_CHILD_SA and self._garbles_refusals():
+            exchange, payloads = ExchangeType.INFORMATIONAL, (Notify(type=NotifyType.TEMPORARY_FAILURE),)
+        else:
+            payloads = self._answer(message, source)
         if payloads is None:
             return
-        answer = self._seal(before, message.exchange, message.message_id, payloads, is_response=True)
+        answer = self._seal(before, exchange, message.message_id, payloads, is_response=True)
         self._answered = {spis: (message.message_id, data, answer)}
         # Like charon's ha plugin, report the message ID before sending the response.
         self._report()
         self._owner.send_ike(answer, source)
+
+    def _garbles_refusals(self) -> bool:
+        under_way = self._in_flight
+        return Quirk.ANDROID in self.quirks and under_way is not None and under_way.request.checks_liveness
+
+    def _nat_detection(self, destination: Endpoint) -> tuple[Notify, Notify]:
+        """Hash both endpoints. `local` is the public one, which a host behind a NAT does not know."""
+        ike_sa = self.state.ike_sa
+        source = _PRIVATE_ENDPOINT if self.is_behind_nat else ike_sa.local
+        return nat_detection_between(ike_sa.spis, source=source, destination=destination)
+
+    def _detect_nat(self, update: Message, source: Endpoint) -> None:
+        """Note whether an address update has come through a NAT."""
+        ike_sa = self.state.ike_sa
+        seen, _ = nat_detection_between(ike_sa.spis, source=source, destination=ike_sa.local)
+        conditions = 0 if seen in update.payloads else NatCondition.CLIENT_BEHIND_NAT.value
+        current = msgspec.structs.replace(ike_sa, conditions=conditions)
+        self.state = msgspec.structs.replace(self.state, ike_sas=(*self.state.ike_sas[:-1], current))
 
     def _answer(self, message: Message, source: Endpoint) -> tuple[Payload, ...] | None:
         is_roaming = self._in_flight is not None and self._in_flight.request.updates_addresses
@@ -424,8 +471,8 @@ class IkeSession:
             return ()
         if any(_has_notify(message, kind) for kind in NAT_DETECTION_TYPES):
             # Answer NAT detection payloads, as RFC 4555 section 3.5 requires and stock clients do.
-            ike_sa = self.state.ike_sa
-            answer += nat_detection_between(ike_sa.spis, source=ike_sa.local, destination=source)
+            answer += self._nat_detection(source)
+            self._detect_nat(message, source)
         for payload in message.payloads:
             if isinstance(payload, Notify) and payload.type == NotifyType.COOKIE2:
                 if Quirk.NO_COOKIE not in self.quirks:
@@ -521,19 +568,19 @@ class IkeSession:
             self._transmit(self._in_flight)
 
     def _transmit(self, under_way: _UnderWay) -> None:
-        if self._in_flight is not under_way:
+        if self._in_flight is not under_way or self._is_suspended:
             return
         if under_way.spis != self.state.ike_sa.spis:
             # The peer has rekeyed the IKE_SA. The old one takes its unanswered request with it when deleted.
             self._put_off()
             self._next()
             return
-        if under_way.sendings == _SENDINGS_MAX:
+        if under_way.sendings == len(self._waits_ns):
             self._finish()
             self._owner.session_gave_up(self)
             self._next()
             return
-        wait_ns = int(_RETRANSMISSION_NS * _RETRANSMISSION_FACTOR**under_way.sendings)
+        wait_ns = self._waits_ns[under_way.sendings]
         under_way.sendings += 1
         under_way.sent_ns = (*under_way.sent_ns, self._clock.now_ns)
         under_way.timer = self._clock.after(wait_ns, lambda: self._transmit(under_way))

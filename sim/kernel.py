@@ -10,9 +10,9 @@ from msgspec.structs import replace
 
 from gossipsa.backends.kernel.backend import Answer, KernelSa, NewSa, OutboundBlock, SaId, SetNumbers
 from gossipsa.backends.kernel.covering_network import covering_network
-from gossipsa.backends.kernel.memory_sad import MemorySad, _Sa
+from gossipsa.backends.kernel.memory_sad import MemorySad
 from gossipsa.backends.kernel.prefix import covering_prefix
-from gossipsa.identifiers import IpAddress
+from gossipsa.identifiers import Endpoint, IpAddress
 from gossipsa.ipsec.traffic_selector import Network
 
 _REMEMBERED_MAX = 1 << 16
@@ -127,15 +127,16 @@ class SimulatedKernel(MemorySad):
 
     def key_name(self, sa_id: SaId) -> str:
         """Return a digest that identifies an SA's key."""
-        return _name_of(self._sending(sa_id).new.encryption_key)
+        return _name_of(self._sas[sa_id].new.encryption_key)
 
     def source_of(self, sa_id: SaId) -> IpAddress:
         """Return the source address of an SA."""
-        return self._sending(sa_id).new.source
+        return self._sas[sa_id].new.source
 
-    def _sending(self, sa_id: SaId) -> _Sa:
-        # A packet's destination may differ from the SA's, if the client's packets came from elsewhere.
-        return self._sas.get(sa_id) or next(sa for known, sa in self._sas.items() if known.spi == sa_id.spi)
+    def is_from_peer(self, inbound: SaId, source: Endpoint) -> bool:
+        """Return whether an inbound SA expects its packets from this endpoint."""
+        new = self._sas[inbound].new
+        return new.source == source.address and (not new.encapsulation or new.encapsulation[0] == source.port)
 
     def use_up(self, sa: KernelSa, packets: int) -> int:
         """Counts packets as sent, as far as the limit allows. Returns the last number used."""

@@ -30,7 +30,7 @@ from gossipsa.ikev2.registry import (
 )
 from gossipsa.ipsec.security_association import ChildSa, ClientState, Identity, IkeSa, IkeSpis, IpsecMode
 from gossipsa.ipsec.traffic_selector import TrafficSelector
-from sim.habits import Habits, Quirk
+from sim.habits import BEHIND_NAT, Habits, Quirk
 
 ESP_SPI_BYTES = 4
 IKE_SPI_BYTES = 8
@@ -80,12 +80,11 @@ def new_client_state(
         message_id_initiator=0,
         message_id_responder=2,
         established=True,
+        conditions=NatCondition.CLIENT_BEHIND_NAT.value if habits.quirks & BEHIND_NAT else 0,
         extensions=0 if Quirk.NO_RECONNECT in habits.quirks else REDIRECT_SUPPORTED,
     )
     if Quirk.WINDOWS in habits.quirks:
-        ike_sa = msgspec.structs.replace(
-            ike_sa, extensions=_EXT_MS_WINDOWS, conditions=NatCondition.CLIENT_BEHIND_NAT.value
-        )
+        ike_sa = msgspec.structs.replace(ike_sa, extensions=_EXT_MS_WINDOWS)
     child = ChildSa(
         ike_spis=spis,
         name="net",

@@ -9,7 +9,7 @@ from typing import IO, Any
 
 import msgspec
 
-from gossipsa.core.model.settings import ReplicationSettings
+from gossipsa.core.model.settings import ReplicationSettings, TakeoverSettings
 from gossipsa.core.swim.settings import LAN
 from sim.addresses.service_cluster import ServiceCluster
 from sim.checkers import Patience
@@ -24,6 +24,7 @@ from sim.fault_kinds import (
     for_replay,
     forwarding_slots,
     has_service_addresses,
+    has_short_timers,
     has_tracking,
     import_delay_max_ns,
     inflict,
@@ -31,6 +32,7 @@ from sim.fault_kinds import (
     returns_after_ns,
     shares_lanes,
 )
+from sim.ike_session import SHORT_WAITS_NS
 from sim.random_streams import RandomStreams
 from sim.scenarios.scenario import Outcome, Run, Scenario, Stage, prepare
 from sim.schedule import Fault, Schedule
@@ -49,13 +51,16 @@ _REST_S = 30
 _RUN_ON_EVERY = 10
 """One seed in this many keeps running after the mesh has settled."""
 _PATIENCE = Patience(served_again_ns=20 * SECOND_NS, settled_ns=24 * SECOND_NS, may_lose_clients=True)
+"""With short timers. A longer pause between two attempts at a takeover extends both limits, and the run."""
 _CLUSTER = ClusterSettings(
-    packet_interval_ns=150 * MILLISECOND_NS,
-    quiet=0.3,
-    sites=0.25,
+    packet_interval_ns=150 * MILLISECOND_NS, quiet=0.3, sites=0.25, takeover=TakeoverSettings()
+)
+_SHORT_TIMERS = replace(
+    _CLUSTER,
+    takeover=TakeoverSettings(hold_retry_ns=4 * SECOND_NS, rekey_delay_ns=2 * SECOND_NS),
     swim=replace(LAN, watch_interval_ns=300 * MILLISECOND_NS),
 )
-"""The watch interval is longer than the profile's, whose extra pings would be a sixth of all events."""
+"""Retries and rekeys come sooner, so that more of them meet a fault. Fewer pings make the run cheaper."""
 _PAIRS = 0.25
 """The share of seeds with two gateways. The others have three to five."""
 _SITES_WITH_SEVERAL = 0.15
@@ -128,15 +133,17 @@ def run_schedule(
 
 def prepare_schedule(schedule: Schedule, seed: int, **planted: Any) -> Run:
     """Build the cluster that a schedule describes, without running it yet."""
+    base = _SHORT_TIMERS if has_short_timers(schedule) else _CLUSTER
+    later_ns = base.takeover.hold_retry_ns - _SHORT_TIMERS.takeover.hold_retry_ns
     takeover = msgspec.structs.replace(
-        _CLUSTER.takeover,
+        base.takeover,
         return_after_ns=returns_after_ns(schedule),
         return_interval_ns=0 if import_delay_max_ns(schedule) else _PACED_RETURN_NS,
         installs_at_once_max=forwarding_slots(schedule) or _CLUSTER.takeover.installs_at_once_max,
     )
     has_sites = RandomStreams(seed).stream("peers").random() < _SITES_WITH_SEVERAL
     cluster = replace(
-        _CLUSTER,
+        base,
         gateways=schedule.gateways,
         clients=schedule.clients,
         takeover=takeover,
@@ -157,10 +164,14 @@ def prepare_schedule(schedule: Schedule, seed: int, **planted: Any) -> Run:
         name="standard",
         summary=str(schedule),
         script=_script(schedule),
-        duration_s=schedule.healed_ms / 1_000 + _REST_S,
+        duration_s=schedule.healed_ms / 1_000 + _REST_S + later_ns / SECOND_NS,
         healed_s=schedule.healed_ms / 1_000 if seed % _RUN_ON_EVERY else None,
         cluster=cluster,
-        patience=_PATIENCE,
+        patience=replace(
+            _PATIENCE,
+            served_again_ns=_PATIENCE.served_again_ns + later_ns,
+            settled_ns=_PATIENCE.settled_ns + later_ns,
+        ),
     )
     return prepare(scenario, seed, **planted)
 
@@ -188,7 +199,9 @@ def _script(schedule: Schedule) -> Callable[[Stage], None]:
             host.import_delay_max_ns = import_delay_max_ns(schedule)
             host.arms = arms(schedule)
             host.forwards_early = bool(forwarding_slots(schedule))
-            if any(fault.kind == "unplug" for fault in schedule.faults):
+            if has_short_timers(schedule):
+                host.ike_waits_ns = SHORT_WAITS_NS
+            if any(fault.kind in ("unplug", "switch") for fault in schedule.faults):
                 check_uplink(stage.cluster, host)
         if has_tracking(schedule):
             for host in stage.cluster.hosts.values():

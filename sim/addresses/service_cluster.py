@@ -286,7 +286,7 @@ class ServiceCluster(Cluster):
     def can_be_at(self, client: Client, host: Host) -> bool:
         address = client.gateway
         if address not in SERVICE_NETWORK:
-            return True
+            return super().can_be_at(client, host)
         is_kept = self.clock.now_ns < self._kept.get(address, 0)
         if is_kept and self._led_to.get((client.name, address)) is not host:
             # The client's packets go elsewhere, whatever is announced.

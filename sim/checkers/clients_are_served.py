@@ -33,7 +33,7 @@ class ClientsAreServed(Checker):
         bound_ns = self.patience.served_again_ns
         holders: dict[str, dict[str, ClientStatus]] | None = None
         for client in self.cluster.clients.values():
-            served_ns = min(client.received_ns, client.heard_ns)
+            served_ns = client.served_ns
             if self.now_ns - served_ns <= self._silence_ns:
                 self._servable_since_ns.pop(client.name, None)
                 continue

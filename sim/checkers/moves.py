@@ -140,7 +140,7 @@ class BystandersStay(Checker):
 
     def _is_silent(self, name: str) -> bool:
         host = self.cluster.hosts[name]
-        if not host.is_up or host.is_paused or host.ike_daemon is None:
+        if not host.is_up or host.is_paused or host.ike_daemon is None or host.ike_daemon.is_stalled:
             return True
         network = self.cluster.network
         return bool(network.cuts) and any(

@@ -15,6 +15,8 @@ def able_gateways(cluster: Cluster, client: Client, holders: dict[str, ClientSta
     Args:
         holders: the client's record at each running gateway.
     """
+    if client.is_terminated:
+        return []
     own = cluster.gateway_of(client)
     if cluster.serves(own, client) and not own.is_paused:
         has_ike_sa = _share_ike_sa(own, client)
@@ -36,7 +38,7 @@ def able_gateways(cluster: Cluster, client: Client, holders: dict[str, ClientSta
         for name, record in holders.items()
         if _is_in_step(client, record)
         # If it roamed and the replicas were not told, only a gateway that it sends a request to finds it.
-        and (record.remote == str(client.endpoint) or (name == own.name and _will_ask(client)))
+        and (record.remote == str(client.endpoint) or (name == own.name and _will_be_found(client, record)))
         and cluster.can_be_at(client, cluster.hosts[name])
         and (record.role == "owner" or not _has_stale_session(cluster.hosts[name], client))
         and cluster.reaches(cluster.hosts[name], client)
@@ -94,8 +96,10 @@ def has_another_ike_sa(own: Host, client: Client) -> bool:
     return known is not None and not known.session.knows(state.ike_sa.spis)
 
 
-def _will_ask(client: Client) -> bool:
-    return client.asks or client.session.sendings_since(0) > 0
+def _will_be_found(client: Client, record: ClientStatus) -> bool:
+    """Return whether the client will send a request, or ESP from another port of its recorded address."""
+    has_rebound = record.remote.rsplit(":", 1)[0] == str(client.endpoint.address)
+    return ((client.asks or has_rebound) and not client.lulls) or client.session.sendings_since(0) > 0
 
 
 def _share_sas(own: Host, client: Client) -> bool:

@@ -32,7 +32,7 @@ class OutagesAreShort(Checker):
             return
         holders: dict[str, dict[str, ClientStatus]] | None = None
         for client in self.cluster.clients.values():
-            served_ns = min(client.received_ns, client.heard_ns)
+            served_ns = client.served_ns
             if (
                 client.is_dismissed
                 or served_ns <= self.cluster.disturbed_ns

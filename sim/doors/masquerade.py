@@ -65,9 +65,9 @@ class MasqueradedCluster(Cluster):
         super().send_from_client(client, data, to, is_ike=is_ike)
 
     def send_to_client_or_gateway(
-        self, host: Host, destination: IpAddress, data: bytes, *, source: Endpoint, is_ike: bool
+        self, host: Host, destination: Endpoint, data: bytes, *, source: Endpoint, is_ike: bool
     ) -> None:
-        client = self.client_at(destination, host)
+        client = self.client_at(destination.address, host)
         if client is not None and is_ike and decode_answer(data) is not None:
             keeper = self._keepers[client.name]
             self.network.send(

@@ -86,6 +86,13 @@ class Outcome:
     fates: Mapping[str, Fate] = field(default_factory=dict)
     """By client. Filled in by `with_fates`."""
 
+    @property
+    def problem(self) -> str:
+        """The violation or the broken clients, and the command that repeats the run. Empty if all is well."""
+        broken = ", ".join(f"{name}: {fate}" for name, fate in self.fates.items() if fate.is_broken)
+        found = self.violation or broken
+        return f"{found}\n  again: {self.reproduction}" if found else ""
+
 
 @dataclass(slots=True, kw_only=True)
 class Run:

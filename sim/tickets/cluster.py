@@ -51,9 +51,9 @@ class TicketCluster(Cluster):
         return max(self.disturbed_ns, self._moved_ns.get(client.name, 0))
 
     def send_to_client_or_gateway(
-        self, host: Host, destination: IpAddress, data: bytes, *, source: Endpoint, is_ike: bool
+        self, host: Host, destination: Endpoint, data: bytes, *, source: Endpoint, is_ike: bool
     ) -> None:
-        client = self.client_at(destination, host)
+        client = self.client_at(destination.address, host)
         is_for_helper = is_ike and (peek_datagram(data) is not None or decode_answer(data) is not None)
         if client is None or not is_for_helper:
             super().send_to_client_or_gateway(host, destination, data, source=source, is_ike=is_ike)
@@ -61,7 +61,7 @@ class TicketCluster(Cluster):
         helper = self.helpers[client.name]
 
         def receive(arrived: bytes) -> None:
-            if self.client_at(destination, host) is client:
+            if self.arrives(host, client, source, destination):
                 helper.hear(source, arrived, now_ns=self.clock.now_ns)
                 self._send(client, helper.take_due(self.clock.now_ns))
 

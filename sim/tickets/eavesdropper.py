@@ -37,10 +37,10 @@ class OverheardCluster(TicketCluster):
         super().send_from_client(client, data, to, is_ike=is_ike)
 
     def send_to_client_or_gateway(
-        self, host: Host, destination: IpAddress, data: bytes, *, source: Endpoint, is_ike: bool
+        self, host: Host, destination: Endpoint, data: bytes, *, source: Endpoint, is_ike: bool
     ) -> None:
         datagram = peek_datagram(data) if is_ike else None
         message = open_clear(datagram) if datagram is not None else None
         if message is not None:
-            self.answers.setdefault(destination, []).append(message)
+            self.answers.setdefault(destination.address, []).append(message)
         super().send_to_client_or_gateway(host, destination, data, source=source, is_ike=is_ike)

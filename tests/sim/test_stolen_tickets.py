@@ -156,7 +156,7 @@ def test_invented_question_costs_the_client_one_datagram() -> None:
     before = len(said)
     mesh.cluster.send_to_client_or_gateway(
         host,
-        mesh.client.endpoint.address,
+        mesh.client.endpoint,
         encode_clear(datagram.about, question),
         source=Endpoint(host.ike_address, 4500),
         is_ike=True,
