@@ -82,6 +82,7 @@ class Session:
         self.own_index = own_index
         self.boot: BootId = peer.boot
         self.level = min(peer.level, LEVEL)
+        self.capabilities = peer.capabilities
         self.number = peer.number if hello else 0
         """The handshake number of the peer's hello; 0 if we initiated."""
         self.hello = hello
@@ -141,6 +142,8 @@ class Conversation:
         """The cached result of `newest`; None after a change."""
         self._met_boot: BootId | None = None
         self._met_level = LEVEL
+        self.capabilities = 0
+        """Those of the instance that was met last. They stay known after its death."""
 
     @property
     def level(self) -> int:
@@ -155,7 +158,7 @@ class Conversation:
         if session.superseded:
             return
         if session.boot != self._met_boot:
-            self._met_boot, self._met_level = session.boot, OLDEST_LEVEL
+            self._met_boot, self._met_level, self.capabilities = session.boot, OLDEST_LEVEL, 0
         for known in self.sessions:
             self.learn(known)
 
@@ -164,6 +167,7 @@ class Conversation:
         or not."""
         if session.boot == self._met_boot:
             self._met_level = max(session.level, self._met_level)
+            self.capabilities |= session.capabilities
 
     def is_old(self, boot: BootId) -> bool:
         """Return True if an earlier handshake showed that this instance has only the oldest level."""

@@ -7,6 +7,7 @@ from types import MappingProxyType
 
 from gossipsa.identifiers import BootId, GatewayName
 from gossipsa.wire import handshake, noise_handshake, old_handshake
+from gossipsa.wire._capabilities import OWN_CAPABILITIES
 from gossipsa.wire.channel import UNEXPECTED_WELCOME, SealError
 from gossipsa.wire.conversation import HELLO_INTERVAL_NS, Conversation, Session
 from gossipsa.wire.handshake import Greeting, HandshakeError, Parties
@@ -160,7 +161,9 @@ class Greetings:
     def _greeting(self) -> Greeting:
         """Build a greeting. Its number increases strictly, also across restarts if the clock is right."""
         self._number = max(self._number + 1, self._keyring.calendar.now_s * _NUMBERS_A_SECOND)
-        return Greeting(self._entropy(handshake.SESSION_INDEX_BYTES), self._boot, LEVEL, self._number)
+        return Greeting(
+            self._entropy(handshake.SESSION_INDEX_BYTES), self._boot, LEVEL, self._number, OWN_CAPABILITIES
+        )
 
     def _parties(self, peer: GatewayName, *, we_ask: bool) -> Parties:
         own, mesh = self._keyring.name, self._keyring.mesh

@@ -55,6 +55,7 @@ class Greeting(msgspec.Struct, frozen=True):
     level: int = 1
     number: int = 0
     """The handshake number. It increases with each hello of a gateway, which exposes replays."""
+    capabilities: int = 0
 
 
 class Parties(msgspec.Struct, frozen=True):

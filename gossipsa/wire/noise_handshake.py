@@ -44,6 +44,8 @@ class SentGreeting(Value, frozen=True):
     boot: SentBoot
     level: Annotated[int, Meta(ge=2)]
     number: U64 = 0
+    capabilities: U64 = 0
+    """One bit for each optional procedure that the sender implements."""
 
 
 _DECODER: Decoder[SentGreeting] = Decoder(SentGreeting)
@@ -159,6 +161,7 @@ def _write(greeting: Greeting) -> bytes:
             boot=greeting.boot,
             level=greeting.level,
             number=greeting.number,
+            capabilities=greeting.capabilities,
         )
     )
 
@@ -168,7 +171,7 @@ def _read(payload: bytes) -> Greeting:
         sent = _DECODER.decode(payload)
     except MessageDecodeError as error:
         raise HandshakeError(str(error)) from None
-    return Greeting(sent.session_index, sent.boot, sent.level, sent.number)
+    return Greeting(sent.session_index, sent.boot, sent.level, sent.number, sent.capabilities)
 
 
 def _ciphers(key: Secret) -> dict[Channel, Cipher]:

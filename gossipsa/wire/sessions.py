@@ -128,6 +128,11 @@ class Sessions:
         conversation = self._conversations.get(name)
         return conversation.level if conversation else LEVEL
 
+    def capabilities(self, name: GatewayName) -> int:
+        """Return the capability bits that a gateway has announced; 0 before the first handshake."""
+        conversation = self._conversations.get(name)
+        return conversation.capabilities if conversation else 0
+
     def seal(
         self, to: GatewayName, payload: Payload, *, channel: Channel, now_ns: int
     ) -> tuple[Outgoing, ...]:

@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import Protocol
 
 from gossipsa.identifiers import GatewayInstance, GatewayName, IpAddress
+from gossipsa.wire._capabilities import Capability
 
 
 class Members(Protocol):
@@ -45,6 +46,10 @@ class Members(Protocol):
 
     def level(self, name: GatewayName) -> int:
         """Return the protocol level of a gateway's current instance: see `wire.levels`."""
+
+    def can(self, name: GatewayName, capability: Capability) -> bool:
+        """True if a gateway, dead or alive, announced a capability in its last handshake."""
+        return False
 
     def holder(self, name: GatewayName) -> GatewayInstance | None:
         """Return a gateway's current instance; None if the gateway is unknown."""

@@ -1,0 +1,24 @@
+"""The optional procedures that a gateway announces in its handshake.
+
+Versions up to 0.4.0 announce none. A receiver ignores the bits that it does not know.
+"""
+
+from __future__ import annotations
+
+from enum import IntFlag
+
+
+class Capability(IntFlag):
+    """One bit of `SentGreeting.capabilities`. A bit is never reused."""
+
+    GROUP_CLAIMS = 1
+    """Answers `ClaimGroup`."""
+    SHARED_LANES = 2
+    """Accepts and answers `ShareLanes`."""
+    PRESUMPTION = 4
+    """Keeps `ClientRecord.presumed`, and lets no presumed ownership displace newer keys."""
+    CUSTODY = 8
+    """Stores the records in `EntrustRecords`."""
+
+
+OWN_CAPABILITIES = sum(Capability)
