@@ -12,6 +12,7 @@ from gossipsa.core.model.ineligible_reasons import IneligibleReason
 from gossipsa.core.parts import Parts
 from gossipsa.core.tickets.resuming import HeardOfTicket
 from gossipsa.identifiers import ClientId
+from gossipsa.ikev2.authenticity import is_authentic
 from gossipsa.ikev2.errors import IkeMessageError
 from gossipsa.ikev2.message import peek_header
 from gossipsa.ipsec.security_association import IkeSpis
@@ -36,6 +37,7 @@ class InputRouter:
                 is_new = client not in parts.replicator
                 if (ours := parts.cases.ours(client)) is not None:
                     parts.freezes.exchanges.reported(ours.ike_sa, state.ike_sa, now_ns=now_ns)
+                was_presumed = ours is not None and ours.owned.is_presumed
                 home = event.leased_by if parts.adoption.is_finding(now_ns=now_ns) else None
                 parts.own_clients.changed(client, state, home=home, now_ns=now_ns)
                 if is_new:
@@ -47,8 +49,12 @@ class InputRouter:
                             # mark: found-client-reclaimed
                             parts.reclaim.left_to_us(client, redirector, now_ns=now_ns)
                     parts.message_id_sync.changed(ours, now_ns=now_ns)
+                    if was_presumed and not ours.owned.is_presumed:
+                        parts.quiet_clients.confirmed(ours, now_ns)
             case inputs.ClientDeleted(client=client):
                 parts.ownership_changes.deleted(client)
+                if (ours := parts.cases.ours(client)) is not None:
+                    parts.kept_records.stale_copies.session_ended(ours.record)
                 parts.own_clients.deleted(client)
             case inputs.AttachmentGiven():
                 parts.attaching.handle(event, now_ns=now_ns)
@@ -218,12 +224,17 @@ class InputRouter:
         case = parts.cases.ours(parts.replicator.index.with_ike_sa(IkeSpis(header.spi_i, header.spi_r)))
         if case is not None:
             note_rekey(case, header, data)
+            was_presumed = case.owned.is_presumed
             if parts.used_message_ids.ike_received(case, header, data, now_ns=now_ns):
                 parts.reclaim.answered_late(case, now_ns=now_ns)
             parts.reclaim.ike_received(case, data, now_ns=now_ns)
             parts.message_id_sync.hear_from(case, header, data, source, now_ns=now_ns)
             parts.message_id_sync.hear(case, header, data, now_ns=now_ns)
             parts.awaited_keys.ike_received(case, header, data, now_ns=now_ns)
+            if was_presumed and is_authentic(data, case.ike_sa):
+                parts.conflicts.hear(case, now_ns=now_ns)
+                if not case.owned.is_presumed:
+                    parts.quiet_clients.confirmed(case, now_ns)
         parts.stray_clients.hear(header, data, source)
         parts.relays.ike_received(header, data, source)
         parts.last_resort.ike_received(header, data)

@@ -94,7 +94,7 @@ class JointRules(FailoverComponent):
                 self._rekeys.schedule(client, now_ns=now_ns)
 
     def _is_address_elsewhere(self, case: ClientContext) -> bool:
-        return self._advertised_addresses.is_address_here(case.ike_sa.local.address) is False
+        return self._advertised_addresses.has_left(case.ike_sa.local.address)
 
     def _end_twin(self, twin: ClientRecord, now_ns: int) -> None:
         for case in self._connections.end_twin(twin, now_ns=now_ns):

@@ -89,6 +89,8 @@ def route_message(
             parts.own_clients.hear_close_windows(sender, message)
         case takeover.AnnounceOwnership():
             parts.kept_records.hear_announcement(sender, message, now_ns=now_ns)
+        case takeover.CorrectPresumption():
+            parts.kept_records.stale_copies.hear(sender, message, now_ns=now_ns)
         case takeover.AcknowledgeOwnership():
             parts.announcer.hear_acknowledgement(sender.gateway, message, now_ns=now_ns)
             parts.reclaim.hear_acknowledgement(sender, message, now_ns=now_ns)

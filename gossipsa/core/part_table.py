@@ -244,6 +244,8 @@ def _follow_addresses(p: Parts, *, now_ns: int) -> None:
         p.takeovers.call_now(spis, now_ns=now_ns)
         if (ours := p.cases.ours(index.with_ike_sa(spis))) is not None:
             p.used_message_ids.send(ours, now_ns)
+            if addresses.places.is_reached(ours.ike_sa.local.address):
+                p.quiet_clients.ask(ours, now_ns)
     for address in addresses.take_came():
         # mark: address-arrival-starts-takeovers
         p.coordinator.address_came(address, now_ns=now_ns)
@@ -292,6 +294,7 @@ def _sync_message_ids(p: Parts, *, now_ns: int) -> None:
         if isinstance(effect, _REKEYS):
             if (ours := p.cases.ours(effect.client)) is not None:
                 p.message_id_sync.asks(ours, now_ns=now_ns)
+                p.quiet_clients.rekey_requested(ours, now_ns)
         elif isinstance(effect, RestoreClient) and (ours := p.cases.ours(effect.client)) is not None:
             p.message_id_sync.restoring(ours, effect.state.ike_sa)
     p.message_id_sync.finish(now_ns=now_ns)

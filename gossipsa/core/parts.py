@@ -13,6 +13,7 @@ from gossipsa.core.attaching import Attaching
 from gossipsa.core.failover._freezes import Freezes
 from gossipsa.core.failover._lane_sharing import LaneSharing
 from gossipsa.core.failover._last_resort import LastResort
+from gossipsa.core.failover._quiet_clients import QuietClients
 from gossipsa.core.failover._relays import Relays
 from gossipsa.core.failover.activation_retries import ActivationRetries
 from gossipsa.core.failover.address_book import AddressBook
@@ -172,7 +173,9 @@ class Parts:
         self.ceilings = RaisedCeilings(shared)
         self.lane_sharing = LaneSharing(shared, rekeys=self.rekeys)
         removals = self.removals = Removals(shared)
-        conflicts = Conflicts(shared, announcer=self.announcer, rekeys=self.rekeys, removals=removals)
+        conflicts = self.conflicts = Conflicts(
+            shared, announcer=self.announcer, rekeys=self.rekeys, removals=removals
+        )
         connections = self.connections = Connections(shared, takeovers=takeovers, conflicts=conflicts)
         self.address_book = AddressBook(shared)
         self.kept_addresses = KeptAddresses(outbox)
@@ -195,6 +198,9 @@ class Parts:
         self.activation_retries = ActivationRetries(shared)
         used = self.used_message_ids = UsedMessageIds(shared)
         takeovers.on_late_commit = self.committed
+        self.quiet_clients = QuietClients(shared, repair=used, rekeys=self.rekeys)
+        self.rekeys.ask_presumed = self.quiet_clients.ask
+        conflicts.on_heard = self._heard
         self.message_id_sync = MessageIdSync(shared, used_message_ids=used)
 
         self.reclaim = Reclaim(shared, conflicts=conflicts, used_message_ids=used, ceilings=self.ceilings)
@@ -272,10 +278,14 @@ class Parts:
         assert context.attempt.redirect is not None
         self.used_message_ids.taken_over(context, context.attempt.redirect, now_ns=now_ns)
 
+    def _heard(self, context: ClientContext, now_ns: int) -> None:
+        self.service_addresses.prove(context.ike_sa.local.address)
+        self.quiet_clients.heard(context, now_ns)
+
     def release_if_address_left(self, client: ClientId, now_ns: int) -> None:
         """Release a client whose service address has moved: its new holder takes over from the copy."""
         owned = self.replicator.get(client)
-        if owned is not None and not self.service_addresses.places.is_here(
+        if owned is not None and self.service_addresses.places.has_left(
             owned.record.state.ike_sa.local.address
         ):
             self.service_addresses.let_go(owned, now_ns=now_ns)

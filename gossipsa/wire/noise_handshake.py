@@ -155,15 +155,9 @@ def _check_length(data: bytes) -> None:
 
 
 def _write(greeting: Greeting) -> bytes:
-    return encode(
-        SentGreeting(
-            session_index=greeting.session_index,
-            boot=greeting.boot,
-            level=greeting.level,
-            number=greeting.number,
-            capabilities=greeting.capabilities,
-        )
-    )
+    """Encode a `SentGreeting`. Without capabilities, it is the same as that of version 0.4.0."""
+    fields = (greeting.session_index, greeting.boot, greeting.level, greeting.number)
+    return encode((*fields, greeting.capabilities) if greeting.capabilities else fields)
 
 
 def _read(payload: bytes) -> Greeting:

@@ -14,7 +14,7 @@ from typing import Any
 
 from gossipsa.backends.addresses.lan import LanBackend
 from gossipsa.core.addresses.listening import ClientHeard, ListenForClients
-from gossipsa.core.model.effects import AddressEffect, TakeAddress
+from gossipsa.core.model.effects import AddressEffect, ProveAddress, TakeAddress
 from gossipsa.core.model.inputs import AddressesThere, AddressFailed, AddressLeft, AddressTaken
 from gossipsa.core.model.settings import AddressSettings
 from gossipsa.errors import PeerError
@@ -99,6 +99,8 @@ class ServiceHost(Host):
 
     def change_address(self, effect: AddressEffect, process: Process) -> None:
         address = effect.address
+        if isinstance(effect, ProveAddress):
+            return
         if isinstance(effect, ListenForClients):
             self._awaited[address] = frozenset(effect.sources)
             return

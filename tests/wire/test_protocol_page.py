@@ -32,9 +32,10 @@ def test_whoever_follows_the_page_is_understood() -> None:
     _, (welcome,) = b.open(b"\x02\x01" + hint + message, now_ns=0)
     assert welcome.data[:10] == b"\x02\x02" + index
     state, answer = noise.read_second(state, welcome.data[10:], own=own, ephemeral=ephemeral)
-    their_index, their_boot, level, number = msgspec.msgpack.decode(answer)
+    their_index, their_boot, level, number, capabilities = msgspec.msgpack.decode(answer)
     assert (their_boot, level) == (bytes(16), 2)
     assert number > 0
+    assert capabilities & 0b1111 == 0b1111
 
     sending, receiving = state.split()
     for kind, nonce in ((3, 1), (4, 1 << 63 | 1)):

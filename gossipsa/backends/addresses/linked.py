@@ -35,6 +35,9 @@ class LinkedAddresses:
     Args:
         service, linked: the backends that move each kind of address.
         links: the linked addresses of each service address.
+
+    Attributes:
+        held_back: the service addresses whose linked addresses are not to be added yet.
     """
 
     def __init__(
@@ -44,6 +47,7 @@ class LinkedAddresses:
         self._service = service
         self._linked = linked
         self._links = links
+        self.held_back: set[IpAddress] = set()
         self._warned_of: set[IpAddress] = set()
         self._changing: defaultdict[IpAddress, trio.Lock] = defaultdict(trio.Lock)
 
@@ -52,13 +56,16 @@ class LinkedAddresses:
             was_here = await self._service.there((address,))
             await self._service.take(address, epoch)
             try:
-                for linked in self._links.get(address, ()):
-                    await self._linked.take(linked, epoch)
+                await self._take_linked(address, epoch)
             except GossipsaError:
                 # The next standby takes over. An address that was already here has clients, and stays.
                 if not was_here:
                     await self._remove(address)
                 raise
+
+    async def _take_linked(self, address: IpAddress, epoch: Epoch) -> None:
+        for linked in self._links.get(address, ()):
+            await self._linked.take(linked, epoch)
 
     async def leave(self, address: IpAddress) -> None:
         async with self._changing[address]:
@@ -66,14 +73,14 @@ class LinkedAddresses:
 
     async def announce(self, address: IpAddress) -> None:
         await self._service.announce(address)
-        for linked in self._links.get(address, ()):
+        for linked in () if address in self.held_back else self._links.get(address, ()):
             await self._linked.announce(linked)
 
     async def there(self, candidates: Iterable[IpAddress]) -> tuple[PlacedAddress, ...]:
         """Return the service addresses that the host has, and restore their missing linked addresses."""
         found = await self._service.there(candidates)
         for placed in found:
-            if placed.address in self._links:
+            if placed.address in self._links and placed.address not in self.held_back:
                 async with self._changing[placed.address]:
                     # The service address may have left meanwhile.
                     if await self._service.there((placed.address,)):
@@ -112,3 +119,16 @@ class LinkedLan(LinkedAddresses):
         self, host: HostAddresses, *, interface: str, links: Mapping[IpAddress, Sequence[IpAddress]]
     ) -> None:
         super().__init__(LanBackend(host, interface=interface), LanBackend(host, interface=""), links)
+        self._host = host
+        self.service_addresses = frozenset(links)
+
+    async def missing(self, address: IpAddress) -> dict[IpAddress, int]:
+        """Return the linked addresses that the host lacks, with their interfaces. Raises KernelError."""
+        wanted = self._links[address]
+        present = {each.address for each in await self._linked.there(wanted)}
+        return {each: await self._host.interface_towards(each) for each in wanted if each not in present}
+
+    async def _take_linked(self, address: IpAddress, epoch: Epoch) -> None:
+        # `missing` fails for an address without an interface, so that the next standby takes over.
+        if address not in self.held_back or not await self.missing(address):
+            await super()._take_linked(address, epoch)

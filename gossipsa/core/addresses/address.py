@@ -25,6 +25,7 @@ class ServiceAddress:
         "is_cut_off",
         "is_dead",
         "is_pinned",
+        "is_proven",
         "is_silent",
         "keepers",
         "left_ns",
@@ -84,6 +85,8 @@ class ServiceAddress:
         """The replicas of those released clients."""
         self.is_cut_off = False
         """True if we last removed the address because our uplink was down, and kept its clients."""
+        self.is_proven = False
+        """True once it is known that clients' packets for the address that we hold arrive here."""
         self.is_pinned = False
         self.returns = 0
         """How often we have failed the address back to its home gateway."""

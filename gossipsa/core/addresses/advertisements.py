@@ -104,7 +104,7 @@ class Advertisements(AddressComponent):
         """
         for known in self._known.held():
             is_redirecting = self._paths and self._paths.was_open(known.address, within_ns=_ANSWER_NS)
-            if is_redirecting and not self._clients.has_any(known.address):
+            if is_redirecting and not self._clients.is_used(known.address):
                 yield from known.claims
 
     def _advertisement(self, now_ns: int) -> TellAddresses:
@@ -117,7 +117,7 @@ class Advertisements(AddressComponent):
                     held_s=(now_ns - known.since_ns) // _S,
                     takers=self._standbys.tell(known.address),
                     pinned=known.is_pinned,
-                    used=_may_have_clients(known, now_ns) or self._clients.has_any(known.address),
+                    used=_may_have_clients(known, now_ns) or self._clients.is_used(known.address),
                 )
                 for known in self._known.held()
             ),

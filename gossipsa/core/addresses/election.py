@@ -244,6 +244,9 @@ class Election(AddressComponent):
                 detail=f"{known.address}: {sender.gateway} still reaches the gateway that holds it",
             )
             self._fire(known, AddressEvent.VETOED, now_ns)
+        elif known.doubted == self._me.gateway and self._clients.has_any(known.address):
+            # The higher epoch may be that of an abandoned election. A real rival asks or advertises next.
+            self._fire(known, AddressEvent.VETOED, now_ns)
         else:
             known.rival = sender.gateway
             self._fire(known, AddressEvent.OUTBID, now_ns)

@@ -27,6 +27,7 @@ class AddressPlaces(AddressComponent):
         paths: probes the paths from the addresses on this host to their clients.
         is_in_one_place: as the driver reported in `AddressesThere`.
         has_predecessor: the IKE daemon was serving before this instance started.
+        are_routes_exported: as the driver reported in `RoutesExported`.
     """
 
     def __init__(
@@ -43,6 +44,7 @@ class AddressPlaces(AddressComponent):
         self._now_ns = 0
         self.is_in_one_place = False
         self.has_predecessor = False
+        self.are_routes_exported = False
         self.paths = PathProbes(
             is_here=self.is_held_alone, is_nowhere_else=self._are_all_reachable, entropy=entropy
         )
@@ -56,6 +58,38 @@ class AddressPlaces(AddressComponent):
         """True if the address is on this host."""
         known = self._known.get(address)
         return known is not None and known.state is AddressState.HELD
+
+    def has_left(self, address: IpAddress) -> bool:
+        """True if our clients of an address are to be released.
+
+        On a LAN or in a cloud, a successor must have advertised it. It may never learn that it was passed on.
+        """
+        known = self._known.get(address)
+        if known is None or not self.is_in_one_place:
+            return not self.is_here(address)
+        return known.state not in OURS and any(map(self._peers.is_live, known.claims))
+
+    def is_proven(self, address: IpAddress) -> bool:
+        """True if we hold the address, and know that clients' packets for it arrive here."""
+        return self.is_here(address) and self._known[address].is_proven and not self._uplink.is_down
+
+    def has_proof(self, address: IpAddress) -> bool:
+        """True if a client's packet has just arrived at a held address, or no other gateway can have it."""
+        return self.is_held_alone(address) and (
+            self._known[address].reason is HoldReason.PASSED
+            or self.is_reached(address)
+            or (bool(self._standbys.able(address)) and self._are_all_reachable(address))
+        )
+
+    def may_serve_unheard(self, address: IpAddress) -> bool:
+        """True if the address's clients may be served before any of them has sent a packet (rule R14).
+
+        Without proof, this gateway may be the one that is cut off. Exported client routes would then draw
+        traffic away from the owner.
+        """
+        if not self.is_in_one_place or not self.is_held_alone(address):
+            return False
+        return self._known[address].is_proven or not self.are_routes_exported
 
     def is_reached(self, address: IpAddress) -> bool:
         """True if only this gateway holds the address, and a client's packet has just arrived there."""
@@ -122,6 +156,9 @@ class AddressPlaces(AddressComponent):
         and our clients are queued for their release.
         """
         known = self._known.get(address)
+        if known is not None and self.is_in_one_place and known.state is not AddressState.HELD:
+            # A client that followed a redirect would be parted from the linked addresses for good.
+            return bool(self._standbys.able(address))
         if known is not None and known.state in (AddressState.LEAVING, AddressState.YIELDED):
             return known.passed_to is not None
         if known is not None and known.state is AddressState.ELSEWHERE:

@@ -60,6 +60,10 @@ class AddressClients:
         """True if we serve any client at the address."""
         return next(self._copies.owned_at(address), None) is not None
 
+    def is_used(self, address: IpAddress) -> bool:
+        """True if a client that we serve at the address has confirmed this gateway."""
+        return any(not getattr(owned, "is_presumed", False) for owned in self._copies.owned_at(address))
+
     def has_copies(self, address: IpAddress, name: GatewayName) -> bool:
         """True if a gateway could take all clients of an address now."""
         holder = self._peers.holder(name)

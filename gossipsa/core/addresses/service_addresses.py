@@ -31,6 +31,7 @@ from gossipsa.core.addresses.states import OURS, TRANSITIONS, AddressEvent, Addr
 from gossipsa.core.addresses.table import AddressTable
 from gossipsa.core.failover._freezes import POLL_NS, Freezes
 from gossipsa.core.failover.unused_routes import SETTLING_NS
+from gossipsa.core.model._address_evidence import RoutesExported
 from gossipsa.core.model._uplink import Uplink
 from gossipsa.core.model.address_messages import (
     AddressClaim,
@@ -43,7 +44,7 @@ from gossipsa.core.model.address_messages import (
     PassAddress,
     TellAddresses,
 )
-from gossipsa.core.model.effects import LeaveAddress, RememberPins, TakeAddress
+from gossipsa.core.model.effects import LeaveAddress, ProveAddress, RememberPins, TakeAddress
 from gossipsa.core.model.inputs import (
     AddressAction,
     AddressesThere,
@@ -133,6 +134,7 @@ class ServiceAddresses(AddressComponent):
         self._passing: Timers[IpAddress] = Timers()
         """The frozen addresses, which go to their `passed_to` when no rekey is in flight."""
         self._acquired: list[IpAddress] = []
+        self._unproven: dict[IpAddress, ServiceAddress] = {}
         self._regained: dict[IpAddress, GatewayInstance] = {}
         self._has_host_addresses = False
         """True once the driver has reported which addresses the host has."""
@@ -264,8 +266,19 @@ class ServiceAddresses(AddressComponent):
                 self._failed(self._known.meet(address), reason, now_ns)
             case AddressRequested():
                 self._carry_out(event, now_ns)
+            case RoutesExported(are_exported=are_exported):
+                self.places.are_routes_exported = are_exported
             case ClientHeard(source=source, destination=destination):
                 self.paths.hear_packet(source=source, destination=destination)
+
+    def prove(self, address: IpAddress) -> None:
+        """Note that clients' packets for an address arrive here, as an authentic one shows."""
+        if address in self._unproven and self.places.is_held_alone(address):
+            self._unproven.pop(address).is_proven = True
+            self._outbox.do(ProveAddress(address=address))
+            if self.places.are_routes_exported:
+                # The silent clients have waited for this.
+                self._acquired.append(address)
 
     def ike_answered(self, name: GatewayName, address: IpAddress, *, now_ns: int) -> None:
         """Handle an IKE daemon's answer to a liveness probe."""
@@ -352,6 +365,8 @@ class ServiceAddresses(AddressComponent):
 
     def finish(self, *, now_ns: int) -> None:
         """At the end of a run of the core, update the packet listeners and send advertisements."""
+        for address in tuple(filter(self.places.has_proof, self._unproven)):
+            self.prove(address)
         for address, sources in self.paths.take_awaited().items():
             self._outbox.do(ListenForClients(address=address, sources=sources))
         self._news.send(now_ns=now_ns)
@@ -439,6 +454,7 @@ class ServiceAddresses(AddressComponent):
         if after is None:
             return
         known.state = after
+        self._unproven.pop(known.address, None)
         self._timers.cancel(known.address)
         if event is not AddressEvent.PASSED:
             self._thaw(known.address)
@@ -486,7 +502,9 @@ class ServiceAddresses(AddressComponent):
                 self._fire(known, AddressEvent.DUE, now_ns)
 
     def _hold(self, known: ServiceAddress, event: AddressEvent, now_ns: int) -> None:
-        known.since_ns = now_ns
+        known.since_ns, known.is_proven = now_ns, False
+        if self.places.is_in_one_place:
+            self._unproven[known.address] = known
         known.left_ns = None
         if known.reason in (HoldReason.TAKEN, HoldReason.PASSED):
             # The clients arrive with the address, so it need not follow any that were lost.
@@ -591,8 +609,9 @@ class ServiceAddresses(AddressComponent):
         known.claims[name] = claim
         known.heard_ns[name] = now_ns
         known.left_ns = None
-        if (before is None or before.epoch.boot != claim.epoch.boot) and known.state not in OURS:
-            # Clients that we adopted before this advertisement arrived now send to the other gateway.
+        is_new = before is None or before.epoch.boot != claim.epoch.boot
+        if known.state not in OURS and (is_new or self._has_kept_clients(known)):
+            # Clients that we kept or adopted until this advertisement now send to the other gateway.
             self._pending_releases.begin(known.address, now_ns=now_ns)
         if before is not None and before.epoch > claim.epoch and not self._is_held_besides(known, name):
             # The sender's previous instance had a higher epoch, which other gateways still use.
@@ -608,7 +627,7 @@ class ServiceAddresses(AddressComponent):
         if known.state in OURS and claim.epoch < known.epoch:
             self._outbox.report("address-contested", gateway=name, detail=str(claim.address))
             self._news.tell(name)
-        elif known.state is AddressState.HELD and self._clients.has_any(known.address) and not claim.used:
+        elif known.state is AddressState.HELD and self._clients.is_used(known.address) and not claim.used:
             # The address was taken from us, but our clients have stayed here.
             self._outbox.report("address-kept", gateway=name, detail=str(claim.address))
             # mark: address-regained
@@ -618,6 +637,9 @@ class ServiceAddresses(AddressComponent):
             self._outbox.do(TakeAddress(address=known.address, epoch=known.epoch))
         elif known.state in OURS or known.doubted != name or before is None or before.epoch != claim.epoch:
             self._fire(known, AddressEvent.CLAIMED, now_ns)
+
+    def _has_kept_clients(self, known: ServiceAddress) -> bool:
+        return self.places.is_in_one_place and self._clients.has_any(known.address)
 
     def _is_held_besides(self, known: ServiceAddress, name: GatewayName) -> bool:
         """True if we, or any gateway other than `name`, have taken the address meanwhile."""

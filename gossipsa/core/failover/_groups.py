@@ -23,6 +23,7 @@ from gossipsa.core.failover._arming import Armed, Arming, Cohort, Stage
 from gossipsa.core.failover._attempt import Exposure, TakeoverAttempt
 from gossipsa.core.failover._bursts import Burst
 from gossipsa.core.failover._group_claims import GroupClaim
+from gossipsa.core.failover._presuming import Presuming
 from gossipsa.core.failover.client_context import ClientContext
 from gossipsa.core.failover.numbers import TakerNumbers
 from gossipsa.core.failover.part import FailoverComponent, FailoverDependencies
@@ -119,6 +120,7 @@ class GroupTakeovers(FailoverComponent):
         self._before_sending = before_sending
         self._paused_until_ns = paused_until_ns
         self._burst = Burst(shared, pinholes=pinholes)
+        self._presuming = Presuming(shared)
         self._claim_numbers = count()
         self._groups: list[_Group] = []
         self._group_of: dict[ClientId, _Group] = {}
@@ -365,7 +367,15 @@ class GroupTakeovers(FailoverComponent):
             return True
         if group.cohort.method.needs_answer:
             return self._advertised_addresses.is_held_alone(group.address)
-        return self._advertised_addresses.is_reached(group.address)
+        return self._advertised_addresses.is_reached(group.address) or self._needs_no_packet(group)
+
+    def _needs_no_packet(self, group: _Group) -> bool:
+        """True if the owner has stopped serving, or no client has answered several path tests (rule R14)."""
+        cohort = group.cohort
+        if group.cause is not Cause.DIED:
+            return self._advertised_addresses.may_serve_unheard(cohort.address)
+        is_quiet = group.waiting is not None and group.waiting.rounds >= len(_PROBED)
+        return is_quiet and self._presuming.is_allowed(cohort.address, cohort.owner, cohort.replicas)
 
     def _stop(self, group: _Group) -> None:
         group.is_stopped, group.waiting = True, None
@@ -396,7 +406,8 @@ class GroupTakeovers(FailoverComponent):
             self._forward(waiting.unsent[:_FORWARDED_AT_ONCE], Stage.GROUPED)
             del waiting.unsent[:_FORWARDED_AT_ONCE]
         if not waiting.unsent:
-            group.waiting = None
+            # The former holder releases its clients only now that the address is advertised.
+            group.waiting, group.releasing_ns = None, self._now_ns + _RELEASING_NS
 
     def _probe(self, group: _Group, waiting: _Waiting) -> None:
         """Make some clients send a packet to the address."""

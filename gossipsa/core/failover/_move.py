@@ -7,6 +7,7 @@ from dataclasses import dataclass, field
 import msgspec
 
 from gossipsa.core.failover.redirect import Redirect
+from gossipsa.core.model._presumption import Presumption
 from gossipsa.core.model.record import ClientRecord
 from gossipsa.core.model.replication_messages import RecordCopy, RecordVersion
 from gossipsa.core.model.sent_request import SentRequest
@@ -25,6 +26,8 @@ class Rival(msgspec.Struct, frozen=True):
     is_same: bool = False
     """True if `connection` has the same IKE_SA as the local client. The rival adopted the client from its IKE
     daemon when no copy was left, and gave it a new ID. Only one of the two gateways can keep it."""
+    presumed: Presumption | None = None
+    """Set if the client has not confirmed the rival."""
 
     @property
     def holder(self) -> GatewayInstance:

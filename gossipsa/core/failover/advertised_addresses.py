@@ -44,6 +44,18 @@ class Places(Protocol):
     def is_held_alone(self, address: IpAddress) -> bool:
         """True if the address is on this host, and no other gateway claims it."""
 
+    def is_proven(self, address: IpAddress) -> bool:
+        """True if this gateway holds the address, and knows that clients' packets for it arrive here."""
+        return False
+
+    def may_serve_unheard(self, address: IpAddress) -> bool:
+        """True if the address's clients may be served before any of them has sent a packet."""
+        return False
+
+    def has_left(self, address: IpAddress) -> bool:
+        """True if this gateway's clients of the address are to be released."""
+        return True
+
     def is_service_address(self, address: IpAddress) -> bool:
         """True for a service address of any gateway."""
 
@@ -169,6 +181,23 @@ class AdvertisedAddresses:
     def is_held_alone(self, address: IpAddress) -> bool:
         """See `Places`."""
         return self._places is not None and self._places.is_held_alone(address)
+
+    def is_proven(self, address: IpAddress) -> bool:
+        """See `Places`."""
+        return self._places is not None and self._places.is_proven(address)
+
+    def may_serve_unheard(self, address: IpAddress) -> bool:
+        """See `Places`."""
+        return self._places is not None and self._places.may_serve_unheard(address)
+
+    def has_left(self, address: IpAddress) -> bool:
+        """True if another gateway serves a service address, so that our clients there are to be released."""
+        places = self._places
+        return places is not None and self.is_address_here(address) is False and places.has_left(address)
+
+    def binds_clients(self, address: IpAddress) -> bool:
+        """True for a `lan` or `command` address that we can hold. Only its holder serves its clients."""
+        return self._places is not None and self.is_in_one_place and self._places.could_be_here(address)
 
     def is_address_here(self, address: IpAddress) -> bool | None:
         """True if a service address is or will be here, False if at another gateway.

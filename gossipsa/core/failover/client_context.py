@@ -271,6 +271,11 @@ class MessageIds(msgspec.Struct, gc=False):
     quiet_ns: int = 0
     """The time by which the IKE daemon will have reported any request that it is sending now."""
 
+    is_waiting: bool = False
+    """True if the client seems to be asleep. Its next packet restarts the repair."""
+    owes_rekey: bool = False
+    """True if a rekey has waited for the repair."""
+
     @property
     def end(self) -> int:
         """The ID that the client has to reach."""
@@ -378,6 +383,12 @@ class ClientContext(msgspec.Struct, eq=False, gc=False):
         """True if the IKE daemon is known to be waiting for a response from the client."""
         window = self.window
         return window is not None and self.ike_sa.message_id_initiator > max(window.position, window.passed)
+
+    @property
+    def is_asleep(self) -> bool:
+        """True while the client leaves gossipsa's requests unanswered. It would ignore the IKE daemon's."""
+        window = self.window
+        return window is not None and window.is_waiting and window.has_gap
 
     @property
     def is_skipping(self) -> bool:

@@ -57,6 +57,8 @@ class Due(IntEnum):
     """late_rekeys.py: retransmit the probe on the IKE_SA that the former owner negotiated."""
     ACTIVATION = auto()
     """activation_retries.py: ask the IKE daemon again to activate the client."""
+    OWN_REKEY = auto()
+    """_quiet_clients.py: suspend a rekey that the client has not answered."""
 
 
 class Deadlines:

@@ -24,12 +24,13 @@ import msgspec
 
 from gossipsa.core.failover.announcer import Announcer
 from gossipsa.core.failover.client_context import ClientContext, Rival
-from gossipsa.core.failover.client_contexts import Due
+from gossipsa.core.failover.client_contexts import Action, Due
 from gossipsa.core.failover.installing import Removals
 from gossipsa.core.failover.numbers import PacedRekeys
 from gossipsa.core.failover.part import FailoverComponent, FailoverDependencies
 from gossipsa.core.failover.route_generations import route_of
 from gossipsa.core.failover.states import AT_TARGET, Event, State
+from gossipsa.core.model._presumption import digest_of
 from gossipsa.core.model.failover_messages import AnnounceOwnership, Ownership
 from gossipsa.core.model.record import ClientRecord
 from gossipsa.core.model.sent_request import SentRequest, obeyed_later
@@ -103,6 +104,8 @@ class Conflicts(FailoverComponent):
         self._announcer = announcer
         self._rekeys = rekeys
         self._removals = removals
+        self.on_heard: Action = lambda context, now_ns: None
+        """Observes the authentic packets of owned clients."""
         self._deadlines.on(Due.CONTEST, self._yield_silent)
 
     def meet(self, case: ClientContext, rival: Rival, *, now_ns: int) -> bool:
@@ -111,7 +114,7 @@ class Conflicts(FailoverComponent):
         Returns:
             True if this gateway yielded. False if it keeps the client, or the outcome is still open.
         """
-        match resolve_owner(case, rival, now_ns=now_ns):
+        match self._resolve_presumed(case, rival) or resolve_owner(case, rival, now_ns=now_ns):
             case ResolvedOwner.TARGETS:
                 case.handover.switchover.left = (case.record, rival)
                 # Until the target serves the client, it can be reclaimed if the target dies. An owner that
@@ -131,10 +134,30 @@ class Conflicts(FailoverComponent):
                 self._contest(case, rival, now_ns)
         return not case.is_ours
 
+    def _resolve_presumed(self, context: ClientContext, rival: Rival) -> ResolvedOwner | None:
+        """Apply rule R14 to a rival that has copied this gateway's record, or an older one."""
+        ours, source = context.record, rival.presumed
+        if source is None or obeyed_later(rival.obeyed, ours.obeyed):
+            return None
+        if ours.presumed is not None:
+            return ResolvedOwner.OURS if rival.connection is None and ours.has_newer_keys(source) else None
+        if rival.connection is not None and not rival.is_same:
+            return ResolvedOwner.OURS
+        # A restart without replicas begins again at epoch 1, but the IKE daemon has kept the client.
+        if source.owner != self._me.gateway and ours.epoch < source.epoch:
+            return None
+        is_here = self._advertised_addresses.is_address_here(context.ike_sa.local.address)
+        if is_here or (digest_of(ours.state) != source.digest and not ours.state.is_bare):
+            # If the address has left, rule J7 then releases the newer record to its holder.
+            # mark: presumption-overruled
+            return ResolvedOwner.OURS
+        return ResolvedOwner.THEIRS
+
     def hear(self, case: ClientContext, *, now_ns: int) -> None:
         """Record authentic ESP or IKE from an owned client. Traffic sent during a contest wins it."""
         case.whereabouts.hear(now_ns)
         self._isolation.client_heard(now_ns=now_ns)
+        self.on_heard(case, now_ns)
         contest = case.whereabouts.contest
         if contest is not None and now_ns - contest.since_ns >= FRESH_NS:
             self.overtake(case, contest.rival, now_ns=now_ns)

@@ -88,15 +88,15 @@ class Connections(FailoverComponent):
         sharing = (each for at in case.record.virtual_addresses for each in self._store.of_address(at))
         for rival in (*others, *sharing):
             self._store.on_change(rival.client)
-        self.route_generations.supersede(case, others, now_ns=now_ns)
+        self.route_generations.supersede(case, () if case.owned.is_presumed else others, now_ns=now_ns)
         if not others:
             return
         self._note_other_connections(case, self._rivals_of(case.record))
         for other in others:
             if (takeover := self._contexts.being_taken(other.client)) is not None:
                 self._takeovers.call_quietly(takeover, now_ns=now_ns)
-        if case.installed.found_ns is None:
-            # The client has just connected or answered a redirect. An adopted client may have done neither.
+        if case.installed.found_ns is None and not case.owned.is_presumed:
+            # The client has just connected or answered a redirect.
             self.spoke(case, is_new=True, now_ns=now_ns)
             return
         for other in others:
@@ -171,7 +171,14 @@ class Connections(FailoverComponent):
                 if is_same and record.epoch < context.record.epoch:
                     self._announce_replacement(record, context.record)
                     continue
-                rival = Rival(record.owner, record.epoch, record.obeyed, RecordVersion.of(record), is_same)
+                rival = Rival(
+                    record.owner,
+                    record.epoch,
+                    record.obeyed,
+                    RecordVersion.of(record),
+                    is_same,
+                    record.presumed,
+                )
                 self._conflicts.meet(context, rival, now_ns=now_ns)
         for old in self._store.twins(record):
             is_orphan = old.owner != record.owner and not self._has_living_owner(old)
@@ -215,7 +222,9 @@ class Connections(FailoverComponent):
         if context is not None:
             # mark: owner-matched-by-ike-sa
             theirs = RecordVersion(client=other.client, epoch=other.epoch, sequence=0)
-            rival = Rival(other.owner, other.epoch, other.obeyed, theirs, is_same=True)
+            rival = Rival(
+                other.owner, other.epoch, other.obeyed, theirs, is_same=True, presumed=other.presumed
+            )
             self._conflicts.meet(context, rival, now_ns=now_ns)
 
     def is_same(self, case: ClientContext, other: Ownership) -> bool:

@@ -16,6 +16,7 @@ from gossipsa.core.failover.client_context import ClientContext, Rival
 from gossipsa.core.failover.numbers import TakerNumbers
 from gossipsa.core.failover.part import FailoverComponent, FailoverDependencies
 from gossipsa.core.failover.redirect import Redirect, local_endpoint, with_endpoints
+from gossipsa.core.model._presumption import digest_of
 from gossipsa.core.model.effects import (
     ActivateClient,
     CloseWindow,
@@ -26,6 +27,7 @@ from gossipsa.core.model.effects import (
 from gossipsa.core.model.failover_messages import OfferOutcome
 from gossipsa.core.model.record import ClientRecord
 from gossipsa.core.model.replication_messages import CounterUpdate
+from gossipsa.core.model.sent_request import SentRequest
 from gossipsa.errors import CallerError
 from gossipsa.identifiers import ClientId, Endpoint
 from gossipsa.ipsec.lanes import NumberRange
@@ -173,7 +175,7 @@ class Installs(FailoverComponent):
                     )
 
     def commit(self, case: ClientContext, *, now_ns: int) -> None:
-        """Become the owner of a client that has answered, under the attempt's epoch, and activate its SAs."""
+        """Become the owner of a client under the attempt's epoch, and activate its SAs."""
         newest = self._store.take(case.client)
         assert newest is not None
         self._catch_up(case, newest)
@@ -187,12 +189,19 @@ class Installs(FailoverComponent):
             record.with_counters(newest.counters), attachments=newest.attachments
         )
         # The IKE daemon continues above every message ID that the redirect used: see used_message_ids.py.
-        message_id = redirect.end_message_id
+        if redirect.answered is not None:
+            message_id = redirect.end_message_id
+            ours = msgspec.structs.replace(
+                record, last_redirect=redirect.answered, first_untaken=None, presumed=None
+            )
+        else:
+            ours, message_id = _as_presumed(record, newest, attempt)
+            message_id = max(message_id, redirect.end_message_id)
         expected = record.state.ike_sa.message_id_responder
         state = with_endpoints(record.state, local=redirect.local, remote=redirect.remote)
         state = state.with_message_ids(initiator=message_id, responder=expected)
         taken = (
-            msgspec.structs.replace(record, state=state, last_redirect=redirect.answered, first_untaken=None)
+            msgspec.structs.replace(ours, state=state)
             .succeeded_by(self._me.gateway, attempt.epoch)
             .with_ceilings({spi: numbers.last for spi, numbers in attempt.ranges.items()})
         )
@@ -205,6 +214,9 @@ class Installs(FailoverComponent):
             key.outbound_spi for key in record.keys if key.outbound_spi not in attempt.ranges
         )
         case.whereabouts.taken_over(record, now_ns)
+        if taken.presumed is not None:
+            case.whereabouts.heard_ns = None
+            self._outbox.report("client-presumed", client=case.client, gateway=attempt.owner)
         self._outbox.report("client-moved", client=case.client, gateway=attempt.owner)
         if record.counters != attempt.record.counters:
             # The former owner was alive, and received more packets after the SAs were installed here.
@@ -278,6 +290,22 @@ class Installs(FailoverComponent):
                 imports_first=attempt.consented,
             )
         )
+
+
+def _as_presumed(
+    record: ClientRecord, newest: ClientRecord, attempt: TakeoverAttempt
+) -> tuple[ClientRecord, int]:
+    """Return a silent client's record, with its former owner's evidence, and the IKE daemon's next ID."""
+    ike_sa, first = newest.state.ike_sa, newest.first_untaken
+    if first is None or first.spis != ike_sa.spis:
+        first = SentRequest(spis=ike_sa.spis, message_id=ike_sa.message_id_initiator)
+    source = newest if digest_of(newest.state) == digest_of(record.state) else record
+    presumed = msgspec.structs.replace(
+        record, last_redirect=newest.last_redirect, first_untaken=first, presumed=source.as_source()
+    )
+    # An owner that has only stalled may send its next request, and the response would arrive here. charon
+    # deletes the IKE_SA if that has the ID of its own next request.
+    return presumed, max(ike_sa.message_id_initiator, first.message_id + (not attempt.released))
 
 
 def outbound_numbers(record: ClientRecord, ranges: Mapping[int, NumberRange]) -> tuple[OutboundNumbers, ...]:

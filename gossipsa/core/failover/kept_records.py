@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
+from gossipsa.core.failover._stale_copies import StaleCopies
 from gossipsa.core.failover.announcer import Announcer
 from gossipsa.core.failover.client_context import ClientContext, Rival
 from gossipsa.core.failover.conflict import Conflicts
@@ -48,6 +49,7 @@ class KeptRecords(FailoverComponent):
         self._conflicts = conflicts
         self._removals = removals
         self._connections = connections
+        self.stale_copies = StaleCopies(shared, takeovers=takeovers, conflicts=conflicts)
 
     def hear_put(self, sender: GatewayInstance, message: PutRecords, *, now_ns: int) -> None:
         """Store and acknowledge an owner's records. A record of a client that is owned here is a conflict."""
@@ -62,13 +64,15 @@ class KeptRecords(FailoverComponent):
             if self._me not in record.replicas:
                 # The copy and its lanes were meant for an earlier instance of this gateway (rule R2).
                 continue
+            if self.stale_copies.refuse(sender.gateway, record.client, record.epoch, record.presumed):
+                continue
             context = self._contexts.ours(record.client)
             if context is not None:
                 if record.epoch < context.record.epoch:
                     self._announcer.tell(sender.gateway, record.client)
                     self._takeovers.late_rekeys.hear_of_record(context, record, now_ns=now_ns)
                     continue
-                rival = Rival(sender.gateway, record.epoch, record.obeyed)
+                rival = Rival(sender.gateway, record.epoch, record.obeyed, presumed=record.presumed)
                 if not self._conflicts.meet(context, rival, now_ns=now_ns):
                     if context.state in AT_TARGET and context.handover.target == sender:
                         context.handover.switchover.copy = copy
@@ -190,6 +194,9 @@ class KeptRecords(FailoverComponent):
                 # to announce itself.
                 self._announce_stored_owner(ownership.owner, record)
             return False
+        source = ownership.presumed if ownership.connection is None else None
+        if self.stale_copies.refuse(sender.gateway, ownership.client, ownership.epoch, source):
+            return False
         self._succeeded(ownership.client, Rival(ownership.owner, ownership.epoch))
         if record is not None and record.epoch > ownership.epoch:
             # The copy is newer, perhaps from an earlier instance of the sender. Correct the sender.
@@ -214,6 +221,7 @@ class KeptRecords(FailoverComponent):
             ownership.obeyed,
             ownership.connection,
             is_same=self._connections.is_same(context, ownership),
+            presumed=ownership.presumed,
         )
         if ownership.owner == self._me.gateway:
             # A replica reports an epoch of this gateway, perhaps of an earlier instance. Stay above it.

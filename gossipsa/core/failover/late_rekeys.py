@@ -160,7 +160,7 @@ class LateRekeys(FailoverComponent):
             detail="the client rekeyed its IKE_SA with its former owner, and is being reinstalled",
         )
         record = _with_sas_of(context.record, probe)
-        self._take_again(context, record, TakeoverAttempt.after_late_rekey(record, probe.redirect), now_ns)
+        self.take_again(context, record, TakeoverAttempt.after_late_rekey(record, probe.redirect), now_ns)
 
     def _recreate(self, context: ClientContext, lost: tuple[ChildSa, ...], now_ns: int) -> None:
         """Take an owned client over again, with placeholders that have no lanes and are rekeyed at once."""
@@ -178,11 +178,12 @@ class LateRekeys(FailoverComponent):
         attempt.released = True
         if self._advertised_addresses.is_address_here(ike_sa.local.address):
             attempt.with_address = ike_sa.local.address
-        self._take_again(context, record, attempt, now_ns)
+        self.take_again(context, record, attempt, now_ns)
 
-    def _take_again(
+    def take_again(
         self, context: ClientContext, record: ClientRecord, attempt: TakeoverAttempt, now_ns: int
     ) -> None:
+        """Replace an owned client's SAs with those of `record`, by a takeover without a claim."""
         ours = self._contexts.disown(context, is_released=True)
         self._outbox.do(RemoveClient(client=ours.client, epoch=ours.epoch, state=ours.state))
         self._store.put(RecordCopy(record=record))

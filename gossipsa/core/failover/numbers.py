@@ -28,7 +28,7 @@ from collections import deque
 
 from gossipsa.core.failover._attempt import TakeoverAttempt
 from gossipsa.core.failover.client_context import ClientContext, OthersClaims
-from gossipsa.core.failover.client_contexts import Due
+from gossipsa.core.failover.client_contexts import Action, Due
 from gossipsa.core.failover.part import FailoverComponent, FailoverDependencies
 from gossipsa.core.model.effects import MoveNumbers, OutboundNumbers, RekeyChild, RekeyIkeSa
 from gossipsa.core.model.failover_messages import ClientClaim, CloseWindows
@@ -276,6 +276,8 @@ its former gateway, and that can be answered only on the old IKE_SA."""
 REKEY_REQUESTS_MAX = 3
 """Rekey requests for one key. A request can be lost, so one is not enough."""
 REKEY_OVERDUE_NS = 60_000_000_000
+_WAKING_NS = 1_000_000_000
+"""Android checks liveness when it wakes up, and a rekey during that exchange costs the IKE_SA."""
 
 
 class PacedRekeys(FailoverComponent):
@@ -288,6 +290,10 @@ class PacedRekeys(FailoverComponent):
         self._next_ns = 0
         self._requested: deque[tuple[int, ClientId, int]] = deque()
         """Each key's first request, oldest first: when it is overdue, the client, and the outbound SPI."""
+        self._hurried: dict[ClientId, int] = {}
+        """Like `_waiting`, for the clients that go first."""
+        self.ask_presumed: Action = lambda context, now_ns: None
+        """Called instead of a rekey that cannot wait until a presumed client sends."""
         self._deadlines.on(Due.NEW_IKE_SA, self._replace_ike_sa)
 
     def schedule(self, client: ClientId, *, now_ns: int) -> None:
@@ -301,27 +307,51 @@ class PacedRekeys(FailoverComponent):
         Keys that block outbound traffic are rekeyed at once, and the others are scheduled.
         """
         case.installed.count_rekey_requests({})
+        if case.owned.is_presumed:
+            self._ask_if_short(case, now_ns)
+            return
         for outbound_spi in sorted(case.installed.unusable):
             self._outbox.do(_replacement(case.record, outbound_spi))
         if self._replicator.keys_to_replace(case.record):
             self.schedule(case.client, now_ns=now_ns)
 
+    def _ask_if_short(self, context: ClientContext, now_ns: int) -> None:
+        if context.installed.unusable or any(
+            map(context.owned.lacks_numbers, context.owned.acknowledged_by())
+        ):
+            self.ask_presumed(context, now_ns)
+
+    def hurry(self, client: ClientId, *, now_ns: int) -> None:
+        """Let a scheduled client that has just woken up go first."""
+        if self._waiting.pop(client, None) is not None:
+            self._hurried.setdefault(client, now_ns + _WAKING_NS)
+
     def cancel(self, client: ClientId) -> None:
         """Cancel the client's scheduled rekey."""
         self._waiting.pop(client, None)
+        self._hurried.pop(client, None)
+
+    def _due_ns(self, queue: dict[ClientId, int]) -> int:
+        return max(self._next_ns, next(iter(queue.values())))
 
     def tick(self, *, now_ns: int) -> None:
         """Report overdue rekeys, and request the rekeys of at most one client."""
         self._report_overdue(now_ns)
-        if not self._waiting:
+        for queue in (self._hurried, self._waiting):
+            if queue and now_ns >= self._due_ns(queue):
+                client = next(iter(queue))
+                self.cancel(client)
+                self._next_ns = now_ns + self._settings.rekey_interval_ns
+                if (context := self._contexts.ours(client)) is not None:
+                    self._rekey(context, now_ns)
+
+    def _rekey(self, context: ClientContext, now_ns: int) -> None:
+        if context.owned.is_presumed:
+            self._ask_if_short(context, now_ns)
             return
-        client, due_ns = next(iter(self._waiting.items()))
-        if now_ns < max(self._next_ns, due_ns):
-            return
-        del self._waiting[client]
-        self._next_ns = now_ns + self._settings.rekey_interval_ns
-        context = self._contexts.ours(client)
-        if context is None:
+        if (ids := context.window) is not None and context.is_asleep:
+            # The client cannot answer yet. The end of the repair requests the rekey.
+            ids.owes_rekey = True
             return
         self._request(context, now_ns)
         if _has_ticket_ike_sa(context) and not self._deadlines.has(Due.NEW_IKE_SA, context):
@@ -329,7 +359,8 @@ class PacedRekeys(FailoverComponent):
 
     def next_deadline_ns(self) -> int | None:
         return earliest(
-            max(self._next_ns, next(iter(self._waiting.values()))) if self._waiting else None,
+            self._due_ns(self._waiting) if self._waiting else None,
+            self._due_ns(self._hurried) if self._hurried else None,
             self._requested[0][0] if self._requested else None,
         )
 
@@ -359,7 +390,7 @@ class PacedRekeys(FailoverComponent):
             context = self._contexts.ours(client)
             if context is None or spi not in (context.installed.rekeys_asked or ()):
                 continue
-            if any(key.outbound_spi == spi for key in context.record.keys):
+            if any(key.outbound_spi == spi for key in context.record.keys) and not context.is_asleep:
                 detail = (
                     f"CHILD_SA with outbound SPI {spi:08x} was not rekeyed within "
                     f"{REKEY_OVERDUE_NS // 10**9} s. If the client refuses, charon's log shows why"

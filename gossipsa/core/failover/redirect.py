@@ -239,6 +239,11 @@ class Redirect:
             return None
         return self._paths.test(self.local, self.remote, self.spis)
 
+    @property
+    def has_path(self) -> bool:
+        """True if responses are known to arrive here."""
+        return self._paths is None or self._paths.is_open(self.local, self.remote)
+
     def await_path(self) -> bool:
         """If the exchange has ended for want of a path, keep listening for it. True if it is open now."""
         has_ended = self._tests > len(self._settings.redirect_retransmit_ns)

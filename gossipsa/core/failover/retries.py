@@ -134,8 +134,19 @@ class TakeoverRetries(FailoverComponent):
         attempt = context.attempt
         if attempt.held_until_ns is None or now_ns < attempt.held_until_ns:
             self.retry(context, now_ns)
-            return
-        self._outbox.report("client-given-up", client=context.client, gateway=attempt.owner)
+        else:
+            self._give_up(context, now_ns)
+
+    def await_address(self, context: ClientContext, now_ns: int) -> None:
+        """Keep a client waiting until its service address comes here, for at most `hold_ns`."""
+        until_ns = context.attempt.hold(until_ns=now_ns + self._settings.hold_ns)
+        if now_ns >= until_ns:
+            self._give_up(context, now_ns)
+        elif not self.leave_to_owner(context, now_ns):
+            self._contexts.wait(context, until_ns=min(until_ns, now_ns + self._settings.hold_retry_ns))
+
+    def _give_up(self, context: ClientContext, now_ns: int) -> None:
+        self._outbox.report("client-given-up", client=context.client, gateway=context.attempt.owner)
         kept = self._store.peek(context.client)
         if kept is not None:
             self._store.drop(context.client, kept.epoch)

@@ -118,10 +118,12 @@ class TakeoverSlots(FailoverComponent):
         self._redirecting[context.client] = now_ns
 
     def transmitted(self, context: ClientContext) -> None:
-        """Free a client's slot after too many transmissions, or if a later client has answered."""
+        """Free a client's slot if it has missed a path test or many requests, or a later one answered."""
         phase = context.attempt.redirecting
         is_passed_over = phase.sendings > 1 and phase.began_ns <= self._answered_redirect_ns
-        if is_passed_over or phase.sendings > _SENDINGS_WITH_SLOT:
+        redirect = context.attempt.redirect
+        is_unheard = phase.sendings > 1 and redirect is not None and not redirect.end_message_id
+        if is_passed_over or is_unheard or phase.sendings > _SENDINGS_WITH_SLOT:
             self._free_slot(context)
 
     def answered(self, context: ClientContext, now_ns: int) -> None:

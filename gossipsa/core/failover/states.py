@@ -75,6 +75,8 @@ class Event(_Key):
     """The client was deleted, released to its replicas, or yielded to another owner."""
     SLOT_FREE = "slot free"
     ANSWERED = "answered"
+    PRESUMED = "presumed"
+    """The client is silent, and this gateway holds its `lan` or `command` address."""
     UNANSWERED = "unanswered"
     REFUSED = "refused"
     """The client rejected the redirect, or answered without moving. In a switchover: the target declined."""
@@ -140,6 +142,7 @@ TRANSITIONS: Mapping[State, Mapping[Event, State]] = {
     },
     State.WAITING: {
         Event.TURN_CAME: State.CLAIMING,
+        Event.ABANDONED: State.KEPT,
         Event.OWNER_CONSENTED: State.QUEUED,
         Event.FORWARDED: State.INSTALLING,
         Event.CALLED: State.REDIRECTING,
@@ -175,6 +178,7 @@ TRANSITIONS: Mapping[State, Mapping[Event, State]] = {
     },
     State.REDIRECTING: {
         Event.ANSWERED: State.ACTIVATING,
+        Event.PRESUMED: State.ACTIVATING,
         Event.UNANSWERED: State.REMOVING,
         Event.REFUSED: State.REMOVING,
         Event.FAILED: State.REMOVING,

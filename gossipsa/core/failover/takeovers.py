@@ -6,6 +6,7 @@ next step, and retries.py handles a takeover that does not succeed.
 
 The client's authenticated response is the commit point. Until then the record remains a copy of the former
 owner's, and this gateway sends the client no ESP (rule R7). Armed clients get theirs earlier: _groups.py.
+The holder of a `lan` or `command` address also commits the clients that stay silent: _presuming.py.
 """
 
 from __future__ import annotations
@@ -13,6 +14,7 @@ from __future__ import annotations
 from collections.abc import Callable
 
 from gossipsa.core.failover._attempt import TakeoverAttempt
+from gossipsa.core.failover._presuming import Presuming
 from gossipsa.core.failover.client_context import ClientContext
 from gossipsa.core.failover.client_contexts import Action
 from gossipsa.core.failover.installing import Installs
@@ -60,11 +62,12 @@ class Takeovers(FailoverComponent):
         self._paused_until_ns = paused_until_ns
         self._installs = Installs(shared, numbers=numbers)
         self._slots = TakeoverSlots(shared)
+        self._presuming = Presuming(shared)
         self._retries = TakeoverRetries(shared, priority=turns, installs=self._installs)
         self.late_rekeys = LateRekeys(shared, numbers=numbers)
         self._has_ike_daemon = True
         self.on_late_commit: Action = lambda context, now_ns: None
-        """Called after the commit of a client that had answered in a burst."""
+        """Called after the commit of a client that had answered in a burst, or is presumed."""
         self._deferred: dict[ClientId, ClientContext] = {}
         """Takeovers whose installation is deferred: see `call_quietly`."""
 
@@ -232,7 +235,18 @@ class Takeovers(FailoverComponent):
         self._slots.fill(has_backlog=has_backlog, now_ns=now_ns)
 
     def take_turn(self, case: ClientContext, now_ns: int) -> None:
-        self._slots.claim(case, now_ns)
+        if self._lacks_address(case):
+            # mark: standby-waits-for-address
+            self._retries.await_address(case, now_ns)
+        else:
+            self._slots.claim(case, now_ns)
+
+    def _lacks_address(self, context: ClientContext) -> bool:
+        """True if the client belongs to the holder of its address. A redirect would part it from that."""
+        kept, addresses = self._store.peek(context.client), self._advertised_addresses
+        if kept is None or context.attempt.consented:
+            return False
+        return addresses.binds_clients(kept.address) and not addresses.is_address_here(kept.address)
 
     # The path to ownership
 
@@ -283,6 +297,9 @@ class Takeovers(FailoverComponent):
         """Enter `installing`: check for clashes with other clients, and install the SAs or defer that."""
         attempt, record = context.attempt, self._store.get(context.client)
         assert record is not None
+        if self._lacks_address(context):
+            self.failed(context, "its service address has left this gateway", now_ns=now_ns)
+            return
         if any(other != record.client for other in self._replicator.index.of_peer(record.state)):
             self.call_quietly(context, now_ns=now_ns)
         if attempt.is_deferred and self._is_served_here(record):
@@ -368,6 +385,10 @@ class Takeovers(FailoverComponent):
         if not attempt.released and now_ns < self._paused_until_ns(attempt.owner):
             self._contexts.wait(context, until_ns=now_ns + self._settings.claim_retry_ns)
             return
+        if self._presuming.is_due(context, now_ns) and not self._retries.is_outdated(context):
+            self._contexts.fire(context, Event.PRESUMED, now_ns=now_ns)
+            self.on_late_commit(context, now_ns)
+            return
         # If the service address has moved on, give up at once: its new holder is waiting for this claim to
         # end.
         has_lost_address = attempt.with_address and not self._advertised_addresses.is_address_here(
@@ -410,8 +431,9 @@ class Takeovers(FailoverComponent):
         return self._peers.is_alive(attempt.owner) and self._peers.holder(attempt.owner) == owner
 
     def _commit(self, context: ClientContext, now_ns: int) -> None:
-        """Enter `activating`: the client has answered, so this gateway owns it even if activation fails."""
-        self._slots.answered(context, now_ns)
+        """Enter `activating`: from now on this gateway owns the client, even if activation fails."""
+        if context.cause is Event.ANSWERED:
+            self._slots.answered(context, now_ns)
         self._installs.commit(context, now_ns=now_ns)
 
     def _serve(self, context: ClientContext, _: int) -> None:

@@ -70,7 +70,24 @@ class UsedMessageIds(FailoverComponent):
         case.ike_window = None
         ids = case.watch_message_ids()
         ids.position, ids.is_certain = redirect.next_message_id, True
+        if not redirect.next_message_id and (first := case.record.first_untaken) is not None:
+            # The client is presumed, so its former owner's estimate remains.
+            ids.position, ids.is_certain = first.message_id, False
         ids.passed, ids.redirect = ids.reported, redirect
+        self.begin_again(case, now_ns=now_ns)
+
+    def confirm(self, case: ClientContext, *, now_ns: int) -> None:
+        """Open a gap unless there is a repair already, so that the client gets a request from gossipsa."""
+        ids = case.watch_message_ids()
+        if ids.is_in_sync:
+            ids.want(ids.position + (1 if ids.is_certain else _NEAR))
+            self.begin_again(case, now_ns=now_ns)
+
+    def suspend(self, case: ClientContext, *, now_ns: int) -> None:
+        """Abort the IKE daemon's request before it times out. The end of the repair repeats the rekeys."""
+        ids = case.watch_message_ids()
+        ids.want(ids.end + 1)
+        ids.owes_rekey = ids.is_waiting = True
         self.begin_again(case, now_ns=now_ns)
 
     def reserve(self, case: ClientContext) -> None:
@@ -102,7 +119,8 @@ class UsedMessageIds(FailoverComponent):
             # mark: untaken-requests-resent
             ids.position = ids.passed = first.message_id
             ids.want(ids.reported)
-            ids.redirect, ids.is_reclaim = self.stay_here(case, (), was_called=True), True
+            if not case.owned.is_presumed:
+                ids.redirect, ids.is_reclaim = self.stay_here(case, (), was_called=True), True
         elif case.record.awaits_keys and ids.position == ids.reported > ids.passed:
             # The rekey that the previous instance requested may still be unanswered.
             # mark: awaited-rekey-recovered
@@ -212,9 +230,10 @@ class UsedMessageIds(FailoverComponent):
             return True
         self._deadlines.cancel(Due.UNTAKEN, case)
         if ids is not None:
-            if ids.has_leapt:
+            if ids.has_leapt or ids.owes_rekey:
                 self.repeat_rekeys(case, (key.outbound_spi for key in case.record.keys))
-            ids.redirect, ids.is_reclaim, ids.has_leapt = None, False, False
+            ids.redirect = None
+            ids.is_reclaim = ids.has_leapt = ids.is_waiting = ids.owes_rekey = False
         return False
 
     def begin_again(self, case: ClientContext, *, now_ns: int) -> None:
@@ -224,7 +243,7 @@ class UsedMessageIds(FailoverComponent):
             self.send(case, now_ns)
 
     def send(self, case: ClientContext, now_ns: int) -> None:
-        """Run one round, and schedule the next. A silent client is retried for as long as we own it."""
+        """Run one round, and schedule the next. A silent client is retried unless it is presumed."""
         ids = case.window
         if ids is None or ids.is_in_sync:
             return
@@ -242,6 +261,14 @@ class UsedMessageIds(FailoverComponent):
         waits_ns = self._settings.redirect_retransmit_ns
         wait_ns = waits_ns[ids.rounds] if ids.rounds < len(waits_ns) else self._settings.hold_retry_ns
         ids.rounds += 1
+        ids.is_waiting |= wait_ns > RECENT_NS
+        is_needed = (
+            case.is_asked or case.installed.unusable or case.whereabouts.is_heard_since(now_ns - wait_ns)
+        )
+        if case.owned.is_presumed and ids.rounds > len(waits_ns) and not is_needed:
+            # The client's next packet, or the IKE daemon's next request, starts new rounds.
+            self._deadlines.cancel(Due.UNTAKEN, case)
+            return
         self._deadlines.set(Due.UNTAKEN, case, now_ns + wait_ns)
 
     def leap(self, case: ClientContext, *, now_ns: int) -> None:
@@ -250,6 +277,7 @@ class UsedMessageIds(FailoverComponent):
         if ids is None or ids.is_in_sync or case.is_contested or ids.passed < ids.wanted:
             return
         is_urgent = case.record.awaits_keys or case.installed.unusable or case.has_question or ids.is_reclaim
+        is_urgent = is_urgent or case.owned.is_presumed
         is_overdue = now_ns - ids.since_ns >= (_URGENT_NS if is_urgent or ids.has_leapt else _PATIENT_NS)
         gap = max(0, ids.end - ids.position)
         if is_overdue and gap < _REACH and case.state in (State.OURS, State.RECALLING):
@@ -261,7 +289,7 @@ class UsedMessageIds(FailoverComponent):
     def repeat_rekeys(self, case: ClientContext, outbound_spis: Iterable[int]) -> None:
         """Wake the IKE daemon. Given a message ID, it postpones its requests until it gets another one."""
         client, state = case.client, case.record.state
-        if case.is_contested:
+        if case.is_contested or case.owned.is_presumed:
             return
         if state.is_bare:
             # The client was found without a record, and the postponed rekeys reveal its CHILD_SAs.
@@ -315,9 +343,16 @@ class UsedMessageIds(FailoverComponent):
             # mark: reclaim-follows-client
             redirect.remote = context.remote
             # mark: reclaim-sends-path-probes
-            tests = redirect.way_tests()
+            tests = None if self._needs_no_path_test(context) else redirect.way_tests()
             for effect in redirect.as_effects(map(redirect.request, message_ids) if tests is None else tests):
                 self._outbox.do(effect)
+
+    def _needs_no_path_test(self, context: ClientContext) -> bool:
+        """True if another client's packet has shown the path, or waiting for one would cost the session."""
+        address, addresses = context.ike_sa.local.address, self._advertised_addresses
+        return addresses.may_serve_unheard(address) and (
+            addresses.is_reached(address) or context.is_asked or bool(context.installed.unusable)
+        )
 
     def _replicate(self, context: ClientContext) -> None:
         """Tell the standbys and the next instance where to start their search."""

@@ -407,6 +407,13 @@ class TakeAddress(AddressEffect, frozen=True):
     epoch: Epoch
 
 
+class ProveAddress(AddressEffect, frozen=True):
+    """Clients' packets for a held address are known to arrive here.
+
+    Its linked addresses may then be taken from a host that still answers for them. There is no answer.
+    """
+
+
 class LeaveAddress(AddressEffect, frozen=True):
     """Remove a service address from the host. Answered by `AddressLeft`, even if it was absent, or by
     `AddressFailed`."""
@@ -471,6 +478,7 @@ OPTIONAL_EFFECTS: frozenset[type[Effect]] = frozenset(
         NoteClientNetworks,
         OwnedClientChanged,
         PatchWindows,
+        ProveAddress,
         RecheckLinks,
         WriteFlows,
     }

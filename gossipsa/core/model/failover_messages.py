@@ -7,6 +7,7 @@ from typing import Annotated, ClassVar
 
 from msgspec import Meta
 
+from gossipsa.core.model._presumption import Presumption
 from gossipsa.core.model.record import ClientRecord, Sequence
 from gossipsa.core.model.replication_messages import CounterUpdate, ListLength, RecordVersion
 from gossipsa.core.model.sent_request import SentRequest
@@ -109,7 +110,7 @@ class Ownership(Value, frozen=True):
     """The owner of a client, and the epoch of that ownership."""
 
     FIELDS_AT: ClassVar[dict[int, int]] = {1: 5}
-    HINTS: ClassVar[tuple[str, ...]] = ("ike_sa",)
+    HINTS: ClassVar[tuple[str, ...]] = ("ike_sa", "presumed")
 
     client: SentClient
     owner: SentName
@@ -120,6 +121,8 @@ class Ownership(Value, frozen=True):
     """The owner's record, if that has another client ID because the client reconnected."""
     ike_sa: IkeSpis | None = None
     """The IKE_SA of `connection`. It is the receiver's own if the owner found the client without a record."""
+    presumed: Presumption | None = None
+    """`ClientRecord.presumed`."""
 
     @classmethod
     def of(cls, record: ClientRecord) -> Ownership:
@@ -129,6 +132,7 @@ class Ownership(Value, frozen=True):
             owner=record.owner,
             epoch=record.epoch,
             obeyed=record.obeyed,
+            presumed=record.presumed,
         )
 
     @classmethod
@@ -140,6 +144,7 @@ class Ownership(Value, frozen=True):
             owner=record.owner,
             epoch=Epoch.above(old.epoch.counter, record.epoch.boot),
             obeyed=record.obeyed,
+            presumed=record.presumed,
             connection=RecordVersion.of(record),
             ike_sa=record.state.ike_sa.spis,
         )
@@ -155,6 +160,18 @@ class AcknowledgeOwnership(Value, frozen=True, tag=10):
     """Response to `AnnounceOwnership`: the sender has accepted these ownerships."""
 
     ownerships: Annotated[tuple[Ownership, ...], ListLength]
+
+
+class CorrectPresumption(Value, frozen=True, tag=110):
+    """To a presumed owner, instead of an acknowledgement: its copy is stale."""
+
+    NEW_AT: ClassVar[int] = 2
+
+    client: SentClient
+    epoch: Epoch
+    """The epoch of the presumed ownership."""
+    newer: ClientRecord | None
+    """The sender's copy, or nil if the session has ended at the sender."""
 
 
 class Offer(Value, frozen=True):

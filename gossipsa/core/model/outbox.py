@@ -38,6 +38,7 @@ StateMessage = (
     | takeover.EndClaims
     | takeover.AnnounceOwnership
     | takeover.AcknowledgeOwnership
+    | takeover.CorrectPresumption
     | takeover.OfferClients
     | takeover.AnswerOffers
     | takeover.CloseWindows

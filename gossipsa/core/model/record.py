@@ -8,6 +8,7 @@ from typing import Annotated, ClassVar
 import msgspec
 from msgspec import Meta
 
+from gossipsa.core.model._presumption import Presumption, digest_of
 from gossipsa.core.model.attachments import Attachments
 from gossipsa.core.model.sent_request import SentRequest
 from gossipsa.identifiers import (
@@ -72,7 +73,7 @@ class ClientRecord(Value, frozen=True):
     """The state of one client that its owner replicates."""
 
     FIELDS_AT: ClassVar[dict[int, int]] = {1: 13}
-    HINTS: ClassVar[tuple[str, ...]] = ("route_offset", "attachments")
+    HINTS: ClassVar[tuple[str, ...]] = ("route_offset", "attachments", "presumed")
 
     client: SentClient
     owner: SentName
@@ -102,6 +103,8 @@ class ClientRecord(Value, frozen=True):
     """Added to the epoch's counter, so that the client's routes win over those of its earlier connection."""
     attachments: Attachments = ()
     """Values of applications and of gossipsa itself. Versions 0.1.0 and 0.2.0 discard them."""
+    presumed: Presumption | None = None
+    """Set while the client has not confirmed this owner, which serves it because it holds its address."""
 
     def attachment(self, name: str) -> bytes | None:
         """Return the value of an attachment, or None if the client has none of that name."""
@@ -157,6 +160,20 @@ class ClientRecord(Value, frozen=True):
     @property
     def version(self) -> Version:
         return (self.epoch, self.sequence)
+
+    @property
+    def confirmed_version(self) -> Version:
+        """The last version under an owner that the client has confirmed. It says how new the keys are."""
+        return self.version if self.presumed is None else (self.presumed.epoch, self.presumed.sequence)
+
+    def as_source(self) -> Presumption:
+        """Return `presumed` for a gateway that takes this record over without the client's answer."""
+        return self.presumed or Presumption(self.owner, self.epoch, self.sequence, digest_of(self.state))
+
+    def has_newer_keys(self, source: Presumption) -> bool:
+        """True if the client has rekeyed or roamed between the version `source` and this record."""
+        is_later = self.confirmed_version > (source.epoch, source.sequence)
+        return is_later and digest_of(self.state) != source.digest
 
     @property
     def is_brought(self) -> bool:

@@ -64,6 +64,10 @@ class OwnedRecord(msgspec.Struct, gc=False):
     """ESP sequence numbers in the shared region that we may have sent, by outbound SPI."""
 
     @property
+    def is_presumed(self) -> bool:
+        return self.record.presumed is not None
+
+    @property
     def is_copied(self) -> bool:
         """True if every replica has acknowledged some version of the current epoch."""
         return bool(self.copies) and all(copy.acknowledged for copy in self.copies.values())

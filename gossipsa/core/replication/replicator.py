@@ -306,6 +306,9 @@ class Replicator:
         before = set(key_ids(owned.record))
         creator = GatewayInstance(self._me.gateway, _UNKNOWN_BOOT) if is_found else self._me
         record = self._with_keys(msgspec.structs.replace(owned.record, state=state), state, creator)
+        if current.spis != owned.record.state.ike_sa.spis or not before.issuperset(key_ids(record)):
+            # Only the client can have negotiated new keys.
+            record = msgspec.structs.replace(record, presumed=None)
         if is_found:
             for copy in owned.copies.values():
                 copy.has_lanes = False
@@ -339,7 +342,7 @@ class Replicator:
             return
         confirmed = owned.record.obeyed
         if confirmed is None or redirect.message_id >= confirmed.message_id:
-            self._bump(owned, msgspec.structs.replace(owned.record, last_redirect=redirect))
+            self._bump(owned, msgspec.structs.replace(owned.record, last_redirect=redirect, presumed=None))
 
     def raise_route_generation(self, client: ClientId, generation: int) -> bool:
         """Give an owned client at least this route generation. Returns True if its record changed."""

@@ -71,6 +71,10 @@ class AwaitedKeys(FailoverComponent):
         installed = context.installed
         if not installed.unusable or not (context.record.keys or installed.rekey_wait_ns >= _LONGEST_NS):
             return
+        if context.owned.is_presumed or context.is_asleep:
+            # Silence is no refusal.
+            self.asked(context, now_ns=now_ns)
+            return
         installed.rekey_wait_ns = 2 * installed.rekey_wait_ns
         is_last = installed.rekey_wait_ns > _LONGEST_NS
         why = "it has no sequence numbers left, and was not rekeyed. charon's log shows why the rekey failed"

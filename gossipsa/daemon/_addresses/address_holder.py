@@ -11,7 +11,8 @@ import trio
 
 from gossipsa.backends.kernel._repair import Repair, Repaired
 from gossipsa.core.addresses.listening import ListenForClients
-from gossipsa.core.model.effects import AddressEffect, TakeAddress
+from gossipsa.core.model._address_evidence import RoutesExported
+from gossipsa.core.model.effects import AddressEffect, ProveAddress, TakeAddress
 from gossipsa.core.model.inputs import AddressesThere, AddressFailed, AddressLeft, AddressTaken, Input
 from gossipsa.core.model.settings import AddressSettings
 from gossipsa.daemon._features.guards.move_guards import MoveGuards
@@ -24,6 +25,7 @@ if TYPE_CHECKING:
     from gossipsa.backends.addresses.backend import AddressBackend
     from gossipsa.backends.addresses.client_packets import ClientPackets
     from gossipsa.backends.addresses.host import PlacedAddress
+    from gossipsa.daemon._addresses.next_hops import NextHops
 
 
 logger = logging.getLogger(__name__)
@@ -47,6 +49,8 @@ class AddressHolder:
         guards: keeps the traffic that an address attracts from leaving unencrypted.
         keep: runs a repair whenever an address may have been removed. The default polls.
         companions: the addresses that the backend moves with each service address.
+        next_hops: delays the linked addresses on a LAN.
+        exports_routes: tells whether a routing daemon runs; may block.
     """
 
     def __init__(
@@ -65,7 +69,11 @@ class AddressHolder:
         guards: MoveGuards | None = None,
         keep: Callable[[Repair], Awaitable[None]] | None = None,
         companions: Mapping[IpAddress, Sequence[IpAddress]] | None = None,
+        next_hops: NextHops | None = None,
+        exports_routes: Callable[[], bool] | None = None,
     ) -> None:
+        self._next_hops = next_hops
+        self._exports_routes = exports_routes
         self._keep = keep or _poll
         self._companions = companions or {}
         self._missing: set[IpAddress] = set()
@@ -91,9 +99,12 @@ class AddressHolder:
         if isinstance(effect, ListenForClients):
             if self._packets is not None:
                 self._packets.listen(effect)
-            return
-        self._wanted[effect.address] = effect
-        self._changed.set()
+        elif isinstance(effect, ProveAddress):
+            if self._next_hops is not None:
+                self._next_hops.proven(effect.address)
+        else:
+            self._wanted[effect.address] = effect
+            self._changed.set()
 
     async def run(self) -> None:
         """Report the service addresses already on the host, then apply effects until cancelled."""
@@ -103,15 +114,17 @@ class AddressHolder:
             self._held[address] = TakeAddress(address=address, epoch=Epoch(max(counter, 1), _EARLIER_BOOT))
             if self._guards is not None:
                 self._guards.address_found(address)
-        await self._tell(
-            AddressesThere(
-                addresses=tuple(found),
-                counters=tuple(found.values()),
-                pinned=self._pinned,
-                is_in_one_place=self._is_in_one_place,
-            )
-        )
         async with trio.open_nursery() as nursery:
+            for address in found:
+                self._follow(address, nursery)
+            await self._tell(
+                AddressesThere(
+                    addresses=tuple(found),
+                    counters=tuple(found.values()),
+                    pinned=self._pinned,
+                    is_in_one_place=self._is_in_one_place,
+                )
+            )
             if self._packets is not None:
                 nursery.start_soon(self._packets.run)
             nursery.start_soon(self._keep, self._repair)
@@ -121,6 +134,16 @@ class AddressHolder:
                     nursery.start_soon(self._work, address, nursery)
                 await self._changed.wait()
                 self._changed = trio.Event()
+
+    def _follow(self, address: IpAddress, nursery: trio.Nursery) -> None:
+        """Start what decides whether the address's inner traffic may come here too."""
+        if self._next_hops is not None:
+            self._next_hops.taken(address, nursery)
+        if self._exports_routes is not None:
+            nursery.start_soon(self._report_routing, self._exports_routes)
+
+    async def _report_routing(self, check: Callable[[], bool]) -> None:
+        await self._tell(RoutesExported(are_exported=await trio.to_thread.run_sync(check)))
 
     async def _find_present(self) -> tuple[PlacedAddress, ...]:
         """Find the service addresses left by an earlier instance, or added when the host booted."""
@@ -142,7 +165,8 @@ class AddressHolder:
             logger.debug("service address %s is gone from this host; adding it again", address)
             self.submit(held[address])
         # The backend's `there` has already tried to restore these.
-        companions = {each for address in there for each in self._companions.get(address, ())}
+        complete = (each for each in there if not (self._next_hops and self._next_hops.is_held_back(each)))
+        companions = {each for address in complete for each in self._companions.get(address, ())}
         lacking = self._missing | (companions - await self._present(companions))
         return Repaired(restored, f"cannot add {', '.join(sorted(map(str, lacking)))}" if lacking else "")
 
@@ -163,10 +187,13 @@ class AddressHolder:
                         await self._guards.address_arrives(address)
                     await self._means.take(address, effect.epoch)
                     self._held[address] = effect
+                    self._follow(address, nursery)
                     nursery.start_soon(self._announce, address)
                     answer: Input = AddressTaken(address=address)
                 else:
                     self._held.pop(address, None)
+                    if self._next_hops is not None:
+                        self._next_hops.leaving(address)
                     await self._means.leave(address)
                     answer = AddressLeft(address=address)
             except GossipsaError as error:

@@ -133,6 +133,8 @@ class AddressWatch:
         from gossipsa.backends.addresses.backend import open_means  # noqa: PLC0415
         from gossipsa.backends.addresses.client_packets import ClientPackets  # noqa: PLC0415
         from gossipsa.backends.addresses.host import HostAddresses  # noqa: PLC0415
+        from gossipsa.backends.addresses.linked import LinkedLan  # noqa: PLC0415
+        from gossipsa.daemon._addresses.next_hops import NextHops, has_routing_daemon  # noqa: PLC0415
 
         assert configuration.xfrm is not None
         host = HostAddresses()
@@ -141,14 +143,17 @@ class AddressWatch:
             return [placed.address for placed in await host.listed() if not placed.has_network]
 
         gateway = configuration.gateway
+        means = open_means(
+            configuration.address_means,
+            host,
+            protocol=configuration.xfrm.routing_protocol,
+            table=configuration.xfrm.routing_table,
+            unfinished=self.unfinished,
+        )
         return AddressHolder(
-            open_means(
-                configuration.address_means,
-                host,
-                protocol=configuration.xfrm.routing_protocol,
-                table=configuration.xfrm.routing_table,
-                unfinished=self.unfinished,
-            ),
+            means,
+            next_hops=NextHops(means) if isinstance(means, LinkedLan) else None,
+            exports_routes=has_routing_daemon if configuration.address_means.by == "lan" else None,
             settings=gateway.addresses,
             listed=listed,
             fixed=lambda: frozenset(

@@ -214,6 +214,19 @@ FAILOVER = (
         "reconnect.",
     ),
     EventKind(
+        "client-presumed",
+        "info",
+        "is quiet, and has followed its service address from {gateway}",
+        "The holder of a `lan` or `command` address serves a client that has not answered it. The client "
+        "keeps its keys until it sends a packet.",
+    ),
+    EventKind(
+        "client-confirmed",
+        "info",
+        "has answered its new gateway",
+        "A client that was quiet during a move has answered. Its rekey follows.",
+    ),
+    EventKind(
         "client-silent",
         "warning",
         "did not answer during its move from {gateway}",

@@ -1,0 +1,63 @@
+"""Keeps gossipsa's own requests from ending the session of a client that sleeps.
+
+The IKE daemon deletes a client that leaves one of its requests unanswered. So a presumed client is not
+rekeyed until it has answered a request of gossipsa, which never times out. Any client may fall asleep just
+before its rekey. That rekey is then suspended, and repeated when the client is back.
+"""
+
+from __future__ import annotations
+
+from gossipsa.core.failover.client_context import ClientContext
+from gossipsa.core.failover.client_contexts import Due
+from gossipsa.core.failover.conflict import RECENT_NS
+from gossipsa.core.failover.numbers import PacedRekeys
+from gossipsa.core.failover.part import FailoverComponent, FailoverDependencies
+from gossipsa.core.failover.states import State
+from gossipsa.core.failover.used_message_ids import UsedMessageIds
+
+_UNANSWERED_NS = 12_000_000_000
+"""By default charon has then sent its request three times, and gives up after 165 s."""
+
+
+class QuietClients(FailoverComponent):
+    """Acts when an owned client falls silent or wakes up."""
+
+    def __init__(self, shared: FailoverDependencies, *, repair: UsedMessageIds, rekeys: PacedRekeys) -> None:
+        super().__init__(shared)
+        self._repair = repair
+        self._rekeys = rekeys
+        self._deadlines.on(Due.OWN_REKEY, self._suspend_rekey)
+
+    def heard(self, context: ClientContext, now_ns: int) -> None:
+        """Continue what has waited for a client's authentic packet."""
+        ids = context.window
+        if ids is not None and ids.is_waiting and now_ns - context.whereabouts.heard_before_ns > RECENT_NS:
+            self._repair.begin_again(context, now_ns=now_ns)
+        self.ask(context, now_ns)
+
+    def ask(self, context: ClientContext, now_ns: int) -> None:
+        """Have a presumed client confirm this gateway. Its packets alone could be replays."""
+        if context.record.presumed is not None and context.state is State.OURS:
+            self._repair.confirm(context, now_ns=now_ns)
+
+    def confirmed(self, context: ClientContext, now_ns: int) -> None:
+        """Rekey a client that has ended its presumption. It goes first, because it may soon sleep again."""
+        self._outbox.report("client-confirmed", client=context.client)
+        self._rekeys.replace_keys(context, now_ns=now_ns)
+        self._rekeys.hurry(context.client, now_ns=now_ns)
+
+    def rekey_requested(self, context: ClientContext, now_ns: int) -> None:
+        """Watch a rekey that a plain gateway would not have started."""
+        context.watch_message_ids()
+        if not self._deadlines.has(Due.OWN_REKEY, context):
+            self._deadlines.set(Due.OWN_REKEY, context, now_ns + _UNANSWERED_NS)
+
+    def _suspend_rekey(self, context: ClientContext, now_ns: int) -> None:
+        if not context.is_ours or (ids := context.window) is None:
+            return
+        is_overdue = now_ns - ids.since_ns >= _UNANSWERED_NS // 2
+        if context.is_asked and is_overdue and not context.whereabouts.is_heard_since(now_ns - RECENT_NS):
+            # mark: rekey-suspended
+            self._repair.suspend(context, now_ns=now_ns)
+        elif context.is_asked:
+            self.rekey_requested(context, now_ns)

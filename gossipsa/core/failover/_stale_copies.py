@@ -1,0 +1,90 @@
+"""Corrects a presumed owner whose copy is older than what another gateway knows (rule R14).
+
+A presumed ownership has a new epoch, but its keys are only as new as the version that it copied. An owner
+with newer keys defends them in a conflict (conflict.py). This module covers the two other cases: a replica
+has a newer copy, or the session has ended. That gateway refuses the presumed record, and answers each
+retransmission with a correction.
+"""
+
+from __future__ import annotations
+
+import msgspec
+
+from gossipsa.core.failover._attempt import TakeoverAttempt
+from gossipsa.core.failover.client_context import ClientContext, Rival
+from gossipsa.core.failover.client_contexts import REMEMBERED_MAX
+from gossipsa.core.failover.conflict import Conflicts
+from gossipsa.core.failover.part import FailoverComponent, FailoverDependencies
+from gossipsa.core.failover.takeovers import Takeovers
+from gossipsa.core.model._presumption import Presumption
+from gossipsa.core.model.failover_messages import CorrectPresumption
+from gossipsa.core.model.record import ClientRecord
+from gossipsa.identifiers import ClientId, Epoch, GatewayInstance, GatewayName
+
+
+class StaleCopies(FailoverComponent):
+    """Sends and applies `CorrectPresumption`."""
+
+    def __init__(self, shared: FailoverDependencies, *, takeovers: Takeovers, conflicts: Conflicts) -> None:
+        super().__init__(shared)
+        self._takeovers = takeovers
+        self._conflicts = conflicts
+        self._ended: dict[ClientId, Epoch] = {}
+        """The last confirmed epoch of each session that has ended here, oldest first."""
+
+    def session_ended(self, record: ClientRecord) -> None:
+        """Remember a deleted client, unless it may have timed out because clients cannot reach this host."""
+        if self._advertised_addresses.is_proven(record.state.ike_sa.local.address):
+            self._ended[record.client] = record.confirmed_version[0]
+            if len(self._ended) > REMEMBERED_MAX:
+                del self._ended[next(iter(self._ended))]
+
+    def refuse(self, sender: GatewayName, client: ClientId, epoch: Epoch, source: Presumption | None) -> bool:
+        """If a presumed ownership is stale, send its correction and return True."""
+        if source is None or client in self._replicator:
+            return False
+        kept = self._store.get(client)
+        if kept is None:
+            is_stale = client in self._ended and source.epoch <= self._ended[client]
+        else:
+            is_stale = kept.epoch < epoch and kept.has_newer_keys(source)
+        if is_stale:
+            # mark: presumption-refused
+            self._outbox.send(sender, CorrectPresumption(client=client, epoch=epoch, newer=kept))
+        return is_stale
+
+    def hear(self, sender: GatewayInstance, message: CorrectPresumption, *, now_ns: int) -> None:
+        """Delete or reinstall a client, unless it has confirmed this gateway meanwhile."""
+        context, newer = self._contexts.ours(message.client), message.newer
+        if context is None:
+            kept = self._store.peek(message.client)
+            if newer is None and kept is not None and kept.epoch == message.epoch:
+                self._takeovers.drop_copy(message.client, message.epoch, now_ns=now_ns)
+            return
+        source = context.record.presumed
+        if source is None or context.record.epoch != message.epoch or context.in_takeover is not None:
+            return
+        if newer is None:
+            # mark: ended-session-removed
+            rival = Rival(sender.gateway, message.epoch)
+            self._conflicts.give_up(context, rival, is_certain=True, now_ns=now_ns)
+        elif newer.client == message.client and newer.is_sound and newer.has_newer_keys(source):
+            # mark: newer-copy-installed
+            self._reinstall(context, newer, now_ns)
+
+    def _reinstall(self, context: ClientContext, newer: ClientRecord, now_ns: int) -> None:
+        """Take the client over again. A key for which this instance has no lane is replaced before use."""
+        ours = context.record
+        detail = "another replica has a newer copy, from which the client is being reinstalled"
+        self._outbox.report("client-ahead", client=ours.client, gateway=newer.owner, detail=detail)
+        record = msgspec.structs.replace(
+            newer.with_ceilings({key.outbound_spi: key.ceiling for key in ours.keys}),
+            owner=ours.owner,
+            epoch=ours.epoch,
+            replicas=ours.replicas,
+            former_owners=ours.former_owners,
+            presumed=newer.as_source(),
+        ).with_counters(ours.counters)
+        attempt = TakeoverAttempt.of(record)
+        attempt.released, attempt.with_address = True, context.ike_sa.local.address
+        self._takeovers.late_rekeys.take_again(context, record, attempt, now_ns)
