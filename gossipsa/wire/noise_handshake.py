@@ -44,6 +44,8 @@ class SentGreeting(Value, frozen=True):
     boot: SentBoot
     level: Annotated[int, Meta(ge=2)]
     number: U64 = 0
+    capabilities: U64 = 0
+    """One bit for each optional procedure that the sender implements."""
 
 
 _DECODER: Decoder[SentGreeting] = Decoder(SentGreeting)
@@ -153,14 +155,9 @@ def _check_length(data: bytes) -> None:
 
 
 def _write(greeting: Greeting) -> bytes:
-    return encode(
-        SentGreeting(
-            session_index=greeting.session_index,
-            boot=greeting.boot,
-            level=greeting.level,
-            number=greeting.number,
-        )
-    )
+    """Encode a `SentGreeting`. Without capabilities, it is the same as that of version 0.4.0."""
+    fields = (greeting.session_index, greeting.boot, greeting.level, greeting.number)
+    return encode((*fields, greeting.capabilities) if greeting.capabilities else fields)
 
 
 def _read(payload: bytes) -> Greeting:
@@ -168,7 +165,7 @@ def _read(payload: bytes) -> Greeting:
         sent = _DECODER.decode(payload)
     except MessageDecodeError as error:
         raise HandshakeError(str(error)) from None
-    return Greeting(sent.session_index, sent.boot, sent.level, sent.number)
+    return Greeting(sent.session_index, sent.boot, sent.level, sent.number, sent.capabilities)
 
 
 def _ciphers(key: Secret) -> dict[Channel, Cipher]:

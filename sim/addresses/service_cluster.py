@@ -14,7 +14,7 @@ from typing import Any
 
 from gossipsa.backends.addresses.lan import LanBackend
 from gossipsa.core.addresses.listening import ClientHeard, ListenForClients
-from gossipsa.core.model.effects import AddressEffect, TakeAddress
+from gossipsa.core.model.effects import AddressEffect, ProveAddress, TakeAddress
 from gossipsa.core.model.inputs import AddressesThere, AddressFailed, AddressLeft, AddressTaken
 from gossipsa.core.model.settings import AddressSettings
 from gossipsa.errors import PeerError
@@ -99,6 +99,8 @@ class ServiceHost(Host):
 
     def change_address(self, effect: AddressEffect, process: Process) -> None:
         address = effect.address
+        if isinstance(effect, ProveAddress):
+            return
         if isinstance(effect, ListenForClients):
             self._awaited[address] = frozenset(effect.sources)
             return
@@ -286,7 +288,7 @@ class ServiceCluster(Cluster):
     def can_be_at(self, client: Client, host: Host) -> bool:
         address = client.gateway
         if address not in SERVICE_NETWORK:
-            return True
+            return super().can_be_at(client, host)
         is_kept = self.clock.now_ns < self._kept.get(address, 0)
         if is_kept and self._led_to.get((client.name, address)) is not host:
             # The client's packets go elsewhere, whatever is announced.
