@@ -95,7 +95,7 @@ class ServiceHost(Host):
 
     def may_forward_early(self, address: IpAddress) -> bool:
         is_held = address in self.has or self.clock.now_ns < self._left_ns.get(address, 0) + _REMOVED_NS
-        return self.forwards_early and address in self._reached and is_held
+        return self.forwards_early and is_held
 
     def change_address(self, effect: AddressEffect, process: Process) -> None:
         address = effect.address

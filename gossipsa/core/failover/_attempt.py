@@ -28,6 +28,8 @@ class Yielded:
 class Redirecting:
     began_ns: int
     sendings: int = 0
+    held_ns: int | None = None
+    """The first transmission since this gateway became the only holder of the client's service address."""
 
 
 class Exposure(IntEnum):

@@ -24,14 +24,24 @@ _UNANSWERED_NS = 2_500_000_000
 class Presuming(FailoverComponent):
     """The conditions for a commit without the client's response."""
 
+    def note_address(self, context: ClientContext, now_ns: int) -> None:
+        """Count a client's silence only from the time at which its packets could arrive here."""
+        address, phase = context.attempt.with_address, context.attempt.redirecting
+        if address is None or not self._advertised_addresses.is_held_alone(address):
+            phase.held_ns = None
+        elif phase.held_ns is None:
+            phase.held_ns = now_ns
+            if context.attempt.redirect is not None and self._advertised_addresses.is_in_one_place:
+                context.attempt.redirect.begin_again()
+
     def is_due(self, context: ClientContext, now_ns: int) -> bool:
         """True if a client in `redirecting` is to be committed now."""
         attempt = context.attempt
         address, record, redirect = attempt.with_address, attempt.record, attempt.redirect
         if address is None or record is None or redirect is None or attempt.is_brought or attempt.consented:
             return False
-        is_asked = redirect.end_message_id or redirect.has_path
-        if now_ns - attempt.redirecting.began_ns < (_UNANSWERED_NS if is_asked else _UNHEARD_NS):
+        since_ns, is_asked = attempt.redirecting.held_ns, redirect.end_message_id or redirect.has_path
+        if since_ns is None or now_ns - since_ns < (_UNANSWERED_NS if is_asked else _UNHEARD_NS):
             return False
         if attempt.released:
             is_allowed = self._advertised_addresses.may_serve_unheard(address)

@@ -385,6 +385,7 @@ class Takeovers(FailoverComponent):
         if not attempt.released and now_ns < self._paused_until_ns(attempt.owner):
             self._contexts.wait(context, until_ns=now_ns + self._settings.claim_retry_ns)
             return
+        self._presuming.note_address(context, now_ns)
         if self._presuming.is_due(context, now_ns) and not self._retries.is_outdated(context):
             self._contexts.fire(context, Event.PRESUMED, now_ns=now_ns)
             self.on_late_commit(context, now_ns)
