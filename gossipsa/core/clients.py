@@ -100,6 +100,10 @@ class Clients:
         """The number of own clients in a planned move, or queued for one."""
         return len(self._parts.handovers)
 
+    def is_unconfirmed(self, client: ClientId) -> bool:
+        """True for a former client that no other gateway's IKE daemon is known to have."""
+        return self._parts.replicator.is_released(client) or self._parts.departures.is_unconfirmed(client)
+
     def takeover_state(self, client: ClientId) -> State | None:
         """Return the state of a client's takeover, or None if it is not being taken over."""
         return self._parts.coordinator.state_of(client)
@@ -173,12 +177,14 @@ class Clients:
         """End this gateway's takeovers and begin no more reclaims, because it is about to leave the mesh."""
         self._parts.coordinator.leave(now_ns=now_ns)
         self._parts.reclaim.leave()
+        self._parts.departures.end_all()
         self._parts.lane_sharing.leave()
 
     def drop_kept(self, *, now_ns: int) -> None:
         """Drop all copies: this gateway may no longer take over other gateways' clients."""
         # This gateway is out of the mesh, so these drops say nothing about the clients.
         on_drop, self._store.on_drop = self._store.on_drop, None
+        self._parts.departures.end_all()
         self._parts.kept_records.drop_all(now_ns=now_ns)
         self._parts.tickets.resume_nobody()
         self._store.on_drop = on_drop

@@ -49,6 +49,7 @@ from gossipsa.wire.levels import OLDEST_LEVEL
 from gossipsa.wire.sessions import Channel, Sessions
 
 _PLACEMENT_INTERVAL_NS = 1_000_000_000
+_DEPARTURES = ("client-released", "client-handed-over")
 _DATAGRAMS = frozenset({SendDatagram})
 
 
@@ -126,8 +127,7 @@ class Gateway:
         replicator = Replicator(
             me=me, settings=settings.replication, ledger=ledger, level_of=self._mesh.level
         )
-        self._is_released = replicator.is_released
-        self._released_in_drain: set[ClientId] = set()
+        self._left_in_drain: set[ClientId] = set()
         given_keys = GivenKeys(keyring=keyring, entropy=entropy)
         self._replica_set = ReplicaSet(
             copies=settings.replication.replicas,
@@ -288,8 +288,8 @@ class Gateway:
             if isinstance(effect, Report):
                 self._counts[effect.event] += effect.count
                 self.inspection.note(effect, now_ns=now_ns)
-                if effect.event == "client-released" and effect.client and self._drain_state.reasons:
-                    self._released_in_drain.add(effect.client)
+                if effect.event in _DEPARTURES and effect.client and self._drain_state.reasons:
+                    self._left_in_drain.add(effect.client)
         return tuple(effects)
 
     def next_deadline_ns(self) -> int | None:
@@ -324,8 +324,8 @@ class Gateway:
 
     @property
     def unconfirmed_moves(self) -> int:
-        """How many clients were released in the current drain, and have no known new owner."""
-        return sum(map(self._is_released, self._released_in_drain))
+        """How many clients have left in the current drain, and are not known to be in another IKE daemon."""
+        return sum(map(self._clients.is_unconfirmed, self._left_in_drain))
 
     @property
     def is_goodbye_heard(self) -> bool:
@@ -519,7 +519,7 @@ class Gateway:
         """Start or stop draining if the reasons have changed, and announce that to the mesh."""
         reasons = self._drain_state.reasons
         if self._own_metadata.drain(draining=bool(reasons)):
-            self._released_in_drain.clear()
+            self._left_in_drain.clear()
             self._outbox.report(
                 "draining" if reasons else "undrained", detail=", ".join(reason.value for reason in reasons)
             )

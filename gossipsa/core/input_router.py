@@ -55,6 +55,7 @@ class InputRouter:
                 if (ours := parts.cases.ours(client)) is not None:
                     parts.kept_records.stale_copies.session_ended(ours.record)
                 parts.own_clients.deleted(client)
+                parts.imports.removed(client)
             case inputs.AttachmentGiven():
                 parts.attaching.handle(event, now_ns=now_ns)
             case inputs.CountersRead(counters=counters):
@@ -97,22 +98,30 @@ class InputRouter:
                 if (ours := parts.cases.ours(client)) is not None:
                     parts.used_message_ids.skipped(ours, is_applied=True, now_ns=now_ns)
                 self._imported_from_record(client, now_ns)
+                if event.is_kernel_only:
+                    parts.imports.awaited((client,))
+                else:
+                    parts.imports.imported(client)
             case inputs.ClientImported(client=client):
                 parts.outbox.report("client-imported", client=client)
+                parts.imports.imported(client)
                 if (ours := parts.cases.ours(client)) is not None:
                     parts.rekeys.replace_keys(ours, now_ns=now_ns)
             case inputs.ClientNotImported(client=client, reason=reason):
                 parts.outbox.report("client-not-imported", client=client, detail=reason)
                 if (ours := parts.cases.ours(client)) is not None:
-                    parts.adoption.lost(client, ours.record.epoch, is_here=True)
+                    parts.imports.failed(ours, reason, is_retried=event.is_retried, now_ns=now_ns)
             case inputs.NumbersSpent(client=client, outbound_spi=outbound_spi):
                 if (ours := parts.cases.ours(client)) is not None:
                     parts.ceilings.numbers_spent(ours, outbound_spi, now_ns=now_ns)
             case inputs.ClientLeftPassive(client=client):
+                parts.imports.imported(client)
                 if (ours := parts.cases.ours(client)) is not None:
                     parts.activation_retries.failed(ours, now_ns=now_ns)
             case inputs.ClientRemoved(client=client, epoch=epoch, counters=counters):
                 parts.removals.removed(client, counters)
+                parts.imports.removed(client)
+                parts.departures.removed(client, counters)
                 parts.coordinator.removed(client, epoch, counters, now_ns=now_ns)
             case inputs.RouteInherited(client=client, generation=generation):
                 if (ours := parts.cases.ours(client)) is not None:
@@ -120,10 +129,12 @@ class InputRouter:
             case inputs.ClientRestored(client=client):
                 # mark: client-restored
                 parts.outbox.report("client-restored", client=client)
+                parts.imports.imported(client)
                 self._imported_from_record(client, now_ns)
             case inputs.ClientLost(client=client, epoch=epoch, reason=reason):
                 parts.outbox.report("client-lost", client=client, detail=reason)
-                parts.adoption.lost(client, epoch, is_here=True)
+                if (ours := parts.cases.ours(client)) is not None and ours.record.epoch == epoch:
+                    parts.imports.failed(ours, reason, is_retried=event.is_retried, now_ns=now_ns)
             case inputs.ClientFailed(client=client, epoch=epoch, reason=reason):
                 if event.has_spent_numbers:
                     parts.coordinator.numbers_spent(client, epoch)
@@ -140,13 +151,14 @@ class InputRouter:
                     parts.activation_retries.failed(ours, now_ns=now_ns)
                 is_missing = parts.coordinator.failed(client, epoch, reason, now_ns=now_ns)
                 # mark: missing-client-released
-                if is_missing:
+                if is_missing and ours is not None:
                     # The client answered but is not installed here. Remove what was installed, and release
                     # the client to a replica.
-                    parts.adoption.lost(client, epoch, is_here=True)
+                    parts.imports.failed(ours, reason, is_retried=False, now_ns=now_ns)
                 if IneligibleReason.of(reason) is not IneligibleReason.OTHER:
                     parts.eligibility.failed(client, reason)
             case inputs.ClientsAdopted():
+                parts.imports.awaited(event.kernel_only)
                 parts.adoption.adopted(event, now_ns=now_ns)
                 parts.unused_routes.started(now_ns=now_ns)
             case inputs.IkeDaemonStarted(resumed=resumed):
@@ -159,6 +171,8 @@ class InputRouter:
                     for owned in parts.replicator.owned()
                     for address in owned.record.virtual_addresses
                 )
+                if not resumed and parts.own_clients.has_seen_ike_daemon:
+                    parts.imports.awaited(parts.replicator.clients())
                 parts.own_clients.ike_daemon_started(resumed=resumed, now_ns=now_ns)
                 parts.used_message_ids.repeat_missed(resumed=resumed, now_ns=now_ns)
                 parts.eligibility.ike_daemon_changed()

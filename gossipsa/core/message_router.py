@@ -31,6 +31,7 @@ def route_message(
             for client in parts.replicator.hear_acknowledgement(sender, message, now_ns=now_ns):
                 parts.cases.note_copied(client)
                 parts.lane_sharing.copied(client, sender, now_ns=now_ns)
+            parts.departures.hear_acknowledgement(sender, message)
             parts.flows.records_acknowledged(sender, (version.client for version in message.versions))
         case flows.UpdateFlows() | flows.AcknowledgeFlows():
             parts.flows.hear(sender, message)
@@ -81,6 +82,10 @@ def route_message(
             parts.reclaim.hear_of_ticket_calls(sender, parts.tickets.holders(), now_ns=now_ns)
         case takeover.RelayRequest():
             parts.relays.hear(message, now_ns=now_ns)
+        case takeover.AskImports():
+            parts.imports.hear_question(sender, message)
+        case takeover.TellImports():
+            parts.departures.hear_answer(sender, message, now_ns=now_ns)
         case takeover.HoldAddresses():
             parts.address_book.hear(sender.gateway, message)
         case takeover.CloseWindows():

@@ -104,6 +104,8 @@ def schedule_parts(p: Parts) -> Scheduler:
         Entry(p.relays, {Step.EVERY_SECOND: p.relays.every_second}),
         # Reads the changed clients, which the rules then take.
         Entry(p.last_resort, {Step.TIMER: p.last_resort.tick, Step.PREPARE: p.last_resort.note_failures}),
+        Entry(p.imports, {Step.EVERY_SECOND: p.imports.review}),
+        Entry(p.departures, {Step.TIMER: p.departures.tick}),
         Entry(p.rules, {Step.PREPARE: p.rules.before_slots}),
         # Planned moves and reclaims.
         Entry(

@@ -10,7 +10,9 @@ from random import Random
 
 from gossipsa.core.addresses.service_addresses import ServiceAddresses
 from gossipsa.core.attaching import Attaching
+from gossipsa.core.failover._departures import Departures
 from gossipsa.core.failover._freezes import Freezes
+from gossipsa.core.failover._imports import Imports
 from gossipsa.core.failover._lane_sharing import LaneSharing
 from gossipsa.core.failover._last_resort import LastResort
 from gossipsa.core.failover._quiet_clients import QuietClients
@@ -164,8 +166,8 @@ class Parts:
             announcer=self.announcer,
             calls_client_of=self.redirected_owners.add,
             open_doors=self.pinholes,
-            awaits_clients_of=standing_by.has_any_of,
-            is_checked=self.eligibility.is_checked,
+            awaits_clients_of=lambda name: standing_by.has_any_of(name) or bool(self.departures),
+            is_checked=self._may_arm,
         )
         self.arming = self.coordinator.arming
         self.groups = self.coordinator.groups
@@ -176,6 +178,13 @@ class Parts:
         self.rekeys = PacedRekeys(shared)
         self.ceilings = RaisedCeilings(shared)
         self.lane_sharing = LaneSharing(shared, rekeys=self.rekeys)
+        self.departures: Departures = Departures(
+            shared,
+            takeovers=takeovers,
+            lanes=self.lane_sharing,
+            holder_of=self.service_addresses.places.other_holder,
+        )
+        takeovers.on_stand_by, takeovers.is_departing = self.departures.begin, self.departures.has
         removals = self.removals = Removals(shared)
         conflicts = self.conflicts = Conflicts(
             shared, announcer=self.announcer, rekeys=self.rekeys, removals=removals
@@ -197,6 +206,7 @@ class Parts:
             conflicts=conflicts,
             removals=removals,
             connections=connections,
+            succeeded=self.departures.succeeded,
         )
 
         self.activation_retries = ActivationRetries(shared)
@@ -215,9 +225,15 @@ class Parts:
             used_message_ids=used,
             calls_back=self.reclaim,
             freezes=self.freezes,
+            handed_over=self.departures.handed_over,
         )
-        self.last_resort = LastResort(shared, takeovers=takeovers)
-        self.planned_moves = PlannedMoves(shared, handovers=self.handovers, last_resort=self.last_resort)
+        self.last_resort = LastResort(shared, takeovers=takeovers, answered=self._told_to_reconnect)
+        self.planned_moves = PlannedMoves(
+            shared,
+            handovers=self.handovers,
+            last_resort=self.last_resort,
+            has_unconfirmed=self.departures.has_unconfirmed,
+        )
         self.relays = Relays(shared, coordinator=self.coordinator)
         self.stray_clients = StrayClients(
             shared, is_being_taken=self._is_being_taken, claim_if_served=connections.claim_if_served
@@ -266,6 +282,15 @@ class Parts:
             rekeys=self.rekeys,
             released=self.relays.released,
         )
+        self.imports = Imports(
+            shared,
+            adoption=self.adoption,
+            last_resort=self.last_resort,
+            has_departed=self.departures.has,
+            give_address_away=self.service_addresses.give_away,
+        )
+        self.service_addresses.failed_moves.has_departures = self.departures.has_any_at
+        self.service_addresses.failed_moves.is_lacking = self.imports.is_lacking
         self.rules = JointRules(
             shared,
             adoption=self.adoption,
@@ -305,6 +330,16 @@ class Parts:
         ):
             self.service_addresses.let_go(owned, now_ns=now_ns)
             self.adoption.lost(client, owned.record.epoch)
+
+    def _may_arm(self, client: ClientId) -> bool:
+        return self.eligibility.is_checked(client) and not self.imports.was_refused(client)
+
+    def _told_to_reconnect(self, context: ClientContext) -> None:
+        """End a session that the IKE daemon lacks, and so cannot end itself."""
+        if self.imports.is_failing(context):
+            self.imports.removed(context.client)
+            self.ownership_changes.deleted(context.client)
+            self.own_clients.deleted(context.client)
 
     def _is_being_taken(self, client: ClientId) -> bool:
         """Return True if this gateway has begun to take the client over."""

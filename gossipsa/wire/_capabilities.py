@@ -19,6 +19,8 @@ class Capability(IntFlag):
     """Keeps `ClientRecord.presumed`, and lets no presumed ownership displace newer keys."""
     CUSTODY = 8
     """Stores the records in `EntrustRecords`."""
+    IMPORT_REPORTS = 16
+    """Answers `AskImports`."""
 
 
 OWN_CAPABILITIES = sum(Capability)

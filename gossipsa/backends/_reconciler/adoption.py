@@ -102,7 +102,8 @@ async def adopt(host: Host, effect: AdoptClients, submit: Callable[[Found], obje
                 submit(Found(client=client, state=state, phase=phase, unusable=unusable))
         absent = tuple(client for client, _ in part if client not in kept)
         counters = tuple(each for state in kept.values() for each in counters_in(sas, state))
-        answers.append(ClientsAdopted(clients=tuple(kept), absent=absent, counters=counters))
+        kernel_only = tuple(client for client in kept if client not in held)
+        answers.append(ClientsAdopted(tuple(kept), absent, counters, kernel_only))
     return answers
 
 

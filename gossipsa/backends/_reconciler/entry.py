@@ -56,6 +56,8 @@ class HandOver:
     requests: list[IkeDatagram] = field(default_factory=list)
     """The IKE requests that the IKE daemon has ignored meanwhile."""
     refused_since_s: float | None = None
+    is_reported: bool = False
+    """True once the core knows that the import keeps failing."""
 
 
 @dataclass(frozen=True, slots=True)

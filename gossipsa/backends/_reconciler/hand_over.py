@@ -35,7 +35,9 @@ from gossipsa.errors import IkeDaemonUnavailableError
 BATCH_MAX = 32
 """These clients share one activation, whose cost grows with the number of the IKE daemon's clients."""
 REFUSED_MAX_S = 60.0
-"""How long a client that has traffic is retried. A restarted IKE daemon may load its connections late."""
+"""The core is told of a restore that is refused for this long. charon may load its connections late."""
+FIRST_REFUSED_MAX_S = 15.0
+"""The same for the import after a takeover."""
 SUSPENDED_MAX_S = 10.0
 FAILURES_MAX = 3
 """A client without traffic is released after that time, or after this many imports were refused."""
@@ -149,22 +151,25 @@ def _note_failure(host: Host, batch: Batch, entry: Entry, reason: str) -> None:
             # mark: refused-hand-over-retried
             phase.hand_over.refused_since_s = now_s
             host.report(Report(event="import-failed", client=entry.client, detail=reason))
-        elif now_s - phase.hand_over.refused_since_s >= REFUSED_MAX_S:
-            _give_up(host, batch, entry, reason)
+        limit_s = REFUSED_MAX_S if phase.hand_over.restores else FIRST_REFUSED_MAX_S
+        if now_s - phase.hand_over.refused_since_s >= limit_s and not phase.hand_over.is_reported:
+            phase.hand_over.is_reported = True
+            _tell_core(host, entry, reason, is_retried=True)
 
 
 def _give_up(host: Host, batch: Batch, entry: Entry, reason: str) -> None:
-    """Have the core release the client. SAs that still work stay until a replica can take it over."""
-    client, epoch = entry.client, _progress(entry).restores
+    """Remove a client whose SAs are of no use. The core has it taken over again, here or elsewhere."""
     batch.fail(entry, reason)
+    _tell_core(host, entry, reason, is_retried=False)
+    host.abandon(entry, Unknown())
+
+
+def _tell_core(host: Host, entry: Entry, reason: str, *, is_retried: bool) -> None:
+    client, epoch = entry.client, _progress(entry).restores
     if epoch is None:
-        host.answers.append(ClientNotImported(client=client, reason=reason))
+        host.answers.append(ClientNotImported(client=client, reason=reason, is_retried=is_retried))
     else:
-        host.answers.append(ClientLost(client=client, epoch=epoch, reason=reason))
-    if host.blocks.has(entry) or isinstance(entry.phase, Suspended):
-        host.abandon(entry, Unknown())
-    else:
-        entry.phase = Unknown()
+        host.answers.append(ClientLost(client=client, epoch=epoch, reason=reason, is_retried=is_retried))
 
 
 def _progress(entry: Entry) -> HandOver:

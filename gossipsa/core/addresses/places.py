@@ -10,7 +10,7 @@ from gossipsa.core.addresses.paths import PathProbes
 from gossipsa.core.addresses.priority import AddressPriority
 from gossipsa.core.addresses.states import OURS, AddressState
 from gossipsa.core.model.address_messages import HoldReason
-from gossipsa.identifiers import GatewayName, IpAddress
+from gossipsa.identifiers import GatewayInstance, GatewayName, IpAddress
 
 _CONTESTED_NS = 1_000_000_000
 """How long a claim counts if its sender has not been seen alive yet."""
@@ -140,6 +140,14 @@ class AddressPlaces(AddressComponent):
             return False
         others = (known.rival, *known.claims, *self._priority.takers_of(known))
         return any(name and name != self._me.gateway and self._peers.is_live(name) for name in others)
+
+    def other_holder(self, address: IpAddress) -> GatewayInstance | None:
+        """The live instance that advertises an address which we do not hold."""
+        known = self._known.get(address)
+        if known is None or known.state in OURS or (name := known.holder) is None:
+            return None
+        holder = GatewayInstance(name, known.claims[name].epoch.boot)
+        return holder if self._peers.is_live(name) and self._peers.holder(name) == holder else None
 
     def could_be_here(self, address: IpAddress) -> bool:
         """True for a service address that we would take if its holder died."""

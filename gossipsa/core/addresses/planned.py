@@ -27,10 +27,14 @@ class PlannedPasses(AddressComponent):
     def gateway_lost(self, name: GatewayName) -> None:
         self._alive_since_ns.pop(name, None)
 
-    def heir(self, known: ServiceAddress, now_ns: int) -> GatewayName | None:
+    def heir(
+        self, known: ServiceAddress, now_ns: int, *, but: GatewayName | None = None
+    ) -> GatewayName | None:
         """For a drain: the first standby that could serve all clients of the address now."""
         standbys = filter(self._peers.is_healthy_enough, self._standbys.order(known.address))
-        return next((name for name in standbys if self._could_serve_all(known, name, now_ns)), None)
+        return next(
+            (name for name in standbys if name != but and self._could_serve_all(known, name, now_ns)), None
+        )
 
     def refuge(self, known: ServiceAddress, now_ns: int) -> GatewayName | None:
         """For a gateway that cannot serve: the standby that could serve most clients of the address."""

@@ -14,6 +14,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterator
 
+from gossipsa.core.addresses._failed_moves import FailedMoves
 from gossipsa.core.addresses._vacancies import PASSING_NS, Vacancies
 from gossipsa.core.addresses.address import ServiceAddress
 from gossipsa.core.addresses.advertisements import Advertisements
@@ -116,6 +117,7 @@ class ServiceAddresses(AddressComponent):
         super().__init__(shared)
         self._priority = AddressPriority(shared)
         self._planned = PlannedPasses(shared)
+        self.failed_moves = FailedMoves(shared)
         self._inspection = AddressInspection(shared)
         self.places = AddressPlaces(shared, turns=self._priority, can_take=self._can_take, entropy=entropy)
         self.paths = self.places.paths
@@ -234,6 +236,7 @@ class ServiceAddresses(AddressComponent):
     def drain(self, *, draining: bool) -> None:
         """Start or stop draining. A draining gateway takes no address, and passes its own to standbys."""
         self._is_draining = draining
+        self.failed_moves.forget_failures()
         self._drain_review_ns = self._now_ns if draining else None
 
     def evacuate(self, *, is_faulty: bool) -> None:
@@ -417,6 +420,14 @@ class ServiceAddresses(AddressComponent):
             known.passed_to = to
             self._pass_when_idle(known, now_ns)
 
+    def give_away(self, address: IpAddress, now_ns: int) -> None:
+        """Pass on an address none of whose clients can be served here, if another gateway may do better."""
+        known = self._known[address]
+        if known.state is AddressState.HELD and not known.is_pinned and address not in self._passing:
+            to = self.failed_moves.choose_target(address, self._planned.heir(known, now_ns), now_ns)
+            if to is not None:
+                self.pass_on(address, to, now_ns=now_ns)
+
     def _pass_when_idle(self, known: ServiceAddress, now_ns: int) -> None:
         freezes, address = self._freezes, known.address
         if known.passed_to is None or not self._peers.is_live(known.passed_to):
@@ -432,9 +443,9 @@ class ServiceAddresses(AddressComponent):
             self._freezes.thaw(address)
 
     def _can_take(self, known: ServiceAddress) -> bool:
-        # A drained gateway still takes back an address that it has removed and no standby has taken.
+        # A drained gateway still takes back an address until a standby serves it and its clients.
         is_willing = not self._is_draining or known.is_cut_off or known.passed_to is not None
-        return is_willing and self._can_serve(known)
+        return (is_willing or self.failed_moves.has_departures(known.address)) and self._can_serve(known)
 
     def _can_serve(self, known: ServiceAddress) -> bool:
         return (
@@ -660,6 +671,7 @@ class ServiceAddresses(AddressComponent):
             self._outbox.send(sender.gateway, GiveUpAddress(address=address, epoch=epoch))
             return
         known.passed_to = sender.gateway
+        self.failed_moves.passed(address, sender, now_ns=now_ns)
         self._fire(known, AddressEvent.GIVEN, now_ns)
 
     def _gateway_lost(self, name: GatewayName, now_ns: int) -> None:
@@ -705,9 +717,11 @@ class ServiceAddresses(AddressComponent):
             return
         to = self._planned.keeper(known, now_ns)
         if to is None and self._is_draining:
-            to = self._planned.heir(known, now_ns)
+            to = self._planned.heir(known, now_ns, but=self.failed_moves.avoided(known.address, now_ns))
             if to is None and self._is_faulty:
                 to = self._planned.refuge(known, now_ns)
+                if to is None and self._ike_daemon.is_stopped:
+                    to = self.failed_moves.waiting_sender(known.address, now_ns)
         elif to is None:
             to = self._planned.home(known, now_ns)
             known.returns += to is not None

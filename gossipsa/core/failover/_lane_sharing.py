@@ -2,7 +2,8 @@
 
 Grants flow only from an owner to new replicas, and shrink with every move. A rekey renews them, but some
 clients refuse it. So an owner evens out its lanes with each replica, which limits what one crash can lose.
-A gateway hands on all its lanes when the record has left it, or when it leaves the mesh.
+A gateway hands on all its lanes when the record has left it, or when it leaves the mesh. A former owner
+holds a few back for as long as it may have to take the client back (_departures.py).
 
 Nothing is shared for a key that is still with its creator, unless the client is known to refuse rekeys.
 
@@ -27,13 +28,14 @@ from gossipsa.core.replication.owned_record import OwnedRecord
 from gossipsa.core.replication.replicator import CREATOR_CEILING
 from gossipsa.identifiers import ClientId, GatewayInstance, GatewayName
 from gossipsa.ikev2.rekey_support import refuses_child_rekeys
-from gossipsa.ipsec.lanes import LANE_COUNT, LaneBook
+from gossipsa.ipsec.lanes import LaneBook
 
 _RETRY_NS = 1_000_000_000
 _RETRY_MAX_NS = 60_000_000_000
 """An older release never answers."""
 _LEFTOVER_NS = 3_000_000_000
 """How long lanes stay after their record has left. A former owner usually becomes a replica by then."""
+_HELD_BACK_MAX = 4
 _HANDED_ON_AT_ONCE = 1_024
 _HANDED_ON_AT_EXIT = 20_000
 """Clients whose lanes a leaving gateway hands on, in one run. More would delay its farewell."""
@@ -63,6 +65,24 @@ class LaneSharing(FailoverComponent):
         self._leftovers: deque[tuple[int, KeyId, tuple[GatewayName, ...]]] = deque()
         """When to hand on the lanes of a key whose record has left, and the candidates to receive them."""
         self._unsent: dict[GatewayInstance, list[LaneShare]] = {}
+        self._held_back: dict[ClientId, dict[KeyId, tuple[GatewayName, ...]]] = {}
+        """For each client that may return, the keys of which only some lanes were handed on, with heirs."""
+
+    def hold_back(self, client: ClientId) -> None:
+        self._held_back.setdefault(client, {})
+
+    def stop_holding_back(self, client: ClientId, owner: GatewayInstance | None) -> None:
+        """Hand on the remaining lanes, unless this gateway needs them as the client's owner or standby."""
+        keys = self._held_back.pop(client)
+        is_standby = client in self._store and not self._peers.is_draining(self._me.gateway)
+        if client not in self._replicator and not is_standby:
+            for key, heirs in keys.items():
+                self._hand_on(key, heirs if owner is None else (owner.gateway, *heirs))
+
+    def share_with(self, replica: GatewayInstance, client: ClientId) -> None:
+        """Give half of a released client's lanes to a replica that has none."""
+        for key in self._keys_of(client) if self._is_active and self._may_get(replica.gateway) else ():
+            self._give(replica, key, (self._count(key) + 1) // 2)
 
     def copied(self, client: ClientId, replica: GatewayInstance, *, now_ns: int) -> None:
         """Begin to even out lanes with a replica that has acknowledged an owned client's record."""
@@ -211,8 +231,12 @@ class LaneSharing(FailoverComponent):
         # A gateway may get the client before the end of its drain is known here.
         names = sorted(filter(self._may_get, heirs), key=self._peers.is_draining)
         heir = self._peers.holder(names[0]) if names else None
-        if heir is not None and self._count(key):
-            self._give(heir, key, LANE_COUNT)
+        count = self._count(key)
+        if (held_back := self._held_back.get(key[0])) is not None:
+            count = 0 if key in held_back else count - min(_HELD_BACK_MAX, count // 2)
+            held_back[key] = tuple(names)
+        if heir is not None and count:
+            self._give(heir, key, count)
 
     def _give(self, to: GatewayInstance, key: KeyId, count: int, *, wants_answer: bool = False) -> None:
         """Give up at most `count` lanes, and queue a share with them and a report of the rest."""

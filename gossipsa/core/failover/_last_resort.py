@@ -4,6 +4,7 @@ That ends the session, so it needs proof that no gateway serves the client, or t
 
 - An owned client has no usable sequence numbers, and is not rekeyed (core/tickets/awaited_keys.py).
 - A takeover keeps failing, and the owner has released the client, or its service address is here.
+- The IKE daemon cannot import an owned client, and no replica can take it over (_imports.py).
 - A drain cannot move the client, and was started with `--reconnect` (planned_moves.py).
 
 An owner that is declared dead is no proof: it may be serving the client behind a partition. Nor is a silent
@@ -12,7 +13,8 @@ client, which may be asleep.
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
+from itertools import islice
 
 import msgspec
 
@@ -34,6 +36,8 @@ from gossipsa.ipsec.security_association import IkeSa, IkeSpis
 _S = 1_000_000_000
 _FAILING_NS = 15 * _S
 """How long a takeover must fail. By then a brief fault is over, and other replicas have tried."""
+_ADDRESS_LEAVES_NS = 10 * _S
+"""This long before a client is told to reconnect, its service address may go to another gateway."""
 _RETRANSMIT_NS = 1 * _S
 _SENDINGS = 4
 _PACE_NS = _S // 100
@@ -59,11 +63,18 @@ class _Order(msgspec.Struct):
 
 
 class LastResort(FailoverComponent):
-    """Sends the REDIRECTs, one client at a time."""
+    """Sends the REDIRECTs, one client at a time.
 
-    def __init__(self, shared: FailoverDependencies, *, takeovers: Takeovers) -> None:
+    Args:
+        answered: called with an owned client that has responded.
+    """
+
+    def __init__(
+        self, shared: FailoverDependencies, *, takeovers: Takeovers, answered: Callable[[ClientContext], None]
+    ) -> None:
         super().__init__(shared)
         self._takeovers = takeovers
+        self._answered = answered
         self._failures: dict[ClientId, tuple[int, str]] = {}
         """When to give each failing takeover up, and why."""
         self._failing: Timers[ClientId] = Timers()
@@ -107,6 +118,13 @@ class LastResort(FailoverComponent):
                 if client in self._failures:
                     self._failing.set(client, max(now_ns, self._failures[client][0]))
 
+    def failing_addresses(self, *, now_ns: int) -> Iterator[IpAddress]:
+        """Yield the service addresses of the takeovers that have been failing the longest."""
+        for client, (due_ns, _) in islice(self._failures.items(), 256):
+            context = self._contexts.single_takeover(client)
+            if context is not None and context.attempt.with_address and now_ns >= due_ns - _ADDRESS_LEAVES_NS:
+                yield context.attempt.with_address
+
     def ike_received(self, header: Header, data: bytes) -> None:
         order = self._orders.get(IkeSpis(header.spi_i, header.spi_r))
         if order is not None and order.rounds and header.is_response and header.message_id in order.rounds[0]:
@@ -143,6 +161,8 @@ class LastResort(FailoverComponent):
             # ends that on the unexpected response to ours, or on the client's DELETE.
             if context.state in _IDLE:
                 self._takeovers.drop_copy(record.client, record.epoch, now_ns=now_ns)
+            elif context.is_ours:
+                self._answered(context)
             return False
         if order.sendings == _SENDINGS or not order.applies(context):
             return False

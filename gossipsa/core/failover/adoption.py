@@ -289,7 +289,11 @@ class Adoption(FailoverComponent):
         # mark: release-after-first-copy
         if case.installed.is_lost and case.owned.acknowledged_by():
             # mark: lost-client-released
-            self._release([self._contexts.disown(case, is_released=True)])
+            self.release(case)
+
+    def release(self, case: ClientContext) -> None:
+        """Give up an owned client. This gateway becomes its last standby."""
+        self._release([self._contexts.disown(case, is_released=True)])
 
     def take_released_at(self) -> dict[IpAddress, tuple[GatewayInstance, ...]]:
         """The gateway addresses of clients released since the last call, each with the clients' replicas."""

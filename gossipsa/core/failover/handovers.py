@@ -21,9 +21,11 @@ and charon deletes an IKE_SA if it receives a response with the message ID of it
 
 from __future__ import annotations
 
+from collections.abc import Callable
+
 from gossipsa.core.failover._freezes import POLL_NS, Freezes, Readiness
 from gossipsa.core.failover._move import Move
-from gossipsa.core.failover.client_context import ClientContext
+from gossipsa.core.failover.client_context import ClientContext, Rival
 from gossipsa.core.failover.conflict import Conflicts
 from gossipsa.core.failover.installing import Removals
 from gossipsa.core.failover.part import FailoverComponent, FailoverDependencies
@@ -31,6 +33,7 @@ from gossipsa.core.failover.reclaim import Reclaim
 from gossipsa.core.failover.states import AT_TARGET, Event, State
 from gossipsa.core.failover.used_message_ids import UsedMessageIds
 from gossipsa.core.model.failover_messages import AnswerOffers, Offer, OfferAnswer, OfferClients, OfferOutcome
+from gossipsa.core.model.record import ClientRecord
 from gossipsa.core.model.replication_messages import in_parts
 from gossipsa.identifiers import ClientId, GatewayInstance, GatewayName
 
@@ -60,6 +63,7 @@ class Handovers(FailoverComponent):
         used_message_ids: UsedMessageIds,
         calls_back: Reclaim,
         freezes: Freezes | None = None,
+        handed_over: Callable[[ClientRecord, Rival, int], None] = lambda record, target, now_ns: None,
     ) -> None:
         super().__init__(shared)
         self._conflicts = conflicts
@@ -67,6 +71,7 @@ class Handovers(FailoverComponent):
         self._used_message_ids = used_message_ids
         self._reclaim = calls_back
         self._freezes = freezes
+        self._handed_over = handed_over
         self.declined: set[ClientId] = set()
         """The clients of this drain that a target has refused, or that did not follow it."""
         self._chosen: dict[ClientId, ClientContext] = {}
@@ -238,7 +243,8 @@ class Handovers(FailoverComponent):
         target, phase = context.handover.target, context.handover.switchover
         assert phase.left is not None
         self._contexts.wait(context, until_ns=now_ns + _LEAVING_NS)
-        self._conflicts.disown(context, phase.left[1], now_ns=now_ns)
+        record = self._conflicts.disown(context, phase.left[1], now_ns=now_ns)
+        self._handed_over(record, phase.left[1], now_ns)
         if phase.copy is not None:
             self._store.put(phase.copy)
         if phase.serves:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 
 from gossipsa.core.failover._stale_copies import StaleCopies
 from gossipsa.core.failover.announcer import Announcer
@@ -42,6 +42,7 @@ class KeptRecords(FailoverComponent):
         conflicts: Conflicts,
         removals: Removals,
         connections: Connections,
+        succeeded: Callable[[ClientId, Rival], None] = lambda client, owner: None,
     ) -> None:
         super().__init__(shared)
         self._takeovers = takeovers
@@ -49,6 +50,7 @@ class KeptRecords(FailoverComponent):
         self._conflicts = conflicts
         self._removals = removals
         self._connections = connections
+        self._note_successor = succeeded
         self.stale_copies = StaleCopies(shared, takeovers=takeovers, conflicts=conflicts)
 
     def hear_put(self, sender: GatewayInstance, message: PutRecords, *, now_ns: int) -> None:
@@ -247,3 +249,4 @@ class KeptRecords(FailoverComponent):
         """Record a client's new owner, in case this gateway has released that client."""
         self._replicator.succeeded(client, owner.gateway)
         self._removals.succeeded(client, owner)
+        self._note_successor(client, owner)

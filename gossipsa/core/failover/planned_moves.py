@@ -7,6 +7,7 @@ for it back.
 from __future__ import annotations
 
 from collections import deque
+from collections.abc import Callable
 from itertools import islice
 
 from gossipsa.core.failover._last_resort import LastResort
@@ -52,11 +53,17 @@ class PlannedMoves(FailoverComponent):
     """Starts switchovers, a few at a time, for drains, failback and requested moves."""
 
     def __init__(
-        self, shared: FailoverDependencies, *, handovers: Handovers, last_resort: LastResort | None = None
+        self,
+        shared: FailoverDependencies,
+        *,
+        handovers: Handovers,
+        last_resort: LastResort | None = None,
+        has_unconfirmed: Callable[[], bool] = lambda: False,
     ) -> None:
         super().__init__(shared)
         self._handovers = handovers
         self._last_resort = last_resort
+        self._has_unconfirmed = has_unconfirmed
         self.reconnects = False
         """Whether the drain tells the clients that it cannot move to reconnect."""
         self._is_draining = False
@@ -127,7 +134,7 @@ class PlannedMoves(FailoverComponent):
 
     def _drain(self, now_ns: int) -> None:
         self._due_ns = now_ns + _DRAIN_INTERVAL_NS
-        if not len(self._replicator) and not len(self._handovers):
+        if not len(self._replicator) and not len(self._handovers) and not self._has_unconfirmed():
             if not self._is_empty:
                 self._outbox.report("drained")
             self._is_empty = True

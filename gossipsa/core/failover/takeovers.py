@@ -67,6 +67,9 @@ class Takeovers(FailoverComponent):
         self.late_rekeys = LateRekeys(shared, numbers=numbers)
         self.on_late_commit: Action = lambda context, now_ns: None
         """Called after the commit of a client that had answered in a burst, or is presumed."""
+        self.on_stand_by: Callable[[ClientRecord, int], None] = lambda record, now_ns: None
+        self.is_departing: Callable[[ClientId], bool] = lambda _: False
+        """True while a copy made by `stand_by` must be kept."""
         self._deferred: dict[ClientId, ClientContext] = {}
         """Takeovers whose installation is deferred: see `call_quietly`."""
 
@@ -116,18 +119,17 @@ class Takeovers(FailoverComponent):
         """Make this gateway the last standby of a client that it has released.
 
         The replicas may die before one of them has taken the client over, and its address may come back. The
-        copy is dropped when a new owner announces itself, or if a replica is still live when this gateway's
-        turn comes. A takeover from it uses the lanes that were set aside, or else rekeys before any ESP.
+        copy is dropped when a new owner announces itself, or when its departure has ended (_departures.py).
+        A takeover from it uses the lanes that were set aside, or else rekeys before any ESP.
 
-        A stranded client is taken over at once.
+        A client that is stranded or has no replica is taken over at once.
         """
         is_known = record.client in self._store or self._contexts.is_being_taken(record.client)
         if is_known or not self._replicator.is_released(record.client) or not self._store.has_room(record):
             return
-        if self._peers.is_draining(self._me.gateway):
-            return
         self._store.put(RecordCopy(record=record))
-        if self.is_stranded(record):
+        self.on_stand_by(record, now_ns)
+        if self.is_stranded(record) or not record.replicas:
             context = self.begin(record, now_ns=now_ns)
         else:
             # A service address that is still here is about to follow the client to a replica.
@@ -138,15 +140,19 @@ class Takeovers(FailoverComponent):
 
     def replica_failed(self, *, now_ns: int) -> None:
         """Shorten the wait for released clients that have no live replica left."""
-        is_service_address = self._advertised_addresses.is_service_address
         for client in self._store.clients_of(self._me.gateway):
-            context, kept = self._contexts.detach(client), self._store.peek(client)
-            if context is None or kept is None or context.state is not State.WAITING:
-                continue
-            # A client of a service address is taken over when the address comes back.
-            if not is_service_address(kept.address) and not self._priority.is_left_to_replicas(kept):
-                # mark: released-client-taken-back
-                self._contexts.wait(context, until_ns=now_ns + _PROBED_NS)
+            self.hurry_if_last(client, now_ns=now_ns)
+
+    def hurry_if_last(self, client: ClientId, *, now_ns: int) -> None:
+        """Shorten the wait for one released client, if it has no live replica left."""
+        context, kept = self._contexts.detach(client), self._store.peek(client)
+        if context is None or kept is None or context.state is not State.WAITING:
+            return
+        # A client of a service address is taken over when the address comes back.
+        has_address = self._advertised_addresses.is_service_address(kept.address)
+        if not has_address and not self._priority.is_left_to_replicas(kept):
+            # mark: released-client-taken-back
+            self._contexts.wait(context, until_ns=now_ns + _PROBED_NS)
 
     def is_stranded(self, record: ClientRecord) -> bool:
         """True if other clients keep a released client's service address here, so no replica can reach it."""
@@ -267,14 +273,16 @@ class Takeovers(FailoverComponent):
         """Timeout of `waiting`: claim the client, unless it is better left to another replica.
 
         A client that no replica has claimed yet keeps waiting while a nearer replica works through the same
-        owner's clients. A copy made by `stand_by` is dropped if a replica is live, and waits while a
+        owner's clients. A copy made by `stand_by` is not used while a replica is live, or while a
         replica's IKE daemon may be serving the client.
         """
         kept, until_ns = self._store.peek(context.client), 0
         if kept is not None and self._priority.is_left_to_replicas(kept):
-            self.drop_copy(context.client, kept.epoch, now_ns=now_ns)
-            return
-        if kept is not None and kept.owner == self._me.gateway and self._may_be_served(kept):
+            if not self.is_departing(context.client):
+                self.drop_copy(context.client, kept.epoch, now_ns=now_ns)
+                return
+            until_ns = now_ns + FORMER_OWNER_WAIT_NS
+        elif kept is not None and kept.owner == self._me.gateway and self._may_be_served(kept):
             until_ns = now_ns + _PROBED_NS
         elif kept is not None and context.attempt.promised == kept.epoch:
             until_ns = self._priority.nearer_at_work_until_ns(context.attempt.owner, kept.replicas)

@@ -246,6 +246,26 @@ class RelayRequest(Value, frozen=True, tag=101):
     """The message without the non-ESP marker. The sender need not have authenticated it."""
 
 
+class AskImports(Value, frozen=True, tag=104):
+    """Former owner to the gateways that may have its clients: has your IKE daemon imported them?"""
+
+    NEW_AT: ClassVar[int] = 2
+
+    versions: Annotated[tuple[RecordVersion, ...], ListLength]
+    """The sender's last version of each record."""
+
+
+class TellImports(Value, frozen=True, tag=105):
+    """The answer to `AskImports`. It repeats the versions asked about, except for moves in progress."""
+
+    NEW_AT: ClassVar[int] = 2
+
+    imported: Annotated[tuple[RecordVersion, ...], ListLength]
+    """The sender owns these clients under a higher epoch, and its IKE daemon answers them."""
+    unknown: Annotated[tuple[RecordVersion, ...], ListLength]
+    """The sender has no record of these clients."""
+
+
 class HeldAddress(Value, frozen=True):
     """A virtual IP in use, with a digest of its client's identities."""
 

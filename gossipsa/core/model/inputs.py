@@ -161,11 +161,13 @@ class ClientImported(Input, frozen=True):
 
 
 class ClientNotImported(Input, frozen=True):
-    """The driver has given up importing a client that only the kernel carried."""
+    """The import of a client that only the kernel carried has failed for some time."""
 
     client: ClientId
     reason: str
     """Safe to log: it contains no key material."""
+    is_retried: bool = False
+    """True if the kernel still carries the client, and the driver keeps trying until it is removed."""
 
 
 class ClientLeftPassive(Input, frozen=True):
@@ -211,12 +213,14 @@ class ClientFailed(Input, frozen=True):
 
 
 class ClientLost(Input, frozen=True):
-    """`RestoreClient` failed, and neither the kernel nor the IKE daemon serves the client."""
+    """`RestoreClient` failed, so the IKE daemon does not serve the client."""
 
     client: ClientId
     epoch: Epoch
     reason: str
     """Safe to log: it contains no key material."""
+    is_retried: bool = False
+    """As in `ClientNotImported`."""
 
 
 class ClientsAdopted(Input, frozen=True):
@@ -225,6 +229,8 @@ class ClientsAdopted(Input, frozen=True):
     clients: tuple[ClientId, ...]
     absent: tuple[ClientId, ...]
     counters: tuple[SaCounters, ...]
+    kernel_only: tuple[ClientId, ...] = ()
+    """Those of `clients` that the IKE daemon lacks, as in `ClientActivated.is_kernel_only`."""
 
 
 class ClientsChecked(Input, frozen=True):

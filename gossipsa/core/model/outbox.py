@@ -45,6 +45,8 @@ StateMessage = (
     | takeover.HoldAddresses
     | takeover.TellOfCalls
     | takeover.RelayRequest
+    | takeover.AskImports
+    | takeover.TellImports
     | addresses.TellAddresses
     | addresses.AskForAddress
     | addresses.AnswerForAddress

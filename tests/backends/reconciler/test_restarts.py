@@ -273,7 +273,7 @@ async def test_traffic_flows_until_the_ike_daemon_has_loaded_its_connections(
     assert bench.has_traffic(state)
 
 
-async def test_client_whose_connection_never_returns_is_released_with_its_traffic(
+async def test_client_whose_connection_stays_away_is_reported_once_and_retried(
     bench: Bench, autojump_clock
 ) -> None:
     client, state = await bench.taken_over()
@@ -282,8 +282,11 @@ async def test_client_whose_connection_never_returns_is_released_with_its_traffi
 
     bench.submit(restore_of(client, state))
 
-    assert await bench.wait(2 * REFUSED_MAX_S) == (ClientLost(client, EPOCH, "no-connection"),)
+    assert await bench.wait(2 * REFUSED_MAX_S) == (ClientLost(client, EPOCH, "no-connection", True),)
     assert bench.has_traffic(state)
+
+    bench.ike.unfit.clear()
+    assert await bench.wait(3) == (ClientRestored(client, EPOCH),)
 
 
 @pytest.mark.parametrize(
