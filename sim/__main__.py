@@ -19,18 +19,18 @@ import time
 
 from sim.addresses.campaign import draw_service_schedule
 from sim.campaign import campaign, shrink_seed
-from sim.fault_kinds import as_shipped
 from sim.grid.runner import run_grid
-from sim.grid.schedules import FAULTS, METHODS, ROWS
+from sim.grid.schedules import CLIENTS, FAULTS, METHODS, ROWS
 from sim.kept import draw_near_kept, kept_schedules, look_through
 from sim.mutations.mutation import SEEDS_MAX
 from sim.mutations.table import print_table
 from sim.output_paths import output_directory, output_file
+from sim.play import judge
 from sim.scenarios import SCENARIOS, Scenario
 from sim.scenarios.scenario import Outcome, run
 from sim.schedule import Schedule, ScheduleError, parse_schedule
 from sim.speed import measure
-from sim.standard import draw_schedule, run_schedule
+from sim.standard import draw_schedule
 from sim.tickets.campaign import draw_ticket_schedule
 from sim.timeline import LEGEND, Timeline, draw_timeline
 from sim.tracking.campaign import draw_tracking_schedule
@@ -103,6 +103,7 @@ def _add_grid(parser: argparse.ArgumentParser) -> None:
     parser.add_argument("--methods", nargs="+", choices=METHODS, default=METHODS)
     parser.add_argument("--faults", nargs="+", choices=FAULTS, default=FAULTS)
     parser.add_argument("--gateways", nargs="+", type=int, choices=(2, 3), default=(2, 3))
+    parser.add_argument("--clients", nargs="+", choices=CLIENTS, default=CLIENTS)
     parser.add_argument("--fine", action="store_true", help="try about eight times as many timings")
     parser.add_argument("--seed", type=int, default=0, help="chooses the latencies and the kinds of client")
     parser.add_argument("--jobs", type=int, default=1, help="number of processes")
@@ -163,7 +164,10 @@ def _run_grid(options: argparse.Namespace) -> int:
     rows = [
         row
         for row in ROWS
-        if row.method in options.methods and row.fault in options.faults and row.gateways in options.gateways
+        if row.method in options.methods
+        and row.fault in options.faults
+        and row.gateways in options.gateways
+        and row.client in options.clients
     ]
     return 1 if run_grid(rows, seed=options.seed, is_fine=options.fine, jobs=options.jobs) else 0
 
@@ -183,9 +187,9 @@ def _run_speed(options: argparse.Namespace) -> int:
 
 
 def _run_replay(options: argparse.Namespace) -> int:
-    schedule = as_shipped(options.schedule)
+    schedule = options.schedule
     if options.shrink:
-        violation = run_schedule(schedule, options.seed).violation
+        violation = judge(schedule, options.seed)[0].violation
         if violation is not None:
             schedule = shrink_seed(schedule, options.seed, violation.checker)
     return _draw(schedule, options.seed)

@@ -14,11 +14,11 @@ from pathlib import Path
 
 from sim.fates import Fate, summarise
 from sim.marks import watched
-from sim.reach import Cause, Reach
-from sim.scenarios.scenario import with_fates
+from sim.play import judge
+from sim.reach import Cause
 from sim.schedule import Schedule
 from sim.shrink import shrink
-from sim.standard import draw_schedule, run_schedule
+from sim.standard import draw_schedule
 from sim.timeline import draw_timeline
 from sim.virtual_clock import SECOND_NS
 
@@ -37,7 +37,7 @@ class Result:
     violation: str
     reproduction: str
     fates: Mapping[str, Fate]
-    """By client. Empty after a violation, which cuts the run short."""
+    """By client. Empty if a checker has cut the run short."""
     causes: Mapping[str, Cause]
     """By broken client."""
 
@@ -59,9 +59,8 @@ Draw = Callable[[int], Schedule]
 
 def run_seed(seed: int, *, draw: Draw = draw_schedule, without: str | None = None) -> Result:
     """Draws and runs the schedule of a seed."""
-    reach = Reach()
-    with _no_garbage_looked_for(), watched((), without=without), reach.tapped():
-        outcome = with_fates(run_schedule(draw(seed), seed))
+    with _no_garbage_looked_for(), watched((), without=without):
+        outcome, causes = judge(draw(seed), seed)
     return Result(
         seed=seed,
         simulated_ns=outcome.cluster.clock.now_ns,
@@ -69,11 +68,7 @@ def run_seed(seed: int, *, draw: Draw = draw_schedule, without: str | None = Non
         violation=str(outcome.violation or ""),
         reproduction=outcome.reproduction,
         fates=outcome.fates,
-        causes={
-            name: reach.cause(outcome.cluster.clients[name])
-            for name, fate in outcome.fates.items()
-            if fate.is_broken
-        },
+        causes=causes,
     )
 
 
@@ -112,7 +107,7 @@ def shrink_seed(schedule: Schedule, seed: int, checker: str, *, runs_max: int = 
     """Return the shortest schedule found that still fails the same checker."""
 
     def fails(candidate: Schedule) -> bool:
-        violation = run_schedule(candidate, seed).violation
+        violation = judge(candidate, seed)[0].violation
         return violation is not None and violation.checker == checker
 
     return shrink(schedule, fails, runs_max=runs_max)
@@ -160,7 +155,7 @@ def campaign(
         f"standard campaign: {count} seeds, {len(failed)} violations, {took_s:.1f} s on {jobs} of "
         f"{os.cpu_count()} cores, {simulated_ns / SECOND_NS:.0f} s simulated ({speed:.0f} a second)"
     )
-    say(summarise(fates) + (", without those of the failed seeds" if failed else ""))
+    say(summarise(fates) + (", without those of runs that were cut short" if failed else ""))
     for cause in Cause:
         say(f"  {causes.count(cause)} broken: {cause}")
     failed.sort(key=lambda result: result.seed)

@@ -30,12 +30,14 @@ from sim.driver import Driver
 from sim.habits import Lull, Quirk, draw_habits
 from sim.host import Host
 from sim.ike_daemon import DaemonSession
+from sim.ike_session import CHARON_WAITS_NS
 from sim.mesh_authority import START_S, MeshAuthority
 from sim.nat import KEEPALIVE_NS
 from sim.network import Network, Traffic, Weather
 from sim.observations import ClientConnected, ClientDismissed, ClientMoved, EspDelivered, Observation
 from sim.process import Core, Process
 from sim.random_streams import RandomStreams
+from sim.standby import TakeoverPaths
 from sim.trace import Trace
 from sim.virtual_clock import MILLISECOND_NS, SECOND_NS, VirtualClock
 
@@ -96,10 +98,15 @@ class ClusterSettings:
     """False disables the sampling, ten times a second, for checkers and charts."""
     swim: SwimSettings = LAN
     replication: ReplicationSettings = field(default_factory=ReplicationSettings)
-    takeover: TakeoverSettings = field(
-        default_factory=lambda: TakeoverSettings(hold_retry_ns=4 * SECOND_NS, rekey_delay_ns=2 * SECOND_NS)
-    )
-    """Retries and rekeys come sooner than by default, to keep runs short."""
+    takeover: TakeoverSettings = field(default_factory=TakeoverSettings)
+    import_delay_max_ns: int = SECOND_NS // 4
+    """The IKE daemon imports a client within this time after its takeover. With 0, it installs the client."""
+    arms: bool = True
+    """Whether standbys are armed (rule R12). That needs delayed imports."""
+    forwards_early: bool = True
+    """Whether each service address is in one place (rule R10), as with `lan`, and unlike with `route`."""
+    ike_waits_ns: tuple[int, ...] = CHARON_WAITS_NS
+    """How long a gateway's IKE daemon waits after each transmission of a request."""
 
 
 class Cluster:
@@ -137,6 +144,7 @@ class Cluster:
         self._make_core = make_core
         self._make_driver = make_driver
         self._make_client = make_client
+        self.paths = TakeoverPaths()
         self.hosts = {
             name: self.make_host(
                 name,
@@ -149,6 +157,9 @@ class Cluster:
             )
             for number, name in ((number, f"g{number}") for number in range(1, settings.gateways + 1))
         }
+        for host in self.hosts.values():
+            host.import_delay_max_ns, host.arms = settings.import_delay_max_ns, settings.arms
+            host.forwards_early, host.ike_waits_ns = settings.forwards_early, settings.ike_waits_ns
         self._by_mesh = {host.mesh: host for host in self.hosts.values()}
         self._by_ike = {host.ike_address: host for host in self.hosts.values()}
         self._by_client_address: dict[IpAddress, Client] = {}

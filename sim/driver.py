@@ -149,6 +149,7 @@ class Driver:
                 self.host.change_address(effect, self.process)
             case _:
                 assert isinstance(effect, HostEffect), f"unknown effect {type(effect).__name__}"
+                self.host.paths.note(effect)
                 refusal = self.reconciler.submit(effect)
                 assert refusal is None
 
@@ -170,6 +171,8 @@ class Driver:
         await as_usual()
 
     async def answer(self, answers: Sequence[Input]) -> None:
+        for answer in answers:
+            self.host.paths.note(answer)
         self.process.feed_all(answers)
 
     def _report(self, effect: effects.Report) -> None:

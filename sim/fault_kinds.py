@@ -31,7 +31,14 @@ _RETURN_MIN_MS, _RETURN_MAX_MS = 1_000, 3_600_000
 _INTERRUPTIONS = ("kill", "charon", "crash", "stall", "hang", "fail")
 """What can interrupt a procedure: a failing request, or a fault of the kind with that name."""
 _COPIES_BESIDE_TICKETS = ("0", "1", "2")
-_DRAWN_QUIRKS = (Quirk.WINDOWS, Quirk.NO_REKEY, Quirk.BUSY_ROAMING, Quirk.NO_COOKIE)
+_DRAWN_QUIRKS = (
+    Quirk.WINDOWS,
+    Quirk.NO_REKEY,
+    Quirk.BUSY_ROAMING,
+    Quirk.NO_COOKIE,
+    Quirk.NO_PATH_TEST,
+    Quirk.ANDROID,
+)
 """The other quirks remove a capability that a redirect or the last resort needs."""
 _OFF = "off"
 _LINK_CHECK_LAG_NS = 150 * MILLISECOND_NS
@@ -320,7 +327,7 @@ def _remove_nftables(scene: Scene, words: Words, _: int) -> None:
 
 
 def _nothing_at_its_time(_: Scene, __: Words, ___: int) -> None:
-    """Do nothing. The kinds `return`, `defer`, `forward`, `service` and `tickets` configure the cluster."""
+    """Do nothing. Such an entry configures the cluster before it starts."""
 
 
 def returns_after_ns(schedule: Schedule) -> int:
@@ -395,27 +402,16 @@ def arms(schedule: Schedule) -> bool:
 
 def has_short_timers(schedule: Schedule) -> bool:
     """Return whether the `timers` entry shortens the daemon's timers. Raises ScheduleError."""
-    text = next((" ".join(fault.arguments) for fault in schedule.faults if fault.kind == "timers"), "short")
+    text = next((" ".join(fault.arguments) for fault in schedule.faults if fault.kind == "timers"), "daemon")
     if text not in ("daemon", "short"):
         raise ScheduleError(f"timers takes 'daemon' or 'short', not {text!r}")
     return text == "short"
 
 
 def as_shipped(schedule: Schedule) -> Schedule:
-    """Enable lane sharing, deferred imports and arming, unless the schedule has its own entries for them."""
-    return _with_defaults(schedule, _SHIPPED)
-
-
-def for_replay(schedule: Schedule) -> Schedule:
-    """Return an equivalent schedule that `as_shipped` does not change."""
-    return _with_defaults(
-        schedule, [Fault(0, entry.kind, ("short" if entry.kind == "timers" else _OFF,)) for entry in _SHIPPED]
-    )
-
-
-def _with_defaults(schedule: Schedule, defaults: Sequence[Fault]) -> Schedule:
+    """Add the daemon's behaviour for every option that the schedule does not set."""
     named = {fault.kind for fault in schedule.faults}
-    missing = (entry for entry in defaults if entry.kind not in named)
+    missing = (entry for entry in _SHIPPED if entry.kind not in named)
     return Schedule(schedule.gateways, schedule.clients, (*schedule.faults, *missing))
 
 
@@ -431,6 +427,14 @@ def quirks_of(schedule: Schedule) -> tuple[tuple[str, Quirk], ...]:
 def has_service_addresses(schedule: Schedule) -> bool:
     """Return whether the schedule has a `service` entry, which enables service addresses."""
     return any(fault.kind == "service" for fault in schedule.faults)
+
+
+def forwards_early(schedule: Schedule) -> bool:
+    """Return whether the `service` entry names a method to which rule R10 applies. Raises ScheduleError."""
+    text = next((" ".join(fault.arguments) for fault in schedule.faults if fault.kind == "service"), "route")
+    if text not in ("lan", "route"):
+        raise ScheduleError(f"service takes 'lan' or 'route', not {text!r}")
+    return text == "lan"
 
 
 def copies_beside_tickets(schedule: Schedule) -> int | None:

@@ -33,7 +33,6 @@ from sim.client import SERIAL_BYTES
 from sim.host_clock import HostClock
 from sim.ike_daemon import DaemonSession, SimulatedIkeDaemon
 from sim.ike_filter import SimulatedIkeFilter
-from sim.ike_session import CHARON_WAITS_NS
 from sim.install.step_faults import StepFaults
 from sim.kernel import SimulatedKernel
 from sim.mesh_authority import Enrolment
@@ -49,6 +48,7 @@ from sim.observations import (
     SentUnsealed,
 )
 from sim.process import Process
+from sim.standby import TakeoverPaths
 from sim.trace import Trace
 from sim.tracking.checks import TrackedChecks
 from sim.virtual_clock import MICROSECOND_NS, SECOND_NS, VirtualClock
@@ -69,6 +69,8 @@ _IV_BYTES = 8
 
 class HostWorld(Protocol):
     """The calls that a host makes to the cluster."""
+
+    paths: TakeoverPaths
 
     def send_mesh(self, host: Host, destination: Endpoint, data: bytes) -> None: ...
 
@@ -141,16 +143,15 @@ class Host:
         self.refusals: dict[Operation, deque[int]] = {}
         """By operation: the errors with which the kernel will fail gossipsa's next requests."""
         self.step_faults = StepFaults()
-        self.ike_waits_ns = CHARON_WAITS_NS
         self._hangs = 0
         self._awaits_ike_daemon: Process | None = None
         """The process that has found the IKE daemon hung."""
-        self.import_delay_max_ns = 0
-        """If set, takeovers bypass the IKE daemon, which imports each client within this time."""
-        self.arms = False
-        """Whether the driver tells the core that it can arm clients (rule R12)."""
-        self.forwards_early = False
-        """Whether the driver tells the core that each service address is in one place (rule R10)."""
+        self.paths = world.paths
+        # The cluster sets these four from its `ClusterSettings`.
+        self.import_delay_max_ns: int
+        self.arms: bool
+        self.forwards_early: bool
+        self.ike_waits_ns: tuple[int, ...]
         self.hear_ike: Callable[[IkeDatagram], None] = lambda _: None
         """Shows an IKE message to the driver of the current process."""
         self.note_ike_daemon: Callable[[inputs.IkeDaemonStarted], None] = lambda _: None

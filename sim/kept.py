@@ -18,6 +18,7 @@ from sim.marks import watched
 from sim.random_streams import RandomStreams
 from sim.schedule import Schedule, parse_schedule
 from sim.standard import run_schedule
+from sim.standby import TakeoverPaths
 
 KEPT = Path(__file__).parents[1] / "tests" / "sim" / "found"
 SEEDS_TRIED = 12
@@ -47,6 +48,7 @@ class Run:
     reproduction: str
     missed: tuple[str, ...]
     """The marks that the run did not reach."""
+    paths: TakeoverPaths
 
 
 def kept_schedules(folder: Path = KEPT) -> tuple[Kept, ...]:
@@ -66,6 +68,7 @@ def run_kept(kept: Kept, *, without: str | None = None) -> Run:
         violation=outcome.violation,
         reproduction=outcome.reproduction,
         missed=tuple(mark for mark in kept.marks if mark not in reached),
+        paths=outcome.cluster.paths,
     )
 
 

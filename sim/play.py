@@ -1,15 +1,36 @@
-"""Runs a schedule from its text, and tests its clients at the end."""
+"""Runs a schedule, and tests its clients at the end."""
 
 from __future__ import annotations
 
+from dataclasses import replace
 from typing import Any
 
-from sim.fault_kinds import as_shipped
+from sim.checkers import Violation
+from sim.fates import Fate
+from sim.reach import Cause, Reach
 from sim.scenarios.scenario import Outcome, with_fates
-from sim.schedule import parse_schedule
+from sim.schedule import Schedule, parse_schedule
 from sim.standard import run_schedule
 
 
 def play(text: str, seed: int = 1, **planted: Any) -> Outcome:
-    """Run a schedule as `python -m sim replay` does. `planted` is as for `run_schedule`."""
-    return with_fates(run_schedule(as_shipped(parse_schedule(text)), seed, **planted))
+    """Run the text of a schedule, and find the fates. `planted` is as for `run_schedule`."""
+    return with_fates(run_schedule(parse_schedule(text), seed, **planted))
+
+
+def judge(schedule: Schedule, seed: int, **planted: Any) -> tuple[Outcome, dict[str, Cause]]:
+    """Like `play`, but a lost session is a violation, unless the client's newest keys reached no survivor.
+
+    Returns:
+        The outcome, and what became of each broken client's keys.
+    """
+    reach = Reach()
+    with reach.tapped():
+        outcome = with_fates(run_schedule(schedule, seed, **planted))
+    cluster, fates = outcome.cluster, outcome.fates
+    causes = {name: reach.cause(cluster.clients[name]) for name, fate in fates.items() if fate.is_broken}
+    lost = [name for name, cause in causes.items() if cause is Cause.RACE or fates[name] is Fate.REVIVED]
+    if lost:
+        text = ", ".join(f"{name}: {fates[name]}" for name in lost)
+        outcome = replace(outcome, violation=Violation("SessionsSurvive", cluster.clock.now_ns, text))
+    return outcome, causes

@@ -20,6 +20,7 @@ from gossipsa.core.model.ticket_messages import GiveTicketKey
 from gossipsa.core.tickets import issuing
 from gossipsa.identifiers import Endpoint, IpAddress
 from gossipsa.ipsec.security_association import ClientState, IkeSpis
+from sim.addresses.service_cluster import SERVICE_NETWORK
 from sim.client import Client
 from sim.cluster import Cluster
 from sim.host import Host
@@ -32,7 +33,7 @@ Fact = IkeSpis | int | IpAddress | bytes
 
 
 class Cause(StrEnum):
-    """Why a client is broken, judged by what became of its IKE keys."""
+    """Why a client is broken, judged by what became of its `newest_facts`."""
 
     POWER = "every host with its keys lost power"
     RESTARTS = "every daemon with its keys restarted"
@@ -79,10 +80,13 @@ class Reach:
 
     def cause(self, client: Client) -> Cause:
         """Classify a broken client."""
-        spis = client.session.state.ike_sa.spis
-        if any(each.daemon in (each.host.process, each.host.ike_daemon) for each in self._holders[spis]):
-            return Cause.RACE
-        return Cause.RESTARTS if self.has_survived(spis) else Cause.POWER
+        facts = newest_facts(client)
+        if not all(map(self.has_survived, facts)):
+            return Cause.POWER
+        return Cause.RACE if all(map(self._is_with_a_daemon, facts)) else Cause.RESTARTS
+
+    def _is_with_a_daemon(self, fact: Fact) -> bool:
+        return any(each.daemon in (each.host.process, each.host.ike_daemon) for each in self._holders[fact])
 
     def _add(self, facts: Iterable[Fact], *holders: _Holder) -> None:
         for fact in facts:
@@ -123,9 +127,13 @@ class Reach:
 
 
 def newest_facts(client: Client) -> set[Fact]:
-    """Return the client's current IKE_SA, its newest CHILD_SA and its address."""
+    """Return the client's current IKE_SA and its newest CHILD_SA.
+
+    Without a service address, add its own address: its packets reach no standby, which has to find it.
+    """
     state = client.session.state
-    return {state.ike_sa.spis, client.endpoint.address, *(each.outbound_spi for each in state.children[-1:])}
+    keys: set[Fact] = {state.ike_sa.spis, *(each.outbound_spi for each in state.children[-1:])}
+    return keys if client.gateway in SERVICE_NETWORK else keys | {client.endpoint.address}
 
 
 def _facts(state: ClientState | TicketBody) -> tuple[Fact, ...]:

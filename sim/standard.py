@@ -18,11 +18,12 @@ from sim.fault_kinds import (
     KINDS,
     Scene,
     arms,
+    as_shipped,
     copies_beside_tickets,
     draw_deferral,
     draw_fault,
-    for_replay,
     forwarding_slots,
+    forwards_early,
     has_service_addresses,
     has_short_timers,
     has_tracking,
@@ -52,12 +53,11 @@ _RUN_ON_EVERY = 10
 """One seed in this many keeps running after the mesh has settled."""
 _PATIENCE = Patience(served_again_ns=20 * SECOND_NS, settled_ns=24 * SECOND_NS, may_lose_clients=True)
 """With short timers. A longer pause between two attempts at a takeover extends both limits, and the run."""
-_CLUSTER = ClusterSettings(
-    packet_interval_ns=150 * MILLISECOND_NS, quiet=0.3, sites=0.25, takeover=TakeoverSettings()
-)
+_CLUSTER = ClusterSettings(packet_interval_ns=150 * MILLISECOND_NS, quiet=0.3, sites=0.25)
 _SHORT_TIMERS = replace(
     _CLUSTER,
     takeover=TakeoverSettings(hold_retry_ns=4 * SECOND_NS, rekey_delay_ns=2 * SECOND_NS),
+    ike_waits_ns=SHORT_WAITS_NS,
     swim=replace(LAN, watch_interval_ns=300 * MILLISECOND_NS),
 )
 """Retries and rekeys come sooner, so that more of them meet a fault. Fewer pings make the run cheaper."""
@@ -69,11 +69,22 @@ _WITH_STEP_FAULTS = 0.5
 """The share of seeds in which procedures take time for each step and may be interrupted."""
 _INTERRUPTIONS_MAX = 4
 _PACED_RETURN_NS = 200 * MILLISECOND_NS
-"""Schedules without `defer` slow failback down, so that both paces are simulated."""
+"""Schedules with `defer off` slow failback down, so that both paces are simulated."""
 _WITH_DEFERRAL = 0.6
 """The share of seeds with armed standbys. The others stand for clients that only the IKE daemon installs."""
 _WITH_QUIRK = 0.5
 """The chance of a first client quirk, and of each further one."""
+_EXTRAS = (
+    ("timers", 0.3),
+    ("sleep", 0.3),
+    ("sleep", 0.1),
+    ("idle", 0.15),
+    ("receive", 0.15),
+    ("switch", 0.15),
+    ("unplug", 0.1),
+    ("hang", 0.1),
+)
+"""Further entries, each with the share of seeds that have it."""
 _DEATHS = frozenset({"crash", "cutoff", "divide", "pause", "suspend"})
 _WORST = (
     "rekey",
@@ -111,8 +122,14 @@ def draw_schedule(seed: int) -> Schedule:
     faults += _draw_step_faults(seed, names, peers)
     deferral = RandomStreams(seed).stream("deferral")
     if deferral.random() < _WITH_DEFERRAL:
-        faults += (*draw_deferral(deferral, FAULTS_MS // 2), Fault(0, "arm"))
-    faults.append(Fault(0, "share"))
+        faults += draw_deferral(deferral, FAULTS_MS // 2)
+    else:
+        faults.append(Fault(0, "defer", ("off",)))
+    extras = RandomStreams(seed).stream("extras")
+    for kind, share in _EXTRAS:
+        if extras.random() < share:
+            at_ms = 0 if kind == "timers" else extras.randrange(FAULTS_MS)
+            faults.append(draw_fault(extras, kind, at_ms, names, peers))
     quirks = RandomStreams(seed).stream("quirks")
     while quirks.random() < _WITH_QUIRK:
         faults.append(draw_fault(quirks, "quirk", 0, names, peers))
@@ -128,11 +145,12 @@ def run_schedule(
         planted: as for `sim.scenarios.scenario.prepare`.
     """
     outcome = prepare_schedule(schedule, seed, copy_trace_to=copy_trace_to, **planted).finish()
-    return replace(outcome, reproduction=f"python -m sim replay '{for_replay(schedule)}' --seed {seed}")
+    return replace(outcome, reproduction=f"python -m sim replay '{schedule}' --seed {seed}")
 
 
 def prepare_schedule(schedule: Schedule, seed: int, **planted: Any) -> Run:
     """Build the cluster that a schedule describes, without running it yet."""
+    schedule = as_shipped(schedule)
     base = _SHORT_TIMERS if has_short_timers(schedule) else _CLUSTER
     later_ns = base.takeover.hold_retry_ns - _SHORT_TIMERS.takeover.hold_retry_ns
     takeover = msgspec.structs.replace(
@@ -150,6 +168,9 @@ def prepare_schedule(schedule: Schedule, seed: int, **planted: Any) -> Run:
         connections_a_peer=2 if has_sites else 1,
         quirks=quirks_of(schedule),
         shares_lanes=shares_lanes(schedule),
+        import_delay_max_ns=import_delay_max_ns(schedule),
+        arms=arms(schedule),
+        forwards_early=forwards_early(schedule),
     )
     if has_service_addresses(schedule):
         planted = {"make_cluster": ServiceCluster, **planted}
@@ -196,11 +217,6 @@ def _script(schedule: Schedule) -> Callable[[Stage], None]:
     def arrange(stage: Stage) -> None:
         scene = Scene(cluster=stage.cluster, faults=stage.faults, schedule=schedule)
         for host in stage.cluster.hosts.values():
-            host.import_delay_max_ns = import_delay_max_ns(schedule)
-            host.arms = arms(schedule)
-            host.forwards_early = bool(forwarding_slots(schedule))
-            if has_short_timers(schedule):
-                host.ike_waits_ns = SHORT_WAITS_NS
             if any(fault.kind in ("unplug", "switch") for fault in schedule.faults):
                 check_uplink(stage.cluster, host)
         if has_tracking(schedule):

@@ -7,9 +7,8 @@ from collections.abc import Iterator
 from gossipsa.status import ClientStatus
 from sim.cluster import Cluster
 from sim.observations import Observation
-from sim.scenarios.scenario import with_fates
+from sim.play import judge
 from sim.schedule import Schedule
-from sim.standard import run_schedule
 
 _BARS = " .:-=+*#%@"
 LEGEND = (
@@ -85,7 +84,7 @@ class Timeline:
 
 def draw_timeline(schedule: Schedule, seed: int) -> Iterator[str]:
     """Run a schedule, and yield its timeline, chart and result as lines of text."""
-    outcome = with_fates(run_schedule(schedule, seed, make_watchers=(Timeline,)))
+    outcome, causes = judge(schedule, seed, make_watchers=(Timeline,))
     trace = outcome.cluster.trace
     yield from trace.lines()
     yield ""
@@ -94,8 +93,12 @@ def draw_timeline(schedule: Schedule, seed: int) -> Iterator[str]:
     yield f"trace {trace.digest()}, {outcome.cluster.clock.steps} events"
     yield "faults:"
     yield from (f"  {fault}" for fault in schedule.faults)
-    yield "fates:" if outcome.violation is None else "fates: unknown, because the run was cut short"
+    yield (
+        "fates:"
+        if outcome.fates or outcome.violation is None
+        else "fates: unknown, because the run was cut short"
+    )
     for name, fate in outcome.fates.items():
-        yield f"  {name} BROKEN: {fate}" if fate.is_broken else f"  {name} {fate}"
+        yield f"  {name} BROKEN: {fate} ({causes[name]})" if fate.is_broken else f"  {name} {fate}"
     yield f"VIOLATED {outcome.violation}" if outcome.violation is not None else "nothing violated"
     yield f"  again: {outcome.reproduction}"

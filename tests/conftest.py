@@ -74,6 +74,7 @@ def pytest_configure(config: pytest.Config) -> None:
     config.addinivalue_line("markers", "virtual_time: deterministic; runs at low priority, is never retried")
     config.addinivalue_line("markers", "slow: `make test-all` and CI run it, and `make test` does not")
     config.addinivalue_line("markers", "quick: `make check` runs it")
+    config.addinivalue_line("markers", "installs_singly: its takeovers may bypass an armed standby")
     for part in _LAB_PARTS:
         config.addinivalue_line("markers", f"{part}: a part of `make lab`")
 

@@ -2,6 +2,9 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterator
+from random import Random
+
 from sim.fault_kinds import draw_fault, draw_forwarding
 from sim.random_streams import RandomStreams
 from sim.schedule import Fault, Schedule
@@ -13,6 +16,26 @@ _WITH_FORWARDING = 2 / 3
 """The share of seeds in which clients get traffic before they answer (rule R10)."""
 _CROWDED = 0.5
 """The share of those seeds with three clients for each address, so that some wait in the state `ready`."""
+_BEHIND_NAT = 0.4
+"""The share of clients that are behind a NAT at some time."""
+
+
+def _draw_nats(random: Random, drawn: Schedule) -> Iterator[Fault]:
+    """Leave out clients that reconnect: they may get a fixed address, where a NAT defeats failover."""
+    reconnecting = {fault.arguments[0] for fault in drawn.faults if fault.kind == "reconnect"}
+    for client in (f"c{number}" for number in range(1, drawn.clients + 1)):
+        if client in reconnecting or random.random() >= _BEHIND_NAT:
+            continue
+        at_ms, behind = random.randrange(FAULTS_MS), Fault(0, "quirk", (client, "nat"))
+        yield from random.choice(
+            (
+                [behind],
+                [behind, Fault(at_ms, "rebind", (client,))],
+                [behind, Fault(at_ms, "sleep", (client, "rebind"), random.randrange(1_000, 25_000))],
+                [behind, Fault(at_ms, "roam", (client, "public"))],
+                [Fault(at_ms, "roam", (client, "nat"))],
+            )
+        )
 
 
 def draw_service_schedule(seed: int) -> Schedule:
@@ -20,12 +43,15 @@ def draw_service_schedule(seed: int) -> Schedule:
     drawn = draw_schedule(seed)
     random = RandomStreams(seed).stream("service schedule")
     gateways = [f"g{number}" for number in range(1, drawn.gateways + 1)]
-    faults = [Fault(0, "service", ("lan",)), *drawn.faults]
+    faults = list(drawn.faults)
     for _ in range(random.randrange(_FAULTS_MAX + 1)):
         at_ms = random.randrange(FAULTS_MS)
         faults.append(draw_fault(random, random.choice(_KINDS), at_ms, gateways, ()))
     clients = drawn.clients
-    if random.random() < _WITH_FORWARDING:
+    is_lan = random.random() < _WITH_FORWARDING
+    faults.insert(0, Fault(0, "service", ("lan" if is_lan else "route",)))
+    faults += _draw_nats(RandomStreams(seed).stream("nats"), drawn)
+    if is_lan:
         faults += draw_forwarding(random, FAULTS_MS // 2)
         if random.random() < _CROWDED:
             clients = 3 * drawn.gateways

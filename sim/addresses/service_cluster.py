@@ -58,8 +58,6 @@ class ServiceHost(Host):
         self._wanted: dict[IpAddress, AddressEffect] = {}
         self._queued: dict[IpAddress, deque[AddressEffect]] = {}
         self._awaited: dict[IpAddress, frozenset[IpAddress]] = {}
-        self._reached: set[IpAddress] = set()
-        """The addresses at which a client's packet has arrived since the host last took them."""
         self._left_ns: dict[IpAddress, int] = {}
 
     def is_own(self, address: IpAddress) -> bool:
@@ -95,7 +93,7 @@ class ServiceHost(Host):
 
     def may_forward_early(self, address: IpAddress) -> bool:
         is_held = address in self.has or self.clock.now_ns < self._left_ns.get(address, 0) + _REMOVED_NS
-        return self.forwards_early and address in self._reached and is_held
+        return self.forwards_early and is_held
 
     def change_address(self, effect: AddressEffect, process: Process) -> None:
         address = effect.address
@@ -141,8 +139,6 @@ class ServiceHost(Host):
             process.feed(AddressTaken(address=address))
 
     def _take(self, address: IpAddress, counter: int) -> None:
-        if address not in self.has:
-            self._reached.discard(address)
         self.has[address] = counter
         self._lan.announce(address, self)
 
@@ -163,8 +159,6 @@ class ServiceHost(Host):
             super()._receive_esp(packet, source, destination)
 
     def _note_packet(self, source: Endpoint, destination: IpAddress) -> None:
-        if self._lan.is_of_client(source.address):
-            self._reached.add(destination)
         if source.address in self._awaited.get(destination, ()):
             self._feed(ClientHeard(source=source, destination=Endpoint(destination, IKE_PORT)))
 
@@ -196,10 +190,6 @@ class ServiceCluster(Cluster):
         for name in (*self.clients, *self.hosts):
             if name == host.name or not self.network.is_cut(host.name, name, Traffic.ESP):
                 self._led_to[name, address] = host
-
-    def is_of_client(self, address: IpAddress) -> bool:
-        """Return whether a client has or had this address. Its packets may arrive after it has roamed."""
-        return str(address) in self._ever_at
 
     def holders_of(self, address: IpAddress) -> list[str]:
         """Return the running hosts that have the address."""

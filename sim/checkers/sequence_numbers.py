@@ -75,8 +75,8 @@ class VectorsAreUsedOnce(Checker):
 class NoSendingBeforeAnswer(Checker):
     """A gateway sends ESP to a client only after the client connected to it, or answered its redirect.
 
-    Under rule R10, it is enough that the gateway holds the client's service address, and that a packet of any
-    client has arrived there. A late import may send under its decoy keys, which no client accepts.
+    Under rule R10, it is enough that the gateway holds the client's service address. A late import may
+    send under its decoy keys, which no client accepts.
     """
 
     observes = (ClientConnected, ClientMoved, EspSent)

@@ -11,7 +11,7 @@ from functools import partial
 
 from sim.fates import Fate
 from sim.fault_kinds import Scene, inflict
-from sim.grid.schedules import CLIENT, Row, actions
+from sim.grid.schedules import CLIENT, Row
 from sim.reach import Reach, newest_facts
 from sim.scenarios.scenario import WARM_UP_NS, Run, with_fates
 from sim.schedule import Fault, Schedule
@@ -49,7 +49,7 @@ def run_row(row: Row, *, seed: int = 0, is_fine: bool = False) -> list[Cell]:
     with reach.tapped():
         run.advance(0)
         cells = [_in_fork(partial(_finish, run, reach, schedule))]
-        for action in actions(cells[0].moved_ms, is_fine=is_fine):
+        for action in row.actions(cells[0].moved_ms, is_fine=is_fine):
             run.advance(action.at_ms * MILLISECOND_NS)
             cells.append(_in_fork(partial(_finish, run, reach, schedule, action)))
     return cells
@@ -80,6 +80,10 @@ def _finish(run: Run, reach: Reach, schedule: Schedule, action: Fault | None = N
     if action is not None:
         schedule = Schedule(schedule.gateways, schedule.clients, (*schedule.faults, action))
         inflict(Scene(cluster=cluster, faults=run.stage.faults, schedule=schedule), action)
+        longer_s = action.lasts_ms / 1_000
+        run.scenario = replace(
+            run.scenario, healed_s=schedule.healed_ms / 1_000, duration_s=run.scenario.duration_s + longer_s
+        )
     outcome = with_fates(run.finish())
     fate = outcome.fates.get(CLIENT)
     is_lost = fate not in (None, Fate.SERVED)

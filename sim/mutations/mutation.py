@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import AbstractContextManager, contextmanager
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 from typing import Any
 
 from sim.scenarios import SCENARIOS
@@ -89,5 +89,5 @@ def _run(where: str, seed: int, planted: Mapping[str, Any]) -> Outcome:
     if where == STANDARD:
         return run_schedule(draw_schedule(seed), seed, **planted)
     if where in SCENARIOS:
-        return run(replace(SCENARIOS[where], arms=False), seed, **planted)
+        return run(SCENARIOS[where].unarmed(), seed, **planted)
     return run_schedule(parse_schedule(where), seed, **planted)

@@ -6,7 +6,6 @@ Start at `scenario`. The scripts are in `kills`, `daemons`, `partitions`, `plann
 from __future__ import annotations
 
 from collections.abc import Mapping
-from dataclasses import replace
 from types import MappingProxyType
 
 from sim.scenarios.daemons import (
@@ -35,7 +34,7 @@ from sim.scenarios.storms import BUSY_KILL, STORM
 
 SCENARIOS: Mapping[str, Scenario] = MappingProxyType(
     {
-        scenario.name: replace(scenario, arms=True)
+        scenario.name: scenario
         for scenario in (
             KILL,
             LOSSY_KILL,

@@ -68,8 +68,10 @@ class Scenario:
     From then on, the run ends once the mesh has been settled for `rest_s`. None runs the full duration.
     """
     rest_s: int = REST_S
-    arms: bool = False
-    """Whether standbys are armed, and import their clients after the takeover, as the daemon does."""
+
+    def unarmed(self) -> Scenario:
+        """Return the variant in which only the IKE daemon installs clients."""
+        return replace(self, cluster=replace(self.cluster, import_delay_max_ns=0))
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -181,8 +183,6 @@ def prepare(
     checkers = watch(cluster, scenario.patience)
     cluster.watchers[:0] = [make_watcher(cluster) for make_watcher in make_watchers]
     stage = Stage(cluster=cluster, faults=Faults(cluster), random=cluster.streams.stream("script"))
-    for host in cluster.hosts.values() if scenario.arms else ():
-        host.arms, host.import_delay_max_ns = True, SECOND_NS // 4
     scenario.script(stage)
     cluster.start()
     return Run(scenario=scenario, stage=stage, checkers=checkers)

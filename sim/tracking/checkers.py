@@ -15,7 +15,7 @@ from sim.schedule import Schedule
 from sim.tracking.checks import CHECKS
 from sim.virtual_clock import MILLISECOND_NS, SECOND_NS
 
-_PLANNED_KINDS = frozenset({"break", "flap", "drain", "return", "service"})
+_PLANNED_KINDS = frozenset({"break", "flap", "drain", "return", "service", "share", "defer", "arm", "timers"})
 """With no other faults, every move is planned, and must have a reason."""
 _REASON_NS = 12 * SECOND_NS
 """How long a move may follow its reason. It may have to wait for a target to recover."""

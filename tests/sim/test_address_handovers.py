@@ -8,6 +8,8 @@ from sim.cluster import Cluster
 from sim.schedule import parse_schedule
 from sim.standard import run_schedule
 
+pytestmark = pytest.mark.usefixtures("standby")
+
 LATE_REKEY = "g3 c1; 0 service lan; 500 pause g1 +1200; 900 rekey c1 ike"
 """g1 resumes after the takeover, and before the client retransmits its rekey request to the new owner."""
 

@@ -9,6 +9,8 @@ from sim.faults import Faults
 from sim.habits import Quirk
 from sim.virtual_clock import MILLISECOND_NS, SECOND_NS
 
+pytestmark = pytest.mark.usefixtures("standby")
+
 _ANDROID_GIVES_UP_NS = 15 * SECOND_NS
 
 

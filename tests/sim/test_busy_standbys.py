@@ -11,6 +11,8 @@ from sim.cluster import Cluster, ClusterSettings
 from sim.faults import Faults
 from sim.virtual_clock import MILLISECOND_NS, SECOND_NS
 
+pytestmark = pytest.mark.usefixtures("standby")
+
 ORPHANS = 120
 
 

@@ -9,7 +9,6 @@ import pytest
 from gossipsa.core.replication.store import RecordStore
 from sim.__main__ import main
 from sim.campaign import run_seed, run_seeds
-from sim.fault_kinds import for_replay
 from sim.schedule import parse_schedule
 from sim.standard import draw_schedule, run_schedule
 from sim.virtual_clock import SECOND_NS
@@ -56,7 +55,7 @@ def test_failing_seed_is_made_short_drawn_and_kept(
     assert kept.stem == "nothing_raises_5"
     seed, text = kept.read_text().split(":", 1)
     assert len(parse_schedule(text.strip()).faults) <= 1 < len(draw_schedule(5).faults)
-    assert f"python -m sim replay '{for_replay(parse_schedule(text))}' --seed {seed}" in printed
+    assert f"python -m sim replay '{parse_schedule(text)}' --seed {seed}" in printed
     assert "msgs" in printed
     assert "failing seeds: 5:NothingRaises" in printed
 
@@ -98,8 +97,5 @@ def test_command_replays_a_schedule(capsys: pytest.CaptureFixture[str]) -> None:
     assert main(["replay", "g3 c2; 500 crash g1 +4000", "--seed", "4"]) == 0
     printed = capsys.readouterr().out
     assert "moved from g1" in printed
-    assert (
-        "again: python -m sim replay 'g3 c2; 500 crash g1 +4000; 0 share; 0 defer 1000; 0 arm' --seed 4"
-        in printed
-    )
+    assert "again: python -m sim replay 'g3 c2; 500 crash g1 +4000' --seed 4" in printed
     assert "c1 served" in printed

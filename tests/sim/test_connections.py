@@ -13,6 +13,8 @@ from sim.schedule import parse_schedule
 from sim.standard import run_schedule
 from sim.virtual_clock import MILLISECOND_NS, SECOND_NS
 
+pytestmark = pytest.mark.usefixtures("standby")
+
 CLIENT = "c1"
 
 
@@ -60,9 +62,9 @@ def test_client_that_cannot_be_called_and_connects_to_the_taker_stays_served(
 def test_release_after_a_restart_keeps_the_policies_of_a_connection_not_yet_reported() -> None:
     """g4 releases the old record of c4 before its IKE daemon has reported the connection that it has."""
     schedule = parse_schedule(
-        "g5 c4; 0 divide g5,c2|g1,g2,g3,g4,c1,c3,c4 +5425; 12 reconnect c4 g1; 384 burst c3 56142809; "
-        "1471 rekey c3 esp; 2342 crash g2 +3137; 3309 leave g4 +2090; 3694 rekey c3 ike; "
-        "7169 crash g4 +4024; 7205 crash g5 +1688"
+        "g5 c4; 0 timers short; 0 share off; 0 defer off; 0 divide g5,c2|g1,g2,g3,g4,c1,c3,c4 +5425; 12 "
+        "reconnect c4 g1; 384 burst c3 56142809; 1471 rekey c3 esp; 2342 crash g2 +3137; 3309 leave g4 "
+        "+2090; 3694 rekey c3 ike; 7169 crash g4 +4024; 7205 crash g5 +1688"
     )
     assert run_schedule(schedule, 8100070).violation is None
 

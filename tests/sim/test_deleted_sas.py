@@ -4,14 +4,15 @@ import pytest
 
 from gossipsa.backends._reconciler.reconciler import Reconciler
 from sim.fates import Fate
-from sim.fault_kinds import as_shipped
 from sim.scenarios.scenario import Outcome, with_fates
 from sim.schedule import parse_schedule
 from sim.standard import run_schedule
 
+pytestmark = pytest.mark.usefixtures("standby")
+
 
 def _run(faults: str) -> Outcome:
-    return with_fates(run_schedule(as_shipped(parse_schedule(f"g2 c1; {faults}")), 1))
+    return with_fates(run_schedule(parse_schedule(f"g2 c1; {faults}"), 1))
 
 
 @pytest.mark.parametrize(

@@ -14,6 +14,8 @@ from sim.faults import Faults
 from sim.tracking.uplink import ROUTER, check_uplink
 from sim.virtual_clock import MILLISECOND_NS, SECOND_NS
 
+pytestmark = pytest.mark.usefixtures("standby")
+
 PACKET_NS = 50 * MILLISECOND_NS
 NO_OUTAGE_S = 0.1
 BOTH_METHODS = pytest.mark.parametrize("kind", [Cluster, ServiceCluster], ids=["redirect", "address"])

@@ -12,6 +12,8 @@ from sim.schedule import parse_schedule
 from sim.standard import run_schedule
 from sim.virtual_clock import SECOND_NS
 
+pytestmark = pytest.mark.usefixtures("standby")
+
 
 class IdleClient(Client):
     """Answers, and sends nothing of its own but at first."""

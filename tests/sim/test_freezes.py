@@ -14,6 +14,8 @@ from sim.cluster import Cluster, ClusterSettings
 from sim.fates import Fate, find_fates
 from sim.virtual_clock import MILLISECOND_NS, SECOND_NS
 
+pytestmark = pytest.mark.usefixtures("standby")
+
 METHODS = pytest.mark.parametrize("method", [Cluster, ServiceCluster])
 OFFSETS_MS = (*range(-36, 0, 12), *range(0, 160, 26))
 

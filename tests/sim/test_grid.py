@@ -16,7 +16,7 @@ from gossipsa.core.failover.late_rekeys import LateRekeys
 LateRekeys._recreate = lambda *_: None
 # The former owner must resume before the new owner has rekeyed.
 from sim.grid import schedules
-schedules.REPAIR_MS = 1_500
+schedules.FAULTS["pause"] = "pause g1 +1000"
 """
 
 
@@ -36,6 +36,6 @@ def test_no_client_is_lost_avoidably(gateways: int, fault: str) -> None:
 
 
 def test_broken_client_that_no_checker_objects_to_fails_the_grid() -> None:
-    done = grid("--faults pause --gateways 2 --methods lan", planted=_NO_NEW_CHILD_SA)
+    done = grid("--faults pause --gateways 2 --methods lan --clients busy", planted=_NO_NEW_CHILD_SA)
     assert done.returncode == 1
     assert "FAILED: no traffic" in done.stdout

@@ -11,6 +11,8 @@ from sim.faults import Faults
 from sim.network import STREAM_TRAFFIC
 from sim.virtual_clock import SECOND_NS
 
+pytestmark = pytest.mark.usefixtures("standby")
+
 
 @pytest.mark.parametrize("seed", range(3))
 def test_packets_of_an_idle_client_are_known_to_its_taker(seed: int) -> None:

@@ -10,6 +10,7 @@ from sim.kept import Kept, draw_near_kept, kept_schedules, look_through, run_kep
 from sim.marks import MarkError, marked_lines, watched
 from sim.schedule import parse_schedule
 from sim.standard import run_schedule
+from sim.standby import is_armed, with_standby
 from tests.sim.test_unnamed_ike_sa import RUNS
 
 SCHEDULES = kept_schedules()
@@ -23,6 +24,16 @@ def test_schedule_comes_to_its_marks_and_breaks_no_promise(kept: Kept) -> None:
     run = run_kept(kept)
     assert run.violation is None, f"{run.violation}\n{run.reproduction}"
     assert not run.missed, "find a seed that reaches the marks again: python -m sim kept --aim"
+    assert run.paths.can_arm == is_armed(kept.schedule)
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("kept", [pytest.param(kept, id=kept.path.stem) for kept in SCHEDULES])
+def test_schedule_breaks_no_promise_with_the_other_kind_of_standby(kept: Kept) -> None:
+    other = with_standby(kept.schedule, armed=not is_armed(kept.schedule))
+    outcome = run_schedule(other, kept.seed)
+    assert not outcome.problem
+    assert outcome.cluster.paths.can_arm == is_armed(other)
 
 
 def test_every_mark_in_the_core_belongs_to_a_schedule() -> None:

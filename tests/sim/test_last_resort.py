@@ -14,6 +14,8 @@ from sim.faults import Faults
 from sim.habits import Quirk
 from sim.virtual_clock import MILLISECOND_NS, SECOND_NS
 
+pytestmark = pytest.mark.usefixtures("standby")
+
 
 def started(*quirks, gateways=2, method=Cluster):
     settings = ClusterSettings(

@@ -2,12 +2,16 @@
 
 from __future__ import annotations
 
+import pytest
+
 from gossipsa.core.model import effects
 from gossipsa.core.model.settings import TakeoverSettings
 from sim.cluster import Cluster, ClusterSettings
 from sim.driver import Driver
 from sim.faults import Faults
 from sim.virtual_clock import MILLISECOND_NS, SECOND_NS
+
+pytestmark = pytest.mark.usefixtures("standby")
 
 HOLD = TakeoverSettings(hold_ns=4 * SECOND_NS)
 

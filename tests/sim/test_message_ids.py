@@ -17,6 +17,8 @@ from sim.schedule import parse_schedule
 from sim.standard import prepare_schedule
 from sim.virtual_clock import MILLISECOND_NS, SECOND_NS
 
+pytestmark = pytest.mark.usefixtures("standby")
+
 _KNOWN = 200
 _STEPS: dict[str, Callable[[MessageIds, int, int], bool]] = {
     "searching": lambda ids, daemon, client: ids.rounds > 1,

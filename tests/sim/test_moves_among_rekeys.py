@@ -4,12 +4,16 @@ from __future__ import annotations
 
 from dataclasses import replace
 
+import pytest
+
 from gossipsa.core.model.settings import TakeoverSettings
 from sim.client import Client
 from sim.cluster import Cluster, ClusterSettings
 from sim.scenarios import SCENARIOS
 from sim.scenarios.scenario import run
 from sim.virtual_clock import MILLISECOND_NS, SECOND_NS
+
+pytestmark = pytest.mark.usefixtures("standby")
 
 
 def moved(cluster: Cluster) -> list[Client]:

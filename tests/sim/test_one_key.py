@@ -17,6 +17,8 @@ from sim.faults import Faults
 from sim.habits import Quirk
 from sim.virtual_clock import SECOND_NS
 
+pytestmark = pytest.mark.usefixtures("standby")
+
 
 class Night:
     """Gateways, and the client `c1`. Every step checks that no number is sent twice."""

@@ -2,11 +2,15 @@
 
 from __future__ import annotations
 
+import pytest
+
 from gossipsa.core.model.settings import TakeoverSettings
 from sim.client import Client
 from sim.cluster import Cluster, ClusterSettings
 from sim.faults import Faults
 from sim.virtual_clock import SECOND_NS
+
+pytestmark = pytest.mark.usefixtures("standby")
 
 FALL_ASLEEP_NS = {"c1": 5 * SECOND_NS, "c3": 7 * SECOND_NS}
 

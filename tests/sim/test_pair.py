@@ -6,6 +6,8 @@ import pytest
 
 from tests.sim.test_tracking import BOTH_METHODS, moves
 
+pytestmark = pytest.mark.usefixtures("standby")
+
 
 @BOTH_METHODS
 def test_short_faults_move_no_client(method: str) -> None:

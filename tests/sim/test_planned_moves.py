@@ -4,12 +4,16 @@ from __future__ import annotations
 
 from typing import Any
 
+import pytest
+
 from gossipsa.identifiers import IpAddress
 from sim.client import Client
 from sim.cluster import Cluster
 from sim.scenarios import SCENARIOS
 from sim.scenarios.scenario import WARM_UP_NS, run
 from sim.virtual_clock import MILLISECOND_NS, SECOND_NS
+
+pytestmark = pytest.mark.usefixtures("standby")
 
 
 class WatchfulClient(Client):

@@ -9,6 +9,8 @@ from sim.scenarios.scenario import with_fates
 from sim.schedule import parse_schedule
 from sim.standard import run_schedule
 
+pytestmark = pytest.mark.usefixtures("standby")
+
 _RECLAIM = "0 oneway g2 c1 ike +6000; 100 drain g1 +6000"
 
 

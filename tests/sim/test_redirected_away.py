@@ -10,6 +10,8 @@ from sim.cluster import Cluster, ClusterSettings
 from sim.faults import Faults
 from sim.virtual_clock import MILLISECOND_NS, SECOND_NS
 
+pytestmark = pytest.mark.usefixtures("standby")
+
 
 @pytest.mark.parametrize("seed", range(4))
 def test_client_is_called_back_though_gossipsa_of_its_owner_began_anew_meanwhile(seed: int) -> None:

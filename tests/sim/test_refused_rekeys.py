@@ -18,6 +18,8 @@ from sim.faults import Faults
 from sim.tickets.cluster import TicketCluster
 from sim.virtual_clock import SECOND_NS
 
+pytestmark = pytest.mark.usefixtures("standby")
+
 SETTINGS = ClusterSettings(gateways=2, clients=1, packet_interval_ns=SECOND_NS)
 
 

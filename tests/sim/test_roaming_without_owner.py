@@ -9,6 +9,8 @@ from sim.scenarios.scenario import with_fates
 from sim.schedule import parse_schedule
 from sim.standard import run_schedule
 
+pytestmark = pytest.mark.usefixtures("standby")
+
 
 @pytest.mark.parametrize(("gateways", "down_ms"), [(2, 3_000), (3, 3_000), (3, 16_000)])
 @pytest.mark.parametrize("roams_ms", [501, 700, 900])

@@ -8,6 +8,8 @@ from sim.cluster import Cluster, ClusterSettings
 from sim.faults import Faults
 from sim.virtual_clock import SECOND_NS
 
+pytestmark = pytest.mark.usefixtures("standby")
+
 CLIENT = "c1"
 
 

@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-from dataclasses import replace
-
 import pytest
 
 from gossipsa.core.replication.store import RecordStore
@@ -52,7 +50,7 @@ def test_no_storm_breaks_what_must_never_break(seed: int) -> None:
     ],
 )
 def test_seed_that_found_something_stays_clean(name: str, seed: int) -> None:
-    _clean(run(replace(SCENARIOS[name], arms=False), seed))
+    _clean(run(SCENARIOS[name].unarmed(), seed))
 
 
 def test_kill_moves_every_client_of_the_dead_host_and_nobody_else() -> None:

@@ -5,16 +5,17 @@ from __future__ import annotations
 import pytest
 
 from sim.fates import Fate
-from sim.fault_kinds import as_shipped
 from sim.scenarios.scenario import with_fates
 from sim.schedule import parse_schedule
 from sim.standard import prepare_schedule, run_schedule
 from sim.trace import Trace
 from sim.virtual_clock import SECOND_NS
 
+pytestmark = pytest.mark.usefixtures("standby")
+
 
 def served(schedule: str, seed: int = 1) -> Trace:
-    outcome = with_fates(run_schedule(as_shipped(parse_schedule(schedule)), seed))
+    outcome = with_fates(run_schedule(parse_schedule(schedule), seed))
     assert outcome.violation is None
     assert set(outcome.fates.values()) == {Fate.SERVED}
     return outcome.cluster.trace
@@ -27,7 +28,7 @@ def test_client_gets_a_new_child_sa_after_a_stalled_owner_answered_its_rekey(met
 
 
 def test_child_sa_that_the_client_closes_after_the_new_owners_rekey_stays_closed() -> None:
-    run = prepare_schedule(as_shipped(parse_schedule("g2 c1; 0 crash g1 +9000")), 1)
+    run = prepare_schedule(parse_schedule("g2 c1; 0 crash g1 +9000"), 1)
     run.advance(6 * SECOND_NS)
     session = run.stage.cluster.clients["c1"].session
     session.delete_child(session.state.children[0].outbound_spi)

@@ -2,8 +2,12 @@
 
 from __future__ import annotations
 
+import pytest
+
 from sim.schedule import parse_schedule
 from sim.standard import run_schedule
+
+pytestmark = pytest.mark.usefixtures("standby")
 
 
 def test_client_that_sleeps_for_eight_minutes_uses_up_no_numbers() -> None:

@@ -10,6 +10,8 @@ from sim.standard import run_schedule
 from sim.tracking.campaign import draw_tracking_schedule
 from sim.tracking.planted_bugs import PLANTED_BUGS
 
+pytestmark = pytest.mark.usefixtures("standby")
+
 BOTH_METHODS = pytest.mark.parametrize("method", ["", "; 0 service lan"], ids=["redirect", "address"])
 
 

@@ -2,11 +2,15 @@
 
 from __future__ import annotations
 
+import pytest
+
 from sim.client import Client
 from sim.cluster import Cluster
 from sim.host import Host
 from sim.schedule import parse_schedule
 from sim.standard import run_schedule
+
+pytestmark = pytest.mark.usefixtures("standby")
 
 
 def _run(schedule: str) -> tuple[Cluster, Client, Host]:

@@ -6,163 +6,176 @@ import pytest
 
 from sim.schedule import parse_schedule
 from sim.standard import run_schedule
+from sim.standby import with_standby
 
 RUNS = {
     "failed import keeps the replay window": (
         23000679,
-        "g3 c2; 0 service lan; 0 steps 3000 +8736; 0 defer 100; 4104 interrupt any import 6 fail +80; "
-        "5202 waver g2 700 +3535; 5580 drain g2 +1550; 8925 replay c2",
+        "g3 c2; 0 timers short; 0 share off; 0 arm off; 0 service route; 0 steps 3000 +8736; 0 defer 100; "
+        "4104 interrupt any import 6 fail +80; 5202 waver g2 700 +3535; 5580 drain g2 +1550; 8925 replay c2",
     ),
     "placeholder keys are not imported": (
         25000032,
-        "g3 c4; 0 tickets 0; 0 replay c3; 0 steps 500 +10736; 0 defer 4000; 402 weather loss=8 double=15 "
-        "late_ms=2000 corrupt=5 +2373; 616 interrupt any import 7 kill +1071; 1428 reconnect c1 g1; 1744 "
-        "replay c3; 2665 interrupt any install 3 crash +2763; 3794 drain g1 +5949; 4406 reconnect c4 g2; "
-        "5080 interrupt any remove 1 fail +1691; 5683 interrupt any activate 4 fail +2761; 8339 charon g1"
-        " +3183; 10225 drain g2 +4679; 11442 oneway g3,g2 c3,c4,g3,g2 ike +2673",
+        "g3 c4; 0 timers short; 0 share off; 0 arm off; 0 tickets 0; 0 replay c3; 0 steps 500 +10736; 0 "
+        "defer 4000; 402 weather loss=8 double=15 late_ms=2000 corrupt=5 +2373; 616 interrupt any import 7 "
+        "kill +1071; 1428 reconnect c1 g1; 1744 replay c3; 2665 interrupt any install 3 crash +2763; 3794 "
+        "drain g1 +5949; 4406 reconnect c4 g2; 5080 interrupt any remove 1 fail +1691; 5683 interrupt any "
+        "activate 4 fail +2761; 8339 charon g1 +3183; 10225 drain g2 +4679; 11442 oneway g3,g2 c3,c4,g3,g2 "
+        "ike +2673",
     ),
     "message ID of a rekeyed IKE_SA is ignored": (
         23000176,
-        "g4 c4; 0 service lan; 0 jump g4 2500; 3103 drain g4 +1589; 5147 leave g3 +2847; 6519 weather "
-        "loss=1 double=5 late=30 late_ms=500 corrupt=1 +4508; 7782 waver g4 700 +5349; 8624 divide "
-        "g1,g4,c1,c3|g2,g3,c2,c4 +1342; 9424 return 6000; 11208 leave g4 +4871; 13072 rekey c4 ike",
+        "g4 c4; 0 timers short; 0 share off; 0 defer off; 0 service route; 0 jump g4 2500; 3103 drain g4 "
+        "+1589; 5147 leave g3 +2847; 6519 weather loss=1 double=5 late=30 late_ms=500 corrupt=1 +4508; 7782 "
+        "waver g4 700 +5349; 8624 divide g1,g4,c1,c3|g2,g3,c2,c4 +1342; 9424 return 6000; 11208 leave g4 "
+        "+4871; 13072 rekey c4 ike",
     ),
     "second connection of a site is imported": (
         24000017,
-        "g3 c3; 0 jump g2 2500; 0 defer 1000; 446 stall g1 +430; 790 crash g1 +656",
+        "g3 c3; 0 timers short; 0 share off; 0 arm off; 0 jump g2 2500; 0 defer 1000; 446 stall g1 +430; "
+        "790 crash g1 +656",
     ),
     "release reaches a former replica": (
         24000714,
-        "g3 c4; 0 kill g2 +4297; 157 interrupt any remove 1 stall +1019; 3069 reconnect c4 g2; 4021 "
-        "interrupt any activate 1 charon +714; 5066 refuse g1 numbers ESRCH 2; 6813 stall g3 +2854; 7582 "
-        "cutoff g2 mesh,stream +6540",
+        "g3 c4; 0 timers short; 0 share off; 0 defer off; 0 kill g2 +4297; 157 interrupt any remove 1 stall "
+        "+1019; 3069 reconnect c4 g2; 4021 interrupt any activate 1 charon +714; 5066 refuse g1 numbers "
+        "ESRCH 2; 6813 stall g3 +2854; 7582 cutoff g2 mesh,stream +6540",
     ),
     "claim does not wait for a stalled round trip": (
         23000585,
-        "g3 c9; 0 service lan; 0 defer 1000; 335 crash g1 +4939; 4434 interrupt any import 2 stall +3275;"
-        " 8327 return 1000; 8336 pause g3 +3982; 11244 cutoff g1 mesh,stream +2086; 12543 leave g1 +5616",
+        "g3 c9; 0 timers short; 0 share off; 0 arm off; 0 service route; 0 defer 1000; 335 crash g1 +4939; "
+        "4434 interrupt any import 2 stall +3275; 8327 return 1000; 8336 pause g3 +3982; 11244 cutoff g1 "
+        "mesh,stream +2086; 12543 leave g1 +5616",
     ),
     "queued copy goes back to its restarted owner": (
         23000383,
-        "g5 c15; 0 service lan; 0 refuse g1 numbers ENOMEM 2; 0 steps 3000 +8658; 0 forward 1; 464 "
-        "interrupt any restore 1 crash +145; 1016 interrupt any remove 1 kill +3233; 1710 interrupt any "
-        "restore 6 crash +2270; 2204 drift g3 20000; 2776 roam c3; 3839 cutoff g4 all +2089; 6204 leave "
-        "g1 +4055; 7875 leave g3 +5565; 8321 linger g5 +5314; 8332 stall g5 +4192; 8833 linger g3 +5634; "
-        "9367 weather loss=8 double=5 late_ms=2000 corrupt=1 +7661; 9675 crash g4 +3013; 11173 crash g4 "
-        "+4951",
+        "g5 c15; 0 timers short; 0 share off; 0 defer off; 0 service lan; 0 refuse g1 numbers ENOMEM 2; 0 "
+        "steps 3000 +8658; 0 forward 1; 464 interrupt any restore 1 crash +145; 1016 interrupt any remove 1 "
+        "kill +3233; 1710 interrupt any restore 6 crash +2270; 2204 drift g3 20000; 2776 roam c3; 3839 "
+        "cutoff g4 all +2089; 6204 leave g1 +4055; 7875 leave g3 +5565; 8321 linger g5 +5314; 8332 stall g5 "
+        "+4192; 8833 linger g3 +5634; 9367 weather loss=8 double=5 late_ms=2000 corrupt=1 +7661; 9675 crash "
+        "g4 +3013; 11173 crash g4 +4951",
     ),
     "address changes keep their order in a stall": (
         23000300,
-        "g3 c3; 0 service lan; 0 weather loss=8 double=15 late=10 late_ms=2000 corrupt=1 +5067; 0 steps "
-        "50 +9453; 0 defer 4000; 0 forward 64; 267 deny g2 +6832; 381 interrupt any import 9 stall +3810;"
-        " 570 stall g1 +665; 823 interrupt any install 3 stall +2462; 1555 reconnect c1 g1; 1555 return "
-        "6000; 2717 interrupt any renumber 3 charon +776; 3201 charon g2 +1563; 5556 interrupt any "
-        "install 3 stall +3103; 8083 kill g2 +4809; 8580 deny g3 +2954; 9545 pause g3 +2557; 9636 return "
-        "1000; 10562 leave g2 +4488; 11364 burst c2 18964",
+        "g3 c3; 0 timers short; 0 share off; 0 arm off; 0 service lan; 0 weather loss=8 double=15 late=10 "
+        "late_ms=2000 corrupt=1 +5067; 0 steps 50 +9453; 0 defer 4000; 0 forward 64; 267 deny g2 +6832; 381 "
+        "interrupt any import 9 stall +3810; 570 stall g1 +665; 823 interrupt any install 3 stall +2462; "
+        "1555 reconnect c1 g1; 1555 return 6000; 2717 interrupt any renumber 3 charon +776; 3201 charon g2 "
+        "+1563; 5556 interrupt any install 3 stall +3103; 8083 kill g2 +4809; 8580 deny g3 +2954; 9545 "
+        "pause g3 +2557; 9636 return 1000; 10562 leave g2 +4488; 11364 burst c2 18964",
     ),
     "owner that dies between two samples counts": (
         23000578,
-        "g4 c5; 0 service lan; 0 roam c2; 0 defer 100; 0 forward 64; 958 pause g3 +1004; 964 drain g2 "
-        "+950; 1427 interrupt any import 8 crash +3502; 9363 crash g4 +568",
+        "g4 c5; 0 timers short; 0 share off; 0 arm off; 0 service lan; 0 roam c2; 0 defer 100; 0 forward "
+        "64; 958 pause g3 +1004; 964 drain g2 +950; 1427 interrupt any import 8 crash +3502; 9363 crash g4 "
+        "+568",
     ),
     "found client has one owner after a drain": (
         1723,
-        "g4 c2; 0 slow g2 10 +4640; 1085 drain g3 +4165; 4004 burst c2 2927872; 4352 burst c2 29335; 4551"
-        " crash g2 +7853; 4806 kill g1 +4915; 5123 kill g2 +1250; 7483 weather double=15 late_ms=2000 "
-        "corrupt=5 +8018; 8494 suspend g1 +3402; 9542 rekey c2 esp; 9633 divide g1,g3,g4,c2|g2,c1 +3047; "
-        "9997 leave g3 +4839; 10664 drain g4 +609",
+        "g4 c2; 0 timers short; 0 share off; 0 defer off; 0 slow g2 10 +4640; 1085 drain g3 +4165; 4004 "
+        "burst c2 2927872; 4352 burst c2 29335; 4551 crash g2 +7853; 4806 kill g1 +4915; 5123 kill g2 "
+        "+1250; 7483 weather double=15 late_ms=2000 corrupt=5 +8018; 8494 suspend g1 +3402; 9542 rekey c2 "
+        "esp; 9633 divide g1,g3,g4,c2|g2,c1 +3047; 9997 leave g3 +4839; 10664 drain g4 +609",
     ),
     "client is not restored after its deferred import": (
         27000324,
-        "g4 c3; 0 defer 100; 998 rekey c3 esp; 2409 crash g4 +4200; 2639 crash g1 +2813; 3329 suspend g2 "
-        "+3196; 4107 charon g3 +2715",
+        "g4 c3; 0 timers short; 0 share off; 0 arm off; 0 defer 100; 998 rekey c3 esp; 2409 crash g4 +4200; "
+        "2639 crash g1 +2813; 3329 suspend g2 +3196; 4107 charon g3 +2715",
     ),
     "IKE_SA is not rekeyed while a CHILD_SA is being deleted": (
         27000461,
-        "g3 c3; 0 kill g1 +3659; 2511 kill g2 +3988; 2612 pause g3 +2541; 8619 pause g2 +4068; 9481 roam "
-        "c3; 11728 rekey c3 ike",
+        "g3 c3; 0 timers short; 0 share off; 0 defer off; 0 kill g1 +3659; 2511 kill g2 +3988; 2612 pause "
+        "g3 +2541; 8619 pause g2 +4068; 9481 roam c3; 11728 rekey c3 ike",
     ),
     "restarted owner without clients repeats a lost release": (
         26000376,
-        "g5 c15; 8597 cutoff g5 stream +2900; 9929 kill g2 +235; 10014 charon g2 +294; 10841 oneway g2,g1"
-        " g5,g1,c3,c1,g4,g3 mesh,stream +7782",
+        "g5 c15; 0 timers short; 0 share off; 0 defer off; 8597 cutoff g5 stream +2900; 9929 kill g2 +235; "
+        "10014 charon g2 +294; 10841 oneway g2,g1 g5,g1,c3,c1,g4,g3 mesh,stream +7782",
     ),
     "stalled owner before the last one is notified": (
         22000179,
-        "g5 c4; 0 tickets 1; 2162 crash g3 +6960; 5633 pause g2 +1487; 8239 suspend g5 +2116; 9831 crash "
-        "g1 +6020",
+        "g5 c4; 0 timers short; 0 share off; 0 defer off; 0 tickets 1; 2162 crash g3 +6960; 5633 pause g2 "
+        "+1487; 8239 suspend g5 +2116; 9831 crash g1 +6020",
     ),
     "owner drops its copy of a released client that was found elsewhere": (
         26000486,
-        "g3 c1; 0 service lan; 0 cutoff g3 all +3550; 2717 kill g3 +50; 3898 cutoff g2 mesh,stream +4291;"
-        " 6851 kill g3 +4219; 9573 crash g2 +6510",
+        "g3 c1; 0 timers short; 0 share off; 0 defer off; 0 service route; 0 cutoff g3 all +3550; 2717 kill "
+        "g3 +50; 3898 cutoff g2 mesh,stream +4291; 6851 kill g3 +4219; 9573 crash g2 +6510",
     ),
     "activation is repeated after a corrected message ID": (
         31000137,
-        "g5 c5; 0 stall g3 +3639; 0 defer 1000; 1557 interrupt any import 10 fail +1341; 1711 weather "
-        "loss=20 late=30 late_ms=2000 corrupt=5 +1913; 3747 rekey c4 esp; 5577 pause g4 +1565; 5648 "
-        "divide g3,g4,c5,c4,c2|g1,g2,g5,c1,c3 +1167; 5780 kill g1 +3108; 5974 refuse g2 limits EAGAIN 5; "
-        "6298 roam c1; 8389 oneway g1,g5,g3,g2 g5,c1,c5,c3,g3 stream +4772; 11282 refuse g3 limits ENOMEM"
-        " 5; 11480 reconnect c1 g1; 11752 weather loss=20 double=15 late=30 late_ms=500 +2142; 11768 jump"
-        " g1 600",
+        "g5 c5; 0 timers short; 0 share off; 0 arm off; 0 stall g3 +3639; 0 defer 1000; 1557 interrupt any "
+        "import 10 fail +1341; 1711 weather loss=20 late=30 late_ms=2000 corrupt=5 +1913; 3747 rekey c4 "
+        "esp; 5577 pause g4 +1565; 5648 divide g3,g4,c5,c4,c2|g1,g2,g5,c1,c3 +1167; 5780 kill g1 +3108; "
+        "5974 refuse g2 limits EAGAIN 5; 6298 roam c1; 8389 oneway g1,g5,g3,g2 g5,c1,c5,c3,g3 stream +4772; "
+        "11282 refuse g3 limits ENOMEM 5; 11480 reconnect c1 g1; 11752 weather loss=20 double=15 late=30 "
+        "late_ms=500 +2142; 11768 jump g1 600",
     ),
     "client with traffic stays although it ignores the check": (
         30000089,
-        "g3 c5; 0 service lan; 0 oneway g2 g2,c5,c1,c4,g3,c3,g1 all +7277; 0 steps 500 +9240; 0 defer "
-        "1000; 0 forward 2; 978 crash g1 +577; 2134 burst c5 115020718; 2211 reconnect c3 g3; 3926 rekey "
-        "c2 ike; 4024 pause g3 +4745; 4254 kill g2 +4611; 4596 weather loss=3 late=30 late_ms=2000 "
-        "corrupt=1 +7611; 7226 weather loss=8 double=15 late_ms=2000 corrupt=1 +2198; 7903 cutoff g3 all "
-        "+5767; 8500 divide g3,g1,c3|g2,c1,c2,c4,c5 +358; 8565 kill g1 +898; 8629 replay c3; 8659 linger "
-        "g2 +4768; 9556 roam c5; 9744 pause g1 +5779; 10128 reconnect c3 g3; 11494 charon g1 +3912",
+        "g3 c5; 0 timers short; 0 share off; 0 arm off; 0 service lan; 0 oneway g2 g2,c5,c1,c4,g3,c3,g1 all "
+        "+7277; 0 steps 500 +9240; 0 defer 1000; 0 forward 2; 978 crash g1 +577; 2134 burst c5 115020718; "
+        "2211 reconnect c3 g3; 3926 rekey c2 ike; 4024 pause g3 +4745; 4254 kill g2 +4611; 4596 weather "
+        "loss=3 late=30 late_ms=2000 corrupt=1 +7611; 7226 weather loss=8 double=15 late_ms=2000 corrupt=1 "
+        "+2198; 7903 cutoff g3 all +5767; 8500 divide g3,g1,c3|g2,c1,c2,c4,c5 +358; 8565 kill g1 +898; 8629 "
+        "replay c3; 8659 linger g2 +4768; 9556 roam c5; 9744 pause g1 +5779; 10128 reconnect c3 g3; 11494 "
+        "charon g1 +3912",
     ),
     "found client is unblocked after a reclaim": (
         31000920,
-        "g4 c4; 0 crash g4 +2453; 0 steps 50 +12253; 0 defer 4000; 255 interrupt any remove 3 kill +3886;"
-        " 375 drain g3 +5176; 751 kill g2 +3328; 1507 crash g1 +6518; 1580 interrupt any restore 3 charon"
-        " +1206; 1869 stall g1 +3003; 2582 crash g1 +6328; 2822 interrupt any import 1 stall +1667; 3224 "
-        "refuse g3 add ESRCH 2; 5890 interrupt any remove 5 fail +1821; 6317 divide "
-        "g1,g4,c2|g2,g3,c1,c3,c4 +5229; 6708 kill g1 +2487; 7345 kill g3 +583; 7798 charon g4 +936; 9875 "
-        "burst c2 2205350; 10831 crash g2 +2823; 12211 rekey c3 esp",
+        "g4 c4; 0 timers short; 0 share off; 0 arm off; 0 crash g4 +2453; 0 steps 50 +12253; 0 defer 4000; "
+        "255 interrupt any remove 3 kill +3886; 375 drain g3 +5176; 751 kill g2 +3328; 1507 crash g1 +6518; "
+        "1580 interrupt any restore 3 charon +1206; 1869 stall g1 +3003; 2582 crash g1 +6328; 2822 "
+        "interrupt any import 1 stall +1667; 3224 refuse g3 add ESRCH 2; 5890 interrupt any remove 5 fail "
+        "+1821; 6317 divide g1,g4,c2|g2,g3,c1,c3,c4 +5229; 6708 kill g1 +2487; 7345 kill g3 +583; 7798 "
+        "charon g4 +936; 9875 burst c2 2205350; 10831 crash g2 +2823; 12211 rekey c3 esp",
     ),
     "removal deletes inherited SAs with replaced keys": (
         31000981,
-        "g5 c4; 0 rekey c3 esp; 0 steps 50 +12031; 0 defer 4000; 516 oneway g2 c2,c4,c3,g5,g2 mesh,stream"
-        " +2351; 994 rekey c2 esp; 2686 kill g5 +412; 2743 interrupt any activate 1 kill +832; 3238 "
-        "interrupt any activate 4 crash +1248; 4252 leave g5 +1361; 4505 interrupt any import 7 kill "
-        "+2865; 5317 divide g2,g4,g5,g3,c1,c2|g1,c3,c4 +3336; 5666 drain g3 +4086",
+        "g5 c4; 0 timers short; 0 share off; 0 arm off; 0 rekey c3 esp; 0 steps 50 +12031; 0 defer 4000; "
+        "516 oneway g2 c2,c4,c3,g5,g2 mesh,stream +2351; 994 rekey c2 esp; 2686 kill g5 +412; 2743 "
+        "interrupt any activate 1 kill +832; 3238 interrupt any activate 4 crash +1248; 4252 leave g5 "
+        "+1361; 4505 interrupt any import 7 kill +2865; 5317 divide g2,g4,g5,g3,c1,c2|g1,c3,c4 +3336; 5666 "
+        "drain g3 +4086",
     ),
     "installation deletes inherited SAs with replaced keys": (
         31000261,
-        "g4 c5; 0 divide g4,g3,c5,c2,c3|g1,g2,c1,c4 +4335; 0 steps 50 +8280; 0 defer 4000; 556 suspend g3"
-        " +2955; 1593 rekey c3 esp; 1929 kill g2 +1625; 2684 weather loss=1 double=5 late=30 late_ms=500 "
-        "corrupt=1 +1048; 3496 cutoff g3 mesh,stream +6156; 4382 reconnect c4 g2; 5546 refuse g4 numbers "
-        "ESRCH 3; 6011 refuse g2 numbers ENOMEM 1; 6033 drain g3 +6950; 6094 charon g4 +1069; 9353 kill "
-        "g1 +1591",
+        "g4 c5; 0 timers short; 0 share off; 0 arm off; 0 divide g4,g3,c5,c2,c3|g1,g2,c1,c4 +4335; 0 steps "
+        "50 +8280; 0 defer 4000; 556 suspend g3 +2955; 1593 rekey c3 esp; 1929 kill g2 +1625; 2684 weather "
+        "loss=1 double=5 late=30 late_ms=500 corrupt=1 +1048; 3496 cutoff g3 mesh,stream +6156; 4382 "
+        "reconnect c4 g2; 5546 refuse g4 numbers ESRCH 3; 6011 refuse g2 numbers ENOMEM 1; 6033 drain g3 "
+        "+6950; 6094 charon g4 +1069; 9353 kill g1 +1591",
     ),
     "copy of a released client is dropped after a partition": (
         30000937,
-        "g4 c12; 0 service lan; 0 leave g3 +3583; 414 oneway g4,g3 c2,g2,g1 mesh,stream +4454; 1543 "
-        "suspend g3 +5247; 4576 divide g3,g4,g2,c1,c2|g1,c3,c4 +7873; 6451 kill g1 +922; 9031 stall g4 "
-        "+2053; 10015 suspend g1 +5069; 10437 divide g2,c2,c4|g1,g3,g4,c1,c3 +5421",
+        "g4 c12; 0 timers short; 0 share off; 0 defer off; 0 service route; 0 leave g3 +3583; 414 oneway "
+        "g4,g3 c2,g2,g1 mesh,stream +4454; 1543 suspend g3 +5247; 4576 divide g3,g4,g2,c1,c2|g1,c3,c4 "
+        "+7873; 6451 kill g1 +922; 9031 stall g4 +2053; 10015 suspend g1 +5069; 10437 divide "
+        "g2,c2,c4|g1,g3,g4,c1,c3 +5421",
     ),
     "SAs that are reinstalled for a roamed client reject its earlier packets": (
         33000848,
-        "g3 c9; 0 service lan; 0 pause g1 +5409; 0 steps 500 +11753; 0 defer 4000; 0 forward 2; 1664 divide "
-        "g3,c2|g1,g2,c1,c3,c4,c5 +4112; 2086 roam c1; 2543 crash g2 +2850; 4368 drain g1 +5839; 6309 weather "
-        "double=5 late=30 late_ms=80 corrupt=1 +7662; 6435 oneway g3,g2 c5,c1,c2,g1,c3,g2 ike +462",
+        "g3 c9; 0 timers short; 0 share off; 0 arm off; 0 service lan; 0 pause g1 +5409; 0 steps 500 "
+        "+11753; 0 defer 4000; 0 forward 2; 1664 divide g3,c2|g1,g2,c1,c3,c4,c5 +4112; 2086 roam c1; 2543 "
+        "crash g2 +2850; 4368 drain g1 +5839; 6309 weather double=5 late=30 late_ms=80 corrupt=1 +7662; "
+        "6435 oneway g3,g2 c5,c1,c2,g1,c3,g2 ike +462",
     ),
     "replica that restarts behind a partition is not expected to have a copy": (
         33000585,
-        "g5 c15; 0 service lan; 0 stall g1 +633; 1531 weather loss=20 double=15 late_ms=80 corrupt=1 +3800; "
-        "1759 interrupt any renumber 1 crash +627; 2578 suspend g5 +2548; 2867 rekey c1 ike; 3472 cutoff g1 "
-        "mesh +6651; 3475 oneway g3,g4,g2 c3,c1,g1,g5,c2,g3,g2 all +7705; 3881 crash g3 +8255; 4088 "
-        "interrupt any install 1 kill +1028; 8556 crash g1 +7899",
+        "g5 c15; 0 timers short; 0 share off; 0 defer off; 0 service route; 0 stall g1 +633; 1531 weather "
+        "loss=20 double=15 late_ms=80 corrupt=1 +3800; 1759 interrupt any renumber 1 crash +627; 2578 "
+        "suspend g5 +2548; 2867 rekey c1 ike; 3472 cutoff g1 mesh +6651; 3475 oneway g3,g4,g2 "
+        "c3,c1,g1,g5,c2,g3,g2 all +7705; 3881 crash g3 +8255; 4088 interrupt any install 1 kill +1028; 8556 "
+        "crash g1 +7899",
     ),
 }
 
 
+@pytest.mark.parametrize("armed", [False, pytest.param(True, marks=pytest.mark.long)])
 @pytest.mark.parametrize("name", RUNS)
-def test_schedule_breaks_no_promise(name: str) -> None:
+def test_schedule_breaks_no_promise(name: str, armed: bool) -> None:
     seed, schedule = RUNS[name]
-    outcome = run_schedule(parse_schedule(schedule), seed)
-    assert outcome.violation is None, f"{outcome.violation}\n{outcome.reproduction}"
+    outcome = run_schedule(with_standby(parse_schedule(schedule), armed=armed), seed)
+    assert not outcome.problem
+    assert outcome.cluster.paths.can_arm == armed
