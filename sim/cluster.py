@@ -222,14 +222,15 @@ class Cluster:
             self.clients[name].leave()
             self.reconnected.add(name)
         endpoint = Endpoint(IPv4Address("198.51.100.0") + number, IKE_PORT)
+        quirks = frozenset(each for of, each in self.settings.quirks if of == name)
+        is_host = not quirks.isdisjoint({Quirk.HOST, Quirk.ANDROID})
         habits = draw_habits(
             self.streams.stream(name, "habits"),
             number,
             quiet=self.settings.quiet,
-            sites=self.settings.sites,
-            connections_a_peer=self.settings.connections_a_peer,
-        )
-        habits = habits.with_quirks(frozenset(each for of, each in self.settings.quirks if of == name))
+            sites=0 if is_host else self.settings.sites,
+            connections_a_peer=1 if is_host else self.settings.connections_a_peer,
+        ).with_quirks(quirks)
         state = gateway.ike_daemon.connect(
             name,
             local=Endpoint(self.address_of(gateway), IKE_PORT),

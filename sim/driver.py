@@ -149,7 +149,6 @@ class Driver:
                 self.host.change_address(effect, self.process)
             case _:
                 assert isinstance(effect, HostEffect), f"unknown effect {type(effect).__name__}"
-                self.host.paths.note(effect)
                 refusal = self.reconciler.submit(effect)
                 assert refusal is None
 

@@ -35,11 +35,13 @@ class Quirk(StrEnum):
     """Ignores an IKE_SA_INIT request, as clients that only initiate do."""
     NO_DPD = "no-dpd"
     """Sends no periodic liveness checks."""
+    HOST = "host"
+    """Has a virtual IP and one connection, whatever the seed says."""
     NAT = "nat"
     """Connects from behind a NAT that admits only replies."""
     ANDROID = "android"
     """Sends a liveness check on waking. While that is unanswered, it refuses a rekey with the wrong exchange
-    type, for which charon deletes the IKE_SA. Implies `BUSY_ROAMING`, `NO_PATH_TEST` and `NO_DPD`."""
+    type, for which charon deletes the IKE_SA. Implies `HOST` and the quirks in `_OF_ANDROID`."""
 
 
 class Lull(StrEnum):

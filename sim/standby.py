@@ -1,10 +1,10 @@
-"""The two ways in which a standby takes a client over, and a count of which of them a run has used."""
+"""Armed and unarmed standbys: the two variants of a schedule, and which path a run has taken."""
 
 from __future__ import annotations
 
 from dataclasses import dataclass
 
-from gossipsa.core.model import effects, inputs
+from gossipsa.core.model import inputs
 from sim.schedule import Fault, Schedule
 
 _OFF = ("off",)
@@ -12,27 +12,19 @@ _OFF = ("off",)
 
 @dataclass(slots=True)
 class TakeoverPaths:
-    """Counts clients by what the drivers have done for them."""
+    """What the drivers of a run have done under rule R12."""
 
     can_arm: bool = False
-    """A driver has offered to arm clients. Tickets and peers with several connections are never armed."""
-    armed: int = 0
-    """A standby has prepared the client's takeover (rule R12)."""
+    """A driver has offered to arm clients. Sites and clients with only a ticket are never armed."""
     forwarded: int = 0
-    """Prepared messages have given the client traffic."""
-    installed: int = 0
-    """The client was installed singly."""
+    """How often prepared messages have given a client traffic."""
 
-    def note(self, event: effects.Effect | inputs.Input) -> None:
+    def note(self, event: inputs.Input) -> None:
         match event:
             case inputs.ArmingPossible():
                 self.can_arm = True
-            case effects.ArmClients():
-                self.armed += len(event.clients)
             case inputs.ArmedForwarded():
                 self.forwarded += len(event.forwarded)
-            case effects.InstallClient():
-                self.installed += 1
 
 
 def is_armed(schedule: Schedule) -> bool:

@@ -15,6 +15,8 @@ from sim.standard import draw_schedule, run_schedule
 STANDARD = "standard"
 """A value of `Mutation.where` that selects the standard campaign."""
 SEEDS_MAX = 24
+_UNLESS_STATED = "0 defer off; 0 arm off; 0 timers short"
+"""Most bugs are in the installation of a single client. Short timers let the checkers give up sooner."""
 
 Planted = Callable[[], AbstractContextManager[Mapping[str, Any]]]
 
@@ -27,7 +29,7 @@ class Mutation:
     summary: str
     """What is wrong, in one line."""
     where: str
-    """STANDARD, a schedule, or the name of a scenario, which then runs without arming."""
+    """STANDARD, a schedule, or the name of a scenario. Only a schedule with `arm` and `defer` arms."""
     checker: str
     """The checker that is expected to find the bug first."""
     plant: Planted
@@ -90,4 +92,4 @@ def _run(where: str, seed: int, planted: Mapping[str, Any]) -> Outcome:
         return run_schedule(draw_schedule(seed), seed, **planted)
     if where in SCENARIOS:
         return run(SCENARIOS[where].unarmed(), seed, **planted)
-    return run_schedule(parse_schedule(where), seed, **planted)
+    return run_schedule(parse_schedule(f"{where}; {_UNLESS_STATED}"), seed, **planted)

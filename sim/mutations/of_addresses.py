@@ -4,25 +4,28 @@ from __future__ import annotations
 
 from typing import Any
 
+from msgspec.structs import replace
+
 from gossipsa.backends._reconciler.numbers import _Key
 from gossipsa.core.addresses._vacancies import Vacancies
 from gossipsa.core.addresses.paths import PathProbes
-from gossipsa.core.addresses.places import AddressPlaces
 from gossipsa.core.addresses.service_addresses import ServiceAddresses
 from gossipsa.core.addresses.states import AddressEvent, AddressState
 from gossipsa.core.failover.numbers import TakerNumbers
+from gossipsa.core.model.inputs import AddressesThere
+from sim.addresses import service_cluster
 from sim.mutations import drivers
 from sim.mutations.mutation import Mutation, both, patched, planted
 
-_KILL = "g3 c3; 0 service lan; 500 crash g1 +9000"
-_KILL_OF_MANY = "g2 c8; 0 service lan; 500 crash g1 +30000"
-_MESH_CUT = "g3 c3; 0 service lan; 500 cutoff g1 mesh,stream +5000"
-_CUT_OFF = "g3 c3; 0 service lan; 500 cutoff g1 all +5000"
-_NEW_OWNER_RESTARTS = "g3 c2; 0 service lan; 500 crash g1 +39000; 3500 crash g2 +150"
+_KILL = "g3 c3; 0 service route; 500 crash g1 +9000"
+_KILL_OF_MANY = "g2 c8; 0 service route; 500 crash g1 +30000"
+_MESH_CUT = "g3 c3; 0 service route; 500 cutoff g1 mesh,stream +5000"
+_CUT_OFF = "g3 c3; 0 service route; 500 cutoff g1 all +5000"
+_NEW_OWNER_RESTARTS = "g3 c2; 0 service route; 500 crash g1 +39000; 3500 crash g2 +150"
 _CONNECT_TO_NEW_OWNER = (
-    "g3 c3; 0 service lan; 0 oneway g2,g3 c1 ike +7900; 300 crash g1 +30000; 8000 reconnect c1 g2"
+    "g3 c3; 0 service route; 0 oneway g2,g3 c1 ike +7900; 300 crash g1 +30000; 8000 reconnect c1 g2"
 )
-_LINGERS = "g3 c3; 0 service lan; 400 linger g1 +4000; 500 cutoff g1 all +6000"
+_LINGERS = "g3 c3; 0 service route; 400 linger g1 +4000; 500 cutoff g1 all +6000"
 _FORWARDS = "g2 c1; 0 service lan; 0 forward 64; 0 defer 4000; 0 arm; 100 crash g1 +5000"
 _FIRE = ServiceAddresses._fire
 
@@ -31,6 +34,10 @@ def _never_yield(addresses: ServiceAddresses, known: Any, event: AddressEvent, n
     # Only g1: two such gateways would correct each other endlessly, which takes minutes to simulate.
     if (addresses._me.gateway, known.state, event) != ("g1", AddressState.HELD, AddressEvent.CLAIMED):
         _FIRE(addresses, known, event, now_ns)
+
+
+def _in_one_place(**fields: Any) -> AddressesThere:
+    return replace(AddressesThere(**fields), is_in_one_place=True)
 
 
 MUTATIONS = (
@@ -92,10 +99,10 @@ MUTATIONS = (
     ),
     Mutation(
         name="forwarding_without_proof",
-        summary="the new holder of an address sends ESP before any client's packet has arrived there",
-        where=f"{_FORWARDS}; 0 linger g1 +4000",
+        summary="the new holder of a routed address sends ESP as if that address were in one place",
+        where="g2 c1; 0 service route; 0 defer 4000; 0 arm; 0 oneway g2 c1 ike +4000; 100 crash g1 +5000",
         checker="NoSendingBeforeAnswer",
-        plant=lambda: patched(AddressPlaces, "is_reached", lambda *_: True),
+        plant=lambda: patched(service_cluster, "AddressesThere", _in_one_place),
         first_seed=2,
     ),
     Mutation(

@@ -19,16 +19,22 @@ def standby(request: pytest.FixtureRequest, monkeypatch: pytest.MonkeyPatch) -> 
     def build_variant(cluster: Cluster, settings: ClusterSettings, **parts: object) -> None:
         if request.param == "unarmed":
             settings = replace(settings, import_delay_max_ns=0)
+        elif settings.sites < 1:
+            # Sites are never armed, so the seed must not make the client one.
+            settings = replace(settings, sites=0)
         build(cluster, settings, **parts)
         clusters.append(cluster)
 
     monkeypatch.setattr(Cluster, "__init__", build_variant)
     yield request.param
     assert clusters
-    for paths in (cluster.paths for cluster in clusters):
-        if request.param == "unarmed":
-            assert not paths.armed + paths.forwarded, paths
-        else:
-            assert paths.armed, "no standby was armed"
-            if paths.installed and not request.node.get_closest_marker("installs_singly"):
-                assert paths.forwarded, f"every takeover has bypassed the armed path: {paths}"
+    for cluster in clusters:
+        is_armed = cluster.settings.arms and bool(cluster.settings.import_delay_max_ns)
+        assert cluster.paths.can_arm == is_armed
+        counts = cluster.trace.counts
+        has_failed_over = counts["takeover-begun"] and counts["client-moved"]
+        if not is_armed:
+            assert not cluster.paths.forwarded
+        elif has_failed_over and cluster.settings.replication.replicas:
+            is_expected = request.node.get_closest_marker("installs_singly")
+            assert cluster.paths.forwarded or is_expected, "the failover has bypassed the armed path"

@@ -16,7 +16,8 @@ _ANDROID_GIVES_UP_NS = 15 * SECOND_NS
 
 @pytest.mark.parametrize("roams_after_ms", [None, 0, 300, 1500])
 @pytest.mark.parametrize("quirk", [Quirk.BUSY_ROAMING, Quirk.NO_COOKIE])
-def test_client_survives_a_failover(quirk: Quirk, roams_after_ms: int | None) -> None:
+@pytest.mark.installs_singly
+def test_client_survives_a_failover(quirk: Quirk, roams_after_ms: int | None, standby: str) -> None:
     settings = ClusterSettings(
         gateways=2,
         clients=1,
@@ -40,5 +41,7 @@ def test_client_survives_a_failover(quirk: Quirk, roams_after_ms: int | None) ->
     cluster.run_for(_ANDROID_GIVES_UP_NS)
 
     assert client.session is session
+    if roams_after_ms is None:
+        assert cluster.paths.forwarded == (standby == "armed")
     assert cluster.clock.now_ns - client.received_ns < SECOND_NS
     assert (cluster.trace.counts["client-moved"], cluster.trace.counts["client-refused"]) == (1, 0)

@@ -80,6 +80,7 @@ def _is_served_at(gateway: str, cluster: Cluster) -> None:
 
 @pytest.mark.parametrize("gateways", [3, 5])
 @pytest.mark.parametrize("seed", range(3))
+@pytest.mark.installs_singly
 def test_all_connections_of_a_site_are_taken_over_by_one_gateway(seed: int, gateways: int) -> None:
     settings = ClusterSettings(gateways=gateways, clients=3, connections_a_peer=3)
     cluster = Cluster(settings, seed=seed)

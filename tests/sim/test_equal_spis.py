@@ -60,7 +60,7 @@ def test_client_waits_until_the_one_with_its_spi_is_rekeyed_and_does_it_no_harm(
     assert is_heard(cluster, "c2", "g2")
 
     faults.rekey("c2", ike=False)
-    cluster.run_for(6 * SECOND_NS)
+    cluster.run_for(cluster.settings.takeover.hold_retry_ns + 2 * SECOND_NS)
     assert cluster.serves(cluster.hosts["g2"], cluster.clients["c1"])
 
 
@@ -70,6 +70,7 @@ def test_of_two_that_come_at_once_one_is_served(start):
     faults.crash_host("g1")
     faults.crash_host("g2")
     cluster.run_for(4 * SECOND_NS)
+    print(*cluster.trace.lines()[-25:], sep="\n")
     assert cluster.trace.counts["record-unusable"]
     assert not cluster.trace.counts["client-failed"]
     assert any(cluster.serves(cluster.hosts["g3"], client) for client in cluster.clients.values())

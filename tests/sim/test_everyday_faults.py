@@ -118,6 +118,7 @@ def test_a_drain_waits_for_the_ike_daemon_of_a_standby_that_has_just_booted(drai
     assert mesh.owner == "g2"
 
 
+@pytest.mark.installs_singly
 def test_a_takeover_is_retried_when_the_ike_daemon_starts_for_the_first_time():
     mesh = Mesh(Cluster)
     mesh.restart_without_ike_daemon("g2")

@@ -9,9 +9,9 @@ from sim.schedule import parse_schedule
 from sim.standard import run_schedule
 
 _CAUSES = {
-    "install": "100 crash g1 +4000",
+    "install": "0 defer off; 100 crash g1 +4000",
     "forward": "0 service lan; 0 forward 64; 0 defer 100; 0 arm; 100 crash g1 +4000",
-    "activate": "100 crash g1 +4000",
+    "activate": "0 defer off; 100 crash g1 +4000",
     "remove": "100 drain g1 +4000",
     "restore": "100 charon g1 +100; 100 drift g1 0 +4000",
     "import": "0 defer 1000; 100 crash g1 +4000",
@@ -54,7 +54,7 @@ def test_fault_before_a_step_breaks_no_invariant(procedure: str, step: int, faul
         "0 interrupt any import 7 kill +3000; 0 defer 1000; 100 crash g1 +4000",
         pytest.param("0 interrupt any restore 8 kill +3000; 100 charon g1 +100", marks=pytest.mark.long),
         pytest.param(
-            "0 service lan; 0 interrupt any install 4 kill +3000; 100 crash g1 +4000",
+            "0 service lan; 0 defer off; 0 interrupt any install 4 kill +3000; 100 crash g1 +4000",
             marks=pytest.mark.long,
         ),
     ],

@@ -70,6 +70,7 @@ def test_gateway_that_was_suspected_before_it_left_is_probed_slowly_and_keeps_it
     assert cluster.gateway_of(cluster.clients["c1"]).name == "g1"
 
 
+@pytest.mark.installs_singly
 def test_taker_that_leaves_is_followed_by_the_next_one_at_once() -> None:
     cluster, faults = _start(TakeoverSettings())
     cuts = faults.partition(["c1"], list(cluster.hosts))

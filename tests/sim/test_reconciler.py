@@ -35,7 +35,7 @@ def test_client_stays_served_by_its_gateway(faults: str, event: str) -> None:
 
 
 def test_takeover_is_retried_with_a_fresh_range_after_a_refused_write() -> None:
-    schedule = "g2 c1; 0 service lan; 0 refuse g2 numbers ENOMEM 2; 100 crash g1 +6000"
+    schedule = "g2 c1; 0 defer off; 0 service route; 0 refuse g2 numbers ENOMEM 2; 100 crash g1 +6000"
     outcome = with_fates(run_schedule(parse_schedule(schedule), 1))
     assert outcome.fates == {"c1": Fate.SERVED}
     counts = outcome.cluster.trace.counts

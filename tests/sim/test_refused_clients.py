@@ -28,7 +28,7 @@ class _Unable(Driver):
 
 def test_refused_client_is_not_passed_to_and_fro() -> None:
     takeover = TakeoverSettings(hold_retry_ns=_RETRY_S * SECOND_NS)
-    settings = ClusterSettings(gateways=3, clients=1, takeover=takeover)
+    settings = ClusterSettings(gateways=3, clients=1, takeover=takeover, import_delay_max_ns=0)
     cluster = Cluster(settings, seed=1, make_driver=_Unable)
     cluster.start()
     cluster.run_for(5 * SECOND_NS)

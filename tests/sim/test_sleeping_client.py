@@ -10,6 +10,7 @@ from sim.standard import run_schedule
 pytestmark = pytest.mark.usefixtures("standby")
 
 
+@pytest.mark.installs_singly
 def test_client_that_sleeps_for_eight_minutes_uses_up_no_numbers() -> None:
     """Each try raised the ceiling of the other replica: after seven minutes none had a lane any more, and the
     client had to wait for a rekey when it woke."""

@@ -21,6 +21,7 @@ def _run(schedule: str) -> tuple[Cluster, Client, Host]:
     return outcome.cluster, client, outcome.cluster.gateway_of(client)
 
 
+@pytest.mark.installs_singly
 def test_client_that_obeyed_both_takers_unheard_is_served_once_it_is_heard() -> None:
     """It took three requests of one taker; the next one begins again at the message ID of the record."""
     cluster, client, owner = _run("g3 c1; 400 oneway c1 g2,g3 ike +17500; 500 crash g1 +30000")
@@ -28,6 +29,7 @@ def test_client_that_obeyed_both_takers_unheard_is_served_once_it_is_heard() -> 
     assert cluster.holders()[client.name][owner.name].role == "owner"
 
 
+@pytest.mark.installs_singly
 def test_client_that_is_heard_after_the_ike_daemon_began_anew_is_put_back_into_it() -> None:
     """The kernel kept its SAs; the new IKE daemon never had it."""
     _, client, owner = _run("g2 c1; 400 oneway c1 g2 ike +4000; 500 crash g1 +30000; 2000 charon g2 +500")
@@ -47,6 +49,7 @@ def test_client_that_is_ahead_of_its_record_can_ask_its_new_gateway() -> None:
     assert not client.gave_up
 
 
+@pytest.mark.installs_singly
 def test_client_that_obeyed_unheard_and_roamed_is_served_where_it_is() -> None:
     """Its gateway is dead, and the taker that it speaks to has another address of it on record."""
     cluster, client, owner = _run("g2 c1; 400 oneway c1 g2 ike +17500; 500 crash g1 +30000; 16500 roam c1")
