@@ -70,7 +70,6 @@ def test_of_two_that_come_at_once_one_is_served(start):
     faults.crash_host("g1")
     faults.crash_host("g2")
     cluster.run_for(4 * SECOND_NS)
-    print(*cluster.trace.lines()[-25:], sep="\n")
     assert cluster.trace.counts["record-unusable"]
     assert not cluster.trace.counts["client-failed"]
     assert any(cluster.serves(cluster.hosts["g3"], client) for client in cluster.clients.values())

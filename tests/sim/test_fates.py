@@ -5,6 +5,7 @@ from __future__ import annotations
 import pytest
 
 from gossipsa.core.replication.store import RecordStore
+from sim.__main__ import main
 from sim.campaign import campaign, run_seed
 from sim.cluster import Cluster, ClusterSettings
 from sim.fates import Fate
@@ -67,3 +68,13 @@ def test_campaign_reports_a_broken_client_that_the_checkers_excuse() -> None:
     assert campaign([1], jobs=1, draw=lambda _: parse_schedule(_ALL_CRASH), say=said.append) == 0
     assert said[0].startswith("seed 1 BROKEN c1: no traffic")
     assert said[2] == "clients: 0 served, 0 reconnected, 1 broken (1 no traffic)"
+
+
+def test_lost_session_whose_keys_have_survived_fails_a_replay_and_a_campaign(
+    capsys: pytest.CaptureFixture[str],
+) -> None:
+    """No redirect passes the NAT, so no checker expects this client to be served."""
+    schedule = "g2 c1; 0 quirk c1 nat; 0 crash g1 +500"
+    assert main(["replay", schedule, "--seed", "2"]) == 1
+    assert "VIOLATED SessionsSurvive" in capsys.readouterr().out
+    assert campaign([2], jobs=1, shrunk_max=0, draw=lambda _: parse_schedule(schedule)) == 1

@@ -36,7 +36,7 @@ def test_group_waits_while_a_replica_sees_the_owner_alive(method, monkeypatch):
         mesh.wait(0.5)
     assert not mesh.named_in(SendRedirect) + mesh.named_in(ForwardArmed)
     mesh.wait(2)
-    assert mesh.named_in(ForwardArmed) == list(mesh.states)
+    assert mesh.events()["client-moved"] == 1
 
 
 def test_group_stops_when_its_owner_returns_during_the_claim(monkeypatch):
