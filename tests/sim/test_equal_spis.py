@@ -60,7 +60,7 @@ def test_client_waits_until_the_one_with_its_spi_is_rekeyed_and_does_it_no_harm(
     assert is_heard(cluster, "c2", "g2")
 
     faults.rekey("c2", ike=False)
-    cluster.run_for(6 * SECOND_NS)
+    cluster.run_for(cluster.settings.takeover.hold_retry_ns + 2 * SECOND_NS)
     assert cluster.serves(cluster.hosts["g2"], cluster.clients["c1"])
 
 
