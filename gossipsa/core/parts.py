@@ -112,7 +112,7 @@ class Parts:
             outbox=outbox,
         )
         self.redirected_owners = RedirectedOwners(outbox=outbox, earlier=called_owners)
-        self.freezes = Freezes(replicator, outbox)
+        self.freezes = Freezes(replicator, outbox, self.ike_daemon)
         self.service_addresses = ServiceAddresses(
             me=me,
             settings=settings,

@@ -6,6 +6,9 @@ and both sides retransmit what was dropped. So there is nothing to undo if gossi
 - A client is frozen at a moment when it has no rekey in flight. All messages of its IKE_SA are dropped.
 - A service address has too many clients for such a moment. Only requests that start a rekey are dropped, and
   the address moves when the rekeys in flight have ended.
+
+A hung IKE daemon answers a queued rekey when it resumes, before it learns that the client has moved. Such a
+client therefore stays frozen after its switchover, until the IKE daemon has worked off its queue.
 """
 
 from __future__ import annotations
@@ -17,6 +20,7 @@ import msgspec
 from gossipsa.core.failover._exchanges import Exchanges
 from gossipsa.core.failover.client_context import ClientContext
 from gossipsa.core.failover.states import AT_TARGET
+from gossipsa.core.model._ike_daemon import IkeDaemon
 from gossipsa.core.model.effects import FreezeIke
 from gossipsa.core.model.inputs import IkeFrozen
 from gossipsa.core.model.outbox import Outbox
@@ -31,6 +35,8 @@ FREEZE_NS = 10_000 * _MS
 POLL_NS = 25 * _MS
 _REPORTED_NS = 40 * _MS
 """The time in which the IKE daemon reports what it has done."""
+_WORKED_OFF_NS = 2_000 * _MS
+"""The time in which an IKE daemon that has hung works off its queue."""
 CLIENT_WAIT_NS = 6_000 * _MS
 """How long a switchover waits for an exchange to end. It allows for one retransmission."""
 _ADDRESS_WAIT_NS = 1_500 * _MS
@@ -56,6 +62,8 @@ class _Freeze(msgspec.Struct):
     has_failed: bool = False
     busy_ns: int = 0
     """For an address: when a rekey was last seen in flight."""
+    has_queued_rekey: bool = False
+    """For a client: True if the IKE daemon has not answered its rekey request."""
 
     def has_settled(self, now_ns: int) -> bool:
         return self.reported_ns is not None and now_ns >= self.reported_ns
@@ -64,7 +72,9 @@ class _Freeze(msgspec.Struct):
 class Freezes:
     """The frozen clients and addresses. A move polls `client` or `address` until it may start."""
 
-    def __init__(self, replicator: Replicator, outbox: Outbox) -> None:
+    def __init__(self, replicator: Replicator, outbox: Outbox, ike_daemon: IkeDaemon) -> None:
+        self._ike_daemon = ike_daemon
+        self._behind_until_ns = 0
         self._replicator = replicator
         self._outbox = outbox
         self.exchanges = Exchanges()
@@ -85,6 +95,9 @@ class Freezes:
             self.thaw(context)
             return Readiness.NOT_YET
         freeze = self._freeze(context, context.ike_sa.spis, now_ns)
+        freeze.has_queued_rekey = context.whereabouts.rekey == SentRequest(
+            spis=context.ike_sa.spis, message_id=context.ike_sa.message_id_responder
+        )
         if freeze.has_failed:
             return Readiness.UNFROZEN
         return Readiness.FROZEN if freeze.has_settled(now_ns) else Readiness.NOT_YET
@@ -125,8 +138,15 @@ class Freezes:
 
     def finish(self, *, now_ns: int) -> None:
         """At the end of a run, thaw the clients whose switchover is over, and update the filter."""
-        for each in tuple(self._frozen):
-            if isinstance(each, ClientContext) and each.state not in AT_TARGET and not each.is_leaving:
+        if self._ike_daemon.is_hung:
+            self._behind_until_ns = now_ns + _WORKED_OFF_NS
+        for each, freeze in tuple(self._frozen.items()):
+            if not isinstance(each, ClientContext) or each.state in AT_TARGET:
+                continue
+            if freeze.has_queued_rekey and now_ns < self._behind_until_ns and each.client not in self._replicator:
+                if now_ns >= freeze.began_ns + FREEZE_NS // 2:
+                    freeze.began_ns, self._has_changed = now_ns, True
+            elif not each.is_leaving:
                 self.thaw(each)
         if self._has_changed:
             self._has_changed = False
