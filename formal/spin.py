@@ -97,7 +97,12 @@ ARMING = Model(
     ),
     is_small=True,
 )
-MODELS = (TAKEOVER, SHARED_LANES, ARMING, ADDRESSES, TICKETS, RECONCILER)
+PRESUMPTION = Model(
+    path=Path(__file__).with_name("presumption.pml"),
+    rules=("OVERRULING", "REFUSING", "INHERITING", "REMEMBERING", "CAPABILITY"),
+    is_small=True,
+)
+MODELS = (TAKEOVER, SHARED_LANES, ARMING, PRESUMPTION, ADDRESSES, TICKETS, RECONCILER)
 
 _DEPTH_MAX = 1_000_000
 _STATES = re.compile(r"^\s*([\d.e+]+) states, stored", re.MULTILINE)

@@ -115,7 +115,7 @@ class Clients:
     def failed_takeovers(self) -> list[ClientId]:
         """Return the clients whose takeover has failed at least once, and is being retried."""
         takeovers = self._parts.cases.takeovers()
-        return [context.client for context in takeovers if context.attempt.held_until_ns is not None]
+        return [context.client for context in takeovers if context.attempt.has_failed]
 
     def count_armed(self) -> dict[str, int]:
         """Count the armed copies by owner."""

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from gossipsa.core.addresses.listening import ClientHeard
 from gossipsa.core.failover.conflict import note_rekey
 from gossipsa.core.failover.pinholes import PinholeKeepaliveReceived
 from gossipsa.core.failover.planned_moves import MoveClient
@@ -62,6 +63,9 @@ class InputRouter:
                 parts.own_clients.counters_read(counters, now_ns=now_ns)
             case FlowInput():
                 parts.flows.handle(event)
+            case ClientHeard(source=source, destination=destination):
+                parts.takeovers.esp_seen(event.spi, source, destination.address, now_ns=now_ns)
+                parts.service_addresses.handle(event, now_ns=now_ns)
             case inputs.AddressInput():
                 parts.service_addresses.handle(event, now_ns=now_ns)
             case inputs.IkeReceived():

@@ -96,6 +96,11 @@ def route_message(
             parts.kept_records.hear_announcement(sender, message, now_ns=now_ns)
         case takeover.CorrectPresumption():
             parts.kept_records.stale_copies.hear(sender, message, now_ns=now_ns)
+        case takeover.EntrustRecord(record=record):
+            stale = parts.kept_records.stale_copies
+            if not stale.refuse(sender.gateway, record.client, record.epoch, record.as_source()):
+                parts.custody.hear(sender, message, now_ns=now_ns)
+                parts.eligibility.kept(filter(parts.custody.has, (record.client,)))
         case takeover.AcknowledgeOwnership():
             parts.announcer.hear_acknowledgement(sender.gateway, message, now_ns=now_ns)
             parts.reclaim.hear_acknowledgement(sender, message, now_ns=now_ns)

@@ -10,9 +10,11 @@ from random import Random
 
 from gossipsa.core.addresses.service_addresses import ServiceAddresses
 from gossipsa.core.attaching import Attaching
+from gossipsa.core.failover._custody import Custody
 from gossipsa.core.failover._departures import Departures
 from gossipsa.core.failover._freezes import Freezes
 from gossipsa.core.failover._imports import Imports
+from gossipsa.core.failover._isolation import Isolation
 from gossipsa.core.failover._lane_sharing import LaneSharing
 from gossipsa.core.failover._last_resort import LastResort
 from gossipsa.core.failover._quiet_clients import QuietClients
@@ -143,6 +145,7 @@ class Parts:
             told_addresses=told_addresses,
             notices=Notices(peers=peers, outbox=outbox),
             backlog=self.backlog,
+            isolation=Isolation(self.uplink),
             uplink=self.uplink,
             ike_daemon=self.ike_daemon,
             outbox=outbox,
@@ -184,7 +187,8 @@ class Parts:
             lanes=self.lane_sharing,
             holder_of=self.service_addresses.places.other_holder,
         )
-        takeovers.on_stand_by, takeovers.is_departing = self.departures.begin, self.departures.has
+        takeovers.on_stand_by = self.departures.begin
+        takeovers.is_departing = lambda client: self.departures.has(client) or self.custody.has(client)
         removals = self.removals = Removals(shared)
         conflicts = self.conflicts = Conflicts(
             shared, announcer=self.announcer, rekeys=self.rekeys, removals=removals
@@ -291,6 +295,13 @@ class Parts:
         )
         self.service_addresses.failed_moves.has_departures = self.departures.has_any_at
         self.service_addresses.failed_moves.is_lacking = self.imports.is_lacking
+        self.custody = Custody(
+            shared,
+            takeovers=takeovers,
+            announcer=self.announcer,
+            lanes=self.lane_sharing,
+            holder_of=self.service_addresses.places.other_holder,
+        )
         self.rules = JointRules(
             shared,
             adoption=self.adoption,

@@ -18,7 +18,7 @@ class Capability(IntFlag):
     PRESUMPTION = 4
     """Keeps `ClientRecord.presumed`, and lets no presumed ownership displace newer keys."""
     CUSTODY = 8
-    """Stores the records in `EntrustRecords`."""
+    """Stores the record in `EntrustRecord`."""
     IMPORT_REPORTS = 16
     """Answers `AskImports`."""
 

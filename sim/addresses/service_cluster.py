@@ -157,12 +157,12 @@ class ServiceHost(Host):
 
     def _receive_esp(self, packet: bytes, source: Endpoint, destination: IpAddress) -> None:
         if self.is_here(destination):
-            self._note_packet(source, destination)
+            self._note_packet(source, destination, int.from_bytes(packet[:4]))
             super()._receive_esp(packet, source, destination)
 
-    def _note_packet(self, source: Endpoint, destination: IpAddress) -> None:
+    def _note_packet(self, source: Endpoint, destination: IpAddress, spi: int = 0) -> None:
         if source.address in self._awaited.get(destination, ()):
-            self._feed(ClientHeard(source=source, destination=Endpoint(destination, IKE_PORT)))
+            self._feed(ClientHeard(source=source, destination=Endpoint(destination, IKE_PORT), spi=spi))
 
 
 class ServiceCluster(Cluster):

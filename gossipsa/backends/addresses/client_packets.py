@@ -35,6 +35,7 @@ _READ_BYTES = 128
 _BUFFER_BYTES = 128 << 10
 _IPV6_PKTINFO = 50
 _PORTS = struct.Struct("!HH")
+_UDP_AND_ESP_BYTES = 16
 _SOURCE_AT = {socket.AF_INET: 12, socket.AF_INET6: 8 + 12}
 """Offset in the IP header of the source address, or for IPv6 of its last four bytes."""
 
@@ -158,13 +159,15 @@ def decode_client_packet(
             return ()
         source = unpack_address(socket.inet_pton(family, sender[0].partition("%")[0]), family)
         destination = unpack_address(told[0][:16], family)
+    spi = 0
     if protocol == socket.IPPROTO_ESP:
         ports = [(port, port) for port in _IKE_PORTS]
     elif len(packet) >= _PORTS.size:
         ports = [_PORTS.unpack_from(packet)]
+        spi = int.from_bytes(packet[8:12]) if len(packet) >= _UDP_AND_ESP_BYTES else 0
     else:
         return ()
     return tuple(
-        ClientHeard(source=Endpoint(source, from_port), destination=Endpoint(destination, to_port))
+        ClientHeard(source=Endpoint(source, from_port), destination=Endpoint(destination, to_port), spi=spi)
         for from_port, to_port in ports
     )

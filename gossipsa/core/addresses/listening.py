@@ -22,3 +22,5 @@ class ClientHeard(AddressInput, frozen=True):
 
     source: Endpoint
     destination: Endpoint
+    spi: int = 0
+    """Of ESP in UDP; otherwise 0."""

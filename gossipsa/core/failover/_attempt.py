@@ -8,7 +8,7 @@ from enum import IntEnum, auto
 from gossipsa.core.failover.redirect import Redirect
 from gossipsa.core.model.record import ClientRecord
 from gossipsa.core.replication.packed_record import PackedRecord
-from gossipsa.identifiers import BootId, Endpoint, Epoch, GatewayName, IpAddress
+from gossipsa.identifiers import BootId, Endpoint, Epoch, GatewayInstance, GatewayName, IpAddress
 from gossipsa.ipsec.lanes import NumberRange
 from gossipsa.ipsec.security_association import IkeSpis
 
@@ -94,7 +94,13 @@ class TakeoverAttempt:
     remote: Endpoint | None = None
     """The source of the client's last authentic request during this takeover."""
     held_until_ns: int | None = None
-    """When the client is given up. None if it has never been held."""
+    """When the client is given up. None until it has had to wait."""
+    has_failed: bool = False
+    """True once the client has been in the state `held` here."""
+    entrusted: dict[GatewayInstance, int] = field(default_factory=dict)
+    """The instances that were given the copy (_custody.py), and when each is sent it again."""
+    may_have_ended: bool = False
+    """True if the client left the local IKE daemon while gossipsa was not running. It has to answer."""
 
     @property
     def claiming(self) -> Claiming:

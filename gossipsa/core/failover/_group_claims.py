@@ -28,6 +28,7 @@ from gossipsa.core.model.failover_messages import (
 from gossipsa.core.model.record import KeyNumbers
 from gossipsa.core.model.replication_messages import in_parts
 from gossipsa.identifiers import ClientId, Epoch, GatewayInstance, GatewayName, IpAddress
+from gossipsa.wire._capabilities import Capability
 
 _ROUND_TRIP_MAX_NS = 500_000_000
 _BUSY_NS = 1_000_000_000
@@ -128,8 +129,9 @@ class GroupClaim(FailoverComponent):
         if self._peers.level(name) >= ClaimGroup.NEW_AT:
             for part in self._parts.values():
                 self._outbox.send(name, part)
-        # Only a release that has skipped those messages answers an empty claim.
-        self._outbox.send(name, Claim(owner=self._cohort.owner, claims=()))
+        if not self._peers.can(name, Capability.GROUP_CLAIMS):
+            # Releases up to 0.4.0 announce nothing. Only those that skip group claims answer an empty claim.
+            self._outbox.send(name, Claim(owner=self._cohort.owner, claims=()))
         self._awaited[name] = set(self._parts)
         self._wait_for(name, now_ns)
 

@@ -98,7 +98,6 @@ class GroupTakeovers(FailoverComponent):
 
     Args:
         before_sending: called with an owner that is believed dead, before anything is sent to its clients.
-        paused_until_ns: until when nothing may be sent to an owner's clients.
     """
 
     def __init__(
@@ -110,7 +109,6 @@ class GroupTakeovers(FailoverComponent):
         numbers: TakerNumbers,
         pinholes: NatPinholes,
         before_sending: Callable[[GatewayInstance], None],
-        paused_until_ns: Callable[[GatewayName], int],
     ) -> None:
         super().__init__(shared)
         self._shared = shared
@@ -118,7 +116,6 @@ class GroupTakeovers(FailoverComponent):
         self._takeovers = takeovers
         self._numbers = numbers
         self._before_sending = before_sending
-        self._paused_until_ns = paused_until_ns
         self._burst = Burst(shared, pinholes=pinholes)
         self._presuming = Presuming(shared)
         self._claim_numbers = count()
@@ -354,7 +351,10 @@ class GroupTakeovers(FailoverComponent):
             or group.claim.is_refused
             or self._has_lost_address(group)
             or self._ike_daemon.is_stopped
-            or (group.cause is Cause.DIED and self._now_ns < self._paused_until_ns(group.cohort.owner))
+            or (
+                group.cause is Cause.DIED
+                and self._now_ns < self._isolation.paused_until_ns(group.cohort.owner)
+            )
             or (group.waiting is not None and self._now_ns >= group.waiting.until_ns)
         )
 

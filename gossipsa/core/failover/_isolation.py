@@ -1,4 +1,4 @@
-"""Recognises that this gateway is cut off beyond its first router, where the uplink check sees no fault.
+"""Knows whether this gateway is cut off: at its uplink, or beyond the router, where no check sees a fault.
 
 Its clients then fail over and get new keys. When the path returns, they are reachable before the mesh has
 rejoined, and a retransmitted reclaim would bring them back to the outdated keys.
@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Collection
 
+from gossipsa.core.model._uplink import Uplink
 from gossipsa.identifiers import GatewayName
 
 REJOINING_NS = 5_000_000_000
@@ -21,10 +22,37 @@ _SILENCE_NS = 3_000_000_000
 class Isolation:
     """Isolation is presumed if half of the mesh or more is lost at once, and no client is heard either."""
 
-    def __init__(self) -> None:
+    def __init__(self, uplink: Uplink | None = None) -> None:
+        self._uplink = uplink or Uplink()
+        self._unwitnessed: dict[GatewayName, int] = {}
+        """The dead gateways that no other gateway could vouch for, each with the end of its pause, or 0."""
         self._failed_ns: dict[GatewayName, int] = {}
         self._start_ns: int | None = None
         self._end_ns: int | None = None
+
+    def was_cut_off(self, *, now_ns: int) -> bool:
+        """True while the uplink is down, and for `REJOINING_NS` afterwards."""
+        return self._uplink.was_down(since_ns=now_ns - REJOINING_NS)
+
+    def is_in_doubt(self, name: GatewayName) -> bool:
+        """True if a dead gateway's silence may be due to this one's isolation, and has not ended."""
+        return self._unwitnessed.get(name) == 0
+
+    def paused_until_ns(self, name: GatewayName) -> int:
+        """Until when nothing is sent to a dead gateway's clients, because its IKE daemon answers again.
+
+        The pause is limited, because the answer may come from a rebooted host that has no clients.
+        """
+        return self._unwitnessed.get(name, 0)
+
+    def left_alone(self, dead: Collection[GatewayName]) -> None:
+        self._unwitnessed = dict.fromkeys(dead, 0) | self._unwitnessed
+
+    def ike_answered(self, name: GatewayName, *, now_ns: int) -> None:
+        self._unwitnessed[name] = now_ns + REJOINING_NS
+
+    def forget(self, name: GatewayName) -> None:
+        self._unwitnessed.pop(name, None)
 
     def is_presumed(self, *, now_ns: int) -> bool:
         """True while this gateway seems cut off, and for `REJOINING_NS` afterwards."""

@@ -29,6 +29,7 @@ from gossipsa.core.replication.replicator import CREATOR_CEILING
 from gossipsa.identifiers import ClientId, GatewayInstance, GatewayName
 from gossipsa.ikev2.rekey_support import refuses_child_rekeys
 from gossipsa.ipsec.lanes import LaneBook
+from gossipsa.wire._capabilities import Capability
 
 _RETRY_NS = 1_000_000_000
 _RETRY_MAX_NS = 60_000_000_000
@@ -196,8 +197,9 @@ class LaneSharing(FailoverComponent):
             if is_repeated:
                 count = 0
             elif reported is None:
-                # A move may begin before the answer. Risk only one lane, since an older release ignores it.
-                count = int(copy.lacks_numbers(each))
+                # A move may begin before the answer. An older release may ignore it, so it gets one lane.
+                is_able = self._peers.can(replica.gateway, Capability.SHARED_LANES)
+                count = max(1, ours // 4 * is_able) if copy.lacks_numbers(each) else 0
             elif abs(surplus := ours - reported.lanes.bit_count()) > 1:
                 count = surplus // 2
             elif ours and not reported.lanes:

@@ -18,6 +18,7 @@ from itertools import islice
 
 import msgspec
 
+from gossipsa.core.failover._contact import may_contact
 from gossipsa.core.failover.client_context import ClientContext
 from gossipsa.core.failover.part import FailoverComponent, FailoverDependencies
 from gossipsa.core.failover.states import Event, State
@@ -166,6 +167,8 @@ class LastResort(FailoverComponent):
             return False
         if order.sendings == _SENDINGS or not order.applies(context):
             return False
+        if not may_contact(context, self._isolation, now_ns=now_ns):
+            return True
         order.sendings += 1
         local = order.ike_sa.local
         if context.is_ours:

@@ -49,7 +49,7 @@ class Presuming(FailoverComponent):
             owner = GatewayInstance(attempt.owner, attempt.base.boot)
             is_back = self._peers.is_live(owner.gateway) and self._peers.holder(owner.gateway) == owner
             is_allowed = not is_back and self.is_allowed(address, owner.gateway, record.replicas)
-        return is_allowed and not self._may_be_replaced(record)
+        return is_allowed and not attempt.may_have_ended and not self._may_be_replaced(record)
 
     def is_allowed(self, address: IpAddress, owner: GatewayName, replicas: Iterable[GatewayInstance]) -> bool:
         """True if silent clients of an owner that is declared dead may be served at the address.

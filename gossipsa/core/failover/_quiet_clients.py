@@ -7,9 +7,9 @@ before its rekey. That rekey is then suspended, and repeated when the client is 
 
 from __future__ import annotations
 
+from gossipsa.core.failover._contact import RECENT_NS
 from gossipsa.core.failover.client_context import ClientContext
 from gossipsa.core.failover.client_contexts import Due
-from gossipsa.core.failover.conflict import RECENT_NS
 from gossipsa.core.failover.numbers import PacedRekeys
 from gossipsa.core.failover.part import FailoverComponent, FailoverDependencies
 from gossipsa.core.failover.states import State

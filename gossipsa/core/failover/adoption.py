@@ -105,7 +105,7 @@ class Adoption(FailoverComponent):
         """Whether each client that is waiting to be settled is still on this host."""
         self._counters: dict[int, SaCounters] = {}
         """Counters of the present clients' SAs, by inbound SPI."""
-        self._has_search_result = False
+        self._has_search_result = self._has_same_ike_daemon = False
         self._orphans: dict[ClientId, None] = {}
         """Clients that no gateway serves and of which no replica has a copy."""
         self._redirectors: dict[GatewayInstance, tuple[ClientId, ...]] = {}
@@ -194,6 +194,7 @@ class Adoption(FailoverComponent):
 
     def adopted(self, event: ClientsAdopted, *, now_ns: int) -> None:
         """Handle the driver's search result. Clients that are present are adopted under a higher epoch."""
+        self._has_same_ike_daemon |= len(event.clients) > len(event.kernel_only)
         self._present |= dict.fromkeys(event.clients, True) | dict.fromkeys(event.absent, False)
         self._counters.update({entry.inbound_spi: entry for entry in event.counters})
         self.settle(tuple(islice(self._present, SETTLED_AT_ONCE)), now_ns=now_ns)
@@ -233,9 +234,17 @@ class Adoption(FailoverComponent):
         for record in filter(self._coordinator.takeovers.is_stranded, absent):
             # The previous instance may have died while it imported the client into the IKE daemon.
             self._coordinator.takeovers.stand_by(record, now_ns=now_ns)
+            if self._may_have_ended(record) and (context := self._contexts.single_takeover(record.client)):
+                context.attempt.may_have_ended = True
         self._own_clients.counters_read(tuple(counters), now_ns=now_ns)
         if not self._present:
             self._counters.clear()
+
+    def _may_have_ended(self, absent: ClientRecord) -> bool:
+        """True if the IKE daemon had the client, and still has others. It must not be presumed then."""
+        is_bound = self._advertised_addresses.binds_clients(absent.state.ike_sa.local.address)
+        was_here = not absent.presumed and all(key.creator.gateway == self._me.gateway for key in absent.keys)
+        return is_bound and was_here and self._has_same_ike_daemon
 
     def hear_of_calls(self, caller: GatewayInstance) -> None:
         """Note that a gateway's previous instance died before reporting its redirects of our clients."""

@@ -13,6 +13,7 @@ from enum import IntEnum, auto
 from gossipsa.core.failover._attempt import TakeoverAttempt
 from gossipsa.core.failover._move import Move
 from gossipsa.core.failover.client_context import ClientContext
+from gossipsa.core.failover.redirect import with_endpoints
 from gossipsa.core.failover.states import IN_MOVE, IN_TAKEOVER, INSTALLED, TRANSITIONS, Event, State
 from gossipsa.core.model.record import ClientRecord
 from gossipsa.core.replication.client_index import ClientIndex
@@ -227,6 +228,9 @@ class ClientContexts:
         self._by_inbound_spi.replace(case.client, case.attempt.inbound_spis, spis)
         case.attempt.inbound_spis = spis
 
+    def takeovers_with_inbound_spi(self, spi: int) -> list[ClientContext]:
+        return [self._contexts[client] for client in self._by_inbound_spi.of(spi)]
+
     def has_inbound_spi(self, spi: int) -> bool:
         """True if a client with a context may have this inbound SPI in the kernel."""
         return bool(self._replicator.index.all_with_inbound_spi(spi) or self._by_inbound_spi.of(spi))
@@ -239,6 +243,16 @@ class ClientContexts:
             context = self._contexts[client]
             if context.state in INSTALLED and context.installed.provisional is not None:
                 yield client, context.installed.provisional
+            elif (
+                context.cause is Event.CALLED
+                and context.attempt.record
+                and (sent := context.attempt.redirect)
+            ):
+                # A client from a burst is installed when its response arrives.
+                yield (
+                    client,
+                    with_endpoints(context.attempt.record.state, local=sent.local, remote=sent.remote),
+                )
 
     # Starting and ending ownerships, takeovers and moves
 

@@ -22,6 +22,7 @@ from enum import Enum
 
 import msgspec
 
+from gossipsa.core.failover._contact import RECENT_NS
 from gossipsa.core.failover.announcer import Announcer
 from gossipsa.core.failover.client_context import ClientContext, Rival
 from gossipsa.core.failover.client_contexts import Action, Due
@@ -40,8 +41,6 @@ from gossipsa.ikev2.header import Header
 from gossipsa.ikev2.registry import ExchangeType
 
 _MS = 1_000_000
-RECENT_NS = 2_500 * _MS
-"""Traffic within this time shows that a client may still be here. Counters are read about once a second."""
 FRESH_NS = 1_200 * _MS
 """Counters that are read this soon after a conflict began may show packets from before it."""
 PATIENCE_NS = 3_000 * _MS
@@ -100,7 +99,6 @@ class Conflicts(FailoverComponent):
         self, shared: FailoverDependencies, *, announcer: Announcer, rekeys: PacedRekeys, removals: Removals
     ) -> None:
         super().__init__(shared)
-        self._isolation = shared.isolation
         self._announcer = announcer
         self._rekeys = rekeys
         self._removals = removals

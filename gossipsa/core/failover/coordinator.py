@@ -74,7 +74,6 @@ class Coordinator(FailoverComponent):
             calls_client_of=calls_client_of,
             open_doors=open_doors,
             is_vetoed=self._dead_gateways.is_vetoed,
-            paused_until_ns=self._dead_gateways.paused_until_ns,
         )
         self.arming = Arming(shared, installs=Installs(shared, numbers=numbers), is_checked=is_checked)
         self.groups = GroupTakeovers(
@@ -84,7 +83,6 @@ class Coordinator(FailoverComponent):
             numbers=numbers,
             pinholes=open_doors,
             before_sending=calls_client_of,
-            paused_until_ns=self._dead_gateways.paused_until_ns,
         )
         self.grants = GroupGrants(shared, claims=self.claims, turns=turns, contest=self.groups.contest)
         self.claims.group_outbids = self.groups.outbids

@@ -17,7 +17,6 @@ from collections import Counter, deque
 from collections.abc import Callable, Container, Iterator
 from enum import Enum
 
-from gossipsa.core.failover._isolation import REJOINING_NS
 from gossipsa.core.failover.part import FailoverComponent, FailoverDependencies
 from gossipsa.core.failover.priority import PendingTakeovers, Sift, TakeoverPriority
 from gossipsa.core.model._uplink import Uplink
@@ -39,9 +38,7 @@ class _DeadGateway:
         "begun",
         "failed",
         "has_left",
-        "is_unwitnessed",
         "liveness",
-        "paused_until_ns",
         "unbegun",
         "vetoed",
     )
@@ -53,10 +50,6 @@ class _DeadGateway:
         self.begun = False
         self.vetoed = False
         self.has_left = False
-        self.is_unwitnessed = False
-        """True if no other gateway was live during the takeover, so that this one may be cut off instead."""
-        self.paused_until_ns: int | None = None
-        """Set when the IKE daemon answers again after the takeover has begun."""
 
 
 class DeadGateways(FailoverComponent):
@@ -121,8 +114,7 @@ class DeadGateways(FailoverComponent):
             self._watch(name)
         self._gateways[name].failed = True
         if all(other == self._me.gateway for other in self._peers.live()):
-            for dead in self._gateways.values():
-                dead.is_unwitnessed = True
+            self._isolation.left_alone(self._gateways)
 
     def left(self, name: GatewayName) -> None:
         """Watch a gateway that has left the mesh. Its clients fail over if its IKE daemon stops answering."""
@@ -139,12 +131,8 @@ class DeadGateways(FailoverComponent):
         self.order_anew()
 
     def paused_until_ns(self, name: GatewayName) -> int:
-        """Until when no redirect is sent to a gateway's clients, because its IKE daemon answers again.
-
-        The pause is limited, because the answer may come from a rebooted host that has no clients.
-        """
-        dead = self._gateways.get(name)
-        return dead.paused_until_ns or 0 if dead is not None else 0
+        """See `Isolation`."""
+        return self._isolation.paused_until_ns(name)
 
     def is_begun(self, name: GatewayName) -> bool:
         """True once the gateway is declared dead and its IKE daemon is silent too."""
@@ -162,6 +150,7 @@ class DeadGateways(FailoverComponent):
     def forget(self, name: GatewayName) -> None:
         """Stop tracking a gateway that is alive again, has restarted or has left."""
         self._gateways.pop(name, None)
+        self._isolation.forget(name)
 
     def forget_all(self) -> None:
         """Stop tracking all gateways."""
@@ -173,7 +162,7 @@ class DeadGateways(FailoverComponent):
         if dead is not None:
             dead.liveness.hear_answer(address, now_ns=now_ns)
             if dead.begun and self._is_probed(name, dead) and address in self._peers.ike_addresses(name):
-                dead.paused_until_ns = now_ns + REJOINING_NS
+                self._isolation.ike_answered(name, now_ns=now_ns)
         return dead is not None
 
     def pending(self) -> list[tuple[GatewayName, PendingTakeovers]]:
@@ -195,7 +184,7 @@ class DeadGateways(FailoverComponent):
         """Without witnesses, probing continues during the takeover. It finds the end of a partition first."""
         if not dead.begun:
             return True
-        return dead.is_unwitnessed and dead.paused_until_ns is None and self._store.has_any_of(name)
+        return self._isolation.is_in_doubt(name) and self._store.has_any_of(name)
 
     def next_deadline_ns(self, *, has_room: bool, now_ns: int) -> int | None:
         if not self._gateways:
@@ -241,7 +230,7 @@ class DeadGateways(FailoverComponent):
         """Veto or begin the takeover of a dead gateway's clients, depending on the liveness probes."""
         if not self._may_have_clients_of(name):
             # Nothing to take over. Forget the gateway, because many may be known by name only.
-            del self._gateways[name]
+            self.forget(name)
             return
         verdict = dead.liveness.verdict(round_trip_ns=self._peers.round_trip_ns(name), now_ns=now_ns)
         if dead.has_left and not dead.vetoed:

@@ -21,6 +21,7 @@ from __future__ import annotations
 import msgspec
 
 from gossipsa.core.failover._attempt import TakeoverAttempt
+from gossipsa.core.failover._contact import may_contact
 from gossipsa.core.failover.client_context import ClientContext
 from gossipsa.core.failover.client_contexts import Due
 from gossipsa.core.failover.installing import message_ids_for
@@ -130,6 +131,9 @@ class LateRekeys(FailoverComponent):
             return
         redirect = self._probes[context.client].redirect
         if context.is_ours:
+            if not may_contact(context, self._isolation, now_ns=now_ns):
+                self._deadlines.set(Due.LATE_REKEY, context, now_ns + self._settings.claim_retry_ns)
+                return
             redirect.remote = context.remote
         sending = redirect.next_sending() if context.is_ours else None
         if sending is None:

@@ -60,6 +60,7 @@ class FailoverComponent:
         self._me = shared.me
         self._settings = shared.settings.takeover
         self._peers = shared.peers
+        self._isolation = shared.isolation
         self._ike_daemon = shared.ike_daemon
         self._replicator = shared.replicator
         self._store = shared.store

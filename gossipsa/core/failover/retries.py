@@ -13,6 +13,7 @@ from gossipsa.core.failover.part import FailoverComponent, FailoverDependencies
 from gossipsa.core.failover.priority import TakeoverPriority
 from gossipsa.core.failover.states import Event, State
 from gossipsa.core.model.failover_messages import OfferOutcome
+from gossipsa.core.model.replication_messages import DropRecords, RecordVersion
 
 _REFUSED_NS = 500_000_000
 """Delay before the first retry for a client of a service address whose installation failed."""
@@ -85,6 +86,12 @@ class TakeoverRetries(FailoverComponent):
                 # A restarted owner did not get this record if the client was installed here when it asked.
                 self._notices.remind_restarted_owner(record)
             return
+        if attempt.may_have_ended and context.cause is Event.REMOVED and not attempt.failure:
+            for holder in record.replicas:
+                self._outbox.send(holder.gateway, DropRecords(versions=(RecordVersion.of(record),)))
+            self._give_up(context, now_ns)
+            return
+        attempt.has_failed = True
         held_until_ns = attempt.hold(until_ns=now_ns + self._settings.hold_ns)
         wait_ns = self._settings.hold_retry_ns
         # mark: refused-address-client-retried

@@ -14,6 +14,7 @@ from __future__ import annotations
 from collections.abc import Callable
 
 from gossipsa.core.failover._attempt import TakeoverAttempt
+from gossipsa.core.failover._contact import may_contact
 from gossipsa.core.failover._presuming import Presuming
 from gossipsa.core.failover.client_context import ClientContext
 from gossipsa.core.failover.client_contexts import Action
@@ -32,7 +33,8 @@ from gossipsa.core.model.failover_messages import OfferOutcome
 from gossipsa.core.model.record import ClientRecord
 from gossipsa.core.model.replication_messages import RecordCopy, RecordVersion
 from gossipsa.core.replication.packed_record import PackedRecord
-from gossipsa.identifiers import ClientId, Endpoint, Epoch, GatewayInstance, GatewayName
+from gossipsa.identifiers import ClientId, Endpoint, Epoch, GatewayInstance, GatewayName, IpAddress
+from gossipsa.ikev2.nat_detection import is_encapsulated
 from gossipsa.ipsec.security_association import ClientState, IkeSpis
 
 _PROBED_NS = 1_000_000_000
@@ -40,7 +42,11 @@ _PROBED_NS = 1_000_000_000
 
 
 class Takeovers(FailoverComponent):
-    """Takes clients from a stored copy to service, a limited number at a time."""
+    """Takes clients from a stored copy to service, a limited number at a time.
+
+    Args:
+        paused_until_ns: unused: a parameter of the released constructor.
+    """
 
     def __init__(
         self,
@@ -59,7 +65,6 @@ class Takeovers(FailoverComponent):
         self._before_redirect = calls_client_of
         self._pinholes = open_doors
         self._is_vetoed = is_vetoed
-        self._paused_until_ns = paused_until_ns
         self._installs = Installs(shared, numbers=numbers)
         self._slots = TakeoverSlots(shared)
         self._presuming = Presuming(shared)
@@ -96,6 +101,12 @@ class Takeovers(FailoverComponent):
         else:
             self.take_turn(context, now_ns)
         return context
+
+    def join(self, record: ClientRecord, *, is_released: bool, until_ns: int, now_ns: int) -> None:
+        """Begin the takeover of a client for which other standbys are already waiting (_custody.py)."""
+        attempt = TakeoverAttempt.of(record)
+        attempt.released, attempt.held_until_ns = is_released, until_ns
+        self._wait(self._contexts.begin_takeover(record.client, attempt, now_ns=now_ns), now_ns)
 
     def begin_with_consent(self, record: ClientRecord, *, now_ns: int) -> bool:
         """Begin the target's side of a switchover, which needs no claim.
@@ -178,6 +189,7 @@ class Takeovers(FailoverComponent):
             record = record.with_ceilings({key.outbound_spi: key.ceiling for key in kept.keys})
             record = record.with_counters(kept.read_counters())
         context.attempt.record, context.attempt.ranges = record, self._numbers.free_ranges(record)
+        self._contexts.note_inbound_spis(context, *(child.inbound_spi for child in record.state.children))
         self._contexts.fire(context, Event.CALLED, now_ns=now_ns)
         self._contexts.wait(context, until_ns=due_ns)
 
@@ -385,7 +397,7 @@ class Takeovers(FailoverComponent):
         """Transmit the redirect and set the retransmission timer, or fire UNANSWERED if no tries are left."""
         attempt, redirect = context.attempt, context.attempt.redirect
         assert redirect is not None
-        if not attempt.released and now_ns < self._paused_until_ns(attempt.owner):
+        if not may_contact(context, self._isolation, now_ns=now_ns):
             self._contexts.wait(context, until_ns=now_ns + self._settings.claim_retry_ns)
             return
         self._presuming.note_address(context, now_ns)
@@ -536,6 +548,23 @@ class Takeovers(FailoverComponent):
             elif context.state is State.INSTALLING:
                 self._probe_path(context.attempt)
 
+    def esp_seen(self, spi: int, source: Endpoint, address: IpAddress, *, now_ns: int) -> None:
+        """Look for a silent client at the new NAT port from which its SPI has come to a service address.
+
+        The packet is not authenticated, but the client's response will be. An owner's kernel does this.
+        """
+        for context in self._contexts.takeovers_with_inbound_spi(spi):
+            attempt, redirect = context.attempt, context.attempt.redirect
+            if redirect is None or attempt.record is None or redirect.local.address != address:
+                continue
+            is_new_port = redirect.remote.address == source.address and redirect.remote != source
+            is_waiting = attempt.has_failed or not self._advertised_addresses.may_serve_unheard(address)
+            if is_new_port and is_waiting and is_encapsulated(attempt.record.state.ike_sa):
+                # mark: new-nat-port-tried
+                attempt.heard_at(source)
+                redirect.begin_again()
+                self.call_now(redirect.spis, now_ns=now_ns)
+
     def door_opened(self, client: ClientId, door: Endpoint, *, now_ns: int) -> None:
         """Send the pending redirect through a newly opened NAT pinhole, or retry a held client."""
         context = self._contexts.detach(client)
@@ -543,6 +572,7 @@ class Takeovers(FailoverComponent):
             context is not None
             and context.state is State.REDIRECTING
             and (redirect := context.attempt.redirect)
+            and may_contact(context, self._isolation, now_ns=now_ns)
         ):
             for data in redirect.for_further_address():
                 self._outbox.do(

@@ -19,10 +19,9 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
 
-from gossipsa.core.failover._isolation import REJOINING_NS
+from gossipsa.core.failover._contact import RECENT_NS, may_contact
 from gossipsa.core.failover.client_context import ClientContext, MessageIds
 from gossipsa.core.failover.client_contexts import Due
-from gossipsa.core.failover.conflict import RECENT_NS
 from gossipsa.core.failover.part import FailoverComponent, FailoverDependencies
 from gossipsa.core.failover.redirect import Redirect
 from gossipsa.core.failover.states import AT_TARGET, State
@@ -56,7 +55,6 @@ class UsedMessageIds(FailoverComponent):
 
     def __init__(self, shared: FailoverDependencies) -> None:
         super().__init__(shared)
-        self._uplink, self._isolation = shared.uplink, shared.isolation
         self._second = self._rounds = 0
         self._deadlines.on(Due.UNTAKEN, self._retransmit)
         self._missed: dict[ClientId, tuple[MessageIds, int]] = {}
@@ -242,11 +240,7 @@ class UsedMessageIds(FailoverComponent):
         ids = case.window
         if ids is None or ids.is_in_sync:
             return
-        was_cut_off = self._uplink.was_down(since_ns=now_ns - REJOINING_NS) or (
-            ids.is_reclaim and ids.rounds > 0 and self._isolation.is_presumed(now_ns=now_ns)
-        )
-        if was_cut_off and not case.whereabouts.is_heard_since(now_ns - RECENT_NS):
-            # The client has probably failed over. A redirect would bring it back, to outdated keys.
+        if not may_contact(case, self._isolation, now_ns=now_ns):
             ids.since_ns = now_ns
             self._deadlines.set(Due.UNTAKEN, case, now_ns + _SECOND_NS)
             return

@@ -174,6 +174,19 @@ class CorrectPresumption(Value, frozen=True, tag=110):
     """The sender's copy, or nil if the session has ended at the sender."""
 
 
+class EntrustRecord(Value, frozen=True, tag=111):
+    """Standby to any gateway: keep this record of a client without an owner, and try to take it over."""
+
+    NEW_AT: ClassVar[int] = 2
+
+    record: ClientRecord
+    """Its replicas are the instances that have it now, including the receiver."""
+    is_released: bool
+    """True if the owner has released the client, and so may be alive."""
+    remaining_s: U32
+    """When to give the client up."""
+
+
 class Offer(Value, frozen=True):
     """A client to be switched over, and the version of its record that the target must have."""
 

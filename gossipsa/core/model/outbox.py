@@ -39,6 +39,7 @@ StateMessage = (
     | takeover.AnnounceOwnership
     | takeover.AcknowledgeOwnership
     | takeover.CorrectPresumption
+    | takeover.EntrustRecord
     | takeover.OfferClients
     | takeover.AnswerOffers
     | takeover.CloseWindows

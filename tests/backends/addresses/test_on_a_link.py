@@ -19,11 +19,12 @@ from gossipsa.backends.addresses.lan import LanBackend
 from gossipsa.backends.addresses.linked import LinkedLan
 from gossipsa.backends.addresses.route import RouteBackend
 from gossipsa.backends.kernel.xfrm.kernel import XfrmSettings, open_xfrm_kernel
-from gossipsa.core.model.effects import LeaveAddress, TakeAddress
+from gossipsa.core.model.effects import LeaveAddress, ProveAddress, TakeAddress
 from gossipsa.core.model.inputs import AddressesThere, AddressFailed, AddressLeft, AddressTaken
 from gossipsa.core.model.settings import AddressSettings
 from gossipsa.daemon._addresses import address_holder
 from gossipsa.daemon._addresses.address_holder import AddressHolder
+from gossipsa.daemon._addresses.next_hops import NextHops, has_routing_daemon
 from gossipsa.daemon._clients.upkeep import Upkeep
 from gossipsa.errors import KernelError
 from gossipsa.identifiers import BootId, Epoch
@@ -321,6 +322,57 @@ async def test_inside_an_address_returns_to_an_interface_that_was_created_again(
     ip("link", "set", "far", "up")
     await lan.take(SERVICE, EPOCH)
     assert f"{SERVICE}/32" in ip("address", "show", "near")
+
+
+@pytest.fixture
+def at_owner(link):
+    """Runs `ip` on another host of the link."""
+    with subprocess.Popen(
+        ["unshare", "--net", "sh", "-c", "echo; cat"], stdin=subprocess.PIPE, stdout=subprocess.PIPE
+    ) as owner:
+        owner.stdout.readline()
+        ip("link", "add", "link", "far", "name", "lan", "netns", str(owner.pid), "type", "macvlan")
+        yield lambda *words: subprocess.run(["nsenter", "-t", str(owner.pid), "-n", "ip", *words], check=True)
+
+
+@inside
+@pytest.mark.parametrize(("next_hop", "bits"), [("192.0.2.200", 24), ("2001:db8::200", 64)])
+@pytest.mark.parametrize("is_proven", [False, True])
+async def test_inside_a_linked_address_waits_while_the_owner_answers(
+    at_owner, host, nursery, next_hop, bits, is_proven
+):
+    at_owner("link", "set", "lan", "up")
+    at_owner("address", "add", f"{next_hop}/{bits}", "dev", "lan", *["nodad"] * (bits == 64))
+    told, heard = trio.open_memory_channel(99)
+    lan = LinkedLan(host, interface="", links={SERVICE: [ip_address(next_hop)]})
+
+    async def listed():
+        return []
+
+    settings = AddressSettings(own=(SERVICE,))
+    holder = AddressHolder(
+        lan, settings=settings, listed=listed, fixed=frozenset, tell=told.send, next_hops=NextHops(lan)
+    )
+    nursery.start_soon(holder.run)
+    await heard.receive()
+    holder.submit(TakeAddress(address=SERVICE, epoch=EPOCH))
+    assert await heard.receive() == AddressTaken(address=SERVICE)
+    await trio.sleep(0.8)
+    assert next_hop not in ip("address", "show", "near")
+    if is_proven:
+        holder.submit(ProveAddress(address=SERVICE))
+    else:
+        at_owner("address", "flush", "dev", "lan")
+    with trio.fail_after(10):
+        while next_hop not in ip("address", "show", "near"):
+            await trio.sleep(0.05)
+
+
+@inside
+def test_inside_a_bgp_speaker_is_noticed(link):
+    assert not has_routing_daemon()
+    with socket.create_server(("127.0.0.1", 179)):
+        assert has_routing_daemon()
 
 
 @pytest.mark.skipif(os.geteuid() != 0, reason="needs root for a network namespace")

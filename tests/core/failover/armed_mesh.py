@@ -26,7 +26,9 @@ ADDRESS = IPv4Address("10.0.1.1")
 class ArmedMesh(LinkedCores):
     """`method` is "lan", "route" or "redirect". Only OWNER has clients."""
 
-    optional_effects = frozenset({do.ArmClients, do.DisarmClients, do.PatchWindows, do.ForwardArmed})
+    optional_effects = frozenset(
+        {do.ArmClients, do.DisarmClients, do.PatchWindows, do.ForwardArmed, do.ProveAddress}
+    )
 
     def __init__(self, method, clients):
         takes = (ip_network("10.0.1.0/24"),)

@@ -14,10 +14,12 @@ from gossipsa.core.failover.claims import Claims
 from gossipsa.core.failover.priority import TakeoverPriority
 from gossipsa.core.failover.redirect import SendRedirect
 from gossipsa.core.model import inputs
+from gossipsa.core.model._address_evidence import RoutesExported
 from gossipsa.core.model.effects import (
     ActivateClient,
     ForwardArmed,
     InstallClient,
+    ProveAddress,
     RemoveClient,
     Report,
     TakeAddress,
@@ -98,22 +100,38 @@ def test_dead_holders_last_advertisement_does_not_delay_the_traffic():
     assert mesh.now_ns - taken_ns < 100_000_000
 
 
-def test_address_without_any_packet_gets_no_traffic():
+def test_exported_routes_wait_for_any_packet():
     mesh = ArmedMesh("lan", 20)
     mesh.silent.update(mesh.states)
+    for name in STANDBYS:
+        mesh.give(name, RoutesExported(are_exported=True))
     fail_over(mesh)
     assert mesh.events()["address-held"]
     assert not mesh.named_in(ForwardArmed)
+    assert not mesh.events()["client-moved"]
+    mesh.silent.pop()
+    mesh.wait(9)
+    assert mesh.events()["client-moved"] == 20
+
+
+def test_silent_crowd_is_served_but_proves_nothing():
+    mesh = ArmedMesh("lan", 300)
+    mesh.silent.update(mesh.states)
+    fail_over(mesh, 4)
+    assert len(mesh.named_in(ForwardArmed)) == mesh.events()["client-presumed"] == 300
+    assert ProveAddress(ADDRESS) not in [effect for _, effect in mesh.effects]
+    mesh.silent.pop()
+    assert mesh.wait_for(ProveAddress) in STANDBYS
 
 
 @pytest.mark.parametrize("method", ["lan", "redirect"])
-def test_silent_client_is_withdrawn(method):
+def test_silent_client_is_withdrawn_unless_its_address_is_here(method):
     mesh = ArmedMesh(method, 3)
     mesh.silent.add(silent := next(iter(mesh.states)))
     fail_over(mesh, 19)
     assert (silent in mesh.named_in(ForwardArmed)) == (method == "lan")
-    assert mesh.named_in(RemoveClient) == [silent]
-    assert mesh.events()["client-moved"] == 2
+    assert mesh.named_in(RemoveClient) == ([] if method == "lan" else [silent])
+    assert mesh.events()["client-moved"] == (3 if method == "lan" else 2)
 
 
 def test_slow_gateway_keeps_its_clients_in_the_burst():
@@ -133,7 +151,7 @@ def test_claim_of_many_clients_waits_for_a_slow_replica():
 
 
 def test_client_that_is_heard_during_its_withdrawal_is_retried_at_once():
-    mesh = ArmedMesh("lan", 2)
+    mesh = ArmedMesh("route", 2)
     mesh.silent.add(silent := next(iter(mesh.states)))
     mesh.delays_ns[RemoveClient] = 100_000_000
     fail_over(mesh, 10)

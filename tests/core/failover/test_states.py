@@ -48,8 +48,11 @@ def test_every_state_is_left_again(state: State) -> None:
     assert reached & ENDS
 
 
-def test_only_the_clients_answer_commits() -> None:
-    assert ways_into(State.ACTIVATING) == {(State.REDIRECTING, Event.ANSWERED)}
+def test_only_the_clients_answer_or_a_presumption_commits() -> None:
+    assert ways_into(State.ACTIVATING) == {
+        (State.REDIRECTING, Event.ANSWERED),
+        (State.REDIRECTING, Event.PRESUMED),
+    }
 
 
 def test_nothing_is_installed_without_a_claim_that_was_won_or_the_owners_consent() -> None:
