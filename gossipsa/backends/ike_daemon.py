@@ -90,7 +90,8 @@ class IkeDaemon(Protocol):
     async def await_configured(self, clients: Sequence[ImportClient]) -> tuple[Answer, ...]:
         """Wait until a newly started daemon has loaded the configuration for these clients.
 
-        Call this before deleting a client's kernel state, or the wait adds to the client's outage.
+        Call this before deleting a client's kernel state, or the wait adds to the client's outage. For the
+        same reason, it must not succeed while the daemon hangs.
         """
 
     async def check_clients(self, clients: Sequence[ImportClient]) -> tuple[Answer, ...]:

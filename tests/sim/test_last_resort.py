@@ -73,18 +73,26 @@ def test_client_that_no_standby_can_move_returns_to_its_rebooted_gateway(gateway
 
 
 @pytest.mark.parametrize(("refusals", "expected"), [(3, Fate.SERVED), (1_000, Fate.LOST_SESSION)])
-def test_holder_of_an_address_gives_up_only_after_lasting_failures(refusals, expected):
+def test_holder_of_an_address_gives_up_only_after_lasting_failures(refusals, expected, standby):
     cluster = started(method=ServiceCluster)
     Faults(cluster).refuse("g2", Operation.BLOCK_OUTBOUND, errno.ENOMEM, refusals)
     cluster.hosts["g1"].power_off()
-    assert fate(cluster, after_s=20) == (expected, "g2")
+    # An armed client has traffic meanwhile, so its import is retried for longer.
+    assert fate(cluster, after_s=80 if standby == "armed" else 20) == (expected, "g2")
 
 
-def test_client_that_is_served_behind_a_partition_is_left_alone():
+def test_client_that_is_served_behind_a_partition_is_left_alone(standby):
     cluster = started(gateways=3)
     faults = Faults(cluster)
-    for standby in ("g2", "g3"):
-        faults.refuse(standby, Operation.BLOCK_OUTBOUND, errno.ENOMEM, 1_000)
+    for name in ("g2", "g3"):
+        faults.refuse(name, Operation.BLOCK_OUTBOUND, errno.ENOMEM, 1_000)
     faults.partition(["g1"], ["g2", "g3"])
-    assert fate(cluster, after_s=40) == (Fate.SERVED, "g1")
+    if standby == "armed":
+        # A burst needs no block, so the client leaves g1 before the refusals show.
+        cluster.run_for(5 * SECOND_NS)
+        assert cluster.gateway_of(cluster.clients["c1"]).name != "g1"
+        assert not cluster.told_to_reconnect
+        assert fate(cluster, after_s=50)[0] is Fate.LOST_SESSION
+    else:
+        assert fate(cluster, after_s=40) == (Fate.SERVED, "g1")
     assert any(note.text.startswith("client-held") for note in cluster.trace.notes)

@@ -4,6 +4,6 @@ The gateway that has an address is its holder. Start with service_addresses.py, 
 in states.py. See docs/internals/service-addresses.md for the design.
 
 - State: address, table, served_clients, inspection.
-- Choosing the holder: standbys, priority, election, _vacancies, planned, advertisements.
+- Choosing the holder: standbys, priority, election, _vacancies, planned, _failed_moves, advertisements.
 - Moving the clients: places, paths, listening, pending_releases.
 """

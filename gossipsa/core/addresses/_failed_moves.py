@@ -1,4 +1,4 @@
-"""Returns a service address whose new holder cannot serve it, even to a drained gateway (rule R20)."""
+"""Returns a service address whose new holder cannot serve it, even to a drained gateway (rule R15)."""
 
 from __future__ import annotations
 

@@ -59,6 +59,8 @@ The modules, by topic:
     Records and ownership
         own_clients            the owner's side: records follow the IKE daemon and the kernel
         kept_records           the replica's side: stores copies, handles ownership announcements
+        _imports               owned clients that the IKE daemon lacks, and imports that keep failing
+        _departures            keeps a former client's record until another IKE daemon has the client
         announcer              announces a new owner
         conflict               two gateways own one client
         connections            one peer has several connections, or has reconnected

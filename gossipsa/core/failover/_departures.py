@@ -1,4 +1,4 @@
-"""Keeps a former client's record until another gateway's IKE daemon has the client (rule R20).
+"""Keeps a former client's record until another gateway's IKE daemon has the client (rule R15).
 
 A **departure** begins when this gateway releases a client or completes its switchover. It has two stages:
 

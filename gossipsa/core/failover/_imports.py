@@ -1,4 +1,4 @@
-"""Tracks the owned clients that the IKE daemon lacks, and acts when their import keeps failing (rule R20).
+"""Tracks the owned clients that the IKE daemon lacks, and acts when their import keeps failing (rule R15).
 
 Such a client may have traffic, but nothing answers its IKE requests. The driver keeps trying. Meanwhile the
 client goes to a replica, alone or with its service address. If that is not possible, it is told to reconnect.

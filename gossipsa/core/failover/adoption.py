@@ -230,9 +230,11 @@ class Adoption(FailoverComponent):
             else:
                 absent.append(record)
         self._release(absent)
-        for record in filter(self._coordinator.takeovers.is_stranded, absent):
-            # The previous instance may have died while it imported the client into the IKE daemon.
-            self._coordinator.takeovers.stand_by(record, now_ns=now_ns)
+        for record in absent:
+            if self._advertised_addresses.is_address_here(record.state.ike_sa.local.address):
+                # No replica can reach the client unless the address leaves. The previous instance may have
+                # died while it imported the client into the IKE daemon.
+                self._coordinator.takeovers.stand_by(record, now_ns=now_ns)
         self._own_clients.counters_read(tuple(counters), now_ns=now_ns)
         if not self._present:
             self._counters.clear()

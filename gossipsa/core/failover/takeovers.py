@@ -37,6 +37,8 @@ from gossipsa.ipsec.security_association import ClientState, IkeSpis
 
 _PROBED_NS = 1_000_000_000
 """Liveness probes have normally decided within this time whether a dead gateway's IKE daemon is running."""
+_FOLLOWED_NS = 1_500_000_000
+"""A service address that follows its released clients has left within this time."""
 
 
 class Takeovers(FailoverComponent):
@@ -132,10 +134,13 @@ class Takeovers(FailoverComponent):
         if self.is_stranded(record) or not record.replicas:
             context = self.begin(record, now_ns=now_ns)
         else:
-            # A service address that is still here is about to follow the client to a replica.
+            # A service address that is still here may be about to follow the client to a replica.
             # mark: client-kept-while-its-address-leaves
             context = self._contexts.begin_takeover(record.client, TakeoverAttempt.of(record), now_ns=now_ns)
-            self._contexts.wait(context, until_ns=now_ns + FORMER_OWNER_WAIT_NS)
+            is_here = self._advertised_addresses.is_address_here(record.state.ike_sa.local.address)
+            self._contexts.wait(
+                context, until_ns=now_ns + (_FOLLOWED_NS if is_here else FORMER_OWNER_WAIT_NS)
+            )
         context.attempt.released = True
 
     def replica_failed(self, *, now_ns: int) -> None:
