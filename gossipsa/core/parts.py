@@ -290,7 +290,7 @@ class Parts:
             give_address_away=self.service_addresses.give_away,
         )
         self.service_addresses.failed_moves.has_departures = self.departures.has_any_at
-        self.service_addresses.failed_moves.is_lacking = self.imports.is_lacking
+        self.service_addresses.failed_moves.is_unfinished = self.imports.lacks_any
         self.rules = JointRules(
             shared,
             adoption=self.adoption,

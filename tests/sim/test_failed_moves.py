@@ -115,7 +115,7 @@ def test_address_returns_once_from_a_target_that_cannot_import(standby):
     cluster = refusing()
     Faults(cluster).drain("g1")
     cluster.run_for(3 * SECOND_NS)
-    assert cluster.hosts["g1"].process._core.unconfirmed_moves == 1
+    assert cluster.hosts["g1"].process.core.unconfirmed_moves == 1
     cluster.run_for(40 * SECOND_NS)
     assert find_fates(cluster) == {"c1": Fate.SERVED}
     assert cluster.gateway_of(cluster.clients["c1"]).name == "g1"

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable
 
 from gossipsa.core.addresses.part import AddressComponent, AddressDependencies
-from gossipsa.identifiers import ClientId, GatewayInstance, GatewayName, IpAddress
+from gossipsa.identifiers import GatewayInstance, GatewayName, IpAddress
 
 
 class FailedMoves(AddressComponent):
@@ -13,13 +13,13 @@ class FailedMoves(AddressComponent):
 
     Attributes:
         has_departures: True if former clients of an address are not known to be in another IKE daemon.
-        is_lacking: True for an owned client that our IKE daemon does not have.
+        is_unfinished: True if our IKE daemon lacks a client of an address that came from a gateway.
     """
 
     def __init__(self, shared: AddressDependencies) -> None:
         super().__init__(shared)
         self.has_departures: Callable[[IpAddress], bool] = lambda _: False
-        self.is_lacking: Callable[[ClientId], bool] = lambda _: False
+        self.is_unfinished: Callable[[IpAddress, GatewayName], bool] = lambda address, sender: False
         self._senders: dict[IpAddress, GatewayInstance] = {}
         self._kept_until_ns: dict[IpAddress, int] = {}
         self._avoided: dict[IpAddress, tuple[GatewayInstance, int]] = {}
@@ -41,15 +41,14 @@ class FailedMoves(AddressComponent):
         is_same = sender is not None and self._peers.holder(sender.gateway) == sender
         return sender.gateway if sender and is_same and now_ns < until_ns else None
 
-    def waiting_sender(self, address: IpAddress, now_ns: int) -> GatewayName | None:
+    def waiting_sender(self, address: IpAddress) -> GatewayName | None:
         """The gateway that passed us the address, if the move is unfinished and it could serve again."""
-        sender, clients = self._senders.get(address), self._clients
+        sender = self._senders.get(address)
         if sender is None or self._peers.holder(name := sender.gateway) != sender:
             return None
-        if not self._peers.is_alive(name) or clients.has_unchecked(address, name):
+        if not self._peers.is_alive(name) or self._clients.has_unchecked(address, name):
             return None
-        is_unfinished = any(map(self.is_lacking, clients.served(address)))
-        return name if is_unfinished or clients.count((address,), now_ns)[address].waiting else None
+        return name if self.is_unfinished(address, name) else None
 
     def choose_target(
         self, address: IpAddress, standby: GatewayName | None, now_ns: int
@@ -58,7 +57,7 @@ class FailedMoves(AddressComponent):
 
         A gateway in service gets it only once. If that one fails too, the clients are told to reconnect.
         """
-        to = standby or self.waiting_sender(address, now_ns)
+        to = standby or self.waiting_sender(address)
         if to is not None and not self._peers.is_draining(to):
             if now_ns < self._kept_until_ns.get(address, 0):
                 return None

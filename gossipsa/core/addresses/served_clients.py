@@ -64,9 +64,6 @@ class AddressClients:
         """True if a client that we serve at the address has confirmed this gateway."""
         return any(not getattr(owned, "is_presumed", False) for owned in self._copies.owned_at(address))
 
-    def served(self, address: IpAddress) -> Iterator[ClientId]:
-        return (owned.record.client for owned in self._copies.owned_at(address))
-
     def has_copies(self, address: IpAddress, name: GatewayName) -> bool:
         """True if a gateway could take all clients of an address now."""
         holder = self._peers.holder(name)

@@ -721,7 +721,7 @@ class ServiceAddresses(AddressComponent):
             if to is None and self._is_faulty:
                 to = self._planned.refuge(known, now_ns)
                 if to is None and self._ike_daemon.is_stopped:
-                    to = self.failed_moves.waiting_sender(known.address, now_ns)
+                    to = self.failed_moves.waiting_sender(known.address)
         elif to is None:
             to = self._planned.home(known, now_ns)
             known.returns += to is not None

@@ -18,7 +18,7 @@ from gossipsa.core.failover.client_contexts import REMEMBERED_MAX
 from gossipsa.core.failover.part import FailoverComponent, FailoverDependencies
 from gossipsa.core.failover.states import State
 from gossipsa.core.model.failover_messages import AskImports, TellImports
-from gossipsa.identifiers import ClientId, GatewayInstance, IpAddress
+from gossipsa.identifiers import ClientId, GatewayInstance, GatewayName, IpAddress
 
 _S = 1_000_000_000
 _RECONNECT_NS = 60 * _S
@@ -68,6 +68,12 @@ class Imports(FailoverComponent):
         return (
             client in self._kernel_only or context.installed.is_lost or context.installed.passive is not None
         )
+
+    def lacks_any(self, address: IpAddress, former: GatewayName) -> bool:
+        """True if a client of a service address is not imported, or not even taken over from `former`."""
+        copies = filter(None, map(self._store.peek, self._store.clients_of(former)))
+        owned = self._replicator.index.at(address)
+        return any(kept.address == address for kept in copies) or any(map(self.is_lacking, owned))
 
     def was_refused(self, client: ClientId) -> bool:
         """True if the client's last import here failed. Arming it would hide the failure again."""

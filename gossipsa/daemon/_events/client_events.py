@@ -199,8 +199,8 @@ FAILOVER = (
         "client-not-imported",
         "warning",
         "cannot be imported into charon",
-        "A client that only the kernel had carried since its takeover cannot be imported into charon, and "
-        "is released so that a standby takes it over.",
+        "A client that only the kernel had carried since its takeover cannot be imported into charon. "
+        "A standby takes it over if one can. Otherwise gossipsa retries, and finally tells it to reconnect.",
         action="Nothing, if the client has reconnected or `gossipsa explain CLIENT` shows a new owner. "
         "Otherwise fix the cause that the detail names.",
     ),
