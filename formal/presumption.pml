@@ -33,7 +33,7 @@ bit ended;      /* gateway 0 remembers the end of the session */
 bit is_dead;    /* gateway 0 has lost power */
 bit is_older;   /* gateway 0 runs a release that ignores `presumed` */
 
-inline set(to, e, k, s) { to.epoch = e; to.keys = k; to.source = s }
+#define set(to, e, k, s) to.source = s; to.keys = k; to.epoch = e
 
 inline receive() {
     if

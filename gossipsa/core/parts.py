@@ -10,7 +10,6 @@ from random import Random
 
 from gossipsa.core.addresses.service_addresses import ServiceAddresses
 from gossipsa.core.attaching import Attaching
-from gossipsa.core.failover._custody import Custody
 from gossipsa.core.failover._departures import Departures
 from gossipsa.core.failover._freezes import Freezes
 from gossipsa.core.failover._imports import Imports
@@ -294,14 +293,9 @@ class Parts:
             give_address_away=self.service_addresses.give_away,
         )
         self.service_addresses.failed_moves.has_departures = self.departures.has_any_at
-        self.service_addresses.failed_moves.is_lacking = self.imports.is_lacking
-        self.custody = Custody(
-            shared,
-            takeovers=takeovers,
-            announcer=self.announcer,
-            lanes=self.lane_sharing,
-            holder_of=self.service_addresses.places.other_holder,
-        )
+        self.service_addresses.failed_moves.is_unfinished = self.imports.lacks_any
+        takeovers.on_stand_by = self.departures.begin
+        takeovers.is_departing = lambda client: self.departures.has(client) or self.custody.has(client)
         self.rules = JointRules(
             shared,
             adoption=self.adoption,

@@ -339,7 +339,7 @@ def at_owner(link):
 @pytest.mark.parametrize(("next_hop", "bits"), [("192.0.2.200", 24), ("2001:db8::200", 64)])
 @pytest.mark.parametrize("is_proven", [False, True])
 async def test_inside_a_linked_address_waits_while_the_owner_answers(
-    at_owner, host, nursery, next_hop, bits, is_proven
+    at_owner, host, nursery, *, next_hop, bits, is_proven
 ):
     at_owner("link", "set", "lan", "up")
     at_owner("address", "add", f"{next_hop}/{bits}", "dev", "lan", *["nodad"] * (bits == 64))
@@ -364,7 +364,7 @@ async def test_inside_a_linked_address_waits_while_the_owner_answers(
     else:
         at_owner("address", "flush", "dev", "lan")
     with trio.fail_after(10):
-        while next_hop not in ip("address", "show", "near"):
+        while next_hop not in ip("address", "show", "near"):  # noqa: ASYNC110
             await trio.sleep(0.05)
 
 
