@@ -34,7 +34,8 @@ from sim.virtual_clock import MILLISECOND_NS, Scheduled, VirtualClock
 CHARON_WAITS_NS = tuple(int(4_000 * MILLISECOND_NS * 1.8**count) for count in range(6))
 """The wait after each transmission of a request, with charon's defaults. It gives up after 165 s."""
 SHORT_WAITS_NS = tuple(int(1_000 * MILLISECOND_NS * 1.8**count) for count in range(7))
-"""The same for a client, which gives up after 75 s."""
+_CLIENT_WAITS_NS = (*SHORT_WAITS_NS, *(45_000 * MILLISECOND_NS,) * 2)
+"""A client retransmits sooner than charon, and gives up after the same time."""
 _STUCK_SENDINGS = 4
 _RETRY_MIN_NS, _RETRY_MAX_NS = 5_000 * MILLISECOND_NS, 15_000 * MILLISECOND_NS
 """charon's RETRY_INTERVAL and RETRY_JITTER."""
@@ -118,7 +119,7 @@ class IkeSession:
         clock: VirtualClock,
         random: Random,
         is_passive: bool = False,
-        waits_ns: tuple[int, ...] = SHORT_WAITS_NS,
+        waits_ns: tuple[int, ...] = _CLIENT_WAITS_NS,
     ) -> None:
         self.state = state
         self.is_passive = is_passive

@@ -44,13 +44,15 @@ class SimulatedIkeAdapter:
         raise AssertionError("a simulated IKE daemon runs on the virtual clock")
 
     async def await_configured(self, clients: Sequence[ImportClient]) -> tuple[Answer, ...]:
-        if self._host.ike_daemon is None:
-            raise IkeDaemonUnavailableError(_DOWN)
-        return (None,) * len(clients)
+        if self._host.ike_daemon is not None and self._host.ike_daemon.is_stalled:
+            raise IkeDaemonUnavailableError(_STALLED)
+        return await self.check_clients(clients)
 
     async def check_clients(self, clients: Sequence[ImportClient]) -> tuple[Answer, ...]:
         """Every simulated IKE daemon is configured for every client, once it runs."""
-        return await self.await_configured(clients)
+        if self._host.ike_daemon is None:
+            raise IkeDaemonUnavailableError(_DOWN)
+        return (None,) * len(clients)
 
     async def import_clients(self, clients: Sequence[ImportClient]) -> tuple[Answer, ...]:
         """Add passive sessions. As with charon, their SAs are usable at once and count from zero."""

@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from sim.grid.schedules import FAULTS
+from sim.grid.schedules import ROWS, Row
 
 _COMMAND = "import sys; from sim.__main__ import main; sys.exit(main())"
 _NO_NEW_CHILD_SA = """
@@ -26,11 +26,34 @@ def grid(options: str, *, planted: str = "") -> subprocess.CompletedProcess[str]
     return subprocess.run(command, cwd=Path(__file__).parents[2], capture_output=True, text=True, check=False)
 
 
-@pytest.mark.parametrize(
-    ("gateways", "fault"), [*((2, each) for each in FAULTS), (3, "crash"), (3, "drain"), (3, "pause")]
-)
-def test_no_client_is_lost_avoidably(gateways: int, fault: str) -> None:
-    done = grid(f"--gateways {gateways} --faults {fault}")
+_IN_CI = {
+    (
+        "lan",
+        2,
+        "busy",
+    ): "crash kill charon leave drain pause unplug cutoff switch long-hang target-crash target-kill",
+    ("lan", 2, "phone"): "crash drain long-switch standby-unplug target-crash",
+    ("lan", 3, "busy"): "crash drain",
+    ("redirect", 2, "busy"): "crash kill charon drain pause unplug cutoff target-crash",
+    ("redirect", 2, "phone"): "crash",
+    ("redirect", 3, "busy"): "crash pause",
+    ("route", 2, "busy"): "crash drain",
+    ("tickets", 2, "busy"): "crash drain pause",
+}
+"""The faults that CI has time for, by method, gateways and client."""
+
+
+def _case(row: Row) -> object:
+    is_in_ci = row.fault in _IN_CI.get((row.method, row.gateways, row.client), "").split()
+    name = f"{row.method}-{row.gateways}-{row.client}-{row.fault}"
+    return pytest.param(row, id=name, marks=() if is_in_ci else pytest.mark.long)
+
+
+@pytest.mark.parametrize("row", [_case(row) for row in ROWS])
+def test_no_client_is_lost_avoidably(row: Row) -> None:
+    done = grid(
+        f"--methods {row.method} --gateways {row.gateways} --clients {row.client} --faults {row.fault}"
+    )
     assert done.returncode == 0, done.stdout + done.stderr
     assert " schedules: 0 failed" in done.stdout
 

@@ -27,10 +27,13 @@ def _clean(outcome: Outcome) -> None:
         pytest.fail(f"{outcome.violation}\n{chart}\n{outcome.reproduction}")
 
 
+@pytest.mark.parametrize("armed", [True, pytest.param(False, marks=pytest.mark.long)])
 @pytest.mark.parametrize("seed", range(2))
 @pytest.mark.parametrize("name", [name for name in SCENARIOS if name != "storm"])
-def test_scenario_breaks_no_promise(name: str, seed: int) -> None:
-    _clean(run(SCENARIOS[name], seed))
+def test_scenario_breaks_no_promise(name: str, seed: int, armed: bool) -> None:
+    outcome = run(SCENARIOS[name] if armed else SCENARIOS[name].unarmed(), seed)
+    _clean(outcome)
+    assert outcome.cluster.paths.can_arm == armed
 
 
 @pytest.mark.parametrize("seed", range(3))

@@ -71,6 +71,9 @@ def test_copy_is_not_armed_beside_a_connection_that_the_standby_serves(shared):
         for n in (1, 2)
     )
     live = replace(live, ike_sas=(replace(live.ike_sa, **{shared: getattr(old.ike_sa, shared)}),))
+    if shared == "remote_identity":
+        child = replace(live.children[0], remote_selectors=old.children[0].remote_selectors)
+        live = replace(live, children=(child,))
     mesh._at[peer] = served
     mesh.silent.add(served)
     mesh.give("b", inputs.ClientChanged(served, live))
