@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from gossipsa.core.addresses.listening import ClientHeard
 from gossipsa.core.failover.conflict import note_rekey
 from gossipsa.core.failover.pinholes import PinholeKeepaliveReceived
 from gossipsa.core.failover.planned_moves import MoveClient
@@ -24,7 +25,6 @@ class InputRouter:
     def __init__(self, parts: Parts) -> None:
         self._parts = parts
         parts.activation_retries.on_active = self._imported_from_record
-        self._has_ike_daemon = True
 
     def handle(self, event: inputs.Input, *, now_ns: int) -> None:
         """Pass one input to the parts that it concerns."""
@@ -56,12 +56,16 @@ class InputRouter:
                 if (ours := parts.cases.ours(client)) is not None:
                     parts.kept_records.stale_copies.session_ended(ours.record)
                 parts.own_clients.deleted(client)
+                parts.imports.removed(client)
             case inputs.AttachmentGiven():
                 parts.attaching.handle(event, now_ns=now_ns)
             case inputs.CountersRead(counters=counters):
                 parts.own_clients.counters_read(counters, now_ns=now_ns)
             case FlowInput():
                 parts.flows.handle(event)
+            case ClientHeard(source=source, destination=destination):
+                parts.takeovers.esp_seen(event.spi, source, destination.address, now_ns=now_ns)
+                parts.service_addresses.handle(event, now_ns=now_ns)
             case inputs.AddressInput():
                 parts.service_addresses.handle(event, now_ns=now_ns)
             case inputs.IkeReceived():
@@ -98,22 +102,30 @@ class InputRouter:
                 if (ours := parts.cases.ours(client)) is not None:
                     parts.used_message_ids.skipped(ours, is_applied=True, now_ns=now_ns)
                 self._imported_from_record(client, now_ns)
+                if event.is_kernel_only:
+                    parts.imports.awaited((client,))
+                else:
+                    parts.imports.imported(client)
             case inputs.ClientImported(client=client):
                 parts.outbox.report("client-imported", client=client)
+                parts.imports.imported(client)
                 if (ours := parts.cases.ours(client)) is not None:
                     parts.rekeys.replace_keys(ours, now_ns=now_ns)
             case inputs.ClientNotImported(client=client, reason=reason):
                 parts.outbox.report("client-not-imported", client=client, detail=reason)
                 if (ours := parts.cases.ours(client)) is not None:
-                    parts.adoption.lost(client, ours.record.epoch, is_here=True)
+                    parts.imports.failed(ours, reason, is_retried=event.is_retried, now_ns=now_ns)
             case inputs.NumbersSpent(client=client, outbound_spi=outbound_spi):
                 if (ours := parts.cases.ours(client)) is not None:
                     parts.ceilings.numbers_spent(ours, outbound_spi, now_ns=now_ns)
             case inputs.ClientLeftPassive(client=client):
+                parts.imports.imported(client)
                 if (ours := parts.cases.ours(client)) is not None:
                     parts.activation_retries.failed(ours, now_ns=now_ns)
             case inputs.ClientRemoved(client=client, epoch=epoch, counters=counters):
                 parts.removals.removed(client, counters)
+                parts.imports.removed(client)
+                parts.departures.removed(client, counters)
                 parts.coordinator.removed(client, epoch, counters, now_ns=now_ns)
             case inputs.RouteInherited(client=client, generation=generation):
                 if (ours := parts.cases.ours(client)) is not None:
@@ -121,14 +133,16 @@ class InputRouter:
             case inputs.ClientRestored(client=client):
                 # mark: client-restored
                 parts.outbox.report("client-restored", client=client)
+                parts.imports.imported(client)
                 self._imported_from_record(client, now_ns)
             case inputs.ClientLost(client=client, epoch=epoch, reason=reason):
                 parts.outbox.report("client-lost", client=client, detail=reason)
-                parts.adoption.lost(client, epoch, is_here=True)
+                if (ours := parts.cases.ours(client)) is not None and ours.record.epoch == epoch:
+                    parts.imports.failed(ours, reason, is_retried=event.is_retried, now_ns=now_ns)
             case inputs.ClientFailed(client=client, epoch=epoch, reason=reason):
                 if event.has_spent_numbers:
                     parts.coordinator.numbers_spent(client, epoch)
-                if self._has_ike_daemon:
+                if not parts.ike_daemon.is_stopped:
                     # Without an IKE daemon every client fails, and that is reported once.
                     parts.outbox.report("client-failed", client=client, detail=reason)
                 parts.removals.removed(client, ())
@@ -141,37 +155,37 @@ class InputRouter:
                     parts.activation_retries.failed(ours, now_ns=now_ns)
                 is_missing = parts.coordinator.failed(client, epoch, reason, now_ns=now_ns)
                 # mark: missing-client-released
-                if is_missing:
+                if is_missing and ours is not None:
                     # The client answered but is not installed here. Remove what was installed, and release
                     # the client to a replica.
-                    parts.adoption.lost(client, epoch, is_here=True)
+                    parts.imports.failed(ours, reason, is_retried=False, now_ns=now_ns)
                 if IneligibleReason.of(reason) is not IneligibleReason.OTHER:
                     parts.eligibility.failed(client, reason)
             case inputs.ClientsAdopted():
+                parts.imports.awaited(event.kernel_only)
                 parts.adoption.adopted(event, now_ns=now_ns)
                 parts.unused_routes.started(now_ns=now_ns)
             case inputs.IkeDaemonStarted(resumed=resumed):
-                self._has_ike_daemon = True
-                parts.takeovers.ike_daemon_is(there=True, now_ns=now_ns)
-                parts.activation_retries.ike_daemon_started(resumed=resumed, now_ns=now_ns)
-                parts.service_addresses.ike_daemon_is(there=True, has_clients=resumed)
+                parts.ike_daemon.started()
+                parts.takeovers.ike_daemon_started(now_ns=now_ns)
+                parts.activation_retries.retry_postponed(resumed=resumed, now_ns=now_ns)
+                parts.service_addresses.ike_daemon_changed(has_clients=resumed)
                 parts.kept_addresses.ike_daemon_started(
                     address
                     for owned in parts.replicator.owned()
                     for address in owned.record.virtual_addresses
                 )
+                if not resumed and parts.own_clients.has_seen_ike_daemon:
+                    parts.imports.awaited(parts.replicator.clients())
                 parts.own_clients.ike_daemon_started(resumed=resumed, now_ns=now_ns)
-                parts.used_message_ids.ike_daemon_started(resumed=resumed, now_ns=now_ns)
-                parts.eligibility.ike_daemon_is(there=True)
+                parts.used_message_ids.repeat_missed(resumed=resumed, now_ns=now_ns)
+                parts.eligibility.ike_daemon_changed()
                 parts.protection.ike_daemon_obstacle = event.obstacle
                 parts.unused_routes.started(now_ns=now_ns)
             case inputs.IkeDaemonStopped(is_hung=is_hung):
-                self._has_ike_daemon = False
-                parts.takeovers.ike_daemon_is(there=False, now_ns=now_ns)
-                parts.activation_retries.ike_daemon_stopped()
-                parts.used_message_ids.ike_daemon_stopped(is_hung=is_hung)
-                parts.service_addresses.ike_daemon_is(there=False)
-                parts.eligibility.ike_daemon_is(there=False)
+                parts.ike_daemon.stopped(is_hung=is_hung)
+                parts.service_addresses.ike_daemon_changed()
+                parts.eligibility.ike_daemon_changed()
                 parts.outbox.report("ike-daemon-stopped")
             case inputs.ClientsChecked():
                 parts.eligibility.checked(event)

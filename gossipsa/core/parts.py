@@ -10,7 +10,11 @@ from random import Random
 
 from gossipsa.core.addresses.service_addresses import ServiceAddresses
 from gossipsa.core.attaching import Attaching
+from gossipsa.core.failover._custody import Custody
+from gossipsa.core.failover._departures import Departures
 from gossipsa.core.failover._freezes import Freezes
+from gossipsa.core.failover._imports import Imports
+from gossipsa.core.failover._isolation import Isolation
 from gossipsa.core.failover._lane_sharing import LaneSharing
 from gossipsa.core.failover._last_resort import LastResort
 from gossipsa.core.failover._quiet_clients import QuietClients
@@ -48,6 +52,7 @@ from gossipsa.core.failover.unused_routes import UnusedRoutes
 from gossipsa.core.failover.used_message_ids import UsedMessageIds
 from gossipsa.core.flows.replication import FlowReplication
 from gossipsa.core.joint_rules import JointRules
+from gossipsa.core.model._ike_daemon import IkeDaemon
 from gossipsa.core.model._uplink import Uplink
 from gossipsa.core.model.members import Members
 from gossipsa.core.model.outbox import Outbox
@@ -95,6 +100,7 @@ class Parts:
         """True once this gateway has learned all members of the mesh."""
         self.backlog = Backlog()
         self.uplink = Uplink()
+        self.ike_daemon = IkeDaemon()
         self.cases = ClientContexts(replicator)
         self.attaching = Attaching(replicator, outbox)
         self.ownership_changes = OwnershipChanges(replicator, self.cases, outbox)
@@ -108,7 +114,7 @@ class Parts:
             outbox=outbox,
         )
         self.redirected_owners = RedirectedOwners(outbox=outbox, earlier=called_owners)
-        self.freezes = Freezes(replicator, outbox)
+        self.freezes = Freezes(replicator, outbox, self.ike_daemon)
         self.service_addresses = ServiceAddresses(
             me=me,
             settings=settings,
@@ -117,6 +123,7 @@ class Parts:
             awaited=self._awaited,
             freezes=self.freezes,
             uplink=self.uplink,
+            ike_daemon=self.ike_daemon,
             outbox=outbox,
             entropy=entropy,
         )
@@ -138,7 +145,9 @@ class Parts:
             told_addresses=told_addresses,
             notices=Notices(peers=peers, outbox=outbox),
             backlog=self.backlog,
+            isolation=Isolation(self.uplink),
             uplink=self.uplink,
+            ike_daemon=self.ike_daemon,
             outbox=outbox,
             random=random,
             entropy=entropy,
@@ -160,18 +169,26 @@ class Parts:
             announcer=self.announcer,
             calls_client_of=self.redirected_owners.add,
             open_doors=self.pinholes,
-            awaits_clients_of=standing_by.has_any_of,
-            is_checked=self.eligibility.is_checked,
+            awaits_clients_of=lambda name: standing_by.has_any_of(name) or bool(self.departures),
+            is_checked=self._may_arm,
         )
         self.arming = self.coordinator.arming
         self.groups = self.coordinator.groups
         self.grants = self.coordinator.grants
-        self.eligibility.on_checked = self.arming.review
+        self._connect_arming(ledger)
         takeovers = self.takeovers = self.coordinator.takeovers
         self.left_gateways = LeftGateways(shared, is_being_taken=self._is_being_taken)
         self.rekeys = PacedRekeys(shared)
         self.ceilings = RaisedCeilings(shared)
         self.lane_sharing = LaneSharing(shared, rekeys=self.rekeys)
+        self.departures: Departures = Departures(
+            shared,
+            takeovers=takeovers,
+            lanes=self.lane_sharing,
+            holder_of=self.service_addresses.places.other_holder,
+        )
+        takeovers.on_stand_by = self.departures.begin
+        takeovers.is_departing = lambda client: self.departures.has(client) or self.custody.has(client)
         removals = self.removals = Removals(shared)
         conflicts = self.conflicts = Conflicts(
             shared, announcer=self.announcer, rekeys=self.rekeys, removals=removals
@@ -193,6 +210,7 @@ class Parts:
             conflicts=conflicts,
             removals=removals,
             connections=connections,
+            succeeded=self.departures.succeeded,
         )
 
         self.activation_retries = ActivationRetries(shared)
@@ -211,9 +229,15 @@ class Parts:
             used_message_ids=used,
             calls_back=self.reclaim,
             freezes=self.freezes,
+            handed_over=self.departures.handed_over,
         )
-        self.last_resort = LastResort(shared, takeovers=takeovers)
-        self.planned_moves = PlannedMoves(shared, handovers=self.handovers, last_resort=self.last_resort)
+        self.last_resort = LastResort(shared, takeovers=takeovers, answered=self._told_to_reconnect)
+        self.planned_moves = PlannedMoves(
+            shared,
+            handovers=self.handovers,
+            last_resort=self.last_resort,
+            has_unconfirmed=self.departures.has_unconfirmed,
+        )
         self.relays = Relays(shared, coordinator=self.coordinator)
         self.stray_clients = StrayClients(
             shared, is_being_taken=self._is_being_taken, claim_if_served=connections.claim_if_served
@@ -262,6 +286,22 @@ class Parts:
             rekeys=self.rekeys,
             released=self.relays.released,
         )
+        self.imports = Imports(
+            shared,
+            adoption=self.adoption,
+            last_resort=self.last_resort,
+            has_departed=self.departures.has,
+            give_address_away=self.service_addresses.give_away,
+        )
+        self.service_addresses.failed_moves.has_departures = self.departures.has_any_at
+        self.service_addresses.failed_moves.is_lacking = self.imports.is_lacking
+        self.custody = Custody(
+            shared,
+            takeovers=takeovers,
+            announcer=self.announcer,
+            lanes=self.lane_sharing,
+            holder_of=self.service_addresses.places.other_holder,
+        )
         self.rules = JointRules(
             shared,
             adoption=self.adoption,
@@ -272,6 +312,17 @@ class Parts:
             newcomers=self.newcomers,
             rekeys=self.rekeys,
         )
+
+    def _connect_arming(self, ledger: LaneLedger) -> None:
+        """Report every change of a copy, its lanes or its ownership to `Arming` (rule R12).
+
+        Without this, prepared SAs could be sent with sequence numbers that this gateway no longer holds.
+        """
+        arming = self.arming
+        self.store.on_change = ledger.before_loss = self.cases.on_begin = arming.disarm
+        self.store.on_amendment = self.eligibility.on_checked = arming.review
+        self.store.on_counters = arming.note_counters
+        self.cases.armed_with_inbound_spi = arming.by_inbound_spi
 
     def committed(self, context: ClientContext, now_ns: int) -> None:
         """Watch the message IDs of a client that has just been taken over."""
@@ -290,6 +341,16 @@ class Parts:
         ):
             self.service_addresses.let_go(owned, now_ns=now_ns)
             self.adoption.lost(client, owned.record.epoch)
+
+    def _may_arm(self, client: ClientId) -> bool:
+        return self.eligibility.is_checked(client) and not self.imports.was_refused(client)
+
+    def _told_to_reconnect(self, context: ClientContext) -> None:
+        """End a session that the IKE daemon lacks, and so cannot end itself."""
+        if self.imports.is_failing(context):
+            self.imports.removed(context.client)
+            self.ownership_changes.deleted(context.client)
+            self.own_clients.deleted(context.client)
 
     def _is_being_taken(self, client: ClientId) -> bool:
         """Return True if this gateway has begun to take the client over."""

@@ -14,6 +14,7 @@ from __future__ import annotations
 from collections.abc import Callable
 
 from gossipsa.core.failover._attempt import TakeoverAttempt
+from gossipsa.core.failover._contact import may_contact
 from gossipsa.core.failover._presuming import Presuming
 from gossipsa.core.failover.client_context import ClientContext
 from gossipsa.core.failover.client_contexts import Action
@@ -32,7 +33,8 @@ from gossipsa.core.model.failover_messages import OfferOutcome
 from gossipsa.core.model.record import ClientRecord
 from gossipsa.core.model.replication_messages import RecordCopy, RecordVersion
 from gossipsa.core.replication.packed_record import PackedRecord
-from gossipsa.identifiers import ClientId, Endpoint, Epoch, GatewayInstance, GatewayName
+from gossipsa.identifiers import ClientId, Endpoint, Epoch, GatewayInstance, GatewayName, IpAddress
+from gossipsa.ikev2.nat_detection import is_encapsulated
 from gossipsa.ipsec.security_association import ClientState, IkeSpis
 
 _PROBED_NS = 1_000_000_000
@@ -40,7 +42,11 @@ _PROBED_NS = 1_000_000_000
 
 
 class Takeovers(FailoverComponent):
-    """Takes clients from a stored copy to service, a limited number at a time."""
+    """Takes clients from a stored copy to service, a limited number at a time.
+
+    Args:
+        paused_until_ns: unused: a parameter of the released constructor.
+    """
 
     def __init__(
         self,
@@ -59,15 +65,16 @@ class Takeovers(FailoverComponent):
         self._before_redirect = calls_client_of
         self._pinholes = open_doors
         self._is_vetoed = is_vetoed
-        self._paused_until_ns = paused_until_ns
         self._installs = Installs(shared, numbers=numbers)
         self._slots = TakeoverSlots(shared)
         self._presuming = Presuming(shared)
         self._retries = TakeoverRetries(shared, priority=turns, installs=self._installs)
         self.late_rekeys = LateRekeys(shared, numbers=numbers)
-        self._has_ike_daemon = True
         self.on_late_commit: Action = lambda context, now_ns: None
         """Called after the commit of a client that had answered in a burst, or is presumed."""
+        self.on_stand_by: Callable[[ClientRecord, int], None] = lambda record, now_ns: None
+        self.is_departing: Callable[[ClientId], bool] = lambda _: False
+        """True while a copy made by `stand_by` must be kept."""
         self._deferred: dict[ClientId, ClientContext] = {}
         """Takeovers whose installation is deferred: see `call_quietly`."""
 
@@ -95,6 +102,12 @@ class Takeovers(FailoverComponent):
             self.take_turn(context, now_ns)
         return context
 
+    def join(self, record: ClientRecord, *, is_released: bool, until_ns: int, now_ns: int) -> None:
+        """Begin the takeover of a client for which other standbys are already waiting (_custody.py)."""
+        attempt = TakeoverAttempt.of(record)
+        attempt.released, attempt.held_until_ns = is_released, until_ns
+        self._wait(self._contexts.begin_takeover(record.client, attempt, now_ns=now_ns), now_ns)
+
     def begin_with_consent(self, record: ClientRecord, *, now_ns: int) -> bool:
         """Begin the target's side of a switchover, which needs no claim.
 
@@ -117,18 +130,17 @@ class Takeovers(FailoverComponent):
         """Make this gateway the last standby of a client that it has released.
 
         The replicas may die before one of them has taken the client over, and its address may come back. The
-        copy is dropped when a new owner announces itself, or if a replica is still live when this gateway's
-        turn comes. A takeover from it uses the lanes that were set aside, or else rekeys before any ESP.
+        copy is dropped when a new owner announces itself, or when its departure has ended (_departures.py).
+        A takeover from it uses the lanes that were set aside, or else rekeys before any ESP.
 
-        A stranded client is taken over at once.
+        A client that is stranded or has no replica is taken over at once.
         """
-        is_known = record.client in self._store or self._contexts.being_taken(record.client) is not None
+        is_known = record.client in self._store or self._contexts.is_being_taken(record.client)
         if is_known or not self._replicator.is_released(record.client) or not self._store.has_room(record):
             return
-        if self._peers.is_draining(self._me.gateway):
-            return
         self._store.put(RecordCopy(record=record))
-        if self.is_stranded(record):
+        self.on_stand_by(record, now_ns)
+        if self.is_stranded(record) or not record.replicas:
             context = self.begin(record, now_ns=now_ns)
         else:
             # A service address that is still here is about to follow the client to a replica.
@@ -139,15 +151,19 @@ class Takeovers(FailoverComponent):
 
     def replica_failed(self, *, now_ns: int) -> None:
         """Shorten the wait for released clients that have no live replica left."""
-        is_service_address = self._advertised_addresses.is_service_address
         for client in self._store.clients_of(self._me.gateway):
-            context, kept = self._contexts.being_taken(client), self._store.peek(client)
-            if context is None or kept is None or context.state is not State.WAITING:
-                continue
-            # A client of a service address is taken over when the address comes back.
-            if not is_service_address(kept.address) and not self._priority.is_left_to_replicas(kept):
-                # mark: released-client-taken-back
-                self._contexts.wait(context, until_ns=now_ns + _PROBED_NS)
+            self.hurry_if_last(client, now_ns=now_ns)
+
+    def hurry_if_last(self, client: ClientId, *, now_ns: int) -> None:
+        """Shorten the wait for one released client, if it has no live replica left."""
+        context, kept = self._contexts.detach(client), self._store.peek(client)
+        if context is None or kept is None or context.state is not State.WAITING:
+            return
+        # A client of a service address is taken over when the address comes back.
+        has_address = self._advertised_addresses.is_service_address(kept.address)
+        if not has_address and not self._priority.is_left_to_replicas(kept):
+            # mark: released-client-taken-back
+            self._contexts.wait(context, until_ns=now_ns + _PROBED_NS)
 
     def is_stranded(self, record: ClientRecord) -> bool:
         """True if other clients keep a released client's service address here, so no replica can reach it."""
@@ -173,6 +189,7 @@ class Takeovers(FailoverComponent):
             record = record.with_ceilings({key.outbound_spi: key.ceiling for key in kept.keys})
             record = record.with_counters(kept.read_counters())
         context.attempt.record, context.attempt.ranges = record, self._numbers.free_ranges(record)
+        self._contexts.note_inbound_spis(context, *(child.inbound_spi for child in record.state.children))
         self._contexts.fire(context, Event.CALLED, now_ns=now_ns)
         self._contexts.wait(context, until_ns=due_ns)
 
@@ -189,7 +206,7 @@ class Takeovers(FailoverComponent):
 
     def forwarded(self, client: ClientId, *, has_traffic: bool, now_ns: int) -> None:
         """Handle the driver's result for such a client. Without traffic, it is installed like any other."""
-        context = self._contexts.being_taken(client)
+        context = self._contexts.detach(client)
         if context is None or context.state is not State.INSTALLING or context.cause is not Event.FORWARDED:
             return
         if has_traffic:
@@ -206,10 +223,6 @@ class Takeovers(FailoverComponent):
     def await_turn(self, context: ClientContext, now_ns: int) -> None:
         """Let a waiting client's other replicas go first, as far as they come before this gateway."""
         self._wait(context, now_ns)
-
-    @property
-    def has_ike_daemon(self) -> bool:
-        return self._has_ike_daemon
 
     # Scheduling: see slots.py
 
@@ -272,14 +285,16 @@ class Takeovers(FailoverComponent):
         """Timeout of `waiting`: claim the client, unless it is better left to another replica.
 
         A client that no replica has claimed yet keeps waiting while a nearer replica works through the same
-        owner's clients. A copy made by `stand_by` is dropped if a replica is live, and waits while a
+        owner's clients. A copy made by `stand_by` is not used while a replica is live, or while a
         replica's IKE daemon may be serving the client.
         """
         kept, until_ns = self._store.peek(context.client), 0
         if kept is not None and self._priority.is_left_to_replicas(kept):
-            self.drop_copy(context.client, kept.epoch, now_ns=now_ns)
-            return
-        if kept is not None and kept.owner == self._me.gateway and self._may_be_served(kept):
+            if not self.is_departing(context.client):
+                self.drop_copy(context.client, kept.epoch, now_ns=now_ns)
+                return
+            until_ns = now_ns + FORMER_OWNER_WAIT_NS
+        elif kept is not None and kept.owner == self._me.gateway and self._may_be_served(kept):
             until_ns = now_ns + _PROBED_NS
         elif kept is not None and context.attempt.promised == kept.epoch:
             until_ns = self._priority.nearer_at_work_until_ns(context.attempt.owner, kept.replicas)
@@ -321,7 +336,7 @@ class Takeovers(FailoverComponent):
                 now_ns=now_ns,
             )
             return
-        if attempt.is_deferred and not self._has_ike_daemon:
+        if attempt.is_deferred and self._ike_daemon.is_stopped:
             # Do not redirect a client that could not be installed after its response.
             self.failed(context, "the IKE daemon is down", now_ns=now_ns)
             return
@@ -382,7 +397,7 @@ class Takeovers(FailoverComponent):
         """Transmit the redirect and set the retransmission timer, or fire UNANSWERED if no tries are left."""
         attempt, redirect = context.attempt, context.attempt.redirect
         assert redirect is not None
-        if not attempt.released and now_ns < self._paused_until_ns(attempt.owner):
+        if not may_contact(context, self._isolation, now_ns=now_ns):
             self._contexts.wait(context, until_ns=now_ns + self._settings.claim_retry_ns)
             return
         self._presuming.note_address(context, now_ns)
@@ -481,7 +496,7 @@ class Takeovers(FailoverComponent):
                 not above the copy's aborts nothing.
             by: the client's owner. It is asked to reclaim the client if a redirect was already sent.
         """
-        context = self._contexts.being_taken(client)
+        context = self._contexts.detach(client)
         if context is None or (epoch is not None and epoch <= context.attempt.base):
             return
         context.attempt.over = True
@@ -498,7 +513,7 @@ class Takeovers(FailoverComponent):
 
     def leave_to_twin(self, client: ClientId, owner: GatewayName, twin: RecordVersion) -> None:
         """Ask the gateway that owns the same IKE_SA under another ID to reclaim a redirected client."""
-        context = self._contexts.being_taken(client)
+        context = self._contexts.detach(client)
         if context is not None and context.attempt.has_sent:
             redirect = context.attempt.redirect
             next_message_id = redirect.message_ids_left().start if redirect is not None else 0
@@ -533,13 +548,31 @@ class Takeovers(FailoverComponent):
             elif context.state is State.INSTALLING:
                 self._probe_path(context.attempt)
 
+    def esp_seen(self, spi: int, source: Endpoint, address: IpAddress, *, now_ns: int) -> None:
+        """Look for a silent client at the new NAT port from which its SPI has come to a service address.
+
+        The packet is not authenticated, but the client's response will be. An owner's kernel does this.
+        """
+        for context in self._contexts.takeovers_with_inbound_spi(spi):
+            attempt, redirect = context.attempt, context.attempt.redirect
+            if redirect is None or attempt.record is None or redirect.local.address != address:
+                continue
+            is_new_port = redirect.remote.address == source.address and redirect.remote != source
+            is_waiting = attempt.has_failed or not self._advertised_addresses.may_serve_unheard(address)
+            if is_new_port and is_waiting and is_encapsulated(attempt.record.state.ike_sa):
+                # mark: new-nat-port-tried
+                attempt.heard_at(source)
+                redirect.begin_again()
+                self.call_now(redirect.spis, now_ns=now_ns)
+
     def door_opened(self, client: ClientId, door: Endpoint, *, now_ns: int) -> None:
         """Send the pending redirect through a newly opened NAT pinhole, or retry a held client."""
-        context = self._contexts.being_taken(client)
+        context = self._contexts.detach(client)
         if (
             context is not None
             and context.state is State.REDIRECTING
             and (redirect := context.attempt.redirect)
+            and may_contact(context, self._isolation, now_ns=now_ns)
         ):
             for data in redirect.for_further_address():
                 self._outbox.do(
@@ -550,14 +583,13 @@ class Takeovers(FailoverComponent):
 
     def try_again(self, client: ClientId, *, now_ns: int) -> None:
         """Retry a held client now, because the cause of its failure may be gone."""
-        context = self._contexts.being_taken(client)
+        context = self._contexts.detach(client)
         if context is not None and context.state is State.HELD:
             self._retries.retry(context, now_ns)
 
-    def ike_daemon_is(self, *, there: bool, now_ns: int) -> None:
-        """Record whether the IKE daemon is running. When it starts, retry the failed installations."""
-        self._has_ike_daemon = there
-        for context in self._contexts.takeovers() if there else ():
+    def ike_daemon_started(self, *, now_ns: int) -> None:
+        """Retry the failed installations."""
+        for context in self._contexts.takeovers():
             if context.attempt.failure:
                 self.try_again(context.client, now_ns=now_ns)
 

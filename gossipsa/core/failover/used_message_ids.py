@@ -19,10 +19,9 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
 
-from gossipsa.core.failover._isolation import REJOINING_NS
+from gossipsa.core.failover._contact import RECENT_NS, may_contact
 from gossipsa.core.failover.client_context import ClientContext, MessageIds
 from gossipsa.core.failover.client_contexts import Due
-from gossipsa.core.failover.conflict import RECENT_NS
 from gossipsa.core.failover.part import FailoverComponent, FailoverDependencies
 from gossipsa.core.failover.redirect import Redirect
 from gossipsa.core.failover.states import AT_TARGET, State
@@ -56,10 +55,8 @@ class UsedMessageIds(FailoverComponent):
 
     def __init__(self, shared: FailoverDependencies) -> None:
         super().__init__(shared)
-        self._uplink, self._isolation = shared.uplink, shared.isolation
         self._second = self._rounds = 0
         self._deadlines.on(Due.UNTAKEN, self._retransmit)
-        self._is_down = self._is_hung = False
         self._missed: dict[ClientId, tuple[MessageIds, int]] = {}
         """The clients whose skip a hung IKE daemon has missed, with the ID that it has really passed."""
 
@@ -162,12 +159,8 @@ class UsedMessageIds(FailoverComponent):
 
     # What the IKE daemon and the client report
 
-    def ike_daemon_stopped(self, *, is_hung: bool) -> None:
-        self._is_down, self._is_hung = True, is_hung
-
-    def ike_daemon_started(self, *, resumed: bool, now_ns: int) -> None:
-        """Repeat the skips that it missed while it hung. A restarted one gets its IDs from the records."""
-        self._is_down = self._is_hung = False
+    def repeat_missed(self, *, resumed: bool, now_ns: int) -> None:
+        """Repeat the skips that a hung IKE daemon missed. A restarted one gets its IDs from the records."""
         missed, self._missed = self._missed, {}
         for client, (ids, passed) in missed.items():
             if (context := self._contexts.ours(client)) is not None and context.window is ids:
@@ -181,10 +174,10 @@ class UsedMessageIds(FailoverComponent):
         if ids is None or ids.skipping is None:
             return
         message_id, ids.skipping = ids.skipping, None
-        if self._is_hung and not is_applied:
+        if self._ike_daemon.is_hung and not is_applied:
             self._missed.setdefault(case.client, (ids, ids.passed))
         # A switchover must go on without the IKE daemon, so the record takes the skip in its place.
-        if is_applied or self._is_down:
+        if is_applied or self._ike_daemon.is_stopped:
             # mark: ike-daemon-told-of-skipped-ids
             ids.passed, ids.reported = max(ids.passed, message_id), max(ids.reported, message_id)
             state = case.record.state.with_message_ids(
@@ -247,11 +240,7 @@ class UsedMessageIds(FailoverComponent):
         ids = case.window
         if ids is None or ids.is_in_sync:
             return
-        was_cut_off = self._uplink.was_down(since_ns=now_ns - REJOINING_NS) or (
-            ids.is_reclaim and ids.rounds > 0 and self._isolation.is_presumed(now_ns=now_ns)
-        )
-        if was_cut_off and not case.whereabouts.is_heard_since(now_ns - RECENT_NS):
-            # The client has probably failed over. A redirect would bring it back, to outdated keys.
+        if not may_contact(case, self._isolation, now_ns=now_ns):
             ids.since_ns = now_ns
             self._deadlines.set(Due.UNTAKEN, case, now_ns + _SECOND_NS)
             return

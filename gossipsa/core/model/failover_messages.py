@@ -174,6 +174,19 @@ class CorrectPresumption(Value, frozen=True, tag=110):
     """The sender's copy, or nil if the session has ended at the sender."""
 
 
+class EntrustRecord(Value, frozen=True, tag=111):
+    """Standby to any gateway: keep this record of a client without an owner, and try to take it over."""
+
+    NEW_AT: ClassVar[int] = 2
+
+    record: ClientRecord
+    """Its replicas are the instances that have it now, including the receiver."""
+    is_released: bool
+    """True if the owner has released the client, and so may be alive."""
+    remaining_s: U32
+    """When to give the client up."""
+
+
 class Offer(Value, frozen=True):
     """A client to be switched over, and the version of its record that the target must have."""
 
@@ -244,6 +257,26 @@ class RelayRequest(Value, frozen=True, tag=101):
     source: Endpoint
     data: Annotated[bytes, Meta(max_length=RELAYED_BYTES_MAX)]
     """The message without the non-ESP marker. The sender need not have authenticated it."""
+
+
+class AskImports(Value, frozen=True, tag=104):
+    """Former owner to the gateways that may have its clients: has your IKE daemon imported them?"""
+
+    NEW_AT: ClassVar[int] = 2
+
+    versions: Annotated[tuple[RecordVersion, ...], ListLength]
+    """The sender's last version of each record."""
+
+
+class TellImports(Value, frozen=True, tag=105):
+    """The answer to `AskImports`. It repeats the versions asked about, except for moves in progress."""
+
+    NEW_AT: ClassVar[int] = 2
+
+    imported: Annotated[tuple[RecordVersion, ...], ListLength]
+    """The sender owns these clients under a higher epoch, and its IKE daemon answers them."""
+    unknown: Annotated[tuple[RecordVersion, ...], ListLength]
+    """The sender has no record of these clients."""
 
 
 class HeldAddress(Value, frozen=True):

@@ -39,12 +39,15 @@ StateMessage = (
     | takeover.AnnounceOwnership
     | takeover.AcknowledgeOwnership
     | takeover.CorrectPresumption
+    | takeover.EntrustRecord
     | takeover.OfferClients
     | takeover.AnswerOffers
     | takeover.CloseWindows
     | takeover.HoldAddresses
     | takeover.TellOfCalls
     | takeover.RelayRequest
+    | takeover.AskImports
+    | takeover.TellImports
     | addresses.TellAddresses
     | addresses.AskForAddress
     | addresses.AnswerForAddress
