@@ -294,8 +294,13 @@ class Parts:
         )
         self.service_addresses.failed_moves.has_departures = self.departures.has_any_at
         self.service_addresses.failed_moves.is_unfinished = self.imports.lacks_any
-        takeovers.on_stand_by = self.departures.begin
-        takeovers.is_departing = lambda client: self.departures.has(client) or self.custody.has(client)
+        self.custody = Custody(
+            shared,
+            takeovers=takeovers,
+            announcer=self.announcer,
+            lanes=self.lane_sharing,
+            holder_of=self.service_addresses.places.other_holder,
+        )
         self.rules = JointRules(
             shared,
             adoption=self.adoption,

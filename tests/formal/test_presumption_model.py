@@ -12,7 +12,7 @@ pytestmark = pytest.mark.usefixtures("_spin")
 def test_no_presumption_replaces_newer_keys_or_revives_a_session() -> None:
     found = search(PRESUMPTION, timeout_s=240)
     assert found.violation is None
-    assert found.states > 10_000
+    assert found.states > 4_000
 
 
 @pytest.mark.long

@@ -102,6 +102,9 @@ class Custody(FailoverComponent):
     def _entrust(self, context: ClientContext, kept: PackedRecord, now_ns: int) -> None:
         attempt, peers = context.attempt, self._peers
         if not attempt.released and peers.is_live(kept.owner):
+            if context.state is State.REDIRECTING:
+                # A restarted owner has to adopt or release the client first, and did not get this record.
+                self._notices.remind_restarted_owner(kept.unpack())
             return
         known = dict.fromkeys(
             (GatewayInstance(kept.owner, kept.epoch.boot), *kept.replicas, *attempt.entrusted)
