@@ -10,6 +10,7 @@ from random import Random
 
 from gossipsa.core.addresses.service_addresses import ServiceAddresses
 from gossipsa.core.attaching import Attaching
+from gossipsa.core.failover._custody import Custody
 from gossipsa.core.failover._departures import Departures
 from gossipsa.core.failover._freezes import Freezes
 from gossipsa.core.failover._imports import Imports

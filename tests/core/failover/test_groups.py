@@ -238,6 +238,7 @@ def test_replica_that_skips_group_claims_gets_single_ones(monkeypatch):
             claims._outbox.send(sender.gateway, AnswerClaims(()))
 
     monkeypatch.setattr(_group_claims.GroupGrants, "hear", lambda *_, **__: None)
+    monkeypatch.setattr("gossipsa.wire.greetings.OWN_CAPABILITIES", 0)
     monkeypatch.setattr(Claims, "hear_claim", answer_every_claim)
     mesh = ArmedMesh("lan", 300)
     mesh.kill(OWNER)
