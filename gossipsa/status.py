@@ -192,6 +192,8 @@ class ClientStatus(msgspec.Struct, frozen=True, kw_only=True):
     keeps NAT pinholes open, `closed` if the NAT may drop a redirect. Otherwise empty."""
     unprotected_because: str = ""
     """Why the client is unprotected, as `REASON: details`; empty if it is protected."""
+    redirect_unproven: bool = False
+    """On the owner: the client is protected only if it follows a redirect, which it is not known to do."""
 
 
 class DrillResult(msgspec.Struct, frozen=True, kw_only=True):

@@ -61,12 +61,13 @@ _FOUND_BY_OWNER = tuple(
         IneligibleReason.DRILL_FAILED,
         IneligibleReason.NO_LANE,
         IneligibleReason.UNKNOWN_KEYS,
+        IneligibleReason.SA_DIFFERS,
     )
 )
 
-_Aspect = tuple[Version, str, int, str | None, tuple[tuple[str, str], ...], str]
+_Aspect = tuple[Version, str, int, str | None, tuple[tuple[str, str], ...], str, bool]
 """The cache key of a client's status: record version, role, acknowledged copies, why the client is
-unprotected (None for a copy), refusals by replicas, and NAT state."""
+unprotected (None for a copy), refusals by replicas, NAT state, and whether a redirect is unproven."""
 
 
 class Inspection:
@@ -439,7 +440,8 @@ class Inspection:
             refusals = tuple((holder.gateway, reason) for holder, reason in sorted(owned.refusals.items()))
             copies, unprotected = len(owned.acknowledged_by()), self._plan.why_unprotected(owned)
             nat = self._clients.nat_of(owned)
-            aspect = (owned.record.version, _OWNER_ROLE, copies, unprotected, refusals, nat)
+            unproven = not unprotected and self._clients.protection.is_redirect_unproven(owned)
+            aspect = (owned.record.version, _OWNER_ROLE, copies, unprotected, refusals, nat, unproven)
             return self._describe(client, aspect, owned.record)
         kept = self._store.peek(client)
         if kept is None:
@@ -447,7 +449,7 @@ class Inspection:
         state = self._clients.takeover_state(client)
         role = state.value if state else _REPLICA_ROLE
         refusals = ((self._me.gateway, kept.obstacle),) if kept.obstacle else ()
-        return self._describe(client, (kept.version, role, 0, None, refusals, ""), kept)
+        return self._describe(client, (kept.version, role, 0, None, refusals, "", False), kept)
 
     def _describe(
         self, client: ClientId, aspect: _Aspect, record: ClientRecord | PackedRecord
@@ -528,7 +530,7 @@ def _age_s(since_ns: int, now_ns: int) -> float:
 
 
 def _describe(record: ClientRecord, aspect: _Aspect) -> ClientStatus:
-    _, role, acknowledged, unprotected, refusals, nat = aspect
+    _, role, acknowledged, unprotected, refusals, nat, unproven = aspect
     ike_sa = record.state.ike_sa
     return ClientStatus(
         client=record.client.hex(),
@@ -549,4 +551,5 @@ def _describe(record: ClientRecord, aspect: _Aspect) -> ClientStatus:
         movable=None if unprotected is None else not unprotected,
         unprotected_because=unprotected or "",
         nat=nat,
+        redirect_unproven=unproven,
     )

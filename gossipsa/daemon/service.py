@@ -325,6 +325,7 @@ class Service:
             self._installer,
             CreatorLimits(host),
             interval_s=configuration.counters_interval_s,
+            compare=getattr(self._ike, "compare_with_kernel", None) if configuration.xfrm else None,
             counts=self._counts,
             report=self._log.report,
         )

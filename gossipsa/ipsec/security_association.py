@@ -183,6 +183,11 @@ class Uncarried(msgspec.Struct, frozen=True, array_like=True, kw_only=True, gc=F
     what: Name
     """A description for the log."""
 
+    @property
+    def is_discrepancy(self) -> bool:
+        """True if the record merely lacks or misdescribes this CHILD_SA. `what` is then a full reason."""
+        return self.what.startswith(("unknown-keys:", "sa-differs:"))
+
 
 class ClientState(msgspec.Struct, frozen=True, array_like=True, kw_only=True, gc=False):
     """All IKE and IPsec state of one client.
@@ -196,12 +201,20 @@ class ClientState(msgspec.Struct, frozen=True, array_like=True, kw_only=True, gc
     ike_sas: Annotated[tuple[IkeSa, ...], Meta(min_length=1, max_length=IKE_SAS_MAX)]
     children: Annotated[tuple[ChildSa, ...], Meta(max_length=CHILDREN_MAX)] = ()
     uncarried: Annotated[tuple[Uncarried, ...], Meta(max_length=CHILDREN_MAX)] = ()
-    """Parts of the client that cannot be replicated. A client that has any is not moved."""
+    """Parts of the client that cannot be replicated. Any but a discrepancy prevents a move."""
 
     @property
     def is_bare(self) -> bool:
         """True if no CHILD_SA is known, as for a client adopted without its record until it rekeys them."""
-        return not self.children and not self.uncarried
+        return not self.children and all(part.is_discrepancy for part in self.uncarried)
+
+    @property
+    def discrepancy(self) -> str:
+        """How the state differs from the owner's real SAs, as `REASON: details`; empty if it agrees."""
+        for part in self.uncarried:
+            if part.is_discrepancy:
+                return part.what
+        return ""
 
     @property
     def ike_sa(self) -> IkeSa:

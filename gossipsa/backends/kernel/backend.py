@@ -55,6 +55,8 @@ class KernelSa(msgspec.Struct, frozen=True, kw_only=True, gc=False):
     """The highest sequence number that the kernel will send, or UNLIMITED_PACKETS."""
     octets: int = 0
     """The bytes of the inner packets that the SA has carried; 0 if the backend does not count them."""
+    udp_ports: tuple[int, ...] = ()
+    """The source and destination port of ESP in UDP; empty without it, or if the backend does not tell."""
 
 
 class SetNumbers(msgspec.Struct, frozen=True, kw_only=True):

@@ -4,6 +4,7 @@ gossipsa acts as the cluster partner of charon's stock `ha` plugin, and uses VIC
 lacks. Start with `adapter`, which implements the daemon's IKE interface.
 
 - Export: `follower`, `client_table`, `sa_translation`, `event_outbox`.
+- Agreement with charon and the kernel: `_sweep`, `_comparison`, `_resync`, `_unknown_keys`.
 - Import: `suitability`, `importer`, `import_plan`, `import_datagrams`, `activation`, `segments`.
 - HA link: `ha_attributes`, `ha_codec`, `ha_socket`, `ha_sender`, `ha_peer`, `receive_queue`.
 - VICI: `vici`, `vici_codec`, `listing`, `sa_listing`. Hang detection: `pulse`, `charon_process`.

@@ -35,7 +35,12 @@ StandIns = Mapping[tuple[str, str], str]
 
 
 def as_importable(state: ClientState, configured: ConfiguredChildren) -> ClientState:
-    """Return the client with `CONNECTION_IF_ID` only if the files do not give the if_id of each CHILD_SA."""
+    """Return the client with `CONNECTION_IF_ID` only if the files do not give the if_id of each CHILD_SA.
+
+    Discrepancies are left out: the owner reports them, and a takeover saves what it can.
+    """
+    if state.discrepancy:
+        state = replace(state, uncarried=tuple(part for part in state.uncarried if not part.is_discrepancy))
     if not state.uncarried and not configured.inheriting:
         return state
     others = tuple(part for part in state.uncarried if part != CONNECTION_IF_ID)

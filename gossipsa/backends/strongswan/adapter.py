@@ -17,7 +17,15 @@ import trio
 
 from gossipsa.backends._child_policies import ChildPolicies
 from gossipsa.backends.batches import in_turns
-from gossipsa.backends.ike_daemon import ActivateIkeSa, Answer, ExpectRequest, IkeDaemonEvent, ImportClient
+from gossipsa.backends.ike_daemon import (
+    ActivateIkeSa,
+    Answer,
+    ClientChanged,
+    ExpectRequest,
+    IkeDaemonEvent,
+    ImportClient,
+)
+from gossipsa.backends.kernel.backend import KernelSa, SaId
 from gossipsa.backends.strongswan._configured_children import ConfiguredChildren
 from gossipsa.backends.strongswan._stand_ins import as_importable, stand_ins
 from gossipsa.backends.strongswan.activation import Activation, Activator
@@ -33,6 +41,7 @@ from gossipsa.backends.strongswan.import_plan import (
     delete_messages,
     expected_request_message,
     message_id_message,
+    remote_address_message,
 )
 from gossipsa.backends.strongswan.importer import Importer
 from gossipsa.backends.strongswan.sa_listing import ESTABLISHED, PASSIVE, Connections, ListedIkeSa
@@ -50,6 +59,7 @@ logger = logging.getLogger(__name__)
 _IMPORTING = ("CONNECTING", PASSIVE)
 """The states of an imported IKE_SA after its first and its second HA message."""
 _CONNECTIONS_POLL_S = 0.05
+_MOVED_POLL_S = 0.25
 _CHECKS_A_TURN = 50
 """How many clients to check before yielding to other tasks, at about 50 us each."""
 _NO_IKE_SA = IkeId(version=2, spis=IkeSpis(initiator=b"gossipsa", responder=b"no-such."), we_initiated=False)
@@ -74,13 +84,13 @@ class Charon:
         self._configured = ConfiguredChildren()
         self._importer = Importer(self._follower.sender)
         self._activator = Activator(self._follower.sender)
-        self._passive: set[ClientId] = set()
-        """Clients that were imported but are not active yet."""
+        self._passive = self._follower.passive
         self._sent: set[ClientId] = set()
         """Clients whose import may have been sent, even if it failed, until they are active or forgotten."""
         self._pools = AddressPools(
             self._follower, settings.address_pools, connections_wait_s=settings.connections_wait_ns / 1e9
         )
+        self._follower.resync.is_closed = self._pools.is_closed
 
     @classmethod
     def open(
@@ -135,6 +145,7 @@ class Charon:
         try:
             async with trio.open_nursery() as nursery:
                 nursery.start_soon(self._pools.run)
+                nursery.start_soon(self._settle_moved)
                 await self._follower.run(task_status=task_status)
         finally:
             self._socket.close()
@@ -222,6 +233,8 @@ class Charon:
         self._follower.start_reading()
         async with self._follower.changing:
             answers = [_follow(each, self._table.adopt) for each in clients]
+            if any(each.state.discrepancy for each in clients):
+                self._follower.sweep.want()
             numbers = [number for number, answer in enumerate(answers) if answer is None]
             imported = await self._import([clients[number] for number in numbers])
             for number, answer in zip(numbers, imported, strict=True):
@@ -368,7 +381,7 @@ class Charon:
         IKE_SAs are left from an import that an earlier instance did not finish. They are deleted even if a
         record names them, because their SAs may still count from zero. But a passive client that carries
         traffic is activated: the earlier instance died after unblocking it. Established IKE_SAs without a
-        record trigger a resync, which makes charon rekey all its CHILD_SAs.
+        record are left to the sweep, which resyncs them.
         """
         held: list[ClientId] = []
         activations: list[ActivateIkeSa] = []
@@ -402,6 +415,7 @@ class Charon:
                 logger.warning("cannot adopt the clients that charon already has: %s", error)
             for client in {each.client for each in clients}.difference(held):
                 self._table.forget(client)
+        self._follower.sweep.begin()
         if activations:
             await self.activate_clients(activations)
         return tuple(held)
@@ -435,8 +449,14 @@ class Charon:
                 self._follower.outbox.put(event)
 
     async def rekey_unknown_children(self, client: ClientId) -> None:
-        """Ask charon to rekey the client's CHILD_SAs that the table lacks. Raises IkeDaemonError."""
+        """Ask charon to rekey the client's CHILD_SAs that the table lacks. Raises IkeDaemonError.
+
+        Those that a sweep has found wait until the client is awake.
+        """
         state, session = self._known(client), self._follower.session
+        if state.discrepancy:
+            self._follower.unknown_keys.ask_again(client)
+            return
         listed = (await session.listing.ike_sas(connection=state.ike_sa.connection)).get(state.ike_sa.spis)
         known = {child.inbound_spi for child in state.children}
         for child in listed.children if listed is not None else ():
@@ -445,11 +465,69 @@ class Charon:
 
     async def rekey_ike_sa(self, client: ClientId) -> None:
         """Ask charon to rekey the client's IKE_SA. Raises IkeDaemonError."""
+        await self._command_ike_sa("rekey", client)
+
+    async def reauthenticate(self, client: ClientId) -> None:
+        """Have charon do what it does when the client's `reauth_time` ends. Raises IkeDaemonError."""
+        await self._command_ike_sa("rekey", client, reauth="yes")
+
+    async def delete_ike_sa(self, client: ClientId) -> None:
+        """Ask charon to end the client's session, without waiting for the client. Raises IkeDaemonError."""
+        await self._command_ike_sa("terminate", client, timeout="-1")
+
+    def serves(self, client: ClientId) -> bool:
+        """True if charon has the client, and answers its requests."""
+        return self._table.ike_sa_of(client) is not None and client not in self._sent
+
+    def reauthenticates_at_s(self, client: ClientId) -> float | None:
+        """Return charon's own deadline for the client on trio's clock; None if it has not reported one."""
+        return self._table.reauth_at_s(client)
+
+    async def compare_with_kernel(self, sas: Mapping[SaId, KernelSa]) -> None:
+        """Take a dump of the kernel's SAs, which shows outdated records and the clients that are awake."""
+        await self._follower.sweep.compare_with_kernel(sas)
+
+    async def _command_ike_sa(self, command: str, client: ClientId, **options: str) -> None:
         known = self._known(client)
         spis = known.ike_sa.spis
         await self._command_sa(
-            "rekey", known, "ike-id", lambda session: session.ike_sas.pop(spis, None), what=f"IKE_SA {spis}"
+            command,
+            known,
+            "ike-id",
+            lambda session: session.ike_sas.pop(spis, None),
+            what=f"IKE_SA {spis}",
+            **options,
         )
+
+    async def _settle_moved(self) -> None:
+        """Repair the activations that crossed a client's change of NAT port.
+
+        charon follows ESP from a new port even while the IKE_SA is passive. That can take the IKE_SA out of
+        the flipped segment, and the activation then puts the old port back into it, but not into the kernel.
+        """
+        follower = self._follower
+        while True:
+            await trio.sleep(_MOVED_POLL_S)
+            if follower.moved_in_flip.keys() <= self._passive or not follower.is_up:
+                continue
+            async with follower.changing:
+                missed = {}
+                for client in follower.moved_in_flip.keys() - self._passive:
+                    may_be_passive = follower.moved_in_flip.pop(client)
+                    if (state := self._table.state(client)) is None:
+                        continue
+                    sa = state.ike_sa
+                    # The core ignores the changes of a client until it has committed the takeover.
+                    follower.outbox.put(ClientChanged(client, state))
+                    follower.owe([remote_address_message(sa, sa.remote)])
+                    if may_be_passive:
+                        missed[client] = Activation(
+                            sa=sa, message_id_initiator=sa.message_id_initiator, is_passive=True
+                        )
+                with suppress(CharonUnavailableError):
+                    await follower.send_owed(follower.session.wire_formats)
+                failed = await self._activate(list(missed.values()), set(missed))
+            self._report("activation", "activation_refused", list(failed.values()))
 
     def _known(self, client: ClientId) -> ClientState:
         state = self._table.state(client)
@@ -560,7 +638,7 @@ class Charon:
         unknown = [sa for sa in listed if sa.ike_version == "2" and self._table.client_of(sa.spis) is None]
         await self._delete([_delete_of(sa) for sa in unknown if sa.state == PASSIVE], session)
         if any(sa.state == ESTABLISHED for sa in unknown):
-            self._follower.want_resync()
+            self._follower.sweep.want()
 
     async def _delete(self, messages: Iterable[HaMessage], session: CharonSession) -> None:
         datagrams = encode_in_each(messages, session.wire_formats)

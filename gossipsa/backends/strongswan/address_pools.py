@@ -142,6 +142,13 @@ class AddressPools:
             connections = session.connections or await session.listing.connections()
             await self._mark(session, self._charon.with_pools(connections), [*self._kept_s, *self._wanted])
 
+    def is_closed(self, segment: int) -> bool:
+        """True if a segment's share of the pools may still wait for `keep`. Raises CharonUnavailableError."""
+        session, marks = self._follower.session, self._charon
+        if marks is not None and marks.session is session and segment in marks.open_segments:
+            return False
+        return bool(self._networks) and trio.current_time() - session.began_s < POOL_FALLBACK_S
+
     def leave_marked(self, state: ClientState) -> Iterator[HaMessage]:
         """The message that keeps a client's virtual IPs, if any, reserved when its IKE_SA is deleted."""
         addresses = state.ike_sa.virtual_addresses

@@ -24,6 +24,7 @@ from enum import Enum, unique
 import msgspec
 
 from gossipsa.backends.ike_daemon import ClientChanged, ClientDeleted
+from gossipsa.backends.strongswan._comparison import UNKNOWN_KEYS, moved
 from gossipsa.backends.strongswan.ha_attributes import CONDITION_PPK, Attribute, MessageType
 from gossipsa.backends.strongswan.ha_codec import HaMessage
 from gossipsa.backends.strongswan.sa_translation import (
@@ -107,6 +108,9 @@ class _Client:
     """Inbound SPIs of CHILD_SAs that charon deleted while the table did not know them."""
     replacements: list[IkeSpis] = field(default_factory=list)
     """IKE_SAs that rekeys created to replace the current one. They are pending while half-open."""
+    revision: int = 0
+    """The table's revision at the client's last change."""
+    reauth_at_s: float | None = None
 
     def state(self) -> ClientState:
         alive = {child.ike_spis for child in self.children.values()}
@@ -124,7 +128,11 @@ class _Client:
 
 
 class ClientTable:
-    """The clients of one charon."""
+    """The clients of one charon.
+
+    Attributes:
+        revision: rises with each change of a client, except those of message IDs that charon reports.
+    """
 
     def __init__(self, *, limits: TableLimits | None = None) -> None:
         self._limits = limits or TableLimits()
@@ -132,6 +140,7 @@ class ClientTable:
         self._by_spis: dict[IkeSpis, _Client] = {}
         self._half_open: dict[IkeSpis, _HalfOpen] = {}
         self._waiting: dict[ClientId, int] = {}
+        self.revision = 0
         self.neglected: Counter[Neglected] = Counter()
         self._handlers: dict[MessageType, Callable[[IkeSpis, HaMessage, int], tuple[ClientEvent, ...]]] = {
             MessageType.IKE_ADD: self._ike_add,
@@ -185,6 +194,30 @@ class ClientTable:
         found = self._by_spis.get(spis)
         return None if found is None else found.id
 
+    def has_changed(self, client: ClientId, *, since: int) -> bool:
+        """True if a listing that began at the revision `since` may be older than this client's entry."""
+        return self._clients[client].revision > since
+
+    def reauth_at_s(self, client: ClientId) -> float | None:
+        """Return the client's deadline from `note_reauth`; None if it has none since it was adopted."""
+        found = self._clients.get(client)
+        return None if found is None else found.reauth_at_s
+
+    def note_reauth(self, spis: IkeSpis, at_s: float) -> None:
+        """Note when charon wants the client of this IKE_SA to reauthenticate."""
+        if (found := self._by_spis.get(spis)) is not None:
+            found.reauth_at_s = at_s
+
+    def amend(self, client: ClientId, state: ClientState) -> tuple[ClientEvent, ...]:
+        """Replace a client's state with a corrected one that has the same IKE_SAs."""
+        found = self._clients[client]
+        if state == found.state():
+            return ()
+        found.sas.update((sa.spis, sa) for sa in state.ike_sas)
+        found.children = {child.inbound_spi: child for child in state.children}
+        found.uncarried = {part.inbound_spi: part for part in state.uncarried}
+        return (self._changed(found),)
+
     def handle(self, message: HaMessage, *, now_ns: int) -> tuple[ClientEvent, ...]:
         """Apply one HA message from charon and return the resulting events. Never raises."""
         handler = self._handlers.get(message.type)
@@ -223,6 +256,7 @@ class ClientTable:
             uncarried={child.inbound_spi: child for child in state.uncarried},
         )
         self._clients[client] = adopted
+        self._touch(adopted)
         for spis in adopted.sas:
             self._by_spis[spis] = adopted
         self._enforce_bounds(adopted)
@@ -253,7 +287,9 @@ class ClientTable:
             found.children.pop(inbound_spi, None)
             found.uncarried.pop(inbound_spi, None)
         found.children |= told.children
-        found.uncarried |= told.uncarried
+        for spi, part in told.uncarried.items():
+            if part.what != UNKNOWN_KEYS or spi not in found.children:
+                found.uncarried[spi] = part
         self._enforce_bounds(found)
 
     def set_message_id(self, client: ClientId, number: int) -> None:
@@ -261,6 +297,7 @@ class ClientTable:
         if (found := self._clients.get(client)) is not None:
             sa = found.sas[found.current]
             found.sas[sa.spis] = msgspec.structs.replace(sa, message_id_initiator=number)
+            self._touch(found)
 
     def forget(self, client: ClientId) -> None:
         """Stop tracking a client, without an event."""
@@ -269,15 +306,17 @@ class ClientTable:
             self._remove(found)
 
     def endpoints_changed(
-        self, spis: IkeSpis, *, local: Endpoint, remote: Endpoint
+        self, spis: IkeSpis, *, local: Endpoint, remote: Endpoint, nat: int | None = None
     ) -> tuple[ClientEvent, ...]:
-        """Record an IKE_SA's new addresses, which HA messages never report."""
+        """Record an IKE_SA's new addresses and NAT conditions, which HA messages never report."""
         client = self._by_spis.get(spis)
         if client is None:
             half_open = self._half_open.get(spis)
             if half_open is not None:
                 half_open.sa = msgspec.structs.replace(half_open.sa, local=local, remote=remote)
             return ()
+        if spis == client.current and spis not in client.gone:
+            return self.amend(client.id, moved(client.state(), local=local, remote=remote, nat=nat))
         return self._replace(client, msgspec.structs.replace(client.sas[spis], local=local, remote=remote))
 
     def ike_sa_lost(self, spis: IkeSpis, *, now_ns: int) -> tuple[ClientEvent, ...]:
@@ -441,9 +480,12 @@ class ClientTable:
             return ()
         is_initiator = message.type is MessageType.IKE_MID_INITIATOR
         if client is not None:
-            return self._replace(
+            revision = client.revision
+            events = self._replace(
                 client, _with_message_id(client.sas[spis], number, is_initiator=is_initiator)
             )
+            client.revision = revision
+            return events
         if half_open is not None:
             half_open.sa = _with_message_id(half_open.sa, number, is_initiator=is_initiator)
             return ()
@@ -464,6 +506,8 @@ class ClientTable:
         client = self._by_spis.get(spis)
         if client is not None:
             client.children[child.inbound_spi] = child
+            if (part := client.uncarried.get(child.inbound_spi)) and part.is_discrepancy:
+                del client.uncarried[child.inbound_spi]
             self._enforce_bounds(client)
             return (self._changed(client),)
         half_open = self._half_open.get(spis)
@@ -487,7 +531,11 @@ class ClientTable:
         client.sas[sa.spis] = sa
         return (self._changed(client),) if sa != before and sa.spis == client.current else ()
 
+    def _touch(self, client: _Client) -> None:
+        client.revision = self.revision = self.revision + 1
+
     def _changed(self, client: _Client) -> ClientChanged:
+        self._touch(client)
         self._prune(client)
         return ClientChanged(client.id, client.state())
 

@@ -9,9 +9,9 @@ from __future__ import annotations
 import logging
 import math
 from collections import Counter
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from contextlib import suppress
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from typing import Literal
 
 import trio
@@ -25,8 +25,12 @@ from gossipsa.backends.ike_daemon import (
     IkeDaemonStopped,
 )
 from gossipsa.backends.strongswan._attempts import attempts
+from gossipsa.backends.strongswan._comparison import as_listed
 from gossipsa.backends.strongswan._ikev1 import Ikev1Peers
+from gossipsa.backends.strongswan._resync import Resync
 from gossipsa.backends.strongswan._stand_ins import CONNECTION_IF_ID
+from gossipsa.backends.strongswan._sweep import Sweep
+from gossipsa.backends.strongswan._unknown_keys import UnknownKeys
 from gossipsa.backends.strongswan.charon_process import CharonProcess, process_behind, user_behind
 from gossipsa.backends.strongswan.client_table import ClientTable, Neglected
 from gossipsa.backends.strongswan.configuration_file import read_settings
@@ -43,19 +47,20 @@ from gossipsa.backends.strongswan.ha_codec import HaDecodeError, HaMessage, deco
 from gossipsa.backends.strongswan.ha_peer import HaPeer
 from gossipsa.backends.strongswan.ha_sender import HaSender
 from gossipsa.backends.strongswan.ha_socket import BATCH_DATAGRAMS_MAX, HaSocket
-from gossipsa.backends.strongswan.import_plan import remote_address_message, resync_message
+from gossipsa.backends.strongswan.import_plan import remote_address_message
 from gossipsa.backends.strongswan.listing import CharonListing
 from gossipsa.backends.strongswan.pulse import until_silent
 from gossipsa.backends.strongswan.receive_queue import ReceiveQueue
 from gossipsa.backends.strongswan.sa_listing import (
     ESTABLISHED,
+    PASSIVE,
     UNNAMED,
     Connections,
     ListedIkeSa,
     endpoint,
     ike_sas_in,
 )
-from gossipsa.backends.strongswan.sa_translation import uncarried_child
+from gossipsa.backends.strongswan.sa_translation import spis_of, uncarried_child
 from gossipsa.backends.strongswan.segments import SEGMENTS_MAX, borrowed_address, segment_of
 from gossipsa.backends.strongswan.settings import CharonSettings
 from gossipsa.backends.strongswan.suitability import plugin_obstacle
@@ -63,7 +68,7 @@ from gossipsa.backends.strongswan.vici import ViciCommands, ViciConnection
 from gossipsa.backends.strongswan.vici_codec import ViciMessage, text
 from gossipsa.errors import IkeDaemonError
 from gossipsa.identifiers import ClientId, Endpoint, IpAddress
-from gossipsa.ipsec.security_association import IkeSpis, Uncarried
+from gossipsa.ipsec.security_association import ClientState, IkeSpis, Uncarried
 
 logger = logging.getLogger(__name__)
 
@@ -73,7 +78,8 @@ CLIENTS_A_TURN = 512
 
 _RECONNECT_S = 0.05
 _EXPIRE_S = 0.25
-_RESYNC_PAUSE_S = 60.0
+_LISTED_A_TURN = 64
+_MESSAGE_IDS = (MessageType.IKE_MID_INITIATOR, MessageType.IKE_MID_RESPONDER)
 _REKEYS_SINCE = (5, 5, 2)
 """The first strongSwan release with the VICI command `rekey`."""
 _EVENTS = ("ike-updown", "ike-update")
@@ -159,6 +165,9 @@ class CharonFollower:
         changing: the lock for changes to charon's state, which would interfere with each other.
         segment_count: charon's number of HA segments.
         counters: error counts, by name.
+        passive: the clients that were imported, but are not active yet.
+        moved_in_flip: the clients whose path charon has changed while they were passive or had a borrowed
+            address. The value is True if both applied, so that the flip may have missed the client.
     """
 
     def __init__(
@@ -188,10 +197,12 @@ class CharonFollower:
         self._owed: list[HaMessage] = []
         self._may_read = trio.Event()
         self._has_session = trio.Event()
-        self._resync_wanted = trio.Event()
         self._overflow_seen = 0
-        self._roamed: dict[IkeSpis, tuple[Endpoint, Endpoint]] | None = None
-        """During `list_all`: the new local and remote endpoints of IKE_SAs that moved meanwhile."""
+        self.passive: set[ClientId] = set()
+        self.moved_in_flip: dict[ClientId, bool] = {}
+        self.unknown_keys = UnknownKeys(table)
+        self.resync = Resync(self)
+        self.sweep = Sweep(self, settings)
 
     async def run(self, *, task_status: trio.TaskStatus[None] = trio.TASK_STATUS_IGNORED) -> None:
         """Follow charon until cancelled."""
@@ -202,7 +213,7 @@ class CharonFollower:
             nursery.start_soon(self._follow_charon)
             nursery.start_soon(self._expire)
             nursery.start_soon(self.ikev1.run)
-            nursery.start_soon(self._resync_when_wanted)
+            nursery.start_soon(self.sweep.run)
             nursery.start_soon(self._watch_configuration)
             nursery.start_soon(self._watch_pulse)
             task_status.started()
@@ -232,41 +243,64 @@ class CharonFollower:
         """Apply an HA message to the table, as if charon had sent it."""
         self._emit(self.table.handle(message, now_ns=_now_ns()))
 
+    def amend(self, client: ClientId, state: ClientState) -> None:
+        """Correct a client's state, and report it if that is a change."""
+        self._emit(self.table.amend(client, state))
+
+    def ike_sa_lost(self, spis: IkeSpis) -> None:
+        self._emit(self.table.ike_sa_lost(spis, now_ns=_now_ns()))
+
     async def list_all(self, session: CharonSession) -> dict[IkeSpis, ListedIkeSa]:
-        """List all IKE_SAs, and update their addresses in the table. Raises the errors of a VICI request.
+        """List all IKE_SAs, and correct the table by them. Raises the errors of a VICI request.
 
         The caller holds `changing`. A long listing takes seconds, so the table may be newer than the result.
         """
-        roamed = self._roamed = {}
-        try:
-            listed = await session.listing.ike_sas()
-            self.read_messages()
-            async for some in in_turns(tuple(listed.values()), CLIENTS_A_TURN):
-                for sa in some:
-                    self.ikev1.notice(sa)
-                    if sa.has_own_virtual_ip:
-                        self._emit(self.table.cannot_be_carried(sa.spis, _OWN_VIRTUAL_IP))
-                    local, remote = roamed.get(sa.spis, (sa.local, sa.remote))
-                    if local is not None and remote is not None and sa.state == ESTABLISHED:
-                        remote = self._real_remote(sa.spis, remote)
-                        self._emit(self.table.endpoints_changed(sa.spis, local=local, remote=remote))
-        finally:
-            self._roamed = None
+        revision = self.table.revision
+        listed = await session.listing.ike_sas()
+        await self.take_listing(listed, revision=revision)
         return listed
 
-    def _real_remote(self, spis: IkeSpis, listed: Endpoint) -> Endpoint:
-        """Return a client's endpoint, and correct charon if an interrupted activation left a borrowed one."""
-        count, client = self.segment_count, self.table.client_of(spis)
-        borrowed = borrowed_address(segment_of(listed.address, segment_count=count), segment_count=count)
-        state = self.table.state(client) if client and listed.address == borrowed else None
-        if state is None or state.ike_sa.remote.address == borrowed:
-            return listed
-        self.owe([remote_address_message(state.ike_sa, state.ike_sa.remote)])
-        return state.ike_sa.remote
+    async def take_listing(self, listed: Mapping[IkeSpis, ListedIkeSa], *, revision: int) -> None:
+        """Correct the clients that are unchanged since the listing began, at this revision of the table."""
+        self.read_messages()
+        async for some in in_turns(tuple(listed.values()), _LISTED_A_TURN):
+            for sa in some:
+                self.ikev1.notice(sa)
+                client = self.table.client_of(sa.spis)
+                if client and not self.table.has_changed(client, since=revision):
+                    self._take_listed(client, sa)
+                elif client and (state := self.table.state(client)) and state.discrepancy:
+                    self.sweep.want()
+
+    def _take_listed(self, client: ClientId, sa: ListedIkeSa) -> None:
+        state = self.table.state(client)
+        if state is None or state.ike_sa.spis != sa.spis or client in self.moved_in_flip:
+            return
+        if sa.state == ESTABLISHED:
+            if self._is_borrowed(sa.remote) and not self._is_borrowed(state.ike_sa.remote):
+                # An activation was interrupted.
+                self.owe([remote_address_message(state.ike_sa, state.ike_sa.remote)])
+                sa = replace(sa, remote=state.ike_sa.remote)
+            self.amend(client, state := as_listed(state, sa))
+            self.unknown_keys.listed(client, state, sa, (self._session and self._session.connections) or {})
+        self._take_particulars(sa)
+
+    def _take_particulars(self, sa: ListedIkeSa) -> None:
+        if sa.has_own_virtual_ip:
+            self._emit(self.table.cannot_be_carried(sa.spis, _OWN_VIRTUAL_IP))
+        if sa.reauth_in_s is not None:
+            self.table.note_reauth(sa.spis, trio.current_time() + sa.reauth_in_s)
+
+    def _is_borrowed(self, remote: Endpoint | None) -> bool:
+        count = self.segment_count
+        return remote is not None and remote.address == borrowed_address(
+            segment_of(remote.address, segment_count=count), segment_count=count
+        )
 
     def want_resync(self) -> None:
-        """Schedule a full resync from charon. Resyncs are rate-limited."""
-        self._resync_wanted.set()
+        """Have charon repeat all its IKE_SAs, and compare the table with its listing."""
+        self.resync.want_all()
+        self.sweep.want()
 
     def owe(self, messages: Iterable[HaMessage]) -> None:
         """Keep idempotent messages until the present charon process has read them, or has ended."""
@@ -326,12 +360,24 @@ class CharonFollower:
             if message.type is MessageType.RESYNC:
                 self._note_segments(message)
                 session.has_named_segments = True
-            self.take(message)
+            self._take_reported(message)
         if self._socket.overflow_count != self._overflow_seen:
             self._overflow_seen = self._socket.overflow_count
             logger.warning("HA messages from charon were lost, because gossipsa's receive buffer was full")
-            self._resync_wanted.set()
+            self.want_resync()
         return len(batch)
+
+    def _take_reported(self, message: HaMessage) -> None:
+        events = self.table.handle(message, now_ns=_now_ns())
+        self._emit(events)
+        for event in events:
+            if message.type in _MESSAGE_IDS:
+                if not self.resync.is_repeating:
+                    self.unknown_keys.heard(event.client)
+            elif self.resync.asked and (spis := spis_of(message)) and spis in self.resync.asked:
+                # This replaces the queued event, so the core never sees the resync's outdated facts.
+                self._take_listed(event.client, self.resync.asked.pop(spis))
+                self.sweep.want()
 
     def _emit(self, events: Iterable[ClientChanged | ClientDeleted]) -> None:
         for event in events:
@@ -358,28 +404,6 @@ class CharonFollower:
                 if why is not Neglected.UNKNOWN_IKE_SA:
                     self._warn_sparingly(f"HA messages: {why.value}", times=count)
             neglected = self.table.neglected.copy()
-
-    async def _resync_when_wanted(self) -> None:
-        while True:
-            await self._resync_wanted.wait()
-            session = self._session
-            if session is not None:
-                self._resync_wanted = trio.Event()
-                await self._resync(session)
-            await trio.sleep(_RESYNC_PAUSE_S if session is not None else _RECONNECT_S)
-
-    async def _resync(self, session: CharonSession) -> None:
-        """Ask charon to send all its SAs again."""
-        self.counters["resyncs"] += 1
-        logger.warning("requesting a full resync from charon, which rekeys the CHILD_SAs of all its clients")
-        try:
-            async with self.changing:
-                message = resync_message(self.segment_count)
-                await self.sender.send_until_read(encode_in_each((message,), session.wire_formats))
-                # The resync repeats each IKE_SA's original addresses, so get the current ones over VICI.
-                await self.list_all(session)
-        except IkeDaemonError as error:
-            logger.warning("the resync with charon failed: %s", error)
 
     async def _watch_configuration(self) -> None:
         """Poll charon's connections, to notice when they are loaded or changed."""
@@ -522,6 +546,7 @@ class CharonFollower:
                 self.table.forget(client)
             self.start_reading()
             self._owed.clear()
+            self.resync.due.clear()
         self._from_dead_charon = ()
         self._last_process = life
         self._session = CharonSession(
@@ -556,18 +581,27 @@ class CharonFollower:
         for sa in ike_sas_in(message):
             self.ikev1.notice(sa)
             if name == "ike-update" and local is not None and remote is not None:
-                # The IKE_SA's section has the old addresses. The new ones are at the top level.
-                self._emit(self.table.endpoints_changed(sa.spis, local=local, remote=remote))
-                if self._roamed is not None:
-                    self._roamed[sa.spis] = (local, remote)
+                # The HA messages that announce this IKE_SA may still be in the socket.
+                if self._may_read.is_set():
+                    self.read_messages()
+                # The section has the old addresses, but the new NAT conditions.
+                self._emit(self.table.endpoints_changed(sa.spis, local=local, remote=remote, nat=sa.nat))
+                signs = (sa.state == PASSIVE, self._is_borrowed(sa.remote))
+                if any(signs) and (client := self.table.client_of(sa.spis)):
+                    self.moved_in_flip[client] = all(signs) or self.moved_in_flip.get(client, False)
             elif name == "ike-updown" and text(message, "up") != "yes":
                 # This event is the only notification that a passive IKE_SA was deleted.
-                self._emit(self.table.ike_sa_lost(sa.spis, now_ns=_now_ns()))
-            elif name == "ike-updown" and (sa.has_own_virtual_ip or sa.has_interface_id):
-                # The HA messages that announce this IKE_SA may still be in the socket.
-                self.read_messages()
-                part = _OWN_VIRTUAL_IP if sa.has_own_virtual_ip else CONNECTION_IF_ID
-                self._emit(self.table.cannot_be_carried(sa.spis, part))
+                self.ike_sa_lost(sa.spis)
+            elif name == "ike-updown":
+                if (
+                    sa.has_own_virtual_ip
+                    or sa.has_interface_id
+                    or (sa.reauth_in_s and self._may_read.is_set())
+                ):
+                    self.read_messages()
+                if sa.has_interface_id:
+                    self._emit(self.table.cannot_be_carried(sa.spis, CONNECTION_IF_ID))
+                self._take_particulars(sa)
             elif name == "child-updown":
                 self._take_per_cpu(sa, is_up=text(message, "up") == "yes")
 

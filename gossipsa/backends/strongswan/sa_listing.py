@@ -17,6 +17,8 @@ PASSIVE = "PASSIVE"
 ESTABLISHED = "ESTABLISHED"
 UNNAMED = "(unnamed)"
 """The connection name under which charon lists an IKE_SA that has no connection yet."""
+NAT_CONDITIONS = {"nat-any": 1 << 0, "nat-local": 1 << 1, "nat-remote": 1 << 2, "nat-fake": 1 << 3}
+"""The bit of `IkeSa.conditions` for each of VICI's keys."""
 _ANY = ("%any", "%any4", "%any6", "0.0.0.0", "::")
 
 
@@ -28,6 +30,17 @@ class ListedChildSa:
     inbound_spi: int
     is_per_cpu: bool = False
     """True for a per-CPU SA (RFC 9611)."""
+    is_current: bool = field(default=True, compare=False)
+    """False once the CHILD_SA has been replaced, or is being deleted."""
+    is_encapsulated: bool = field(default=False, compare=False)
+    idle_s: int | None = field(default=None, compare=False)
+    """The time since the last inbound packet; None if there was none."""
+    selectors: tuple[object, object] = field(default=(None, None), compare=False)
+    """The local and remote traffic selectors, unparsed because few callers need them."""
+
+    def ranges(self) -> Iterator[set[AddressRange | None]]:
+        """Yield the addresses of the local, then of the remote traffic selectors."""
+        return (set(_ranges(each)) for each in self.selectors)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -48,6 +61,10 @@ class ListedIkeSa:
     has_own_virtual_ip: bool = False
     """True if the peer has assigned a virtual IP to this host."""
     is_creating_child: bool = False
+    nat: int = field(default=0, compare=False)
+    """The bits of `NAT_CONDITIONS`."""
+    virtual_addresses: tuple[IpAddress, ...] = field(default=(), compare=False)
+    reauth_in_s: int | None = field(default=None, compare=False)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -82,6 +99,9 @@ class ListedConnection:
     children: Mapping[str, ListedChild] = field(default_factory=dict)
     has_peer: bool = False
     """True if `remote_addrs` names a host, so that charon can initiate."""
+    reauth_s: int = 0
+    rekey_s: int = field(default=0, compare=False)
+    """The intervals of the IKE_SA; 0 for never."""
 
 
 Connections = Mapping[str, ListedConnection]
@@ -109,6 +129,9 @@ def ike_sas_in(message: ViciMessage) -> Iterator[ListedIkeSa]:
             children=tuple(_children(section)),
             has_interface_id="if-id-in" in section or "if-id-out" in section,
             has_own_virtual_ip="local-vips" in section,
+            nat=sum(bit for key, bit in NAT_CONDITIONS.items() if key in section),
+            virtual_addresses=tuple(_addresses(section.get("remote-vips"))),
+            reauth_in_s=_seconds(section, "reauth-time"),
             is_creating_child=any(
                 task in ("CHILD_CREATE", "QUICK_MODE")
                 for queue in ("tasks-queued", "tasks-active", "tasks-passive")
@@ -135,6 +158,8 @@ def connections_in(message: ViciMessage) -> Iterator[tuple[str, ListedConnection
             ListedConnection(
                 ike_version=text(section, "version"),
                 local_addresses=tuple(_addresses(section.get("local_addrs"))),
+                reauth_s=_seconds(section, "reauth_time") or 0,
+                rekey_s=_seconds(section, "rekey_time") or 0,
                 has_peer=any(
                     each not in _ANY and "/" not in each for each in section.get("remote_addrs", ())
                 ),
@@ -151,6 +176,13 @@ def connections_in(message: ViciMessage) -> Iterator[tuple[str, ListedConnection
                 else {},
             ),
         )
+
+
+def _seconds(section: ViciMessage, key: str) -> int | None:
+    try:
+        return int(text(section, key))
+    except ValueError:
+        return None
 
 
 def _addresses(listed: object) -> Iterator[IpAddress]:
@@ -190,6 +222,10 @@ def _children(section: ViciMessage) -> Iterator[ListedChildSa]:
             unique_id=text(child, "uniqueid"),
             inbound_spi=inbound_spi,
             is_per_cpu=text(child, "per-cpu-sas") == "yes",
+            is_current=text(child, "state") in ("INSTALLED", "REKEYING"),
+            is_encapsulated="encap" in child,
+            idle_s=_seconds(child, "use-in"),
+            selectors=(child.get("local-ts"), child.get("remote-ts")),
         )
 
 

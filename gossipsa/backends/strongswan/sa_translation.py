@@ -108,8 +108,8 @@ def ike_sa_rekeyed_in_place(sa: IkeSa, message: HaMessage) -> IkeSa:
 def ike_sa_updated(sa: IkeSa, message: HaMessage) -> IkeSa:
     """Apply an IKE_UPDATE to an IKE_SA. An update that names a connection establishes the IKE_SA.
 
-    Addresses are ignored once the IKE_SA is established. charon sends no IKE_UPDATE when a client moves, and
-    in a resync it repeats the first one, with the original addresses.
+    Addresses and conditions are ignored once the IKE_SA is established. charon sends no IKE_UPDATE when a
+    client moves, and in a resync it repeats the first one, with the original path.
     """
     connection = message.value(Attribute.CONFIG_NAME, str)
     local = message.value(Attribute.LOCAL_ADDR, Endpoint)
@@ -126,7 +126,7 @@ def ike_sa_updated(sa: IkeSa, message: HaMessage) -> IkeSa:
         remote_identity=message.value(Attribute.REMOTE_ID, Identity) or sa.remote_identity,
         remote_eap_identity=message.value(Attribute.REMOTE_EAP_ID, Identity) or sa.remote_eap_identity,
         connection=sa.connection if connection is None else connection,
-        conditions=_joined_bits(conditions) if conditions else sa.conditions,
+        conditions=_joined_bits(conditions) if conditions and not sa.established else sa.conditions,
         extensions=_joined_bits(extensions) if extensions else sa.extensions,
         virtual_addresses=tuple(host.address for host in virtual) or sa.virtual_addresses,
         peer_addresses=peers or sa.peer_addresses,

@@ -105,6 +105,11 @@ def prospects(client: FoundClient) -> Iterator[Remark]:
         )
     elif client.taker:
         yield Remark(f"Protected: if {client.owner} failed now, {client.taker} would take over.")
+        if client.status.redirect_unproven:
+            yield Remark(
+                "That needs a redirect, which this client is not known to follow. strongSwan does; Windows, "
+                "Apple and Android need a service address: see docs/planning.md."
+            )
     elif not client.copies:
         yield Remark(f"{unprotected} (no other gateway has a copy of its state)", is_warning=True)
     elif {IneligibleReason.of(copy.because) for copy in client.copies if not copy.usable} == {

@@ -123,6 +123,8 @@ def _name(client: ClientStatus) -> str:
 def _movable(client: ClientStatus) -> str:
     if client.movable and client.nat == _CLOSED:
         return "only if its NAT allows it"
+    if client.redirect_unproven:
+        return "only if it follows a redirect"
     if client.unprotected_because:
         return f"no ({client.unprotected_because.partition(':')[0]})"
     return {True: "yes", False: "no", None: ""}[client.movable]

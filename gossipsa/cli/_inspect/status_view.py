@@ -166,7 +166,9 @@ def _clients(status: GatewayStatus, shown: int) -> Iterator[str]:
             ", ".join(client.replicas) or _EMPTY,
             client.role,
             client.children,
-            {True: "yes", False: "no", None: _EMPTY}[client.nat != "closed" and client.movable],
+            "only if it follows a redirect"
+            if client.redirect_unproven
+            else {True: "yes", False: "no", None: _EMPTY}[client.nat != "closed" and client.movable],
         )
         for client in status.clients[:shown]
     ]

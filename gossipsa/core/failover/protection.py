@@ -25,6 +25,8 @@ _UNKNOWN_KEYS = IneligibleReason.UNKNOWN_KEYS.because(
     "the client connected before gossipsa started, and no gateway had its copy; wait for its next rekey, or "
     "reconnect it"
 )
+_STRONGSWAN = 1 << 4
+"""In `IkeSa.extensions`: charon's EXT_STRONGSWAN, set if the client has sent strongSwan's vendor ID."""
 
 
 class OwnerChecks:
@@ -59,10 +61,28 @@ class OwnerChecks:
             return ""
         return "open" if self._pinholes.is_kept_open(record.client) else "closed"
 
+    def is_redirect_unproven(self, owned: OwnedRecord) -> bool:
+        """True if a local client's failover needs a redirect that the client is not known to follow."""
+        record, ike_sa = owned.record, owned.record.state.ike_sa
+        if self._addresses.moves_with_address(record):
+            return False
+        # Every client answers at the address that it uses. Libreswan follows only until it rekeys its IKE_SA.
+        has_followed = (
+            record.last_redirect is not None
+            and record.last_redirect.spis == ike_sa.spis
+            and (record.home != record.owner or bool(record.former_owners))
+            and not self._addresses.is_service_address(ike_sa.local.address)
+        )
+        return not (
+            has_followed or ike_sa.extensions & _STRONGSWAN or self._pinholes.is_kept_open(record.client)
+        )
+
     def obstacle(self, owned: OwnedRecord) -> str:
         """Why a local client is unprotected even if a standby has a usable copy; empty if it is not."""
         if self.ike_daemon_obstacle:
             return self.ike_daemon_obstacle
+        if discrepancy := owned.record.state.discrepancy:
+            return discrepancy
         if owned.record.awaits_keys:
             return _UNKNOWN_KEYS
         address = owned.record.state.ike_sa.local.address

@@ -37,6 +37,7 @@ class IneligibleReason(StrEnum):
     IKEV1 = "ikev1"
     NO_LANE = "no-lane"
     UNKNOWN_KEYS = "unknown-keys"
+    SA_DIFFERS = "sa-differs"
     OTHER = "other"
 
     def because(self, particulars: str) -> str:
@@ -100,5 +101,6 @@ _SUMMARIES = {
     IneligibleReason.IKEV1: "using IKEv1",
     IneligibleReason.NO_LANE: "whose standby has no sequence numbers left for their keys",
     IneligibleReason.UNKNOWN_KEYS: "whose ESP keys gossipsa learns only at their next rekey",
+    IneligibleReason.SA_DIFFERS: "whose record differs from their SAs in charon or the kernel",
     IneligibleReason.OTHER: "for other reasons",
 }

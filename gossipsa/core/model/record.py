@@ -166,7 +166,8 @@ class ClientRecord(Value, frozen=True):
     @property
     def awaits_keys(self) -> bool:
         """True if the client was found without a record, and no rekey has revealed its CHILD_SAs yet."""
-        return self.state.is_bare and self.found_ike_sa == self.state.ike_sa.spis
+        state = self.state
+        return state.is_bare and (self.found_ike_sa == state.ike_sa.spis or bool(state.discrepancy))
 
     @property
     def virtual_addresses(self) -> tuple[IpAddress, ...]:

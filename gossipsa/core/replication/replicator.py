@@ -225,8 +225,10 @@ class Replicator:
             replicas=self.replicas_of(client),
             home=home or self._me.gateway,
             # A new client is reported before any request is sent to it, so a nonzero ID marks an older
-            # IKE_SA.
-            found_ike_sa=state.ike_sa.spis if state.ike_sa.message_id_initiator else None,
+            # IKE_SA. So does a CHILD_SA with unknown keys.
+            found_ike_sa=state.ike_sa.spis
+            if state.ike_sa.message_id_initiator or state.discrepancy
+            else None,
         )
         return self.own(self._with_keys(record, state, self._me))
 

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping
+from collections.abc import Awaitable, Callable, Mapping
 from itertools import chain
 
 import trio
@@ -39,6 +39,7 @@ class CounterReader:
 
     Args:
         interval_s: the time between dumps, and so how far a new owner's replay windows may lag.
+        compare: is given each dump, to compare it with the records.
     """
 
     def __init__(
@@ -49,12 +50,14 @@ class CounterReader:
         interval_s: float,
         counts: Counts,
         report: Callable[[Report], None],
+        compare: Callable[[Mapping[SaId, KernelSa]], Awaitable[None]] | None = None,
     ) -> None:
         self._backends = backends
         self._numbers = numbers
         self._interval_s = interval_s
         self._counts = counts
         self._report = report
+        self._compare = compare
         self._clients: dict[ClientId, ClientState] = {}
         self._pairs: dict[ClientId, tuple[SaPair, ...]] = {}
         self._last: dict[int, SaCounters] = {}
@@ -111,6 +114,8 @@ class CounterReader:
                     if self._last.get(counters.inbound_spi) != counters:
                         changed.append(counters)
         self._last = seen
+        if self._compare is not None:
+            await self._compare(sas)
         return [
             CountersRead(counters=tuple(changed[start : start + _COUNTERS_A_READING_MAX]))
             for start in range(0, len(changed), _COUNTERS_A_READING_MAX)

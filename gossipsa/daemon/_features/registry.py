@@ -9,6 +9,7 @@ from gossipsa.daemon._features.feature import Feature
 from gossipsa.daemon._features.guards.feature import GuardsFeature
 from gossipsa.daemon._features.initiation.feature import InitiationFeature
 from gossipsa.daemon._features.radius.feature import RadiusFeature
+from gossipsa.daemon._features.reauthentication.feature import ReauthenticationFeature
 from gossipsa.daemon._features.stops.feature import StopsFeature
 from gossipsa.daemon._features.tracking.feature import TrackingFeature
 from gossipsa.daemon._features.verify.feature import VerifyFeature
@@ -21,6 +22,7 @@ FEATURES: tuple[Feature, ...] = (
     InitiationFeature(),
     VerifyFeature(),
     RadiusFeature(),
+    ReauthenticationFeature(),
     StopsFeature(),
     ApplicationsFeature(),
 )

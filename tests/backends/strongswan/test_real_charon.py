@@ -838,7 +838,9 @@ async def test_clients_from_before_our_first_start_are_asked_for(
     async with beside(gateway) as follower:
         assert follower.daemon_events == [IkeDaemonStarted(resumed=True)]
         assert await follower.charon.adopt_clients([]) == ()
-        # Charon rekeys the CHILD_SA, since it does not remember its keys.
+        await follower.until(lambda: bool(follower.states))
+        # charon does not remember the CHILD_SA's keys. Any request shows that the client can answer a rekey.
+        await client.request("rekey", {"ike": "c0"})
         _, state = await follower.only_client()
         (listed,) = await gateway.ike_sas()
         assert state.ike_sa.spis == listed.spis
@@ -1073,7 +1075,6 @@ async def test_what_clients_do_while_all_are_listed_after_our_restart_harms_nobo
             assert await follower.charon.adopt_clients(recalled) == (rekeys.client, roams.client)
         assert follower.charon._table.state(roams.client).ike_sa.remote != roams.state.ike_sa.remote
         await trio.testing.wait_all_tasks_blocked()
-        # It would make charon rekey the CHILD_SAs of all clients.
         assert "resyncs" not in follower.charon.counters
 
 

@@ -60,6 +60,7 @@ _REPLAY_ESN = int(XfrmAttribute.REPLAY_ESN_VAL)
 _REPLAY = int(XfrmAttribute.REPLAY_VAL)
 _REPLAYS = frozenset((_REPLAY, _REPLAY_ESN))
 _ENCAP = int(XfrmAttribute.ENCAP)
+_UDP_PORTS = struct.Struct("!2xHH")
 _MARK = int(XfrmAttribute.MARK)
 _OFFLOAD_DEV = 28  # XFRMA_OFFLOAD_DEV
 _OFFLOAD = struct.Struct("=iB")
@@ -144,7 +145,8 @@ def decode_kernel_sa(buffer: Buffer, start: int, end: int) -> KernelSa | None:
             return None
         sent = received = 0
         words: tuple[int, ...] = ()
-        is_larval, is_encapsulated = True, False
+        udp_ports: tuple[int, ...] = ()
+        is_larval = True
         offset = start + _INFO_BYTES
         while offset < end:
             length, kind = ATTRIBUTE.unpack_from(buffer, offset)
@@ -153,7 +155,7 @@ def decode_kernel_sa(buffer: Buffer, start: int, end: int) -> KernelSa | None:
             if kind in _ALGORITHMS:
                 is_larval = False
             elif kind == _ENCAP:
-                is_encapsulated = True
+                udp_ports = _UDP_PORTS.unpack_from(buffer, offset + 4)
             elif kind == _REPLAY_ESN:
                 replay = _decode_replay_esn(buffer, offset + 4, offset + length)
                 words = replay.words
@@ -171,7 +173,7 @@ def decode_kernel_sa(buffer: Buffer, start: int, end: int) -> KernelSa | None:
         packet_limit = hard_packets
         if hard_packets != XFRM_INF:
             packet_limit = max(0, sent + hard_packets - packets)
-            if hard_bytes != XFRM_INF and not is_encapsulated and had_segmentation(family):
+            if hard_bytes != XFRM_INF and not udp_ports and had_segmentation(family):
                 # With segmentation, half of the remaining numbers are expressed as a byte limit.
                 packet_limit += max(0, hard_bytes - current_bytes) // SEGMENT_BYTES_MIN
         return KernelSa(
@@ -186,6 +188,7 @@ def decode_kernel_sa(buffer: Buffer, start: int, end: int) -> KernelSa | None:
             packets=packets,
             packet_limit=packet_limit,
             octets=current_bytes,
+            udp_ports=udp_ports,
         )
     except struct.error as error:
         raise NetlinkFormatError("SA in a netlink dump is truncated") from error

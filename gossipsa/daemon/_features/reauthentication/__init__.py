@@ -1,0 +1,1 @@
+"""Keeps a client's deadline for reauthentication across moves and restarts of charon."""

@@ -1,0 +1,139 @@
+"""Records stay right while gossipsa restarts, and while clients roam across a NAT or get a new port."""
+
+import dataclasses
+import re
+import subprocess
+import sys
+import time
+from pathlib import Path
+from typing import Any
+
+from tests.lab import topology
+from tests.lab.client_kind import ClientKind
+from tests.lab.laboratory import Laboratory
+from tests.lab.waiting import wait_until
+
+_TIMEOUT_S = 40.0
+_HIDDEN = dataclasses.replace(topology.CLIENT, address="10.0.1.77")
+"""The clients' host at the address that the NAT translates."""
+_QUIET_S = 2.0
+_FLUSH_NAT = """import socket, struct
+NETFILTER, CT_DELETE, REQUEST = 12, 0x102, 1
+netlink = socket.socket(socket.AF_NETLINK, socket.SOCK_RAW, NETFILTER)
+netlink.send(struct.pack("=IHH12x", 20, CT_DELETE, REQUEST))"""
+
+
+def records_agree(results: Path) -> dict[str, Any]:
+    """A pair with a service address. The clients send only when the scenario asks who has traffic."""
+    with Laboratory(
+        results, clients=2, bystanders=0, has_ha_pools=True, kind=ClientKind(service="lan")
+    ) as lab:
+        _prepare(lab)
+        lab.start_gateways()
+        lab.start_gossipsa(replicas=1, without=("c",))
+        lab.connect_clients()
+        names = sorted(lab.client_statuses())
+        lab.rekey_ike(names)
+        found: dict[str, Any] = {"clients": names, "before": _await_clients(lab, "a"), "traffic": {}}
+
+        for step, restarted, reason in (("with_replica", "a", ""), ("without_replica", "ab", "unknown-keys")):
+            for name in restarted:
+                lab.nodes[name].stop()
+            for name in restarted:
+                lab.nodes[name].start()
+            clients = _await_clients(lab, "a", reason)
+            time.sleep(_QUIET_S)
+            log = lab.gateways["a"].log.read_text()
+            requests = re.findall(r"generating \w+ request.*", log)
+            found[step] = {"clients": clients, "requests": requests, "resyncs": log.count("resyncing HA")}
+        found["traffic"]["awake"] = _with_traffic(lab)
+        _await_clients(lab, "a")
+        found["explained"] = lab.nodes["b"].command("explain", names[0], timeout_s=_TIMEOUT_S).stdout
+
+        found["traffic"]["into_nat"] = _roam_and_move(lab, topology.CLIENT, _HIDDEN, owner="a", target="b")
+        found["traffic"]["new_port"] = _change_port_without_charon(lab, "b")
+        found["traffic"]["out_of_nat"] = _roam_and_move(lab, _HIDDEN, topology.CLIENT, owner="b", target="a")
+        found["rekeyed_children"] = sorted(lab.rekey_children(names))
+        found["connections"] = lab.client_host.log.read_text().count("installing new virtual IP")
+        return found
+
+
+def _prepare(lab: Laboratory) -> None:
+    topology.masquerade(_HIDDEN, has_port_each=True, hides_network=False)
+    # A roaming client would also try the gateways' other addresses.
+    rule = f"-I FORWARD -i {topology.towards(_HIDDEN.name)} ! -d {topology.GATEWAY['a'].service(4)} -j DROP"
+    topology.in_namespace(topology.ROUTER, ["iptables-legacy", "-w", *rule.split()])
+    for charon in lab.gateways.values():
+        for file, old, new in (
+            (charon.directory / "strongswan.conf", "enc = 0", "enc = 1"),
+            (charon.swanctl_directory / "swanctl.conf", "pools = ", "reauth_time = 8h\n pools = "),
+        ):
+            file.write_text(file.read_text().replace(old, new))
+
+
+def _await_clients(lab: Laboratory, owner: str, reason: str = "") -> dict[str, list[str]]:
+    """Wait until all are protected, or unprotected for this reason, at the endpoints that charon has.
+
+    Returns their virtual IPs.
+    """
+    addresses: dict[str, list[str]] = {}
+
+    def have_settled() -> bool:
+        remotes = {f"{sa['remote-host']}:{sa['remote-port']}" for _, sa in lab.gateways[owner].sas()}
+        addresses.clear()
+        for each in (lab.nodes[owner].status() or {}).get("clients", ()):
+            is_current = each["acknowledged"] and each["remote"] in remotes and each["children"] <= 1
+            if is_current and each["unprotected_because"].partition(":")[0] == reason:
+                addresses[each["identity"]] = each["virtual_addresses"]
+        return len(addresses) == len(lab.clients)
+
+    wait_until(
+        have_settled, timeout_s=_TIMEOUT_S, what=f"{reason or 'protected'} clients on {owner}", interval_s=0.5
+    )
+    return addresses
+
+
+def _with_traffic(lab: Laboratory) -> list[str]:
+    ping = f"ip netns exec {_HIDDEN.name} ping -nq -c1 -i0.2 -w10 {topology.server_address(4)} -I".split()
+    pings = {
+        name: subprocess.Popen([*ping, status.virtual_address], stdout=subprocess.DEVNULL)
+        for name, status in lab.client_statuses().items()
+    }
+    return sorted(name for name, each in pings.items() if each.wait() == 0)
+
+
+def _roam_and_move(
+    lab: Laboratory, old: topology.ClientHost, new: topology.ClientHost, *, owner: str, target: str
+) -> list[str]:
+    # One client's CHILD_SA is older than its IKE_SA.
+    lab.rekey_ike([lab.clients[0].name])
+    topology.change_address(old, new.address)
+    wait_until(
+        lambda: all(("nat-remote" in sa) == (new is _HIDDEN) for _, sa in lab.gateways[owner].sas()),
+        timeout_s=_TIMEOUT_S,
+        what="the clients to roam",
+    )
+    _await_clients(lab, owner)
+    before, address = lab.client_statuses(), topology.GATEWAY["a"].service(4)
+    lab.nodes[owner].command("addresses", "move", address, "--to", target, timeout_s=_TIMEOUT_S)
+    _await_clients(lab, target)
+    answered = _with_traffic(lab)
+    lab.wait_rekeyed(before, timeout_s=_TIMEOUT_S)
+    _await_clients(lab, target)
+    return answered
+
+
+def _change_port_without_charon(lab: Laboratory, owner: str) -> list[str]:
+    """The kernel sees the new port while no charon listens, and during the import that follows."""
+    charon = lab.gateways[owner]
+    ports = {sa["remote-port"] for _, sa in charon.sas()}
+    pings = lab.ping_clients()
+    charon.kill()
+    topology.in_namespace(topology.ROUTER, [sys.executable, "-c", _FLUSH_NAT])
+    charon.start()
+    charon.wait_ready()
+    answered = _with_traffic(lab)
+    _await_clients(lab, owner)
+    pings.stop()
+    assert ports.isdisjoint(sa["remote-port"] for _, sa in charon.sas())
+    return answered
