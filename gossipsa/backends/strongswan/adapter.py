@@ -155,6 +155,8 @@ class Charon:
         wanted = {client.state.ike_sa.connection for client in clients}
         try:
             loaded = await self._loaded_connections(self._follower.session, wanted)
+            # The connections may come from a cache, and the caller is about to delete SAs that work.
+            await self._follower.session.commands.request("version")
         except IkeDaemonError as error:
             return (error,) * len(clients)
         return tuple(

@@ -64,7 +64,8 @@ class OwnerChecks:
     def is_redirect_unproven(self, owned: OwnedRecord) -> bool:
         """True if a local client's failover needs a redirect that the client is not known to follow."""
         record, ike_sa = owned.record, owned.record.state.ike_sa
-        if self._addresses.moves_with_address(record):
+        standby = self._first_standby(ike_sa.local.address)
+        if self._addresses.moves_with_address(record) and standby in (None, *_able(owned)):
             return False
         # Every client answers at the address that it uses. Libreswan follows only until it rekeys its IKE_SA.
         has_followed = (

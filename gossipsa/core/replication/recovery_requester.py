@@ -47,8 +47,8 @@ class RecoveryRequester:
 
     Recovery ends early once we have joined the mesh and all known members have answered. In a mesh larger
     than ASKED_MAX, only the pages after an unsolicited first page are requested, and recovery lasts at least
-    1.5 s. Ending too early is expensive: clients without a record must be fetched from the IKE daemon, which
-    then rekeys all their CHILD_SAs.
+    1.5 s. Ending too early is expensive: clients without a record must be fetched from the IKE daemon, and
+    are unprotected until their CHILD_SAs are rekeyed.
     """
 
     def __init__(self, *, me: GatewayName, now_ns: int) -> None:

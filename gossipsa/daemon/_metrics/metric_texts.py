@@ -47,7 +47,7 @@ COUNTERS = {
     "ike_probes_answered": "Liveness probes that other gateways' IKE daemons answered",
     "ike_probes_sent": "Liveness probes sent to other gateways' IKE daemons",
     "ike_probes_unsent": "Liveness probes that could not be sent",
-    "ike_resyncs": "Times that charon was asked to send all its SAs again",
+    "ike_resyncs": "Times that charon was asked to send IKE_SAs again",
     "kernel_dropped_events": "Packet limit events from the kernel that were dropped because the queue was "
     "full",
     "kernel_dropped_ike_messages": "Captured IKE messages that were dropped because the queue was full",

@@ -840,7 +840,7 @@ async def test_clients_from_before_our_first_start_are_asked_for(
         assert await follower.charon.adopt_clients([]) == ()
         await follower.until(lambda: bool(follower.states))
         # charon does not remember the CHILD_SA's keys. Any request shows that the client can answer a rekey.
-        await client.request("rekey", {"ike": "c0"})
+        real_charon.move_client()
         _, state = await follower.only_client()
         (listed,) = await gateway.ike_sas()
         assert state.ike_sa.spis == listed.spis

@@ -9,12 +9,14 @@ import msgspec
 import pytest
 
 from gossipsa.backends.strongswan.suitability import plugin_obstacle
+from gossipsa.cli._inspect.clients import _movable
 from gossipsa.core.failover.redirect import with_endpoints
 from gossipsa.core.model import inputs
 from gossipsa.core.model.effects import CheckClients
 from gossipsa.daemon._metrics.metrics import metric_families, render_text
 from gossipsa.identifiers import ClientId, Endpoint, GatewayName
 from gossipsa.ikev2.nat_detection import NatCondition
+from gossipsa.ipsec.security_association import Uncarried
 from tests.bench.state.linked_cores import LinkedCores
 from tests.client_states import make_client_state
 
@@ -51,10 +53,10 @@ class Pair:
                 reasons = tuple((client, "") for client, _ in effect.clients if self.answers)
                 self.give(STANDBY, inputs.ClientsChecked(reasons=reasons))
 
-    def connect(self, *, local=OWNER_AT, conditions=0):
+    def connect(self, *, local=OWNER_AT, conditions=0, extensions=0):
         state = make_client_state(Random(1))
         state = with_endpoints(state, local=Endpoint(local, 4500), remote=state.ike_sa.remote)
-        ike_sa = msgspec.structs.replace(state.ike_sa, conditions=conditions)
+        ike_sa = msgspec.structs.replace(state.ike_sa, conditions=conditions, extensions=extensions)
         self.state = msgspec.structs.replace(state, ike_sas=(ike_sa,))
         self.give(OWNER, inputs.ClientChanged(client=ANN, state=self.state))
         self.wait(1)
@@ -158,3 +160,20 @@ def test_a_client_found_without_its_record_is_unprotected_until_its_rekey(pair):
         pair.give(OWNER, inputs.ClientChanged(client=ANN, state=reported))
         pair.wait(1)
         assert pair.verdict() == verdict
+
+
+@pytest.mark.parametrize("word", ["unknown-keys", "sa-differs"])
+def test_a_record_that_differs_from_the_sas_does_not_protect(pair, word):
+    pair.connect()
+    for parts, verdict in (((Uncarried(inbound_spi=7, what=f"{word}: details"),), word), ((), "")):
+        state = msgspec.structs.replace(pair.state, uncarried=parts)
+        pair.give(OWNER, inputs.ClientChanged(client=ANN, state=state))
+        pair.wait(1)
+        assert pair.verdict() == verdict
+
+
+@pytest.mark.parametrize(("extensions", "shown"), [(0, "only if it follows a redirect"), (1 << 4, "yes")])
+def test_only_strongswan_is_known_to_follow_a_redirect(pair, extensions, shown):
+    pair.connect(extensions=extensions)
+    (client,) = pair.cores.cores[OWNER].status(now_ns=pair.cores.now_ns).clients
+    assert (client.movable, _movable(client)) == (True, shown)

@@ -87,3 +87,8 @@ def test_without_any_live_standby_the_nat_is_not_blamed():
 def test_without_a_live_standby_for_the_address_the_reason_names_the_address():
     client = client_status(refused_by="", conditions=NatCondition.CLIENT_BEHIND_NAT, dead=("near",))
     assert client.unprotected_because.startswith(f"behind-nat: no live standby can take over {FLOATING}")
+
+
+@pytest.mark.parametrize(("refused_by", "is_unproven"), [("", False), ("near", True)])
+def test_a_client_needs_no_redirect_if_the_standby_of_its_address_accepts_it(refused_by, is_unproven):
+    assert client_status(refused_by=refused_by, conditions=0).redirect_unproven == is_unproven

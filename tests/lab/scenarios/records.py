@@ -2,8 +2,9 @@
 
 import dataclasses
 import re
+import socket
+import struct
 import subprocess
-import sys
 import time
 from pathlib import Path
 from typing import Any
@@ -11,16 +12,16 @@ from typing import Any
 from tests.lab import topology
 from tests.lab.client_kind import ClientKind
 from tests.lab.laboratory import Laboratory
+from tests.lab.namespaces import socket_in
 from tests.lab.waiting import wait_until
 
 _TIMEOUT_S = 40.0
 _HIDDEN = dataclasses.replace(topology.CLIENT, address="10.0.1.77")
 """The clients' host at the address that the NAT translates."""
 _QUIET_S = 2.0
-_FLUSH_NAT = """import socket, struct
-NETFILTER, CT_DELETE, REQUEST = 12, 0x102, 1
-netlink = socket.socket(socket.AF_NETLINK, socket.SOCK_RAW, NETFILTER)
-netlink.send(struct.pack("=IHH12x", 20, CT_DELETE, REQUEST))"""
+_NETLINK_NETFILTER = 12
+_FLUSH_NAT = struct.pack("=IHH12x", 20, 0x102, 1)
+"""The request IPCTNL_MSG_CT_DELETE, without a filter."""
 
 
 def records_agree(results: Path) -> dict[str, Any]:
@@ -129,7 +130,10 @@ def _change_port_without_charon(lab: Laboratory, owner: str) -> list[str]:
     ports = {sa["remote-port"] for _, sa in charon.sas()}
     pings = lab.ping_clients()
     charon.kill()
-    topology.in_namespace(topology.ROUTER, [sys.executable, "-c", _FLUSH_NAT])
+    with socket_in(
+        topology.ROUTER, lambda: socket.socket(socket.AF_NETLINK, socket.SOCK_RAW, _NETLINK_NETFILTER)
+    ) as nat:
+        nat.send(_FLUSH_NAT)
     charon.start()
     charon.wait_ready()
     answered = _with_traffic(lab)
