@@ -170,6 +170,8 @@ class Driver:
         await as_usual()
 
     async def answer(self, answers: Sequence[Input]) -> None:
+        for answer in answers:
+            self.host.paths.note(answer)
         self.process.feed_all(answers)
 
     def _report(self, effect: effects.Report) -> None:

@@ -4,7 +4,7 @@ A group is claimed as a whole. Its prepared messages go to the kernel once there
 client's packet at the service address (rule R10), or else each client's response to its redirect (rule R7).
 
 Until then the clients have no context. Each is **detached** from its group afterwards, or as soon as another
-component asks for its context. A client with traffic continues in `ready`, one in the middle of its exchange
+component has to act on it. A client with traffic continues in `ready`, one in the middle of its exchange
 in `redirecting`, and any other in `waiting`.
 
 A group has no error handling of its own: whatever does not succeed at once is left to the state machine.
@@ -23,6 +23,7 @@ from gossipsa.core.failover._arming import Armed, Arming, Cohort, Stage
 from gossipsa.core.failover._attempt import Exposure, TakeoverAttempt
 from gossipsa.core.failover._bursts import Burst
 from gossipsa.core.failover._group_claims import GroupClaim
+from gossipsa.core.failover._presuming import Presuming
 from gossipsa.core.failover.client_context import ClientContext
 from gossipsa.core.failover.numbers import TakerNumbers
 from gossipsa.core.failover.part import FailoverComponent, FailoverDependencies
@@ -119,6 +120,7 @@ class GroupTakeovers(FailoverComponent):
         self._before_sending = before_sending
         self._paused_until_ns = paused_until_ns
         self._burst = Burst(shared, pinholes=pinholes)
+        self._presuming = Presuming(shared)
         self._claim_numbers = count()
         self._groups: list[_Group] = []
         self._group_of: dict[ClientId, _Group] = {}
@@ -126,7 +128,6 @@ class GroupTakeovers(FailoverComponent):
         self._unanswered = 0
         """The number of clients for which the driver has yet to answer `ForwardArmed`."""
         self._now_ns = 0
-        self._contexts.armed_with_inbound_spi = arming.by_inbound_spi
 
     # Queries
 
@@ -236,7 +237,7 @@ class GroupTakeovers(FailoverComponent):
     def _is_possible(self, sample: Armed) -> bool:
         record, method = sample.record, sample.cohort.method
         return (
-            self._takeovers.has_ike_daemon
+            not self._ike_daemon.is_stopped
             and self._arming.method_for(record) == method
             and self._advertised_addresses.serving(record, record.state.ike_sa.remote) == method.local
             and (method.needs_answer or bool(self._advertised_addresses.is_address_here(method.local)))
@@ -281,7 +282,7 @@ class GroupTakeovers(FailoverComponent):
             if (group := self._group_of.get(client)) is None:
                 continue
             if not header.is_response:
-                self._contexts.being_taken(client)
+                self._contexts.detach(client)
             elif (armed := group.clients[client]).stage is Stage.CALLED:
                 self._burst.hear(armed, data, source, now_ns)
                 return True
@@ -337,7 +338,7 @@ class GroupTakeovers(FailoverComponent):
         if not self._groups:
             return
         while self._arming.disturbed:
-            self._contexts.being_taken(self._arming.disturbed.popitem()[0])
+            self._contexts.detach(self._arming.disturbed.popitem()[0])
         for group in self._groups:
             if not group.is_stopped and self._must_stop(group):
                 self._stop(group)
@@ -352,7 +353,7 @@ class GroupTakeovers(FailoverComponent):
             group.is_owner_back
             or group.claim.is_refused
             or self._has_lost_address(group)
-            or not self._takeovers.has_ike_daemon
+            or self._ike_daemon.is_stopped
             or (group.cause is Cause.DIED and self._now_ns < self._paused_until_ns(group.cohort.owner))
             or (group.waiting is not None and self._now_ns >= group.waiting.until_ns)
         )
@@ -365,7 +366,15 @@ class GroupTakeovers(FailoverComponent):
             return True
         if group.cohort.method.needs_answer:
             return self._advertised_addresses.is_held_alone(group.address)
-        return self._advertised_addresses.is_reached(group.address)
+        return self._advertised_addresses.is_reached(group.address) or self._needs_no_packet(group)
+
+    def _needs_no_packet(self, group: _Group) -> bool:
+        """True if the owner has stopped serving, or no client has answered several path tests (rule R14)."""
+        cohort = group.cohort
+        if group.cause is not Cause.DIED:
+            return self._advertised_addresses.may_serve_unheard(cohort.address)
+        is_quiet = group.waiting is not None and group.waiting.rounds >= len(_PROBED)
+        return is_quiet and self._presuming.is_allowed(cohort.address, cohort.owner, cohort.replicas)
 
     def _stop(self, group: _Group) -> None:
         group.is_stopped, group.waiting = True, None
@@ -396,7 +405,8 @@ class GroupTakeovers(FailoverComponent):
             self._forward(waiting.unsent[:_FORWARDED_AT_ONCE], Stage.GROUPED)
             del waiting.unsent[:_FORWARDED_AT_ONCE]
         if not waiting.unsent:
-            group.waiting = None
+            # The former holder releases its clients only now that the address is advertised.
+            group.waiting, group.releasing_ns = None, self._now_ns + _RELEASING_NS
 
     def _probe(self, group: _Group, waiting: _Waiting) -> None:
         """Make some clients send a packet to the address."""
@@ -453,7 +463,7 @@ class GroupTakeovers(FailoverComponent):
                 self._to_detach.update(group.held_back)
                 group.held_back.clear()
         for client in tuple(islice(self._to_detach, _DETACHED_AT_ONCE)):
-            self._contexts.being_taken(client)
+            self._contexts.detach(client)
         self._groups = [group for group in self._groups if group.clients]
 
     def _remove(self, client: ClientId) -> tuple[Armed, Stage]:

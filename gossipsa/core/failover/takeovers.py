@@ -6,6 +6,7 @@ next step, and retries.py handles a takeover that does not succeed.
 
 The client's authenticated response is the commit point. Until then the record remains a copy of the former
 owner's, and this gateway sends the client no ESP (rule R7). Armed clients get theirs earlier: _groups.py.
+The holder of a `lan` or `command` address also commits the clients that stay silent: _presuming.py.
 """
 
 from __future__ import annotations
@@ -13,6 +14,7 @@ from __future__ import annotations
 from collections.abc import Callable
 
 from gossipsa.core.failover._attempt import TakeoverAttempt
+from gossipsa.core.failover._presuming import Presuming
 from gossipsa.core.failover.client_context import ClientContext
 from gossipsa.core.failover.client_contexts import Action
 from gossipsa.core.failover.installing import Installs
@@ -60,11 +62,14 @@ class Takeovers(FailoverComponent):
         self._paused_until_ns = paused_until_ns
         self._installs = Installs(shared, numbers=numbers)
         self._slots = TakeoverSlots(shared)
+        self._presuming = Presuming(shared)
         self._retries = TakeoverRetries(shared, priority=turns, installs=self._installs)
         self.late_rekeys = LateRekeys(shared, numbers=numbers)
-        self._has_ike_daemon = True
         self.on_late_commit: Action = lambda context, now_ns: None
-        """Called after the commit of a client that had answered in a burst."""
+        """Called after the commit of a client that had answered in a burst, or is presumed."""
+        self.on_stand_by: Callable[[ClientRecord, int], None] = lambda record, now_ns: None
+        self.is_departing: Callable[[ClientId], bool] = lambda _: False
+        """True while a copy made by `stand_by` must be kept."""
         self._deferred: dict[ClientId, ClientContext] = {}
         """Takeovers whose installation is deferred: see `call_quietly`."""
 
@@ -114,18 +119,17 @@ class Takeovers(FailoverComponent):
         """Make this gateway the last standby of a client that it has released.
 
         The replicas may die before one of them has taken the client over, and its address may come back. The
-        copy is dropped when a new owner announces itself, or if a replica is still live when this gateway's
-        turn comes. A takeover from it uses the lanes that were set aside, or else rekeys before any ESP.
+        copy is dropped when a new owner announces itself, or when its departure has ended (_departures.py).
+        A takeover from it uses the lanes that were set aside, or else rekeys before any ESP.
 
-        A stranded client is taken over at once.
+        A client that is stranded or has no replica is taken over at once.
         """
-        is_known = record.client in self._store or self._contexts.being_taken(record.client) is not None
+        is_known = record.client in self._store or self._contexts.is_being_taken(record.client)
         if is_known or not self._replicator.is_released(record.client) or not self._store.has_room(record):
             return
-        if self._peers.is_draining(self._me.gateway):
-            return
         self._store.put(RecordCopy(record=record))
-        if self.is_stranded(record):
+        self.on_stand_by(record, now_ns)
+        if self.is_stranded(record) or not record.replicas:
             context = self.begin(record, now_ns=now_ns)
         else:
             # A service address that is still here is about to follow the client to a replica.
@@ -136,15 +140,19 @@ class Takeovers(FailoverComponent):
 
     def replica_failed(self, *, now_ns: int) -> None:
         """Shorten the wait for released clients that have no live replica left."""
-        is_service_address = self._advertised_addresses.is_service_address
         for client in self._store.clients_of(self._me.gateway):
-            context, kept = self._contexts.being_taken(client), self._store.peek(client)
-            if context is None or kept is None or context.state is not State.WAITING:
-                continue
-            # A client of a service address is taken over when the address comes back.
-            if not is_service_address(kept.address) and not self._priority.is_left_to_replicas(kept):
-                # mark: released-client-taken-back
-                self._contexts.wait(context, until_ns=now_ns + _PROBED_NS)
+            self.hurry_if_last(client, now_ns=now_ns)
+
+    def hurry_if_last(self, client: ClientId, *, now_ns: int) -> None:
+        """Shorten the wait for one released client, if it has no live replica left."""
+        context, kept = self._contexts.detach(client), self._store.peek(client)
+        if context is None or kept is None or context.state is not State.WAITING:
+            return
+        # A client of a service address is taken over when the address comes back.
+        has_address = self._advertised_addresses.is_service_address(kept.address)
+        if not has_address and not self._priority.is_left_to_replicas(kept):
+            # mark: released-client-taken-back
+            self._contexts.wait(context, until_ns=now_ns + _PROBED_NS)
 
     def is_stranded(self, record: ClientRecord) -> bool:
         """True if other clients keep a released client's service address here, so no replica can reach it."""
@@ -186,7 +194,7 @@ class Takeovers(FailoverComponent):
 
     def forwarded(self, client: ClientId, *, has_traffic: bool, now_ns: int) -> None:
         """Handle the driver's result for such a client. Without traffic, it is installed like any other."""
-        context = self._contexts.being_taken(client)
+        context = self._contexts.detach(client)
         if context is None or context.state is not State.INSTALLING or context.cause is not Event.FORWARDED:
             return
         if has_traffic:
@@ -203,10 +211,6 @@ class Takeovers(FailoverComponent):
     def await_turn(self, context: ClientContext, now_ns: int) -> None:
         """Let a waiting client's other replicas go first, as far as they come before this gateway."""
         self._wait(context, now_ns)
-
-    @property
-    def has_ike_daemon(self) -> bool:
-        return self._has_ike_daemon
 
     # Scheduling: see slots.py
 
@@ -232,7 +236,18 @@ class Takeovers(FailoverComponent):
         self._slots.fill(has_backlog=has_backlog, now_ns=now_ns)
 
     def take_turn(self, case: ClientContext, now_ns: int) -> None:
-        self._slots.claim(case, now_ns)
+        if self._lacks_address(case):
+            # mark: standby-waits-for-address
+            self._retries.await_address(case, now_ns)
+        else:
+            self._slots.claim(case, now_ns)
+
+    def _lacks_address(self, context: ClientContext) -> bool:
+        """True if the client belongs to the holder of its address. A redirect would part it from that."""
+        kept, addresses = self._store.peek(context.client), self._advertised_addresses
+        if kept is None or context.attempt.consented:
+            return False
+        return addresses.binds_clients(kept.address) and not addresses.is_address_here(kept.address)
 
     # The path to ownership
 
@@ -258,14 +273,16 @@ class Takeovers(FailoverComponent):
         """Timeout of `waiting`: claim the client, unless it is better left to another replica.
 
         A client that no replica has claimed yet keeps waiting while a nearer replica works through the same
-        owner's clients. A copy made by `stand_by` is dropped if a replica is live, and waits while a
+        owner's clients. A copy made by `stand_by` is not used while a replica is live, or while a
         replica's IKE daemon may be serving the client.
         """
         kept, until_ns = self._store.peek(context.client), 0
         if kept is not None and self._priority.is_left_to_replicas(kept):
-            self.drop_copy(context.client, kept.epoch, now_ns=now_ns)
-            return
-        if kept is not None and kept.owner == self._me.gateway and self._may_be_served(kept):
+            if not self.is_departing(context.client):
+                self.drop_copy(context.client, kept.epoch, now_ns=now_ns)
+                return
+            until_ns = now_ns + FORMER_OWNER_WAIT_NS
+        elif kept is not None and kept.owner == self._me.gateway and self._may_be_served(kept):
             until_ns = now_ns + _PROBED_NS
         elif kept is not None and context.attempt.promised == kept.epoch:
             until_ns = self._priority.nearer_at_work_until_ns(context.attempt.owner, kept.replicas)
@@ -283,6 +300,9 @@ class Takeovers(FailoverComponent):
         """Enter `installing`: check for clashes with other clients, and install the SAs or defer that."""
         attempt, record = context.attempt, self._store.get(context.client)
         assert record is not None
+        if self._lacks_address(context):
+            self.failed(context, "its service address has left this gateway", now_ns=now_ns)
+            return
         if any(other != record.client for other in self._replicator.index.of_peer(record.state)):
             self.call_quietly(context, now_ns=now_ns)
         if attempt.is_deferred and self._is_served_here(record):
@@ -304,7 +324,7 @@ class Takeovers(FailoverComponent):
                 now_ns=now_ns,
             )
             return
-        if attempt.is_deferred and not self._has_ike_daemon:
+        if attempt.is_deferred and self._ike_daemon.is_stopped:
             # Do not redirect a client that could not be installed after its response.
             self.failed(context, "the IKE daemon is down", now_ns=now_ns)
             return
@@ -368,6 +388,11 @@ class Takeovers(FailoverComponent):
         if not attempt.released and now_ns < self._paused_until_ns(attempt.owner):
             self._contexts.wait(context, until_ns=now_ns + self._settings.claim_retry_ns)
             return
+        self._presuming.note_address(context, now_ns)
+        if self._presuming.is_due(context, now_ns) and not self._retries.is_outdated(context):
+            self._contexts.fire(context, Event.PRESUMED, now_ns=now_ns)
+            self.on_late_commit(context, now_ns)
+            return
         # If the service address has moved on, give up at once: its new holder is waiting for this claim to
         # end.
         has_lost_address = attempt.with_address and not self._advertised_addresses.is_address_here(
@@ -410,8 +435,9 @@ class Takeovers(FailoverComponent):
         return self._peers.is_alive(attempt.owner) and self._peers.holder(attempt.owner) == owner
 
     def _commit(self, context: ClientContext, now_ns: int) -> None:
-        """Enter `activating`: the client has answered, so this gateway owns it even if activation fails."""
-        self._slots.answered(context, now_ns)
+        """Enter `activating`: from now on this gateway owns the client, even if activation fails."""
+        if context.cause is Event.ANSWERED:
+            self._slots.answered(context, now_ns)
         self._installs.commit(context, now_ns=now_ns)
 
     def _serve(self, context: ClientContext, _: int) -> None:
@@ -458,7 +484,7 @@ class Takeovers(FailoverComponent):
                 not above the copy's aborts nothing.
             by: the client's owner. It is asked to reclaim the client if a redirect was already sent.
         """
-        context = self._contexts.being_taken(client)
+        context = self._contexts.detach(client)
         if context is None or (epoch is not None and epoch <= context.attempt.base):
             return
         context.attempt.over = True
@@ -475,7 +501,7 @@ class Takeovers(FailoverComponent):
 
     def leave_to_twin(self, client: ClientId, owner: GatewayName, twin: RecordVersion) -> None:
         """Ask the gateway that owns the same IKE_SA under another ID to reclaim a redirected client."""
-        context = self._contexts.being_taken(client)
+        context = self._contexts.detach(client)
         if context is not None and context.attempt.has_sent:
             redirect = context.attempt.redirect
             next_message_id = redirect.message_ids_left().start if redirect is not None else 0
@@ -512,7 +538,7 @@ class Takeovers(FailoverComponent):
 
     def door_opened(self, client: ClientId, door: Endpoint, *, now_ns: int) -> None:
         """Send the pending redirect through a newly opened NAT pinhole, or retry a held client."""
-        context = self._contexts.being_taken(client)
+        context = self._contexts.detach(client)
         if (
             context is not None
             and context.state is State.REDIRECTING
@@ -527,14 +553,13 @@ class Takeovers(FailoverComponent):
 
     def try_again(self, client: ClientId, *, now_ns: int) -> None:
         """Retry a held client now, because the cause of its failure may be gone."""
-        context = self._contexts.being_taken(client)
+        context = self._contexts.detach(client)
         if context is not None and context.state is State.HELD:
             self._retries.retry(context, now_ns)
 
-    def ike_daemon_is(self, *, there: bool, now_ns: int) -> None:
-        """Record whether the IKE daemon is running. When it starts, retry the failed installations."""
-        self._has_ike_daemon = there
-        for context in self._contexts.takeovers() if there else ():
+    def ike_daemon_started(self, *, now_ns: int) -> None:
+        """Retry the failed installations."""
+        for context in self._contexts.takeovers():
             if context.attempt.failure:
                 self.try_again(context.client, now_ns=now_ns)
 

@@ -38,12 +38,15 @@ StateMessage = (
     | takeover.EndClaims
     | takeover.AnnounceOwnership
     | takeover.AcknowledgeOwnership
+    | takeover.CorrectPresumption
     | takeover.OfferClients
     | takeover.AnswerOffers
     | takeover.CloseWindows
     | takeover.HoldAddresses
     | takeover.TellOfCalls
     | takeover.RelayRequest
+    | takeover.AskImports
+    | takeover.TellImports
     | addresses.TellAddresses
     | addresses.AskForAddress
     | addresses.AnswerForAddress
