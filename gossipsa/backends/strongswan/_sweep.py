@@ -35,7 +35,9 @@ ROUTINE_S, _ROUTINE_SHARE = 30.0, 0.002
 """The shortest interval between routine listings, and the largest share of time that they may take."""
 _WANTED_S, _WANTED_SHARE = 0.5, 0.05
 """The same for listings that have a cause."""
-KERNEL_S = 5.0
+KERNEL_S, _KERNEL_A_CLIENT_S = 5.0, 0.005
+"""The interval between comparisons with the kernel, and what each client adds to it."""
+_AFTER_IMPORTS_S = 3.0
 _TICK_S = 0.25
 _CLIENTS_A_TURN = 256
 
@@ -47,7 +49,7 @@ class Sweep:
         self._follower, self._table = follower, follower.table
         self._settings = settings
         self._due_s = math.inf
-        self._earliest_s = self._compared_s = -math.inf
+        self._earliest_s = self._kernel_due_s = -math.inf
         self._listings = 0
         self._unlisted: set[IkeSpis] = set()
         self._differing: dict[int, int] = {}
@@ -64,6 +66,9 @@ class Sweep:
         follower = self._follower
         while True:
             await trio.sleep(_TICK_S)
+            if follower.changing.locked() and math.isfinite(self._due_s):
+                # A routine listing waits for the end of a takeover.
+                self._due_s = max(self._due_s, trio.current_time() + _AFTER_IMPORTS_S)
             try:
                 if follower.is_up and trio.current_time() >= max(self._due_s, self._earliest_s):
                     await self._sweep(follower.session)
@@ -76,9 +81,9 @@ class Sweep:
         """Take a dump of the kernel's SAs."""
         follower, differing = self._follower, {}
         follower.unknown_keys.counted(sas)
-        if not follower.is_up or self._due_s == math.inf or trio.current_time() - self._compared_s < KERNEL_S:
+        if not follower.is_up or self._due_s == math.inf or trio.current_time() < self._kernel_due_s:
             return
-        self._compared_s = trio.current_time()
+        self._kernel_due_s = trio.current_time() + KERNEL_S + self._table.client_count * _KERNEL_A_CLIENT_S
         async for clients in in_turns(self._table.clients(), _CLIENTS_A_TURN):
             for client in clients:
                 if client in follower.passive or (state := self._table.state(client)) is None:

@@ -25,6 +25,8 @@ from gossipsa.ipsec.security_association import ClientState
 
 AWAKE_S = 3.0
 """A client counts as awake for this long after its last packet."""
+_WAKING_S = 1.0
+"""Android checks liveness when it wakes up, and a rekey during that exchange costs the IKE_SA."""
 _ASK_AGAIN_S = 60.0
 
 
@@ -42,7 +44,7 @@ class UnknownKeys:
     def __init__(self, table: ClientTable) -> None:
         self._table = table
         self._waiting: dict[ClientId, _Waiting] = {}
-        self._awake: set[ClientId] = set()
+        self._due_s: dict[ClientId, float] = {}
 
     def listed(self, client: ClientId, state: ClientState, sa: ListedIkeSa, connections: Connections) -> None:
         """Take the IDs and the last use of a client's unknown CHILD_SAs from a listing."""
@@ -61,7 +63,7 @@ class UnknownKeys:
     def heard(self, client: ClientId) -> None:
         if (waiting := self._waiting.get(client)) is not None:
             waiting.heard_s = trio.current_time()
-            self._awake.add(client)
+            self._due_s.setdefault(client, waiting.heard_s + _WAKING_S)
 
     def counted(self, sas: Mapping[SaId, KernelSa]) -> None:
         """Find the clients that have sent ESP since the previous dump of the kernel's SAs."""
@@ -75,12 +77,13 @@ class UnknownKeys:
         """Note that charon has postponed the client's rekeys, because it was given a message ID."""
         if (waiting := self._waiting.get(client)) is not None:
             waiting.asked_s = -math.inf
-            self._awake.add(client)
+            self._due_s.setdefault(client, -math.inf)
 
     async def rekey(self, commands: ViciCommands) -> bool:
         """Request the rekeys of the clients that are awake; True if there were any. Raises IkeDaemonError."""
-        awake, self._awake, has_asked = self._awake, set(), False
-        for client in awake:
+        has_asked = False
+        for client in [client for client, due_s in self._due_s.items() if due_s <= trio.current_time()]:
+            del self._due_s[client]
             waiting, state, now_s = self._waiting.get(client), self._table.state(client), trio.current_time()
             if (
                 waiting

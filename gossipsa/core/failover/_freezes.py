@@ -143,7 +143,11 @@ class Freezes:
         for each, freeze in tuple(self._frozen.items()):
             if not isinstance(each, ClientContext) or each.state in AT_TARGET:
                 continue
-            if freeze.has_queued_rekey and now_ns < self._behind_until_ns and each.client not in self._replicator:
+            if (
+                freeze.has_queued_rekey
+                and now_ns < self._behind_until_ns
+                and each.client not in self._replicator
+            ):
                 if now_ns >= freeze.began_ns + FREEZE_NS // 2:
                     freeze.began_ns, self._has_changed = now_ns, True
             elif not each.is_leaving:

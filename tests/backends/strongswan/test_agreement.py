@@ -68,7 +68,7 @@ async def test_resync_asks_a_client_only_once_it_sends(gateway: RealCharon, clie
         assert follower.states[found].discrepancy == UNKNOWN_KEYS
         await follower.charon.rekey_unknown_children(found)
         await follower.charon.compare_with_kernel(kernel_sas(first))
-        await trio.sleep(0.6)
+        await trio.sleep(1.5)
         assert requests_of(gateway) == []
         assert set((await sa_states(gateway)).values()) == {"ESTABLISHED"}
 
@@ -78,6 +78,7 @@ async def test_resync_asks_a_client_only_once_it_sends(gateway: RealCharon, clie
         assert sum("CREATE_CHILD_SA" in line for line in requests_of(gateway)) == 1
 
 
+@pytest.mark.long
 async def test_resync_finds_a_client_that_has_roamed(gateway: RealCharon, client: RealCharon) -> None:
     await gateway.start()
     async with beside(gateway) as follower:

@@ -93,7 +93,8 @@ class ReauthenticationTask(Task):
                 over_s = None
             else:
                 await self._charon.reauthenticate(client)
-                self._files = self._files or await trio.to_thread.run_sync(read_charon_configuration)
+                if self._files is None:
+                    self._files = await trio.to_thread.run_sync(read_charon_configuration)
                 over_s = over_time_s(name, connection, self._files)
         except IkeDaemonError as error:
             logger.warning("cannot make client %s reauthenticate, retrying: %s", client.hex(), error)

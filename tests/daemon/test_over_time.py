@@ -1,0 +1,26 @@
+"""The grace period after a missed reauthentication is the one that charon would give."""
+
+import pytest
+
+from gossipsa.backends.strongswan.charon_configuration import read_charon_configuration
+from gossipsa.backends.strongswan.sa_listing import ListedConnection
+from gossipsa.daemon._features.reauthentication.over_time import over_time_s
+
+
+@pytest.mark.parametrize(
+    ("file", "text", "expected_s"),
+    [
+        ("swanctl.conf", "connections {\n rw {\n over_time = 2h\n }\n}\n", 7_200),
+        ("swanctl.conf", "connections {\n rw {\n version = 2\n }\n}\n", 100),
+        ("swanctl.conf", "connections {\n rw {\n over_time = 0x10\n }\n}\n", None),
+        ("swanctl.conf", "", None),
+        ("ipsec.conf", "conn rw\n auto=add\n", 540),
+        ("ipsec.conf", "conn rw\n auto=add\n margintime=3m\n", 180),
+    ],
+)
+def test_over_time_comes_from_the_files(tmp_path, monkeypatch, file, text, expected_s):
+    (tmp_path / file).write_text(text)
+    monkeypatch.setenv("SWANCTL_DIR", str(tmp_path))
+    monkeypatch.setenv("STRONGSWAN_CONF", str(tmp_path / "strongswan.conf"))
+    listed = ListedConnection(reauth_s=1_000, rekey_s=500)
+    assert over_time_s("rw", listed, read_charon_configuration()) == expected_s
