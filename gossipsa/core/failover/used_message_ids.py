@@ -337,11 +337,12 @@ class UsedMessageIds(FailoverComponent):
                 self._outbox.do(effect)
 
     def _needs_no_path_test(self, context: ClientContext) -> bool:
-        """True if another client's packet has shown the path, or waiting for one would cost the session."""
-        address, addresses = context.ike_sa.local.address, self._advertised_addresses
-        return addresses.may_serve_unheard(address) and (
-            addresses.is_reached(address) or context.is_asked or bool(context.installed.unusable)
-        )
+        """True if waiting for the client's packet would cost its session or its traffic.
+
+        Another client's packet is not enough: a LAN may have a second router that has missed the move.
+        """
+        is_urgent = context.is_asked or bool(context.installed.unusable)
+        return is_urgent and self._advertised_addresses.may_serve_unheard(context.ike_sa.local.address)
 
     def _replicate(self, context: ClientContext) -> None:
         """Tell the standbys and the next instance where to start their search."""

@@ -13,9 +13,8 @@ from pathlib import Path
 
 import trio
 
+from gossipsa.backends._packets.router_probe import Router, RouterProbe
 from gossipsa.backends.addresses.linked import LinkedLan
-from gossipsa.daemon._features.tracking.router_probe import RouterProbe
-from gossipsa.daemon._features.tracking.service_links import Router
 from gossipsa.errors import GossipsaError
 from gossipsa.identifiers import IpAddress
 

@@ -5,7 +5,7 @@ and `health` reports it.
 
 - `track_watch` runs the checks in `settings`: `links` (interfaces and routes), `hosts` (ping and TCP), and
   the operator's command.
-- `link_watch` runs a `link_check`, with a `router_probe`, on each of the `service_links`. It needs no
+- `link_watch` runs a `link_check`, with a `RouterProbe`, on each of the `service_links`. It needs no
   settings.
 
 To add a kind of check, give it a field in `settings`, and a line in `_probes` in `track_watch`. Delays,

@@ -8,10 +8,10 @@ import trio
 
 from gossipsa.backends._netlink.sockets import RequestSocket
 from gossipsa.backends._packets.link import has_neighbour_discovery
+from gossipsa.backends._packets.router_probe import Router, RouterProbe
 from gossipsa.core.model._uplink import FAILURES_FOR_DOWN
 from gossipsa.daemon._features.tracking.links import _problems
-from gossipsa.daemon._features.tracking.router_probe import RouterProbe
-from gossipsa.daemon._features.tracking.service_links import Router, works_without_answers
+from gossipsa.daemon._features.tracking.service_links import works_without_answers
 from gossipsa.errors import KernelError
 
 INTERVAL_S = 0.2

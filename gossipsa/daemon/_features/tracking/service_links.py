@@ -5,26 +5,18 @@ from __future__ import annotations
 import socket
 from collections.abc import Iterable
 from ipaddress import ip_interface
-from typing import NamedTuple
 
 from gossipsa.backends._netlink.addresses import AddressEntry, list_addresses
 from gossipsa.backends._netlink.neighbours import NUD_NOARP, NUD_PERMANENT, NUD_REACHABLE, list_neighbours
 from gossipsa.backends._netlink.routes import MAIN_TABLE, TableRoute, list_routes
 from gossipsa.backends._netlink.sockets import RequestSocket
+from gossipsa.backends._packets.router_probe import Router
 from gossipsa.identifiers import IpAddress, IpNetwork
 
 _ROUTE_PROTOCOLS = (3, 4, 9, 16)
 """Boot, static, router advertisement and DHCP. Routing daemons and moved clients can add very many routes."""
 _ROUTERS_MAX = 2
 """Switches with ARP inspection commonly disable a port that sends more than 15 ARP packets a second."""
-
-
-class Router(NamedTuple):
-    """A next hop on a link."""
-
-    address: IpAddress
-    source: IpAddress
-    """This host's address on the link."""
 
 
 class HostLinks:

@@ -7,16 +7,25 @@ from __future__ import annotations
 
 import socket
 from contextlib import suppress
+from typing import NamedTuple
 
 import trio
 
 from gossipsa.backends._packets import neighbours
 from gossipsa.backends._packets.link import open_packet_socket
-from gossipsa.daemon._features.tracking.service_links import Router
+from gossipsa.identifiers import IpAddress
 
 _ETHERTYPE_ARP, _BROADCAST = neighbours.ETHERTYPES[4], neighbours.EVERYONE[4]
 _READ_BYTES = 64
 _READ_AT_ONCE = 1_024
+
+
+class Router(NamedTuple):
+    """A next hop on a link."""
+
+    address: IpAddress
+    source: IpAddress
+    """This host's address on the link."""
 
 
 class RouterProbe:
