@@ -8,10 +8,12 @@ from __future__ import annotations
 
 from collections import deque
 from collections.abc import Callable, Iterable, Mapping
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from functools import partial
 from ipaddress import IPv4Address
 from typing import IO, ClassVar, Protocol
+
+import msgspec
 
 from gossipsa.core.gateway import Gateway
 from gossipsa.core.model.effects import OPTIONAL_EFFECTS
@@ -30,7 +32,7 @@ from sim.driver import Driver
 from sim.habits import Lull, Quirk, draw_habits
 from sim.host import Host
 from sim.ike_daemon import DaemonSession
-from sim.ike_session import CHARON_WAITS_NS
+from sim.ike_session import CHARON_WAITS_NS, SHORT_WAITS_NS
 from sim.mesh_authority import START_S, MeshAuthority
 from sim.nat import KEEPALIVE_NS
 from sim.network import Network, Traffic, Weather
@@ -107,6 +109,13 @@ class ClusterSettings:
     """Whether each service address is in one place (rule R10), as with `lan`, and unlike with `route`."""
     ike_waits_ns: tuple[int, ...] = CHARON_WAITS_NS
     """How long a gateway's IKE daemon waits after each transmission of a request."""
+
+    def with_short_timers(self) -> ClusterSettings:
+        """Let retries and rekeys come sooner, so that more of them meet a fault."""
+        takeover = msgspec.structs.replace(
+            self.takeover, hold_retry_ns=4 * SECOND_NS, rekey_delay_ns=2 * SECOND_NS
+        )
+        return replace(self, takeover=takeover, ike_waits_ns=SHORT_WAITS_NS)
 
 
 class Cluster:

@@ -443,6 +443,8 @@ class Host:
             if self.ike_daemon is not None and not self.kernel.is_from_peer(opened.id, source):
                 # Linux only reports a new NAT mapping. The IKE daemon moves the SAs.
                 self.ike_daemon.submit(partial(self.ike_daemon.follow_mapping, opened.id.spi, source))
+            if self.ike_daemon is not None and self.process is not None:
+                self.ike_daemon.note_traffic(opened.id.spi)
             client = opened.payload[SERIAL_BYTES:].decode()
             self._world.client_heard(client, self)
             self._world.observe(EspAccepted(gateway=self.name, client=client, packet=packet))

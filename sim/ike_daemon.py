@@ -16,7 +16,7 @@ from gossipsa.backends.strongswan.client_table import client_id_of
 from gossipsa.identifiers import BootId, ClientId, Endpoint
 from gossipsa.ikev2.errors import IkeMessageError
 from gossipsa.ikev2.header import Header, decode_header
-from gossipsa.ikev2.nat_detection import is_encapsulated
+from gossipsa.ikev2.nat_detection import NatCondition
 from gossipsa.ikev2.registry import ExchangeType
 from gossipsa.ipsec.security_association import ChildSa, ClientState, IkeSpis
 from gossipsa.ipsec.traffic_selector import Network
@@ -27,6 +27,8 @@ from sim.kernel import SimulatedKernel
 from sim.virtual_clock import MILLISECOND_NS, VirtualClock
 
 CLIENT_ID_BYTES = 16
+_AWAKE_NS = 3_000 * MILLISECOND_NS
+_WAKING_NS = 1_000 * MILLISECOND_NS
 _ADDRESSES_TOLD_MAX_NS = 1_000 * MILLISECOND_NS
 """The longest delay from reporting a client to reporting its virtual IP. charon can take 0.7 s."""
 
@@ -107,6 +109,9 @@ class SimulatedIkeDaemon:
         self._sessions: list[DaemonSession] = []
         self._found: dict[IkeSpis, DaemonSession | None] = {}
         """A cache of sessions by IKE SPIs."""
+        self._awake_until_ns: dict[int, int] = {}
+        self._awaiting_traffic: dict[int, DaemonSession] = {}
+        """By inbound SPI: the CHILD_SAs with unknown keys whose clients may be asleep."""
         self._stopped = False
         self._policies: Counter[Network] = Counter()
         """The outbound policies installed, with reference counts. One deleted by others is not restored."""
@@ -210,15 +215,28 @@ class SimulatedIkeDaemon:
     def resynchronise(self, known: DaemonSession, *, follower: BootId) -> None:
         """Report a client as new to a restarted gossipsa that has no record of it.
 
-        Existing CHILD_SAs cannot be reported again, so they are rekeyed. The new instance has no lanes for
-        them.
+        Existing CHILD_SAs cannot be reported again, so they are rekeyed as soon as the client is known to
+        send. The new instance has no lanes for them.
         """
         known.client = self._new_id(known.state)
         known.follower = follower
         known.told = None
         known.untold_spis = frozenset(child.inbound_spi for child in known.state.children)
         self._world.client_changed(known)
-        known.rekey_untold()
+        self.rekey_when_awake(known)
+
+    def rekey_when_awake(self, known: DaemonSession) -> None:
+        """Rekey the CHILD_SAs that the follower does not know, now or after the client's next packet."""
+        if any(self._clock.now_ns < self._awake_until_ns.get(spi, 0) for spi in known.untold_spis):
+            known.rekey_untold()
+        else:
+            self._awaiting_traffic |= dict.fromkeys(known.untold_spis, known)
+
+    def note_traffic(self, inbound_spi: int) -> None:
+        """Note an authentic ESP packet, which gossipsa's strongSwan adapter sees in the SA's counters."""
+        self._awake_until_ns[inbound_spi] = self._clock.now_ns + _AWAKE_NS
+        if (known := self._awaiting_traffic.pop(inbound_spi, None)) is not None:
+            self._clock.after(_WAKING_NS, lambda: self.submit(lambda: self.rekey_when_awake(known)))
 
     def sa_expires(self, outbound_spi: int) -> None:
         """Rekey a CHILD_SA that reaches its packet limit, as charon does on the kernel's expire event."""
@@ -230,7 +248,7 @@ class SimulatedIkeDaemon:
         for known in self._sessions:
             ike_sa = known.state.ike_sa
             is_its = any(child.inbound_spi == inbound_spi for child in known.state.children)
-            if is_its and is_encapsulated(ike_sa) and ike_sa.remote != source:
+            if is_its and ike_sa.conditions & NatCondition.CLIENT_BEHIND_NAT and ike_sa.remote != source:
                 self.session_moved(known.session, source)
                 self.session_changed(known.session)
 

@@ -19,6 +19,7 @@ from gossipsa.core.model.ticket import TicketBody, TicketKey
 from gossipsa.core.model.ticket_messages import GiveTicketKey
 from gossipsa.core.tickets import issuing
 from gossipsa.identifiers import Endpoint, IpAddress
+from gossipsa.ikev2.nat_detection import is_encapsulated
 from gossipsa.ipsec.security_association import ClientState, IkeSpis
 from sim.addresses.service_cluster import SERVICE_NETWORK
 from sim.client import Client
@@ -28,8 +29,9 @@ from sim.ike_daemon import DaemonSession
 from sim.mutations.mutation import patched
 from sim.process import Process
 
-Fact = IkeSpis | int | IpAddress | bytes
-"""An IKE_SA, a CHILD_SA by the gateway's inbound SPI, a client's address, or a ticket key by its name."""
+Fact = IkeSpis | int | IpAddress | tuple[IkeSpis, bool] | bytes
+"""An IKE_SA, a CHILD_SA by the gateway's inbound SPI, a client's address, an IKE_SA with whether its ESP
+travels in UDP, or a ticket key by its name."""
 
 
 class Cause(StrEnum):
@@ -127,17 +129,21 @@ class Reach:
 
 
 def newest_facts(client: Client) -> set[Fact]:
-    """Return the client's current IKE_SA and its newest CHILD_SA.
+    """Return the client's current IKE_SA, its newest CHILD_SA and the encapsulation that it has negotiated.
 
     Without a service address, add its own address: its packets reach no standby, which has to find it.
     """
     state = client.session.state
     keys: set[Fact] = {state.ike_sa.spis, *(each.outbound_spi for each in state.children[-1:])}
+    if not client.session.sendings_since(0) and not client.gave_up:
+        # An unanswered address update would still tell the next gateway.
+        keys.add((state.ike_sa.spis, client.session.is_behind_nat))
     return keys if client.gateway in SERVICE_NETWORK else keys | {client.endpoint.address}
 
 
 def _facts(state: ClientState | TicketBody) -> tuple[Fact, ...]:
-    return (state.ike_sa.spis, state.ike_sa.remote.address, *(each.inbound_spi for each in state.children))
+    ike_sa, children = state.ike_sa, (each.inbound_spi for each in state.children)
+    return (ike_sa.spis, ike_sa.remote.address, (ike_sa.spis, is_encapsulated(ike_sa)), *children)
 
 
 def _followed_by(function: Callable[..., Any], note: Callable[..., None]) -> Callable[..., Any]:

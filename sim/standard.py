@@ -9,7 +9,7 @@ from typing import IO, Any
 
 import msgspec
 
-from gossipsa.core.model.settings import ReplicationSettings, TakeoverSettings
+from gossipsa.core.model.settings import ReplicationSettings
 from gossipsa.core.swim.settings import LAN
 from sim.addresses.service_cluster import ServiceCluster
 from sim.checkers import Patience
@@ -33,7 +33,6 @@ from sim.fault_kinds import (
     returns_after_ns,
     shares_lanes,
 )
-from sim.ike_session import SHORT_WAITS_NS
 from sim.random_streams import RandomStreams
 from sim.scenarios.scenario import Outcome, Run, Scenario, Stage, prepare
 from sim.schedule import Fault, Schedule
@@ -55,12 +54,9 @@ _PATIENCE = Patience(served_again_ns=20 * SECOND_NS, settled_ns=24 * SECOND_NS, 
 """With short timers. A longer pause between two attempts at a takeover extends both limits, and the run."""
 _CLUSTER = ClusterSettings(packet_interval_ns=150 * MILLISECOND_NS, quiet=0.3, sites=0.25)
 _SHORT_TIMERS = replace(
-    _CLUSTER,
-    takeover=TakeoverSettings(hold_retry_ns=4 * SECOND_NS, rekey_delay_ns=2 * SECOND_NS),
-    ike_waits_ns=SHORT_WAITS_NS,
-    swim=replace(LAN, watch_interval_ns=300 * MILLISECOND_NS),
+    _CLUSTER.with_short_timers(), swim=replace(LAN, watch_interval_ns=300 * MILLISECOND_NS)
 )
-"""Retries and rekeys come sooner, so that more of them meet a fault. Fewer pings make the run cheaper."""
+"""The profile's extra pings would be a sixth of all events."""
 _PAIRS = 0.25
 """The share of seeds with two gateways. The others have three to five."""
 _SITES_WITH_SEVERAL = 0.15

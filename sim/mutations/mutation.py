@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import AbstractContextManager, contextmanager
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import Any
 
 from sim.scenarios import SCENARIOS
@@ -91,5 +91,6 @@ def _run(where: str, seed: int, planted: Mapping[str, Any]) -> Outcome:
     if where == STANDARD:
         return run_schedule(draw_schedule(seed), seed, **planted)
     if where in SCENARIOS:
-        return run(SCENARIOS[where].unarmed(), seed, **planted)
+        scenario = SCENARIOS[where].unarmed()
+        return run(replace(scenario, cluster=scenario.cluster.with_short_timers()), seed, **planted)
     return run_schedule(parse_schedule(f"{where}; {_UNLESS_STATED}"), seed, **planted)

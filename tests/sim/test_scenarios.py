@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
+
 import pytest
 
 from gossipsa.core.replication.store import RecordStore
@@ -28,7 +30,7 @@ def _clean(outcome: Outcome) -> None:
 
 
 @pytest.mark.parametrize("armed", [True, pytest.param(False, marks=pytest.mark.long)])
-@pytest.mark.parametrize("seed", range(2))
+@pytest.mark.parametrize("seed", [0, pytest.param(1, marks=pytest.mark.long)])
 @pytest.mark.parametrize("name", [name for name in SCENARIOS if name != "storm"])
 def test_scenario_breaks_no_promise(name: str, seed: int, armed: bool) -> None:
     outcome = run(SCENARIOS[name] if armed else SCENARIOS[name].unarmed(), seed)
@@ -53,7 +55,8 @@ def test_no_storm_breaks_what_must_never_break(seed: int) -> None:
     ],
 )
 def test_seed_that_found_something_stays_clean(name: str, seed: int) -> None:
-    _clean(run(SCENARIOS[name].unarmed(), seed))
+    scenario = SCENARIOS[name].unarmed()
+    _clean(run(replace(scenario, cluster=scenario.cluster.with_short_timers()), seed))
 
 
 def test_kill_moves_every_client_of_the_dead_host_and_nobody_else() -> None:

@@ -50,6 +50,7 @@ def test_client_that_was_drawn_back_returns_and_can_move_again(conditions):
     assert "handover-failed" not in cluster.statuses()["g2"].counts
 
     faults.undrain("g1")
+    run_until(cluster, lambda: cluster.trace.counts["client-rekeyed"])
     cluster.run_for(SECOND_NS)
     faults.drain("g2")
     cluster.run_for(3 * SECOND_NS)
