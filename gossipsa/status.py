@@ -194,6 +194,8 @@ class ClientStatus(msgspec.Struct, frozen=True, kw_only=True):
     """Why the client is unprotected, as `REASON: details`; empty if it is protected."""
     redirect_unproven: bool = False
     """On the owner: the client is protected only if it follows a redirect, which it is not known to do."""
+    presumed: bool = False
+    """True if the client has moved with its service address, and has been silent since."""
 
 
 class DrillResult(msgspec.Struct, frozen=True, kw_only=True):

@@ -68,7 +68,7 @@ class FailoverPlan:
         if self._protection is not None and (reason := self._protection.obstacle(owned)):
             return reason
         if (standby := self.taker(owned)) is not None:
-            if any(holder.gateway == standby and owned.lacks_numbers(holder) for holder in owned.copies):
+            if any(holder.gateway == standby and owned.is_endangered_at(holder) for holder in owned.copies):
                 return _NO_LANE
             return self._failed_drill(owned, standby)
         return _NOT_CHECKED if any(map(self._is_live_instance, owned.takers())) else _NO_COPY
@@ -93,7 +93,7 @@ class FailoverPlan:
                 because = f"{NO_COPY}: the replica has not yet acknowledged the client's latest state"
             elif not because and owned.copies[holder].is_unchecked:
                 because = _NOT_CHECKED
-            elif not because and owned.lacks_numbers(holder):
+            elif not because and owned.is_endangered_at(holder):
                 because = _NO_LANE
             copies.append(CopyStatus(gateway=holder.gateway, usable=not because, because=because))
         others = (holder for holder in owned.refusals if holder not in owned.record.replicas)
@@ -133,7 +133,7 @@ class FailoverPlan:
                 if not reason and self._protection is not None:
                     reason = self._protection.obstacle_of_copy(kept.unpack())
                 if not reason and standby == self._own and self._store.lacks_numbers(client):
-                    reason = _NO_LANE
+                    reason = "" if kept.unpack().is_rekeyed_on_waking else _NO_LANE
                 if standby is None:
                     left[IneligibleReason.of(reason) if reason else NO_COPY] += 1
                 elif not reason:

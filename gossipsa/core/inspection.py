@@ -552,4 +552,5 @@ def _describe(record: ClientRecord, aspect: _Aspect) -> ClientStatus:
         unprotected_because=unprotected or "",
         nat=nat,
         redirect_unproven=unproven,
+        presumed=record.presumed is not None,
     )

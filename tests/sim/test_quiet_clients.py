@@ -8,6 +8,7 @@ from gossipsa.core.gateway import Gateway
 from sim.addresses.service_cluster import SERVICE_NETWORK
 from sim.fates import Fate
 from sim.play import play
+from sim.scenarios.scenario import with_fates
 from sim.schedule import parse_schedule
 from sim.standard import prepare_schedule
 from sim.virtual_clock import SECOND_NS
@@ -79,7 +80,13 @@ def test_configured_dpd_still_ends_a_sleepers_session(lan):
 @pytest.mark.parametrize("fault", ["drain", pytest.param("crash", marks=long)])
 def test_sleeper_survives_ten_moves(lan, fault):
     moves = "; ".join(f"{500 + 6000 * n} {fault} g{n % 2 + 1} +3000" for n in range(10))
-    events = events_of(f"g2 c1; {lan}; {PHONE}; 0 sleep c1 rebind +62000; {moves}")
+    run = prepare_schedule(parse_schedule(f"g2 c1; {lan}; {PHONE}; 0 sleep c1 rebind +62000; {moves}"), 2)
+    run.advance(61 * SECOND_NS)
+    cluster = run.stage.cluster
+    [client] = cluster.statuses()["g1"].clients
+    assert (client.role, client.presumed, client.unprotected_because) == ("owner", True, "")
+    assert not with_fates(run.finish()).problem
+    events = cluster.trace.counts
     assert events["client-presumed"] == 10
     assert not events["client-held"]
 

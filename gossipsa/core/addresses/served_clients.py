@@ -109,6 +109,6 @@ class AddressClients:
             each.gateway
             for owned in served
             for each in owned.copies
-            if owned.could_be_taken_by(each) and not owned.lacks_numbers(each)
+            if owned.could_be_taken_by(each) and not owned.is_endangered_at(each)
         ]
         return AddressClientCount(len(served), Counter(standbys))

@@ -277,7 +277,7 @@ class ServiceAddresses(AddressComponent):
 
     def prove(self, address: IpAddress) -> None:
         """Note that clients' packets for an address arrive here, as an authentic one shows."""
-        if address in self._unproven and self.places.is_held_alone(address):
+        if self._unproven and address in self._unproven and self.places.is_held_alone(address):
             self._unproven.pop(address).is_proven = True
             self._outbox.do(ProveAddress(address=address))
             if self.places.are_routes_exported:

@@ -23,6 +23,7 @@ from gossipsa.identifiers import (
     SentClient,
     SentName,
 )
+from gossipsa.ikev2.rekey_support import refuses_child_rekeys
 from gossipsa.ipsec.lanes import SHARED_FIRST
 from gossipsa.ipsec.security_association import (
     CHILDREN_MAX,
@@ -165,6 +166,11 @@ class ClientRecord(Value, frozen=True):
     def confirmed_version(self) -> Version:
         """The last version under an owner that the client has confirmed. It says how new the keys are."""
         return self.version if self.presumed is None else (self.presumed.epoch, self.presumed.sequence)
+
+    @property
+    def is_rekeyed_on_waking(self) -> bool:
+        """True for a presumed client that accepts rekeys. Its session needs no lanes at its standby."""
+        return self.presumed is not None and not refuses_child_rekeys(self.state.ike_sa)
 
     def as_source(self) -> Presumption:
         """Return `presumed` for a gateway that takes this record over without the client's answer."""

@@ -95,6 +95,10 @@ class OwnedRecord(msgspec.Struct, gc=False):
         copy = self.copies.get(holder)
         return copy is not None and any(map(copy.lacks_numbers, self.record.keys))
 
+    def is_endangered_at(self, holder: GatewayInstance) -> bool:
+        """True if a replica's lack of numbers could cost the client its session."""
+        return self.lacks_numbers(holder) and not self.record.is_rekeyed_on_waking
+
     def note_lanes(self, holder: GatewayInstance, outbound_spi: int, book: LaneBook) -> None:
         """Record a replica's report of its lanes, and forget those about replaced keys."""
         if (copy := self.copies.get(holder)) is not None:
