@@ -384,8 +384,8 @@ class GatewayStatus(msgspec.Struct, frozen=True, kw_only=True):
     radius: RadiusStatus | None = None
     """None if charon uses no RADIUS server, or `[radius] enabled` is false."""
     unconfirmed: int = 0
-    """Clients that have left this gateway in the current drain, and that no other gateway has reported as
-    its own yet."""
+    """Clients that have left this gateway in the current drain, and that no other gateway's charon is known
+    to have yet."""
     ike_daemon_down: bool = False
     """True while charon is not running or does not respond."""
     uplink_down: bool = False

@@ -60,6 +60,7 @@ def drained(schedule, *, for_ms=9_000, **planted):
         (REDIRECT, "0 interrupt g2 activate 1 hang"),
         (ROUTE, "0 quirk c1 no-rekey; 300 crash g2"),
         long(LAN, "300 crash g2"),
+        long(LAN, "0 interrupt g2 activate 1 hang"),
         long(LAN, "620 crash g2"),
         long(LAN, "0 interrupt g2 import 4 charon"),
         long(LAN, "0 defer off; 400 hang g2"),
