@@ -4,7 +4,10 @@ from collections.abc import Generator
 
 import pytest
 
-from tests.releases.earlier_release import NoHistoryError
+from tests.releases.earlier_release import RELEASES, THIRD, NoHistoryError
+
+FOR_SLOW_TESTS = [pytest.param(each, marks=[pytest.mark.long] if each is THIRD else []) for each in RELEASES]
+"""All releases as parameters, of which `make test` runs three."""
 
 
 @pytest.hookimpl(wrapper=True)

@@ -25,7 +25,7 @@ from gossipsa.core.model.inputs import Input
 from gossipsa.identifiers import Secret
 from gossipsa.status import ClientStatus, GatewayStatus
 from gossipsa.wire.keyring import Keyring
-from tests.releases.earlier_release import BEFORE, FIRST, LATEST, Release, made_once
+from tests.releases.earlier_release import BEFORE, FIRST, LATEST, THIRD, Release, made_once
 
 _OURS = "gossipsa"
 _IMPORT = re.compile(r"^(\s*(?:from|import) )gossipsa\b", re.MULTILINE)
@@ -88,6 +88,12 @@ class CoreBefore(EarlierCore):
     """The core of version 0.2.0."""
 
     release, package = BEFORE, "gossipsa_before"
+
+
+class ThirdCore(EarlierCore):
+    """The core of version 0.3.0."""
+
+    release, package = THIRD, "gossipsa_third"
 
 
 class LatestCore(EarlierCore):

@@ -94,5 +94,7 @@ def made_once(directory: Path, make: Callable[[Path], None]) -> Path:
 FIRST = Release("2b13500")
 BEFORE = Release("2c40652")
 """Version 0.2.0."""
-LATEST = Release("26c5081e")
-RELEASES = (FIRST, BEFORE, LATEST)
+THIRD = Release("26c5081e")
+"""Version 0.3.0."""
+LATEST = Release("f5ff3339")
+RELEASES = (FIRST, BEFORE, THIRD, LATEST)

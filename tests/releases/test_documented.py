@@ -1,4 +1,4 @@
-"""Every setting, JSON field, admin request, event and metric in the latest release's reference still exists.
+"""Every setting, JSON field, admin request, event and metric in a released reference still exists.
 
 The reference is generated from the code, so its tables are an inventory of what programs can rely on.
 """
@@ -10,7 +10,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.releases.earlier_release import LATEST
+from tests.releases.earlier_release import LATEST, THIRD, Release
 from tools.reference.pages import render
 
 _PINNED_COLUMNS = ("Type", "Label", "Answer", "Other fields")
@@ -36,8 +36,9 @@ def facts(page: str, *, by_section: bool) -> set[str]:
 
 
 @pytest.mark.parametrize("page", ["settings.md", "json.md", "events.md", "metrics.md"])
-def test_documented_names_and_types_are_kept(page: str, tmp_path: Path) -> None:
-    LATEST.unpack(tmp_path, "docs/reference")
+@pytest.mark.parametrize("release", [THIRD, LATEST], ids=str)
+def test_documented_names_and_types_are_kept(release: Release, page: str, tmp_path: Path) -> None:
+    release.unpack(tmp_path, "docs/reference")
     by_section = page in ("settings.md", "json.md")
     released = facts((tmp_path / "docs/reference" / page).read_text(), by_section=by_section)
     assert len(released) > 50

@@ -6,7 +6,8 @@ from pathlib import Path
 
 import pytest
 
-from tests.releases.earlier_release import BEFORE, FIRST, LATEST, RELEASES, ROOT, Release
+from tests.releases.conftest import FOR_SLOW_TESTS
+from tests.releases.earlier_release import BEFORE, FIRST, LATEST, ROOT, THIRD, Release
 
 _IMPORT_ALL = """
 import importlib, pathlib
@@ -31,7 +32,7 @@ def run_released(release: Release, directory: Path, *arguments: str) -> str:
     return done.stdout
 
 
-@pytest.mark.parametrize("release", RELEASES, ids=str)
+@pytest.mark.parametrize("release", FOR_SLOW_TESTS, ids=str)
 def test_the_released_simulator_drives_the_current_core(release, tmp_path):
     run_released(release, tmp_path, "-c", _IMPORT_ALL)
     assert "client-moved" in run_released(release, tmp_path, "-m", "sim", "replay", _FAULTS)
@@ -66,7 +67,7 @@ def test_the_restored_modules_pass_the_first_releases_tests(tmp_path):
 
 def test_the_released_installer_passes_its_tests_on_the_current_backends(tmp_path):
     files = ("tests/backends/install", "tests/daemon/test_installer.py", "tests/daemon/test_counters.py")
-    run_released(LATEST, tmp_path, "-m", "pytest", "-q", *files)
+    run_released(THIRD, tmp_path, "-m", "pytest", "-q", *files)
 
 
 def test_the_first_releases_swim_and_sessions_run_on_their_restored_parts(tmp_path):
@@ -82,7 +83,7 @@ sys.exit(pytest.main(["-q", "tests/swim/test_swim.py", handshake, "-k", "not no_
 
 
 @pytest.mark.alone
-@pytest.mark.parametrize("release", RELEASES, ids=str)
+@pytest.mark.parametrize("release", FOR_SLOW_TESTS, ids=str)
 def test_the_released_demo_runs_the_current_daemon(release, tmp_path):
     run_released(release, tmp_path, "-m", "examples.demo", "--gateways=3", "--clients=6", "--out=out")
 
@@ -92,6 +93,10 @@ def test_the_released_demo_runs_the_current_daemon(release, tmp_path):
     ("release", "test"),
     [
         (BEFORE, "test_second_implementation.py"),
+        pytest.param(THIRD, "test_second_implementation.py", marks=pytest.mark.long),
+        pytest.param(
+            THIRD, "test_applications.py::test_the_example_counts_a_failover", marks=pytest.mark.long
+        ),
         (LATEST, "test_second_implementation.py"),
         (LATEST, "test_applications.py::test_the_example_counts_a_failover"),
     ],

@@ -9,11 +9,13 @@ from sim.checkers import Checker, Patience
 from sim.process import Core
 from sim.schedule import parse_schedule
 from sim.standard import draw_schedule, run_schedule
-from tests.releases.earlier_cores import CoreBefore, EarlierCore, FirstCore, LatestCore
+from tests.releases.earlier_cores import CoreBefore, EarlierCore, FirstCore, LatestCore, ThirdCore
 from tests.releases.simulated_upgrade import upgrade
 
+EARLIER = [FirstCore, CoreBefore, pytest.param(ThirdCore, marks=pytest.mark.long), LatestCore]
 
-@pytest.mark.parametrize("earlier", [FirstCore, CoreBefore, LatestCore])
+
+@pytest.mark.parametrize("earlier", EARLIER)
 def test_nobody_moves_while_gateways_are_upgraded_and_taken_back(earlier: type[EarlierCore]) -> None:
     found, violation = upgrade(gateways=4, clients=6, seed=1, earlier=earlier)
     assert violation is None
@@ -27,7 +29,7 @@ def test_nobody_moves_while_gateways_are_upgraded_and_taken_back(earlier: type[E
         (101, {"g2": FirstCore, "g3": FirstCore}),
         (102, {"g1": CoreBefore, "g3": CoreBefore}),
         (103, {"g1": LatestCore, "g3": LatestCore}),
-        (104, {"g1": FirstCore, "g2": CoreBefore, "g3": LatestCore}),
+        (104, {"g1": FirstCore, "g2": CoreBefore, "g3": ThirdCore}),
     ],
 )
 def test_no_promise_is_broken_by_faults_while_releases_are_mixed(seed: int, cores: dict[str, type]) -> None:
@@ -39,7 +41,7 @@ def test_no_promise_is_broken_by_faults_while_releases_are_mixed(seed: int, core
     assert outcome.violation is None, f"{outcome.violation}\n{outcome.reproduction}"
 
 
-@pytest.mark.parametrize("earlier", [FirstCore, CoreBefore, LatestCore])
+@pytest.mark.parametrize("earlier", EARLIER)
 def test_an_earlier_release_sees_a_failed_check_as_a_drain(earlier: type[EarlierCore]) -> None:
     def make_core(**arguments: object) -> Core:
         core: Core = (earlier if arguments["keyring"].name == "g2" else Gateway)(**arguments)
@@ -63,7 +65,7 @@ def test_an_earlier_release_sees_a_failed_check_as_a_drain(earlier: type[Earlier
     assert outcome.cluster.gateway_of(outcome.cluster.clients["c1"]).name == "g2"
 
 
-@pytest.mark.parametrize("earlier", [FirstCore, CoreBefore, LatestCore])
+@pytest.mark.parametrize("earlier", EARLIER)
 def test_an_earlier_release_answers_the_claims_of_an_armed_standby(earlier: type[EarlierCore]) -> None:
     def make_core(**arguments: object) -> Core:
         core: Core = (earlier if arguments["keyring"].name == "g2" else Gateway)(**arguments)
@@ -77,9 +79,10 @@ def test_an_earlier_release_answers_the_claims_of_an_armed_standby(earlier: type
     assert not counts["claim-unanswered"]
 
 
-def test_the_latest_release_takes_over_a_lan_address() -> None:
+@pytest.mark.parametrize("earlier", [ThirdCore, LatestCore])
+def test_an_earlier_release_takes_over_a_lan_address(earlier: type[EarlierCore]) -> None:
     def make_core(**arguments: object) -> Core:
-        core: Core = (LatestCore if arguments["keyring"].name == "g2" else Gateway)(**arguments)
+        core: Core = (earlier if arguments["keyring"].name == "g2" else Gateway)(**arguments)
         return core
 
     schedule = parse_schedule("g2 c6; 0 service lan; 0 forward 2; 500 crash g1 +9000")

@@ -6,7 +6,8 @@ from pathlib import Path
 
 import pytest
 
-from tests.releases.earlier_release import RELEASES, NoHistoryError, Release
+from tests.releases.conftest import FOR_SLOW_TESTS
+from tests.releases.earlier_release import NoHistoryError, Release
 from tests.releases.rolling_upgrade import HARMLESS, upgrade
 
 PATIENT = "[swim]\nsuspicion_min_ms = 3000\nsuspicion_max_ms = 4000\nlate_ack_ms = 4000\n"
@@ -14,7 +15,7 @@ PATIENT = "[swim]\nsuspicion_min_ms = 3000\nsuspicion_max_ms = 4000\nlate_ack_ms
 
 
 @pytest.mark.alone
-@pytest.mark.parametrize("earlier", RELEASES, ids=str)
+@pytest.mark.parametrize("earlier", FOR_SLOW_TESTS, ids=str)
 async def test_gateways_are_upgraded_one_by_one_and_back(earlier: Release, tmp_path: Path) -> None:
     """Whoever is not restarted keeps its clients, with two copies each, and nobody is taken for dead."""
     try:

@@ -45,7 +45,7 @@ from gossipsa.wire.keyring import Keyring
 from gossipsa.wire.levels import OLDEST_LEVEL
 from gossipsa.wire.signing import SigningKey
 from gossipsa.wire.text_form import TextKind, from_text, to_text
-from tests.releases.earlier_release import BEFORE, LATEST
+from tests.releases.earlier_release import BEFORE, THIRD
 
 RECORDED = Path(__file__).parents[1] / "vectors" / "format_1"
 RECORDED_BEFORE = RECORDED.with_name("stored_before")
@@ -136,15 +136,15 @@ def _record_with_release_before(directory: Path) -> None:
     subprocess.run([sys.executable, "-P", RECORDED_BEFORE / "record.py", directory], cwd=source, check=True)
 
 
-def _record_with_latest_release(directory: Path) -> None:
+def _record_with_third_release(directory: Path) -> None:
     directory.mkdir()
-    for script in (RECORDED_BEFORE / "record.py", Path(__file__).with_name("store_latest.py")):
-        subprocess.run([sys.executable, "-P", script, directory], cwd=LATEST.source(), check=True)
+    for script in (RECORDED_BEFORE / "record.py", Path(__file__).with_name("store_third.py")):
+        subprocess.run([sys.executable, "-P", script, directory], cwd=THIRD.source(), check=True)
 
 
-def test_enrolment_keys_pins_and_radius_sessions_of_the_latest_release_open(tmp_path: Path) -> None:
+def test_enrolment_keys_pins_and_radius_sessions_of_the_third_release_open(tmp_path: Path) -> None:
     stored = tmp_path / "stored"
-    _record_with_latest_release(stored)
+    _record_with_third_release(stored)
     key = decode_enrolment_key(from_text(TextKind.ENROLMENT_KEY, (stored / "enrolment.key").read_text()))
     assert recorded_grants(stored / "trust", read_trust_list(stored / "trust")) == [key.grant]
     assert read_pins(stored / "state") == (ip_address("192.0.2.1"),)
@@ -154,7 +154,7 @@ def test_enrolment_keys_pins_and_radius_sessions_of_the_latest_release_open(tmp_
     assert (request.status.name, request.session.timeout_s) == ("STOP", 60)
 
 
-@pytest.mark.parametrize("store", [_copy_recording, _record_with_release_before, _record_with_latest_release])
+@pytest.mark.parametrize("store", [_copy_recording, _record_with_release_before, _record_with_third_release])
 def test_files_introduced_by_the_second_release_open(store: Callable[[Path], None], tmp_path: Path) -> None:
     stored = tmp_path / "stored"
     store(stored)
