@@ -295,7 +295,7 @@ MOVED_FROM_0_3 = {
     "backends.radius.settings": "daemon._features.radius.settings",
     "backends.radius.unserved": "daemon._features.radius.unserved",
     "backends.track": "daemon._features.tracking",
-    "backends.track.hosts": "daemon._features.tracking.hosts",
+    "backends.track.hosts": "backends._packets.hosts",
     "backends.track.links": "daemon._features.tracking.links",
     "backends.track.settings": "daemon._features.tracking.settings",
     "backends.verify": "daemon._features.verify",

@@ -165,7 +165,7 @@ def test_presumption_does_not_evict_a_reconnected_client(lan):
 @pytest.mark.parametrize("seconds", [1, 3, 15])
 def test_traffic_returns_with_the_switch(lan, seconds):
     text = f"g2 c2; {lan}; 0 quirk c1 nat; 0 quirk c1 no-mobike; 500 switch +{seconds}000"
-    assert receives(after(seconds + 3.5, text))
+    assert receives(after(seconds + 2, text))
     events_of(text)
 
 

@@ -22,6 +22,8 @@ from gossipsa.identifiers import IpAddress, IpNetwork
 RTM_NEWROUTE, RTM_DELROUTE, RTM_GETROUTE = 24, 25, 26
 MAIN_TABLE = 254
 PROTOCOL_KERNEL, PROTOCOL_STATIC = 2, 4
+CONFIGURED_PROTOCOLS = (3, 4, 9, 16)
+"""Boot, static, router advertisement and DHCP. Routing daemons and moved clients can add very many routes."""
 NO_SUCH_FAMILY = (errno.EOPNOTSUPP, errno.EAFNOSUPPORT)
 RTMSG = struct.Struct("=8BI")
 """Family, prefix lengths of destination and source, TOS, table, protocol, scope, type, flags."""

@@ -15,6 +15,7 @@ from ipaddress import ip_address, ip_network
 import trio
 
 from gossipsa._input.config_table import read_toml
+from gossipsa.backends._packets.hosts import check_ping
 from gossipsa.backends.strongswan.charon_configuration import Source, split_list
 from gossipsa.cli._setup import from_keepalived
 from gossipsa.cli._setup.secret import Setting, SetupSecret
@@ -22,7 +23,6 @@ from gossipsa.cli._setup.strongswan_edits import ATTR
 from gossipsa.cli.host_setup.options import SetupOptions
 from gossipsa.cli.host_setup.survey import HostSurvey
 from gossipsa.daemon._features.arrivals.links import connected_networks
-from gossipsa.daemon._features.tracking.hosts import check_ping
 from gossipsa.daemon._features.verify.pools import drill_pools
 from gossipsa.daemon._features.verify.settings import TARGETS_MAX, is_host_address
 from gossipsa.identifiers import IpAddress, IpNetwork

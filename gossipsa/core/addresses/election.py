@@ -21,6 +21,7 @@ from gossipsa.core.timers import Timers, earliest
 from gossipsa.identifiers import Epoch, GatewayInstance, GatewayName, IpAddress
 
 _WITNESSES = 2
+_RETURNED_NS = 3_000_000_000
 _PROBES_PER_VETO = 3
 """How often an IKE daemon that answers is probed during the time for which one answer vetoes a takeover."""
 
@@ -119,13 +120,31 @@ class Election(AddressComponent):
             # Turns count from the end of a veto, which earlier standbys may notice one probe later.
             known.turn_ns = now_ns + wait_ns + self._takeover.ike_veto_ns // _PROBES_PER_VETO
         # If no gateway has died, no client is waiting, and asking early gains nothing.
-        is_early = verdict is IkeVerdict.UNDECIDED and known.doubted != self._me.gateway
+        is_waited_for = known.doubted != self._me.gateway or self._needs_only_consent(known, now_ns)
+        is_early = verdict is IkeVerdict.UNDECIDED and is_waited_for
         is_due = (is_early or verdict is IkeVerdict.SILENT) and self._is_due(known, now_ns)
         if is_due and all(self._priority.is_before(known, asker) for asker in known.questions):
             self._outbid_askers(known)
             self._fire(known, AddressEvent.SILENT, now_ns)
-        elif known.questions and verdict is not IkeVerdict.UNDECIDED:
-            self._answer(known, is_silent=verdict is IkeVerdict.SILENT, now_ns=now_ns)
+        elif known.questions and (verdict is not IkeVerdict.UNDECIDED or self._are_all_back(known, now_ns)):
+            self._answer(known, is_silent=verdict is not IkeVerdict.ANSWERS, now_ns=now_ns)
+
+    def _are_all_back(self, known: ServiceAddress, now_ns: int) -> bool:
+        """True if our uplink has just returned, and every possible holder is alive and would be a witness.
+
+        Liveness probes count only once the link has settled, but a holder would now object by itself.
+        """
+        others = self._standbys.able(known.address)
+        return (
+            self._uplink.was_down(since_ns=now_ns - _RETURNED_NS)
+            and 0 < len(others) <= _WITNESSES
+            and all(map(self._peers.is_alive, others))
+        )
+
+    def _needs_only_consent(self, known: ServiceAddress, now_ns: int) -> bool:
+        """True if we have kept the address's clients through a fault of the link or of a shared switch."""
+        is_ours = known.doubted == self._me.gateway and self._clients.has_any(known.address)
+        return is_ours and self._are_all_back(known, now_ns)
 
     def _verdict(self, known: ServiceAddress, now_ns: int) -> IkeVerdict:
         assert known.liveness is not None
@@ -254,7 +273,7 @@ class Election(AddressComponent):
     def stop_waiting_for(self, known: ServiceAddress, name: GatewayName, now_ns: int) -> None:
         if known.state is AddressState.ASKED and name in known.asked:
             del known.asked[name]
-            if not known.asked and known.is_silent:
+            if not known.asked and (known.is_silent or self._needs_only_consent(known, now_ns)):
                 self._fire(known, AddressEvent.GRANTED, now_ns)
 
     def other_takers(self, known: ServiceAddress) -> list[GatewayName]:

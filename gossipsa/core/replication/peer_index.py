@@ -48,7 +48,7 @@ def hash_of_identities(*identities: Identity | None) -> hashlib.blake2b:
     """Return a hash that distinguishes peers without containing their identities."""
     digest = hashlib.blake2b(digest_size=_KEY_BYTES, person=b"gossipsa peer")
     for identity in identities:
-        data = b"" if identity is None else identity.type.to_bytes(1, "big") + identity.data
+        data = b"" if identity is None else bytes((identity.type & 0xFF,)) + identity.data
         digest.update(len(data).to_bytes(4, "big") + data)
     return digest
 

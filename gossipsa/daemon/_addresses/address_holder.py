@@ -25,6 +25,7 @@ if TYPE_CHECKING:
     from gossipsa.backends.addresses.backend import AddressBackend
     from gossipsa.backends.addresses.client_packets import ClientPackets
     from gossipsa.backends.addresses.host import PlacedAddress
+    from gossipsa.daemon._addresses.filtered_link import FilteredLink
     from gossipsa.daemon._addresses.next_hops import NextHops
 
 
@@ -51,6 +52,7 @@ class AddressHolder:
         companions: the addresses that the backend moves with each service address.
         next_hops: delays the linked addresses on a LAN.
         exports_routes: tells whether a routing daemon runs; may block.
+        link: refuses a new address on a LAN whose packets would not arrive.
     """
 
     def __init__(
@@ -71,7 +73,9 @@ class AddressHolder:
         companions: Mapping[IpAddress, Sequence[IpAddress]] | None = None,
         next_hops: NextHops | None = None,
         exports_routes: Callable[[], bool] | None = None,
+        link: FilteredLink | None = None,
     ) -> None:
+        self._link = link
         self._next_hops = next_hops
         self._exports_routes = exports_routes
         self._keep = keep or _poll
@@ -127,6 +131,8 @@ class AddressHolder:
             )
             if self._packets is not None:
                 nursery.start_soon(self._packets.run)
+            if self._link is not None:
+                nursery.start_soon(self._link.run)
             nursery.start_soon(self._keep, self._repair)
             while True:
                 for address in [each for each in self._wanted if each not in self._busy]:
@@ -181,6 +187,8 @@ class AddressHolder:
                 announcing.cancel()
             try:
                 if isinstance(effect, TakeAddress):
+                    if self._link is not None and address not in self._held:
+                        await self._link.check(address)
                     if self._flows_written is not None:
                         await self._flows_written([address])
                     if self._guards is not None:

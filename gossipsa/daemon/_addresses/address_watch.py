@@ -134,6 +134,7 @@ class AddressWatch:
         from gossipsa.backends.addresses.client_packets import ClientPackets  # noqa: PLC0415
         from gossipsa.backends.addresses.host import HostAddresses  # noqa: PLC0415
         from gossipsa.backends.addresses.linked import LinkedLan  # noqa: PLC0415
+        from gossipsa.daemon._addresses.filtered_link import FilteredLink  # noqa: PLC0415
         from gossipsa.daemon._addresses.next_hops import NextHops, has_routing_daemon  # noqa: PLC0415
 
         assert configuration.xfrm is not None
@@ -153,6 +154,7 @@ class AddressWatch:
         return AddressHolder(
             means,
             next_hops=NextHops(means) if isinstance(means, LinkedLan) else None,
+            link=FilteredLink() if configuration.address_means.by == "lan" else None,
             exports_routes=has_routing_daemon if configuration.address_means.by == "lan" else None,
             settings=gateway.addresses,
             listed=listed,

@@ -7,23 +7,24 @@ address to no effect. Taking the linked addresses too, or exporting client route
 from __future__ import annotations
 
 import logging
-import socket
 from contextlib import ExitStack, closing, suppress
 from pathlib import Path
 
 import trio
 
-from gossipsa.backends._packets.router_probe import Router, RouterProbe
+from gossipsa.backends._packets.router_probe import RouterProbe
 from gossipsa.backends.addresses.linked import LinkedLan
+from gossipsa.daemon._addresses.filtered_link import probe_for
 from gossipsa.errors import GossipsaError
 from gossipsa.identifiers import IpAddress
 
 logger = logging.getLogger(__name__)
 
-_PROBE_S = 0.1
-_UNANSWERED_AT_FIRST, _UNANSWERED_LATER = 3, 6
+_PROBE_S, _PAUSE_S = 0.1, 0.3
+"""The wait for an answer, and after one. Switches with ARP inspection allow about 15 packets a second."""
+_UNANSWERED_AT_FIRST, _UNANSWERED_LATER = 3, 5
 """Probes in a row. A host that has answered once is known to be alive, so a few lost ones must not decide."""
-_WARNED_AFTER = 20
+_WARNED_AFTER = 8
 """Answers. An owner that has lost its uplink withdraws sooner."""
 _ROUTING_SOCKETS = {"tcp": 179, "tcp6": 179, "raw": 89, "raw6": 89}
 """BGP's port and OSPF's protocol number, by their table in /proc."""
@@ -63,7 +64,7 @@ class NextHops:
             # A link that cannot be probed has no other host on it, as far as this one can tell.
             with wait, suppress(OSError, GossipsaError):
                 probes = [
-                    sockets.enter_context(closing(_probe_for(linked, interface)))
+                    sockets.enter_context(closing(probe_for(linked, interface)))
                     for linked, interface in (await self._lan.missing(address)).items()
                 ]
                 for probe in probes:
@@ -74,11 +75,6 @@ class NextHops:
                 # This adds them. If it fails, the holder's repair retries and reports that.
                 with suppress(GossipsaError):
                     await self._lan.there((address,))
-
-
-def _probe_for(linked: IpAddress, interface: int) -> RouterProbe:
-    """A probe from the unspecified address changes no neighbour's cache (RFC 5227 section 2.1.1)."""
-    return RouterProbe(socket.if_indextoname(interface), Router(linked, type(linked)(0)))
 
 
 async def _await_silence(probe: RouterProbe, address: IpAddress) -> None:
@@ -94,7 +90,7 @@ async def _await_silence(probe: RouterProbe, address: IpAddress) -> None:
                     probe.router.address,
                     address,
                 )
-            await trio.sleep(_PROBE_S)
+            await trio.sleep(_PAUSE_S)
 
 
 def has_routing_daemon(tables: Path = Path("/proc/self/net")) -> bool:

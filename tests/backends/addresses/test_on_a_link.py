@@ -24,6 +24,7 @@ from gossipsa.core.model.inputs import AddressesThere, AddressFailed, AddressLef
 from gossipsa.core.model.settings import AddressSettings
 from gossipsa.daemon._addresses import address_holder
 from gossipsa.daemon._addresses.address_holder import AddressHolder
+from gossipsa.daemon._addresses.filtered_link import FilteredLink
 from gossipsa.daemon._addresses.next_hops import NextHops, has_routing_daemon
 from gossipsa.daemon._clients.upkeep import Upkeep
 from gossipsa.errors import KernelError
@@ -366,6 +367,25 @@ async def test_inside_a_linked_address_waits_while_the_owner_answers(
     with trio.fail_after(10):
         while next_hop not in ip("address", "show", "near"):  # noqa: ASYNC110
             await trio.sleep(0.05)
+
+
+@inside
+async def test_inside_an_address_is_refused_only_behind_a_new_filter(at_owner):
+    at_owner("link", "set", "lan", "up")
+    for address in ("192.0.2.1/24", f"{SERVICE}/32"):
+        at_owner("address", "add", address, "dev", "lan")
+    ip("route", "add", "default", "via", "192.0.2.1")
+    watched, started_later = FilteredLink(), FilteredLink()
+    await watched.learn()
+    await watched.check(SERVICE)
+
+    at_owner("route", "add", "blackhole", str(FIXED))
+    with pytest.raises(KernelError, match="has stopped answering pings"):
+        await watched.check(SERVICE)
+    await started_later.learn()
+    await started_later.check(SERVICE)
+    at_owner("address", "delete", f"{SERVICE}/32", "dev", "lan")
+    await watched.check(SERVICE)
 
 
 @inside

@@ -3,7 +3,7 @@
 A check returns its problem in words, or an empty string if it passes. `core.tracking` decides what follows,
 and `health` reports it.
 
-- `track_watch` runs the checks in `settings`: `links` (interfaces and routes), `hosts` (ping and TCP), and
+- `track_watch` runs the checks in `settings`: `links` (interfaces and routes), ping, TCP, and
   the operator's command.
 - `link_watch` runs a `link_check`, with a `RouterProbe`, on each of the `service_links`. It needs no
   settings.

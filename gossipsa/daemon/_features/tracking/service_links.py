@@ -8,13 +8,11 @@ from ipaddress import ip_interface
 
 from gossipsa.backends._netlink.addresses import AddressEntry, list_addresses
 from gossipsa.backends._netlink.neighbours import NUD_NOARP, NUD_PERMANENT, NUD_REACHABLE, list_neighbours
-from gossipsa.backends._netlink.routes import MAIN_TABLE, TableRoute, list_routes
+from gossipsa.backends._netlink.routes import CONFIGURED_PROTOCOLS, MAIN_TABLE, TableRoute, list_routes
 from gossipsa.backends._netlink.sockets import RequestSocket
 from gossipsa.backends._packets.router_probe import Router
 from gossipsa.identifiers import IpAddress, IpNetwork
 
-_ROUTE_PROTOCOLS = (3, 4, 9, 16)
-"""Boot, static, router advertisement and DHCP. Routing daemons and moved clients can add very many routes."""
 _ROUTERS_MAX = 2
 """Switches with ARP inspection commonly disable a port that sends more than 15 ARP packets a second."""
 
@@ -38,7 +36,7 @@ class HostLinks:
         """Query the kernel. Raises KernelError."""
         routes: list[TableRoute] = []
         for version in (4, 6):
-            for protocol in _ROUTE_PROTOCOLS:
+            for protocol in CONFIGURED_PROTOCOLS:
                 routes += await list_routes(kernel, version, table=MAIN_TABLE, protocol=protocol)
         return cls(await list_addresses(kernel), routes)
 

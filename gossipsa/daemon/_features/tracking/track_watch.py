@@ -8,9 +8,9 @@ from functools import partial
 
 import trio
 
+from gossipsa.backends._packets.hosts import check_ping, check_tcp
 from gossipsa.backends.programs import run_program
 from gossipsa.core.model.inputs import Input, TrackResult, TrackResults
-from gossipsa.daemon._features.tracking.hosts import check_ping, check_tcp
 from gossipsa.daemon._features.tracking.links import follow_links
 from gossipsa.daemon._features.tracking.settings import TrackSettings
 from gossipsa.daemon.clock import NS_PER_S
