@@ -16,7 +16,19 @@ pytestmark = pytest.mark.usefixtures("standby")
 ORPHANS = 120
 
 
-@pytest.mark.parametrize("handling_ms", [0, 12])
+_RESENDS = pytest.mark.xfail(strict=True, reason="a burst delays the acknowledgements, and copies go twice")
+
+
+@pytest.mark.parametrize(
+    ("standby", "handling_ms"),
+    [
+        ("armed", 0),
+        ("unarmed", 12),
+        pytest.param("unarmed", 0, marks=pytest.mark.long),
+        pytest.param("armed", 12, marks=[pytest.mark.long, _RESENDS]),
+    ],
+    indirect=["standby"],
+)
 def test_each_moved_client_is_told_of_about_once(handling_ms):
     heard = Counter()
 

@@ -18,7 +18,7 @@ CLIENTS = 300
 SLOTS = 16
 
 
-def settled(make_cluster, *, gateways=2, takeover=None, **parts):
+def settled(make_cluster, *, gateways=2, takeover=None, arms=True, **parts):
     """Gateways with equally many clients."""
     settings = ClusterSettings(
         gateways=gateways,
@@ -27,6 +27,7 @@ def settled(make_cluster, *, gateways=2, takeover=None, **parts):
         peer_check_interval_ns=600 * SECOND_NS,
         connect_after_ns=2 * SECOND_NS,
         is_watched=False,
+        arms=arms,
         takeover=takeover or TakeoverSettings(installs_at_once_max=SLOTS),
     )
     cluster = make_cluster(settings, seed=1, **parts)
@@ -58,7 +59,7 @@ def test_clients_of_an_address_that_is_passed_on_are_let_go_and_claimed_some_at_
             most["claimed"] = max(most["claimed"], counts[State.CLAIMING] + counts[State.QUEUED])
             return effects
 
-    cluster, passed = settled(ServiceCluster, make_core=Watched)
+    cluster, passed = settled(ServiceCluster, arms=False, make_core=Watched)
     Faults(cluster).drain("g1")
     cluster.run_for(10 * SECOND_NS)
 
@@ -76,7 +77,7 @@ def test_claims_and_announcements_cover_many_clients_in_each_message(monkeypatch
         sent[type(message).__name__] += 1
         send(self, to, message)
 
-    cluster, orphans = settled(Cluster, gateways=3, takeover=TakeoverSettings())
+    cluster, orphans = settled(Cluster, gateways=3, takeover=TakeoverSettings(), arms=False)
     monkeypatch.setattr(Outbox, "send", counting)
     Faults(cluster).crash_host("g1")
     cluster.run_for(4 * SECOND_NS)

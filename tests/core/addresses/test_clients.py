@@ -45,7 +45,7 @@ def test_first_taker_gets_address_and_clients_when_the_ike_daemon_dies_long_afte
 
 @pytest.mark.parametrize("wakes_up", [True, False])
 def test_drain_leaves_no_client_behind_that_is_being_called_and_waits_for_none_for_ever(wakes_up):
-    cluster = ServiceCluster(ClusterSettings(gateways=4, clients=1), seed=2)
+    cluster = ServiceCluster(ClusterSettings(gateways=4, clients=1, forwards_early=False), seed=2)
     faults, client = Faults(cluster), "c1"
     cluster.start()
     cluster.run_for(5 * SECOND_NS)
