@@ -10,6 +10,7 @@ import struct
 from ipaddress import ip_address
 from pathlib import Path
 
+from gossipsa.backends._packets.hosts import PING_LABEL
 from tests.lab import topology
 from tests.lab.capture import IKE_PORTS, Tcpdump, read_frames
 from tests.lab.gossipsa_configuration import MESH_PORT
@@ -102,6 +103,9 @@ def _clear(packet: bytes, wall_ns: int) -> ClearPacket | None:
     source, destination = (str(ip_address(address)) for address in addresses)
     icmp_type = body[0] if body else None
     if protocol == socket.IPPROTO_ICMPV6 and icmp_type in _ICMPV6_HOUSEKEEPING:
+        return None
+    if protocol in (socket.IPPROTO_ICMP, socket.IPPROTO_ICMPV6) and body[16:24] == PING_LABEL:
+        # A gateway checks its link to the router.
         return None
     if (protocol, icmp_type) in _ERRORS:
         quoted = _clear(body[_ICMP_HEADER_BYTES:], wall_ns)

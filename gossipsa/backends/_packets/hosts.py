@@ -13,14 +13,16 @@ from gossipsa.identifiers import Endpoint, IpAddress
 
 _HEADER = struct.Struct("!BBH")
 """ICMP type, code and checksum."""
-_TOKEN_BYTES = 20
-"""Identifier, sequence number and data are all random, and the reply must repeat them."""
+_TOKEN_BYTES = 12
+"""Identifier, sequence number and data are random, and the reply must repeat them."""
+PING_LABEL = b"gossipsa"
+"""Ends the data, so that a capture shows who pings."""
 _RECEIVE_BYTES = 256
 
 
 async def check_ping(address: IpAddress, *, timeout_s: float) -> str:
     """Send one echo request. Returns the problem, or an empty string if the host answered."""
-    version, token = address.version, os.urandom(_TOKEN_BYTES)
+    version, token = address.version, os.urandom(_TOKEN_BYTES) + PING_LABEL
     try:
         raw = trio.socket.socket(FAMILIES[version], socket.SOCK_RAW, ICMP[version])
     except OSError as error:

@@ -64,7 +64,9 @@ def test_drain_leaves_no_client_behind_that_is_being_called_and_waits_for_none_f
         faults.drain(name)
         cluster.run_for(SECOND_NS)
     cluster.run_for(3 * SECOND_NS)
-    assert cluster.holders_of(address) == [taker]
+    # The address may go only where the client's record has been entrusted.
+    [holder] = cluster.holders_of(address)
+    assert len(cluster.statuses()[holder].clients) == 1
     if wakes_up:
         faults.mend(cuts)
     cluster.run_for(20 * SECOND_NS)
