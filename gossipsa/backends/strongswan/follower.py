@@ -245,7 +245,10 @@ class CharonFollower:
 
     def amend(self, client: ClientId, state: ClientState) -> None:
         """Correct a client's state, and report it if that is a change."""
-        self._emit(self.table.amend(client, state))
+        events = self.table.amend(client, state)
+        self._emit(events)
+        if events and state.discrepancy:
+            self._warn_sparingly(f"a client is unprotected: {state.discrepancy}")
 
     def ike_sa_lost(self, spis: IkeSpis) -> None:
         self._emit(self.table.ike_sa_lost(spis, now_ns=_now_ns()))
