@@ -5,7 +5,7 @@
  * without state. Every claim succeeds: claims only make conflicts rare, so safety must not depend on them.
  *
  *   P1  No sequence number of the key is sent twice, by any gateway.
- *   P2  No gateway sends before the client has connected to it or answered it, except under rule R10.
+ *   P2  No gateway sends before the client has connected to it or answered it, except under rules R10, R14.
  *   P3  No epoch has two owners.
  *
  * Number 0 stands for the region of the key's creator. Block b of the shared region is number b + 1, and belongs to
@@ -270,7 +270,7 @@ inline claim(g) {
         make_epoch(G, R, Q, gateway[G].counter); \
         go(G, installing, redirecting); \
         BEFORE_THE_ANSWER(G); n = 0 } \
-    /* The standby receives the client's response to the redirect. */ \
+    /* The standby receives the client's response to the redirect, or presumes it (rule R14). */ \
     :: d_step { gateway[G].step == redirecting -> \
         go(G, redirecting, activating); \
         go(G, activating, ours); \

@@ -135,7 +135,9 @@ class LateRekeys(FailoverComponent):
                 self._deadlines.set(Due.LATE_REKEY, context, now_ns + self._settings.claim_retry_ns)
                 return
             redirect.remote = context.remote
-        sending = redirect.next_sending() if context.is_ours else None
+        # Once the IKE daemon has that IKE_SA, its message IDs are no longer free to use.
+        is_needed = context.is_ours and context.ike_sa.spis != redirect.spis
+        sending = redirect.next_sending() if is_needed else None
         if sending is None:
             self._end(context)
             return
@@ -188,6 +190,8 @@ class LateRekeys(FailoverComponent):
         self, context: ClientContext, record: ClientRecord, attempt: TakeoverAttempt, now_ns: int
     ) -> None:
         """Replace an owned client's SAs with those of `record`, by a takeover without a claim."""
+        if context.client in self._probes:
+            self._end(context)
         ours = self._contexts.disown(context, is_released=True)
         self._outbox.do(RemoveClient(client=ours.client, epoch=ours.epoch, state=ours.state))
         self._store.put(RecordCopy(record=record))
