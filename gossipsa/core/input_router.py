@@ -49,6 +49,8 @@ class InputRouter:
                             # mark: found-client-reclaimed
                             parts.reclaim.left_to_us(client, redirector, now_ns=now_ns)
                     parts.message_id_sync.changed(ours, now_ns=now_ns)
+                    if state.lacks_keys:
+                        parts.quiet_clients.lacks_keys(ours, now_ns)
                     if was_presumed and not ours.owned.is_presumed:
                         parts.quiet_clients.confirmed(ours, now_ns)
             case inputs.ClientDeleted(client=client):

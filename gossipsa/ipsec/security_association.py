@@ -209,6 +209,11 @@ class ClientState(msgspec.Struct, frozen=True, array_like=True, kw_only=True, gc
         return not self.children and all(part.is_discrepancy for part in self.uncarried)
 
     @property
+    def lacks_keys(self) -> bool:
+        """True if the owner's IKE daemon has a CHILD_SA whose keys gossipsa has missed."""
+        return any(part.what.startswith("unknown-keys:") for part in self.uncarried)
+
+    @property
     def discrepancy(self) -> str:
         """How the state differs from the owner's real SAs, as `REASON: details`; empty if it agrees."""
         for part in self.uncarried:

@@ -9,7 +9,7 @@ pytestmark = [pytest.mark.lab, pytest.mark.long]
 
 @pytest.fixture(scope="module")
 def findings(run_scenario: RunScenario) -> Findings:
-    return run_scenario("records_agree", timeout_s=240)
+    return run_scenario("records_agree", timeout_s=300)
 
 
 @pytest.mark.parametrize(("restart", "segments"), [("with_replica", 0), ("without_replica", 1)])
@@ -23,6 +23,14 @@ def test_restart_sends_no_request_and_keeps_virtual_ips(
 @pytest.mark.parametrize("step", ["awake", "into_nat", "new_port", "out_of_nat"])
 def test_clients_have_traffic(findings: Findings, step: str) -> None:
     assert findings["traffic"][step] == findings["clients"]
+
+
+def test_idle_clients_are_protected_again_without_traffic(findings: Findings) -> None:
+    assert findings["idle"] == findings["before"]
+
+
+def test_clients_may_sleep_through_the_rekey_after_a_move(findings: Findings) -> None:
+    assert findings["overslept"] == {"traffic": findings["clients"], "rekeyed": findings["clients"]}
 
 
 def test_clients_can_rekey_and_never_reconnect(findings: Findings) -> None:

@@ -29,7 +29,7 @@ from gossipsa.ipsec.security_association import (
 _NAT_MASK = sum(NAT_CONDITIONS.values())
 _REMEDY = "rekey it with `swanctl --rekey`, or reconnect the client"
 UNKNOWN_KEYS = IneligibleReason.UNKNOWN_KEYS.because(
-    "gossipsa has missed the keys of a CHILD_SA, and rekeys it as soon as the client sends"
+    "gossipsa has missed the keys of a CHILD_SA, and rekeys it as soon as the client is awake"
 )
 OTHER_SELECTORS = IneligibleReason.SA_DIFFERS.because(
     f"a CHILD_SA has other traffic selectors in charon than in its record; {_REMEDY}"

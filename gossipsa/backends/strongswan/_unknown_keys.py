@@ -1,7 +1,7 @@
 """Rekeys the CHILD_SAs whose keys gossipsa has missed, because charon exports keys only when it makes them.
 
-charon gives up a client that does not answer a rekey. So the rekey waits until the client sends ESP, or
-charon has an exchange with it anyway. Only a peer that charon can connect to is asked at once.
+charon gives up a client that does not answer a rekey. So the rekey waits until the client sends ESP or
+answers the core, or charon has an exchange with it anyway. A peer that charon can connect to does not wait.
 """
 
 from __future__ import annotations
@@ -57,6 +57,9 @@ class UnknownKeys:
         if is_site or any(child.idle_s is not None and child.idle_s <= AWAKE_S for child in sa.children):
             self.heard(client)
 
+    def has(self, client: ClientId) -> bool:
+        return client in self._waiting
+
     def forget_gone(self) -> None:
         self._waiting = {c: each for c, each in self._waiting.items() if self._table.ike_sa_of(c) is not None}
 
@@ -74,10 +77,10 @@ class UnknownKeys:
                 waiting.received = sum(numbers)
 
     def ask_again(self, client: ClientId) -> None:
-        """Note that charon has postponed the client's rekeys, because it was given a message ID."""
+        """Note that the client has answered gossipsa. charon has put off any rekey that was in flight."""
         if (waiting := self._waiting.get(client)) is not None:
             waiting.asked_s = -math.inf
-            self._due_s.setdefault(client, -math.inf)
+            self.heard(client)
 
     async def rekey(self, commands: ViciCommands) -> bool:
         """Request the rekeys of the clients that are awake; True if there were any. Raises IkeDaemonError."""

@@ -453,10 +453,10 @@ class Charon:
     async def rekey_unknown_children(self, client: ClientId) -> None:
         """Ask charon to rekey the client's CHILD_SAs that the table lacks. Raises IkeDaemonError.
 
-        Those that a sweep has found wait until the client is awake.
+        The caller knows that the client is awake.
         """
         state, session = self._known(client), self._follower.session
-        if state.discrepancy:
+        if state.lacks_keys:
             self._follower.unknown_keys.ask_again(client)
             return
         listed = (await session.listing.ike_sas(connection=state.ike_sa.connection)).get(state.ike_sa.spis)

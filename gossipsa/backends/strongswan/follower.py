@@ -285,6 +285,9 @@ class CharonFollower:
                 self.owe([remote_address_message(state.ike_sa, state.ike_sa.remote)])
                 sa = replace(sa, remote=state.ike_sa.remote)
             self.amend(client, state := as_listed(state, sa))
+            if state.lacks_keys and not self.unknown_keys.has(client):
+                # An adopted record may have the note already, and the core acts only on a report.
+                self.outbox.put(ClientChanged(client, state))
             self.unknown_keys.listed(client, state, sa, (self._session and self._session.connections) or {})
         self._take_particulars(sa)
 

@@ -17,6 +17,9 @@ from gossipsa.core.failover.used_message_ids import UsedMessageIds
 
 _UNANSWERED_NS = 12_000_000_000
 """By default charon has then sent its request three times, and gives up after 165 s."""
+_IDLE_NS = 3_000_000_000
+"""The IKE daemon's adapter has by then rekeyed the unknown CHILD_SAs of a client that sends."""
+_ASK_AGAIN_NS = 60_000_000_000
 
 
 class QuietClients(FailoverComponent):
@@ -27,6 +30,7 @@ class QuietClients(FailoverComponent):
         self._repair = repair
         self._rekeys = rekeys
         self._deadlines.on(Due.OWN_REKEY, self._suspend_rekey)
+        self._deadlines.on(Due.UNKNOWN_KEYS, self._ask_for_keys)
 
     def heard(self, context: ClientContext, now_ns: int) -> None:
         """Continue what has waited for a client's authentic packet."""
@@ -51,6 +55,29 @@ class QuietClients(FailoverComponent):
         context.watch_message_ids()
         if not self._deadlines.has(Due.OWN_REKEY, context):
             self._deadlines.set(Due.OWN_REKEY, context, now_ns + _UNANSWERED_NS)
+
+    def lacks_keys(self, context: ClientContext, now_ns: int) -> None:
+        """Handle the IKE daemon's report of a client that has a CHILD_SA with unknown keys."""
+        ids = context.watch_message_ids()
+        if not self._deadlines.has(Due.UNKNOWN_KEYS, context):
+            self._deadlines.set(Due.UNKNOWN_KEYS, context, now_ns + _IDLE_NS)
+        if context.is_asked:
+            # The request is the adapter's rekey, or else DPD, which must not be put off more than once.
+            if not ids.has_suspended:
+                self.rekey_requested(context, now_ns)
+            if context.is_asleep:
+                self._repair.begin_again(context, now_ns=now_ns)
+
+    def _ask_for_keys(self, context: ClientContext, now_ns: int) -> None:
+        """Send an idle client a request that never times out. Its answer starts the rekey."""
+        if not context.is_ours or not context.record.state.lacks_keys:
+            return
+        # An unanswered request is suspended, which leads to the same repair.
+        is_busy = context.state is not State.OURS or context.is_asked
+        self._deadlines.set(Due.UNKNOWN_KEYS, context, now_ns + (_IDLE_NS if is_busy else _ASK_AGAIN_NS))
+        if not is_busy:
+            context.watch_message_ids().owes_rekey = True
+            self._repair.confirm(context, now_ns=now_ns)
 
     def _suspend_rekey(self, context: ClientContext, now_ns: int) -> None:
         if not context.is_ours or (ids := context.window) is None:

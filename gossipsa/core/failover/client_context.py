@@ -275,6 +275,8 @@ class MessageIds(msgspec.Struct, gc=False):
     """True if the client seems to be asleep. Its next packet restarts the repair."""
     owes_rekey: bool = False
     """True if a rekey has waited for the repair."""
+    has_suspended: bool = False
+    """True if this repair has aborted a request of the IKE daemon."""
 
     @property
     def end(self) -> int:

@@ -58,6 +58,8 @@ class Due(IntEnum):
     """late_rekeys.py: retransmit the probe on the IKE_SA that the former owner negotiated."""
     ACTIVATION = auto()
     """activation_retries.py: ask the IKE daemon again to activate the client."""
+    UNKNOWN_KEYS = auto()
+    """_quiet_clients.py: find out whether a client with unknown keys is awake."""
     OWN_REKEY = auto()
     """_quiet_clients.py: suspend a rekey that the client has not answered."""
 

@@ -48,7 +48,8 @@ class MessageIdSync(FailoverComponent):
         if case.record.state.is_bare and case.ike_sa.message_id_initiator:
             # mark: skipped-requests-recovered
             case.watch_message_ids()
-            self.asks(case, now_ns=now_ns)
+            if not case.record.state.lacks_keys:
+                self.asks(case, now_ns=now_ns)
 
     def has(self, case: ClientContext) -> None:
         """Note that the IKE daemon was given message IDs, and therefore has no cached response."""
@@ -60,6 +61,10 @@ class MessageIdSync(FailoverComponent):
             # mark: request-from-before-the-takeover-expected
             ids.ignored = unheard.message_id
             self._ignored.append(case)
+        if case.record.state.lacks_keys and ids.has_gap:
+            # The client may be asleep.
+            ids.owes_rekey = True
+            return
         # mark: found-client-rekeyed
         if case.whereabouts.taken is None and case.record.state.is_bare and not ids.has_leapt:
             self._repair.repeat_rekeys(case, ())

@@ -84,7 +84,7 @@ class UsedMessageIds(FailoverComponent):
         """Abort the IKE daemon's request before it times out. The end of the repair repeats the rekeys."""
         ids = case.watch_message_ids()
         ids.want(ids.end + 1)
-        ids.owes_rekey = ids.is_waiting = True
+        ids.owes_rekey = ids.is_waiting = ids.has_suspended = True
         self.begin_again(case, now_ns=now_ns)
 
     def reserve(self, case: ClientContext) -> None:
@@ -226,7 +226,7 @@ class UsedMessageIds(FailoverComponent):
             if ids.has_leapt or ids.owes_rekey:
                 self.repeat_rekeys(case, (key.outbound_spi for key in case.record.keys))
             ids.redirect = None
-            ids.is_reclaim = ids.has_leapt = ids.is_waiting = ids.owes_rekey = False
+            ids.is_reclaim = ids.has_leapt = ids.is_waiting = ids.owes_rekey = ids.has_suspended = False
         return False
 
     def begin_again(self, case: ClientContext, *, now_ns: int) -> None:
@@ -280,7 +280,7 @@ class UsedMessageIds(FailoverComponent):
         client, state = case.client, case.record.state
         if case.is_contested or case.owned.is_presumed:
             return
-        if state.is_bare:
+        if state.is_bare or state.lacks_keys:
             # The client was found without a record, and the postponed rekeys reveal its CHILD_SAs.
             # mark: postponed-rekey-repeated
             self._outbox.do(RekeyUnknownChildren(client=client))

@@ -107,7 +107,7 @@ def read_host(*, tries_esp: bool = False, expected: Iterable[IpAddress] = ()) ->
         addresses=addresses,
         mtus={name: mtu for name in names if (mtu := mtu_of(name)) is not None},
         udp=frozenset((*_listening("udp", IPv4Address), *_listening("udp6", IPv6Address))),
-        is_clock_set=_is_clock_set(gaps),
+        is_clock_set=is_clock_synchronised(gaps),
         offload_modules=tuple(
             module
             for family, module in ((socket.AF_INET, "esp4_offload"), (socket.AF_INET6, "esp6_offload"))
@@ -143,7 +143,8 @@ def _listening(table: str, kind: type[IPv4Address | IPv6Address]) -> list[Endpoi
     return found
 
 
-def _is_clock_set(gaps: list[NotChecked]) -> bool:
+def is_clock_synchronised(gaps: list[NotChecked]) -> bool:
+    """False if the kernel says that it is not. If the kernel cannot be asked, that is added to `gaps`."""
     try:
         answer = ctypes.CDLL(None, use_errno=True).adjtimex(ctypes.create_string_buffer(_TIMEX_BYTES))
         number = ctypes.get_errno()

@@ -66,7 +66,6 @@ async def test_resync_asks_a_client_only_once_it_sends(gateway: RealCharon, clie
         (found,) = follower.states.keys() - {name}
         assert follower.states[found].ike_sa.virtual_addresses == first.ike_sa.virtual_addresses != ()
         assert follower.states[found].discrepancy == UNKNOWN_KEYS
-        await follower.charon.rekey_unknown_children(found)
         await follower.charon.compare_with_kernel(kernel_sas(first))
         await trio.sleep(1.5)
         assert requests_of(gateway) == []
@@ -188,9 +187,9 @@ async def test_new_port_during_the_flip_is_kept(
 async def test_imported_client_keeps_its_deadline_for_reauthentication(
     gateway: RealCharon, client: RealCharon, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    gateway.loads[-1][1]["rw"] |= {"reauth_time": "1h", "over_time": "2s", "rand_time": "0"}
+    gateway.loads[-1][1]["rw"] |= {"reauth_time": "1h", "over_time": "5s", "rand_time": "0"}
     await gateway.start()
-    (gateway.directory / "swanctl.conf").write_text("connections {\n rw {\n over_time = 2s\n }\n}\n")
+    (gateway.directory / "swanctl.conf").write_text("connections {\n rw {\n over_time = 5s\n }\n}\n")
     monkeypatch.setenv("SWANCTL_DIR", str(gateway.directory))
     async with beside(gateway) as follower, trio.open_nursery() as nursery:
         await connect(client, 0, QUIET)
@@ -206,11 +205,16 @@ async def test_imported_client_keeps_its_deadline_for_reauthentication(
 
         records = [SimpleNamespace(client=c, state=state, attachment=a.get) for c, a in attached.items()]
         owned = SimpleNamespace(records=lambda: records, attach=attach)
+        clock = "gossipsa.daemon._features.reauthentication.task.is_clock_synchronised"
+        monkeypatch.setattr(clock, lambda _: False)
         await ReauthenticationTask(follower.charon, owned).start(nursery)
+        await trio.sleep(3.2)
+        assert "did not reauthenticate" not in gateway.log
+        monkeypatch.setattr(clock, lambda _: True)
         await follower.until(lambda: "did not reauthenticate as requested" in gateway.log)
         assert requests_of(gateway) == []
         await follower.until(lambda: "sending DELETE for IKE_SA" in gateway.log)
-        assert time.time() >= deadline_s + 2
+        assert time.time() >= deadline_s + 5
         assert (await sa_states(gateway))[state.ike_sa.spis] == "ESTABLISHED"
         assert int.from_bytes(attached[name][ATTACHMENT]) == pytest.approx(deadline_s + 3_600, abs=5)
         nursery.cancel_scope.cancel()

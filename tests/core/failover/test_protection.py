@@ -12,7 +12,7 @@ from gossipsa.backends.strongswan.suitability import plugin_obstacle
 from gossipsa.cli._inspect.clients import _movable
 from gossipsa.core.failover.redirect import with_endpoints
 from gossipsa.core.model import inputs
-from gossipsa.core.model.effects import CheckClients
+from gossipsa.core.model.effects import ActivateClient, CheckClients, RekeyUnknownChildren, SendIke
 from gossipsa.daemon._metrics.metrics import metric_families, render_text
 from gossipsa.identifiers import ClientId, Endpoint, GatewayName
 from gossipsa.ikev2.nat_detection import NatCondition
@@ -177,3 +177,15 @@ def test_only_strongswan_is_known_to_follow_a_redirect(pair, extensions, shown):
     pair.connect(extensions=extensions)
     (client,) = pair.cores.cores[OWNER].status(now_ns=pair.cores.now_ns).clients
     assert (client.movable, _movable(client)) == (True, shown)
+
+
+def test_an_idle_client_with_unknown_keys_gets_a_request_of_gossipsa_and_no_rekey(pair):
+    pair.connect()
+    unknown = (Uncarried(inbound_spi=7, what="unknown-keys: details"),)
+    state = msgspec.structs.replace(pair.state, children=(), uncarried=unknown)
+    pair.give(OWNER, inputs.ClientChanged(client=ANN, state=state))
+    effects = [each for step in pair.cores.run(for_ns=4 * SECOND) for each in step.effects]
+    (skip,) = (each for each in effects if isinstance(each, ActivateClient))
+    effects += pair.cores.give(OWNER, inputs.ClientActivated(client=ANN, epoch=skip.epoch)).effects
+    assert any(isinstance(each, SendIke) for each in effects)
+    assert not any(isinstance(each, RekeyUnknownChildren) for each in effects)

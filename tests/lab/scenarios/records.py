@@ -18,7 +18,9 @@ from tests.lab.waiting import wait_until
 _TIMEOUT_S = 40.0
 _HIDDEN = dataclasses.replace(topology.CLIENT, address="10.0.1.77")
 """The clients' host at the address that the NAT translates."""
-_QUIET_S = 2.0
+_QUIET_S = 5.0
+_TIMEOUTS = "retransmit_base = 1\n retransmit_timeout = 4\n retransmit_tries = 4"
+_GIVES_UP_S = 20
 _NETLINK_NETFILTER = 12
 _FLUSH_NAT = struct.pack("=IHH12x", 20, 0x102, 1)
 """The request IPCTNL_MSG_CT_DELETE, without a filter."""
@@ -37,23 +39,26 @@ def records_agree(results: Path) -> dict[str, Any]:
         lab.rekey_ike(names)
         found: dict[str, Any] = {"clients": names, "before": _await_clients(lab, "a"), "traffic": {}}
 
+        _set_asleep(True)
         for step, restarted, reason in (("with_replica", "a", ""), ("without_replica", "ab", "unknown-keys")):
-            for name in restarted:
-                lab.nodes[name].stop()
-            for name in restarted:
-                lab.nodes[name].start()
+            _restart(lab, restarted)
             clients = _await_clients(lab, "a", reason)
             time.sleep(_QUIET_S)
             log = lab.gateways["a"].log.read_text()
             requests = re.findall(r"generating \w+ request.*", log)
             found[step] = {"clients": clients, "requests": requests, "resyncs": log.count("resyncing HA")}
+        _set_asleep(False)
         found["traffic"]["awake"] = _with_traffic(lab)
         _await_clients(lab, "a")
+        time.sleep(_QUIET_S)
+        _restart(lab, "ab")
+        found["idle"] = _await_clients(lab, "a")
         found["explained"] = lab.nodes["b"].command("explain", names[0], timeout_s=_TIMEOUT_S).stdout
 
         found["traffic"]["into_nat"] = _roam_and_move(lab, topology.CLIENT, _HIDDEN, owner="a", target="b")
         found["traffic"]["new_port"] = _change_port_without_charon(lab, "b")
         found["traffic"]["out_of_nat"] = _roam_and_move(lab, _HIDDEN, topology.CLIENT, owner="b", target="a")
+        found["overslept"] = _sleep_through_rekey(lab, owner="a", target="b")
         found["rekeyed_children"] = sorted(lab.rekey_children(names))
         found["connections"] = lab.client_host.log.read_text().count("installing new virtual IP")
         return found
@@ -67,9 +72,38 @@ def _prepare(lab: Laboratory) -> None:
     for charon in lab.gateways.values():
         for file, old, new in (
             (charon.directory / "strongswan.conf", "enc = 0", "enc = 1"),
+            (charon.directory / "strongswan.conf", "threads =", f"{_TIMEOUTS}\n threads ="),
             (charon.swanctl_directory / "swanctl.conf", "pools = ", "reauth_time = 8h\n pools = "),
         ):
             file.write_text(file.read_text().replace(old, new))
+
+
+def _restart(lab: Laboratory, gateways: str) -> None:
+    for name in gateways:
+        lab.nodes[name].stop()
+    for name in gateways:
+        lab.nodes[name].start()
+
+
+def _set_asleep(is_asleep: bool) -> None:
+    for way in "io":
+        rule = f"{'-I' if is_asleep else '-D'} FORWARD -{way} {topology.towards(_HIDDEN.name)} -j DROP"
+        topology.in_namespace(topology.ROUTER, ["iptables-legacy", "-w", *rule.split()])
+
+
+def _sleep_through_rekey(lab: Laboratory, *, owner: str, target: str) -> dict[str, list[str]]:
+    """The clients confirm a move, and then sleep for longer than charon waits for the rekey's response."""
+    before, address, log = lab.client_statuses(), topology.GATEWAY["a"].service(4), lab.gateways[target].log
+    start = len(log.read_text())
+    lab.nodes[owner].command("addresses", "move", address, "--to", target, timeout_s=_TIMEOUT_S)
+    _with_traffic(lab)
+    _set_asleep(True)
+    wait_until(
+        lambda: "retransmit 1 of" in log.read_text()[start:], timeout_s=_TIMEOUT_S, what="an unanswered rekey"
+    )
+    time.sleep(_GIVES_UP_S)
+    _set_asleep(False)
+    return {"traffic": _with_traffic(lab), "rekeyed": sorted(lab.wait_rekeyed(before, timeout_s=_TIMEOUT_S))}
 
 
 def _await_clients(lab: Laboratory, owner: str, reason: str = "") -> dict[str, list[str]]:

@@ -21,6 +21,7 @@ from gossipsa.core.model.record import ClientRecord
 from gossipsa.daemon._clients.owned_clients import OwnedClients
 from gossipsa.daemon._features.reauthentication.over_time import over_time_s
 from gossipsa.daemon._features.task import Daemon, Task
+from gossipsa.daemon.doctor.host_facts import is_clock_synchronised
 from gossipsa.errors import IkeDaemonError
 from gossipsa.identifiers import ClientId
 
@@ -49,6 +50,7 @@ class ReauthenticationTask(Task):
         super().__init__()
         self._charon, self._owned = charon, owned
         self._deadlines: dict[ClientId, _Deadline] = {}
+        self._trusts_clock = False
         self._files: CharonConfiguration | None = None
 
     async def start(self, nursery: trio.Nursery) -> None:
@@ -58,6 +60,7 @@ class ReauthenticationTask(Task):
         while True:
             await trio.sleep(1 + len(self._deadlines) / _CLIENTS_A_SECOND)
             connections = {name: each for name, each in self._charon.connections().items() if each.reauth_s}
+            self._trusts_clock = bool(connections) and is_clock_synchronised([])
             known, self._deadlines, self._files = self._deadlines, {}, None
             async for records in in_turns(self._owned.records() if connections else [], _CLIENTS_A_TURN):
                 for record in records:
@@ -72,6 +75,9 @@ class ReauthenticationTask(Task):
         offset_s = time.time() - trio.current_time()  # noqa: TID251 - the only clock that gateways share
         value, at_s = record.attachment(ATTACHMENT), self._charon.reauthenticates_at_s(record.client)
         if value is not None and len(value) == _VALUE_BYTES:
+            if not self._trusts_clock:
+                # A clock that is ahead would end the session early.
+                return None
             at_s = int.from_bytes(value) - offset_s
         elif at_s is None:
             return None
