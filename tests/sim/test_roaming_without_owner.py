@@ -7,7 +7,8 @@ from gossipsa.core.model.failover_messages import RelayRequest
 from sim.fates import Fate
 from sim.scenarios.scenario import with_fates
 from sim.schedule import parse_schedule
-from sim.standard import run_schedule
+from sim.standard import prepare_schedule, run_schedule
+from sim.virtual_clock import SECOND_NS
 
 pytestmark = pytest.mark.usefixtures("standby")
 
@@ -31,7 +32,8 @@ def test_standby_ignores_a_relayed_request_that_is_not_authentic(monkeypatch):
             hear(relays, RelayRequest(source=message.source, data=data), now_ns=now_ns)
 
     monkeypatch.setattr(Relays, "hear", damage)
-    outcome = with_fates(run_schedule(parse_schedule("g2 c1; 500 crash g1 +3000; 700 roam c1"), 1))
+    run = prepare_schedule(parse_schedule("g2 c1; 500 crash g1 +3000; 700 roam c1"), 1)
+    run.advance(40 * SECOND_NS)
     assert heard
-    assert outcome.violation is None
-    assert not outcome.cluster.trace.counts["client-moved"]
+    assert run.violation is None
+    assert not run.stage.cluster.trace.counts["client-moved"]
