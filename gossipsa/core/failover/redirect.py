@@ -299,6 +299,8 @@ class Redirect:
         # Any response advances the expected ID, whichever gateway sent the request.
         self.next_message_id = max(self.next_message_id, message.message_id + 1)
         if message.exchange != ExchangeType.INFORMATIONAL or message.message_id not in self._requests:
+            if self._is_told:
+                self._expect(self.next_message_id)
             return False
         # A response without a cookie may be a cached one, to the dead gateway or another standby. But a
         # client caches only its last response, so its response to the next ID must be new. A response with
@@ -307,7 +309,7 @@ class Redirect:
         # mark: foreign-cookie-ignored
         if cookie != self._cookie and (cookie is not None or self._plain_answer != message.message_id - 1):
             self._plain_answer = message.message_id
-            self._expect(message.message_id + 1)
+            self._expect(self.next_message_id)
             return False
         self.refusal = _error_in(message, only_fatal=self._keeps_address)
         is_enough = self._is_at_local or (cookie is not None and self._settings._cookie_confirms_redirect)
