@@ -140,6 +140,8 @@ class MemberStatus(msgspec.Struct, frozen=True, kw_only=True):
     """True if it reports clients that it could not take over."""
     silent: bool = False
     """True if it has left the mesh and its IKE daemon does not answer either, as after a shutdown."""
+    post_quantum: bool | None = None
+    """True if the keys of the mesh session with it depend on ML-KEM; None if there is no session."""
 
     @property
     def is_expected(self) -> bool:

@@ -64,6 +64,8 @@ class Gateway:
         called_owners: the owners whose clients the previous instance redirected, as it saved them with
             `RememberCalledOwners`.
         optional_effects: the members of `effects.OPTIONAL_EFFECTS` that the driver handles.
+        is_hybrid: add ML-KEM to mesh handshakes. Every driver with real keys should set it. The bytes of mesh
+            packets are then not reproducible, because encapsulation draws from OpenSSL's generator.
 
     Attributes:
         inspection: answers operators' queries, without affecting the gateway.
@@ -83,6 +85,7 @@ class Gateway:
         remembered: tuple[Endpoint, ...] = (),
         called_owners: tuple[GatewayInstance, ...] = (),
         optional_effects: frozenset[type[Effect]] = frozenset(),
+        is_hybrid: bool = False,
     ) -> None:
         self._settings = settings
         self._keyring = keyring
@@ -95,7 +98,7 @@ class Gateway:
         self._is_tracking = False
         """True once the driver has reported results of checks."""
         self._is_tracking_due = False
-        sessions = Sessions(keyring=keyring, boot=boot, entropy=entropy)
+        sessions = Sessions(keyring=keyring, boot=boot, entropy=entropy, is_hybrid=is_hybrid)
         self._introductions = Introductions(
             keyring=keyring, own=settings.mesh_endpoint, entropy=entropy, outbox=self._outbox
         )

@@ -498,6 +498,7 @@ class Inspection:
                     uplink_down=metadata is not None and metadata.uplink_down,
                     address=str(member.endpoint),
                     level=self._mesh.level(member.name),
+                    post_quantum=self._port.is_hybrid(member.name, now_ns=now_ns),
                     authority=identity.authority.hex() if identity else "",
                     serial=identity.serial.hex() if identity else "",
                     issued_s=identity.not_before_s if identity else 0,

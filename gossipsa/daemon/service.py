@@ -140,6 +140,7 @@ class Service:
             remembered=read_members(configuration.state_directory),
             called_owners=read_called_owners(configuration.state_directory),
             optional_effects=OPTIONAL_EFFECTS if configuration.xfrm else OPTIONAL_EFFECTS - {FreezeIke},
+            is_hybrid=True,
         )
         self._freezer = Freezer(self._tell)
         self._owned = OwnedClients(self.gateway.inspection, tell=self._tell)

@@ -10,13 +10,15 @@ from functools import cache
 from typing import TYPE_CHECKING
 
 if TYPE_CHECKING:
-    from cryptography.exceptions import InvalidTag
+    from cryptography.exceptions import InvalidTag, UnsupportedAlgorithm
     from cryptography.hazmat.primitives import cmac, constant_time, hashes, hmac
+    from cryptography.hazmat.primitives.asymmetric.mlkem import MLKEM768PrivateKey, MLKEM768PublicKey
     from cryptography.hazmat.primitives.ciphers import Cipher, algorithms, modes
     from cryptography.hazmat.primitives.ciphers.aead import AESCCM, AESGCM, ChaCha20Poly1305
 else:
     _PLACES = {
-        "cryptography.exceptions": ("InvalidTag",),
+        "cryptography.exceptions": ("InvalidTag", "UnsupportedAlgorithm"),
+        "cryptography.hazmat.primitives.asymmetric.mlkem": ("MLKEM768PrivateKey", "MLKEM768PublicKey"),
         "cryptography.hazmat.primitives": ("cmac", "constant_time", "hashes", "hmac"),
         "cryptography.hazmat.primitives.ciphers": ("Cipher", "algorithms", "modes"),
         "cryptography.hazmat.primitives.ciphers.aead": ("AESCCM", "AESGCM", "ChaCha20Poly1305"),
@@ -37,6 +39,9 @@ __all__ = [
     "ChaCha20Poly1305",
     "Cipher",
     "InvalidTag",
+    "MLKEM768PrivateKey",
+    "MLKEM768PublicKey",
+    "UnsupportedAlgorithm",
     "algorithms",
     "cmac",
     "constant_time",

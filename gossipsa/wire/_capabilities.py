@@ -21,6 +21,9 @@ class Capability(IntFlag):
     """Stores the record in `EntrustRecord`."""
     IMPORT_REPORTS = 16
     """Answers `AskImports`."""
+    HYBRID = 128
+    """In a hello: an ML-KEM key share follows. In a welcome: the session's keys depend on it."""
 
 
-OWN_CAPABILITIES = sum(Capability)
+OWN_CAPABILITIES = sum(Capability) - Capability.HYBRID
+"""Those of every greeting."""

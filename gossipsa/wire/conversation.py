@@ -13,6 +13,7 @@ from gossipsa.wire.channel import Channel, SealError
 from gossipsa.wire.handshake import SESSION_INDEX_BYTES, Agreement, Cipher, PendingHello
 from gossipsa.wire.keyring import Peer
 from gossipsa.wire.levels import LEVEL, OLDEST_LEVEL
+from gossipsa.wire.noise_handshake import HeardNoiseHello
 
 HEADER_BYTES = 2 + SESSION_INDEX_BYTES + 8
 SESSION_AGE_MAX_NS = 180_000_000_000
@@ -87,6 +88,8 @@ class Session:
         """The handshake number of the peer's hello; 0 if we initiated."""
         self.hello = hello
         self.welcome = welcome
+        self.key_share = b""
+        """The peer's key share, if the peer initiated a hybrid session."""
         self._sealers = {
             channel: _Sealer(cipher, bytes((version, channel)) + peer.session_index)
             for channel, cipher in agreement.ours.items()
@@ -128,6 +131,10 @@ class Conversation:
         self.sessions: list[Session] = []
         self.pending: dict[int, PendingHello] = {}
         """Our unanswered hellos, by handshake version."""
+        self.offers: dict[bytes, HeardNoiseHello] = {}
+        """The peer's authenticated hellos that wait for their key shares."""
+        self.early_share = b""
+        """The last key share that matched no hello, which it may have overtaken. Not authenticated."""
         self.hello_due_ns = 0
         self.hello_interval_ns = HELLO_INTERVAL_NS
         self.hello_tries = 0

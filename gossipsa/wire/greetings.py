@@ -5,12 +5,15 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable
 from types import MappingProxyType
 
+from msgspec.structs import replace
+
 from gossipsa.identifiers import BootId, GatewayName
-from gossipsa.wire import handshake, noise_handshake, old_handshake
-from gossipsa.wire._capabilities import OWN_CAPABILITIES
+from gossipsa.wire import _hybrid, handshake, noise_handshake, old_handshake
+from gossipsa.wire._capabilities import OWN_CAPABILITIES, Capability
 from gossipsa.wire.channel import UNEXPECTED_WELCOME, SealError
 from gossipsa.wire.conversation import HELLO_INTERVAL_NS, Conversation, Session
 from gossipsa.wire.handshake import Greeting, HandshakeError, Parties
+from gossipsa.wire.key_pair import KeyPair
 from gossipsa.wire.keyring import Keyring
 from gossipsa.wire.levels import LEVEL, OLDEST_LEVEL
 
@@ -18,6 +21,7 @@ _HELLO_INTERVAL_MAX_NS = 1_000_000_000
 _BETTER_HELLOS_MAX = 3
 """How many hellos try the newest version after an older one has succeeded. The first may have been lost."""
 _NUMBERS_A_SECOND = 1 << 20
+_OFFERS_MAX = 4
 
 HANDSHAKES: MappingProxyType[int, handshake.Handshake] = MappingProxyType(
     {handshake.WIRE_VERSION: old_handshake, handshake.NOISE_VERSION: noise_handshake}
@@ -31,10 +35,17 @@ class Greetings:
     Args:
         versions: the handshake versions that this gateway supports.
         entropy: returns the given number of random bytes, for ephemeral keys and session indexes.
+        is_hybrid: see `Sessions`.
     """
 
     def __init__(
-        self, *, keyring: Keyring, boot: BootId, entropy: Callable[[int], bytes], versions: tuple[int, ...]
+        self,
+        *,
+        keyring: Keyring,
+        boot: BootId,
+        entropy: Callable[[int], bytes],
+        versions: tuple[int, ...],
+        is_hybrid: bool = False,
     ) -> None:
         self._keyring = keyring
         self._boot = boot
@@ -44,6 +55,12 @@ class Greetings:
         self._by_index: dict[bytes, Conversation] = {}
         self._by_ephemeral: dict[bytes, Conversation] = {}
         self._number = 0
+        self._wants_hybrid = is_hybrid and handshake.NOISE_VERSION in versions
+
+    @property
+    def is_hybrid(self) -> bool:
+        """True if this gateway offers and accepts ML-KEM."""
+        return self._wants_hybrid and _hybrid.is_available()
 
     def greeted(self, ephemeral: bytes) -> GatewayName | None:
         """Return the gateway to which we have a pending hello with this ephemeral key, or None."""
@@ -84,7 +101,7 @@ class Greetings:
         conversation.asks_for_better = False
 
     def answer(self, conversation: Conversation, data: bytes, now_ns: int) -> Session | None:
-        """Create the session for a hello. Return None if the instance has one of a newer version.
+        """Create the session for a hello. Return None if a better handshake, or its key share, is awaited.
 
         Raises:
             SealError: the hello is forged or replayed, or its version is disabled in the mesh.
@@ -92,23 +109,75 @@ class Greetings:
         version = data[0]
         if self._has_ended(version):
             raise SealError("hello of a release from before the last upgrade")
+        if data in conversation.offers:
+            return None
         try:
             heard = HANDSHAKES[version].open_hello(data, self._parties(conversation.name, we_ask=False))
-            alike = [session for session in conversation.sessions if session.boot == heard.peer.boot]
-            if any(session.version > version for session in alike):
-                return None
-            if version > handshake.WIRE_VERSION and any(
-                session.number >= heard.peer.number for session in alike
-            ):
-                raise SealError("replayed hello")
-            greeting = self._greeting()
+        except HandshakeError:
+            raise SealError("forged hello") from None
+        if self.is_hybrid:
+            if not isinstance(heard, noise_handshake.HeardNoiseHello):
+                # Otherwise, dropping the hello of version 2 would remove the offer.
+                if heard.peer.session_index == _hybrid.offering_index(handshake.ephemeral_of_hello(data)):
+                    return None
+            elif heard.peer.capabilities & Capability.HYBRID:
+                return self._await_key_share(conversation, data, heard, now_ns)
+        return self._welcome(conversation, data, heard, now_ns)
+
+    def answer_key_share(self, conversation: Conversation, data: bytes, now_ns: int) -> Session | None:
+        """Create the session for a key share. Return None if its hello has not arrived. Raises SealError."""
+        hello = next(
+            (each for each in conversation.offers if data.startswith(_hybrid.share_header(each))), None
+        )
+        if hello is None:
+            conversation.early_share = data
+            return None
+        try:
+            heard = _hybrid.open_key_share(data, conversation.offers[hello])
+        except HandshakeError:
+            raise SealError("forged hello") from None
+        del conversation.offers[hello]
+        return self._welcome(conversation, hello, heard, now_ns, key_share=data)
+
+    def _await_key_share(
+        self, conversation: Conversation, data: bytes, heard: noise_handshake.HeardNoiseHello, now_ns: int
+    ) -> Session | None:
+        offers = conversation.offers
+        if len(offers) >= _OFFERS_MAX:
+            # Replayed hellos have the lowest numbers.
+            del offers[min(offers, key=lambda each: offers[each].peer.number)]
+        offers[data] = heard
+        if not conversation.early_share.startswith(_hybrid.share_header(data)):
+            return None
+        share, conversation.early_share = conversation.early_share, b""
+        return self.answer_key_share(conversation, share, now_ns)
+
+    def _welcome(
+        self,
+        conversation: Conversation,
+        hello: bytes,
+        heard: handshake.HeardHello,
+        now_ns: int,
+        *,
+        key_share: bytes = b"",
+    ) -> Session | None:
+        version = hello[0]
+        alike = [session for session in conversation.sessions if session.boot == heard.peer.boot]
+        if any(session.version > version for session in alike):
+            return None
+        if version > handshake.WIRE_VERSION and any(session.number >= heard.peer.number for session in alike):
+            raise SealError("replayed hello")
+        greeting = self._greeting(is_hybrid=bool(key_share))
+        try:
             welcome, agreement = heard.answer(greeting, ephemeral_private=self._entropy(32))
         except HandshakeError:
             raise SealError("forged hello") from None
-        return Session(
+        session = Session(
             agreement, version=version, own_index=greeting.session_index, now_ns=now_ns,
-            hello=data, welcome=welcome,
+            hello=hello, welcome=welcome,
         )  # fmt: skip
+        session.key_share = key_share
+        return session
 
     def accept(self, data: bytes, now_ns: int) -> tuple[Conversation, Session]:
         """Complete our handshake with a welcome and return the new session. Raises SealError."""
@@ -133,14 +202,24 @@ class Greetings:
         self.end(conversation)
         parties = self._parties(conversation.name, we_ask=True)
         for version in versions:
-            pending = HANDSHAKES[version].make_hello(
-                parties, self._greeting(), own_hint=self._hint, ephemeral_private=self._entropy(32)
-            )
+            pending = self._make_hello(version, parties)
             conversation.pending[version] = pending
             self._by_index[pending.session_index] = conversation
             self._by_ephemeral[pending.ephemeral.public] = conversation
         conversation.hello_interval_ns = HELLO_INTERVAL_NS
         conversation.hello_tries = 0
+
+    def _make_hello(self, version: int, parties: Parties) -> handshake.PendingHello:
+        greeting, private = self._greeting(is_hybrid=self.is_hybrid), self._entropy(32)
+        if self.is_hybrid and version == handshake.WIRE_VERSION:
+            index = _hybrid.offering_index(KeyPair.from_private(private).public)
+            greeting = replace(greeting, session_index=index)
+        hello = HANDSHAKES[version].make_hello(
+            parties, greeting, own_hint=self._hint, ephemeral_private=private
+        )
+        if self.is_hybrid and isinstance(hello, noise_handshake.NoiseHello):
+            return _hybrid.HybridHello(hello, self._entropy(_hybrid.SEED_BYTES))
+        return hello
 
     def _has_ended(self, version: int) -> bool:
         """Return True if this handshake version serves only a protocol level that the trust list disables."""
@@ -151,18 +230,21 @@ class Greetings:
         conversation.hello_tries += 1
         conversation.hello_due_ns = now_ns + conversation.hello_interval_ns
         conversation.hello_interval_ns = min(2 * conversation.hello_interval_ns, _HELLO_INTERVAL_MAX_NS)
-        return tuple(pending.data for pending in conversation.pending.values())
+        pending = conversation.pending.values()
+        shares = (each.key_share for each in pending if isinstance(each, _hybrid.HybridHello))
+        return (*(each.data for each in pending), *shares)
 
     def _end(self, conversation: Conversation, version: int) -> None:
         pending = conversation.pending.pop(version)
         del self._by_index[pending.session_index]
         del self._by_ephemeral[pending.ephemeral.public]
 
-    def _greeting(self) -> Greeting:
+    def _greeting(self, *, is_hybrid: bool) -> Greeting:
         """Build a greeting. Its number increases strictly, also across restarts if the clock is right."""
         self._number = max(self._number + 1, self._keyring.calendar.now_s * _NUMBERS_A_SECOND)
+        capabilities = OWN_CAPABILITIES | (Capability.HYBRID.value if is_hybrid else 0)
         return Greeting(
-            self._entropy(handshake.SESSION_INDEX_BYTES), self._boot, LEVEL, self._number, OWN_CAPABILITIES
+            self._entropy(handshake.SESSION_INDEX_BYTES), self._boot, LEVEL, self._number, capabilities
         )
 
     def _parties(self, peer: GatewayName, *, we_ask: bool) -> Parties:

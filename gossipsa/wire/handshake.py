@@ -34,7 +34,7 @@ EPHEMERAL_BYTES = 32
 HELLO_HEADER_BYTES = 2 + KEY_HINT_BYTES
 WELCOME_HEADER_BYTES = 2 + SESSION_INDEX_BYTES
 HANDSHAKE_BYTES_MAX = 256
-"""Maximum size of a hello or welcome, in any release."""
+"""Maximum size of a hello in any release, and of a welcome without ML-KEM (see `_hybrid`)."""
 
 WIRE_VERSION = 1
 """The version byte of the first handshake, and of all unencrypted first-contact packets."""

@@ -52,6 +52,10 @@ class SymmetricState(msgspec.Struct, frozen=True):
             shared = bindings.crypto_scalarmult(private, public)
         except (CryptoError, RuntimeError):
             raise NoiseError("the public key has low order") from None
+        return self.mix_secret(shared)
+
+    def mix_secret(self, shared: bytes) -> SymmetricState:
+        """`MixKey`."""
         chaining_key, key = _hkdf(self.chaining_key, shared)
         return SymmetricState(Secret(chaining_key), self.transcript, Secret(key[:_KEY_BYTES]))
 

@@ -18,6 +18,8 @@ import msgspec
 
 from gossipsa.errors import CallerError
 from gossipsa.identifiers import BootId, GatewayInstance, GatewayName
+from gossipsa.wire._capabilities import Capability
+from gossipsa.wire._hybrid import is_key_share
 from gossipsa.wire.channel import Channel, SealError
 from gossipsa.wire.conversation import (
     HEADER_BYTES,
@@ -99,6 +101,8 @@ class Sessions:
     Args:
         entropy: returns the given number of random bytes, for ephemeral keys and session indexes.
         versions: the supported handshake versions; see `handshake`.
+        is_hybrid: add ML-KEM with each peer that does the same; see `_hybrid`. Encapsulation draws from
+            OpenSSL's generator, so the packets are then not reproducible from `entropy`.
     """
 
     def __init__(
@@ -108,10 +112,13 @@ class Sessions:
         boot: BootId,
         entropy: Callable[[int], bytes],
         versions: tuple[int, ...] = tuple(HANDSHAKES),
+        is_hybrid: bool = False,
     ) -> None:
         self._keyring = keyring
         self._versions = versions
-        self._greetings = Greetings(keyring=keyring, boot=boot, entropy=entropy, versions=versions)
+        self._greetings = Greetings(
+            keyring=keyring, boot=boot, entropy=entropy, versions=versions, is_hybrid=is_hybrid
+        )
         self._conversations: dict[GatewayName, Conversation] = {}
         self._by_index: dict[bytes, tuple[Conversation, Session]] = {}
         self.queue_drops = 0
@@ -132,6 +139,14 @@ class Sessions:
         """Return the capability bits that a gateway has announced; 0 before the first handshake."""
         conversation = self._conversations.get(name)
         return conversation.capabilities if conversation else 0
+
+    def is_hybrid(self, name: GatewayName, *, now_ns: int) -> bool | None:
+        """Return whether the current session with a gateway used ML-KEM; None if there is no session."""
+        conversation = self._conversations.get(name)
+        session = conversation.newest(now_ns) if conversation else None
+        if session is None:
+            return None
+        return self._greetings.is_hybrid and bool(session.capabilities & Capability.HYBRID)
 
     def seal(
         self, to: GatewayName, payload: Payload, *, channel: Channel, now_ns: int
@@ -193,6 +208,8 @@ class Sessions:
             return self._handle_sealed(sealed_channel, data, now_ns)
         if kind == HELLO:
             return None, self._hear_hello(channel, data, now_ns)
+        if is_key_share(data):
+            return None, self._hear_key_share(channel, data, now_ns)
         if kind == WELCOME:
             return None, self._hear_welcome(channel, data, now_ns)
         raise SealError("unknown kind")
@@ -284,7 +301,24 @@ class Sessions:
             if session is None:
                 return ()
             self._add(conversation, session, now_ns)
+        elif session.key_share:
+            # The welcome is much longer than the hello, so only a retransmitted key share gets it again.
+            return ()
         # If the session is confirmed, this is a delayed duplicate: the initiator already has the welcome.
+        return () if session.confirmed else (Outgoing(peer.name, channel, session.welcome),)
+
+    def _hear_key_share(self, channel: Channel, data: bytes, now_ns: int) -> tuple[Outgoing, ...]:
+        peer = self._keyring.peer_of_hint(hint_of_hello(data))
+        if peer is None:
+            # The hello gets the notice for unknown gateways.
+            return ()
+        conversation = self._conversation(peer)
+        session = next((session for session in conversation.sessions if session.key_share == data), None)
+        if session is None:
+            session = self._greetings.answer_key_share(conversation, data, now_ns)
+            if session is None:
+                return ()
+            self._add(conversation, session, now_ns)
         return () if session.confirmed else (Outgoing(peer.name, channel, session.welcome),)
 
     def _hear_welcome(self, channel: Channel, data: bytes, now_ns: int) -> tuple[Outgoing, ...]:

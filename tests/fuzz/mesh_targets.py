@@ -31,7 +31,7 @@ from gossipsa.core.swim.coordinates import (
 from gossipsa.daemon._transport.framing import FrameError, FrameReader, encode_frame
 from gossipsa.errors import PeerError
 from gossipsa.identifiers import BootId, Endpoint, GatewayName
-from gossipsa.wire import noise
+from gossipsa.wire import _hybrid, noise, noise_handshake
 from gossipsa.wire.codec import Decoder, MessageDecodeError, encode
 from gossipsa.wire.conversation import Session
 from gossipsa.wire.greetings import HANDSHAKES, Greetings
@@ -83,6 +83,7 @@ def targets() -> Iterator[Target]:
     for version in HANDSHAKES:
         yield _hello(version)
         yield _welcome(version)
+    yield from _hybrid_packets()
     yield _sessions()
     yield _frames()
     yield _coordinates()
@@ -186,12 +187,46 @@ def _welcome(version: int) -> Target:
     )
 
 
+def _hybrid_packets() -> Iterator[Target]:
+    ours, theirs = _pairs()
+    hello = noise_handshake.make_hello(
+        Parties(ours, theirs.public, b""), _GREETING, own_hint=bytes(8), ephemeral_private=bytes(32)
+    )
+    pending = _hybrid.HybridHello(hello, bytes(_hybrid.SEED_BYTES))
+    heard = noise_handshake.open_hello(hello.data, Parties(theirs, ours.public, b""))
+
+    def welcome(share: bytes) -> bytes:
+        return _hybrid.open_key_share(share, heard).answer(_GREETING, ephemeral_private=bytes([3]) * 32)[0]
+
+    yield Target(
+        name="handshake-key-share",
+        run=welcome,
+        refuses=(PeerError,),
+        seeds=(pending.key_share,),
+        input_bytes_max=DATAGRAM_BYTES_MAX,
+        covers=(name_of(_hybrid.open_key_share), name_of(_hybrid.HeardHybridHello.answer)),
+    )
+    yield Target(
+        name="handshake-hybrid-welcome",
+        run=pending.accept,
+        refuses=(PeerError,),
+        seeds=(welcome(pending.key_share),),
+        input_bytes_max=DATAGRAM_BYTES_MAX,
+        covers=(name_of(_hybrid.HybridHello.accept),),
+    )
+
+
 def _sessions() -> Target:
     """Hellos, welcomes and sealed messages of a genuine gateway, damaged; one receiver takes them all."""
     other = Other(OTHERS[0], (OWN, *OTHERS))
     random = Random("sessions")
-    receiver = Sessions(keyring=keyring_of(OWN, (OWN, *OTHERS)), boot=_BOOT, entropy=random.randbytes)
-    seeds = []
+    receiver = Sessions(
+        keyring=keyring_of(OWN, (OWN, *OTHERS)), boot=_BOOT, entropy=random.randbytes, is_hybrid=True
+    )
+    hybrid = Sessions(
+        keyring=keyring_of(OTHERS[1], (OWN,)), boot=_BOOT, entropy=random.randbytes, is_hybrid=True
+    )
+    seeds = [out.data for out in hybrid.seal(OWN, b"payload", channel=Channel.DATAGRAM, now_ns=0)]
     waiting = [
         *other.sessions.seal(OWN, b"payload", channel=Channel.DATAGRAM, now_ns=0),
         *receiver.seal(OTHERS[1], b"payload", channel=Channel.STREAM, now_ns=0),
@@ -213,6 +248,7 @@ def _sessions() -> Target:
         covers=(
             name_of(Sessions.open),
             name_of(Greetings.answer),
+            name_of(Greetings.answer_key_share),
             name_of(Greetings.accept),
             name_of(Session.open),
             "gossipsa.wire.conversation:_Opener.open",

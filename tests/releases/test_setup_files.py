@@ -4,6 +4,7 @@ import re
 import subprocess
 
 from gossipsa.cli._setup.authority import key_file
+from gossipsa.cli._setup.mesh import status_of
 from tests.daemon.test_setup_mesh import hosts, pytestmark
 from tests.releases.earlier_release import LATEST
 
@@ -31,6 +32,7 @@ def test_files_invitation_and_recovery_key_keep_working(hosts):
     hosts.boot("a", "b")
     hosts.setup("c", "--join", piped=secret)
     assert hosts.sees("a", b="alive", c="alive")
+    assert all(each.post_quantum for each in status_of(hosts.config("a")).members)
     assert hosts.setup("a", "--invite")
     hosts.setup("a", "--offline-authority", piped=recovery)
     assert not key_file(hosts.configuration("a")).exists()

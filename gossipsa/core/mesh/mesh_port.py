@@ -16,6 +16,7 @@ from gossipsa.core.model.outbox import Outbox
 from gossipsa.core.swim.swim import Swim
 from gossipsa.identifiers import BootId, Endpoint, GatewayInstance, GatewayName
 from gossipsa.status import RefusalStatus
+from gossipsa.wire._hybrid import is_key_share
 from gossipsa.wire.channel import UNEXPECTED_WELCOME
 from gossipsa.wire.codec import MessageDecodeError, encode
 from gossipsa.wire.handshake import is_handshake, is_hello
@@ -69,6 +70,10 @@ class MeshPort:
         """Return the recent refusals of mesh identities at first contact."""
         return self._introductions.refusals.recent(now_ns=now_ns)
 
+    def is_hybrid(self, name: GatewayName, *, now_ns: int) -> bool | None:
+        """Return whether the session with a gateway used ML-KEM; None if there is no session."""
+        return self._sessions.is_hybrid(name, now_ns=now_ns)
+
     def fall_silent(self) -> None:
         self._introductions.stop()
         self._is_silent = True
@@ -86,7 +91,9 @@ class MeshPort:
         """
         channel = Channel.STREAM if source is None else Channel.DATAGRAM
         try:
-            if is_hello(data) and not self._introductions.admits_hello(data, channel, now_ns=now_ns):
+            # A key share counts as a hello, so that ML-KEM adds nothing to the cost of a flood.
+            is_limited = is_hello(data) or is_key_share(data)
+            if is_limited and not self._introductions.admits_hello(data, channel, now_ns=now_ns):
                 raise SealError("too many hellos")
             opened, answers = self._sessions.open(data, channel=channel, now_ns=now_ns)
         except SealError as error:

@@ -8,7 +8,7 @@ from collections.abc import Container, Iterable, Iterator, Sequence
 from gossipsa.daemon.doctor.comparison import compare as compare  # noqa: PLC0414
 from gossipsa.daemon.health.conditions import Condition, Severity
 from gossipsa.daemon.health.summary import status_reasons
-from gossipsa.examination import Check, Finding, problem, warning
+from gossipsa.examination import Check, Finding, named, problem, warning
 from gossipsa.plain_text import plural
 from gossipsa.status import GatewayStatus, Happening
 from gossipsa.wire.levels import OLDEST_LEVEL
@@ -36,9 +36,23 @@ def check_upgrade(status: GatewayStatus) -> Iterator[Finding]:
     if members and all(member.level > OLDEST_LEVEL for member in members):
         yield warning(
             Check.IDENTITY,
-            "no gateway runs version 0.1.0, but the mesh still accepts that version's weaker handshake",
+            "no gateway runs version 0.1.0, but the mesh still accepts that version's weaker handshake, "
+            "which is not post-quantum and can be replayed",
             "unless you may need to downgrade, run `gossipsa authority end-upgrade`, then "
             "`gossipsa trust FILE` on any gateway",
+        )
+
+
+def check_key_exchange(status: GatewayStatus) -> Iterator[Finding]:
+    """Report the live gateways whose mesh sessions depend on X25519 alone."""
+    if names := [
+        each.name for each in status.members if each.state == "alive" and each.post_quantum is False
+    ]:
+        yield warning(
+            Check.IDENTITY,
+            f"mesh sessions with {named(names)} are not post-quantum: a recording would give a future "
+            "quantum computer the clients' keys, even those from ML-KEM or a PPK",
+            "upgrade gossipsa and its `cryptography` library at both ends; see docs/security.md",
         )
 
 

@@ -14,7 +14,13 @@ from gossipsa.daemon.doctor._exposure_checks import check_exposure
 from gossipsa.daemon.doctor.comparison import compare
 from gossipsa.daemon.doctor.firewall_checks import check_firewall
 from gossipsa.daemon.doctor.firewall_rules import FirewallHook
-from gossipsa.daemon.doctor.mesh_checks import check_paths, check_refusals, check_statuses, check_upgrade
+from gossipsa.daemon.doctor.mesh_checks import (
+    check_key_exchange,
+    check_paths,
+    check_refusals,
+    check_statuses,
+    check_upgrade,
+)
 from gossipsa.daemon.health.conditions import Reason
 from gossipsa.daemon.health.summary import Health, assess, explained_gateways, not_checked_reason
 from gossipsa.examination import (
@@ -122,6 +128,7 @@ def diagnose_mesh(
     survey.add(_seen_by_daemon(own, reports.examinations.get(name)))
     survey.run((Check.MESH, Check.CLIENTS), check_refusals(reports.status))
     checked_here = survey.checked
+    survey.add(check_key_exchange(reports.status))
     if own.digest.accepts_first_release:
         survey.add(check_upgrade(reports.status))
     for other, each in others.items():
