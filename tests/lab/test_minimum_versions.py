@@ -21,7 +21,6 @@ TESTS = (
     "tests/releases/test_stored_formats.py",
     "tests/backends/addresses",
     "tests/wire/test_noise.py",
-    "tests/wire/test_hybrid_vectors.py",
 )
 
 

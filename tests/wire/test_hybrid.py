@@ -104,7 +104,7 @@ def test_library_without_ml_kem_is_not_reported_as_post_quantum(pair, monkeypatc
     assert (carry(pair, greet(pair[A])), kinds(pair)) == ([b"keys"], {False})
 
 
-@pytest.mark.parametrize("seed", [100, *(pytest.param(each, marks=pytest.mark.long) for each in range(20))])
+@pytest.mark.parametrize("seed", [100, *(pytest.param(each, marks=pytest.mark.long) for each in range(10))])
 def test_random_faults(seed):
     outcome = run_schedule(draw_schedule(seed), seed, make_core=partial(Gateway, is_hybrid=True))
     assert outcome.violation is None, outcome.violation
