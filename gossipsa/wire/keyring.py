@@ -67,11 +67,11 @@ class Keyring:
 
     The holder of an expired enrolment key could backdate new identities. Once a key has expired, a gateway
     that it enrolled is therefore admitted only if it is vouched for: by a member that has admitted it, by
-    this gateway's stored state, or by answering at the address of a seed.
+    this gateway's stored state, or by answering at the address of a seed. A seed's address counts only
+    for a gateway that has never been in the mesh, because it has no other way in.
 
     The same holds once a revocation has closed the key (`TrustList.closed_s`), except that the revoked host
-    may be a seed. A seed's address then counts only for a gateway that was authorised after the revocation
-    and has never been in the mesh, because it has no other way in.
+    may be a seed. A seed's address then counts only for a gateway that was authorised after the revocation.
 
     Implements `swim.credentials.Credentials`.
 
@@ -344,12 +344,13 @@ class Keyring:
 
     def _limit(self, shown: EnrolledIdentity, *, is_vouched: bool, is_seed: bool) -> str | None:
         """Return the limit of its enrolment key that admitting this identity would exceed, if any."""
-        if not is_vouched and (closed_s := self._trust.closed_s(shown.delegation)) is not None:
-            is_newcomer = not self._is_established and self.own.authorised_s > closed_s
-            if not (is_seed and is_newcomer):
+        if not is_vouched:
+            trusts_seed = is_seed and not self._is_established
+            closed_s = self._trust.closed_s(shown.delegation)
+            if closed_s is not None and not (trusts_seed and self.own.authorised_s > closed_s):
                 return "enrolment key closed"
-        if not (is_vouched or is_seed) and self._has_expired_key(shown):
-            return "enrolment key expired"
+            if not trusts_seed and self._has_expired_key(shown):
+                return "enrolment key expired"
         places = self._places.get(shown.serial, {})
         # Another host needs a free place, even under an enrolled name. A member's decision is followed,
         # so that the mesh agrees on one identity.

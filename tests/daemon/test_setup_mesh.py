@@ -17,7 +17,7 @@ from gossipsa.backends import services
 from gossipsa.cli._setup.authority import key_file, keyring_of, own_key
 from gossipsa.cli._setup.mesh import comes_true, is_running, status_of
 from gossipsa.cli.commands import EXIT_CONFIGURATION
-from gossipsa.daemon._state.state_files import read_gateways, read_members
+from gossipsa.daemon._state.state_files import read_gateways, read_members, read_renewed
 from gossipsa.daemon.config import load_configuration
 from gossipsa.key_files import write_private_file
 from gossipsa.wire.trust import sign_trust_list
@@ -145,3 +145,40 @@ def test_first_gateway_admits_and_revokes_until_the_authority_goes_offline(hosts
     assert hosts.type("authority", "revoke", *hosts.authority, "--name", "c") == 0, hosts.said
     assert hosts.type("trust", "--config", hosts.config("a"), hosts.directory / "trust") == 0, hosts.said
     assert hosts.sees("a")
+
+
+def test_cancelled_invitation_admits_no_further_gateway(hosts, monkeypatch):
+    _, secret = hosts.setup("a")
+    hosts.setup("b", "--join", piped=secret)
+    hosts.setup("a", "--cancel-invitations")
+    with monkeypatch.context() as patch:
+        patch.setattr("gossipsa.cli._setup.gateway.wait_for_others", lambda *_: None)
+        hosts.setup("c", "--join", piped=secret)
+    assert comes_true(lambda: status_of(hosts.config("a")).refusals)
+    assert status_of(hosts.config("a")).refusals[0].reason == "enrolment key closed"
+    assert hosts.sees("a", b="alive")
+
+    (secret,) = hosts.setup("a", "--invite")
+    hosts.setup("c", "--join", piped=secret)
+    assert hosts.sees("c", a="alive", b="alive")
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("has_witness", [True, False])
+def test_gateway_that_was_down_accepts_one_that_joined_meanwhile(hosts, has_witness):
+    recovery, secret = hosts.setup("a")
+    hosts.setup("b", "--join", piped=secret)
+    assert comes_true(lambda: read_gateways(hosts.configuration("b").state_directory))
+    hosts.kill("b")
+    assert hosts.sees("a", b="failed")
+    hosts.setup("c", "--join", piped=secret)
+    assert comes_true(lambda: read_gateways(hosts.configuration("c").state_directory))
+    absent = keyring_of(hosts.configuration("b")).identity
+    assert comes_true(lambda: absent in read_renewed(hosts.configuration("c").state_directory))
+    hosts.kill("a", "c")
+    hosts.ahead_s = YEAR_S
+    hosts.boot(*"abc" if has_witness else "bc")
+    if not has_witness:
+        (secret,) = hosts.setup("b", "--invite", piped=recovery)
+        hosts.setup("c", "--join", piped=secret)
+    assert hosts.sees("b", a="alive" if has_witness else "failed", c="alive")

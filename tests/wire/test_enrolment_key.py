@@ -134,3 +134,11 @@ def test_only_a_newcomer_accepts_a_seed_of_a_closed_key():
     assert refusal(ring, enrolled("vpn-2"), is_seed=True) is None
     ring.note_established()
     assert refusal(ring, enrolled("vpn-9"), is_seed=True) == "enrolment key closed"
+
+
+def test_only_a_newcomer_accepts_a_seed_of_an_expired_key():
+    ring = keyring(now_s=NOW_S + 2 * DAY_S)
+    assert refusal(ring, enrolled("vpn-2"), is_seed=True) is None
+    ring.note_established()
+    assert refusal(ring, enrolled("vpn-9"), is_seed=True) == "enrolment key expired"
+    assert refusal(ring, enrolled("vpn-9"), is_vouched=True) is None

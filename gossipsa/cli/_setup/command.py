@@ -9,7 +9,7 @@ from gossipsa.cli._enrolment.init import add_setup_options
 from gossipsa.cli._setup.authority import signing_key
 from gossipsa.cli._setup.gateway import GatewaySetup
 from gossipsa.cli._setup.invitation import invite
-from gossipsa.cli._setup.revocation import change_trust
+from gossipsa.cli._setup.revocation import cancel_invitations, change_trust
 from gossipsa.cli.command_parser import describe
 from gossipsa.daemon.config import load_configuration
 from gossipsa.errors import ConfigurationError
@@ -42,6 +42,11 @@ def add_setup(parser: argparse.ArgumentParser) -> None:
         help="join a mesh, with the secret that another gateway printed (default: from standard input)",
     )
     task.add_argument("--invite", action="store_true", help="print a new command for other gateways")
+    task.add_argument(
+        "--cancel-invitations",
+        action="store_true",
+        help="admit no further gateway with the commands that were printed so far",
+    )
     task.add_argument(
         "--revoke", action="append", metavar="GATEWAY", help="remove a gateway from the mesh; repeatable"
     )
@@ -87,6 +92,8 @@ def _setup(arguments: argparse.Namespace) -> None:
             print("Dry run: no secret was created.")
         else:
             invite(configuration, authority)
+    elif arguments.cancel_invitations:
+        cancel_invitations(arguments)
     elif arguments.revoke or arguments.offline_authority:
         change_trust(arguments)
     else:

@@ -21,6 +21,7 @@ from gossipsa.identifiers import IpNetwork
 from gossipsa.wire.enrolment_key import make_enrolment_key
 from gossipsa.wire.identity import SERIAL_BYTES
 from gossipsa.wire.signing import SIGNING_KEY_BYTES, SigningKey
+from gossipsa.wire.trust import TrustList
 
 _LIFE_S = 3_600
 _GATEWAYS_MAX = 7
@@ -36,9 +37,8 @@ def invite(
     Args:
         planned: pools that this gateway has chosen, and may not have configured yet.
     """
-    keyring, mesh, now_s = keyring_of(configuration), examine_mesh(configuration.file), int(time.time())
-    # A revocation closes the keys that were created up to its own second.
-    issued_s = max([now_s, *(each.until_s + 1 for each in keyring.trust.revoked_names)])
+    keyring, mesh = keyring_of(configuration), examine_mesh(configuration.file)
+    issued_s = issue_time_s(keyring.trust)
     key = make_enrolment_key(
         keyring.trust,
         authority,
@@ -72,6 +72,11 @@ def invite(
         "\nRun this on each other gateway, one at a time. It is secret, and valid for one hour:\n",
         f"  echo '{secret.text()}' | {sudo}gossipsa setup --join\n",
     )
+
+
+def issue_time_s(trust: TrustList) -> int:
+    """The date of a new invitation. A revocation closes those that were created up to its own second."""
+    return max([int(time.time()), *(each.until_s + 1 for each in trust.revoked_names)])
 
 
 def _shared_settings(configuration: Configuration) -> Iterator[Setting]:

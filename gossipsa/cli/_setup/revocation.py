@@ -1,6 +1,6 @@
-"""Revokes gateways, and retires the first gateway's authority key.
+"""Revokes gateways, cancels invitations, and retires the first gateway's authority key.
 
-Whenever the recovery key signs, it becomes the only authority: a revoked host that still had a trusted key
+Whenever the recovery key revokes, it becomes the only authority: a revoked host that still had a trusted key
 could admit itself again. The remaining gateways first get identities from the recovery key.
 """
 
@@ -13,6 +13,7 @@ import time
 from gossipsa.cli._common.asking import ask
 from gossipsa.cli._enrolment.init import Labels
 from gossipsa.cli._setup.authority import key_file, keyring_of, own_key, recovery_key, sign, signing_key
+from gossipsa.cli._setup.invitation import issue_time_s
 from gossipsa.cli._setup.mesh import comes_true, status_of
 from gossipsa.cli._setup.terminal import may_apply, say
 from gossipsa.daemon._state.state_files import read_gateways, read_renewed
@@ -23,6 +24,10 @@ from gossipsa.wire.authority import retire, revoke
 from gossipsa.wire.codec import encode
 from gossipsa.wire.identity import IdentityRequest, MeshIdentity, decode_identity
 from gossipsa.wire.signing import SIGNATURE_BYTES, SigningKey
+from gossipsa.wire.trust import TrustList
+
+_INVITATIONS = "(invitations)"
+"""Revoking any name closes the earlier invitations, also on version 0.4.0. This name expels no gateway."""
 
 
 def change_trust(arguments: argparse.Namespace) -> None:
@@ -65,15 +70,34 @@ def change_trust(arguments: argparse.Namespace) -> None:
         # An identity from a host whose clock was ahead must be covered too.
         issued = (each.authorised_s for name, each in _identities(configuration).items() if name in revoked)
         trust = revoke(trust, key, names=tuple(revoked), now_s=max([int(time.time()), *issued]))
-    ask(configuration.file, "trust", trust=base64.b64encode(encode(trust)).decode())
-    _wait_for_all(configuration, staying, "trust_version", trust.version, what="the new trust list")
-    if not comes_true(lambda: keyring_of(configuration).trust == trust):
-        raise GossipsaError("the daemon has not stored the new trust list. See `journalctl -u gossipsa`")
+    _distribute(configuration, trust, staying)
     if own_key(configuration) is None:
         remove_file(key_file(configuration))
     say(f"Trust list version {trust.version} is in force on {', '.join(staying)}.")
     if revoked:
         say('If the host was stolen, see "Respond to a stolen gateway key" in docs/operations.md.')
+
+
+def cancel_invitations(arguments: argparse.Namespace) -> None:
+    """`--cancel-invitations`."""
+    configuration = load_configuration(arguments.config)
+    status, trust = status_of(configuration.file), keyring_of(configuration).trust
+    key = signing_key(configuration, arguments.recovery_key)
+    joined = sorted({status.name, *(each.name for each in status.members)})
+    say(f"Cancel all invitations. These gateways stay in the mesh: {', '.join(joined)}.")
+    if not may_apply(arguments):
+        return
+    up = sorted({status.name, *(each.name for each in status.members if each.state in ("alive", "suspect"))})
+    _distribute(configuration, revoke(trust, key, names=(_INVITATIONS,), now_s=issue_time_s(trust)), up)
+    say(f"The invitations are cancelled on {', '.join(up)}.")
+
+
+def _distribute(configuration: Configuration, trust: TrustList, names: list[str]) -> None:
+    """Give the daemon a trust list, and wait until it is stored here and in force on these gateways."""
+    ask(configuration.file, "trust", trust=base64.b64encode(encode(trust)).decode())
+    _wait_for_all(configuration, names, "trust_version", trust.version, what="the new trust list")
+    if not comes_true(lambda: keyring_of(configuration).trust == trust):
+        raise GossipsaError("the daemon has not stored the new trust list. See `journalctl -u gossipsa`")
 
 
 def _identities(configuration: Configuration) -> dict[str, MeshIdentity]:

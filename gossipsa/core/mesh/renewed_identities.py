@@ -71,6 +71,8 @@ class RenewedIdentities:
         self._outbox = outbox
         self._newest: dict[GatewayName, bytes] = {}
         self._untold: list[bytes] = []
+        self._newcomers: set[GatewayName] = set()
+        """Newly enrolled gateways that have yet to be told of the gateways that are down."""
         self._sends: list[tuple[GatewayName, PassIdentities]] = []
         self._looks = SenderTokenBuckets(
             per_second=_LOOKS_PER_SECOND, burst=PEERS_MAX, senders_max=_SENDERS_MAX
@@ -98,6 +100,7 @@ class RenewedIdentities:
         news = [peer for peer in self._keyring.take_enrolled() if self._newest.get(peer.name) != peer.encoded]
         for peer in news:
             self._newest[peer.name] = peer.encoded
+            self._newcomers.add(peer.name)
             detail = f"enrolment key {peer.identity.serial.hex()}"
             self._outbox.report("gateway-enrolled", gateway=peer.name, detail=detail)
         self._spread([peer.encoded for peer in news], now_ns)
@@ -108,6 +111,7 @@ class RenewedIdentities:
             gone = [name for name in self._newest if self._keyring.identity_of(name) is None]
             for name in gone:
                 del self._newest[name]
+                self._newcomers.discard(name)
             self._untold += news
             self._now_ns = now_ns
             # Former identities keep their key's places taken after a restart. A name's last entry counts.
@@ -121,19 +125,25 @@ class RenewedIdentities:
         live = [member for member in members() if member.state.live]
         if self._untold:
             untold, self._untold = self._untold, []
-            parts = [
-                PassIdentities(identities=tuple(untold[start : start + IDENTITIES_MAX]))
-                for start in range(0, len(untold), IDENTITIES_MAX)
-            ]
+            parts = _messages(untold)
             for member in self._random.sample(live, min(_FANOUT, len(live))):
                 self._sends += ((member.name, part) for part in parts)
         if now_ns >= self._tell_ns:
+            self._tell_newcomers({member.name for member in live})
             for member in live:
                 newest = self._newest.get(member.name, member.identity)
                 # Many gateways may know the new identity. About `_FANOUT` of them send it.
                 if newest != member.identity and self._random.random() * len(live) < _FANOUT:
                     self._sends.append((member.name, PassIdentities(identities=(newest,))))
             self._tell_ns = now_ns + int(_TELL_INTERVAL_NS * (0.5 + self._random.random()))
+
+    def _tell_newcomers(self, live: set[GatewayName]) -> None:
+        """Vouch for the gateways that are down. Their enrolment keys may expire before they return."""
+        for newcomer in sorted(self._newcomers & live):
+            self._newcomers.remove(newcomer)
+            down = sorted(self._newest.keys() - live - {self._keyring.name})
+            identities = [self._newest[name] for name in down if name in self._keyring]
+            self._sends += ((newcomer, part) for part in _messages(identities))
 
     def take_sends(self) -> tuple[tuple[GatewayName, PassIdentities], ...]:
         """Return and clear the messages that wait to be sent."""
@@ -167,6 +177,13 @@ class RenewedIdentities:
         if is_news:
             self._newest[identity.name] = encoded
         return is_news
+
+
+def _messages(identities: Sequence[bytes]) -> list[PassIdentities]:
+    return [
+        PassIdentities(identities=tuple(identities[start : start + IDENTITIES_MAX]))
+        for start in range(0, len(identities), IDENTITIES_MAX)
+    ]
 
 
 def _describe(identity: MeshIdentity) -> str:

@@ -26,7 +26,10 @@ _EXPLANATIONS = {
     "beyond its enrolment key": ("its enrolment key does not allow its name or date", _NEW_KEY),
     "enrolment key expired": ("its enrolment key has expired", _NEW_KEY),
     "enrolment key used up": ("its enrolment key is used up", _NEW_KEY),
-    "enrolment key closed": ("its enrolment key was closed by the revocation of a gateway", _NEW_KEY),
+    "enrolment key closed": (
+        "its enrolment key was cancelled, or closed by the revocation of a gateway",
+        _NEW_KEY,
+    ),
 }
 
 
