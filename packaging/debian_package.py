@@ -23,9 +23,11 @@ import shutil
 import subprocess
 import sys
 import tempfile
+import tomllib
 from pathlib import Path
 from typing import NamedTuple
 
+from bundled import PINS, revision, write_pins
 from debian_documents import changelog, copyright_text, maintainer
 from manual_pages import completions, manual_pages
 
@@ -42,6 +44,7 @@ ARCHITECTURES = {"amd64": "x86_64", "arm64": "aarch64"}
 ALL = "all"
 _WHEEL_PLATFORMS = ("manylinux2014", "manylinux_2_28", "manylinux_2_34")
 """The platform tags of the wheels that the libc of every system can run."""
+_PIP = (sys.executable, "-m", "pip", "--disable-pip-version-check", "--quiet")
 
 
 class System(NamedTuple):
@@ -52,9 +55,9 @@ class System(NamedTuple):
 
 
 SYSTEMS = {
-    "debian12": System("deb12u1", (3, 11)),
-    "debian13": System("deb13u1", (3, 13)),
-    "ubuntu24.04": System("ubuntu24.04.1", (3, 12)),
+    "debian12": System("deb12u", (3, 11)),
+    "debian13": System("deb13u", (3, 13)),
+    "ubuntu24.04": System("ubuntu24.04.", (3, 12)),
 }
 
 
@@ -70,19 +73,24 @@ def main() -> None:
         help="default: %(default)s",
     )
     parser.add_argument("--out", type=Path, default=REPOSITORY / "out")
+    parser.add_argument("--wheel", type=Path, help="package this wheel instead of building one")
+    parser.add_argument("--pin", action="store_true", help="only regenerate bundled.txt from constraints.txt")
     options = parser.parse_args()
+    if options.pin:
+        _pin()
+        return
     os.umask(0o022)
     systems = SYSTEMS if options.system == ALL else [options.system]
     architectures = ARCHITECTURES if options.architecture == ALL else [options.architecture]
     with tempfile.TemporaryDirectory() as directory:
-        wheel = _build_wheel(Path(directory))
+        wheel = options.wheel.resolve() if options.wheel else _build_wheel(Path(directory))
         for name, architecture in itertools.product(systems, architectures):
             print(*build(wheel, SYSTEMS[name], architecture, options.out), sep="\n", flush=True)
 
 
 def build(wheel: Path, system: System, architecture: str, out: Path) -> tuple[Path, ...]:
     """Build the packages for one release and architecture, and return their paths."""
-    version = f"{__version__}~{system.suffix}"
+    version = f"{__version__}~{system.suffix}{revision()}"
     machine = ARCHITECTURES[architecture]
     with tempfile.TemporaryDirectory() as directory:
         root = Path(directory, "root")
@@ -109,6 +117,8 @@ def _leave_out_gateway(root: Path) -> None:
     """Remove what only gateways need: their systemd units, log rotation and configuration editor."""
     for directory in list((root / PRIVATE).glob("tomlkit*")):
         shutil.rmtree(directory)
+    pins = root / DOCS / PINS.name
+    pins.write_text(re.sub(r"(?m)^tomlkit==.*\n( .*\n)*", "", pins.read_text()))
     shutil.rmtree(root / "etc/logrotate.d")
     for unit in (root / UNITS).iterdir():
         if unit.is_dir():
@@ -126,12 +136,39 @@ def _build_wheel(directory: Path) -> Path:
     return wheel
 
 
-def _install_python_packages(wheel: Path, target: Path, system: System, machine: str) -> None:
-    pip = [sys.executable, "-m", "pip", "--disable-pip-version-check", "--quiet"]
+def _pin() -> None:
+    needed = tomllib.loads((REPOSITORY / "pyproject.toml").read_text())["project"]["dependencies"]
+    with tempfile.TemporaryDirectory() as directory:
+        download = (*_PIP, "download", "--dest", directory, "-c", str(REPOSITORY / "constraints.txt"))
+        for system, machine in itertools.product(SYSTEMS.values(), ARCHITECTURES.values()):
+            _run(*download, *_wheel_options(system, machine), *needed)
+        write_pins(Path(directory).iterdir())
+
+
+def _wheel_options(system: System, machine: str) -> list[str]:
     version = ".".join(map(str, system.python))
     platforms = [f"--platform={each}_{machine}" for each in _WHEEL_PLATFORMS]
-    wanted = ["--only-binary=:all:", f"--python-version={version}", "--implementation=cp", *platforms]
-    _run(*pip, "install", "--no-compile", "--target", str(target), *wanted, str(wheel))
+    return ["--only-binary=:all:", f"--python-version={version}", "--implementation=cp", *platforms]
+
+
+def _install_python_packages(wheel: Path, target: Path, system: System, machine: str) -> None:
+    # With gossipsa in the same run, pip fails if the pins lack one of its dependencies.
+    with tempfile.NamedTemporaryFile("w") as own:
+        print(
+            f"{wheel.as_uri()} --hash=sha256:{hashlib.sha256(wheel.read_bytes()).hexdigest()}",
+            file=own,
+            flush=True,
+        )
+        pinned = ("--require-hashes", "-r", str(PINS), "-r", own.name)
+        _run(
+            *_PIP,
+            "install",
+            "--no-compile",
+            "--target",
+            str(target),
+            *_wheel_options(system, machine),
+            *pinned,
+        )
     # The dependencies' scripts are not needed, and the package has its own /usr/bin/gossipsa.
     shutil.rmtree(target / "bin", ignore_errors=True)
     # This file records the temporary path of the wheel.
@@ -158,6 +195,7 @@ def _place_files(root: Path) -> None:
     docs.parent.mkdir(parents=True)
     (root / PRIVATE / "share/doc/gossipsa").rename(docs)
     shutil.rmtree(root / PRIVATE / "share")
+    shutil.copyfile(PINS, docs / PINS.name)
     units = root / UNITS
     units.mkdir(parents=True)
     for unit in (*docs.glob("examples/*.service"), *docs.glob("examples/*.socket")):

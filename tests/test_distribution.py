@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import os
 import re
+import runpy
 import shutil
 import subprocess
 import sys
@@ -83,7 +84,26 @@ def test_wheel_command_and_changelog_agree_on_the_version(
         main(["--version"])
     assert capsys.readouterr().out == f"gossipsa {__version__}\n"
     assert wheel.name.split("-")[1] == __version__
-    assert re.findall(r"^## (\S+)", (REPOSITORY / "CHANGELOG.md").read_text(), re.MULTILINE)[0] == __version__
+    assert (
+        re.findall(r"^## (\d\S+)", (REPOSITORY / "CHANGELOG.md").read_text(), re.MULTILINE)[0] == __version__
+    )
+
+
+def test_packages_bundle_the_tested_versions() -> None:
+    tested = (REPOSITORY / "constraints.txt").read_text().lower().replace("-", "_").splitlines()
+    bundled = set(re.findall(r"(?m)^\S+==\S+", (REPOSITORY / "packaging/bundled.txt").read_text()))
+    assert bundled
+    assert bundled <= set(tested), "run `make bundled`"
+
+
+def test_only_a_changed_library_raises_the_revision(tmp_path: Path) -> None:
+    bundled = runpy.run_path(str(REPOSITORY / "packaging/bundled.py"))
+    pins, library = tmp_path / "pins", tmp_path / "library-1.0-py3-none-any.whl"
+    pins.write_text("# revision: 0\n")
+    for content, revision in (("first", 1), ("first", 1), ("patched", 2)):
+        library.write_text(content)
+        bundled["write_pins"]([library], pins)
+        assert bundled["revision"](pins) == revision
 
 
 @pytest.mark.long

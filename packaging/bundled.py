@@ -1,0 +1,31 @@
+"""The libraries that the Debian packages bundle, as pinned in bundled.txt."""
+
+from __future__ import annotations
+
+import hashlib
+import re
+from collections import defaultdict
+from collections.abc import Iterable
+from pathlib import Path
+
+PINS = Path(__file__).with_name("bundled.txt")
+_HEADER = """\
+# The libraries in the Debian packages. `make bundled` generates this file from constraints.txt.
+# revision: {}
+"""
+
+
+def revision(pins: Path = PINS) -> int:
+    """The last number of the packages' version."""
+    return int(re.findall(r"(?m)^# revision: (\d+)$", pins.read_text())[0])
+
+
+def write_pins(wheels: Iterable[Path], pins: Path = PINS) -> None:
+    """Pin these wheels. A change raises the revision, so that apt takes the next build for an upgrade."""
+    hashes = defaultdict(list)
+    for wheel in sorted(wheels):
+        name, version, *_ = wheel.name.lower().split("-")
+        hashes[f"{name}=={version}"].append(f"--hash=sha256:{hashlib.sha256(wheel.read_bytes()).hexdigest()}")
+    text = "".join(" \\\n    ".join([pin, *each]) + "\n" for pin, each in sorted(hashes.items()))
+    if pins.read_text() != _HEADER.format(revision(pins)) + text:
+        pins.write_text(_HEADER.format(revision(pins) + 1) + text)
