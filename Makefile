@@ -103,6 +103,7 @@ pins:
 	$(PYTHON) -m venv --clear out/pins
 	out/pins/bin/pip install --quiet --disable-pip-version-check -e '.[dev,demo]'
 	{ echo '# The versions in .venv. `make pins` upgrades them.'; out/pins/bin/pip freeze --exclude-editable; } >constraints.txt
+	$(MAKE) bundled
 
 $(DEMO_STAMP): pyproject.toml constraints.txt
 	test -x $(BIN)/pip || $(PYTHON) -m venv $(VENV)
@@ -112,3 +113,15 @@ $(DEMO_STAMP): pyproject.toml constraints.txt
 $(STAMP): $(DEMO_STAMP)
 	$(BIN)/pip install --quiet --disable-pip-version-check -c constraints.txt -e '.[dev,demo]'
 	touch $@
+
+.PHONY: bundled release
+
+# Pins the libraries of the Debian packages to constraints.txt. A change raises the packages' revision.
+bundled: $(DEMO_STAMP)
+	$(BIN)/python packaging/debian_package.py --pin
+
+# The wheel, the source archive, all Debian packages and their checksums, in out/release. Needs root.
+# TAG=vX.Y.Z also checks the version, the changelog and the checkout.
+release: $(DEMO_STAMP)
+	$(BIN)/pip install --quiet --disable-pip-version-check -c constraints.txt build
+	packaging/release

@@ -4,14 +4,29 @@ on:
   push:
     branches: [main]
   pull_request:
+  workflow_call:
 
 permissions:
   contents: read
 
 jobs:
-  test:
+  check:
     runs-on: ubuntu-24.04
-    timeout-minutes: 60
+    timeout-minutes: 15
+    container: debian:12
+    steps:
+      - run: apt-get update && apt-get install -y --no-install-recommends ca-certificates git make python3-venv
+      - uses: actions/checkout@v4
+        with:
+          fetch-depth: 0
+      - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
+      - run: make check
+
+  test:
+    needs: check
+    runs-on: ubuntu-24.04
+    # The tests take about an hour on two cores, and a new runner must also build the lab's images.
+    timeout-minutes: 150
     env:
       # The runner's own kernel would bring Docker's modules and its AppArmor profiles into the lab.
       GOSSIPSA_LAB_KERNEL: uml
