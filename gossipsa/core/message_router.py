@@ -90,7 +90,7 @@ def route_message(
             parts.address_book.hear(sender.gateway, message)
         case takeover.CloseWindows():
             parts.reclaim.former_owner_stopped(sender, message, now_ns=now_ns)
-            parts.ceilings.hear_last_numbers(message, now_ns=now_ns)
+            parts.ceilings.hear_last_numbers(message, now_ns=now_ns, sender=sender.gateway)
             parts.own_clients.hear_close_windows(sender, message)
         case takeover.AnnounceOwnership():
             parts.kept_records.hear_announcement(sender, message, now_ns=now_ns)

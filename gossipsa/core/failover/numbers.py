@@ -36,7 +36,7 @@ from gossipsa.core.model.inputs import PacketLimitReached
 from gossipsa.core.model.record import ClientRecord
 from gossipsa.core.replication.packed_record import PackedRecord
 from gossipsa.core.timers import earliest
-from gossipsa.identifiers import ClientId, Epoch, IpAddress
+from gossipsa.identifiers import ClientId, Epoch, GatewayName, IpAddress
 from gossipsa.ikev2.rekey_support import refuses_child_rekeys
 from gossipsa.ipsec.lanes import ROUND_PACKETS, SHARED_FIRST, NumberRange
 from gossipsa.ipsec.security_association import ends_of
@@ -151,6 +151,13 @@ _RAISE_WAIT_NS = 1_000_000_000
 """How long to wait for the replicas to acknowledge a raised ceiling."""
 
 
+def _can_have_served(gateway: GatewayName, context: ClientContext) -> bool:
+    """True for a former owner, and for a replica, which may have taken the client during a partition."""
+    record, taken = context.record, context.whereabouts.taken
+    replicas = (*record.replicas, *(taken.replicas if taken else ()))
+    return gateway in (*record.former_owners, *context.owned.former, *(each.gateway for each in replicas))
+
+
 class RaisedCeilings(FailoverComponent):
     """Moves an owned client's outbound SA to a higher range, after announcing that to the replicas."""
 
@@ -191,13 +198,18 @@ class RaisedCeilings(FailoverComponent):
                 # The client may drop lower numbers as replays now, so only a new key helps.
                 self._outbox.do(_replacement(record, key.outbound_spi))
 
-    def hear_last_numbers(self, message: CloseWindows, *, now_ns: int) -> None:
+    def hear_last_numbers(
+        self, message: CloseWindows, *, now_ns: int, sender: GatewayName | None = None
+    ) -> None:
         """Move above a rival that took the same client over, in a range that this gateway never heard of.
 
-        The rival may be unknown here, so any member's counters are accepted. They can only skip numbers.
+        Args:
+            sender: its counters count only for clients that it can have served. None skips that check.
         """
         for update in message.updates:
             if (context := self._contexts.ours(update.client)) is None:
+                continue
+            if sender is not None and not _can_have_served(sender, context):
                 continue
             sent = {each.outbound_spi: each.sent for each in update.counters}
             for key in context.record.keys:
