@@ -162,3 +162,8 @@ def test_radius_sessions_are_whole_and_doctor_names_a_standby_that_would_lose_th
 def test_a_local_user_cannot_bind_the_ha_port(found):
     assert {"Install gossipsa", "reboot"} <= found["ha_port"].keys()
     assert found["ha_port"] == {when: ["refused"] * 3 for when in found["ha_port"]}
+
+
+def test_the_sandbox_hides_private_keys_and_allows_network_sysctls(found):
+    for seen in found["sandbox"]:
+        assert (seen["visible_keys"], seen["writable"]) == ([], ["/proc/sys/net/ipv4/ip_forward"])

@@ -27,6 +27,7 @@ from tests.lab.acceptance.manual import Command, Step
 from tests.lab.acceptance.network import OUTSIDE, shell
 from tests.lab.acceptance.one_lan import OneLan
 from tests.lab.acceptance.plugins import CloudWithPlugins
+from tests.lab.acceptance.sandbox import inspect_sandbox
 from tests.lab.acceptance.site_to_site import SiteToSite
 from tests.lab.acceptance.testbed import PATIENCE_S, Testbed
 from tests.lab.acceptance.three_sites import SitesWithBird, SitesWithFrr
@@ -81,6 +82,7 @@ class Drill(Testbed):
         else:
             self._build_from_scratch()
         self._check()
+        self.findings["sandbox"] = [inspect_sandbox(each) for each in self._gateways]
         self.findings["faults"] = self._deployment.try_faults(self._operator)
         self._fail_twice()
         survivors = [each for each in self._gateways if each.is_up]
