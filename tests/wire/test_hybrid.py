@@ -44,7 +44,7 @@ def test_nothing_is_sent_without_ml_kem_whichever_packets_arrive(pair, arriving)
     packets = greet(pair[A])
     opened = carry(pair, [packets[each] for each in arriving], passes=lambda data: len(data) <= 1280 - 48)
     assert (opened, kinds(pair)) == (([b"keys"], {True}) if {0, 2} <= {*arriving} else ([], {None}))
-    assert over_streams(pair, greet(pair[A], SECOND), SECOND)[0].payload == b"keys"
+    assert b"keys" in carry(pair, greet(pair[A], SECOND), SECOND)
     assert kinds(pair, SECOND) == {True}
 
 
@@ -57,6 +57,11 @@ def test_rollback_and_upgrade(pair, first, versions):
         deliver_all(pair, first=first, now_ns=now_ns + 1)
         assert deliver_all(pair, first=A, now_ns=now_ns + 2) == [b"x"]
         assert kinds(pair, now_ns) == {boot != 1}
+
+
+def test_tcp_completes_a_handshake_whose_large_datagrams_are_lost(pair):
+    assert carry(pair, greet(pair[A]), passes=lambda data: len(data) < 1000) == []
+    assert over_streams(pair, greet(pair[A], SECOND), SECOND)[0].payload == b"keys"
 
 
 def test_welcome_is_repeated_only_for_a_longer_packet(pair):

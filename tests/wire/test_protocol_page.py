@@ -25,7 +25,7 @@ def test_whoever_follows_the_page_is_understood() -> None:
     hint = blake2b(text(MESH) + text(A) + own.public, digest_size=8, person=b"gossipsa hint").digest()
     start = noise.begin(text(MESH) + text(A) + text(B), initiator=own.public, responder=peer)
     index, boot = b"my index", b"my boot, 16 byte"
-    greeting = msgspec.msgpack.encode([index, boot, 3, 1 << 50, "a field of level 3"])
+    greeting = msgspec.msgpack.encode([index, boot, 3, 1 << 50, 0, "a field of level 3"])
     state, message = noise.write_first(start, greeting, own=own, peer=peer, ephemeral=ephemeral)
 
     b = make_sessions(B)

@@ -17,7 +17,7 @@ def test_counters_of_an_uninvolved_gateway_are_ignored():
 
     schedule = parse_schedule("g2 c1; 0 quirk c1 no-rekey; 500 crash g1 +3000")
     assert run_schedule(schedule, 2, make_core=make_core).violation is None
-    (status,), ceilings = cores["g2"].client_statuses(), cores["g2"]._clients.ceilings
+    (status,), ceilings = cores["g2"].client_statuses(), cores["g2"]._clients._parts.ceilings
     context = ceilings._contexts.ours(bytes.fromhex(status.client))
     (key,) = context.record.keys
     counters = SaCounters(outbound_spi=key.outbound_spi, inbound_spi=256, sent=key.ceiling + 1, received=0)
