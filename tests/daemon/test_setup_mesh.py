@@ -180,5 +180,5 @@ def test_gateway_that_was_down_accepts_one_that_joined_meanwhile(hosts, has_witn
     hosts.boot(*"abc" if has_witness else "bc")
     if not has_witness:
         (secret,) = hosts.setup("b", "--invite", piped=recovery)
-        hosts.setup("c", "--join", piped=secret)
+        hosts.setup("c", "--join", "--set", 'mesh.seeds=["127.0.0.98:7946"]', piped=secret)
     assert hosts.sees("b", a="alive" if has_witness else "failed", c="alive")
