@@ -38,6 +38,9 @@ class QuestionsAreAnswered(Checker):
     def sample(self) -> None:
         for client in self.cluster.clients.values():
             known = self._known(client)
+            if known is None and not is_owned(self.cluster, client):
+                # A rebooted gateway takes a client over at the same address, so no move is observed.
+                self._moved_ns[client.name] = self.now_ns
             if known is not None and known.state.ike_sa.remote != client.endpoint:
                 self._elsewhere_ns[client.name] = self.now_ns
             for name, session in self._asking(client):

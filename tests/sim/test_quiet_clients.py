@@ -178,3 +178,7 @@ def test_record_of_a_silent_client_stays_replicated(method):
 def test_client_of_a_routed_address_is_found_at_a_new_port(seconds):
     faults = f"0 sleep c1 rebind +{seconds}000; 500 crash g1 +30000"
     assert receives(after(seconds + 2, f"g2 c1; 0 service route; {QUIET}; 0 quirk c1 nat; {faults}"))
+
+
+def test_rebooted_gateway_serves_a_client_whose_nat_lets_no_standby_in():
+    assert events_of("g2 c1; 0 quirk c1 nat; 0 crash g1 +500; 60000 ask c1")["client-moved"] == 1

@@ -22,7 +22,7 @@ from itertools import count
 from gossipsa.core.failover.part import FailoverComponent, FailoverDependencies
 from gossipsa.core.replication.packed_record import PackedRecord
 from gossipsa.core.replication.store import RecordStore
-from gossipsa.identifiers import ClientId, GatewayInstance, GatewayName, IpAddress
+from gossipsa.identifiers import ClientId, Epoch, GatewayInstance, GatewayName, IpAddress
 
 SHARED_MIN = 256
 """Replicas share a group of clients only above this size. One replica handles a smaller group as quickly."""
@@ -95,7 +95,13 @@ class TakeoverPriority(FailoverComponent):
         """
         if kept.owner != self._me.gateway or self._advertised_addresses.is_address_here(kept.address):
             return False
+        if self.is_back_at(kept.epoch, kept.address):
+            return False
         return any(map(self._is_live, kept.replicas))
+
+    def is_back_at(self, epoch: Epoch, address: IpAddress) -> bool:
+        """True if an earlier instance served a client at our own address, which the client's NAT lets in."""
+        return epoch.boot != self._me.boot and address in self._advertised_addresses.local
 
     def claimed(self, owner: GatewayName, *, by: GatewayName, now_ns: int) -> None:
         """Record that the gateway `by` is working through the clients of `owner`."""

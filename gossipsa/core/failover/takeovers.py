@@ -283,6 +283,8 @@ class Takeovers(FailoverComponent):
         """Return how long to leave a client to nearer replicas."""
         address = record.state.ike_sa.local.address
         if record.owner == self._me.gateway and record.replicas:
+            if self._priority.is_back_at(record.epoch, address):
+                return self._settings.claim_retry_ns
             return self._priority.former_owner_wait_ns(address)
         return self._priority.wait_ns(record.replicas, address)
 
