@@ -9,7 +9,7 @@ DEMO_STAMP := $(VENV)/.installed-demo
 # Container images often set this. Every pytest process would then compile all tests again.
 unexport PYTHONDONTWRITEBYTECODE
 
-.PHONY: demo playground check collect test test-all test-long pins lab lab-sid endurance browser bench package deb lint reference sim campaign fuzz model clean
+.PHONY: demo playground check collect test test-all test-long pins lab lab-sid chaos endurance browser bench package deb lint reference sim campaign fuzz model clean
 
 demo: $(DEMO_STAMP)
 	$(BIN)/gossipsa demo --out out/demo --format png
@@ -49,6 +49,11 @@ lab: $(STAMP)
 # Takeovers on Debian unstable, which changes daily and is therefore not part of CI. Needs root.
 lab-sid: $(STAMP)
 	GOSSIPSA_LAB=required GOSSIPSA_LAB_SYSTEMS=sid $(BIN)/pytest -m lab tests/lab/test_takeover.py
+
+# A random history on a pair, compared with a plain strongSwan gateway. Needs root.
+# SEED, CLIENTS and FAULTS choose what is drawn. HISTORY names files or fixed histories instead.
+chaos: $(STAMP)
+	$(BIN)/python -m tests.lab.acceptance.chaos $(SEED) $(HISTORY) $(CLIENTS:%=--clients %) $(FAULTS:%=--faults %)
 
 # Ten minutes of faults on this machine's own system. Needs root.
 endurance: $(STAMP)

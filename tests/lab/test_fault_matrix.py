@@ -1,15 +1,20 @@
-"""The fault matrix, one test for each cell. The selected cells of a layout share one kernel.
+"""The fault matrix, one test for each cell or fixed history. Those of one layout share a kernel.
 
 `.ci/run` runs `IN_CI` on the machine's own system, and `make lab` all cells on both.
 """
 
 import functools
 import os
+from dataclasses import replace
 from pathlib import Path
 
 import pytest
 
 from tests.lab import kernel, systems
+from tests.lab.acceptance.chaos import judge as chaos_judge
+from tests.lab.acceptance.chaos.draw import of_cell
+from tests.lab.acceptance.chaos.history import FIXED, PLAYABLE_CELLS, History
+from tests.lab.acceptance.chaos.job import run_histories
 from tests.lab.acceptance.matrix.faults import CELLS, LOST_S, cells_of
 from tests.lab.acceptance.matrix.job import run_cells
 from tests.lab.acceptance.matrix.judge import violations
@@ -18,6 +23,8 @@ from tests.lab.conftest import LAB_ENVIRONMENT_NAME
 
 pytestmark = pytest.mark.lab
 
+TWINS = "twins"
+"""The layout of the chaos lab: a pair with quiet clients, each with a twin at a plain gateway."""
 IN_CI = {
     "pair": (
         *("reboot.owner", "charon-restart.owner", "charon-dead.owner", "move-and-back.owner"),
@@ -30,9 +37,16 @@ IN_CI = {
 
 def _cell(system, layout, name):
     marks = [pytest.mark.xdist_group(f"matrix-{layout}-{system}")]
-    if system != systems.own().name or name not in IN_CI[layout]:
+    if system != systems.own().name or name not in IN_CI.get(layout, ()):
         marks.append(pytest.mark.long)
     return pytest.param(system, layout, name, marks=marks)
+
+
+def _run(layout, names, **where):
+    if layout != TWINS:
+        return run_cells(layout, names, **where)
+    histories = {name: History(FIXED[name].read_text()) if name in FIXED else of_cell(name) for name in names}
+    return run_histories(histories, **where)
 
 
 @pytest.fixture(scope="session")
@@ -52,7 +66,7 @@ def run_layout(request, package_for, tmp_path_factory):
         ]
         show = functools.partial(print, end="")
         try:
-            return results, run_cells(
+            return results, _run(
                 layout, cells, system=system, package=package_for(system), results=results, show=show
             )
         except kernel.JobTimeoutError as error:
@@ -85,3 +99,18 @@ def test_a_fault_and_its_repair_cost_no_session(run_layout, system, layout, cell
     if cell == "cut-and-roam.owner" and len(found) == len(records[cell].clear_text) == 1:
         pytest.xfail(f"a booting gateway attracts its pool's traffic before gossipsa can guard it: {found}")
     assert not found, "\n".join((*found, f"logs are in {results / cell}"))
+
+
+@pytest.mark.parametrize(
+    ("system", "layout", "cell"),
+    [_cell(system, TWINS, name) for system in systems.chosen() for name in (*FIXED, *PLAYABLE_CELLS)],
+)
+def test_no_client_fares_worse_than_its_twin_at_a_plain_gateway(run_layout, system, layout, cell):
+    results, records = run_layout(system, layout)
+    assert cell in records, f"the run ended before this history; logs are in {results}"
+    record = records[cell]
+    found = chaos_judge.violations(record)
+    without_short_lags = replace(record, lags=[each for each in record.lags if each.behind_s > LOST_S])
+    if found and cell == "partition.standby" and not chaos_judge.violations(without_short_lags):
+        pytest.xfail(f"a partition looks like a dead owner, so the standby takes over: {found}")
+    assert not found, f"{chaos_judge.timeline(record)}\nlogs are in {results / cell}"

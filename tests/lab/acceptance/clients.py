@@ -28,6 +28,8 @@ class User:
         later_server: the address it connects to afterwards, if the manual changes that.
         network: the network of a branch office.
         ike, esp: its proposals.
+        is_initiator_only: it ignores an IKE_SA_INIT, as built-in clients do.
+        dpd_delay_s: the interval of its liveness checks, or 0 for none.
     """
 
     name: str
@@ -35,6 +37,8 @@ class User:
     later_server: str = ""
     is_behind_nat: bool = False
     has_mobike: bool = True
+    is_initiator_only: bool = False
+    dpd_delay_s: int = 0
     network: str = ""
     ike: str = "aes256gcm16-prfsha384-ecp384"
     esp: str = "aes256gcm16"
@@ -56,8 +60,12 @@ class AccessLine(Node):
     def public_address(self) -> str:
         return f"100.64.{self.number}.2"
 
+    @property
+    def subnet(self) -> str:
+        return f"192.168.{self.number}" if self.user.is_behind_nat else f"100.64.{self.number}"
+
     def plug_in(self) -> None:
-        subnet = f"192.168.{self.number}" if self.user.is_behind_nat else f"100.64.{self.number}"
+        subnet = self.subnet
         shell(f"ip netns add {self.name}")
         ip(
             ACCESS,
@@ -142,7 +150,10 @@ class LabClient(Client):
     def __init__(self, user: User, number: int, *, scratch: Path, ca_certificates: Path) -> None:
         super().__init__(user, number)
         self.line.plug_in()
-        settings = charon_settings(plugins=f"{PLUGINS} {PLUGINS_FOR[Authentication.EAP_MSCHAPV2]}")
+        settings = charon_settings(
+            plugins=f"{PLUGINS} {PLUGINS_FOR[Authentication.EAP_MSCHAPV2]}",
+            daemon="initiator_only = yes" if user.is_initiator_only else "",
+        )
         self.charon = Charon(self.name, scratch, settings=settings, swanctl=self._swanctl(user.server))
         shutil.copytree(ca_certificates, self.charon.swanctl_directory / "x509ca", dirs_exist_ok=True)
         self.charon.start()
@@ -172,6 +183,7 @@ connections {{
         remote_addrs = {server}
         mobike = {"yes" if user.has_mobike else "no"}
         proposals = {user.ike}
+        dpd_delay = {user.dpd_delay_s}
         {address}
         local {{
             auth = {own}

@@ -73,6 +73,7 @@ def run_on_testbed(
     results: Path,
     show: Callable[[str], None],
     timeout_s: float = _TIMEOUT_S,
+    memory: str = kernel.UML_MEMORY,
 ) -> kernel.JobResult:
     """Run a Python module with its arguments in a kernel that has the deployment's images."""
     kernel.prepare(system)
@@ -90,7 +91,7 @@ def run_on_testbed(
         results=results,
         directory=REPOSITORY,
         timeout_s=timeout_s,
-        environment={CACHE_ENVIRONMENT_NAME: str(cache())},
+        environment={CACHE_ENVIRONMENT_NAME: str(cache()), kernel.MEMORY_VARIABLE: memory},
         system=system,
         shared=[image.path, package.parent, *(root.path for root in deployment.roots)],
         needs_own_kernel=True,

@@ -58,7 +58,7 @@ class Node:
         subprocess.run(["ip", "netns", "add", self.name], check=True)
         own = ["link set lo up"]
         for port in self.ports:
-            cable = self._cable(port)
+            cable = self.cable(port)
             mac = f"02:00:{bytes.fromhex(cable[1:]).hex(':')}"
             ip(
                 port.switch.side,
@@ -73,11 +73,7 @@ class Node:
         for side in {port.switch.side for port in self.ports}:
             ip(
                 side,
-                *(
-                    f"link set {self._cable(port)} nomaster"
-                    for port in self.ports
-                    if port.switch.side == side
-                ),
+                *(f"link set {self.cable(port)} nomaster" for port in self.ports if port.switch.side == side),
             )
 
     def reconnect(self) -> None:
@@ -86,20 +82,21 @@ class Node:
 
     def set_carrier(self, port: Port, is_on: bool) -> None:
         """Pull a cable, or plug it in."""
-        ip(port.switch.side, f"link set {self._cable(port)} {'up' if is_on else 'down'}")
+        ip(port.switch.side, f"link set {self.cable(port)} {'up' if is_on else 'down'}")
 
     def set_forwarding(self, port: Port, is_on: bool) -> None:
         """Make the switch discard or forward a port's frames. The carrier stays."""
         master = f"master {port.switch.name}" if is_on else "nomaster"
-        ip(port.switch.side, f"link set {self._cable(port)} {master}")
+        ip(port.switch.side, f"link set {self.cable(port)} {master}")
 
     def destroy(self) -> None:
         """Delete the namespace with its addresses, SAs and firewall rules."""
         for port in self.ports:
-            ip(port.switch.side, f"link delete {self._cable(port)}")
+            ip(port.switch.side, f"link delete {self.cable(port)}")
         subprocess.run(["ip", "netns", "delete", self.name], check=True)
 
-    def _cable(self, port: Port) -> str:
+    def cable(self, port: Port) -> str:
+        """Return the name of the switch's interface for a port."""
         return f"c{zlib.crc32(f'{self.name}/{port.interface}'.encode()):08x}"
 
 

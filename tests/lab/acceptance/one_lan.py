@@ -16,7 +16,7 @@ SERVICE_ADDRESS = "192.0.2.100"
 _VRRP = 112
 
 
-def _gateway(name: str, host: int) -> Node:
+def gateway_node(name: str, host: int) -> Node:
     ports = [Port("eth0", f"192.0.2.{host}/24", _OUTER), Port("eth1", f"10.0.0.{host}/24", _INNER)]
     return Node(name, ports, ["default via 192.0.2.1", "10.0.0.0/16 via 10.0.0.1"])
 
@@ -29,7 +29,7 @@ class GatewayPair(Deployment):
     """Two gateways between an outer and an inner LAN."""
 
     ike_daemon = CHARON_SYSTEMD
-    gateways = (_gateway("alpha", 10), _gateway("beta", 20))
+    gateways = (gateway_node("alpha", 10), gateway_node("beta", 20))
     server = "10.0.8.80"
     client_networks = "10.99.0.0/16"
     """What the inner router sends to the gateways."""

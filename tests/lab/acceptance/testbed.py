@@ -22,6 +22,8 @@ PATIENCE_S = 90
 class Testbed:
     """The steps that the drill and the fault matrix share."""
 
+    client_type = LabClient
+
     def __init__(self, deployment: Deployment, *, image: Path, package: Path, results: Path) -> None:
         self._deployment = deployment
         self._results = results
@@ -94,7 +96,9 @@ class Testbed:
         if not trusted.exists():
             trusted.mkdir()
             self._authority.trust(trusted.parent)
-        client = LabClient(user, len(self._clients) + 1, scratch=self._scratch, ca_certificates=trusted)
+        client = self.client_type(
+            user, len(self._clients) + 1, scratch=self._scratch, ca_certificates=trusted
+        )
         self._clients.append(client)
         client.charon.wait_ready()
         return client

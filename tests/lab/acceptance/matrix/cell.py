@@ -10,7 +10,7 @@ from pathlib import Path
 from tests.lab.acceptance.clients import ACCESS
 from tests.lab.acceptance.console import say
 from tests.lab.acceptance.gateway import Gateway
-from tests.lab.acceptance.matrix.faults import OWNER, Cell
+from tests.lab.acceptance.matrix.faults import STANDBY, Cell
 from tests.lab.acceptance.matrix.mesh import RECOVERY_S, Mesh, Status, comes_true, wait_for_replies
 from tests.lab.acceptance.network import OUTSIDE
 from tests.lab.acceptance.traffic import Loss, Traffic
@@ -52,9 +52,13 @@ class Record:
         return max((loss.outage_s for loss in self.losses), default=0.0)
 
 
+def victim_of(mesh: Mesh, cell: Cell) -> Gateway:
+    return mesh.others(mesh.owner())[0] if cell.role == STANDBY else mesh.owner()
+
+
 def observe(mesh: Mesh, cell: Cell, directory: Path) -> Record:
     """Run one cell on a healthy mesh. The captures go to the directory."""
-    victim = mesh.owner() if cell.role == OWNER else mesh.others(mesh.owner())[0]
+    victim = victim_of(mesh, cell)
     record = Record(victim=victim.name)
     watch = ClearTextWatch(directory / "clear-text.pcap", namespace=OUTSIDE)
     capture = Capture(ACCESS, "uplink", directory / "clients.pcap")

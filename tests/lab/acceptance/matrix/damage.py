@@ -5,7 +5,7 @@ Pings do not show a missing route or IKE_SA everywhere, so these also look at th
 
 import signal
 import time
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 
 from tests.lab.acceptance.clients import Client
 from tests.lab.acceptance.gateway import Gateway
@@ -73,12 +73,16 @@ def terminated_session(mesh: Mesh, victim: Gateway) -> Iterator[None]:
     client = mesh.connect_newcomer(victim)
     mesh.wait_ready()
     _move_away(mesh, victim)
-    _require(lambda: bool(_sessions(mesh, client)), _SESSIONS_S, "the client has not moved")
-    ((owner, session),) = _sessions(mesh, client)
+    _require(lambda: bool(sessions(mesh.gateways, client)), _SESSIONS_S, "the client has not moved")
+    ((owner, session),) = sessions(mesh.gateways, client)
     mesh.type(owner, f"swanctl --terminate --ike-id {session['uniqueid']}")
     time.sleep(2 * _REPAIR_S)
     kernels = [shell("ip xfrm state; ip xfrm policy", namespace=each.name) for each in mesh.gateways]
-    if client.session() or _sessions(mesh, client) or client.public_address in "".join(kernels).split():
+    if (
+        client.session()
+        or sessions(mesh.gateways, client)
+        or client.public_address in "".join(kernels).split()
+    ):
         raise RuntimeError("the terminated session is back")
     _require(lambda: client.address not in _routes(*mesh.gateways), 0, "the terminated client has a route")
     yield
@@ -138,10 +142,10 @@ def _routes(*gateways: Gateway) -> set[str]:
     return {line.split()[0] for line in listed.splitlines()}
 
 
-def _sessions(mesh: Mesh, client: Client) -> list[tuple[Gateway, Message]]:
+def sessions(gateways: Iterable[Gateway], client: Client) -> list[tuple[Gateway, Message]]:
     """Return the client's established IKE_SAs in the gateways' charons."""
     found = []
-    for gateway in mesh.gateways:
+    for gateway in gateways:
         with ViciClient(gateway.running_path("/run/charon.vici")) as vici:
             sas = [sa for _, sa in vici.list_sas() if sa["state"] == "ESTABLISHED"]
         found += [(gateway, sa) for sa in sas if sa["remote-id"] == client.name]
@@ -150,7 +154,7 @@ def _sessions(mesh: Mesh, client: Client) -> list[tuple[Gateway, Message]]:
 
 def _require_sessions(mesh: Mesh) -> None:
     _require(
-        lambda: all(len(_sessions(mesh, each)) == 1 for each in mesh.clients),
+        lambda: all(len(sessions(mesh.gateways, each)) == 1 for each in mesh.clients),
         _SESSIONS_S,
         "a client does not have exactly one IKE_SA on the gateways",
     )

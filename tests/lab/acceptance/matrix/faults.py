@@ -3,13 +3,15 @@
 import dataclasses
 from collections.abc import Sequence
 
-from tests.lab.acceptance.matrix import damage
+from tests.lab.acceptance.matrix import damage, switches
 from tests.lab.acceptance.matrix import injections as inject
 from tests.lab.acceptance.matrix.injections import CHARON, INNER, OUTER, UPGRADE, Injection, typed
 
-OWNER, STANDBY = "owner", "standby"
+OWNER, STANDBY, ALL = "owner", "standby", "all"
 NO_LOSS, PLANNED_S, LOST_S, CHARON_S = 0.0, 1.0, 2.0, 5.0
 """The longest outages allowed: none; for a planned action; a lost host or link; a dead or hung charon."""
+SHARED_S = 3.0
+"""How much later than the network itself traffic may return after a fault that all gateways share."""
 BOOT_S = 60.0
 """The longest outage of a client that has to wait for its gateway's boot."""
 
@@ -23,6 +25,7 @@ class Fault:
         is_lasting: protection is impaired until the repair, so `status` must show that.
         lasts_s: the time between striking and observing, in which a late reaction can do harm.
         strikes_new_owner: that may be the bystander's gateway, so `outage_max_s` applies to all clients.
+        network_down_s: how long a plain gateway would be unreachable too. `outage_max_s` comes on top.
     """
 
     name: str
@@ -33,6 +36,7 @@ class Fault:
     roles: Sequence[str] = (OWNER, STANDBY)
     layouts: Sequence[str] = ("pair", "sites")
     strikes_new_owner: bool = False
+    network_down_s: float = 0.0
 
 
 def _stopped(unit: str) -> Injection:
@@ -42,6 +46,15 @@ def _stopped(unit: str) -> Injection:
 def _of_new_owner(name: str, injection: Injection, layouts: Sequence[str] = Fault.layouts) -> Fault:
     moved = damage.after_a_move(injection)
     return Fault(name, moved, LOST_S, lasts_s=2, roles=[OWNER], layouts=layouts, strikes_new_owner=True)
+
+
+def _of_pair(name: str, injection: Injection, outage_max_s: float, role: str, **options) -> Fault:
+    return Fault(name, injection, outage_max_s, roles=[role], layouts=["pair"], **options)
+
+
+def _of_switch(name: str, ports: Sequence[int], *, down_s: float, blocked_s: float = 0.0) -> Fault:
+    injection = switches.outage(ports, down_s=down_s, blocked_s=blocked_s)
+    return _of_pair(name, injection, SHARED_S, ALL, network_down_s=down_s + blocked_s)
 
 
 FAULTS = (
@@ -69,12 +82,18 @@ FAULTS = (
     Fault("gossipsa-upgrade", typed(f"{UPGRADE} ./gossipsa_*.deb"), NO_LOSS, lasts_s=1),
     Fault("gossipsa-kill", inject.killed("gossipsa"), NO_LOSS),
     Fault("gossipsa-hang", inject.hung("gossipsa"), NO_LOSS, is_lasting=True),
+    _of_pair("gossipsa-restart", inject.restart_everywhere, NO_LOSS, ALL),
     Fault("leave-then-cut", inject.power_cut_after_leaving, LOST_S, is_lasting=True),
     Fault("outer-cable", inject.pulled_cable(OUTER), LOST_S, is_lasting=True),
     Fault("inner-cable", inject.pulled_cable(INNER), LOST_S, is_lasting=True),
     Fault("outer-silent", inject.silent_link(OUTER), LOST_S, is_lasting=True),
     Fault("inner-silent", inject.silent_link(INNER), LOST_S, is_lasting=True),
     Fault("outer-flapping", inject.flapping_link(OUTER), LOST_S, lasts_s=0),
+    _of_pair("outer-isolated", switches.isolated_port, NO_LOSS, STANDBY, is_lasting=True, lasts_s=6),
+    _of_pair("outer-filtered", switches.filtered_port, NO_LOSS, STANDBY, is_lasting=True, lasts_s=6),
+    _of_switch("switch-blip", [OUTER], down_s=1),
+    _of_switch("switch-reboot", [OUTER], down_s=30),
+    _of_switch("stack-reboot", [OUTER, INNER], down_s=6, blocked_s=3),
     Fault("site-uplink", inject.isolated_site, LOST_S, is_lasting=True, layouts=["sites"]),
     Fault("mesh-port", inject.blocked_mesh_port, NO_LOSS, is_lasting=True),
     Fault("partition", inject.partition, LOST_S, is_lasting=True),
@@ -91,8 +110,10 @@ FAULTS = (
     Fault("clock-forward", inject.clock_step(3600), NO_LOSS, lasts_s=2),
     Fault("clock-back", inject.clock_step(-3600), NO_LOSS, lasts_s=2),
     Fault("drain", inject.drain, PLANNED_S, lasts_s=1),
-    Fault("move-and-back", inject.move_and_back, PLANNED_S, roles=[OWNER], layouts=["pair"]),
-    Fault("maintenance-night", inject.maintenance_night, PLANNED_S, roles=[OWNER], layouts=["pair"]),
+    _of_pair("drain-target-cut", inject.drain_to_dead_target, LOST_S, OWNER, is_lasting=True),
+    _of_pair("drain-target-kill", inject.drain_to_crashing_target, CHARON_S, OWNER, lasts_s=8),
+    _of_pair("move-and-back", inject.move_and_back, PLANNED_S, OWNER),
+    _of_pair("maintenance-night", inject.maintenance_night, PLANNED_S, OWNER),
 )
 
 

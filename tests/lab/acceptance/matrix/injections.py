@@ -204,6 +204,29 @@ def drain(mesh: Mesh, victim: Gateway) -> Iterator[None]:
         mesh.type(victim, "gossipsa undrain")
 
 
+def drain_to_dead_target(mesh: Mesh, victim: Gateway) -> Iterator[None]:
+    for _ in power_cut(mesh, mesh.others(victim)[0]):
+        mesh.begin_drain(victim)
+        yield
+        mesh.type(victim, "gossipsa undrain")
+
+
+def drain_to_crashing_target(mesh: Mesh, victim: Gateway) -> Iterator[None]:
+    target = mesh.others(victim)[0]
+    mesh.begin_drain(victim)
+    target.signal("gossipsa", signal.SIGKILL)
+    yield
+    mesh.type(victim, "gossipsa undrain")
+
+
+def restart_everywhere(mesh: Mesh, victim: Gateway) -> Iterator[None]:
+    """All daemons are down at once, so no replica survives."""
+    for verb in ("stop", "start"):
+        for gateway in mesh.gateways:
+            mesh.type(gateway, f"systemctl {verb} gossipsa")
+    yield
+
+
 def move_and_back(mesh: Mesh, victim: Gateway) -> Iterator[None]:
     _move_address(mesh)
     yield

@@ -3,7 +3,7 @@
 from collections.abc import Iterator
 
 from tests.lab.acceptance.matrix.cell import Record
-from tests.lab.acceptance.matrix.faults import NO_LOSS, OWNER, Cell
+from tests.lab.acceptance.matrix.faults import NO_LOSS, STANDBY, Cell
 from tests.lab.acceptance.matrix.layouts import BYSTANDER
 from tests.lab.acceptance.matrix.mesh import HEALTHY, OFF
 
@@ -53,8 +53,8 @@ def _outages(cell: Cell, record: Record, others_max_s: float) -> Iterator[str]:
     worst = {}
     repair = record.phases.get("repair")
     for loss in sorted(record.losses, key=lambda each: each.outage_s):
-        is_struck = cell.role == OWNER and (BYSTANDER not in loss.flow or cell.fault.strikes_new_owner)
-        limit_s = cell.fault.outage_max_s if is_struck else others_max_s
+        is_struck = cell.role != STANDBY and (BYSTANDER not in loss.flow or cell.fault.strikes_new_owner)
+        limit_s = cell.fault.outage_max_s + cell.fault.network_down_s if is_struck else others_max_s
         if limit_s == NO_LOSS or loss.outage_s > limit_s:
             phase = "repair" if repair and loss.began_s >= repair.began_s else "fault"
             worst[phase] = (

@@ -61,6 +61,8 @@ class Mesh(Testbed):
         super().__init__(layout, image=image, package=package, results=results)
         self.layout = layout
         self.gateways = self._gateways
+        self.switched_nodes = list(layout.gateways)
+        """The hosts that a fault of the gateways' switches strikes."""
         self._log_lengths: dict[str, int] = {}
         self._build_network()
         self._set_up()
@@ -75,6 +77,10 @@ class Mesh(Testbed):
     def type(self, gateway: Gateway, command: str) -> None:
         """Raises RuntimeError if the command fails."""
         self._operator.follow([Command(gateway.name, command)])
+
+    def begin_drain(self, gateway: Gateway) -> None:
+        """Return as the drain begins. The command's own start and end would take longer than the drain."""
+        ask_daemon(gateway.running_path(str(ADMIN_SOCKET)), {"op": "drain"})
 
     def boot(self, gateway: Gateway) -> None:
         self._boot([gateway])

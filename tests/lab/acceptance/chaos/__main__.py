@@ -1,0 +1,91 @@
+"""Play histories on a pair and on a plain strongSwan gateway, and compare their clients. Needs root."""
+
+import argparse
+import random
+import signal
+import sys
+import tempfile
+from pathlib import Path
+
+from tests.lab import systems
+from tests.lab.acceptance.chaos.draw import draw, of_cell
+from tests.lab.acceptance.chaos.history import CLIENTS_MAX, FIXED, PLAYABLE_CELLS, History
+from tests.lab.acceptance.chaos.job import run_histories
+from tests.lab.acceptance.chaos.judge import violations
+from tests.lab.acceptance.chaos.record import HISTORY_FILE
+from tests.lab.acceptance.job import build_package
+from tests.lab.kernel import JobTimeoutError, KernelUnavailableError
+from tests.lab.scenario_job import REPOSITORY
+
+
+def _parser() -> argparse.ArgumentParser:
+    parser = argparse.ArgumentParser(
+        prog="python -m tests.lab.acceptance.chaos",
+        description=__doc__,
+        epilog=f"Fixed histories: {', '.join(FIXED)}",
+    )
+    parser.add_argument(
+        "histories",
+        nargs="*",
+        default=[str(random.randrange(10**6))],
+        help="a seed, a file, a fixed history, or a cell such as reboot.owner; default: a new seed",
+    )
+    parser.add_argument("--clients", type=int, default=8, help=f"for a seed: 1 to {CLIENTS_MAX}; default: 8")
+    parser.add_argument("--faults", type=int, default=4, help="for a seed; default: 4")
+    parser.add_argument("--print", action="store_true", help="only print the histories")
+    parser.add_argument("--system", choices=systems.NAMES, default=systems.own().name)
+    parser.add_argument("--results", type=Path, default=REPOSITORY / "out/chaos", help="default: out/chaos")
+    return parser
+
+
+def _read(source: str, options: argparse.Namespace) -> tuple[str, History]:
+    if source.isdecimal():
+        return f"seed-{source}", draw(int(source), clients=options.clients, faults=options.faults)
+    if source in PLAYABLE_CELLS:
+        return source, of_cell(source)
+    file = FIXED.get(source, Path(source)).resolve()
+    return f"{file.parent.name}-again" if file.name == HISTORY_FILE else file.stem, History(file.read_text())
+
+
+def main() -> int:
+    parser = _parser()
+    options = parser.parse_args()
+    if not 1 <= options.clients <= CLIENTS_MAX:
+        parser.error(f"--clients is {options.clients}; choose 1 to {CLIENTS_MAX}")
+    histories = {}
+    for source in options.histories:
+        try:
+            name, history = _read(source, options)
+        except (ValueError, OSError) as error:
+            parser.error(f"{source}: {error}")
+        if name in histories or not history.clients:
+            parser.error(f"{source}: each history needs a name of its own, and at least one client")
+        histories[name] = history
+        print(history.text, flush=True)
+    if options.print:
+        return 0
+    # As an exception, the signal also ends the kernel.
+    signal.signal(signal.SIGTERM, lambda *_: sys.exit("ended by SIGTERM"))
+    system, results = systems.system(options.system), options.results.resolve()
+    with tempfile.TemporaryDirectory() as directory:
+        try:
+            records = run_histories(
+                histories,
+                system=system,
+                package=build_package(system, Path(directory)),
+                results=results,
+                show=lambda text: print(text, end="", flush=True),
+            )
+        except (KernelUnavailableError, JobTimeoutError) as error:
+            sys.exit(f"the lab failed on {system.name}: {error}")
+    failed = [name for name in histories if name not in records or violations(records[name])]
+    print(
+        f"{len(histories) - len(failed)} of {len(histories)} histories passed; timelines and logs: {results}"
+    )
+    for name in failed:
+        print(f"failed or not run; to replay it: make chaos HISTORY={results / name / HISTORY_FILE}")
+    return 1 if failed else 0
+
+
+if __name__ == "__main__":
+    sys.exit(main())

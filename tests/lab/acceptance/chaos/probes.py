@@ -1,0 +1,123 @@
+"""One-way UDP probes through the tunnels. A ping would make a client that only receives send replies."""
+
+import contextlib
+import itertools
+import os
+import socket
+import struct
+import threading
+import time
+from collections import defaultdict
+from collections.abc import Iterator, Mapping, Sequence
+
+from tests.lab.acceptance.chaos.devices import Twins
+from tests.lab.acceptance.chaos.record import Lag
+from tests.lab.namespaces import socket_in
+
+UP, DOWN = "to the server", "from the server"
+_PORT = 7000
+_SO_RCVBUFFORCE, _SO_TIMESTAMPNS = 33, 35
+_TIMESPEC = struct.Struct("=qq")
+_LATE_S = 0.5
+"""A probe that takes longer, for example in a router's ARP queue, counts as lost."""
+_READ_EVERY = 50
+
+
+class Probes:
+    """In each round, a client and its twin get the same probes. Runs from its construction until `stop`."""
+
+    def __init__(self, clients: Mapping[str, Twins], server: str, *, interval_s: float) -> None:
+        self.connected: set[str] = set()
+        """The clients to probe."""
+        self._clients, self._server, self._interval_s = clients, server, interval_s
+        names = ["server", *(device.name for twins in clients.values() for device in twins)]
+        self._sockets = {name: socket_in(name, _listen) for name in names}
+        self._rounds_s: list[float] = []
+        self._arrived: dict[tuple[str, str], set[int]] = defaultdict(set)
+        self._stopping = threading.Event()
+        self._thread = threading.Thread(target=self._run, daemon=True)
+        self._thread.start()
+
+    def stop(self) -> None:
+        self._stopping.set()
+        self._thread.join()
+        self._rounds_s.append(time.time())
+        time.sleep(_LATE_S)
+        for name, each in self._sockets.items():
+            self._receive(name)
+            each.close()
+
+    def lags(self) -> Iterator[Lag]:
+        for (name, twins), direction in itertools.product(self._clients.items(), (UP, DOWN)):
+            own, twin = (self._arrived[each.name, direction] for each in twins)
+            for times in missed_spans(self._rounds_s, own, twin):
+                yield Lag(name, direction, *times)
+
+    def uncompared(self) -> list[str]:
+        """Return the clients of which neither twin received one of the last probes in some direction."""
+        last = range(len(self._rounds_s))[-10:]
+        return sorted(
+            {
+                name
+                for name, direction in itertools.product(self.connected, (UP, DOWN))
+                if all(self._arrived[each.name, direction].isdisjoint(last) for each in self._clients[name])
+            }
+        )
+
+    def _run(self) -> None:
+        # On Linux this applies to one thread. Real clients do not wait for a gateway's processor either.
+        os.nice(-15)
+        for number in itertools.count():
+            self._rounds_s.append(time.time())
+            for name in sorted(self.connected):
+                self._send(self._clients[name], number)
+            for name in ("server", *list(self._sockets)[number % _READ_EVERY :: _READ_EVERY]):
+                self._receive(name)
+            if self._stopping.wait(max(0.0, self._rounds_s[-1] + self._interval_s - time.time())):
+                return
+
+    def _send(self, twins: Twins, number: int) -> None:
+        habit, is_asleep = twins.client.habit, twins.client.is_asleep
+        for device in twins:
+            probe = f"{device.name} {number}".encode()
+            if habit == "talk" and not is_asleep:
+                with contextlib.suppress(OSError):
+                    self._sockets[device.name].sendto(probe, (self._server, _PORT))
+            if habit != "idle":
+                self._sockets["server"].sendto(probe, (device.address, _PORT))
+
+    def _receive(self, receiver: str) -> None:
+        with contextlib.suppress(BlockingIOError):
+            while True:
+                probe, ancillary, _, _ = self._sockets[receiver].recvmsg(
+                    64, socket.CMSG_SPACE(_TIMESPEC.size)
+                )
+                seconds, nanoseconds = _TIMESPEC.unpack(ancillary[0][2])
+                name, number = probe.decode().split()
+                is_in_time = seconds + nanoseconds / 1e9 < self._rounds_s[int(number)] + _LATE_S
+                if is_in_time and receiver in (name, "server"):
+                    self._arrived[name, DOWN if receiver == name else UP].add(int(number))
+
+
+def missed_spans(
+    rounds_s: Sequence[float], own: set[int], twin: set[int]
+) -> Iterator[tuple[float, float, float]]:
+    """Yield start, end and total duration of the rounds that only the twin received, for each outage.
+
+    Args:
+        rounds_s: when each round began, and then when the last one ended.
+        own, twin: the rounds whose probes arrived.
+    """
+    for has_arrived, numbers in itertools.groupby(sorted(own | twin), own.__contains__):
+        if not has_arrived:
+            spans = [(rounds_s[each], rounds_s[each + 1]) for each in numbers]
+            yield spans[0][0], spans[-1][1], round(sum(end - start for start, end in spans), 2)
+
+
+def _listen() -> socket.socket:
+    made = socket.socket(type=socket.SOCK_DGRAM)
+    made.setblocking(False)
+    made.setsockopt(socket.SOL_SOCKET, _SO_RCVBUFFORCE, 4 << 20)
+    made.setsockopt(socket.SOL_SOCKET, _SO_TIMESTAMPNS, 1)
+    made.bind(("", _PORT))
+    return made

@@ -1,0 +1,75 @@
+"""The chaos lab's judge finds each kind of violation. Needs no kernel."""
+
+from dataclasses import replace
+
+import pytest
+
+from tests.lab.acceptance.chaos.history import History
+from tests.lab.acceptance.chaos.judge import timeline, violations
+from tests.lab.acceptance.chaos.probes import UP, missed_spans
+from tests.lab.acceptance.chaos.record import Check, ClientView, Lag, Played, Record, Session
+from tests.lab.acceptance.matrix.mesh import HEALTHY, OFF, Status
+
+STEPS = History("client phone\nfault switch-reboot.all\nroam phone\nfault power-cut.standby").steps
+SESSION = Session("192.0.2.100", "10.99.0.1")
+VIEW = ClientView(expected=SESSION, actual=SESSION, twin_has_session=True)
+CHECK = Check(at_s=90, faults=[], is_ready=True, status={"a": Status(HEALTHY)}, clients={"phone": VIEW})
+GOOD = Record(
+    steps=[Played(STEPS[0], 0, 40), Played(STEPS[1], 50, 51), Played(STEPS[2], 52, 70)],
+    checks=[CHECK],
+    lags=[Lag("phone", UP, 30, 33, 2.9), Lag("phone", UP, 50, 52, 1.9)],
+    esp_packets=100,
+)
+
+
+def _lag(client, began_s, behind_s):
+    return {"lags": [Lag(client, UP, began_s, began_s + behind_s, behind_s)]}
+
+
+def _check(**change):
+    return {"checks": [replace(CHECK, **change)]}
+
+
+def _phone(**change):
+    return _check(clients={"phone": replace(VIEW, **change)})
+
+
+def test_the_timeline_shows_an_allowed_lag_beside_its_step():
+    assert not violations(GOOD)
+    assert "fault switch-reboot.all  (phone is 2.9 s behind its twin)" in timeline(GOOD)
+
+
+def test_a_client_may_lose_its_session_if_its_twin_does():
+    assert not violations(replace(GOOD, **_phone(actual=None, twin_has_session=False)))
+
+
+def test_only_the_time_in_which_the_twin_had_traffic_counts():
+    spans = missed_spans(range(11), own={0, 6, 7}, twin={0, 1, 4, 5, 6, 9})
+    assert list(spans) == [(1, 6, 3), (9, 10, 1)]
+
+
+@pytest.mark.parametrize(
+    ("change", "text"),
+    [
+        (_lag("phone", 30, 3.1), "more than 3.0 s"),
+        (_lag("phone", 50, 2.1), "more than 2.0 s"),
+        (_lag("laptop", 50, 0.1), "more than 0.0 s"),
+        (_lag("phone", 52.5, 0.1), "more than 0.0 s"),
+        (_lag("phone", 80, 20), "report health"),
+        (_phone(actual=None), "lost its session"),
+        (_phone(expected=None, twin_has_session=False), "instead of None"),
+        (_phone(actual=replace(SESSION, gateway="192.0.2.20")), "192.0.2.20"),
+        (_check(clients={"phone": VIEW, "laptop": VIEW}), "2 clients have the virtual IP"),
+        (_check(is_ready=False), "without a fault"),
+        (_check(faults=["power-cut.standby"], status={"a": Status(HEALTHY), "b": Status(OFF)}), "no status"),
+        ({"steps": [*GOOD.steps, Played(STEPS[1], 80, 81, ["phone"])]}, "roam worked only"),
+        ({"error": "timed out"}, "timed out"),
+        ({"uncompared": ["phone"]}, "not checked"),
+        ({"leftovers": ["a"]}, "SAs are left"),
+        ({"clear_text": {"10.0.8.80 > 10.99.0.1 protocol 17": 1}}, "clear text"),
+        ({"repeated_sequence_numbers": 1}, "used twice"),
+        ({"esp_packets": 0}, "no ESP"),
+    ],
+)
+def test_each_violation_is_found(change, text):
+    assert text in violations(replace(GOOD, **change))[-1]
