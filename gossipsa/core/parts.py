@@ -10,9 +10,12 @@ from random import Random
 
 from gossipsa.core.addresses.service_addresses import ServiceAddresses
 from gossipsa.core.attaching import Attaching
+from gossipsa.core.failover._departures import Departures
 from gossipsa.core.failover._freezes import Freezes
+from gossipsa.core.failover._imports import Imports
 from gossipsa.core.failover._lane_sharing import LaneSharing
 from gossipsa.core.failover._last_resort import LastResort
+from gossipsa.core.failover._quiet_clients import QuietClients
 from gossipsa.core.failover._relays import Relays
 from gossipsa.core.failover.activation_retries import ActivationRetries
 from gossipsa.core.failover.address_book import AddressBook
@@ -47,6 +50,7 @@ from gossipsa.core.failover.unused_routes import UnusedRoutes
 from gossipsa.core.failover.used_message_ids import UsedMessageIds
 from gossipsa.core.flows.replication import FlowReplication
 from gossipsa.core.joint_rules import JointRules
+from gossipsa.core.model._ike_daemon import IkeDaemon
 from gossipsa.core.model._uplink import Uplink
 from gossipsa.core.model.members import Members
 from gossipsa.core.model.outbox import Outbox
@@ -94,6 +98,7 @@ class Parts:
         """True once this gateway has learned all members of the mesh."""
         self.backlog = Backlog()
         self.uplink = Uplink()
+        self.ike_daemon = IkeDaemon()
         self.cases = ClientContexts(replicator)
         self.attaching = Attaching(replicator, outbox)
         self.ownership_changes = OwnershipChanges(replicator, self.cases, outbox)
@@ -107,7 +112,7 @@ class Parts:
             outbox=outbox,
         )
         self.redirected_owners = RedirectedOwners(outbox=outbox, earlier=called_owners)
-        self.freezes = Freezes(replicator, outbox)
+        self.freezes = Freezes(replicator, outbox, self.ike_daemon)
         self.service_addresses = ServiceAddresses(
             me=me,
             settings=settings,
@@ -116,6 +121,7 @@ class Parts:
             awaited=self._awaited,
             freezes=self.freezes,
             uplink=self.uplink,
+            ike_daemon=self.ike_daemon,
             outbox=outbox,
             entropy=entropy,
         )
@@ -138,6 +144,7 @@ class Parts:
             notices=Notices(peers=peers, outbox=outbox),
             backlog=self.backlog,
             uplink=self.uplink,
+            ike_daemon=self.ike_daemon,
             outbox=outbox,
             random=random,
             entropy=entropy,
@@ -159,20 +166,29 @@ class Parts:
             announcer=self.announcer,
             calls_client_of=self.redirected_owners.add,
             open_doors=self.pinholes,
-            awaits_clients_of=standing_by.has_any_of,
-            is_checked=self.eligibility.is_checked,
+            awaits_clients_of=lambda name: standing_by.has_any_of(name) or bool(self.departures),
+            is_checked=self._may_arm,
         )
         self.arming = self.coordinator.arming
         self.groups = self.coordinator.groups
         self.grants = self.coordinator.grants
-        self.eligibility.on_checked = self.arming.review
+        self._connect_arming(ledger)
         takeovers = self.takeovers = self.coordinator.takeovers
         self.left_gateways = LeftGateways(shared, is_being_taken=self._is_being_taken)
         self.rekeys = PacedRekeys(shared)
         self.ceilings = RaisedCeilings(shared)
         self.lane_sharing = LaneSharing(shared, rekeys=self.rekeys)
+        self.departures: Departures = Departures(
+            shared,
+            takeovers=takeovers,
+            lanes=self.lane_sharing,
+            holder_of=self.service_addresses.places.other_holder,
+        )
+        takeovers.on_stand_by, takeovers.is_departing = self.departures.begin, self.departures.has
         removals = self.removals = Removals(shared)
-        conflicts = Conflicts(shared, announcer=self.announcer, rekeys=self.rekeys, removals=removals)
+        conflicts = self.conflicts = Conflicts(
+            shared, announcer=self.announcer, rekeys=self.rekeys, removals=removals
+        )
         connections = self.connections = Connections(shared, takeovers=takeovers, conflicts=conflicts)
         self.address_book = AddressBook(shared)
         self.kept_addresses = KeptAddresses(outbox)
@@ -190,11 +206,15 @@ class Parts:
             conflicts=conflicts,
             removals=removals,
             connections=connections,
+            succeeded=self.departures.succeeded,
         )
 
         self.activation_retries = ActivationRetries(shared)
         used = self.used_message_ids = UsedMessageIds(shared)
         takeovers.on_late_commit = self.committed
+        self.quiet_clients = QuietClients(shared, repair=used, rekeys=self.rekeys)
+        self.rekeys.ask_presumed = self.quiet_clients.ask
+        conflicts.on_heard = self._heard
         self.message_id_sync = MessageIdSync(shared, used_message_ids=used)
 
         self.reclaim = Reclaim(shared, conflicts=conflicts, used_message_ids=used, ceilings=self.ceilings)
@@ -205,9 +225,15 @@ class Parts:
             used_message_ids=used,
             calls_back=self.reclaim,
             freezes=self.freezes,
+            handed_over=self.departures.handed_over,
         )
-        self.last_resort = LastResort(shared, takeovers=takeovers)
-        self.planned_moves = PlannedMoves(shared, handovers=self.handovers, last_resort=self.last_resort)
+        self.last_resort = LastResort(shared, takeovers=takeovers, answered=self._told_to_reconnect)
+        self.planned_moves = PlannedMoves(
+            shared,
+            handovers=self.handovers,
+            last_resort=self.last_resort,
+            has_unconfirmed=self.departures.has_unconfirmed,
+        )
         self.relays = Relays(shared, coordinator=self.coordinator)
         self.stray_clients = StrayClients(
             shared, is_being_taken=self._is_being_taken, claim_if_served=connections.claim_if_served
@@ -256,6 +282,15 @@ class Parts:
             rekeys=self.rekeys,
             released=self.relays.released,
         )
+        self.imports = Imports(
+            shared,
+            adoption=self.adoption,
+            last_resort=self.last_resort,
+            has_departed=self.departures.has,
+            give_address_away=self.service_addresses.give_away,
+        )
+        self.service_addresses.failed_moves.has_departures = self.departures.has_any_at
+        self.service_addresses.failed_moves.is_lacking = self.imports.is_lacking
         self.rules = JointRules(
             shared,
             adoption=self.adoption,
@@ -267,19 +302,44 @@ class Parts:
             rekeys=self.rekeys,
         )
 
+    def _connect_arming(self, ledger: LaneLedger) -> None:
+        """Report every change of a copy, its lanes or its ownership to `Arming` (rule R12).
+
+        Without this, prepared SAs could be sent with sequence numbers that this gateway no longer holds.
+        """
+        arming = self.arming
+        self.store.on_change = ledger.before_loss = self.cases.on_begin = arming.disarm
+        self.store.on_amendment = self.eligibility.on_checked = arming.review
+        self.store.on_counters = arming.note_counters
+        self.cases.armed_with_inbound_spi = arming.by_inbound_spi
+
     def committed(self, context: ClientContext, now_ns: int) -> None:
         """Watch the message IDs of a client that has just been taken over."""
         assert context.attempt.redirect is not None
         self.used_message_ids.taken_over(context, context.attempt.redirect, now_ns=now_ns)
 
+    def _heard(self, context: ClientContext, now_ns: int) -> None:
+        self.service_addresses.prove(context.ike_sa.local.address)
+        self.quiet_clients.heard(context, now_ns)
+
     def release_if_address_left(self, client: ClientId, now_ns: int) -> None:
         """Release a client whose service address has moved: its new holder takes over from the copy."""
         owned = self.replicator.get(client)
-        if owned is not None and not self.service_addresses.places.is_here(
+        if owned is not None and self.service_addresses.places.has_left(
             owned.record.state.ike_sa.local.address
         ):
             self.service_addresses.let_go(owned, now_ns=now_ns)
             self.adoption.lost(client, owned.record.epoch)
+
+    def _may_arm(self, client: ClientId) -> bool:
+        return self.eligibility.is_checked(client) and not self.imports.was_refused(client)
+
+    def _told_to_reconnect(self, context: ClientContext) -> None:
+        """End a session that the IKE daemon lacks, and so cannot end itself."""
+        if self.imports.is_failing(context):
+            self.imports.removed(context.client)
+            self.ownership_changes.deleted(context.client)
+            self.own_clients.deleted(context.client)
 
     def _is_being_taken(self, client: ClientId) -> bool:
         """Return True if this gateway has begun to take the client over."""

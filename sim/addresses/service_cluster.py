@@ -14,7 +14,7 @@ from typing import Any
 
 from gossipsa.backends.addresses.lan import LanBackend
 from gossipsa.core.addresses.listening import ClientHeard, ListenForClients
-from gossipsa.core.model.effects import AddressEffect, TakeAddress
+from gossipsa.core.model.effects import AddressEffect, ProveAddress, TakeAddress
 from gossipsa.core.model.inputs import AddressesThere, AddressFailed, AddressLeft, AddressTaken
 from gossipsa.core.model.settings import AddressSettings
 from gossipsa.errors import PeerError
@@ -58,8 +58,6 @@ class ServiceHost(Host):
         self._wanted: dict[IpAddress, AddressEffect] = {}
         self._queued: dict[IpAddress, deque[AddressEffect]] = {}
         self._awaited: dict[IpAddress, frozenset[IpAddress]] = {}
-        self._reached: set[IpAddress] = set()
-        """The addresses at which a client's packet has arrived since the host last took them."""
         self._left_ns: dict[IpAddress, int] = {}
 
     def is_own(self, address: IpAddress) -> bool:
@@ -95,10 +93,12 @@ class ServiceHost(Host):
 
     def may_forward_early(self, address: IpAddress) -> bool:
         is_held = address in self.has or self.clock.now_ns < self._left_ns.get(address, 0) + _REMOVED_NS
-        return self.forwards_early and address in self._reached and is_held
+        return self.forwards_early and is_held
 
     def change_address(self, effect: AddressEffect, process: Process) -> None:
         address = effect.address
+        if isinstance(effect, ProveAddress):
+            return
         if isinstance(effect, ListenForClients):
             self._awaited[address] = frozenset(effect.sources)
             return
@@ -141,8 +141,6 @@ class ServiceHost(Host):
             process.feed(AddressTaken(address=address))
 
     def _take(self, address: IpAddress, counter: int) -> None:
-        if address not in self.has:
-            self._reached.discard(address)
         self.has[address] = counter
         self._lan.announce(address, self)
 
@@ -163,8 +161,6 @@ class ServiceHost(Host):
             super()._receive_esp(packet, source, destination)
 
     def _note_packet(self, source: Endpoint, destination: IpAddress) -> None:
-        if self._lan.is_of_client(source.address):
-            self._reached.add(destination)
         if source.address in self._awaited.get(destination, ()):
             self._feed(ClientHeard(source=source, destination=Endpoint(destination, IKE_PORT)))
 
@@ -196,10 +192,6 @@ class ServiceCluster(Cluster):
         for name in (*self.clients, *self.hosts):
             if name == host.name or not self.network.is_cut(host.name, name, Traffic.ESP):
                 self._led_to[name, address] = host
-
-    def is_of_client(self, address: IpAddress) -> bool:
-        """Return whether a client has or had this address. Its packets may arrive after it has roamed."""
-        return str(address) in self._ever_at
 
     def holders_of(self, address: IpAddress) -> list[str]:
         """Return the running hosts that have the address."""
@@ -286,7 +278,7 @@ class ServiceCluster(Cluster):
     def can_be_at(self, client: Client, host: Host) -> bool:
         address = client.gateway
         if address not in SERVICE_NETWORK:
-            return True
+            return super().can_be_at(client, host)
         is_kept = self.clock.now_ns < self._kept.get(address, 0)
         if is_kept and self._led_to.get((client.name, address)) is not host:
             # The client's packets go elsewhere, whatever is announced.

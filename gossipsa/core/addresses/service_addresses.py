@@ -14,6 +14,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterator
 
+from gossipsa.core.addresses._failed_moves import FailedMoves
 from gossipsa.core.addresses._vacancies import PASSING_NS, Vacancies
 from gossipsa.core.addresses.address import ServiceAddress
 from gossipsa.core.addresses.advertisements import Advertisements
@@ -31,6 +32,8 @@ from gossipsa.core.addresses.states import OURS, TRANSITIONS, AddressEvent, Addr
 from gossipsa.core.addresses.table import AddressTable
 from gossipsa.core.failover._freezes import POLL_NS, Freezes
 from gossipsa.core.failover.unused_routes import SETTLING_NS
+from gossipsa.core.model._address_evidence import RoutesExported
+from gossipsa.core.model._ike_daemon import IkeDaemon
 from gossipsa.core.model._uplink import Uplink
 from gossipsa.core.model.address_messages import (
     AddressClaim,
@@ -43,7 +46,7 @@ from gossipsa.core.model.address_messages import (
     PassAddress,
     TellAddresses,
 )
-from gossipsa.core.model.effects import LeaveAddress, RememberPins, TakeAddress
+from gossipsa.core.model.effects import LeaveAddress, ProveAddress, RememberPins, TakeAddress
 from gossipsa.core.model.inputs import (
     AddressAction,
     AddressesThere,
@@ -99,6 +102,7 @@ class ServiceAddresses(AddressComponent):
         entropy: Callable[[int], bytes],
         uplink: Uplink | None = None,
         freezes: Freezes | None = None,
+        ike_daemon: IkeDaemon | None = None,
     ) -> None:
         shared = AddressDependencies(
             me=me,
@@ -113,6 +117,7 @@ class ServiceAddresses(AddressComponent):
         super().__init__(shared)
         self._priority = AddressPriority(shared)
         self._planned = PlannedPasses(shared)
+        self.failed_moves = FailedMoves(shared)
         self._inspection = AddressInspection(shared)
         self.places = AddressPlaces(shared, turns=self._priority, can_take=self._can_take, entropy=entropy)
         self.paths = self.places.paths
@@ -133,10 +138,11 @@ class ServiceAddresses(AddressComponent):
         self._passing: Timers[IpAddress] = Timers()
         """The frozen addresses, which go to their `passed_to` when no rekey is in flight."""
         self._acquired: list[IpAddress] = []
+        self._unproven: dict[IpAddress, ServiceAddress] = {}
         self._regained: dict[IpAddress, GatewayInstance] = {}
         self._has_host_addresses = False
         """True once the driver has reported which addresses the host has."""
-        self._has_ike_daemon = False
+        self._ike_daemon = ike_daemon or IkeDaemon()
         self._settled_ns = 0
         """Until then, the IKE daemon may have clients that we do not know of."""
         self._is_draining = False
@@ -209,13 +215,12 @@ class ServiceAddresses(AddressComponent):
             # mark: packets-from-a-stall-ignored
             self.paths.stood_still()
 
-    def ike_daemon_is(self, *, there: bool, has_clients: bool = False) -> None:
-        """Note whether the IKE daemon runs. Without it, we take no further address.
+    def ike_daemon_changed(self, *, has_clients: bool = False) -> None:
+        """Handle a start or stop of the IKE daemon.
 
         Args:
             has_clients: the IKE daemon may have clients for which there is no record yet.
         """
-        self._has_ike_daemon = there
         self.places.has_predecessor |= has_clients
         self._settled_ns = self._now_ns + SETTLING_NS if has_clients else 0
 
@@ -231,6 +236,7 @@ class ServiceAddresses(AddressComponent):
     def drain(self, *, draining: bool) -> None:
         """Start or stop draining. A draining gateway takes no address, and passes its own to standbys."""
         self._is_draining = draining
+        self.failed_moves.forget_failures()
         self._drain_review_ns = self._now_ns if draining else None
 
     def evacuate(self, *, is_faulty: bool) -> None:
@@ -264,8 +270,19 @@ class ServiceAddresses(AddressComponent):
                 self._failed(self._known.meet(address), reason, now_ns)
             case AddressRequested():
                 self._carry_out(event, now_ns)
+            case RoutesExported(are_exported=are_exported):
+                self.places.are_routes_exported = are_exported
             case ClientHeard(source=source, destination=destination):
                 self.paths.hear_packet(source=source, destination=destination)
+
+    def prove(self, address: IpAddress) -> None:
+        """Note that clients' packets for an address arrive here, as an authentic one shows."""
+        if address in self._unproven and self.places.is_held_alone(address):
+            self._unproven.pop(address).is_proven = True
+            self._outbox.do(ProveAddress(address=address))
+            if self.places.are_routes_exported:
+                # The silent clients have waited for this.
+                self._acquired.append(address)
 
     def ike_answered(self, name: GatewayName, address: IpAddress, *, now_ns: int) -> None:
         """Handle an IKE daemon's answer to a liveness probe."""
@@ -352,6 +369,8 @@ class ServiceAddresses(AddressComponent):
 
     def finish(self, *, now_ns: int) -> None:
         """At the end of a run of the core, update the packet listeners and send advertisements."""
+        for address in tuple(filter(self.places.has_proof, self._unproven)):
+            self.prove(address)
         for address, sources in self.paths.take_awaited().items():
             self._outbox.do(ListenForClients(address=address, sources=sources))
         self._news.send(now_ns=now_ns)
@@ -381,7 +400,7 @@ class ServiceAddresses(AddressComponent):
             self._news.changed()
 
     def _force(self, address: IpAddress, now_ns: int) -> None:
-        if self._has_ike_daemon and self._settings.can_hold(address):
+        if self._ike_daemon.is_running and self._settings.can_hold(address):
             known = self._known.meet(address)
             if not any(map(self._peers.is_live, known.claims)):
                 self._fire(known, AddressEvent.FORCED, now_ns)
@@ -401,6 +420,14 @@ class ServiceAddresses(AddressComponent):
             known.passed_to = to
             self._pass_when_idle(known, now_ns)
 
+    def give_away(self, address: IpAddress, now_ns: int) -> None:
+        """Pass on an address none of whose clients can be served here, if another gateway may do better."""
+        known = self._known[address]
+        if known.state is AddressState.HELD and not known.is_pinned and address not in self._passing:
+            to = self.failed_moves.choose_target(address, self._planned.heir(known, now_ns), now_ns)
+            if to is not None:
+                self.pass_on(address, to, now_ns=now_ns)
+
     def _pass_when_idle(self, known: ServiceAddress, now_ns: int) -> None:
         freezes, address = self._freezes, known.address
         if known.passed_to is None or not self._peers.is_live(known.passed_to):
@@ -416,12 +443,16 @@ class ServiceAddresses(AddressComponent):
             self._freezes.thaw(address)
 
     def _can_take(self, known: ServiceAddress) -> bool:
-        # A drained gateway still takes back an address that it has removed and no standby has taken.
+        # A drained gateway still takes back an address until a standby serves it and its clients.
         is_willing = not self._is_draining or known.is_cut_off or known.passed_to is not None
-        return is_willing and self._can_serve(known)
+        return (is_willing or self.failed_moves.has_departures(known.address)) and self._can_serve(known)
 
     def _can_serve(self, known: ServiceAddress) -> bool:
-        return self._has_ike_daemon and not self._uplink.is_down and self._settings.can_hold(known.address)
+        return (
+            self._ike_daemon.is_running
+            and not self._uplink.is_down
+            and self._settings.can_hold(known.address)
+        )
 
     # The state machine
 
@@ -439,6 +470,7 @@ class ServiceAddresses(AddressComponent):
         if after is None:
             return
         known.state = after
+        self._unproven.pop(known.address, None)
         self._timers.cancel(known.address)
         if event is not AddressEvent.PASSED:
             self._thaw(known.address)
@@ -486,7 +518,9 @@ class ServiceAddresses(AddressComponent):
                 self._fire(known, AddressEvent.DUE, now_ns)
 
     def _hold(self, known: ServiceAddress, event: AddressEvent, now_ns: int) -> None:
-        known.since_ns = now_ns
+        known.since_ns, known.is_proven = now_ns, False
+        if self.places.is_in_one_place:
+            self._unproven[known.address] = known
         known.left_ns = None
         if known.reason in (HoldReason.TAKEN, HoldReason.PASSED):
             # The clients arrive with the address, so it need not follow any that were lost.
@@ -591,8 +625,9 @@ class ServiceAddresses(AddressComponent):
         known.claims[name] = claim
         known.heard_ns[name] = now_ns
         known.left_ns = None
-        if (before is None or before.epoch.boot != claim.epoch.boot) and known.state not in OURS:
-            # Clients that we adopted before this advertisement arrived now send to the other gateway.
+        is_new = before is None or before.epoch.boot != claim.epoch.boot
+        if known.state not in OURS and (is_new or self._has_kept_clients(known)):
+            # Clients that we kept or adopted until this advertisement now send to the other gateway.
             self._pending_releases.begin(known.address, now_ns=now_ns)
         if before is not None and before.epoch > claim.epoch and not self._is_held_besides(known, name):
             # The sender's previous instance had a higher epoch, which other gateways still use.
@@ -608,7 +643,7 @@ class ServiceAddresses(AddressComponent):
         if known.state in OURS and claim.epoch < known.epoch:
             self._outbox.report("address-contested", gateway=name, detail=str(claim.address))
             self._news.tell(name)
-        elif known.state is AddressState.HELD and self._clients.has_any(known.address) and not claim.used:
+        elif known.state is AddressState.HELD and self._clients.is_used(known.address) and not claim.used:
             # The address was taken from us, but our clients have stayed here.
             self._outbox.report("address-kept", gateway=name, detail=str(claim.address))
             # mark: address-regained
@@ -618,6 +653,9 @@ class ServiceAddresses(AddressComponent):
             self._outbox.do(TakeAddress(address=known.address, epoch=known.epoch))
         elif known.state in OURS or known.doubted != name or before is None or before.epoch != claim.epoch:
             self._fire(known, AddressEvent.CLAIMED, now_ns)
+
+    def _has_kept_clients(self, known: ServiceAddress) -> bool:
+        return self.places.is_in_one_place and self._clients.has_any(known.address)
 
     def _is_held_besides(self, known: ServiceAddress, name: GatewayName) -> bool:
         """True if we, or any gateway other than `name`, have taken the address meanwhile."""
@@ -633,6 +671,7 @@ class ServiceAddresses(AddressComponent):
             self._outbox.send(sender.gateway, GiveUpAddress(address=address, epoch=epoch))
             return
         known.passed_to = sender.gateway
+        self.failed_moves.passed(address, sender, now_ns=now_ns)
         self._fire(known, AddressEvent.GIVEN, now_ns)
 
     def _gateway_lost(self, name: GatewayName, now_ns: int) -> None:
@@ -678,9 +717,11 @@ class ServiceAddresses(AddressComponent):
             return
         to = self._planned.keeper(known, now_ns)
         if to is None and self._is_draining:
-            to = self._planned.heir(known, now_ns)
+            to = self._planned.heir(known, now_ns, but=self.failed_moves.avoided(known.address, now_ns))
             if to is None and self._is_faulty:
                 to = self._planned.refuge(known, now_ns)
+                if to is None and self._ike_daemon.is_stopped:
+                    to = self.failed_moves.waiting_sender(known.address, now_ns)
         elif to is None:
             to = self._planned.home(known, now_ns)
             known.returns += to is not None
