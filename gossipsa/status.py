@@ -192,6 +192,10 @@ class ClientStatus(msgspec.Struct, frozen=True, kw_only=True):
     keeps NAT pinholes open, `closed` if the NAT may drop a redirect. Otherwise empty."""
     unprotected_because: str = ""
     """Why the client is unprotected, as `REASON: details`; empty if it is protected."""
+    redirect_unproven: bool = False
+    """On the owner: the client is protected only if it follows a redirect, which it is not known to do."""
+    presumed: bool = False
+    """True if the client has moved with its service address, and has been silent since."""
 
 
 class DrillResult(msgspec.Struct, frozen=True, kw_only=True):
@@ -380,8 +384,8 @@ class GatewayStatus(msgspec.Struct, frozen=True, kw_only=True):
     radius: RadiusStatus | None = None
     """None if charon uses no RADIUS server, or `[radius] enabled` is false."""
     unconfirmed: int = 0
-    """Clients that have left this gateway in the current drain, and that no other gateway has reported as
-    its own yet."""
+    """Clients that have left this gateway in the current drain, and that no other gateway's charon is known
+    to have yet."""
     ike_daemon_down: bool = False
     """True while charon is not running or does not respond."""
     uplink_down: bool = False

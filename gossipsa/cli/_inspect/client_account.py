@@ -56,6 +56,7 @@ def particulars(client: FoundClient, *, with_values: bool = True) -> Iterator[tu
             ("Remote address", status.remote),
             ("Connection", f"{status.connection or 'unnamed'}, {plural(status.children, 'CHILD_SA')}"),
             ("IKE SPIs", status.ike_spis),
+            ("Activity", "silent since it moved; rekeyed when it next sends" if status.presumed else ""),
         ]
     rows.append(("Client ID", client.client))
     rows += [("Attachment", _attachment_text(each, with_value=with_values)) for each in client.attachments]
@@ -105,6 +106,11 @@ def prospects(client: FoundClient) -> Iterator[Remark]:
         )
     elif client.taker:
         yield Remark(f"Protected: if {client.owner} failed now, {client.taker} would take over.")
+        if client.status.redirect_unproven:
+            yield Remark(
+                "That needs a redirect, which this client is not known to follow. strongSwan does; Windows, "
+                "Apple and Android need a service address: see docs/planning.md."
+            )
     elif not client.copies:
         yield Remark(f"{unprotected} (no other gateway has a copy of its state)", is_warning=True)
     elif {IneligibleReason.of(copy.because) for copy in client.copies if not copy.usable} == {

@@ -277,7 +277,7 @@ class ServiceAddresses(AddressComponent):
 
     def prove(self, address: IpAddress) -> None:
         """Note that clients' packets for an address arrive here, as an authentic one shows."""
-        if address in self._unproven and self.places.is_held_alone(address):
+        if self._unproven and address in self._unproven and self.places.is_held_alone(address):
             self._unproven.pop(address).is_proven = True
             self._outbox.do(ProveAddress(address=address))
             if self.places.are_routes_exported:
@@ -721,7 +721,7 @@ class ServiceAddresses(AddressComponent):
             if to is None and self._is_faulty:
                 to = self._planned.refuge(known, now_ns)
                 if to is None and self._ike_daemon.is_stopped:
-                    to = self.failed_moves.waiting_sender(known.address, now_ns)
+                    to = self.failed_moves.waiting_sender(known.address)
         elif to is None:
             to = self._planned.home(known, now_ns)
             known.returns += to is not None

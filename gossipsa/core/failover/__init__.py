@@ -1,6 +1,6 @@
 """Failover: decides which gateway serves each client, and moves clients between gateways.
 
-docs/internals/failover.md explains the design and defines the rule labels (R0 to R13, J1 to J9) that comments
+docs/internals/failover.md explains the design and defines the rule labels (R0 to R15, J1 to J9) that comments
 cite. This package does no IO. Its components receive inputs and the current time, and put effects, mesh
 messages and events into the `Outbox`. `core/parts.py` constructs them.
 
@@ -8,20 +8,26 @@ Start with `states.py`. Each client has a state machine, whose data is in `clien
 calls `ClientContexts.fire(context, event)`. `states.TRANSITIONS` gives the next state, and the method that a
 component has bound to that state with `when_entered` runs next.
 
-A takeover at the standby, with the event that each step logs:
+The takeover of an armed client, with the event that each step logs:
 
+    before the failure, prepare     Arming.finish
     the owner is declared dead      Coordinator.gateway_failed
     its charon is silent too        DeadGateways._judge           takeover-begun, or takeover-vetoed
+    ask the other replicas          GroupClaim
+    send the SAs to the kernel      GroupTakeovers._forward       clients-forwarding
+    contact the client              Takeovers._redirect_ready     redirect-sent
+    it answers, or is presumed      Coordinator.ike_received, Presuming.is_due
+    become the owner                Installs.commit               client-moved, client-presumed
+    import it into charon           the reconciler                client-imported
+    rekey the CHILD_SAs             PacedRekeys.tick, OwnClients  client-rekeyed
+
+Any other client is claimed and installed by itself, and gets its traffic only after the commit:
+
     wait for nearer replicas        PendingTakeovers.take
     ask the other replicas          Claims._claim
     install, outbound blocked       Takeovers._install            record-unusable, if that is impossible
-    send the redirect               Takeovers._redirect           redirect-sent
-    the client answers, or not      Coordinator.ike_received      client-silent, client-held
-    become the owner                Installs.commit               client-moved
+    send the redirect               Takeovers._redirect           redirect-sent; client-silent, client-held
     add the route, unblock          Takeovers._serve              client-activated
-    rekey the CHILD_SAs             PacedRekeys.tick, OwnClients  client-rekeyed
-
-Armed clients are claimed and get their traffic in groups first (`GroupTakeovers.finish`, clients-forwarding).
 
 The modules, by topic:
 
@@ -48,7 +54,13 @@ The modules, by topic:
         _groups                restores the traffic of armed clients, ahead of their own takeovers
         _group_claims          one claim for a group
         _bursts                sends a group's redirects
+    Clients that do not answer
+        _presuming             when the holder of an address owns a client without its answer
+        _quiet_clients         confirms a client that wakes up, and suspends the rekey of one that sleeps
+        _stale_copies          corrects a presumed owner whose copy is outdated
+        _custody               keeps a record replicated while its client has no owner
     Reaching the client
+        _isolation, _contact   whether this gateway is cut off, and whether a client may be contacted
         redirect               the MOBIKE address update and its response
         advertised_addresses   which gateway addresses a client is given
         pinholes               NAT pinholes that the client agent keeps open
@@ -59,6 +71,8 @@ The modules, by topic:
     Records and ownership
         own_clients            the owner's side: records follow the IKE daemon and the kernel
         kept_records           the replica's side: stores copies, handles ownership announcements
+        _imports               owned clients that the IKE daemon lacks, and imports that keep failing
+        _departures            keeps a former client's record until another IKE daemon has the client
         announcer              announces a new owner
         conflict               two gateways own one client
         connections            one peer has several connections, or has reconnected
@@ -95,7 +109,7 @@ Some identifiers use other words than the manual (docs/concepts.md has the gloss
     handover, move      a switchover
     brought             restored from a client's ticket
     found               adopted from the IKE daemon after a restart
-    quiet               redirected first, and installed only after the response
+    call quietly        redirected first, and installed only after the response
     twin                a record with the same IKE_SA under another client ID
     door, way test      NAT pinhole; path probe
 """

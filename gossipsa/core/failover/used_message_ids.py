@@ -19,10 +19,9 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
 
-from gossipsa.core.failover._isolation import REJOINING_NS
+from gossipsa.core.failover._contact import RECENT_NS, may_contact
 from gossipsa.core.failover.client_context import ClientContext, MessageIds
 from gossipsa.core.failover.client_contexts import Due
-from gossipsa.core.failover.conflict import RECENT_NS
 from gossipsa.core.failover.part import FailoverComponent, FailoverDependencies
 from gossipsa.core.failover.redirect import Redirect
 from gossipsa.core.failover.states import AT_TARGET, State
@@ -56,7 +55,6 @@ class UsedMessageIds(FailoverComponent):
 
     def __init__(self, shared: FailoverDependencies) -> None:
         super().__init__(shared)
-        self._uplink, self._isolation = shared.uplink, shared.isolation
         self._second = self._rounds = 0
         self._deadlines.on(Due.UNTAKEN, self._retransmit)
         self._missed: dict[ClientId, tuple[MessageIds, int]] = {}
@@ -86,7 +84,7 @@ class UsedMessageIds(FailoverComponent):
         """Abort the IKE daemon's request before it times out. The end of the repair repeats the rekeys."""
         ids = case.watch_message_ids()
         ids.want(ids.end + 1)
-        ids.owes_rekey = ids.is_waiting = True
+        ids.owes_rekey = ids.is_waiting = ids.has_suspended = True
         self.begin_again(case, now_ns=now_ns)
 
     def reserve(self, case: ClientContext) -> None:
@@ -228,7 +226,7 @@ class UsedMessageIds(FailoverComponent):
             if ids.has_leapt or ids.owes_rekey:
                 self.repeat_rekeys(case, (key.outbound_spi for key in case.record.keys))
             ids.redirect = None
-            ids.is_reclaim = ids.has_leapt = ids.is_waiting = ids.owes_rekey = False
+            ids.is_reclaim = ids.has_leapt = ids.is_waiting = ids.owes_rekey = ids.has_suspended = False
         return False
 
     def begin_again(self, case: ClientContext, *, now_ns: int) -> None:
@@ -242,11 +240,7 @@ class UsedMessageIds(FailoverComponent):
         ids = case.window
         if ids is None or ids.is_in_sync:
             return
-        was_cut_off = self._uplink.was_down(since_ns=now_ns - REJOINING_NS) or (
-            ids.is_reclaim and ids.rounds > 0 and self._isolation.is_presumed(now_ns=now_ns)
-        )
-        if was_cut_off and not case.whereabouts.is_heard_since(now_ns - RECENT_NS):
-            # The client has probably failed over. A redirect would bring it back, to outdated keys.
+        if not may_contact(case, self._isolation, now_ns=now_ns):
             ids.since_ns = now_ns
             self._deadlines.set(Due.UNTAKEN, case, now_ns + _SECOND_NS)
             return
@@ -286,7 +280,7 @@ class UsedMessageIds(FailoverComponent):
         client, state = case.client, case.record.state
         if case.is_contested or case.owned.is_presumed:
             return
-        if state.is_bare:
+        if state.is_bare or state.lacks_keys:
             # The client was found without a record, and the postponed rekeys reveal its CHILD_SAs.
             # mark: postponed-rekey-repeated
             self._outbox.do(RekeyUnknownChildren(client=client))
@@ -343,11 +337,12 @@ class UsedMessageIds(FailoverComponent):
                 self._outbox.do(effect)
 
     def _needs_no_path_test(self, context: ClientContext) -> bool:
-        """True if another client's packet has shown the path, or waiting for one would cost the session."""
-        address, addresses = context.ike_sa.local.address, self._advertised_addresses
-        return addresses.may_serve_unheard(address) and (
-            addresses.is_reached(address) or context.is_asked or bool(context.installed.unusable)
-        )
+        """True if waiting for the client's packet would cost its session or its traffic.
+
+        Another client's packet is not enough: a LAN may have a second router that has missed the move.
+        """
+        is_urgent = context.is_asked or bool(context.installed.unusable)
+        return is_urgent and self._advertised_addresses.may_serve_unheard(context.ike_sa.local.address)
 
     def _replicate(self, context: ClientContext) -> None:
         """Tell the standbys and the next instance where to start their search."""

@@ -23,6 +23,7 @@ from gossipsa.identifiers import (
     SentClient,
     SentName,
 )
+from gossipsa.ikev2.rekey_support import refuses_child_rekeys
 from gossipsa.ipsec.lanes import SHARED_FIRST
 from gossipsa.ipsec.security_association import (
     CHILDREN_MAX,
@@ -166,6 +167,11 @@ class ClientRecord(Value, frozen=True):
         """The last version under an owner that the client has confirmed. It says how new the keys are."""
         return self.version if self.presumed is None else (self.presumed.epoch, self.presumed.sequence)
 
+    @property
+    def is_rekeyed_on_waking(self) -> bool:
+        """True for a presumed client that accepts rekeys. Its session needs no lanes at its standby."""
+        return self.presumed is not None and not refuses_child_rekeys(self.state.ike_sa)
+
     def as_source(self) -> Presumption:
         """Return `presumed` for a gateway that takes this record over without the client's answer."""
         return self.presumed or Presumption(self.owner, self.epoch, self.sequence, digest_of(self.state))
@@ -183,7 +189,8 @@ class ClientRecord(Value, frozen=True):
     @property
     def awaits_keys(self) -> bool:
         """True if the client was found without a record, and no rekey has revealed its CHILD_SAs yet."""
-        return self.state.is_bare and self.found_ike_sa == self.state.ike_sa.spis
+        state = self.state
+        return state.is_bare and (self.found_ike_sa == state.ike_sa.spis or bool(state.discrepancy))
 
     @property
     def virtual_addresses(self) -> tuple[IpAddress, ...]:
