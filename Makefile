@@ -9,7 +9,7 @@ DEMO_STAMP := $(VENV)/.installed-demo
 # Container images often set this. Every pytest process would then compile all tests again.
 unexport PYTHONDONTWRITEBYTECODE
 
-.PHONY: demo playground check collect test test-all test-long pins lab lab-sid endurance browser bench package deb lint reference sim campaign fuzz model clean
+.PHONY: demo playground check collect test test-all test-long pins lab lab-sid chaos endurance browser bench package deb lint reference sim campaign fuzz model clean
 
 demo: $(DEMO_STAMP)
 	$(BIN)/gossipsa demo --out out/demo --format png
@@ -49,6 +49,11 @@ lab: $(STAMP)
 # Takeovers on Debian unstable, which changes daily and is therefore not part of CI. Needs root.
 lab-sid: $(STAMP)
 	GOSSIPSA_LAB=required GOSSIPSA_LAB_SYSTEMS=sid $(BIN)/pytest -m lab tests/lab/test_takeover.py
+
+# A random history on a pair, compared with a plain strongSwan gateway. Needs root.
+# SEED, CLIENTS and FAULTS choose what is drawn. HISTORY names files or fixed histories instead.
+chaos: $(STAMP)
+	$(BIN)/python -m tests.lab.acceptance.chaos $(SEED) $(HISTORY) $(CLIENTS:%=--clients %) $(FAULTS:%=--faults %)
 
 # Ten minutes of faults on this machine's own system. Needs root.
 endurance: $(STAMP)
@@ -103,6 +108,7 @@ pins:
 	$(PYTHON) -m venv --clear out/pins
 	out/pins/bin/pip install --quiet --disable-pip-version-check -e '.[dev,demo]'
 	{ echo '# The versions in .venv. `make pins` upgrades them.'; out/pins/bin/pip freeze --exclude-editable; } >constraints.txt
+	$(MAKE) bundled
 
 $(DEMO_STAMP): pyproject.toml constraints.txt
 	test -x $(BIN)/pip || $(PYTHON) -m venv $(VENV)
@@ -112,3 +118,15 @@ $(DEMO_STAMP): pyproject.toml constraints.txt
 $(STAMP): $(DEMO_STAMP)
 	$(BIN)/pip install --quiet --disable-pip-version-check -c constraints.txt -e '.[dev,demo]'
 	touch $@
+
+.PHONY: bundled release
+
+# Pins the libraries of the Debian packages to constraints.txt. A change raises the packages' revision.
+bundled: $(DEMO_STAMP)
+	$(BIN)/python packaging/debian_package.py --pin
+
+# The wheel, the source archive, all Debian packages and their checksums, in out/release. Needs root.
+# TAG=vX.Y.Z also checks the version, the changelog and the checkout.
+release: $(DEMO_STAMP)
+	$(BIN)/pip install --quiet --disable-pip-version-check -c constraints.txt build
+	packaging/release
