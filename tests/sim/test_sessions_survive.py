@@ -37,6 +37,7 @@ def test_child_sa_that_the_client_closes_after_the_new_owners_rekey_stays_closed
     assert not session.state.children
 
 
+@pytest.mark.installs_singly
 def test_takeover_of_a_client_that_has_responded_is_finished_when_the_owner_returns() -> None:
     trace = served("g5 c5; 0 pause g4 +781; 0 quirk c4 no-cookie", 5023)
     assert trace.counts["moved"] == 1

@@ -34,6 +34,7 @@ def test_a_shared_fault_moves_no_client_but_a_second_fault_does(method: str) -> 
 
 
 @BOTH_METHODS
+@pytest.mark.installs_singly
 def test_a_faulty_gateway_takes_over_when_the_healthy_one_dies(method: str) -> None:
     schedule = f"g2 c1; 0 break g1 link +9000; 4000 crash g2 +5000{method}"
     assert moves(schedule) == ["g1 to g2", "g2 to g1"]

@@ -169,6 +169,94 @@ RUNS = {
         "c3,c1,g1,g5,c2,g3,g2 all +7705; 3881 crash g3 +8255; 4088 interrupt any install 1 kill +1028; 8556 "
         "crash g1 +7899",
     ),
+    "client that was asked in vain is still reclaimed from a dead standby": (
+        7858,
+        "g4 c5; 0 timers short; 0 share off; 0 defer off; 0 crash g1 +6454; 647 rekey c1 ike; 2696 divide "
+        "g2,c4,c3,c2,c1|g1,g3,g4,c5 +4196; 3111 replay c3; 3448 divide g1,g4,g2,c5,c1,c2|g3,c3,c4 +3497; "
+        "4225 rekey c5 esp; 4671 refuse g1 add EEXIST 3; 5407 kill g2 +1523; 6879 weather loss=8 double=15 "
+        "late=30 late_ms=2000 +2231; 6935 kill g2 +903; 7450 rekey c4 esp; 9760 crash g4 +7021; 11456 drift "
+        "g3 -500; 11459 burst c2 70012590",
+    ),
+    "replica that refuses a released client hears of its release": (
+        3933,
+        "g3 c5; 0 timers short; 0 share off; 0 defer off; 0 drain g2 +1800; 1151 drain g3 +80; 1570 crash "
+        "g3 +1378; 2951 divide g1,c1|g2,g3,c2,c3,c4,c5 +3361; 3411 crash g2 +90; 6603 divide "
+        "g2,g3,c4|g1,c1,c2,c3,c5 +1700; 7822 crash g1 +1782; 8647 rekey c3 ike; 11318 leave g2 +1845",
+    ),
+    "ignored request waits for the IKE daemon's own": (
+        4029,
+        "g3 c4; 0 timers short; 0 share off; 0 defer off; 0 rekey c1 ike; 0 rekey c2 ike; 0 rekey c3 ike; 0 "
+        "rekey c4 ike; 2000 divide g1,c2,c3,c1|g2,g3,c4 +6682; 2011 leave g1 +60; 7025 kill g3 +2300",
+    ),
+    "found site is known to replicas by its IKE_SA": (
+        3116,
+        "g4 c4; 0 timers short; 0 share off; 0 defer off; 0 kill g1 +4198; 898 rekey c1 ike; 944 cutoff g3 "
+        "mesh,stream +5086; 1042 charon g3 +492; 3079 rekey c4 ike; 4275 pause g3 +4615; 7507 crash g3 "
+        "+5518; 7762 divide g2,g1,c3|g3,g4,c1,c2,c4 +5473; 10434 crash g2 +2631; 11000 leave g4 +5552; "
+        "11742 refuse g2 block ESRCH 3",
+    ),
+    "owner hears of a standby that has let the client go": (
+        10095,
+        "g4 c5; 0 timers short; 0 share off; 0 defer off; 0 service route; 0 divide "
+        "g2,g1,c1,c4|g3,g4,c2,c3,c5 +4898; 872 divide g3,g4,c1,c5,c4|g1,g2,c2,c3 +1982; 1468 drain g1 "
+        "+8338; 2874 crash g2 +4780",
+    ),
+    "replica drops the old copy of a found client": (
+        24000788,
+        "g3 c4; 0 timers short; 0 share off; 0 arm off; 0 rekey c1 ike; 0 rekey c2 ike; 0 rekey c3 ike; 0 "
+        "rekey c4 ike; 0 defer 1000; 2000 crash g1 +7649; 2720 refuse g2 add ENOMEM 2; 3136 refuse g2 block "
+        "ENOMEM 3; 7027 suspend g3 +4353; 7808 roam c3; 10447 kill g3 +2257; 12404 drain g1 +6583; 13994 "
+        "crash g3 +856",
+    ),
+    "held client is tried at once when its owner has nothing of it": (
+        100108,
+        "g3 c4; 0 timers short; 0 share off; 0 defer off; 0 stall g1 +1899; 1542 charon g1 +3878; 1563 "
+        "burst c1 42688; 1960 suspend g2 +499; 2356 kill g3 +790; 2460 replay c4; 2573 crash g3 +1904; 3853 "
+        "crash g1 +7981; 4754 rekey c2 ike; 5037 weather loss=3 double=15 late=10 late_ms=80 +8951; 6092 "
+        "oneway g2,g3 c3,c2,g2 all +3061; 6598 charon g2 +3730; 8451 kill g2 +472; 8496 divide "
+        "g2,c2,c4|g1,g3,c1,c3 +7602; 10654 divide g3,c3,c4|g1,g2,c1,c2 +5808; 11091 roam c3; 11222 oneway "
+        "g3,g2 c1,g1,g3,c3,c4 esp +2738; 11223 replay c2",
+    ),
+    "takeover starts again when its copy gets a new IKE_SA": (
+        20000139,
+        "g3 c9; 0 timers short; 0 share off; 0 defer off; 0 service lan; 0 forward 64; 9876 divide "
+        "g2,g3,c1,c2|g1,c3 +7113; 11464 rekey c2 ike",
+    ),
+    "client heard at a new address gets every retransmission": (
+        20000065,
+        "g5 c15; 0 timers short; 0 share off; 0 defer off; 0 service lan; 0 cutoff g2 stream +7835; 0 "
+        "forward 2; 848 divide g4,c2|g1,g2,g3,g5,c1,c3,c4 +6828; 2412 weather loss=8 late=10 late_ms=500 "
+        "corrupt=1 +2889; 4694 interrupt any remove 6 stall +3138; 5751 oneway g2,g1,g5,g4 g1,c1,g4 all "
+        "+6106; 5872 crash g5 +6066; 7348 suspend g3 +1231; 8145 roam c1; 9635 kill g2 +4201; 10843 cutoff "
+        "g1 mesh +4322",
+    ),
+    "client that is activated after a timeout is rekeyed": (
+        50000065,
+        "g4 c5; 0 timers short; 0 tickets 0; 0 roam c3; 0 steps 3000 +12279; 0 defer 100; 187 interrupt any "
+        "import 2 kill +2710; 334 interrupt any restore 1 fail +3747; 728 weather double=5 late=30 "
+        "late_ms=500 corrupt=1 +8488; 1159 suspend g4 +571; 2218 drain g4 +8666; 2332 charon g3 +2514; 2474 "
+        "crash g1 +2383; 2719 weather loss=3 double=5 late=10 late_ms=500 corrupt=5 +8527; 2937 interrupt "
+        "any activate 3 hang +3357; 6223 crash g4 +1893; 9524 cutoff g2 mesh +3451; 9551 rekey c1 ike; "
+        "10178 burst c5 2748102; 10300 cutoff g4 mesh +2076; 11644 rekey c3 esp",
+    ),
+    "restarted holder of a static address sends no request without a path": (
+        50000026,
+        "g4 c2; 0 timers short; 0 service lan; 0 leave g3 +4435; 0 steps 500 +11068; 0 defer 4000; 0 quirk "
+        "c2 no-rekey; 0 forward 1; 74 weather loss=8 late_ms=80 +3570; 234 burst c2 2548327; 347 interrupt "
+        "any activate 2 kill +2641; 453 charon g1 +2355; 790 cutoff g2 all +7864; 1200 leave g3 +1024; 2380 "
+        "crash g1 +1011; 2925 linger g1 +1864; 2988 oneway g4,g1 c1,g4,g1,g3 ike +7582; 3403 interrupt any "
+        "restore 6 fail +1247; 3598 rekey c2 esp; 3628 crash g1 +7514; 4743 interrupt any forward 1 crash "
+        "+3596; 5154 interrupt any remove 2 crash +2559; 5527 interrupt any remove 2 stall +138; 7279 kill "
+        "g4 +459; 7696 stall g3 +3620; 8673 leave g3 +4462; 9968 deny g2 +626; 11458 waver g2 700 +4408",
+    ),
+    "contest ends when the rival no longer has the client": (
+        200074,
+        "g3 c5; 0 timers short; 0 share off; 0 defer off; 0 rekey c1 ike; 0 rekey c2 ike; 0 rekey c3 ike; 0 "
+        "rekey c4 ike; 0 rekey c5 ike; 2000 refuse g2 limits ENOMEM 1; 4593 suspend g3 +1430; 5534 divide "
+        "g1,c2,c1,c5|g2,g3,c3,c4 +1713; 5669 rekey c3 esp; 6402 kill g2 +4217; 7940 oneway g3 g2,g1,c1,c2 "
+        "all +6278; 8042 divide g1,c3,c4|g2,g3,c1,c2,c5 +7698; 8464 kill g1 +4642; 9641 roam c3; 10060 kill "
+        "g1 +2254; 10844 divide g1,c2,c5|g2,g3,c1,c3,c4 +4277; 11503 crash g2 +533; 11993 drain g1 +4377",
+    ),
 }
 
 
