@@ -182,3 +182,7 @@ def test_client_of_a_routed_address_is_found_at_a_new_port(seconds):
 
 def test_rebooted_gateway_serves_a_client_whose_nat_lets_no_standby_in():
     assert events_of("g2 c1; 0 quirk c1 nat; 0 crash g1 +500; 60000 ask c1")["client-moved"] == 1
+
+
+def test_phone_that_wakes_is_served_by_its_rebooted_gateway():
+    assert receives(after(20, "g2 c1; 500 crash g1 +2000; 0 quirk c1 android; 0 sleep c1 +18000"))

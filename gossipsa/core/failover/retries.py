@@ -112,7 +112,7 @@ class TakeoverRetries(FailoverComponent):
         if context.cause is Event.UNFIT:
             # No claim was sent, and dead_gateways.py has reported all such clients in one event.
             return
-        others = [holder.gateway for holder in record.replicas]
+        others = dict.fromkeys(holder.gateway for holder in (*record.replicas, *attempt.entrusted))
         for name in self._peers.live() if attempt.is_brought else others:
             if name != self._me.gateway and self._peers.is_live(name):
                 self._notices.end_claim(name, context.client, attempt.ended_claim)

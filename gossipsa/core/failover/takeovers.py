@@ -108,7 +108,10 @@ class Takeovers(FailoverComponent):
         """Begin the takeover of a client for which other standbys are already waiting (_custody.py)."""
         attempt = TakeoverAttempt.of(record)
         attempt.released, attempt.held_until_ns = is_released, until_ns
-        self._wait(self._contexts.begin_takeover(record.client, attempt, now_ns=now_ns), now_ns)
+        context = self._contexts.begin_takeover(record.client, attempt, now_ns=now_ns)
+        # The client may wake up and send here while another gateway has the turn.
+        self._contexts.listen(context, record.state.ike_sa.spis)
+        self._wait(context, now_ns)
 
     def begin_with_consent(self, record: ClientRecord, *, now_ns: int) -> bool:
         """Begin the target's side of a switchover, which needs no claim.
