@@ -147,7 +147,8 @@ def test_first_gateway_admits_and_revokes_until_the_authority_goes_offline(hosts
     assert hosts.sees("a")
 
 
-def test_cancelled_invitation_admits_no_further_gateway(hosts, monkeypatch):
+@pytest.mark.parametrize("has_systemd", [True, False])
+def test_cancelled_invitation_admits_no_further_gateway(hosts, monkeypatch, has_systemd):
     _, secret = hosts.setup("a")
     hosts.setup("b", "--join", piped=secret)
     hosts.setup("a", "--cancel-invitations")
@@ -159,6 +160,12 @@ def test_cancelled_invitation_admits_no_further_gateway(hosts, monkeypatch):
     assert hosts.sees("a", b="alive")
 
     (secret,) = hosts.setup("a", "--invite")
+    if not has_systemd:
+        assert comes_true(lambda: any(each.refuses_us for each in status_of(hosts.config("c")).refusals))
+        monkeypatch.setattr(services, "has_systemd", lambda unit: False)
+        hosts.setup("c", "--join", piped=secret, status=1)
+        assert "restart gossipsa" in hosts.said
+        hosts.boot("c")
     hosts.setup("c", "--join", piped=secret)
     assert hosts.sees("c", a="alive", b="alive")
 

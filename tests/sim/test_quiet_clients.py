@@ -157,6 +157,11 @@ def test_client_that_ended_while_gossipsa_was_stopped_stays_ended(lan):
     assert not events_of(text, Fate.TERMINATED)["client-presumed"]
 
 
+@pytest.mark.xfail(strict=True, reason="an empty charon is taken for a restarted one")
+def test_only_client_that_ended_while_gossipsa_was_stopped_stays_ended():
+    events_of("g2 c1; 0 service lan; 500 leave g1 +6000; 2000 terminate c1", Fate.TERMINATED)
+
+
 def test_presumption_does_not_evict_a_reconnected_client(lan):
     faults = f"{SPLIT}; 3000 reconnect c1 g1; 5000 sleep c1 +14000"
     assert events_of(f"g2 c1; {lan}; {QUIET}; {faults}", Fate.RECONNECTED)["client-presumed"]

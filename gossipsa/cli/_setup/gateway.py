@@ -11,6 +11,7 @@ import argparse
 import time
 from collections.abc import Iterator
 from dataclasses import replace
+from pathlib import Path
 
 from gossipsa.backends import services
 from gossipsa.cli._enrolment.enrol import extends, gateway_keys, key_obstacle, membership
@@ -197,6 +198,11 @@ class GatewaySetup:
         if self._has_systemd and (is_new or plan.files[0].is_changed or not is_running(self._config)):
             services.start_gossipsa()
             _wait_for_known_gateways(configuration)
+        elif is_new and is_running(self._config) and _is_refused(self._config):
+            raise GossipsaError(
+                "setup is not finished: restart gossipsa, which still uses its earlier mesh identity. "
+                "Then run this command again"
+            )
         if configuration.gateway.addresses.own and services.has_systemd(services.ADDRESSES_UNIT):
             services.enable(services.ADDRESSES_UNIT)
         if not has_met_others and (self._has_systemd or is_running(self._config)):
@@ -265,6 +271,10 @@ class GatewaySetup:
         return (
             f"gossipsa has no systemd unit. Start or restart `gossipsa run --config {self._config}` yourself"
         )
+
+
+def _is_refused(config: Path) -> bool:
+    return any(each.refuses_us for each in status_of(config).refusals)
 
 
 def _wait_for_known_gateways(configuration: Configuration) -> None:

@@ -8,7 +8,10 @@ from gossipsa.daemon.health.conditions import Condition, Reason, reason
 from gossipsa.examination import Check
 from gossipsa.status import GatewayStatus
 
-_NEW_KEY = "create a new key with `gossipsa authority enrolment-key`, and run `gossipsa enrol` with it there"
+_NEW_KEY = (
+    "join the new gateway again, with `gossipsa setup --invite` on a member. In a mesh without `setup`, "
+    "create a new key with `gossipsa authority enrolment-key`, and run `gossipsa enrol` with it there"
+)
 _OWN_NAME = "give each host its own name and mesh identity, or stop gossipsa on the host that was replaced"
 _EXPLANATIONS = {
     "unknown authority": (
