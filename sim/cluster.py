@@ -169,6 +169,7 @@ class Cluster:
         for host in self.hosts.values():
             host.import_delay_max_ns, host.arms = settings.import_delay_max_ns, settings.arms
             host.forwards_early, host.ike_waits_ns = settings.forwards_early, settings.ike_waits_ns
+            host.named_peers = frozenset(name for name, quirk in settings.quirks if quirk is Quirk.NAMED)
         self._by_mesh = {host.mesh: host for host in self.hosts.values()}
         self._by_ike = {host.ike_address: host for host in self.hosts.values()}
         self._by_client_address: dict[IpAddress, Client] = {}

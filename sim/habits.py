@@ -37,6 +37,8 @@ class Quirk(StrEnum):
     """Sends no periodic liveness checks."""
     HOST = "host"
     """Has a virtual IP and one connection, whatever the seed says."""
+    NAMED = "named"
+    """Its connection names it in `remote_addrs`, so gossipsa takes it to be awake at all times."""
     NAT = "nat"
     """Connects from behind a NAT that admits only replies."""
     ANDROID = "android"

@@ -147,8 +147,9 @@ class Host:
         self._awaits_ike_daemon: Process | None = None
         """The process that has found the IKE daemon hung."""
         self.paths = world.paths
-        # The cluster sets these four from its `ClusterSettings`.
+        # The cluster sets these five from its `ClusterSettings`.
         self.import_delay_max_ns: int
+        self.named_peers: frozenset[str]
         self.arms: bool
         self.forwards_early: bool
         self.ike_waits_ns: tuple[int, ...]

@@ -36,6 +36,8 @@ _ADDRESSES_TOLD_MAX_NS = 1_000 * MILLISECOND_NS
 class DaemonWorld(Protocol):
     """The calls that the IKE daemon makes to its host."""
 
+    named_peers: frozenset[str]
+
     def send_ike_message(self, source: Endpoint, destination: Endpoint, data: bytes) -> None: ...
 
     def client_changed(self, daemon_session: DaemonSession) -> None:
@@ -227,7 +229,8 @@ class SimulatedIkeDaemon:
 
     def rekey_when_awake(self, known: DaemonSession) -> None:
         """Rekey the CHILD_SAs that the follower does not know, now or after the client's next packet."""
-        if any(self._clock.now_ns < self._awake_until_ns.get(spi, 0) for spi in known.untold_spis):
+        has_sent = any(self._clock.now_ns < self._awake_until_ns.get(spi, 0) for spi in known.untold_spis)
+        if has_sent or known.name in self._world.named_peers:
             known.rekey_untold()
         else:
             self._awaiting_traffic |= dict.fromkeys(known.untold_spis, known)

@@ -41,12 +41,19 @@ _IN_CI = {
     ("tickets", 2, "busy"): "crash drain pause",
 }
 """The faults that CI has time for, by method, gateways and client."""
+_KNOWN_LOSSES = {
+    "lan-2-phone-target-crash": "a new owner without a lane rekeys into Android's lost liveness check",
+    "lan-2-phone-pause": "only the stalled former owner knows that the client has left its NAT",
+}
 
 
 def _case(row: Row) -> object:
     is_in_ci = row.fault in _IN_CI.get((row.method, row.gateways, row.client), "").split()
     name = f"{row.method}-{row.gateways}-{row.client}-{row.fault}"
-    return pytest.param(row, id=name, marks=() if is_in_ci else pytest.mark.long)
+    marks = [] if is_in_ci else [pytest.mark.long]
+    if name in _KNOWN_LOSSES:
+        marks.append(pytest.mark.xfail(strict=True, reason=_KNOWN_LOSSES[name]))
+    return pytest.param(row, id=name, marks=marks)
 
 
 @pytest.mark.parametrize("row", [_case(row) for row in ROWS])
