@@ -50,9 +50,8 @@ class Actions:
     def _terminate(self, devices: list[Device]) -> list[Device]:
         for device in devices:
             for gateway, session in sessions([self._pair.owner(), self._pair.control], device):
-                self._pair.type(
-                    gateway, f"swanctl --terminate --force --ike-id {session['uniqueid']} >/dev/null"
-                )
+                command = f"swanctl --terminate --force --ike-id {session['uniqueid']}"
+                gateway.run(command).check_returncode()
         failed = _failing(devices, lambda each: not each.session())
         # The DELETE misses a client whose new NAT port the gateway has not seen yet.
         self._disconnect(failed)
