@@ -6,7 +6,7 @@ import pytest
 
 from sim.schedule import parse_schedule
 from sim.standard import run_schedule
-from sim.standby import with_standby
+from sim.standby import is_armed, with_standby
 
 RUNS = {
     "failed import keeps the replay window": (
@@ -260,10 +260,11 @@ RUNS = {
 }
 
 
-@pytest.mark.parametrize("armed", [False, pytest.param(True, marks=pytest.mark.long)])
+@pytest.mark.parametrize("is_swapped", [False, pytest.param(True, marks=pytest.mark.long)])
 @pytest.mark.parametrize("name", RUNS)
-def test_schedule_breaks_no_promise(name: str, armed: bool) -> None:
+def test_schedule_breaks_no_promise(name: str, is_swapped: bool) -> None:
     seed, schedule = RUNS[name]
+    armed = is_armed(parse_schedule(schedule)) != is_swapped
     outcome = run_schedule(with_standby(parse_schedule(schedule), armed=armed), seed)
     assert not outcome.problem
     assert outcome.cluster.paths.can_arm == armed
