@@ -98,7 +98,8 @@ def route_message(
             parts.kept_records.stale_copies.hear(sender, message, now_ns=now_ns)
         case takeover.EntrustRecord(record=record):
             stale = parts.kept_records.stale_copies
-            if not stale.refuse(sender.gateway, record.client, record.epoch, record.as_source()):
+            is_stale = stale.refuse(sender.gateway, record.client, record.epoch, record.as_source())
+            if not is_stale and not parts.connections.end_twin(record, now_ns=now_ns):
                 parts.custody.hear(sender, message, now_ns=now_ns)
                 parts.eligibility.kept(filter(parts.custody.has, (record.client,)))
         case takeover.AcknowledgeOwnership():

@@ -216,7 +216,9 @@ class Parts:
         self.activation_retries = ActivationRetries(shared)
         used = self.used_message_ids = UsedMessageIds(shared)
         takeovers.on_late_commit = self.committed
-        self.quiet_clients = QuietClients(shared, repair=used, rekeys=self.rekeys)
+        self.quiet_clients = QuietClients(
+            shared, late_rekeys=takeovers.late_rekeys, repair=used, rekeys=self.rekeys
+        )
         self.rekeys.ask_presumed = self.quiet_clients.ask
         conflicts.on_heard = self._heard
         self.message_id_sync = MessageIdSync(shared, used_message_ids=used)

@@ -42,6 +42,9 @@ class KeysAreReplacedFirst(Checker):
         if observation.key in known:
             return
         kernel = self.cluster.hosts[observation.gateway].kernel
+        if observation.key in kernel.decoy_keys:
+            # The random key of an import that ran late. As in sequence_numbers.py, it is no record's key.
+            return
         if any(sa.id.spi in spis and kernel.key_name(sa.id) == observation.key for sa in kernel.sas()):
             raise self.violated(f"{observation.gateway} sent to {observation.client} under a placeholder key")
 

@@ -191,3 +191,8 @@ def test_rebooted_gateway_serves_a_client_whose_nat_lets_no_standby_in():
 
 def test_phone_that_wakes_is_served_by_its_rebooted_gateway():
     assert receives(after(20, "g2 c1; 500 crash g1 +2000; 0 quirk c1 android; 0 sleep c1 +18000"))
+
+
+def test_presumed_client_is_found_where_only_its_former_owner_knew_it(lan):
+    faults = "500 cutoff g1 mesh +300; 510 roam c1; 700 sleep c1 +5000; 750 crash g1 +9000; 7000 ask c1"
+    assert events_of(f"g2 c1; {lan}; {faults}")["client-presumed"]

@@ -71,6 +71,14 @@ class Custody(FailoverComponent):
         is_valid = self._me in record.replicas and record.is_sound and self._store.has_room(record)
         if is_known or is_served or not is_valid or record.epoch.boot == self._me.boot:
             return
+        for twin in self._store.predecessors(record):
+            owner = GatewayInstance(twin.owner, twin.epoch.boot)
+            is_able = self._peers.holder(twin.owner) == owner and self._peers.can(
+                twin.owner, Capability.CUSTODY
+            )
+            if is_able and twin.state.shares_ike_sa(record.state) and sender == record.replicas[0]:
+                # That gateway has the IKE_SA under another client ID, and will end the takeovers.
+                self._outbox.send(twin.owner, message)
         # mark: record-entrusted
         self._store.put(RecordCopy(record=record))
         self._received[client] = record.version

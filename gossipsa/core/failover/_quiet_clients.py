@@ -7,9 +7,11 @@ before its rekey. That rekey is then suspended, and repeated when the client is 
 
 from __future__ import annotations
 
+from gossipsa.core.failover._attempt import TakeoverAttempt
 from gossipsa.core.failover._contact import RECENT_NS
 from gossipsa.core.failover.client_context import ClientContext
 from gossipsa.core.failover.client_contexts import Due
+from gossipsa.core.failover.late_rekeys import LateRekeys
 from gossipsa.core.failover.numbers import PacedRekeys
 from gossipsa.core.failover.part import FailoverComponent, FailoverDependencies
 from gossipsa.core.failover.states import State
@@ -20,15 +22,26 @@ _UNANSWERED_NS = 12_000_000_000
 _IDLE_NS = 3_000_000_000
 """The IKE daemon's adapter has by then rekeyed the unknown CHILD_SAs of a client that sends."""
 _ASK_AGAIN_NS = 60_000_000_000
+_UPDATED_NS = 3_000_000_000
+"""A client that wakes up on another network has by then told the IKE daemon."""
 
 
 class QuietClients(FailoverComponent):
     """Acts when an owned client falls silent or wakes up."""
 
-    def __init__(self, shared: FailoverDependencies, *, repair: UsedMessageIds, rekeys: PacedRekeys) -> None:
+    def __init__(
+        self,
+        shared: FailoverDependencies,
+        *,
+        repair: UsedMessageIds,
+        rekeys: PacedRekeys,
+        late_rekeys: LateRekeys,
+    ) -> None:
         super().__init__(shared)
         self._repair = repair
         self._rekeys = rekeys
+        self._late_rekeys = late_rekeys
+        self._deadlines.on(Due.ROAMED, self._follow)
         self._deadlines.on(Due.OWN_REKEY, self._suspend_rekey)
         self._deadlines.on(Due.UNKNOWN_KEYS, self._ask_for_keys)
 
@@ -47,8 +60,28 @@ class QuietClients(FailoverComponent):
     def confirmed(self, context: ClientContext, now_ns: int) -> None:
         """Rekey a client that has ended its presumption. It goes first, because it may soon sleep again."""
         self._outbox.report("client-confirmed", client=context.client)
-        self._rekeys.replace_keys(context, now_ns=now_ns)
-        self._rekeys.hurry(context.client, now_ns=now_ns)
+        if _is_elsewhere(context):
+            self._deadlines.set(Due.ROAMED, context, now_ns + _UPDATED_NS)
+        else:
+            self._follow(context, now_ns)
+
+    def _follow(self, context: ClientContext, now_ns: int) -> None:
+        """Rekey a confirmed client, or reinstall it if only its former owner got its address update."""
+        if not context.is_ours:
+            return
+        address = context.ike_sa.local.address
+        if not _is_elsewhere(context) or not self._advertised_addresses.is_address_here(address):
+            self._rekeys.replace_keys(context, now_ns=now_ns)
+            self._rekeys.hurry(context.client, now_ns=now_ns)
+        elif context.state is not State.OURS or context.is_contested:
+            self._deadlines.set(Due.ROAMED, context, now_ns + _UPDATED_NS)
+        else:
+            detail = "the client roamed with its former owner, and is being reinstalled"
+            self._outbox.report("client-ahead", client=context.client, detail=detail)
+            attempt = TakeoverAttempt.of(context.record)
+            attempt.released, attempt.with_address = True, address
+            attempt.heard_at(context.remote)
+            self._late_rekeys.take_again(context, context.record, attempt, now_ns)
 
     def rekey_requested(self, context: ClientContext, now_ns: int) -> None:
         """Watch a rekey that a plain gateway would not have started."""
@@ -88,3 +121,7 @@ class QuietClients(FailoverComponent):
             self._repair.suspend(context, now_ns=now_ns)
         elif context.is_asked:
             self.rekey_requested(context, now_ns)
+
+
+def _is_elsewhere(context: ClientContext) -> bool:
+    return context.remote.address != context.ike_sa.remote.address

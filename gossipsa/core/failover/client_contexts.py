@@ -60,6 +60,8 @@ class Due(IntEnum):
     """activation_retries.py: ask the IKE daemon again to activate the client."""
     UNKNOWN_KEYS = auto()
     """_quiet_clients.py: find out whether a client with unknown keys is awake."""
+    ROAMED = auto()
+    """A presumed client has answered from an address that the IKE daemon does not know."""
     OWN_REKEY = auto()
     """_quiet_clients.py: suspend a rekey that the client has not answered."""
 
