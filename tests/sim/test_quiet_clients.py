@@ -194,5 +194,5 @@ def test_phone_that_wakes_is_served_by_its_rebooted_gateway():
 
 
 def test_presumed_client_is_found_where_only_its_former_owner_knew_it(lan):
-    faults = "500 cutoff g1 mesh +300; 510 roam c1; 700 sleep c1 +5000; 750 crash g1 +9000; 7000 ask c1"
+    faults = "500 divide g1,c1|g2 +3000; 2000 roam c1; 3000 crash g1 +9000; 7000 ask c1"
     assert events_of(f"g2 c1; {lan}; {faults}")["client-presumed"]
