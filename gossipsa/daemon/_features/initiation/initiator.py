@@ -41,6 +41,8 @@ _RETRY_S = (2.0, 5.0, 15.0, 60.0, 60.0)
 """The least time from each initiation to the next. Within each, charon applies `keyingtries`."""
 _TAKEOVER_S = 5.0
 """How long a takeover may keep failing before a new handshake replaces it."""
+_SILENT_S = 15.0
+"""A peer that we dial does not sleep. If it has not confirmed this gateway by then, it is dialled again."""
 _ARRIVING_MAX = 256
 """While more clients await their takeover, their copies are not unpacked, and no tunnel is initiated."""
 _TRAPS_S, _TRAPS_POLL_S = 0.5, 0.01
@@ -208,9 +210,11 @@ class Initiator:
 
     async def _advance(self, tunnel: Tunnel, progress: _Progress, owned: Sequence[ClientRecord]) -> None:
         name = tunnel.connection
+        wanted = tunnel.started | tunnel.resumed.intersection(self._used.get(name, ()))
+        sas = await self._sas_of(tunnel)
         plan = plan_for(
-            tunnel.started | tunnel.resumed.intersection(self._used.get(name, ())),
-            await self._sas_of(tunnel),
+            wanted,
+            sas,
             owned={record.state.ike_sa.spis for record in owned},
             imported={
                 it.state.ike_sa.spis for it in owned if it.former_owners or it.client in self._restored
@@ -218,7 +222,13 @@ class Initiator:
         )
         for sa in plan.terminate:
             await self._terminate(sa, (child.name for child in sa.children), "charon has connected again")
-        if not plan.initiate:
+        silent = {record.state.ike_sa.spis for record in owned if record.presumed is not None}
+        if wanted and silent:
+            # charon would send a new CHILD_SA's request on the IKE_SA that the peer has lost.
+            for sa in sas if trio.current_time() >= progress.began_s + _SILENT_S else ():
+                if sa.spis in silent:
+                    await self._terminate(sa, (), "its peer has not answered since the address moved")
+        elif not plan.initiate:
             progress.is_done = not (plan.wait or plan.terminate)
         elif progress.initiations < len(_RETRY_S):
             await self._initiate(tunnel, plan.initiate)
