@@ -45,6 +45,7 @@ class UnknownKeys:
         self._table = table
         self._waiting: dict[ClientId, _Waiting] = {}
         self._due_s: dict[ClientId, float] = {}
+        self._asked_s = -math.inf
 
     def listed(self, client: ClientId, state: ClientState, sa: ListedIkeSa, connections: Connections) -> None:
         """Take the IDs and the last use of a client's unknown CHILD_SAs from a listing."""
@@ -83,8 +84,11 @@ class UnknownKeys:
             self.heard(client)
 
     async def rekey(self, commands: ViciCommands) -> bool:
-        """Request the rekeys of the clients that are awake; True if there were any. Raises IkeDaemonError."""
-        has_asked = False
+        """Request the rekeys of the clients that are awake. Raises IkeDaemonError.
+
+        Returns:
+            True while recent rekeys may be in progress. Only a listing shows that they have ended.
+        """
         for client in [client for client, due_s in self._due_s.items() if due_s <= trio.current_time()]:
             del self._due_s[client]
             waiting, state, now_s = self._waiting.get(client), self._table.state(client), trio.current_time()
@@ -94,7 +98,7 @@ class UnknownKeys:
                 and now_s - waiting.heard_s <= AWAKE_S
                 and now_s - waiting.asked_s >= _ASK_AGAIN_S
             ):
-                waiting.asked_s, has_asked = now_s, True
+                waiting.asked_s = self._asked_s = now_s
                 # Such a client creates a new CHILD_SA for its next packet.
                 command = "terminate" if refuses_child_rekeys(state.ike_sa) else "rekey"
                 for child in [
@@ -102,7 +106,7 @@ class UnknownKeys:
                 ]:
                     with suppress(CharonRefusedError):
                         await commands.request(command, {"child-id": child.unique_id, "timeout": "-1"})
-        return has_asked
+        return bool(self._waiting) and trio.current_time() - self._asked_s <= AWAKE_S
 
 
 def _unknown(state: ClientState) -> set[int]:

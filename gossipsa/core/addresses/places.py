@@ -28,6 +28,7 @@ class AddressPlaces(AddressComponent):
         is_in_one_place: as the driver reported in `AddressesThere`.
         has_predecessor: the IKE daemon was serving before this instance started.
         are_routes_exported: as the driver reported in `RoutesExported`.
+        has_traps: tests an address against the driver's `TrapsConfigured`.
     """
 
     def __init__(
@@ -45,6 +46,7 @@ class AddressPlaces(AddressComponent):
         self.is_in_one_place = False
         self.has_predecessor = False
         self.are_routes_exported = False
+        self.has_traps: Callable[[IpAddress], bool] = lambda _: False
         self.paths = PathProbes(
             is_here=self.is_held_alone, is_nowhere_else=self._are_all_reachable, entropy=entropy
         )
@@ -67,6 +69,10 @@ class AddressPlaces(AddressComponent):
         known = self._known.get(address)
         if known is None or not self.is_in_one_place:
             return not self.is_here(address)
+        is_passed = known.state is AddressState.YIELDED and known.passed_to and not known.is_cut_off
+        if is_passed and self.has_traps(address):
+            # The successor waits for the release before it adds the address.
+            return True
         return known.state not in OURS and any(map(self._peers.is_live, known.claims))
 
     def is_proven(self, address: IpAddress) -> bool:

@@ -32,7 +32,7 @@ from gossipsa.core.addresses.states import OURS, TRANSITIONS, AddressEvent, Addr
 from gossipsa.core.addresses.table import AddressTable
 from gossipsa.core.failover._freezes import POLL_NS, Freezes
 from gossipsa.core.failover.unused_routes import SETTLING_NS
-from gossipsa.core.model._address_evidence import RoutesExported
+from gossipsa.core.model._address_evidence import RoutesExported, TrapsConfigured
 from gossipsa.core.model._ike_daemon import IkeDaemon
 from gossipsa.core.model._uplink import Uplink
 from gossipsa.core.model.address_messages import (
@@ -272,6 +272,8 @@ class ServiceAddresses(AddressComponent):
                 self._carry_out(event, now_ns)
             case RoutesExported(are_exported=are_exported):
                 self.places.are_routes_exported = are_exported
+            case TrapsConfigured(addresses=trapped):
+                self.places.has_traps = trapped.__contains__
             case ClientHeard(source=source, destination=destination):
                 self.paths.hear_packet(source=source, destination=destination)
 

@@ -7,7 +7,7 @@ up. It then leaves it to charon's own actions, so that `swanctl --terminate` kee
 from __future__ import annotations
 
 import logging
-from collections.abc import Iterable, Sequence
+from collections.abc import Awaitable, Callable, Iterable, Sequence
 from contextlib import closing, suppress
 from dataclasses import dataclass
 
@@ -23,6 +23,7 @@ from gossipsa.backends.strongswan.settings import CharonSettings
 from gossipsa.backends.strongswan.vici import ViciCommands
 from gossipsa.core.failover.states import State
 from gossipsa.core.inspection import Inspection
+from gossipsa.core.model._address_evidence import TrapsConfigured
 from gossipsa.core.model.inputs import CapabilitiesChanged, IkeDaemonStarted
 from gossipsa.core.model.record import ClientRecord
 from gossipsa.core.model.settings import AddressSettings
@@ -68,8 +69,14 @@ class Initiator:
     """Runs the start actions of tunnels whose local address is a service address."""
 
     def __init__(
-        self, charon: Charon, settings: CharonSettings, service: AddressSettings, inspection: Inspection
+        self,
+        charon: Charon,
+        settings: CharonSettings,
+        service: AddressSettings,
+        inspection: Inspection,
+        tell: Callable[[TrapsConfigured], Awaitable[None]] | None = None,
     ) -> None:
+        self._tell = tell
         self._charon = charon
         self._service = service
         self._inspection = inspection
@@ -158,6 +165,9 @@ class Initiator:
                 else:
                     tunnels.setdefault(None, []).append(Tunnel(connection=tunnel.connection, address=None))
         self._tunnels = tunnels
+        if self._tell is not None:
+            trapped = (at for at, there in tunnels.items() if at and any(each.has_trap for each in there))
+            await self._tell(TrapsConfigured(addresses=frozenset(trapped)))
 
     async def _stand_by(self, address: IpAddress, tunnels: Sequence[Tunnel]) -> None:
         if self._left_behind or await self._listing.half_open_count():

@@ -37,5 +37,7 @@ def open_initiation(daemon: Daemon) -> Task:
     if configuration.charon is None or not isinstance(daemon.ike, Charon):
         return Task()
     return InitiationTask(
-        Initiator(daemon.ike, configuration.charon, configuration.gateway.addresses, daemon.inspection)
+        Initiator(
+            daemon.ike, configuration.charon, configuration.gateway.addresses, daemon.inspection, daemon.tell
+        )
     )
