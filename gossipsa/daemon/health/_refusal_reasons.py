@@ -30,7 +30,7 @@ _EXPLANATIONS = {
     "enrolment key expired": ("its enrolment key has expired", _NEW_KEY),
     "enrolment key used up": ("its enrolment key is used up", _NEW_KEY),
     "enrolment key closed": (
-        "its enrolment key was cancelled, or closed by the revocation of a gateway",
+        "its enrolment key was closed, by a cancellation or the revocation of a gateway",
         _NEW_KEY,
     ),
 }
