@@ -14,6 +14,8 @@ from gossipsa.errors import GossipsaError
 from gossipsa.plain_text import plain, plural
 
 POLL_S = 0.3
+_REPLICATED_S = 1.0
+"""A client has no standby while a change of its record is in flight."""
 _PATIENCE_S = 30.0
 
 
@@ -39,7 +41,10 @@ class RealRehearsal(msgspec.Struct, frozen=True, kw_only=True):
 def there_and_back(config: Path, text: str, *, quiet: bool = False) -> RealRehearsal:
     """Move the client and reclaim it, printing progress unless `quiet`. Raises RehearsalError."""
     here = ask_summary(config)["name"]
-    client = _the_one(config, text)
+    client, deadline_s = _the_one(config, text), time.monotonic() + _REPLICATED_S
+    while client.owner == here and not client.taker and time.monotonic() < deadline_s:
+        time.sleep(POLL_S)
+        client = _the_one(config, text)
     name = plain(client.names[0])
     if client.owner != here:
         raise RehearsalError(f"{name} is served by {client.owner}. Run this command on that gateway")
