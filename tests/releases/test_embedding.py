@@ -98,7 +98,7 @@ def test_the_released_demo_runs_the_current_daemon(release, tmp_path):
             THIRD, "test_applications.py::test_the_example_counts_a_failover", marks=pytest.mark.long
         ),
         (LATEST, "test_second_implementation.py"),
-        (LATEST, "test_applications.py::test_the_example_counts_a_failover"),
+        (LATEST, "features/applications/test_applications.py::test_the_example_counts_a_failover"),
     ],
     ids=str,
 )

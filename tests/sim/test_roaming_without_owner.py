@@ -7,8 +7,7 @@ from gossipsa.core.model.failover_messages import RelayRequest
 from sim.fates import Fate
 from sim.scenarios.scenario import with_fates
 from sim.schedule import parse_schedule
-from sim.standard import prepare_schedule, run_schedule
-from sim.virtual_clock import SECOND_NS
+from sim.standard import run_schedule
 
 pytestmark = pytest.mark.usefixtures("standby")
 
@@ -23,17 +22,18 @@ def test_restarted_owner_leads_the_standbys_to_the_client(gateways, down_ms, roa
     assert outcome.fates == {"c1": Fate.SERVED}
 
 
-def test_standby_ignores_a_relayed_request_that_is_not_authentic(monkeypatch):
+@pytest.mark.parametrize(("is_authentic", "owner"), [(True, "g2"), (False, "g1")])
+@pytest.mark.installs_singly
+def test_standby_follows_only_a_relayed_request_that_is_authentic(monkeypatch, is_authentic, owner):
     heard, hear = [], Relays.hear
 
     def damage(relays, message, *, now_ns):
         heard.append(message)
-        for data in (b"", message.data[:-4] + bytes(4)):
+        for data in (b"", message.data if is_authentic else message.data[:-4] + bytes(4)):
             hear(relays, RelayRequest(source=message.source, data=data), now_ns=now_ns)
 
     monkeypatch.setattr(Relays, "hear", damage)
-    run = prepare_schedule(parse_schedule("g2 c1; 500 crash g1 +3000; 700 roam c1"), 1)
-    run.advance(40 * SECOND_NS)
+    outcome = run_schedule(parse_schedule("g2 c1; 500 crash g1 +3000; 700 roam c1"), 1)
     assert heard
-    assert run.violation is None
-    assert not run.stage.cluster.trace.counts["client-moved"]
+    assert outcome.violation is None
+    assert outcome.cluster.gateway_of(outcome.cluster.clients["c1"]).name == owner
