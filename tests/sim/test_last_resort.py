@@ -69,7 +69,8 @@ def test_client_that_no_standby_can_move_returns_to_its_rebooted_gateway(gateway
     cluster.run_for(down_ms * MILLISECOND_NS)
     assert not cluster.told_to_reconnect
     cluster.hosts["g1"].power_on()
-    assert fate(cluster, after_s=25) == (Fate.LOST_SESSION, "g1")
+    # After the shortest reboot, the gateway takes the client back before it is told to reconnect.
+    assert fate(cluster, after_s=25) == (Fate.SERVED if down_ms == 200 else Fate.LOST_SESSION, "g1")
 
 
 @pytest.mark.parametrize(("refusals", "expected"), [(3, Fate.SERVED), (1_000, Fate.LOST_SESSION)])
