@@ -28,6 +28,7 @@ def _digests(hash_seed: str) -> str:
         capture_output=True,
         text=True,
         check=True,
+        timeout=120,
     )
     return done.stdout
 

@@ -25,7 +25,7 @@ def run(cloud, tmp_path):
         (tmp_path / "token").write_text(f"{token}\n")
         options = ["--endpoint", cloud.endpoint, "--server", str(HERE), "--seconds", str(seconds)]
         command = [sys.executable, str(PROGRAM), *options, "--token-file", str(tmp_path / "token"), *words]
-        return subprocess.run(command, capture_output=True, text=True, check=False)
+        return subprocess.run(command, capture_output=True, text=True, check=False, timeout=20)
 
     return run
 
