@@ -97,6 +97,8 @@ def route_message(
         case takeover.CorrectPresumption():
             parts.kept_records.stale_copies.hear(sender, message, now_ns=now_ns)
         case takeover.EntrustRecord(record=record):
+            if not record.is_sound:
+                return
             stale = parts.kept_records.stale_copies
             is_stale = stale.refuse(sender.gateway, record.client, record.epoch, record.as_source())
             if not is_stale and not parts.connections.end_twin(record, now_ns=now_ns):

@@ -35,7 +35,7 @@ from gossipsa.errors import IkeDaemonUnavailableError
 BATCH_MAX = 32
 """These clients share one activation, whose cost grows with the number of the IKE daemon's clients."""
 REFUSED_MAX_S = 60.0
-"""The core is told of a restore that is refused for this long. charon may load its connections late."""
+"""Report a restore to the core once it has failed for this long. charon may load its connections late."""
 FIRST_REFUSED_MAX_S = 15.0
 """The same for the import after a takeover."""
 SUSPENDED_MAX_S = 10.0

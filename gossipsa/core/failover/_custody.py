@@ -68,7 +68,7 @@ class Custody(FailoverComponent):
             return
         is_known = client in self._store or self._contexts.is_being_taken(client)
         is_served = not message.is_released and self._peers.is_live(record.owner)
-        is_valid = self._me in record.replicas and record.is_sound and self._store.has_room(record)
+        is_valid = self._me in record.replicas and self._store.has_room(record)
         if is_known or is_served or not is_valid or record.epoch.boot == self._me.boot:
             return
         for twin in self._store.predecessors(record):

@@ -72,7 +72,7 @@ class RenewedIdentities:
         self._newest: dict[GatewayName, bytes] = {}
         self._untold: list[bytes] = []
         self._newcomers: set[GatewayName] = set()
-        """Newly enrolled gateways that have yet to be told of the gateways that are down."""
+        """Newly enrolled gateways that still need the identities of the gateways that are down."""
         self._sends: list[tuple[GatewayName, PassIdentities]] = []
         self._looks = SenderTokenBuckets(
             per_second=_LOOKS_PER_SECOND, burst=PEERS_MAX, senders_max=_SENDERS_MAX
