@@ -300,6 +300,19 @@ class TrackStatus(msgspec.Struct, frozen=True, kw_only=True):
         return self.state in ("failed", "recovering")
 
 
+class PoolStatus(msgspec.Struct, frozen=True, kw_only=True):
+    """A pool of virtual IPs."""
+
+    name: str
+    """As in charon's configuration."""
+    size: int
+    """Its number of addresses."""
+    leases: int
+    """How many of them IKEv2 clients use, on any gateway."""
+    problem: str = ""
+    """Why it could lease an address twice; empty if no cause is known."""
+
+
 class RadiusStatus(msgspec.Struct, frozen=True, kw_only=True):
     """The RADIUS sessions of one gateway."""
 
@@ -385,6 +398,8 @@ class GatewayStatus(msgspec.Struct, frozen=True, kw_only=True):
     """The latest drills of this gateway's clients, for each standby; empty unless `[verify]` has targets."""
     radius: RadiusStatus | None = None
     """None if charon uses no RADIUS server, or `[radius] enabled` is false."""
+    pools: tuple[PoolStatus, ...] = ()
+    """charon's pools of more than one virtual IP."""
     unconfirmed: int = 0
     """Clients that have left this gateway in the current drain, and that no other gateway's charon is known
     to have yet."""

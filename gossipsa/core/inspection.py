@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterator, KeysView, Mapping, Sequence
 
 from msgspec.structs import replace
 
@@ -171,6 +171,17 @@ class Inspection:
     def owned_records(self) -> list[ClientRecord]:
         """Return the records of all clients that this gateway owns. They contain key material."""
         return [owned.record for owned in self._replicator.owned()]
+
+    def virtual_addresses(self) -> tuple[KeysView[bytes], KeysView[bytes]]:
+        """Return live views of the packed virtual IPs of own clients, and of copies."""
+        return self._replicator.index.by_address.keys(), self._store.by_address.keys()
+
+    def shared_addresses(self) -> Iterator[tuple[bytes, list[ClientRecord]]]:
+        """Yield each packed virtual IP that an own client shares, with the records of all its clients."""
+        owned, copied = self._replicator.index.by_address, self._store.by_address
+        for packed in sorted({*owned.shared_keys(), *(owned.keys() & copied.keys())}):
+            records = (*map(self.owned_record, owned.of(packed)), *map(self._store.get, copied.of(packed)))
+            yield packed, [each for each in records if each is not None]
 
     def knows(self, gateway: GatewayName) -> bool:
         """Return True for this gateway, and for any current or former member of the mesh."""

@@ -9,5 +9,5 @@ lacks. Start with `adapter`, which implements the daemon's IKE interface.
 - HA link: `ha_attributes`, `ha_codec`, `ha_socket`, `ha_sender`, `ha_peer`, `receive_queue`.
 - VICI: `vici`, `vici_codec`, `listing`, `sa_listing`. Hang detection: `pulse`, `charon_process`.
 - strongSwan's files: `charon_configuration`, `configuration_file`, `ipsec_conf`.
-- Virtual IP pools: `address_pools`, `pool_listing`.
+- Virtual IP pools: `pool_listing`, `_placeholders`, `address_pools` (of the ha plugin), `_lease_messages`.
 """

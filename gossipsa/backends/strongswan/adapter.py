@@ -27,6 +27,7 @@ from gossipsa.backends.ike_daemon import (
 )
 from gossipsa.backends.kernel.backend import KernelSa, SaId
 from gossipsa.backends.strongswan._configured_children import ConfiguredChildren
+from gossipsa.backends.strongswan._lease_messages import LeaseWatcher, keeping_messages
 from gossipsa.backends.strongswan._stand_ins import as_importable, stand_ins
 from gossipsa.backends.strongswan.activation import Activation, Activator
 from gossipsa.backends.strongswan.address_pools import AddressPools
@@ -91,6 +92,7 @@ class Charon:
             self._follower, settings.address_pools, connections_wait_s=settings.connections_wait_ns / 1e9
         )
         self._follower.resync.is_closed = self._pools.is_closed
+        self.leases = LeaseWatcher()
 
     @classmethod
     def open(
@@ -203,6 +205,11 @@ class Charon:
         return self._follower.session.connections or {} if self._follower.is_up else {}
 
     @property
+    def follower(self) -> CharonFollower:
+        """The link to charon, and the table of its clients."""
+        return self._follower
+
+    @property
     def changing(self) -> trio.Lock:
         """The lock that imports and activations hold."""
         return self._follower.changing
@@ -238,6 +245,8 @@ class Charon:
             if any(each.state.discrepancy for each in clients):
                 self._follower.sweep.want()
             numbers = [number for number, answer in enumerate(answers) if answer is None]
+            for number in numbers:
+                self.leases.importing(clients[number].client, clients[number].state)
             imported = await self._import([clients[number] for number in numbers])
             for number, answer in zip(numbers, imported, strict=True):
                 answers[number] = answer
@@ -245,9 +254,10 @@ class Charon:
                     self._passive.add(clients[number].client)
                 if answer is not None:
                     self._table.forget(clients[number].client)
+                    self.leases.leaving(clients[number].client, clients[number].state)
                 if isinstance(answer, CharonUnavailableError) or (answer and clients[number].with_decoy_keys):
                     # charon may already have the import queued, and install it when it resumes.
-                    self._follower.owe(delete_messages(clients[number].state))
+                    self._follower.owe(self._deletion(clients[number].state))
         self._report("import", "import_refused", answers)
         return tuple(answers)
 
@@ -326,12 +336,13 @@ class Charon:
             held = {client: state for client, state in states.items() if state is not None}
             self._passive.difference_update(clients)
             self._sent.difference_update(clients)
-            for client in held:
+            for client, state in held.items():
                 self._table.forget(client)
+                self.leases.leaving(client, state)
             messages = [
                 message
                 for state in held.values()
-                for message in (*self._pools.leave_marked(state), *delete_messages(state))
+                for message in (*self._pools.leave_marked(state), *self._deletion(state))
             ]
             self._follower.owe(messages)
             try:
@@ -355,7 +366,7 @@ class Charon:
         async with self._follower.changing:
             try:
                 session = self._follower.session
-                await self._delete([one for each in clients for one in delete_messages(each.state)], session)
+                await self._delete([one for each in clients for one in self._deletion(each.state)], session)
                 is_processed = await self._await_processed(session)
                 if not is_processed and not wanted.isdisjoint(await session.listing.ike_sas()):
                     raise CharonUnavailableError("charon has not deleted an abandoned import yet")
@@ -373,7 +384,7 @@ class Charon:
                 for sa in (await self._follower.list_all(session)).values()
                 if sa.ike_version == "2" and sa.state == PASSIVE and self._table.client_of(sa.spis) is None
             ]
-            await self._delete(map(_delete_of, unknown), session)
+            await self._delete_listed(unknown, session)
             await self._await_processed(session)
 
     async def adopt_clients(self, clients: Sequence[ImportClient]) -> tuple[ClientId, ...]:
@@ -411,7 +422,7 @@ class Charon:
                             )
                         if self._is_held(each.client, listed, before):
                             held.append(each.client)
-                await self._delete(map(_delete_of, unfinished), session)
+                await self._delete_listed(unfinished, session)
                 await self._settle_unknown([listed[spis] for spis in listed.keys() - before], session)
             except IkeDaemonError as error:
                 logger.warning("cannot adopt the clients that charon already has: %s", error)
@@ -638,9 +649,17 @@ class Charon:
 
     async def _settle_unknown(self, listed: Iterable[ListedIkeSa], session: CharonSession) -> None:
         unknown = [sa for sa in listed if sa.ike_version == "2" and self._table.client_of(sa.spis) is None]
-        await self._delete([_delete_of(sa) for sa in unknown if sa.state == PASSIVE], session)
+        await self._delete_listed([sa for sa in unknown if sa.state == PASSIVE], session)
         if any(sa.state == ESTABLISHED for sa in unknown):
             self._follower.sweep.want()
+
+    def _deletion(self, state: ClientState) -> list[HaMessage]:
+        return [*keeping_messages(state.ike_sa, self.leases), *delete_messages(state)]
+
+    async def _delete_listed(self, sas: Iterable[ListedIkeSa], session: CharonSession) -> None:
+        await self._delete(
+            [one for sa in sas for one in (*keeping_messages(sa, self.leases), _delete_of(sa))], session
+        )
 
     async def _delete(self, messages: Iterable[HaMessage], session: CharonSession) -> None:
         datagrams = encode_in_each(messages, session.wire_formats)

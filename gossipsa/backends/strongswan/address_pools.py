@@ -16,25 +16,23 @@ import math
 from collections.abc import Iterable, Iterator, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field
-from ipaddress import IPv4Address
 from typing import NamedTuple
 
 import trio
 
+from gossipsa.backends.strongswan._lease_messages import marking_messages, unmarking_messages, with_addresses
 from gossipsa.backends.strongswan.charon_configuration import Source, read_charon_configuration
 from gossipsa.backends.strongswan.errors import CharonRefusedError, CharonUnavailableError
 from gossipsa.backends.strongswan.follower import CharonFollower, CharonSession
 from gossipsa.backends.strongswan.ha_attributes import Attribute, MessageType
-from gossipsa.backends.strongswan.ha_codec import HaMessage, HaValue, IkeId, encode_in_each
+from gossipsa.backends.strongswan.ha_codec import HaMessage, IkeId, encode_in_each
 from gossipsa.backends.strongswan.pool_listing import list_pools
 from gossipsa.backends.strongswan.sa_listing import PASSIVE
 from gossipsa.backends.strongswan.segments import segment_of
 from gossipsa.backends.strongswan.settings import POOL_FALLBACK_S
 from gossipsa.errors import IkeDaemonError
-from gossipsa.identifiers import Endpoint, IpAddress, IpNetwork, Secret
-from gossipsa.ikev2.registry import PrfTransform
-from gossipsa.ipsec.security_association import ClientState, IkeSpis
-from gossipsa.ipsec.transforms import EncryptionTransform, IntegrityTransform
+from gossipsa.identifiers import IpAddress, IpNetwork
+from gossipsa.ipsec.security_association import ClientState
 
 KEPT_S = 30.0
 """How long an address stays reserved after it was last wanted. Covers a restart of its client's owner."""
@@ -45,13 +43,7 @@ _RETRY_S = 0.25
 _BUSY_SHARE = 0.1
 """The share of time that retries may take: they list all IKE_SAs, and imports wait meanwhile."""
 _CONNECTING = "CONNECTING"
-_ADDRESSES_A_MESSAGE = 16
-"""Fits the smallest `ha_message_bytes_max`, with IPv6 and the longest connection name."""
 _CONNECTIONS_POLL_S = 0.1
-_NONCE = Secret(bytes(16))
-
-_MARKER = (Attribute.IKE_ID, IkeId(version=2, spis=IkeSpis(b"gossipsa", b"address."), we_initiated=False))
-_NO_ADDRESS = Endpoint(address=IPv4Address("255.255.255.255"), port=0)
 
 
 class _Files(NamedTuple):
@@ -155,9 +147,9 @@ class AddressPools:
         marked = [address for address in addresses if self._has(address)]
         if marked:
             self._kept_s.update(dict.fromkeys(marked, trio.current_time()))
-            others = [Endpoint(address=each, port=0) for each in addresses if each not in marked]
+            others = [each for each in addresses if each not in marked]
             ike_id = IkeId(version=2, spis=state.ike_sa.spis, we_initiated=state.ike_sa.we_initiated)
-            yield _update((Attribute.IKE_ID, ike_id), others or [_NO_ADDRESS])
+            yield with_addresses(ike_id, others)
 
     async def _update(self, marks: _Marks) -> None:
         session = marks.session
@@ -261,55 +253,3 @@ async def _read_files() -> _Files:
     users = {name for pool in list_pools(files) if pool.source is Source.HA for name in pool.connections}
     without = {name for name, connection in files.connections.items() if not connection.pools}
     return _Files(pool_users=frozenset(users), without_pools=frozenset(without))
-
-
-def marking_messages(connection: str, addresses: Sequence[IpAddress]) -> Iterator[HaMessage]:
-    """The messages that reserve addresses in the pools of a connection."""
-    if addresses:
-        yield from _new_marker()
-        for some in _in_parts(addresses):
-            yield _update(_MARKER, some, connection=connection)
-        yield _update(_MARKER, [_NO_ADDRESS])
-        yield HaMessage(MessageType.IKE_DELETE, (_MARKER,))
-
-
-def unmarking_messages(connection: str, addresses: Sequence[IpAddress]) -> Iterator[HaMessage]:
-    """The messages that release addresses in the pools of a connection."""
-    for some in _in_parts(addresses):
-        yield from _new_marker()
-        yield _update(_MARKER, some, connection=connection)
-        yield HaMessage(MessageType.IKE_DELETE, (_MARKER,))
-
-
-def _new_marker() -> Iterator[HaMessage]:
-    """Create a passive IKE_SA without a peer, after deleting any that an interrupted attempt left."""
-    yield HaMessage(MessageType.IKE_DELETE, (_MARKER,))
-    yield HaMessage(
-        MessageType.IKE_ADD,
-        (
-            (Attribute.IKE_VERSION, 2),
-            _MARKER,
-            (Attribute.ALG_ENCR, int(EncryptionTransform.AES_CBC)),
-            (Attribute.ALG_ENCR_LEN, 128),
-            (Attribute.ALG_INTEG, int(IntegrityTransform.SHA2_256_128)),
-            (Attribute.ALG_PRF, int(PrfTransform.HMAC_SHA2_256)),
-            (Attribute.NONCE_I, _NONCE),
-            (Attribute.NONCE_R, _NONCE),
-            (Attribute.SECRET, Secret(bytes(32))),
-        ),
-    )
-
-
-def _update(
-    ike_id: tuple[Attribute, HaValue], addresses: Iterable[Endpoint], *, connection: str = ""
-) -> HaMessage:
-    named = ((Attribute.CONFIG_NAME, connection),) if connection else ()
-    given = ((Attribute.REMOTE_VIP, address) for address in addresses)
-    return HaMessage(MessageType.IKE_UPDATE, (ike_id, *named, *given))
-
-
-def _in_parts(addresses: Sequence[IpAddress]) -> Iterator[list[Endpoint]]:
-    for start in range(0, len(addresses), _ADDRESSES_A_MESSAGE):
-        yield [
-            Endpoint(address=address, port=0) for address in addresses[start : start + _ADDRESSES_A_MESSAGE]
-        ]

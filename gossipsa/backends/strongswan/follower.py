@@ -27,6 +27,7 @@ from gossipsa.backends.ike_daemon import (
 from gossipsa.backends.strongswan._attempts import attempts
 from gossipsa.backends.strongswan._comparison import as_listed
 from gossipsa.backends.strongswan._ikev1 import Ikev1Peers
+from gossipsa.backends.strongswan._lease_messages import is_placeholder
 from gossipsa.backends.strongswan._resync import Resync
 from gossipsa.backends.strongswan._stand_ins import CONNECTION_IF_ID
 from gossipsa.backends.strongswan._sweep import Sweep
@@ -366,7 +367,8 @@ class CharonFollower:
             if message.type is MessageType.RESYNC:
                 self._note_segments(message)
                 session.has_named_segments = True
-            self._take_reported(message)
+            if not is_placeholder(spis_of(message)):
+                self._take_reported(message)
         if self._socket.overflow_count != self._overflow_seen:
             self._overflow_seen = self._socket.overflow_count
             logger.warning("HA messages from charon were lost, because gossipsa's receive buffer was full")

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from gossipsa.backends.strongswan._lease_messages import CONNECTION
 from gossipsa.backends.strongswan._stand_ins import PREFIX
 from gossipsa.backends.strongswan.errors import CharonRefusedError
 from gossipsa.backends.strongswan.sa_listing import (
@@ -40,7 +41,7 @@ class CharonListing:
         found: dict[IkeSpis, ListedIkeSa] = {}
 
         def add(body: bytes) -> None:
-            found.update((sa.spis, sa) for sa in ike_sas_in(message_of(body)))
+            found.update((sa.spis, sa) for sa in ike_sas_in(message_of(body)) if sa.connection != CONNECTION)
 
         arguments = {} if connection is None else {"ike": connection}
         await self._commands.stream("list-sas", "list-sa", arguments, add)
@@ -87,7 +88,7 @@ class CharonListing:
         )
 
     async def connections(self) -> Connections:
-        """List the connections that charon has loaded, without gossipsa's stand-ins."""
+        """List the connections that charon has loaded, without gossipsa's own."""
         before, now = self._connections, dict[bytes, dict[str, ListedConnection]]()
 
         def add(body: bytes) -> None:
@@ -100,5 +101,5 @@ class CharonListing:
             name: connection
             for listed in now.values()
             for name, connection in listed.items()
-            if not name.startswith(PREFIX)
+            if not name.startswith((PREFIX, CONNECTION))
         }

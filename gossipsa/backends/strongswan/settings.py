@@ -63,6 +63,10 @@ class CharonSettings:
     address_pools: tuple[IpNetwork, ...] = ()
     """The networks in `charon.plugins.ha.pools`. gossipsa keeps these pools from leasing the virtual IP of a
     client that has moved to another gateway."""
+    reserve_leases: bool = False
+    """Keep the pools of swanctl.conf and ipsec.conf from leasing a virtual IP that another gateway uses or
+    may lease, so that gateways can have the same pools. `gossipsa setup` turns this on. It needs `nft`.
+    Restart strongSwan too after changing it."""
     command_timeout_ns: int = 10 * 10**9
     """How long to wait for the next part of a VICI response, and for charon to read an HA message; 100 ms to
     10 min."""

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Hashable, Iterable
+from collections.abc import Hashable, Iterable, KeysView
 from typing import Generic, TypeVar
 
 from gossipsa.identifiers import ClientId
@@ -34,6 +34,14 @@ class ClientIndex(Generic[K]):
     def of(self, key: K) -> tuple[ClientId, ...]:
         """Return the clients with this key, in insertion order."""
         return self._clients.get(key, ())
+
+    def keys(self) -> KeysView[K]:
+        """Return a live view of the keys that some client has."""
+        return self._clients.keys()
+
+    def shared_keys(self) -> list[K]:
+        """Return the keys that several clients have."""
+        return [key for key, clients in self._clients.items() if len(clients) > 1]
 
     def latest(self, key: K) -> ClientId | None:
         """Return the client most recently added under this key."""

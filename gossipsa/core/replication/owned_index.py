@@ -21,7 +21,7 @@ class OwnedIndex:
         self._by_ike_sa: ClientIndex[bytes] = ClientIndex()
         """By the responder SPI of each IKE_SA, which is enough to identify it."""
         self._by_inbound_spi: ClientIndex[int] = ClientIndex()
-        self._by_address: ClientIndex[bytes] = ClientIndex()
+        self.by_address: ClientIndex[bytes] = ClientIndex()
         """By packed virtual IP."""
         self._by_network = NetworkOwners()
         self._peers: ClientIndex[bytes] = ClientIndex()
@@ -34,7 +34,7 @@ class OwnedIndex:
         """Reindex a client after a change of state. None means that the client is not owned."""
         self._by_ike_sa.replace(client, _responder_spis(before), _responder_spis(after))
         self._by_inbound_spi.replace(client, _inbound_spis(before), _inbound_spis(after))
-        self._by_address.replace(client, packed_addresses(before), packed_addresses(after))
+        self.by_address.replace(client, packed_addresses(before), packed_addresses(after))
         self._by_network.replace(client, networks_behind(after))
         self._move(client, _own_address(before), _own_address(after))
         peers, more = self.peer_keys_of(client), peer_keys(after)
@@ -78,11 +78,11 @@ class OwnedIndex:
 
     def with_any_address(self, addresses: Iterable[IpAddress]) -> tuple[ClientId, ...]:
         """Return the clients with any of these virtual IPs, without duplicates."""
-        return self._by_address.with_any(address.packed for address in addresses)
+        return self.by_address.with_any(address.packed for address in addresses)
 
     def with_inner_address(self, packed: bytes) -> ClientId | None:
         """Return the newest client that has a packed address as its virtual IP, or in a network behind it."""
-        return self._by_address.latest(packed) or self._by_network.client_at(packed)
+        return self.by_address.latest(packed) or self._by_network.client_at(packed)
 
     def of_peer(self, state: ClientState) -> tuple[ClientId, ...]:
         """Return the owned clients of the same peer as `state`, including that client itself if it is

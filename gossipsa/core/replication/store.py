@@ -149,6 +149,11 @@ class RecordStore:
             and len(self._of_address.with_any(kept.virtual_addresses)) <= 1
         )
 
+    @property
+    def by_address(self) -> ClientIndex[bytes]:
+        """By packed virtual IP."""
+        return self._of_address
+
     def of_address(self, address: IpAddress) -> tuple[ClientRecord, ...]:
         """Return the records of the clients with this virtual IP."""
         return tuple(self._records[client].unpack() for client in self._of_address.of(address.packed))

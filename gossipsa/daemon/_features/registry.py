@@ -8,6 +8,7 @@ from gossipsa.daemon._features.connections.feature import ConnectionsFeature
 from gossipsa.daemon._features.feature import Feature
 from gossipsa.daemon._features.guards.feature import GuardsFeature
 from gossipsa.daemon._features.initiation.feature import InitiationFeature
+from gossipsa.daemon._features.leases.feature import LeasesFeature
 from gossipsa.daemon._features.radius.feature import RadiusFeature
 from gossipsa.daemon._features.reauthentication.feature import ReauthenticationFeature
 from gossipsa.daemon._features.stops.feature import StopsFeature
@@ -19,6 +20,7 @@ FEATURES: tuple[Feature, ...] = (
     ArrivalsFeature(),
     ConnectionsFeature(),
     GuardsFeature(),
+    LeasesFeature(),
     InitiationFeature(),
     VerifyFeature(),
     RadiusFeature(),

@@ -15,6 +15,7 @@ from gossipsa.backends.batches import in_turns
 from gossipsa.backends.ike_daemon import IkeDaemon
 from gossipsa.backends.kernel.xfrm.kernel import XfrmKernel
 from gossipsa.backends.kernel.xfrm.traffic import TrafficLedger, TrafficMeter
+from gossipsa.backends.strongswan._charon_run import charon_run
 from gossipsa.backends.strongswan.settings import CharonSettings
 from gossipsa.core.inspection import Inspection
 from gossipsa.core.mesh.questions import HeardFromGateway, SayToGateway
@@ -35,7 +36,6 @@ from gossipsa.daemon._features.radius.session import ATTACHMENT
 from gossipsa.daemon._features.radius.session_file import (
     SavedSession,
     SavedState,
-    charon_run,
     read_state,
     write_state,
 )

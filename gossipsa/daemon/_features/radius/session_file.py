@@ -50,15 +50,6 @@ class SavedState(Value, frozen=True):
 _STATE_DECODER: Decoder[SavedState] = Decoder(SavedState)
 
 
-def charon_run(vici_path: Path) -> str:
-    """Identify a run of charon by the VICI socket, which it creates when it starts. Empty without one."""
-    try:
-        status = vici_path.stat()
-    except OSError:
-        return ""
-    return f"{status.st_ino}:{status.st_mtime_ns}"
-
-
 def decode_state(data: bytes) -> SavedState:
     """Raises MessageDecodeError or RadiusFormatError."""
     state = _STATE_DECODER.decode(data)

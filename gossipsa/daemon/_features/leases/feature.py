@@ -1,0 +1,47 @@
+"""Declares the pools' metrics and health to the daemon."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Sequence
+from typing import TYPE_CHECKING
+
+from gossipsa.daemon._declarations import Family, labelled_gauge
+from gossipsa.daemon._features.feature import Feature
+from gossipsa.daemon.health.conditions import Condition, Reason, reason
+from gossipsa.examination import Check
+from gossipsa.status import GatewayStatus
+
+if TYPE_CHECKING:
+    from gossipsa.daemon._features.task import OpenTask
+    from gossipsa.daemon.config import Configuration
+
+
+class LeasesFeature(Feature):
+    title = "Pools"
+
+    def task(self, configuration: Configuration) -> OpenTask | None:
+        if configuration.charon is None:
+            return None
+        from gossipsa.daemon._features.leases.task import open_task  # noqa: PLC0415
+
+        return open_task
+
+    def reasons(self, statuses: Sequence[GatewayStatus]) -> Iterable[Reason]:
+        for status in statuses:
+            for pool in status.pools:
+                if pool.problem:
+                    cause = f"pool {pool.name!r} can lease an address twice: {pool.problem}"
+                    remedy = "see the manual's page on pools"
+                    yield reason(Condition.CHECK_PROBLEM, Check.POOLS, status.name, cause, remedy)
+                elif pool.leases >= pool.size:
+                    cause = f"pool {pool.name!r} has no address left for new clients"
+                    remedy = "add a pool to the connection"
+                    yield reason(Condition.CHECK_WARNING, Check.POOLS, status.name, cause, remedy)
+
+    def metrics(self, status: GatewayStatus) -> Iterable[Family]:
+        sizes = {each.name: each.size for each in status.pools}
+        yield labelled_gauge("pool_size", "Virtual IPs in each of charon's pools.", "pool", sizes)
+        leases = {each.name: each.leases for each in status.pools}
+        yield labelled_gauge(
+            "pool_leases", "Virtual IPs of the pool that clients use, on any gateway.", "pool", leases
+        )

@@ -1,0 +1,214 @@
+"""This gateway's leases in the running charon: the keepers, and what they act on."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterator, Mapping, Sequence
+from dataclasses import replace
+from ipaddress import IPv4Address
+
+from gossipsa.backends.strongswan._charon_run import charon_run
+from gossipsa.backends.strongswan._lease_messages import LeaseWatcher
+from gossipsa.backends.strongswan._placeholders import Placeholders
+from gossipsa.backends.strongswan.charon_configuration import Source
+from gossipsa.backends.strongswan.follower import CharonFollower, CharonSession
+from gossipsa.backends.strongswan.pool_listing import Pool
+from gossipsa.backends.strongswan.settings import CharonSettings
+from gossipsa.daemon._features.leases.clashes import lessee_of
+from gossipsa.daemon._features.leases.exchange import Exchange
+from gossipsa.daemon._features.leases.gate import Gate
+from gossipsa.daemon._features.leases.keeper import Keeper
+from gossipsa.daemon._features.leases.ledger import WINDOW, Bits, Ledger, Range, below, bits_of
+from gossipsa.daemon._features.leases.ledger_file import LedgerFile
+from gossipsa.daemon._features.leases.plan import Share
+from gossipsa.daemon._features.leases.survey import Survey, count_leases, range_of
+from gossipsa.daemon._features.task import Daemon
+from gossipsa.identifiers import ClientId, Endpoint, GatewayName, IpAddress
+from gossipsa.ipsec.security_association import ClientState, Identity
+
+
+class LeaseHost(LeaseWatcher):
+    """Implements `keeper.Host`.
+
+    Attributes:
+        pools: the ordinary pools in which leases are reserved, by name.
+        keepers: by the same names. They are known before `pools` after a restart of gossipsa.
+    """
+
+    def __init__(self, daemon: Daemon, follower: CharonFollower, settings: CharonSettings) -> None:
+        configuration = daemon.configuration()
+        self._inspection, self._follower, self._settings = daemon.inspection, follower, settings
+        self._gateway, directory = configuration.gateway, configuration.state_directory
+        self.name = daemon.inspection.name
+        self.survey = Survey()
+        self.gate = Gate(directory, port=configuration.ike_probe_port, nat_port=self._gateway.ike_port)
+        self.exchange = Exchange(self._share, daemon.tell)
+        addresses = (
+            IPv4Address("127.0.0.1"),
+            *self._gateway.ike_addresses,
+            self._gateway.mesh_endpoint.address,
+        )
+        self._placeholders = Placeholders(
+            follower, (Endpoint(each, self._gateway.ike_port) for each in dict.fromkeys(addresses))
+        )
+        self._file, self._run = LedgerFile(directory), charon_run(settings.vici_path)
+        saved = self._file.read(self._run) if settings.reserve_leases else {}
+        self.keepers = {name: Keeper(name, ledger, self) for name, ledger in saved.items()}
+        self.pools: dict[str, Pool] = {}
+        self._imported: dict[ClientId, set[IpAddress]] = {}
+        """The addresses that clients brought along, for which this charon has no lease of theirs."""
+
+    def charon_started(self) -> bool:
+        """Forget the leases of an earlier charon. Returns False if this one is the same."""
+        if (run := charon_run(self._settings.vici_path)) == self._run:
+            return False
+        self._run, self._imported, self.pools = run, {}, {}
+        for keeper in self.keepers.values():
+            keeper.ledger = Ledger(keeper.ledger.range)
+        return True
+
+    async def follow_pools(self, session: CharonSession, *, is_loaded: bool) -> None:
+        """Give each pool of the survey a keeper. Raises IkeDaemonError."""
+        self._placeholders.use(session)
+        before, table = self.pools, self._follower.table
+        self.pools = {pool.name: pool for pool in self.survey.pools if pool.source is not Source.HA}
+        if is_loaded:
+            self.keepers = {name: each for name, each in self.keepers.items() if name in self.pools}
+        added = [
+            name
+            for name, pool in self.pools.items()
+            if name not in self.keepers or self.keepers[name].ledger.range != range_of(pool)
+        ]
+        for name in added:
+            self.keepers[name] = Keeper(name, Ledger(range_of(self.pools[name]), is_unsure=True), self)
+        if added or before.keys() != self.pools.keys():
+            for client in table.clients():
+                if state := table.state(client):
+                    self.note(client, state)
+        self._imported = {client: each for client, each in self._imported.items() if table.ike_sa_of(client)}
+        if any(each.ledger.is_unsure for each in self.keepers.values()):
+            await self._placeholders.disconnect()
+
+    def note(self, client: ClientId, state: ClientState) -> bool:
+        """Record the leases of a client of charon. Returns True if one is new."""
+        is_new = False
+        for ledger, offset, lessee in self._leases(client, state):
+            is_new |= not ledger.leased >> offset & 1
+            ledger.note_lease(offset, lessee)
+        return is_new
+
+    def ended(self, client: ClientId, state: ClientState) -> None:
+        """charon has released a client's leases, although another client has the same addresses."""
+        for ledger, offset, lessee in self._leases(client, state):
+            if ledger.lessees.get(offset) == lessee:
+                ledger.leased &= ~(1 << offset)
+
+    def importing(self, client: ClientId, state: ClientState) -> None:
+        if not self._settings.reserve_leases:
+            return
+        brought = set(state.ike_sa.virtual_addresses)
+        self._imported.pop(client, None)
+        for ledger, offset, lessee in self._leases(client, state):
+            if ledger.parked.get(offset) == lessee:
+                ledger.note_lease(offset, ledger.parked.pop(offset))
+                brought.discard(ledger.range.first + offset)
+        self._imported[client] = brought
+
+    def leaving(self, client: ClientId, state: ClientState) -> None:
+        for ledger, offset, lessee in self._leases(client, state):
+            ledger.parked[offset] = lessee
+
+    def keeps(self, connection: str, address: IpAddress) -> bool:
+        if any(each.ledger.range.offset(address) is not None for each in self.keepers.values()):
+            return True
+        if self.keepers and any(address in each for each in self._settings.address_pools):
+            # The message for an ordinary pool must not undo that for an ha pool.
+            return True
+        configured = self.survey.files.connections.get(connection)
+        is_local = any(range_of(pool).offsets([address.packed]) for pool in self.survey.pools)
+        return configured is not None and "dhcp" in configured.pools and not is_local
+
+    def _leases(self, client: ClientId, state: ClientState) -> Iterator[tuple[Ledger, int, Identity]]:
+        lessee, connection = lessee_of(state), state.ike_sa.connection
+        configured = self.survey.files.connections.get(connection)
+        for name, keeper in self.keepers.items():
+            # A user's fixed address may lie inside another connection's pool.
+            if configured is not None and name not in configured.pools:
+                continue
+            for address in state.ike_sa.virtual_addresses:
+                offset = keeper.ledger.range.offset(address)
+                is_ours = address not in self._imported.get(client, ())
+                if lessee and offset is not None and is_ours and not keeper.ledger.held >> offset & 1:
+                    yield keeper.ledger, offset, lessee
+
+    def _share(self, pool: Range) -> Share:
+        owned, copied = self._inspection.virtual_addresses()
+        fixed = 0
+        for each in self.survey.pools:
+            fixed |= pool.overlap(range_of(each)) * (each.source is Source.HA and bool(each.connections))
+        share = Share(served=bits_of(pool.offsets(owned)), blocked=bits_of(pool.offsets(copied)), fixed=fixed)
+        for name, keeper in self.keepers.items():
+            ledger = keeper.ledger
+            shift = int(ledger.range.first) - int(pool.first)
+            if pool.overlap(ledger.range) and -WINDOW < shift < WINDOW:
+                claimed, intent = (
+                    (each << shift if shift > 0 else each >> -shift) & below(pool.size)
+                    for each in (ledger.claimed, ledger.intent)
+                )
+                share = replace(
+                    share,
+                    claimed=share.claimed | claimed,
+                    blocked=share.blocked | intent,
+                    top=ledger.top + shift,
+                    is_holder=self.is_holder(name),
+                    wants=keeper.wants,
+                    is_current=self._follower.is_up,
+                )
+        return share
+
+    def live_peers(self) -> Collection[GatewayName]:
+        inspection = self._inspection
+        return {
+            name
+            for name, can_answer in inspection.live_peers()
+            if can_answer and inspection.serves_clients(name)
+        }
+
+    def is_holder(self, pool: str) -> bool:
+        """True if this gateway holds a service address of the pool's connections, or they have none."""
+        addresses = self._gateway.addresses
+        holders = dict.fromkeys(addresses.own, self.name) | self._inspection.address_holders()
+        listed = self._follower.session.connections or {} if self._follower.is_up else {}
+        names = self.pools[pool].connections if pool in self.pools else ()
+        bound = [listed[name].local_addresses for name in names if name in listed]
+        reached = [
+            addresses.members(each)[0]
+            for some in bound or [()]
+            for each in some or holders
+            if addresses.can_hold(each)
+        ]
+        return not reached or any(holders.get(each) == self.name for each in reached)
+
+    def in_records(self, pool: Range) -> Bits:
+        owned, copied = self._inspection.virtual_addresses()
+        return bits_of(pool.offsets((*owned, *copied)))
+
+    def in_charon(self, pool: Range) -> Bits:
+        return bits_of(pool.offsets(each.packed for each in self._follower.table.virtual_addresses()))
+
+    async def ask(self, gateways: Collection[GatewayName], pool: Range) -> Mapping[GatewayName, Share]:
+        return await self.exchange.ask(gateways, pool)
+
+    async def count(self, pool: str) -> tuple[int, int] | None:
+        return await count_leases(self._placeholders.session, pool)
+
+    async def take(self, pool: str, lessee: Identity, *, version: int, count: int) -> list[IpAddress]:
+        return await self._placeholders.take(pool, lessee, version=version, count=count)
+
+    async def give(self, pool: str, leases: Mapping[Identity, Sequence[IpAddress]]) -> None:
+        await self._placeholders.give(pool, leases)
+
+    async def delay_new_clients(self) -> None:
+        await self.gate.set(is_closed=True)
+
+    async def save(self) -> None:
+        await self._file.write(self._run, {name: each.ledger for name, each in self.keepers.items()})

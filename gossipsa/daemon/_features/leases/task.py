@@ -1,0 +1,268 @@
+"""Watches charon's pools, and with `ike.reserve_leases` runs their keepers and the gate."""
+
+from __future__ import annotations
+
+import logging
+import math
+import time
+from contextlib import suppress
+from random import SystemRandom
+
+import trio
+from msgspec.structs import replace
+
+from gossipsa.backends.ike_daemon import (
+    CapabilitiesChanged,
+    ClientChanged,
+    ClientDeleted,
+    IkeDaemonEvent,
+    IkeDaemonStarted,
+    IkeDaemonStopped,
+)
+from gossipsa.backends.strongswan._placeholders import placeholder_obstacle
+from gossipsa.backends.strongswan.adapter import Charon
+from gossipsa.backends.strongswan.charon_configuration import Source
+from gossipsa.backends.strongswan.follower import CharonSession
+from gossipsa.backends.strongswan.pool_listing import Pool
+from gossipsa.backends.strongswan.settings import POOL_FALLBACK_S, CharonSettings
+from gossipsa.core.model.effects import Report
+from gossipsa.core.model.record import ClientRecord
+from gossipsa.daemon._features.leases.clashes import ATTACHMENT, younger
+from gossipsa.daemon._features.leases.exchange import MESSAGES
+from gossipsa.daemon._features.leases.host import LeaseHost
+from gossipsa.daemon._features.leases.ledger import WINDOW
+from gossipsa.daemon._features.leases.survey import range_of
+from gossipsa.daemon._features.task import Daemon, Task
+from gossipsa.daemon.request_boundary import RequestBoundary
+from gossipsa.errors import IkeDaemonError
+from gossipsa.identifiers import ClientId, IpAddress
+from gossipsa.status import GatewayStatus, PoolStatus
+
+logger = logging.getLogger(__name__)
+
+_ROUND_S, _WATCH_S, _URGENT_S = 1.0, 5.0, 0.1
+_CLIENTS_A_SECOND = 2_000
+"""With more, rounds are further apart."""
+_RETRY_MAX_S = 30.0
+_FAILURES_REPORTED = 3
+"""A reload of charon can make a single round fail."""
+_HEARING_S = 1.5
+"""How long a daemon that has started waits for further gateways."""
+_CLASH_S = 3.0
+"""How long two clients must share an address before one is disconnected."""
+
+
+class LeasesTask(Task):
+    def __init__(self, daemon: Daemon, charon: Charon, settings: CharonSettings) -> None:
+        super().__init__()
+        self._daemon, self._charon, self._settings = daemon, charon, settings
+        self._host = charon.leases = LeaseHost(daemon, charon.follower, settings)
+        self.topics[MESSAGES] = self._host.exchange.hear
+        self._wake = trio.Event()
+        self._settled_s = math.inf
+        self._is_ready = bool(self._host.keepers)
+        """The running charon may take new clients."""
+        self._failures, self._failure = 0, ""
+        self._used: dict[str, int] = {}
+        self._exposed_s: dict[str, float] = {}
+        self._newcomers: dict[ClientId, int] = {}
+        """When each connected, in Unix milliseconds."""
+        self._clashing_s: dict[ClientId, float] = {}
+        self._losers: dict[ClientId, ClientRecord] = {}
+
+    async def start(self, nursery: trio.Nursery) -> None:
+        nursery.start_soon(self._host.exchange.answer)
+        if self._settings.reserve_leases:
+            nursery.start_soon(self._keep)
+        else:
+            self._host.gate.store(is_needed=False)
+            nursery.start_soon(self._watch)
+
+    async def finish(self) -> None:
+        if self._settings.reserve_leases:
+            await self._host.save()
+
+    def follow(self, event: IkeDaemonEvent) -> None:
+        match event:
+            case ClientChanged(client=client, state=state) if self._host.note(client, state):
+                self._newcomers[client] = time.time_ns() // 10**6  # noqa: TID251 - the clock that gateways share
+            case ClientDeleted(client=client) if client in self._losers:
+                self._host.ended(client, self._losers.pop(client).state)
+            case IkeDaemonStarted():
+                self._notice_restart()
+            case IkeDaemonStopped() | CapabilitiesChanged():
+                pass
+            case _:
+                return
+        self._wake.set()
+
+    async def before_addresses(self, addresses: list[IpAddress]) -> None:
+        plans = (each.plan() for each in self._host.keepers.values())
+        if any(plan.is_exposed or not plan.free for plan in plans):
+            await self._host.delay_new_clients()
+        self._wake.set()
+
+    def _notice_restart(self) -> None:
+        if self._host.charon_started():
+            self._is_ready, self._failures = False, 0
+            self._host.gate.forget()
+
+    async def _pause(self, seconds: float) -> None:
+        await trio.sleep(_URGENT_S * max(1, sum(self._used.values()) / _CLIENTS_A_SECOND))
+        with trio.move_on_after(seconds):
+            await self._wake.wait()
+        self._wake = trio.Event()
+
+    async def _watch(self) -> None:
+        while True:
+            with RequestBoundary("listing of pools", self._daemon.report), suppress(IkeDaemonError):
+                await self._host.survey.update(self._charon.follower.session)
+            await self._pause(_WATCH_S)
+
+    async def _keep(self) -> None:
+        host, follower = self._host, self._charon.follower
+        if not self._is_ready and host.gate.was_needed:
+            await host.delay_new_clients()
+        await self._pause(_ROUND_S)
+        while True:
+            if not follower.is_up:
+                if host.keepers:
+                    host.gate.forget()
+                    await host.delay_new_clients()
+                await self._pause(POOL_FALLBACK_S / 2)
+                continue
+            with RequestBoundary("reservation of leases", self._daemon.report) as boundary:
+                try:
+                    await self._round(follower.session)
+                    self._failures = 0
+                except IkeDaemonError as error:
+                    self._failed(str(error))
+            if boundary.failure:
+                self._failed(boundary.failure)
+            if self._failures:
+                await trio.sleep(min(_RETRY_MAX_S, _URGENT_S * 2 ** min(self._failures, 10)))
+            else:
+                # Two gateways that claim the same addresses at the same time both fail.
+                idle_s = SystemRandom().uniform(0.5, 1) * (
+                    _ROUND_S + sum(self._used.values()) / _CLIENTS_A_SECOND
+                )
+                await self._pause(idle_s if self._is_ready else _URGENT_S)
+
+    def _failed(self, cause: str) -> None:
+        self._failures, self._failure = self._failures + 1, cause
+        if self._failures == _FAILURES_REPORTED:
+            self._daemon.report(Report(event="addresses-not-kept", detail=cause))
+
+    async def _round(self, session: CharonSession) -> None:
+        host, now_s = self._host, trio.current_time()
+        self._notice_restart()
+        await host.survey.update(session)
+        obstacle = placeholder_obstacle(session.plugins, host.survey.files.settings)
+        if obstacle or "ha" not in session.plugins:
+            self._is_ready = True
+            await host.gate.set(is_closed=False)
+            if obstacle:
+                raise IkeDaemonError(obstacle)
+            return
+        if self._daemon.owned.has_settled:
+            self._settled_s = min(self._settled_s, now_s)
+        is_loaded = (
+            host.survey.is_loaded or now_s > session.began_s + self._settings.connections_wait_ns / 1e9
+        )
+        if now_s < self._settled_s + _HEARING_S * (not self._is_ready):
+            return
+        await host.follow_pools(session, is_loaded=is_loaded)
+        host.gate.store(is_needed=bool(host.keepers) or not is_loaded)
+        await self._date_newcomers()
+        await self._resolve_clashes()
+        plans = {
+            name: await host.keepers[name].reconcile(is_resized=host.survey.is_resized(pool))
+            for name, pool in host.pools.items()
+        }
+        await host.save()
+        self._used = {name: plan.used.bit_count() for name, plan in plans.items()}
+        self._exposed_s = {
+            name: self._exposed_s.get(name, now_s) for name, plan in plans.items() if plan.is_exposed
+        }
+        # A disconnected client would get its address again, until gossipsa has leased that.
+        is_ending = any(
+            now_s < self._clashing_s.get(client, -math.inf) + 2 * _CLASH_S for client in self._losers
+        )
+        self._is_ready = self._is_ready or is_loaded
+        is_starved = any(plan.is_starved for plan in plans.values())
+        if session is self._charon.follower.session:
+            await host.gate.set(
+                is_closed=not self._is_ready or bool(self._exposed_s) or is_starved or is_ending
+            )
+
+    async def _date_newcomers(self) -> None:
+        peers = [share for each in self._host.keepers.values() for share in each.peers.values()]
+        is_cut_off = any(each.top is not None and not each.is_current for each in peers)
+        newcomers, self._newcomers = self._newcomers, {}
+        shared = (
+            {each.client for _, some in self._daemon.inspection.shared_addresses() for each in some}
+            if newcomers
+            else ()
+        )
+        for client, unix_ms in newcomers.items():
+            if is_cut_off or client in shared:
+                await self._daemon.owned.attach(client, ATTACHMENT, unix_ms.to_bytes(8))
+
+    async def _resolve_clashes(self) -> None:
+        now_s = trio.current_time()
+        losers = {
+            record.client: record
+            for packed, sharing in self._daemon.inspection.shared_addresses()
+            for pool in self._host.pools.values()
+            if range_of(pool).offsets([packed])
+            for record in younger(sharing, pool.connections)
+            if self._charon.serves(record.client)
+        }
+        self._clashing_s = {client: self._clashing_s.get(client, now_s) for client in losers}
+        for client, record in losers.items():
+            if now_s >= self._clashing_s[client] + _CLASH_S and client not in self._losers:
+                logger.warning(
+                    "disconnecting client %s, because an older client has its virtual IP", client.hex()
+                )
+                await self._host.delay_new_clients()
+                self._losers[client] = record
+                try:
+                    await self._charon.delete_ike_sa(client)
+                except IkeDaemonError:
+                    self._losers.pop(client, None)
+
+    def add_status(self, status: GatewayStatus) -> GatewayStatus:
+        owned, copied = self._daemon.inspection.virtual_addresses()
+        pools = [
+            PoolStatus(
+                name=pool.name,
+                size=pool.size,
+                leases=self._used.get(pool.name) or len(range_of(pool).offsets({*owned, *copied})),
+                problem=self._problem(pool),
+            )
+            for pool in self._host.survey.pools
+            if pool.connections or self._problem(pool)
+        ]
+        return replace(status, pools=tuple(pools))
+
+    def _problem(self, pool: Pool) -> str:
+        host = self._host
+        if pool.source is Source.HA:
+            is_ours = any(each in self._settings.address_pools for each in pool.networks)
+            if is_ours and host.survey.is_shadowed(pool):
+                return "charon has it twice, in the ha plugin and in swanctl.conf or ipsec.conf"
+            return ""
+        if self._failures >= _FAILURES_REPORTED:
+            return self._failure
+        if trio.current_time() > self._exposed_s.get(pool.name, math.inf) + POOL_FALLBACK_S:
+            return "charon has an old lease of an address that is in use. Restart strongSwan"
+        if pool.name in host.keepers and pool.size > host.keepers[pool.name].ledger.top >= WINDOW:
+            return f"charon has used more than its first {WINDOW:,} addresses. Restart strongSwan"
+        return (
+            host.gate.problem and f"new clients cannot be delayed while charon starts ({host.gate.problem})"
+        )
+
+
+def open_task(daemon: Daemon) -> Task:
+    settings = daemon.configuration().charon
+    return LeasesTask(daemon, daemon.ike, settings) if settings and isinstance(daemon.ike, Charon) else Task()
