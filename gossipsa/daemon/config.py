@@ -16,7 +16,13 @@ from gossipsa._input.config_table import ConfigTable, read_toml
 from gossipsa._input.seeds import MESH_PORT as MESH_PORT  # noqa: PLC0414
 from gossipsa._input.seeds import SeedName, take_seeds
 from gossipsa._input.setting_checks import SettingError
-from gossipsa.backends.addresses.settings import KINDS, AddressBackendSettings, take_linked
+from gossipsa.backends.addresses.settings import (
+    KINDS,
+    AddressBackendSettings,
+    take_groups,
+    take_linked,
+    with_groups,
+)
 from gossipsa.backends.strongswan.settings import CharonSettings
 from gossipsa.core.model._cookie_only import CookieOnlySettings
 from gossipsa.core.model.ike_addresses import IkeAddresses
@@ -159,7 +165,7 @@ class Configuration:
             Key("ike", "addresses", _take_ike_addresses, inner="ike_addresses"),
             Key("ike", "addresses", inner="translated_ike_addresses"),
             Key("ike", "port", number(IKE_NAT_PORT, lowest=1, highest=_HIGHEST_PORT), inner="ike_port"),
-            Table("addresses", inner="addresses"),
+            Table("addresses", inner="addresses", without=("groups",)),
             Table("replication", fields_of(ReplicationSettings), inner="replication"),
             Table("takeover", inner="takeover"),
             Table("swim", _take_swim, inner="swim", chosen_by="profile"),
@@ -387,7 +393,8 @@ def _take_addresses(
     service_addresses = _take_service_addresses(addresses, _DemoAddresses if is_memory else AddressSettings)
     address_means = addresses.take_settings(
         AddressBackendSettings(),
-        exclude=frozenset({"by", "command", "linked", "nat"}),
+        exclude=frozenset({"by", "command", "linked", "nat", "group"}),
+        group=take_groups(addresses),
         linked=take_linked(addresses, service_addresses),
         nat=take_linked(addresses, service_addresses, key="nat"),
         by=addresses.take_choice("by", KINDS, "lan"),
@@ -397,9 +404,10 @@ def _take_addresses(
         address_means.companions or (service_addresses.has_any and address_means.by == "route")
     ):
         raise addresses.error(
-            "", '`linked`, `nat` and by = "route" need [kernel] backend = "xfrm"; remove them'
+            "", '`group`, `linked`, `nat` and by = "route" need [kernel] backend = "xfrm"; remove them'
         )
-    return service_addresses, address_means
+    with addresses.checking():
+        return with_groups(service_addresses, address_means), address_means
 
 
 class _DemoAddresses(AddressSettings, frozen=True):

@@ -2,17 +2,22 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
+from ipaddress import ip_network
+from typing import TypeVar
 
 from gossipsa._input.config_table import ConfigTable
 from gossipsa._input.setting_checks import SettingError, check_range
 from gossipsa._input.spellings import host_address
+from gossipsa.backends.addresses._groups import AddressGroup, GroupRoute, Member
+from gossipsa.core.model.address_messages import ADDRESSES_MAX
 from gossipsa.core.model.settings import AddressSettings
 from gossipsa.identifiers import IpAddress
 
 KINDS = ("lan", "route", "command")
 INTERFACE_CHARACTERS_MAX = 15
+_Parsed = TypeVar("_Parsed")
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -46,6 +51,11 @@ class AddressBackendSettings:
     """For each service address, the addresses to which your NAT rules translate its clients. They move with
     the service address, by the same method, so that translated connections survive a failover. Example: `{
     "192.0.2.100" = ["192.0.2.110"] }`."""
+    group: tuple[AddressGroup, ...] = ()
+    """Addresses that move together, as in a keepalived sync group. Write one `[[addresses.group]]` table for
+    each group, with up to 64 `addresses`, such as `["192.0.2.100/24 dev eth0", "10.0.0.100/24 dev eth1"]`,
+    and optional `routes`, such as `["default via 192.0.2.1"]`. Clients may connect to any of the addresses.
+    The home gateway lists the first address in `own`, and every other gateway with the table is a standby."""
 
     def __post_init__(self) -> None:
         if self.by not in KINDS:
@@ -67,16 +77,93 @@ class AddressBackendSettings:
         linked = {address for each in self.linked.values() for address in each}
         if both := [address for each in self.nat.values() for address in each if address in linked]:
             raise SettingError("nat", f"{both[0]} is in `linked` too, which already allows NAT; remove it")
+        self._check_groups()
         check_range("command_timeout_s", self.command_timeout_s, 0.1, 600.0)
         check_range("command_attempts", self.command_attempts, 1, 20)
 
+    def _check_groups(self) -> None:
+        older = (*self.linked.items(), *self.nat.items())
+        seen = {(each, "") for first, others in older for each in (first, *others)}
+        for group in self.group:
+            if self.by != "lan" and (
+                group.routes or any(each != Member.bare(each.address) for each in group.members)
+            ):
+                raise SettingError("group", 'prefixes, devices and routes need by = "lan"; remove them')
+            for address, _, device in group.members:
+                key = (address, device if address.is_link_local else "")
+                if key in seen:
+                    raise SettingError(
+                        "group",
+                        f"{address} is listed twice; keep it in one group, and out of `linked` and `nat`",
+                    )
+                seen.add(key)
+
+    @property
+    def groups(self) -> dict[IpAddress, AddressGroup]:
+        """All groups by their first address, including those that `linked` and `nat` describe."""
+        older = (
+            AddressGroup(tuple(map(Member.bare, (each, *self.linked.get(each, ()), *self.nat.get(each, ())))))
+            for each in {**self.linked, **self.nat}
+        )
+        return {
+            first.address: AddressGroup(
+                (first._replace(device=first.device or self.interface), *others), routes
+            )
+            for (first, *others), routes in (*older, *self.group)
+        }
+
+    def group_of(self, address: IpAddress) -> AddressGroup:
+        """The group that an address names. A service address on its own is a group of one."""
+        return self.groups.get(address) or AddressGroup((Member.bare(address, self.interface),))
+
     @property
     def companions(self) -> dict[IpAddress, tuple[IpAddress, ...]]:
-        """For each service address, all addresses that move with it: linked ones and NAT addresses."""
+        """For the first address of each group, the other addresses."""
         return {
-            each: (*self.linked.get(each, ()), *self.nat.get(each, ()))
-            for each in {**self.linked, **self.nat}
+            first: tuple(each.address for each in group.members[1:]) for first, group in self.groups.items()
         }
+
+
+def take_groups(table: ConfigTable) -> tuple[AddressGroup, ...]:
+    """Read the tables `[[addresses.group]]`. Raises ConfigurationError."""
+    groups, tables = [], table.take("group", object, [])
+    if not isinstance(tables, list) or not all(isinstance(each, dict) for each in tables):
+        raise table.error("group", "must be a list of tables; begin each with [[addresses.group]]")
+    for index, values in enumerate(tables):
+        path = f"{table.path}.group[{index}]"
+        entry = ConfigTable(values, file=table.file, path=path, known={path: ("addresses", "routes")}.copy)
+        group = AddressGroup(
+            _take_parsed(entry, "addresses", Member.parse), _take_parsed(entry, "routes", GroupRoute.parse)
+        )
+        entry.end()
+        if not 1 <= len(group.members) <= ADDRESSES_MAX:
+            raise entry.error("addresses", f"must list 1 to {ADDRESSES_MAX} addresses")
+        if group.address.is_link_local:
+            raise entry.error(
+                "addresses", f"{group.address} is link-local; begin with an address for clients"
+            )
+        groups.append(group)
+    return tuple(groups)
+
+
+def _take_parsed(table: ConfigTable, key: str, parse: Callable[[str], _Parsed]) -> tuple[_Parsed, ...]:
+    parsed = []
+    for text in table.take_texts(key):
+        try:
+            parsed.append(parse(text))
+        except ValueError as error:
+            raise table.error(key, f'"{text}": {error}') from None
+    return tuple(parsed)
+
+
+def with_groups(service: AddressSettings, host: AddressBackendSettings) -> AddressSettings:
+    """Add the groups to the core's settings. Raises SettingError."""
+    implied = (ip_network(each.address) for each in host.group if not service.can_hold(each.address))
+    groups = tuple(
+        (first, *(each for each in others if not each.is_link_local))
+        for first, others in host.companions.items()
+    )
+    return type(service)(own=service.own, takes=(*service.takes, *implied), groups=groups)
 
 
 def take_linked(

@@ -171,6 +171,8 @@ class AddressSettings(msgspec.Struct, frozen=True, kw_only=True):
     takes: tuple[IpNetwork, ...] = ()
     """The networks whose service addresses this gateway may take over from other gateways; at most 64. charon
     here needs the connections and certificates that clients of those addresses expect."""
+    groups: tuple[tuple[IpAddress, ...], ...] = ()
+    """Addresses that move together. The first of each group is in `own` or `takes`, and stands for all."""
 
     def __post_init__(self) -> None:
         check_length("own", len(self.own), 0, 64)
@@ -180,6 +182,8 @@ class AddressSettings(msgspec.Struct, frozen=True, kw_only=True):
                 raise SettingError(
                     "own", f"clients cannot connect to {address}; use a routable unicast address"
                 )
+            if (first := self.members(address)[0]) != address:
+                raise SettingError("own", f"{address} is in the group of {first}; list only {first}")
             if self.own.count(address) > 1:
                 raise SettingError("own", f"lists {address} twice; remove one")
 
@@ -193,7 +197,15 @@ class AddressSettings(msgspec.Struct, frozen=True, kw_only=True):
 
     def can_hold(self, address: IpAddress) -> bool:
         """Return True if this gateway is the address's home gateway or one of its standbys."""
-        return address in self.own or any(address in network for network in self.takes)
+        first = self.members(address)[0]
+        return first in self.own or any(first in network for network in self.takes)
+
+    def members(self, address: IpAddress) -> tuple[IpAddress, ...]:
+        """All addresses of an address's group, in their configured order."""
+        for group in self.groups:
+            if address in group:
+                return group
+        return (address,)
 
 
 class GatewaySettings(msgspec.Struct, frozen=True, kw_only=True):
