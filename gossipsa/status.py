@@ -44,6 +44,10 @@ class AddressStatus(msgspec.Struct, frozen=True, kw_only=True):
     answers: bool | None = None
     """While no live gateway holds the address: whether an IKE daemon answers liveness probes there. None if
     that was not checked."""
+    members: tuple[str, ...] = ()
+    """The other addresses of its group, except link-local ones. The client counts cover the whole group."""
+    incomplete: dict[str, str] = {}
+    """By gateway, why it could not place all addresses and routes of the group."""
 
 
 class RefusalStatus(msgspec.Struct, frozen=True, kw_only=True):

@@ -149,9 +149,10 @@ class Inspection:
         """Return the last known holder of each service address that has one."""
         addresses = self._clients.service_addresses
         return {
-            known.address: holder
+            address: holder
             for known in addresses
             if (holder := self.name if addresses.places.is_here(known.address) else known.holder)
+            for address in addresses.members(known.address)
         }
 
     def left_gateways(self) -> dict[str, tuple[IpAddress, ...]]:
@@ -367,7 +368,7 @@ class Inspection:
         )
 
     def _addresses(self, now_ns: int) -> tuple[AddressStatus, ...]:
-        ikev1 = Counter(str(peer.local) for peer in self._ikev1())
+        ikev1 = Counter(str(self._clients.service_addresses.members(peer.local)[0]) for peer in self._ikev1())
         return tuple(
             each if each.clients is None else replace(each, clients=each.clients + ikev1[each.address])
             for each in self._clients.service_addresses.statuses(now_ns=now_ns)

@@ -122,7 +122,8 @@ def route_message(
         ):
             parts.service_addresses.hear(sender, message, now_ns=now_ns)
             if isinstance(message, addresses.PassAddress):
-                parts.coordinator.address_passed(sender, message.address, now_ns=now_ns)
+                for address in parts.service_addresses.members(message.address, named_by=sender.gateway):
+                    parts.coordinator.address_passed(sender, address, now_ns=now_ns)
         case tickets.AskForTicketKey() | tickets.GiveTicketKey():
             parts.tickets.hear(sender, message, now_ns=now_ns)
         case tickets.TellOfFound() | tickets.AcknowledgeFound():

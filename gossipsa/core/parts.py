@@ -293,6 +293,7 @@ class Parts:
             adoption=self.adoption,
             last_resort=self.last_resort,
             has_departed=self.departures.has,
+            members=self.service_addresses.members,
             give_address_away=self.service_addresses.give_away,
         )
         self.service_addresses.failed_moves.has_departures = self.departures.has_any_at

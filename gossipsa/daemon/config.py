@@ -364,6 +364,12 @@ def _take_dependent(tables: Mapping[str, ConfigTable], values: dict[str, Any]) -
     values["gateway.addresses"], values["address_means"] = _take_addresses(
         tables["addresses"], is_memory=is_memory
     )
+    groups = values["address_means"].group
+    for address in (each.address for group in groups for each in group.members):
+        if address in (listen.address, advertise.address, *local):
+            raise tables["addresses"].error(
+                "group", f"{address} is this gateway's IKE or mesh address, which cannot move; remove it"
+            )
     takeover = CookieOnlySettings() if is_memory else TakeoverSettings()
     values["gateway.takeover"] = tables["takeover"].take_settings(takeover)
 

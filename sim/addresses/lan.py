@@ -53,6 +53,7 @@ class Host:
         self.name = GatewayName(f"g{number}")
         self.fixed: IpAddress = _NETWORK[10 + number]
         self.home: IpAddress = _NETWORK[100 + number]
+        self.addresses = AddressSettings(own=(self.home,), takes=(_NETWORK,))
         self.has: dict[IpAddress, int] = {}
         self.pins: tuple[IpAddress, ...] = ()
         self.is_on = False
@@ -143,7 +144,7 @@ class Host:
                 mesh_endpoint=Endpoint(self.fixed, 7946),
                 swim=LAN,
                 takeover=self.lan.takeover,
-                addresses=AddressSettings(own=(self.home,), takes=(_NETWORK,)),
+                addresses=self.addresses,
             ),
             peers=self,
             copies=self,

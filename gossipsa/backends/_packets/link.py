@@ -6,6 +6,7 @@ import fcntl
 import os
 import socket
 import struct
+from pathlib import Path
 
 from gossipsa.backends._packets import bpf
 from gossipsa.backends._packets.neighbours import ETHERTYPES, EVERYONE, announcements
@@ -36,7 +37,9 @@ def open_packet_socket(ethertype: int = 0, program: bpf.Program = ()) -> socket.
 def send_announcements(link: socket.socket, address: IpAddress, interface: str) -> None:
     """Tell all neighbours that an address is on this host. Does nothing unless the link is an Ethernet."""
     if hardware := ethernet_address(interface):
-        for packet in announcements(address, hardware):
+        forwarding = Path("/proc/sys/net/ipv6/conf", interface, "forwarding")
+        is_router = address.version == 6 and forwarding.exists() and forwarding.read_text() != "0\n"
+        for packet in announcements(address, hardware, is_router=is_router):
             link.sendto(packet, (interface, ETHERTYPES[address.version], 0, 0, EVERYONE[address.version]))
 
 

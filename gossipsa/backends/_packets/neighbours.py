@@ -21,7 +21,8 @@ _ETHERNET_IPV4 = bytes.fromhex("000108000604")
 _REQUEST, _REPLY = 1, 2
 _DISCOVERY = struct.Struct("!BBHI16s")
 _SOLICITATION, _ADVERTISEMENT = 135, 136
-_SOLICITED, _OVERRIDE = 0x40000000, 0x20000000
+_ROUTER, _SOLICITED, _OVERRIDE = 0x80000000, 0x40000000, 0x20000000
+_SOURCE_LINK_LAYER_OPTION = b"\1\1"
 _TARGET_LINK_LAYER_OPTION = bytes((2, 1))
 _ALL_NODES = IPv6Address("ff02::1")
 
@@ -85,13 +86,20 @@ def build_answer(question: Question, *, hardware: bytes, asker_hardware: bytes) 
     return _advertisement(target, asker, _SOLICITED | _OVERRIDE, hardware)
 
 
-def announcements(address: IpAddress, hardware: bytes) -> tuple[bytes, ...]:
+def multicast_solicitation(target: IpAddress, hardware: bytes) -> tuple[bytes, IpAddress]:
+    """Build a solicitation that needs no route to its target, and return it with its destination."""
+    solicited_node = IPv6Address("ff02::1:ff00:0") + (int(target) & 0xFFFFFF)
+    return solicitation(target) + _SOURCE_LINK_LAYER_OPTION + hardware, solicited_node
+
+
+def announcements(address: IpAddress, hardware: bytes, *, is_router: bool = False) -> tuple[bytes, ...]:
     """Build the packets that make neighbours replace their cache entry for an address.
 
     ARP gets both a request and a reply, because systems differ in which they accept (RFC 5227 section 3).
+    Without `is_router`, IPv6 hosts stop using the address as their default router (RFC 4861 section 7.2.5).
     """
     if address.version == 6:
-        return (_advertisement(address, _ALL_NODES, _OVERRIDE, hardware),)
+        return (_advertisement(address, _ALL_NODES, _OVERRIDE | (_ROUTER if is_router else 0), hardware),)
     own = Question(address, address)
     return arp_request(own, hardware), build_answer(own, hardware=hardware, asker_hardware=hardware)
 

@@ -12,7 +12,7 @@ from typing import NamedTuple
 import trio
 
 from gossipsa.backends._packets import neighbours
-from gossipsa.backends._packets.link import open_packet_socket
+from gossipsa.backends._packets.link import ethernet_address, open_packet_socket
 from gossipsa.identifiers import IpAddress
 
 _ETHERTYPE_ARP, _BROADCAST = neighbours.ETHERTYPES[4], neighbours.EVERYONE[4]
@@ -46,6 +46,8 @@ class RouterProbe:
             kind = socket.SOCK_RAW | socket.SOCK_NONBLOCK
             self._socket = socket.socket(socket.AF_INET6, kind, socket.IPPROTO_ICMPV6)
             self._socket.setsockopt(socket.IPPROTO_IPV6, socket.IPV6_UNICAST_HOPS, neighbours.HOPS)
+            self._socket.setsockopt(socket.IPPROTO_IPV6, socket.IPV6_MULTICAST_HOPS, neighbours.HOPS)
+            self._socket.setsockopt(socket.IPPROTO_IPV6, socket.IPV6_MULTICAST_LOOP, 0)
 
     def close(self) -> None:
         self._socket.close()
@@ -66,6 +68,12 @@ class RouterProbe:
         address, source = self.router
         if address.version == 6:
             destination = (str(address), 0, 0, socket.if_nametoindex(self._interface))
+            if source.is_unspecified and (ours := ethernet_address(self._interface)):
+                # This host may have no address in the target's subnet.
+                request, group = neighbours.multicast_solicitation(address, ours)
+                with suppress(OSError):
+                    self._socket.sendto(request, (str(group), *destination[1:]))
+                    return
             self._socket.sendto(neighbours.solicitation(address), destination)
             return
         # Binding again follows an interface that was deleted and created, and is free otherwise.

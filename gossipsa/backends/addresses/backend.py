@@ -5,11 +5,12 @@ from __future__ import annotations
 from collections.abc import Iterable
 from typing import Protocol
 
+from gossipsa.backends.addresses._group_routes import GROUP_PROTOCOL
 from gossipsa.backends.addresses._unfinished import UnfinishedMoves
 from gossipsa.backends.addresses.command import CommandBackend
 from gossipsa.backends.addresses.host import HostAddresses, PlacedAddress
 from gossipsa.backends.addresses.lan import LanBackend
-from gossipsa.backends.addresses.linked import LinkedAddresses, LinkedLan
+from gossipsa.backends.addresses.linked import LinkedAddresses
 from gossipsa.backends.addresses.route import RouteBackend
 from gossipsa.backends.addresses.settings import AddressBackendSettings
 from gossipsa.identifiers import Epoch, IpAddress
@@ -61,8 +62,7 @@ def open_means(
                 attempts=settings.command_attempts,
                 unfinished=unfinished,
             )
-        case _ if settings.companions:
-            return LinkedLan(host, interface=settings.interface, links=settings.companions)
         case _:
-            return LanBackend(host, interface=settings.interface)
-    return LinkedAddresses(backend, backend, settings.nat) if settings.nat else backend
+            other = GROUP_PROTOCOL + 1 if protocol == GROUP_PROTOCOL else GROUP_PROTOCOL
+            return LanBackend(host, interface=settings.interface, groups=settings.groups, protocol=other)
+    return LinkedAddresses(backend, backend, settings.companions) if settings.companions else backend

@@ -1,10 +1,4 @@
-"""Addresses that move together with a service address, like the members of a VRRP sync group.
-
-A gateway with an outside and an inside LAN needs a floating address on each: clients connect to the first,
-and the inner router sends their traffic to the second. Two service addresses could end up on different
-gateways. So only the outer one is elected, and the host that holds it also holds its linked addresses.
-NAT addresses follow their service address in the same way.
-"""
+"""Address groups for `by = "route"` and `by = "command"`, which move each address by the same method."""
 
 from __future__ import annotations
 
@@ -15,8 +9,7 @@ from typing import TYPE_CHECKING
 
 import trio
 
-from gossipsa.backends.addresses.host import HostAddresses, PlacedAddress
-from gossipsa.backends.addresses.lan import LanBackend
+from gossipsa.backends.addresses.host import PlacedAddress
 from gossipsa.errors import GossipsaError
 from gossipsa.identifiers import BOOT_ID_BYTES, BootId, Epoch, IpAddress
 
@@ -35,9 +28,6 @@ class LinkedAddresses:
     Args:
         service, linked: the backends that move each kind of address.
         links: the linked addresses of each service address.
-
-    Attributes:
-        held_back: the service addresses whose linked addresses are not to be added yet.
     """
 
     def __init__(
@@ -47,7 +37,6 @@ class LinkedAddresses:
         self._service = service
         self._linked = linked
         self._links = links
-        self.held_back: set[IpAddress] = set()
         self._warned_of: set[IpAddress] = set()
         self._changing: defaultdict[IpAddress, trio.Lock] = defaultdict(trio.Lock)
 
@@ -73,14 +62,14 @@ class LinkedAddresses:
 
     async def announce(self, address: IpAddress) -> None:
         await self._service.announce(address)
-        for linked in () if address in self.held_back else self._links.get(address, ()):
+        for linked in self._links.get(address, ()):
             await self._linked.announce(linked)
 
     async def there(self, candidates: Iterable[IpAddress]) -> tuple[PlacedAddress, ...]:
         """Return the service addresses that the host has, and restore their missing linked addresses."""
         found = await self._service.there(candidates)
         for placed in found:
-            if placed.address in self._links and placed.address not in self.held_back:
+            if placed.address in self._links:
                 async with self._changing[placed.address]:
                     # The service address may have left meanwhile.
                     if await self._service.there((placed.address,)):
@@ -104,31 +93,3 @@ class LinkedAddresses:
         for linked in self._links.get(address, ()):
             await self._linked.leave(linked)
         await self._service.leave(address)
-
-
-class LinkedLan(LinkedAddresses):
-    """Linked addresses on LANs.
-
-    Args:
-        interface: for the service addresses. A linked address goes on the interface of its subnet.
-    """
-
-    announced_after_s = LanBackend.announced_after_s
-
-    def __init__(
-        self, host: HostAddresses, *, interface: str, links: Mapping[IpAddress, Sequence[IpAddress]]
-    ) -> None:
-        super().__init__(LanBackend(host, interface=interface), LanBackend(host, interface=""), links)
-        self._host = host
-        self.service_addresses = frozenset(links)
-
-    async def missing(self, address: IpAddress) -> dict[IpAddress, int]:
-        """Return the linked addresses that the host lacks, with their interfaces. Raises KernelError."""
-        wanted = self._links[address]
-        present = {each.address for each in await self._linked.there(wanted)}
-        return {each: await self._host.interface_towards(each) for each in wanted if each not in present}
-
-    async def _take_linked(self, address: IpAddress, epoch: Epoch) -> None:
-        # `missing` fails for an address without an interface, so that the next standby takes over.
-        if address not in self.held_back or not await self.missing(address):
-            await super()._take_linked(address, epoch)

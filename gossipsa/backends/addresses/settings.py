@@ -116,6 +116,16 @@ class AddressBackendSettings:
         """The group that an address names. A service address on its own is a group of one."""
         return self.groups.get(address) or AddressGroup((Member.bare(address, self.interface),))
 
+    def next_hops(self, address: IpAddress) -> list[Member]:
+        """The members of a group to which an inner router may send the clients' traffic."""
+        first, *others = self.group_of(address).members
+        return [
+            each
+            for each in others
+            if self.by == "lan" and each.address not in self.nat.get(address, ())
+            if not each.device or each.device != first.device or each.address.version == address.version
+        ]
+
     @property
     def companions(self) -> dict[IpAddress, tuple[IpAddress, ...]]:
         """For the first address of each group, the other addresses."""

@@ -171,6 +171,8 @@ def describe_addresses(configuration: Configuration) -> Iterator[str]:
         yield f"service addresses, moved by {configuration.address_means.by}: {_listed(settings.own)}"
     if settings.takes:
         yield f"standby for service addresses in {_listed(settings.takes)}"
+    for group in configuration.address_means.group:
+        yield f"address group: {', '.join(map(str, group.members))}"
 
 
 def address_complaints(configuration: Configuration) -> Iterator[str]:

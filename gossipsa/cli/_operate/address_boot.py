@@ -11,9 +11,10 @@ import trio
 
 from gossipsa.backends.addresses.backend import open_means
 from gossipsa.backends.addresses.host import HostAddresses
+from gossipsa.daemon._addresses.filtered_link import check_unused
 from gossipsa.daemon._features.tracking.link_watch import LinkWatch
 from gossipsa.daemon.config import Configuration
-from gossipsa.errors import ConfigurationError
+from gossipsa.errors import ConfigurationError, KernelError
 from gossipsa.identifiers import BOOT_ID_BYTES, IKE_SPI_BYTES, BootId, Epoch, IpAddress
 from gossipsa.ikev2.header import NON_ESP_MARKER
 from gossipsa.ikev2.liveness import (
@@ -45,6 +46,8 @@ def take_free_addresses(configuration: Configuration) -> None:
             print(f"Skipped {address}: {problem}. gossipsa adds the address when the link works.")
         elif _is_answered(address, configuration.ike_probe_port):
             print(f"Skipped {address}: an IKE daemon already answers on it.")
+        elif problem := trio.run(_conflict, configuration, address):
+            print(f"Skipped {address}: {problem}.")
         else:
             trio.run(_take, configuration, address)
             print(f"Added {address} to this gateway.")
@@ -54,6 +57,16 @@ async def _uplink_problem(configuration: Configuration) -> str:
     with closing(LinkWatch(lambda: configuration)) as links:
         await links.check_first()
         return links.uplink_problem
+
+
+async def _conflict(configuration: Configuration, address: IpAddress) -> str:
+    method = configuration.address_means
+    if method.by == "lan" and any(each.address == address for each in method.group):
+        try:
+            await check_unused(method.group_of(address).members[0])
+        except KernelError as error:
+            return str(error)
+    return ""
 
 
 async def _take(configuration: Configuration, address: IpAddress) -> None:

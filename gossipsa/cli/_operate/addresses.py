@@ -108,6 +108,11 @@ def _addresses(options: argparse.Namespace) -> None:
         return
     to = options.to or next(iter(status.takers), "")
     _require_standby(status, to)
+    if to in status.incomplete and not options.force:
+        raise GossipsaError(
+            f"{to} cannot place all of the group {status.address} ({status.incomplete[to]}). Repair that, or "
+            "use --force to move the rest"
+        )
     clients = status.clients or 0
     lost = clients - status.kept.get(to, 0)
     moves = options.action == "move" and (options.force or not lost)
@@ -135,7 +140,7 @@ def _ask(config: Path) -> _Known:
 def _find(known: _Known, address: str) -> AddressStatus:
     with suppress(ValueError):
         address = str(host_address(address))
-    status = next((each for each in known.addresses if each.address == address), None)
+    status = next((each for each in known.addresses if address in (each.address, *each.members)), None)
     if status is None:
         raise GossipsaError(f"{plain(address)} is not a service address. `gossipsa addresses` lists them")
     return status
@@ -178,6 +183,11 @@ def _list(known: _Known, *, as_json: bool) -> None:
     ]
     headings = ("ADDRESS", "HELD BY", "HELD FOR", "REASON", "HOME", "STANDBYS", "CLIENTS")
     print_table(headings, rows, right="CLIENTS")
+    for each in known.addresses:
+        if each.members:
+            print(f"{each.address} moves together with {', '.join(each.members)}.")
+        for name, why in each.incomplete.items():
+            print(f"{name} cannot place all of the group {each.address} ({why}).")
 
 
 def _require_standby(status: AddressStatus, to: str) -> None:

@@ -25,11 +25,14 @@ class FailedMoves(AddressComponent):
         self._avoided: dict[IpAddress, tuple[GatewayInstance, int]] = {}
         """The instance that has returned each address, and until when our drain does not try it again."""
 
+    def has_group_departures(self, address: IpAddress) -> bool:
+        return any(map(self.has_departures, self._settings.members(address)))
+
     def passed(self, address: IpAddress, sender: GatewayInstance, *, now_ns: int) -> None:
         """Note that an address is passed to us."""
         self._senders[address] = sender
         # A sender that drains says by itself when it can take clients again.
-        if self.has_departures(address) and not self._peers.is_draining(sender.gateway):
+        if self.has_group_departures(address) and not self._peers.is_draining(sender.gateway):
             self._avoided[address] = (sender, now_ns + self._takeover.hold_ns)
 
     def forget_failures(self) -> None:
@@ -48,7 +51,9 @@ class FailedMoves(AddressComponent):
             return None
         if not self._peers.is_alive(name) or self._clients.has_unchecked(address, name):
             return None
-        return name if self.is_unfinished(address, name) else None
+        return (
+            name if any(self.is_unfinished(each, name) for each in self._settings.members(address)) else None
+        )
 
     def choose_target(
         self, address: IpAddress, standby: GatewayName | None, now_ns: int

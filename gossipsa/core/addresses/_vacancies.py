@@ -57,14 +57,13 @@ class Vacancies(AddressComponent):
 
     def _review_homeless(self, now_ns: int) -> None:
         homes = self._standbys.homes()
-        named = (network[0] for network in self._settings.takes if network.num_addresses == 1)
-        for address in dict.fromkeys((*homes, *named)):
+        for address in dict.fromkeys((*homes, *self._settings.named)):
             if address in self._settings.own or not self._settings.can_hold(address):
                 continue
             known, home = self._known.meet(address), homes.get(address)
             if known.claims or known.state in OURS:
                 self._homeless_ns.pop(address, None)
-            elif home is None or not self._peers.takes_clients(home):
+            elif home is None or not self._standbys.is_ready(home, address):
                 if now_ns - self._homeless_ns.setdefault(address, now_ns) >= _HOME_FIRST_NS:
                     self._stand_for(known, now_ns)
             elif self._homeless_ns.pop(address, None) is not None and known.state is AddressState.WATCHED:

@@ -66,7 +66,8 @@ class Advertisements(AddressComponent):
                 names = (name,)
             else:
                 continue
-            places[known.address] = tuple(holder for holder in map(self._peers.holder, names) if holder)
+            holders = tuple(holder for holder in map(self._peers.holder, names) if holder)
+            places.update(dict.fromkeys(self._settings.members(known.address), holders))
         self._copies.place_together(places)
 
     def next_deadline_ns(self) -> int | None:
@@ -103,7 +104,10 @@ class Advertisements(AddressComponent):
         No further redirect is sent meanwhile: paths are closed while two live gateways hold an address.
         """
         for known in self._known.held():
-            is_redirecting = self._paths and self._paths.was_open(known.address, within_ns=_ANSWER_NS)
+            is_redirecting = self._paths and any(
+                self._paths.was_open(each, within_ns=_ANSWER_NS)
+                for each in self._settings.members(known.address)
+            )
             if is_redirecting and not self._clients.is_used(known.address):
                 yield from known.claims
 
@@ -121,6 +125,7 @@ class Advertisements(AddressComponent):
                 )
                 for known in self._known.held()
             ),
+            groups=self._standbys.groups.advertised(),
             homes=self._settings.own,
             takes=tuple(
                 AddressNetwork(address=network.network_address, prefix_bits=network.prefixlen)

@@ -2,10 +2,13 @@
 
 from __future__ import annotations
 
+from msgspec.structs import replace
+
 from gossipsa.core.addresses.address import ServiceAddress
 from gossipsa.core.addresses.part import AddressComponent
 from gossipsa.core.addresses.served_clients import AddressClientCount
 from gossipsa.identifiers import IpAddress
+from gossipsa.plain_text import plain
 from gossipsa.status import AddressStatus
 
 _S = 1_000_000_000
@@ -19,7 +22,11 @@ class AddressInspection(AddressComponent):
         counts = self._clients.count([known.address for known in self._known.held()], now_ns)
         homes = self._standbys.homes() | dict.fromkeys(self._settings.own, self._me.gateway)
         return tuple(
-            self._status(known, homes.get(known.address, ""), counts.get(known.address), now_ns)
+            replace(
+                self._status(known, homes.get(known.address, ""), counts.get(known.address), now_ns),
+                members=tuple(map(str, self._settings.members(known.address)[1:])),
+                incomplete=self._incomplete(known.address),
+            )
             for known in sorted(self._known, key=lambda known: (known.address.version, known.address))
         )
 
@@ -33,6 +40,12 @@ class AddressInspection(AddressComponent):
             if known.address not in held and (known.claims or known.address in with_home)
             if not any(map(self._peers.is_live, known.claims))
         ]
+
+    def _incomplete(self, address: IpAddress) -> dict[str, str]:
+        groups = self._standbys.groups
+        found = {name: groups.obstacle(name, address) for name in self._peers.live()}
+        found[self._me.gateway] = groups.own_obstacles().get(address)
+        return {name: plain(obstacle.reason) for name, obstacle in found.items() if obstacle}
 
     def _status(
         self, known: ServiceAddress, home: str, count: AddressClientCount | None, now_ns: int

@@ -70,7 +70,7 @@ class AddressPlaces(AddressComponent):
         if known is None or not self.is_in_one_place:
             return not self.is_here(address)
         is_passed = known.state is AddressState.YIELDED and known.passed_to and not known.is_cut_off
-        if is_passed and self.has_traps(address):
+        if is_passed and any(map(self.has_traps, self._settings.members(address))):
             # The successor waits for the release before it adds the address.
             return True
         return known.state not in OURS and any(map(self._peers.is_live, known.claims))
@@ -83,7 +83,7 @@ class AddressPlaces(AddressComponent):
         """True if a client's packet has just arrived at a held address, or no other gateway can have it."""
         return self.is_held_alone(address) and (
             self._known[address].reason is HoldReason.PASSED
-            or self.is_reached(address)
+            or any(map(self.is_reached, self._settings.members(address)))
             or (bool(self._standbys.able(address)) and self._are_all_reachable(address))
         )
 

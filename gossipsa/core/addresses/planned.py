@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from gossipsa.core.addresses.address import ServiceAddress
 from gossipsa.core.addresses.part import AddressComponent, AddressDependencies
-from gossipsa.identifiers import GatewayName
+from gossipsa.identifiers import GatewayName, IpAddress
 
 _RETURNS_COUNTED_MAX = 6
 """Each failback doubles the time for which the home gateway must be healthy, up to this many times."""
@@ -12,6 +12,8 @@ _LOST_NS = 5_000_000_000
 """How long an address may follow lost clients. After that, their replicas start to redirect them."""
 _ARRIVING_NS = 120_000_000_000
 """How long after its arrival an address waits for pending takeovers before it may move without them."""
+_INCOMPLETE_NS = 5_000_000_000
+"""How long a standby must be the better holder. Gateways notice a shared fault at different times."""
 
 
 class PlannedPasses(AddressComponent):
@@ -20,6 +22,8 @@ class PlannedPasses(AddressComponent):
     def __init__(self, shared: AddressDependencies) -> None:
         super().__init__(shared)
         self._alive_since_ns: dict[GatewayName, int] = {}
+        self._better: dict[IpAddress, tuple[GatewayName, int]] = {}
+        """By group: the standby that is the better place, and since when."""
 
     def gateway_alive(self, name: GatewayName, *, now_ns: int) -> None:
         self._alive_since_ns[name] = now_ns
@@ -50,12 +54,24 @@ class PlannedPasses(AddressComponent):
             return None
         return next((name for name in self._standbys.order(known.address) if name in known.keepers), None)
 
+    def better_holder(self, known: ServiceAddress, now_ns: int) -> GatewayName | None:
+        """For a group that is incomplete here: a standby that could place all of it."""
+        groups, before = self._standbys.groups, self._better.pop(known.address, None)
+        to = self.heir(known, now_ns) if known.address in groups.own else None
+        # An earlier release reports no groups, and may have the same obstacle.
+        if to is None or not groups.has_group(to, known.address) or groups.obstacle(to, known.address):
+            return None
+        since_ns = max(before[1], known.since_ns) if before and before[0] == to else now_ns
+        self._better[known.address] = (to, since_ns)
+        return to if now_ns - since_ns >= _INCOMPLETE_NS else None
+
     def home(self, known: ServiceAddress, now_ns: int) -> GatewayName | None:
         """For failback: the address's home gateway, if it has been healthy for long enough."""
         home = self._standbys.homes().get(known.address)
         if not self._takeover.return_after_ns or home is None or known.address in self._settings.own:
             return None
-        if self._peers.faults(home) and home in self._alive_since_ns:
+        is_unfit = self._peers.faults(home) or self._standbys.groups.obstacle(home, known.address)
+        if is_unfit and home in self._alive_since_ns:
             self._alive_since_ns[home] = now_ns
         wait_ns = self._takeover.return_after_ns << min(known.returns, _RETURNS_COUNTED_MAX)
         well_since_ns = self._alive_since_ns.get(home)

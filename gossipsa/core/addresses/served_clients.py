@@ -9,6 +9,7 @@ from typing import Protocol
 import msgspec
 
 from gossipsa.core.model.members import Members
+from gossipsa.core.model.settings import AddressSettings
 from gossipsa.core.replication.owned_record import OwnedRecord
 from gossipsa.identifiers import ClientId, GatewayInstance, GatewayName, IpAddress
 
@@ -47,34 +48,41 @@ class AddressClientCount(msgspec.Struct):
 
 
 class AddressClients:
-    """Answers questions about the clients of an address from our records."""
+    """Answers questions about the clients of an address's whole group from our records."""
 
-    def __init__(self, copies: Copies, *, awaited: Awaited, peers: Members) -> None:
+    def __init__(
+        self, copies: Copies, *, awaited: Awaited, peers: Members, settings: AddressSettings | None = None
+    ) -> None:
+        self._members = (settings or AddressSettings()).members
         self._copies = copies
         self._awaited = awaited
         self._peers = peers
         self._counted_ns = 0
         self._counted: dict[IpAddress, AddressClientCount] = {}
 
+    def _owned_at(self, address: IpAddress) -> Iterator[OwnedRecord]:
+        for member in self._members(address):
+            yield from self._copies.owned_at(member)
+
     def has_any(self, address: IpAddress) -> bool:
         """True if we serve any client at the address."""
-        return next(self._copies.owned_at(address), None) is not None
+        return next(self._owned_at(address), None) is not None
 
     def is_used(self, address: IpAddress) -> bool:
         """True if a client that we serve at the address has confirmed this gateway."""
-        return any(not getattr(owned, "is_presumed", False) for owned in self._copies.owned_at(address))
+        return any(not getattr(owned, "is_presumed", False) for owned in self._owned_at(address))
 
     def has_copies(self, address: IpAddress, name: GatewayName) -> bool:
         """True if a gateway could take all clients of an address now."""
         holder = self._peers.holder(name)
         if holder is None:
             return not self.has_any(address)
-        return all(owned.could_be_taken_by(holder) for owned in self._copies.owned_at(address))
+        return all(owned.could_be_taken_by(holder) for owned in self._owned_at(address))
 
     def has_unchecked(self, address: IpAddress, name: GatewayName) -> bool:
         """True if a gateway has yet to check a copy, as it does once its IKE daemon has started."""
         holder = self._peers.holder(name)
-        copies = (owned.copies.get(holder) for owned in self._copies.owned_at(address) if holder)
+        copies = (owned.copies.get(holder) for owned in self._owned_at(address) if holder)
         return any(copy is not None and copy.is_unchecked for copy in copies)
 
     def has_copies_of_awaited(self, address: IpAddress, name: GatewayName) -> bool:
@@ -83,7 +91,7 @@ class AddressClients:
         No further copies of those can be made until they have an owner.
         """
         holder = self._peers.holder(name)
-        return all(holder in replicas for at, replicas, _ in self._awaited() if at == address)
+        return all(holder in replicas for at, replicas, _ in self._awaited() if at in self._members(address))
 
     def is_released(self, client: ClientId) -> bool:
         """True for a client that we released and that has no known new owner."""
@@ -96,7 +104,7 @@ class AddressClients:
             self._counted_ns = now_ns
             self._counted = {address: self._count_served(address) for address in addresses}
             for address, replicas, clients in self._awaited() if addresses else ():
-                if (count := self._counted.get(address)) is not None:
+                if (count := self._counted.get(self._members(address)[0])) is not None:
                     count.clients += clients
                     count.waiting += clients
                     living = (each.gateway for each in replicas if self._peers.holder(each.gateway) == each)
@@ -104,7 +112,7 @@ class AddressClients:
         return self._counted
 
     def _count_served(self, address: IpAddress) -> AddressClientCount:
-        served = tuple(self._copies.owned_at(address))
+        served = tuple(self._owned_at(address))
         standbys = [
             each.gateway
             for owned in served

@@ -8,11 +8,14 @@ first, because once we have the address, our own IKE daemon would answer them.
 
 As with clients, epochs decide between two holders after a partition. The one with the lower epoch gives up
 the address and its clients, unless it serves clients and the other serves none.
+
+A group of addresses has one state and one election, under its first address. Clients, paths and freezes
+belong to the single addresses.
 """
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 
 from gossipsa.core.addresses._failed_moves import FailedMoves
 from gossipsa.core.addresses._vacancies import PASSING_NS, Vacancies
@@ -32,7 +35,7 @@ from gossipsa.core.addresses.states import OURS, TRANSITIONS, AddressEvent, Addr
 from gossipsa.core.addresses.table import AddressTable
 from gossipsa.core.failover._freezes import POLL_NS, Freezes
 from gossipsa.core.failover.unused_routes import SETTLING_NS
-from gossipsa.core.model._address_evidence import RoutesExported, TrapsConfigured
+from gossipsa.core.model._address_evidence import GroupsChecked, RoutesExported, TrapsConfigured
 from gossipsa.core.model._ike_daemon import IkeDaemon
 from gossipsa.core.model._uplink import Uplink
 from gossipsa.core.model.address_messages import (
@@ -107,10 +110,10 @@ class ServiceAddresses(AddressComponent):
         shared = AddressDependencies(
             me=me,
             settings=settings,
-            known=AddressTable(),
+            known=AddressTable(settings.addresses),
             peers=peers,
-            takers=Standbys(peers=peers, settings=settings.replication),
-            clients=AddressClients(copies, awaited=awaited, peers=peers),
+            takers=Standbys(peers=peers, settings=settings.replication, addresses=settings.addresses),
+            clients=AddressClients(copies, awaited=awaited, peers=peers, settings=settings.addresses),
             outbox=outbox,
             uplink=uplink or Uplink(),
         )
@@ -161,6 +164,13 @@ class ServiceAddresses(AddressComponent):
     def __iter__(self) -> Iterator[ServiceAddress]:
         return iter(self._known)
 
+    def members(self, address: IpAddress, *, named_by: GatewayName | None = None) -> tuple[IpAddress, ...]:
+        """All addresses of the group that we, or another gateway, know by an address."""
+        return self._settings.members(self._standbys.groups.first(named_by, address) if named_by else address)
+
+    def _all_members(self, addresses: Iterable[IpAddress]) -> tuple[IpAddress, ...]:
+        return tuple(each for address in addresses for each in self.members(address))
+
     def without_live_holder(self) -> list[IpAddress]:
         """The addresses that should be served, and that no live gateway holds."""
         return self._inspection.without_live_holder()
@@ -171,7 +181,7 @@ class ServiceAddresses(AddressComponent):
 
     def take_left(self) -> tuple[IpAddress, ...]:
         """Addresses that have moved to another gateway, and whose clients are to be released now."""
-        return self._pending_releases.take_due(now_ns=self._now_ns)
+        return self._all_members(self._pending_releases.take_due(now_ns=self._now_ns))
 
     def let_go(self, owned: OwnedRecord, *, now_ns: int) -> None:
         """Schedule reminders to the replicas of a client that is about to be released with its address."""
@@ -179,7 +189,7 @@ class ServiceAddresses(AddressComponent):
 
     def take_came(self) -> tuple[IpAddress, ...]:
         """Addresses acquired since the last call, whose clients are to be taken over immediately."""
-        acquired, self._acquired = tuple(self._acquired), []
+        acquired, self._acquired = self._all_members(self._acquired), []
         return acquired
 
     def take_regained(self) -> dict[IpAddress, GatewayInstance]:
@@ -189,7 +199,7 @@ class ServiceAddresses(AddressComponent):
         holder, and would then drop our packets.
         """
         regained, self._regained = self._regained, {}
-        return regained
+        return {each: rival for address, rival in regained.items() for each in self.members(address)}
 
     def next_deadline_ns(self) -> int | None:
         if not self._settings.has_any or self._first_ns is None:
@@ -228,6 +238,7 @@ class ServiceAddresses(AddressComponent):
         self, address: IpAddress, replicas: tuple[GatewayInstance, ...], *, now_ns: int
     ) -> None:
         """Note that clients were released to their replicas, which need the address to take them over."""
+        address = self._known.first(address)
         known = self._known.meet(address) if address in self._settings.own else self._known.get(address)
         if known is not None and now_ns >= self._settled_ns:
             known.lost_ns, known.keepers = now_ns, tuple(holder.gateway for holder in replicas)
@@ -272,6 +283,9 @@ class ServiceAddresses(AddressComponent):
                 self._carry_out(event, now_ns)
             case RoutesExported(are_exported=are_exported):
                 self.places.are_routes_exported = are_exported
+            case GroupsChecked(obstacles=obstacles):
+                self._standbys.groups.own = obstacles
+                self._news.changed()
             case TrapsConfigured(addresses=trapped):
                 self.places.has_traps = trapped.__contains__
             case ClientHeard(source=source, destination=destination):
@@ -279,6 +293,7 @@ class ServiceAddresses(AddressComponent):
 
     def prove(self, address: IpAddress) -> None:
         """Note that clients' packets for an address arrive here, as an authentic one shows."""
+        address = self._known.first(address)
         if self._unproven and address in self._unproven and self.places.is_held_alone(address):
             self._unproven.pop(address).is_proven = True
             self._outbox.do(ProveAddress(address=address))
@@ -337,6 +352,10 @@ class ServiceAddresses(AddressComponent):
 
     def hear(self, sender: GatewayInstance, message: AddressMessage, *, now_ns: int) -> None:
         """Handle an address message from another gateway."""
+        groups = self._standbys.groups
+        obstacles, message = groups.own_obstacles(), groups.hear(sender.gateway, message)
+        if obstacles != groups.own_obstacles():
+            self._news.changed()
         match message:
             case TellAddresses():
                 self._handle_advertisement(sender, message, now_ns)
@@ -425,29 +444,40 @@ class ServiceAddresses(AddressComponent):
     def give_away(self, address: IpAddress, now_ns: int) -> None:
         """Pass on an address none of whose clients can be served here, if another gateway may do better."""
         known = self._known[address]
+        address = known.address
         if known.state is AddressState.HELD and not known.is_pinned and address not in self._passing:
             to = self.failed_moves.choose_target(address, self._planned.heir(known, now_ns), now_ns)
             if to is not None:
                 self.pass_on(address, to, now_ns=now_ns)
 
     def _pass_when_idle(self, known: ServiceAddress, now_ns: int) -> None:
-        freezes, address = self._freezes, known.address
+        address = known.address
         if known.passed_to is None or not self._peers.is_live(known.passed_to):
             known.passed_to = None
             self._thaw(address)
-        elif freezes and self._clients.has_any(address) and not freezes.address(address, now_ns=now_ns):
+        elif self._clients.has_any(address) and not self._freeze(address, now_ns):
             self._passing.set(address, now_ns + POLL_NS)
         else:
             self._fire(known, AddressEvent.PASSED, now_ns)
 
+    def _freeze(self, address: IpAddress, now_ns: int) -> bool:
+        """Freeze all addresses of a group. Return True once they can move."""
+        if self._freezes is None:
+            return True
+        are_idle = [self._freezes.address(each, now_ns=now_ns) for each in self.members(address)]
+        return all(are_idle)
+
     def _thaw(self, address: IpAddress) -> None:
         if self._freezes is not None:
-            self._freezes.thaw(address)
+            for each in self.members(address):
+                self._freezes.thaw(each)
 
     def _can_take(self, known: ServiceAddress) -> bool:
         # A drained gateway still takes back an address until a standby serves it and its clients.
         is_willing = not self._is_draining or known.is_cut_off or known.passed_to is not None
-        return (is_willing or self.failed_moves.has_departures(known.address)) and self._can_serve(known)
+        return (is_willing or self.failed_moves.has_group_departures(known.address)) and self._can_serve(
+            known
+        )
 
     def _can_serve(self, known: ServiceAddress) -> bool:
         return (
@@ -494,7 +524,11 @@ class ServiceAddresses(AddressComponent):
                 if event is not AddressEvent.GRANTED:
                     known.epoch = Epoch.above(known.highest.counter, self._me.boot)
                     known.reason = HoldReason.PASSED if event is AddressEvent.GIVEN else HoldReason.TAKEN
-                self._outbox.do(TakeAddress(address=known.address, epoch=known.epoch))
+                was_held = known.claims or known.since_ns or known.heirs
+                is_unclaimed = event is AddressEvent.GRANTED and not was_held
+                self._outbox.do(
+                    TakeAddress(address=known.address, epoch=known.epoch, is_unclaimed=is_unclaimed)
+                )
             case AddressState.HELD:
                 self._hold(known, event, now_ns)
             case AddressState.LEAVING:
@@ -502,7 +536,8 @@ class ServiceAddresses(AddressComponent):
                 if not known.is_cut_off:
                     self._unpin(known)
                 self._news.changed()
-                self.paths.address_left(known.address)
+                for each in self.members(known.address):
+                    self.paths.address_left(each)
                 self._outbox.do(LeaveAddress(address=known.address))
             case AddressState.YIELDED:
                 self._yield(known, event, now_ns)
@@ -535,7 +570,8 @@ class ServiceAddresses(AddressComponent):
             self._regained[known.address] = loser
         self._election.forget(known)
         self._news.changed()
-        self.paths.address_came(known.address)
+        for each in self.members(known.address):
+            self.paths.address_came(each)
         self._acquired.append(known.address)
 
     def _yield(self, known: ServiceAddress, event: AddressEvent, now_ns: int) -> None:
@@ -607,7 +643,8 @@ class ServiceAddresses(AddressComponent):
         del known.heard_ns[name]
         if known.state is AddressState.HELD:
             self._announce_again(known)
-            self.paths.address_came(known.address)
+            for each in self.members(known.address):
+                self.paths.address_came(each)
         elif not any(map(self._peers.is_live, known.claims)):
             known.left_ns, known.heirs = now_ns, left.takers
 
@@ -714,7 +751,7 @@ class ServiceAddresses(AddressComponent):
         self._drain_review_ns = now_ns + _DRAIN_REVIEW_NS if is_waiting else None
 
     def _pass_if_due(self, known: ServiceAddress, now_ns: int) -> None:
-        """Pass an address on if it should follow lost clients, leave for a drain, or fail back."""
+        """Pass an address on to follow lost clients, for a drain or a failback, or to complete its group."""
         if known.address in self._passing or (known.is_pinned and not self._is_faulty):
             return
         to = self._planned.keeper(known, now_ns)
@@ -727,6 +764,7 @@ class ServiceAddresses(AddressComponent):
         elif to is None:
             to = self._planned.home(known, now_ns)
             known.returns += to is not None
+            to = to or self._planned.better_holder(known, now_ns)
         if to is not None:
             self.pass_on(known.address, to, now_ns=now_ns)
 

@@ -2,7 +2,8 @@
 
 The holder computes the order and advertises it, and all other gateways follow it. The address's home gateway
 comes first, then the nearest. Among equally near gateways, each address has its own pseudo-random order, so
-that a dead gateway's addresses go to different standbys.
+that a dead gateway's addresses go to different standbys. A gateway that could place only part of the
+address's group comes last.
 """
 
 from __future__ import annotations
@@ -11,9 +12,10 @@ import hashlib
 from collections.abc import Iterable
 from ipaddress import ip_network
 
+from gossipsa.core.addresses._group_reports import GroupReports
 from gossipsa.core.model.address_messages import TAKERS_MAX, AddressNetwork, TellAddresses
 from gossipsa.core.model.members import Members
-from gossipsa.core.model.settings import ReplicationSettings
+from gossipsa.core.model.settings import AddressSettings, ReplicationSettings
 from gossipsa.core.replication.distance import Distances
 from gossipsa.identifiers import GatewayName, IpAddress, IpNetwork
 
@@ -21,7 +23,11 @@ from gossipsa.identifiers import GatewayName, IpAddress, IpNetwork
 class Standbys:
     """Tracks which addresses the other gateways can hold, from their advertisements."""
 
-    def __init__(self, *, peers: Members, settings: ReplicationSettings) -> None:
+    def __init__(
+        self, *, peers: Members, settings: ReplicationSettings, addresses: AddressSettings | None = None
+    ) -> None:
+        self._addresses = addresses or AddressSettings()
+        self.groups = GroupReports(self._addresses)
         self._peers = peers
         self._distances = Distances(hysteresis_percent=settings.hysteresis_percent)
         self._homes: dict[GatewayName, frozenset[IpAddress]] = {}
@@ -39,17 +45,27 @@ class Standbys:
 
     def able(self, address: IpAddress) -> list[GatewayName]:
         """All gateways that can hold the address, whether dead or alive."""
+        first = self._addresses.members(address)[0]
         return [
             name
             for name, takes in self._takes.items()
-            if address in self._homes[name] or any(address in network for network in takes)
+            if first in self._homes[name]
+            or any(first in network for network in takes)
+            or self.groups.has_group(name, first)
         ]
+
+    def is_ready(self, name: GatewayName, first: IpAddress) -> bool:
+        """True if a gateway accepts clients, and could add at least the first address of a group."""
+        obstacle = self.groups.obstacle(name, first)
+        return self._peers.takes_clients(name) and not (obstacle and obstacle.is_total)
 
     def order(self, address: IpAddress) -> tuple[GatewayName, ...]:
         """The address's standbys that currently accept clients, the highest priority first."""
-        able = [name for name in self.able(address) if self._peers.takes_clients(name)]
+        address = self._addresses.members(address)[0]
+        able = [name for name in self.able(address) if self.is_ready(name, address)]
         able.sort(
             key=lambda name: (
+                self.groups.obstacle(name, address) is not None,
                 address not in self._homes[name],
                 self._distances.distance_ns(name, self._peers.round_trip_ns(name)),
                 _draw(address, name),

@@ -49,12 +49,14 @@ class Imports(FailoverComponent):
         adoption: Adoption,
         last_resort: LastResort,
         has_departed: Callable[[ClientId], bool],
+        members: Callable[[IpAddress], tuple[IpAddress, ...]] = lambda address: (address,),
         give_address_away: Callable[[IpAddress, int], None],
     ) -> None:
         super().__init__(shared)
         self._adoption = adoption
         self._last_resort = last_resort
         self._has_departed = has_departed
+        self._members = members
         self._give_address_away = give_address_away
         self._kernel_only: set[ClientId] = set()
         self._failures: dict[ClientId, _Failure] = {}
@@ -152,7 +154,8 @@ class Imports(FailoverComponent):
             elif self._standbys(context) or not self._replicator.keeps_copies:
                 self._adoption.lost(client, context.record.epoch, is_here=True)
         for address in addresses:
-            if all(map(self.is_lacking, self._replicator.index.at(address))):
+            group = map(self._replicator.index.at, self._members(address))
+            if all(self.is_lacking(client) for clients in group for client in clients):
                 self._give_address_away(address, now_ns)
 
     def is_failing(self, context: ClientContext) -> bool:

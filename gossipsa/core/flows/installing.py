@@ -22,6 +22,7 @@ from gossipsa.core.model.effects import (
 )
 from gossipsa.core.model.flows import Flow, source_of
 from gossipsa.core.model.outbox import Outbox
+from gossipsa.core.model.settings import AddressSettings
 from gossipsa.core.replication.replicator import Replicator
 from gossipsa.core.replication.store import RecordStore
 from gossipsa.identifiers import ClientId, IpAddress
@@ -43,8 +44,15 @@ class FlowInstalls:
     """Emits `WriteFlows` and `DeleteFlows`."""
 
     def __init__(
-        self, table: FlowTable, *, replicator: Replicator, store: RecordStore, outbox: Outbox
+        self,
+        table: FlowTable,
+        *,
+        replicator: Replicator,
+        store: RecordStore,
+        outbox: Outbox,
+        addresses: AddressSettings | None = None,
     ) -> None:
+        self._members = (addresses or AddressSettings()).members
         self._table = table
         self._replicator = replicator
         self._store = store
@@ -93,9 +101,13 @@ class FlowInstalls:
                     self._outbox.do(DeleteFlows(flows=flows))
 
     def _nat_address_of(self, client: ClientId) -> IpAddress | None:
-        """Return the service address of another gateway's client, if the client has used NAT."""
+        """Return the address group of another gateway's client, if the client has used NAT."""
         known, kept = self._table.get(client), self._store.peek(client)
-        return kept.address if known is not None and kept is not None and known.uses_nat else None
+        return (
+            self._members(kept.address)[0]
+            if known is not None and kept is not None and known.uses_nat
+            else None
+        )
 
     def _write(self, client: ClientId, now_ns: int) -> None:
         known = self._table.get(client)

@@ -57,7 +57,9 @@ class FlowReplication:
         self._store = store
         self._outbox = outbox
         self.table = FlowTable()
-        self._installs = FlowInstalls(self.table, replicator=replicator, store=store, outbox=outbox)
+        self._installs = FlowInstalls(
+            self.table, replicator=replicator, store=store, outbox=outbox, addresses=self._addresses
+        )
         self._losses = Losses(outbox)
         self._nat_addresses: Mapping[IpAddress, tuple[IpAddress, ...]] = {}
         self._deliveries: dict[GatewayInstance, FlowDelivery] = {}

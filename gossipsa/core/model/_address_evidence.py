@@ -2,6 +2,9 @@
 
 from __future__ import annotations
 
+from collections.abc import Mapping
+
+from gossipsa.core.model.address_messages import GroupObstacle
 from gossipsa.core.model.inputs import AddressInput
 from gossipsa.identifiers import IpAddress
 
@@ -16,3 +19,9 @@ class TrapsConfigured(AddressInput, frozen=True):
     """The service addresses with trap policies. A successor adds one only once it has the clients' SAs."""
 
     addresses: frozenset[IpAddress]
+
+
+class GroupsChecked(AddressInput, frozen=True):
+    """The address groups that this host could not place wholly, by their first address."""
+
+    obstacles: Mapping[IpAddress, GroupObstacle]

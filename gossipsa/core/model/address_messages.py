@@ -52,7 +52,24 @@ class AddressNetwork(Value, frozen=True):
     prefix_bits: Annotated[int, Meta(ge=0, le=128)]
 
 
-class TellAddresses(Value, frozen=True, tag=70):
+class GroupObstacle(Value, frozen=True):
+    """Why a gateway could not place a whole address group."""
+
+    reason: Annotated[str, Meta(max_length=255)]
+    """For operators."""
+    is_total: bool = False
+    """True if it could not even add the first address, and so is no standby."""
+
+
+class GroupReport(Value, frozen=True):
+    """An address group that the sender is configured to hold."""
+
+    addresses: Annotated[tuple[IpAddress, ...], Meta(min_length=1, max_length=ADDRESSES_MAX)]
+    """Without link-local addresses. The first stands for the group in the sender's messages."""
+    obstacle: GroupObstacle | None = None
+
+
+class TellAddresses(Value, frozen=True, tag=70, omit_defaults=True):
     """The sender's complete state of service addresses. It replaces the previous message."""
 
     NEW_AT: ClassVar[int] = 2
@@ -62,6 +79,8 @@ class TellAddresses(Value, frozen=True, tag=70):
     """The addresses whose home gateway is the sender (`[addresses] own`)."""
     takes: Annotated[tuple[AddressNetwork, ...], Meta(max_length=ADDRESSES_MAX)]
     """The networks for whose addresses the sender is a standby (`[addresses] takes`)."""
+    groups: Annotated[tuple[GroupReport, ...], Meta(max_length=ADDRESSES_MAX)] = ()
+    """The sender's groups, and the single addresses that it could not add."""
 
 
 class AskForAddress(Value, frozen=True, tag=71):

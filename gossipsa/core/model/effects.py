@@ -405,6 +405,8 @@ class TakeAddress(AddressEffect, frozen=True):
     """
 
     epoch: Epoch
+    is_unclaimed: bool = False
+    """True if no gateway is known to have held the address. A host outside the mesh may have it."""
 
 
 class ProveAddress(AddressEffect, frozen=True):

@@ -195,10 +195,21 @@ class AddressSettings(msgspec.Struct, frozen=True, kw_only=True):
         """True if this gateway can hold any service address."""
         return bool(self.own or self.takes)
 
+    @property
+    def named(self) -> tuple[IpAddress, ...]:
+        """The first address of each group, and the single addresses in `own` and `takes`."""
+        single = (network[0] for network in self.takes if network.num_addresses == 1)
+        found = (*self.own, *single, *(group[0] for group in self.groups))
+        return tuple(dict.fromkeys(self.members(each)[0] for each in found))
+
     def can_hold(self, address: IpAddress) -> bool:
         """Return True if this gateway is the address's home gateway or one of its standbys."""
         first = self.members(address)[0]
         return first in self.own or any(first in network for network in self.takes)
+
+    def is_elected(self, address: IpAddress) -> bool:
+        """True for an address that this gateway can hold, unless it only follows the first of its group."""
+        return self.can_hold(address) and self.members(address)[0] == address
 
     def members(self, address: IpAddress) -> tuple[IpAddress, ...]:
         """All addresses of an address's group, in their configured order."""

@@ -53,6 +53,7 @@ class AddressHolder:
         next_hops: delays the linked addresses on a LAN.
         exports_routes: tells whether a routing daemon runs; may block.
         link: refuses a new address on a LAN whose packets would not arrive.
+        problems: returns why the backend could not complete the groups that it holds.
     """
 
     def __init__(
@@ -74,7 +75,9 @@ class AddressHolder:
         next_hops: NextHops | None = None,
         exports_routes: Callable[[], bool] | None = None,
         link: FilteredLink | None = None,
+        problems: Callable[[], list[str]] = list,
     ) -> None:
+        self._problems = problems
         self._link = link
         self._next_hops = next_hops
         self._exports_routes = exports_routes
@@ -117,7 +120,8 @@ class AddressHolder:
             # The same epoch that the core assigns to an address that it did not add.
             self._held[address] = TakeAddress(address=address, epoch=Epoch(max(counter, 1), _EARLIER_BOOT))
             if self._guards is not None:
-                self._guards.address_found(address)
+                for each in self._settings.members(address):
+                    self._guards.address_found(each)
         async with trio.open_nursery() as nursery:
             for address in found:
                 self._follow(address, nursery)
@@ -155,7 +159,7 @@ class AddressHolder:
         """Find the service addresses left by an earlier instance, or added when the host booted."""
         try:
             fixed = self._fixed()
-            candidates = [each for each in await self._listed() if self._settings.can_hold(each)]
+            candidates = [each for each in await self._listed() if self._settings.is_elected(each)]
             return await self._means.there(each for each in candidates if each not in fixed)
         except GossipsaError:
             # An address missed here is found when it is next taken.
@@ -174,7 +178,8 @@ class AddressHolder:
         complete = (each for each in there if not (self._next_hops and self._next_hops.is_held_back(each)))
         companions = {each for address in complete for each in self._companions.get(address, ())}
         lacking = self._missing | (companions - await self._present(companions))
-        return Repaired(restored, f"cannot add {', '.join(sorted(map(str, lacking)))}" if lacking else "")
+        problems = [f"cannot add {', '.join(sorted(map(str, lacking)))}"] if lacking else []
+        return Repaired(restored, "; ".join((*problems, *self._problems())))
 
     async def _present(self, addresses: Collection[IpAddress]) -> set[IpAddress]:
         return {placed.address for placed in await self._means.there(addresses)} if addresses else set()
@@ -187,12 +192,7 @@ class AddressHolder:
                 announcing.cancel()
             try:
                 if isinstance(effect, TakeAddress):
-                    if self._link is not None and address not in self._held:
-                        await self._link.check(address)
-                    if self._flows_written is not None:
-                        await self._flows_written([address])
-                    if self._guards is not None:
-                        await self._guards.address_arrives(address)
+                    await self._prepare(effect)
                     await self._means.take(address, effect.epoch)
                     self._held[address] = effect
                     self._follow(address, nursery)
@@ -207,10 +207,21 @@ class AddressHolder:
             except GossipsaError as error:
                 answer = AddressFailed(address=address, reason=str(error))
             if self._guards is not None and address not in self._held:
-                self._guards.address_left(address)
+                for each in self._settings.members(address):
+                    self._guards.address_left(each)
             await self._tell(answer)
         del self._busy[address]
         self._changed.set()
+
+    async def _prepare(self, effect: TakeAddress) -> None:
+        """Return once the host is ready for the traffic of an address's group. Raises GossipsaError."""
+        members = self._settings.members(effect.address)
+        if self._link is not None and effect.address not in self._held:
+            await self._link.check(effect.address, is_unclaimed=effect.is_unclaimed)
+        if self._flows_written is not None:
+            await self._flows_written(list(members))
+        if self._guards is not None:
+            await self._guards.address_arrives(*members)
 
     async def _announce(self, address: IpAddress) -> None:
         """Repeat the announcement of a newly taken address, on the backend's schedule."""

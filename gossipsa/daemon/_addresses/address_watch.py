@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import logging
 from collections.abc import Awaitable, Callable
 from ipaddress import ip_address
 
@@ -28,8 +29,10 @@ from gossipsa.daemon._features.guards.move_guards import MoveGuards
 from gossipsa.daemon._metrics.counts import Counts
 from gossipsa.daemon._state.state_files import read_pins
 from gossipsa.daemon.config import Configuration
-from gossipsa.errors import CallerError
+from gossipsa.errors import CallerError, KernelError
 from gossipsa.identifiers import GatewayName, IpAddress
+
+logger = logging.getLogger(__name__)
 
 
 class AddressWatch:
@@ -132,16 +135,13 @@ class AddressWatch:
         # Imported late: these modules load pyroute2, which the in-memory kernel does not need.
         from gossipsa.backends.addresses.backend import open_means  # noqa: PLC0415
         from gossipsa.backends.addresses.client_packets import ClientPackets  # noqa: PLC0415
-        from gossipsa.backends.addresses.host import HostAddresses  # noqa: PLC0415
-        from gossipsa.backends.addresses.linked import LinkedLan  # noqa: PLC0415
+        from gossipsa.backends.addresses.host import HostAddresses, is_floating  # noqa: PLC0415
+        from gossipsa.backends.addresses.lan import LanBackend  # noqa: PLC0415
         from gossipsa.daemon._addresses.filtered_link import FilteredLink  # noqa: PLC0415
         from gossipsa.daemon._addresses.next_hops import NextHops, has_routing_daemon  # noqa: PLC0415
 
         assert configuration.xfrm is not None
         host = HostAddresses()
-
-        async def listed() -> list[IpAddress]:
-            return [placed.address for placed in await host.listed() if not placed.has_network]
 
         gateway = configuration.gateway
         means = open_means(
@@ -151,11 +151,28 @@ class AddressWatch:
             table=configuration.xfrm.routing_table,
             unfinished=self.unfinished,
         )
+        lan = means if isinstance(means, LanBackend) else None
+
+        async def listed() -> list[IpAddress]:
+            if lan is not None and configuration.address_means.group:
+                try:
+                    await lan.remove_leftovers(gateway.addresses.is_elected)
+                except KernelError as error:
+                    logger.warning("%s; it is in no group any more, so remove it with `ip`", error)
+            return [
+                each.address
+                for each in await host.listed()
+                if is_floating(each.metric) or not each.has_network
+            ]
+
         return AddressHolder(
             means,
-            next_hops=NextHops(means) if isinstance(means, LinkedLan) else None,
-            link=FilteredLink() if configuration.address_means.by == "lan" else None,
-            exports_routes=has_routing_daemon if configuration.address_means.by == "lan" else None,
+            problems=lan.problems if lan else list,
+            next_hops=NextHops(lan) if lan else None,
+            link=FilteredLink(lan.groups[each.address] for each in configuration.address_means.group)
+            if lan
+            else None,
+            exports_routes=has_routing_daemon if lan else None,
             settings=gateway.addresses,
             listed=listed,
             fixed=lambda: frozenset(
@@ -167,7 +184,7 @@ class AddressWatch:
             flows_written=self._flows_written,
             guards=self._guards,
             keep=self._keep,
-            companions=configuration.address_means.companions,
+            companions=None if lan else configuration.address_means.companions,
             packets=ClientPackets(self._tell),
             pinned=read_pins(configuration.state_directory),
         )

@@ -9,6 +9,7 @@ from __future__ import annotations
 
 import errno
 import socket
+from collections.abc import Iterable
 from contextlib import closing, suppress
 
 import trio
@@ -18,6 +19,9 @@ from gossipsa.backends._netlink.routes import CONFIGURED_PROTOCOLS, MAIN_TABLE, 
 from gossipsa.backends._netlink.sockets import RequestSocket
 from gossipsa.backends._packets.hosts import check_ping
 from gossipsa.backends._packets.router_probe import Router, RouterProbe
+from gossipsa.backends.addresses._devices import HostDevices
+from gossipsa.backends.addresses._groups import AddressGroup, Member
+from gossipsa.backends.addresses.host import interface_index
 from gossipsa.errors import KernelError
 from gossipsa.identifiers import IpAddress
 
@@ -28,7 +32,8 @@ _TRIES, _TIMEOUT_S = 3, 0.1
 class FilteredLink:
     """Learns which default routers answer pings, and asks them again before an address is taken."""
 
-    def __init__(self) -> None:
+    def __init__(self, groups: Iterable[AddressGroup] = ()) -> None:
+        self._firsts = {group.address: group.members[0] for group in groups}
         self._trusted_until_s: dict[tuple[IpAddress, int], float] = {}
         """By router and interface index, until when its silence would be news."""
 
@@ -45,8 +50,10 @@ class FilteredLink:
                     if router is not None and not await check_ping(router, timeout_s=1):
                         self._trusted_until_s[router, route.interface] = trio.current_time() + _RECENT_S
 
-    async def check(self, address: IpAddress) -> None:
+    async def check(self, address: IpAddress, *, is_unclaimed: bool = False) -> None:
         """Raise KernelError if the address is better left with the host that has it."""
+        if is_unclaimed and address in self._firsts:
+            await check_unused(self._firsts[address])
         for (router, interface), until_s in tuple(self._trusted_until_s.items()):
             is_relevant = router.version == address.version and trio.current_time() < until_s
             if is_relevant and await _is_filtered(router, interface, address):
@@ -62,6 +69,22 @@ async def _is_filtered(router: IpAddress, interface: int, address: IpAddress) ->
     for _ in range(_TRIES):
         if not await check_ping(router, timeout_s=_TIMEOUT_S):
             return False
+    return await is_answered(address, interface)
+
+
+async def check_unused(member: Member) -> None:
+    """Raise KernelError if another host on the link has an address.
+
+    A liveness probe cannot show that if the route to the address comes only with its group.
+    """
+    with closing(RequestSocket(NETLINK_ROUTE, timeout_s=5)) as kernel:
+        device = await (await HostDevices.read(kernel)).device_of(member)
+    if device and await is_answered(member.address, interface_index(device)):
+        raise KernelError(f"another host on {device} answers for it", errno=errno.EADDRINUSE)
+
+
+async def is_answered(address: IpAddress, interface: int) -> bool:
+    """True if another host answers ARP or neighbour solicitations for an address."""
     with suppress(OSError), closing(probe_for(address, interface)) as probe:
         for _ in range(_TRIES):
             if await probe.ask(timeout_s=_TIMEOUT_S):

@@ -13,7 +13,7 @@ from pathlib import Path
 import trio
 
 from gossipsa.backends._packets.router_probe import RouterProbe
-from gossipsa.backends.addresses.linked import LinkedLan
+from gossipsa.backends.addresses.lan import LanBackend
 from gossipsa.daemon._addresses.filtered_link import probe_for
 from gossipsa.errors import GossipsaError
 from gossipsa.identifiers import IpAddress
@@ -33,10 +33,10 @@ _ROUTING_SOCKETS = {"tcp": 179, "tcp6": 179, "raw": 89, "raw6": 89}
 class NextHops:
     """Holds linked addresses back until no other host answers for them, or clients' packets arrive here."""
 
-    def __init__(self, lan: LinkedLan) -> None:
+    def __init__(self, lan: LanBackend) -> None:
         self._lan = lan
         self._waits: dict[IpAddress, trio.CancelScope] = {}
-        lan.held_back.update(lan.service_addresses)
+        lan.held_back.update(lan.groups)
 
     def is_held_back(self, address: IpAddress) -> bool:
         return address in self._lan.held_back
@@ -50,7 +50,7 @@ class NextHops:
         """Call before a service address is removed."""
         if (wait := self._waits.pop(address, None)) is not None:
             wait.cancel()
-        if address in self._lan.service_addresses:
+        if address in self._lan.groups:
             self._lan.held_back.add(address)
 
     def taken(self, address: IpAddress, nursery: trio.Nursery) -> None:
@@ -65,10 +65,11 @@ class NextHops:
             with wait, suppress(OSError, GossipsaError):
                 probes = [
                     sockets.enter_context(closing(probe_for(linked, interface)))
-                    for linked, interface in (await self._lan.missing(address)).items()
+                    for interface, linked in (await self._lan.missing(address)).items()
                 ]
-                for probe in probes:
-                    await _await_silence(probe, address)
+                async with trio.open_nursery() as nursery:
+                    for probe in probes:
+                        nursery.start_soon(_await_silence, probe, address)
             if self._waits.get(address) is wait:
                 del self._waits[address]
                 self._lan.held_back.discard(address)

@@ -6,6 +6,7 @@ from gossipsa.daemon._features.applications.feature import ApplicationsFeature
 from gossipsa.daemon._features.arrivals.feature import ArrivalsFeature
 from gossipsa.daemon._features.connections.feature import ConnectionsFeature
 from gossipsa.daemon._features.feature import Feature
+from gossipsa.daemon._features.groups.feature import GroupsFeature
 from gossipsa.daemon._features.guards.feature import GuardsFeature
 from gossipsa.daemon._features.initiation.feature import InitiationFeature
 from gossipsa.daemon._features.radius.feature import RadiusFeature
@@ -16,6 +17,7 @@ from gossipsa.daemon._features.verify.feature import VerifyFeature
 
 FEATURES: tuple[Feature, ...] = (
     TrackingFeature(),
+    GroupsFeature(),
     ArrivalsFeature(),
     ConnectionsFeature(),
     GuardsFeature(),

@@ -98,7 +98,8 @@ def examine(configuration: Configuration, *, is_running: bool) -> Examination:
         takes=tuple(map(str, service.takes)),
         linked={
             str(address): tuple(sorted(map(str, linked)))
-            for address, linked in configuration.address_means.linked.items()
+            for address, others in configuration.address_means.companions.items()
+            if (linked := set(others).difference(configuration.address_means.nat.get(address, ())))
         },
         nat={
             str(address): tuple(sorted(map(str, nat)))

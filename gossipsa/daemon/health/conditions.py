@@ -48,6 +48,8 @@ class Condition(StrEnum):
     """Some clients would not fail over."""
     ADDRESS_UNPROTECTED = "address-unprotected", Severity.DEGRADED, "service address without standby"
     """No standby would take over a service address."""
+    GROUP_INCOMPLETE = "group-incomplete", Severity.DEGRADED, "incomplete address group"
+    """A gateway could not place all addresses and routes of a group."""
     VIRTUAL_IP_CONFLICT = "virtual-ip-conflict", Severity.DEGRADED, "duplicate virtual IP"
     """Two clients have the same virtual IP."""
     CHECK_PROBLEM = "check-problem", Severity.DEGRADED, "failed checks"

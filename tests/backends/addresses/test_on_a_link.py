@@ -13,10 +13,12 @@ import trio.lowlevel
 
 from examples.addresses.aws import UNFINISHED
 from gossipsa.backends.addresses import _unfinished
+from gossipsa.backends.addresses._devices import HostDevices
+from gossipsa.backends.addresses._groups import AddressGroup, GroupRoute, Member
 from gossipsa.backends.addresses.command import CommandBackend, CommandFailedError
 from gossipsa.backends.addresses.host import METRIC_FIRST, HostAddresses
 from gossipsa.backends.addresses.lan import LanBackend
-from gossipsa.backends.addresses.linked import LinkedLan
+from gossipsa.backends.addresses.linked import LinkedAddresses
 from gossipsa.backends.addresses.route import RouteBackend
 from gossipsa.backends.kernel.xfrm.kernel import XfrmSettings, open_xfrm_kernel
 from gossipsa.core.model.effects import LeaveAddress, ProveAddress, TakeAddress
@@ -61,6 +63,14 @@ async def host():
     found = HostAddresses()
     yield found
     found.close()
+
+
+def group(*members, routes=()):
+    return AddressGroup(tuple(map(Member.parse, members)), tuple(map(GroupRoute.parse, routes)))
+
+
+def lan_of(host, *groups):
+    return LanBackend(host, interface="", groups={each.address: each for each in groups})
 
 
 def frames(listener, *, wanted):
@@ -303,7 +313,7 @@ async def test_inside_a_linked_address_is_reported_only_while_it_cannot_be_added
 
     with trio.move_on_after(20) as scope:
         await AddressHolder(
-            LinkedLan(host, interface="", links=links),
+            LinkedAddresses(lan_of(host), lan_of(host), links),
             settings=AddressSettings(own=(SERVICE,)),
             listed=listed,
             fixed=frozenset,
@@ -345,7 +355,7 @@ async def test_inside_a_linked_address_waits_while_the_owner_answers(
     at_owner("link", "set", "lan", "up")
     at_owner("address", "add", f"{next_hop}/{bits}", "dev", "lan", *["nodad"] * (bits == 64))
     told, heard = trio.open_memory_channel(99)
-    lan = LinkedLan(host, interface="", links={SERVICE: [ip_address(next_hop)]})
+    lan = lan_of(host, group(str(SERVICE), next_hop))
 
     async def listed():
         return []
@@ -386,6 +396,83 @@ async def test_inside_an_address_is_refused_only_behind_a_new_filter(at_owner):
     await started_later.check(SERVICE)
     at_owner("address", "delete", f"{SERVICE}/32", "dev", "lan")
     await watched.check(SERVICE)
+
+
+@inside
+async def test_inside_groups_share_subnets_and_routes_and_leave_nothing_behind(link, host):
+    def routes():
+        return [
+            each for each in ip("route", "show", "table", "all").splitlines() if "proto kernel" not in each
+        ]
+
+    ip("route", "add", "default", "via", "192.0.2.1")
+    before = routes()
+    shared = ["default via 203.0.113.1", "default via fd07::9", "blackhole 10.9.0.0/16", "prohibit fd09::/64"]
+    own = ["10.8.0.0/16 via 10.7.7.7 dev far src 203.0.113.2 metric 5 table 700 onlink", "fd08::/64 dev far"]
+    one = group("203.0.113.2/29 dev near", "fd07::1/64 dev far", "fe80::1/64 dev far", routes=shared + own)
+    two = group("203.0.113.3/29 dev near", "fd07::2/64 dev far", "fe80::1/64 dev near", routes=shared)
+    lan = lan_of(host, one, two)
+    assert await (await HostDevices.read(host.requests)).obstacle(one) is None
+    await lan.take(two.address, EPOCH)
+    alone = routes()
+    await lan.leave(two.address)
+    for each in (one, two, one):
+        await lan.take(each.address, EPOCH)
+    assert lan.problems() == []
+    await lan_of(host, one, two).leave(one.address)
+    assert routes() == alone
+    assert all(each in ip("address", "show", "near") for each in ("203.0.113.3/29", "fe80::1/64"))
+    await lan_of(host, one).remove_leftovers(lambda _: False)
+    assert routes() == before
+    assert "metric" not in ip("address")
+
+
+@inside
+async def test_inside_a_group_is_placed_as_far_as_possible_and_completed_later(link, host):
+    whole = group(str(SERVICE), "10.0.7.1/24 dev late", str(SERVICE_6), routes=["10.8.0.0/16 via 10.0.7.9"])
+    lan = lan_of(host, whole)
+    await lan.take(SERVICE, EPOCH)
+    assert str(SERVICE_6) in ip("address")
+    assert len(lan.problems()) == 2
+    ip("link", "add", "link", "near", "name", "late", "up", "type", "macvlan")
+    await lan.there([SERVICE])
+    assert lan.problems() == []
+    assert "10.8.0.0/16 via 10.0.7.9 dev late" in ip("route")
+
+
+@inside
+async def test_inside_obstacles_are_predicted(link, host):
+    await trio.Path("/proc/sys/net/ipv6/conf/far/disable_ipv6").write_text("1")
+    devices, first = await HostDevices.read(host.requests), str(SERVICE)
+    for faulty, why in (
+        (group("203.0.113.2"), "no interface is in its subnet"),
+        (group(first, "10.0.7.1 dev nowhere"), "no interface"),
+        (group(first, "fd07::1 dev far"), "IPv6 is disabled"),
+        (group(first, routes=["default via 192.0.2.1 dev far"]), "not in a subnet of far"),
+        (group(first, routes=["default dev far src 10.1.1.1"]), "its source"),
+    ):
+        obstacle = await devices.obstacle(faulty)
+        assert why in obstacle.reason
+        assert obstacle.is_total == (faulty.address != SERVICE)
+
+
+@inside
+async def test_inside_a_next_hop_is_announced_as_a_router(link, host):
+    await trio.Path("/proc/sys/net/ipv6/conf/near/forwarding").write_text("1")
+    await lan_of(host, group(str(SERVICE), "fe80::1/64 dev near")).take(SERVICE, EPOCH)
+    assert frames(link, wanted=ip_address("fe80::1").packed + b"\2\1")[58] == 0xA0
+
+
+@inside
+@pytest.mark.parametrize("address", ["203.0.113.2/29", "fd07::2/64"])
+async def test_inside_a_new_group_stays_with_a_host_to_which_there_is_no_route(at_owner, address):
+    ip("address", "add", "fe80::10/64", "dev", "near", "nodad")
+    at_owner("link", "set", "lan", "up")
+    new = group(f"{address} dev near")
+    await FilteredLink([new]).check(new.address, is_unclaimed=True)
+    at_owner("address", "add", address, "dev", "lan", "nodad")
+    with pytest.raises(KernelError, match="another host on near"):
+        await FilteredLink([new]).check(new.address, is_unclaimed=True)
 
 
 @inside

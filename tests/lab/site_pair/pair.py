@@ -235,6 +235,10 @@ class Pair:
             name, self._scratch, settings=text.replace(";", "\n"), swanctl=connections.replace(";", "\n")
         )
 
+    def address_settings(self, name):
+        role = f'own = ["{SERVICE}"]' if name == "a" else f'takes = ["{SERVICE}/32"]'
+        return f'{role}\nlinked = {{ "{SERVICE}" = ["{NEXT_HOP}", "fd00::100"] }}'
+
     def _configure(self, name, authority, toml):
         directory = self.charons[name].directory
         authority.enrol(
@@ -259,8 +263,7 @@ class Pair:
             segment_count = 16
             [addresses]
             by = "lan"
-            {f'own = ["{SERVICE}"]' if name == "a" else f'takes = ["{SERVICE}/32"]'}
-            linked = {{ "{SERVICE}" = ["{NEXT_HOP}", "fd00::100"] }}
+            {self.address_settings(name)}
             {toml}
             """
         )

@@ -58,7 +58,11 @@ class FlowKeeper:
     ) -> None:
         self._settings = configuration.connections
         self._is_enabled = replicates_connections(configuration)
-        self._nat_addresses = configuration.address_means.companions
+        self._nat_addresses = {
+            address: tuple(each for each in group if each != address)
+            for group in configuration.gateway.addresses.groups
+            for address in group
+        }
         self._kernel = kernel
         self._tell = tell
         self._report = report

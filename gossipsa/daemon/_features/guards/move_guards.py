@@ -78,18 +78,20 @@ class MoveGuards:
         self._clients.address_arrives(host_prefix(address))
         self._changed.set()
 
-    async def address_arrives(self, address: IpAddress) -> None:
-        """Guard all clients of an address.
+    async def address_arrives(self, address: IpAddress, *others: IpAddress) -> None:
+        """Guard all clients of an address, and of the others in its group.
 
         Raises:
             KernelError: their traffic could leave unencrypted, so the address must not be added.
         """
         if not self._clients.holds(host_prefix(address)):
-            self._clients.address_arrives(host_prefix(address))
+            for each in (address, *others):
+                self._clients.address_arrives(host_prefix(each))
             try:
                 await self._update()
             except KernelError:
-                self.address_left(address)
+                for each in (address, *others):
+                    self.address_left(each)
                 raise
 
     def address_left(self, address: IpAddress) -> None:

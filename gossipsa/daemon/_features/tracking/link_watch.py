@@ -1,16 +1,16 @@
-"""Watches the links that carry this gateway's IKE, service and linked addresses, and those in `[track]`."""
+"""Watches the links that carry this gateway's IKE addresses and address groups, and those in `[track]`."""
 
 from __future__ import annotations
 
 from collections.abc import Awaitable, Callable, Iterable, Mapping
 from contextlib import suppress
-from ipaddress import ip_network
 from itertools import count
 
 import trio
 
 from gossipsa.backends._netlink.framing import NETLINK_ROUTE
 from gossipsa.backends._netlink.sockets import RequestSocket
+from gossipsa.backends.addresses._devices import HostDevices, has_device
 from gossipsa.core.model._uplink import FAILURES_FOR_DOWN, UplinkChecked
 from gossipsa.core.model.inputs import Input
 from gossipsa.daemon._features.tracking.link_check import INTERVAL_S, LinkCheck
@@ -39,8 +39,8 @@ class LinkWatch:
         self._kernel = RequestSocket(NETLINK_ROUTE, timeout_s=_ANSWER_WAIT_S)
         self._outer: set[str] = set()
         """The links over which clients arrive. Together they are the uplink."""
-        self._inner: set[str] = set()
-        """The links of linked addresses."""
+        self._last: dict[object, set[str]] = {}
+        """The links that were last found for each address or network."""
         self._checks: dict[str, LinkCheck] = {}
 
     def close(self) -> None:
@@ -99,25 +99,37 @@ class LinkWatch:
     async def _survey(self) -> None:
         with suppress(KernelError):
             host, configuration = await HostLinks.read(self._kernel), self._configuration()
-            outer, inner = _needed_links(host, configuration)
-            # Network managers remove the addresses and routes of a link that is down. It is still needed.
-            self._outer = outer if len(outer) >= len(self._outer) else self._outer
-            self._inner = inner if len(inner) >= len(self._inner) else self._inner
-            names = sorted({*self._outer, *self._inner, *configuration.track.interfaces})
+            self._outer, inner = await self._needed_links(host, configuration)
+            names = sorted({*self._outer, *inner, *configuration.track.interfaces})
             for name in self._checks.keys() - names:
                 self._checks.pop(name).set_routers(())
             for name in names:
                 check = self._checks.setdefault(name, LinkCheck(name))
                 check.set_routers(host.routers(name) if configuration.track.probe_routers else ())
 
+    async def _needed_links(self, host: HostLinks, configuration: Configuration) -> tuple[set[str], set[str]]:
+        """The links over which clients arrive, and the other links of the address groups."""
+        service, method = configuration.gateway.addresses, configuration.address_means
+        ike = configuration.gateway.local_ike_addresses
+        own = {name for each in ike for name in self._links(each, host.having((each,)))}
+        outer: set[str] = set()
+        inner: set[str] = set()
+        if method.by != "lan" or not service.has_any:
+            return own, inner
+        devices = await HostDevices.read(self._kernel)
+        for group in map(method.group_of, service.named):
+            for member in group.members:
+                links = outer if member is group.members[0] else inner
+                links |= self._links(member, [await devices.device_of(member)])
+        for network in (each for each in service.takes if each.num_addresses > 1):
+            outer |= self._links(
+                network, [method.interface] if method.interface else devices.carrying(network)
+            )
+        # A device that was never here makes one group incomplete. It must not drain the whole gateway.
+        known = {name for name in outer | inner if name in self._checks or has_device(name)}
+        return outer & known or outer or own, inner & known
 
-def _needed_links(host: HostLinks, configuration: Configuration) -> tuple[set[str], set[str]]:
-    """The links over which clients arrive, and the links of linked addresses."""
-    service, method = configuration.gateway.addresses, configuration.address_means
-    own = host.having(configuration.gateway.local_ike_addresses)
-    if method.by != "lan" or not service.has_any:
-        return own, set()
-    networks = (*map(ip_network, service.own), *service.takes)
-    outer = {method.interface} if method.interface else host.carrying(networks)
-    linked = (ip_network(address) for each in method.companions.values() for address in each)
-    return outer or own, host.carrying(linked)
+    def _links(self, key: object, found: Iterable[str]) -> set[str]:
+        """Network managers remove the addresses and routes of a link that is down. It is still needed."""
+        self._last[key] = set(found) - {"", "lo"} or self._last.get(key, set())
+        return self._last[key]

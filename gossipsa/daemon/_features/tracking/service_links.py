@@ -11,7 +11,8 @@ from gossipsa.backends._netlink.neighbours import NUD_NOARP, NUD_PERMANENT, NUD_
 from gossipsa.backends._netlink.routes import CONFIGURED_PROTOCOLS, MAIN_TABLE, TableRoute, list_routes
 from gossipsa.backends._netlink.sockets import RequestSocket
 from gossipsa.backends._packets.router_probe import Router
-from gossipsa.identifiers import IpAddress, IpNetwork
+from gossipsa.backends.addresses.host import is_floating
+from gossipsa.identifiers import IpAddress
 
 _ROUTERS_MAX = 2
 """Switches with ARP inspection commonly disable a port that sends more than 15 ARP packets a second."""
@@ -25,9 +26,9 @@ class HostLinks:
         self._addresses = [
             (name, ip_interface((each.address.packed, each.prefix_bits)))
             for each in addresses
-            if (name := self._names.get(each.interface))
+            # The source of an ARP request is announced by it, even after the address has moved away.
+            if (name := self._names.get(each.interface)) and not is_floating(each.metric)
         ]
-        # A service address is a /32. It must not be the source of an ARP request, which would announce it.
         self._addresses.sort(key=lambda each: each[1].network.num_addresses == 1)
         self._routes = sorted(routes, key=lambda route: (route.destination.prefixlen, route.metric))
 
@@ -39,15 +40,6 @@ class HostLinks:
             for protocol in CONFIGURED_PROTOCOLS:
                 routes += await list_routes(kernel, version, table=MAIN_TABLE, protocol=protocol)
         return cls(await list_addresses(kernel), routes)
-
-    def carrying(self, networks: Iterable[IpNetwork]) -> set[str]:
-        """The interfaces, except loopback, whose subnets contain one of these networks or addresses."""
-        return {
-            name
-            for network in networks
-            for name, own in self._addresses
-            if name != "lo" and network[0] in own.network and network[-1] in own.network
-        }
 
     def having(self, addresses: tuple[IpAddress, ...]) -> set[str]:
         """The interfaces, except loopback, that have one of these addresses."""

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import socket
 from collections.abc import Callable, Mapping
 from contextlib import AsyncExitStack, aclosing, suppress
 from dataclasses import dataclass, field
@@ -13,6 +12,7 @@ from msgspec.structs import replace
 from gossipsa.backends._netlink.framing import NETLINK_ROUTE, NETLINK_XFRM
 from gossipsa.backends._netlink.sockets import RequestSocket
 from gossipsa.backends._packets.link import ethernet_address
+from gossipsa.backends.addresses._devices import HostDevices, device_name, has_device
 from gossipsa.backends.kernel.backend import Kernel
 from gossipsa.backends.strongswan.charon_configuration import CharonConfiguration, read_charon_configuration
 from gossipsa.core.model.effects import Report
@@ -274,23 +274,25 @@ class Participant:
 
     async def _links(self, route: RequestSocket, version: int) -> tuple[Link, ...]:
         """The linked addresses that this gateway would get with their service addresses."""
-        links = []
-        for addresses in self._configuration().address_means.linked.values():
-            for address in addresses:
-                found = await route_to(route, address) if address.version == version else None
-                if found is not None and found.interface and found.gateway is None:
-                    hardware = ethernet_address(socket.if_indextoname(found.interface))
-                    links += [Link(address=address, hardware=hardware)] if hardware else []
+        method, host, links = self._configuration().address_means, await HostDevices.read(route), []
+        for member in (each for first in method.groups for each in method.next_hops(first)):
+            if member.address.version == version and not host.placed(member):
+                device = await host.device_of(member)
+                hardware = ethernet_address(device) if has_device(device) else None
+                links += [Link(address=member.address, hardware=hardware)] if hardware else []
         return tuple(links[:LINKS_MAX])
 
 
 async def _held(request: Watch, route: RequestSocket) -> dict[str, Link]:
     """The standby's linked addresses that this gateway holds now, by interface."""
-    return {
-        socket.if_indextoname(found.interface): link
-        for link in request.links
-        if (found := await route_to(route, link.address)) is not None and is_local(found)
-    }
+    held: dict[str, Link] = {}
+    addresses = (await HostDevices.read(route)).addresses if request.links else []
+    for link in request.links:
+        # Several links may have the same link-local address.
+        devices = (device_name(each.interface) for each in addresses if each.address == link.address)
+        if device := next((each for each in devices if each not in held), ""):
+            held[device] = link
+    return held
 
 
 async def _watch(

@@ -1,0 +1,57 @@
+"""Declares the checks of address groups to the daemon."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Sequence
+from typing import TYPE_CHECKING
+
+from gossipsa.daemon._features.feature import Feature
+from gossipsa.daemon.health.conditions import Condition, Reason, reason
+from gossipsa.examination import Check, Outcome
+from gossipsa.status import GatewayStatus
+
+if TYPE_CHECKING:
+    from gossipsa.daemon._features.task import OpenTask
+    from gossipsa.daemon.config import Configuration
+    from gossipsa.daemon.doctor.charon_facts import CharonFacts
+
+
+class GroupsFeature(Feature):
+    title = "Address groups"
+
+    def task(self, configuration: Configuration) -> OpenTask | None:
+        if not _uses_lan(configuration):
+            return None
+        from gossipsa.daemon._features.groups.task import GroupsTask  # noqa: PLC0415
+
+        return GroupsTask
+
+    def reasons(self, statuses: Sequence[GatewayStatus]) -> Iterable[Reason]:
+        for group in statuses[0].addresses:
+            for name, why in group.incomplete.items():
+                yield reason(
+                    Condition.GROUP_INCOMPLETE,
+                    Check.ADDRESSES,
+                    name,
+                    f"cannot place all of the address group {group.address} ({why})",
+                    "repair its network, or correct its `[addresses]` and run `gossipsa restart`",
+                )
+
+    def check_gateway(self, configuration: Configuration, charon: CharonFacts | None) -> Iterable[Outcome]:
+        if charon is None or not _uses_lan(configuration):
+            return ()
+        from gossipsa.daemon._addresses.next_hops import has_routing_daemon  # noqa: PLC0415
+        from gossipsa.daemon._features.groups.checks import check_return_paths  # noqa: PLC0415
+
+        if has_routing_daemon():
+            # Client routes bring the replies to the owner, and drills test that.
+            return ()
+        local = {name: each.listed.local_addresses for name, each in charon.connections.items()}
+        return check_return_paths(
+            configuration.gateway.addresses, configuration.address_means, charon.all_pools, local
+        )
+
+
+def _uses_lan(configuration: Configuration) -> bool:
+    is_lan = configuration.xfrm is not None and configuration.address_means.by == "lan"
+    return is_lan and configuration.gateway.addresses.has_any
