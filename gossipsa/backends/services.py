@@ -78,6 +78,29 @@ def restart(unit: str) -> None:
     _do("restart", unit)
 
 
+def stop(unit: str) -> None:
+    """Stop a service until the next boot. Raises GossipsaError."""
+    _do("stop", unit)
+
+
+def reload(unit: str) -> None:
+    """Make a service read its configuration again. Raises GossipsaError."""
+    _do("reload", unit)
+
+
+def forget_failures(unit: str) -> None:
+    """Allow a service to start again after it has failed too often."""
+    _systemctl("reset-failed", unit)
+
+
+def charon_unit() -> str | None:
+    """Return the unit that runs charon, or else the only one that is installed."""
+    if running := unit_that_runs(CHARON_UNITS):
+        return running
+    installed = {unit_property(unit, "Id") for unit in CHARON_UNITS if has_systemd(unit)}
+    return installed.pop() if len(installed) == 1 else None
+
+
 def _do(*arguments: str) -> None:
     done = _systemctl(*arguments)
     if done.returncode != 0:
@@ -87,7 +110,7 @@ def _do(*arguments: str) -> None:
 def _systemctl(*arguments: str) -> subprocess.CompletedProcess[str]:
     try:
         return subprocess.run(
-            ["systemctl", *arguments], capture_output=True, text=True, check=False, timeout=_TIMEOUT_S
+            ["systemctl", *arguments], capture_output=True, text=True, check=False, timeout=_TIMEOUT_S, start_new_session=True
         )
     except (OSError, subprocess.TimeoutExpired) as error:
         return subprocess.CompletedProcess(arguments, returncode=1, stdout="", stderr=str(error))

@@ -46,6 +46,16 @@ def move(config: Path, before: AddressStatus, to: str) -> None:
     print(f"Moved {address} to {to}.")
 
 
+def fetch(config: Path, before: AddressStatus, own: str) -> None:
+    """Like `move`, but from another gateway to this one. `before` is that gateway's view of the address."""
+    address, served = before.address, before.kept.get(own, 0) - (before.waiting or 0)
+    ask(config, "request-address", address=address)
+    _wait_until_held(config, address, own)
+    excused = (before.clients or 0) - served
+    _wait_for_clients(lambda: _own_status(config), address, own, expected=served, excused=excused)
+    print(f"Moved {address} to {own}.")
+
+
 def take(config: Path, before: AddressStatus, own: str) -> None:
     """Take an address that has no live holder. Raises GossipsaError if it or its clients do not arrive."""
     address = before.address

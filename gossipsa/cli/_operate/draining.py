@@ -104,11 +104,19 @@ def _drain(options: argparse.Namespace) -> None:
         **{flag: True for flag in ("until_restart", "reconnect") if getattr(options, flag)},
     )
     if options.wait:
-        _wait_until_drained(options.config, timeout_s=options.timeout, as_json=options.json)
+        name = _wait_until_drained(options.config, timeout_s=options.timeout, as_json=options.json)
+        if not options.json:
+            print(f"{name} is drained. Run `gossipsa undrain` to put it back into service.")
     elif options.json:
         _print_progress(msgspec.convert(ask_summary(options.config), GatewayStatus), draining=True)
     else:
         print("Draining started. Run `gossipsa drain --wait` to wait until all clients have moved.")
+
+
+def drain_and_wait(config: Path) -> None:
+    """Drain this gateway, and show the progress. Raises GossipsaError if something stays behind."""
+    ask(config, "drain")
+    _wait_until_drained(config, timeout_s=_TIMEOUT_S, as_json=False)
 
 
 def add_undrain(parser: argparse.ArgumentParser) -> None:
@@ -143,7 +151,8 @@ def _print_progress(status: GatewayStatus, *, draining: bool) -> None:
     print(msgspec.json.encode(progress).decode(), flush=True)
 
 
-def _wait_until_drained(config: Path, *, timeout_s: float, as_json: bool) -> None:
+def _wait_until_drained(config: Path, *, timeout_s: float, as_json: bool) -> str:
+    """Returns the gateway's name."""
     shown = last_left = None
     progress_s = 0.0
     polls = 0
@@ -180,8 +189,7 @@ def _wait_until_drained(config: Path, *, timeout_s: float, as_json: bool) -> Non
     for held in held_addresses(status):
         cause = "is pinned" if held.pinned else "has no standby"
         print(f"gossipsa: warning: {held.address} stays here, because it {cause}", file=sys.stderr)
-    if not as_json:
-        print(f"{status.name} is drained. Run `gossipsa undrain` to put it back into service.")
+    return status.name
 
 
 def _unmoved_addresses(status: GatewayStatus) -> list[str]:

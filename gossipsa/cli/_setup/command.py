@@ -10,6 +10,7 @@ from gossipsa.cli._setup.authority import signing_key
 from gossipsa.cli._setup.gateway import GatewaySetup
 from gossipsa.cli._setup.invitation import invite
 from gossipsa.cli._setup.revocation import cancel_invitations, change_trust
+from gossipsa.cli._setup.undo import Undo
 from gossipsa.cli.command_parser import describe
 from gossipsa.daemon.config import load_configuration
 from gossipsa.errors import ConfigurationError
@@ -22,7 +23,7 @@ def add_setup(parser: argparse.ArgumentParser) -> None:
         parser,
         "Run it on the first gateway, and the command that it prints on each other gateway. It proposes "
         "settings from this host, strongSwan and keepalived, asks before it changes anything, backs up the "
-        "files that it edits, and ends with a failover drill. You can repeat it. See docs/setup.md.",
+        "files that it edits, and ends with a test of failover. You can repeat it. See docs/setup.md.",
         examples=[
             (
                 "Set up the first gateway, with a floating IP on the outer and on the inner LAN",
@@ -30,6 +31,7 @@ def add_setup(parser: argparse.ArgumentParser) -> None:
             ),
             ("Print the command for another gateway", "sudo gossipsa setup --invite"),
             ("Remove a lost gateway from the mesh", "sudo gossipsa setup --revoke gw1"),
+            ("Return this host to plain strongSwan", "sudo gossipsa setup --undo"),
         ],
     )
     task = parser.add_mutually_exclusive_group()
@@ -55,6 +57,14 @@ def add_setup(parser: argparse.ArgumentParser) -> None:
         action="store_true",
         help="retire the first gateway's authority key, so that only the recovery key admits and revokes",
     )
+    task.add_argument(
+        "--undo",
+        action="store_true",
+        help="leave the mesh, reverse setup's edits, and start keepalived again on the last gateway",
+    )
+    task.add_argument(
+        "--remove-address", metavar="ADDRESS", help="remove a service address or linked address that has no clients"
+    )
     parser.add_argument(
         "--recovery-key",
         type=Path,
@@ -65,6 +75,18 @@ def add_setup(parser: argparse.ArgumentParser) -> None:
     parser.add_argument("--yes", "-y", action="store_true", help="apply the changes without asking")
     parser.add_argument(
         "--restart-charon", action="store_true", help="restart charon even if that disconnects clients"
+    )
+    parser.add_argument(
+        "--move-addresses",
+        action="store_true",
+        help="move the service addresses to another gateway and back as a test, even if they have clients",
+    )
+    parser.add_argument(
+        "--ignore-keepalived",
+        action="append",
+        default=[],
+        metavar="KEYWORD",
+        help="replace keepalived although this keyword of its configuration cannot be translated; repeatable",
     )
     parser.add_argument("--dry-run", action="store_true", help="show the changes, and apply none")
     parser.add_argument(
@@ -80,7 +102,7 @@ def add_setup(parser: argparse.ArgumentParser) -> None:
 
 
 def _setup(arguments: argparse.Namespace) -> None:
-    if any(kind_of(str(each)) for each in (arguments.join, arguments.recovery_key)):
+    if any(kind_of(str(each)) or "gossipsa-setup:" in str(each) for each in (arguments.join, arguments.recovery_key)):
         raise ConfigurationError(
             "a secret was given on the command line, where other users can see it. Name a file that contains "
             "it, or use - and pass it on standard input"
@@ -92,6 +114,8 @@ def _setup(arguments: argparse.Namespace) -> None:
             print("Dry run: no secret was created.")
         else:
             invite(configuration, authority)
+    elif arguments.undo:
+        Undo(arguments).run()
     elif arguments.cancel_invitations:
         cancel_invitations(arguments)
     elif arguments.revoke or arguments.offline_authority:

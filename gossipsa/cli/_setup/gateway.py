@@ -1,14 +1,17 @@
 """Sets up this gateway, in two stages. Each run plans from the host's present state, so it can be repeated.
 
 1. Join the mesh. This leaves strongSwan and keepalived alone, and shows which pools other gateways use.
-2. Edit strongSwan's files, stop keepalived and restart charon. If the stop or the restart must wait, the
+   While keepalived has the addresses, gossipsa runs without them.
+2. Edit strongSwan's files, restart charon and stop keepalived. If the stop or the restart must wait, the
    edits wait too: a reload of edited files would leave the running charon without its pools.
 """
 
 from __future__ import annotations
 
 import argparse
+import re
 import time
+from contextlib import nullcontext
 from collections.abc import Iterator
 from dataclasses import replace
 from pathlib import Path
@@ -17,11 +20,18 @@ from gossipsa.backends import services
 from gossipsa.cli._enrolment.enrol import extends, gateway_keys, key_obstacle, membership
 from gossipsa.cli._enrolment.init import setup_options, wanted_labels
 from gossipsa.cli._enrolment.join import install_identity, wait_for_charon, wait_for_others
-from gossipsa.cli._setup import from_keepalived, strongswan_edits
+from gossipsa.cli._setup import strongswan_edits
+from gossipsa.cli._setup.address_plan import AddressPlan
+from gossipsa.cli._setup.addresses import require_devices, without_addresses
+from gossipsa.cli._setup.keepalived import handover
+from gossipsa.cli._setup.switch_over import SwitchOver
+from gossipsa.cli._setup.trial_move import try_moves
+from gossipsa.daemon.doctor.charon_checks import check_known_crash
 from gossipsa.cli._setup.authority import create_mesh, keyring_of, own_key
 from gossipsa.cli._setup.backup import Backup
+from gossipsa.cli._setup.host_state import held_groups
 from gossipsa.cli._setup.invitation import invite
-from gossipsa.cli._setup.mesh import Mesh, comes_true, examine_mesh, is_running, status_of
+from gossipsa.cli._setup.mesh import Mesh, comes_true, examine_mesh, is_running, live_gateways, status_of, wait_for_known_gateways
 from gossipsa.cli._setup.pools import (
     Pools,
     choose_pools,
@@ -31,7 +41,7 @@ from gossipsa.cli._setup.pools import (
 )
 from gossipsa.cli._setup.proposal import propose
 from gossipsa.cli._setup.secret import SetupSecret, decode_secret
-from gossipsa.cli._setup.terminal import agrees, may_apply, say, secret_text
+from gossipsa.cli._setup.terminal import agrees, may_apply, may_restart, say, secret_text
 from gossipsa.cli._setup.verification import verify_mesh
 from gossipsa.cli.host_setup.options import SetupOptions
 from gossipsa.cli.host_setup.plan import Plan, can_write
@@ -48,7 +58,7 @@ from gossipsa.wire.enrolment_key import enrol
 from gossipsa.wire.identity import MeshIdentity
 from gossipsa.wire.text_form import TextKind
 
-_REJOIN_S = 10.0
+_PASTED_COMMAND = re.compile(r"""echo\s+['"]?(gossipsa-setup:[^'"|]*)""")
 _NEW_SECRET = "Run `gossipsa setup --invite` on a gateway of the mesh, and paste the whole command here"
 
 
@@ -65,6 +75,7 @@ class GatewaySetup:
         self._secret: SetupSecret | None = None
         if arguments.join is not None:
             text = secret_text(arguments.join, "Secret (gossipsa-setup:...): ")
+            text = pasted[1] if (pasted := _PASTED_COMMAND.search(text)) else text
             self._secret = take_text(TextKind.SETUP, text, decode_secret, whence="--join", remedy=_NEW_SECRET)
         self._identity = self._present_identity()
         self._shared = stored_shared_pools(self._config) | dict(
@@ -72,31 +83,54 @@ class GatewaySetup:
         )
         self._pools: Pools = {}
         self._backup = Backup(self._config)
+        self._addresses = AddressPlan(arguments, is_new=self._identity is None)
+        self._switch: SwitchOver | None = None
+        self._restarts = False
+        self._linked = [each for _, each in self._options.linked]
         self._has_systemd = services.has_systemd(services.GOSSIPSA_UNITS[0])
 
     def run(self) -> None:
         """Raises GossipsaError if the setup fails, or the operator must do something to finish it."""
         survey = survey_host(self._options.vici)
+        if can_write(self._config):
+            _require_readable(survey)
         if self._identity is None:
             self._options = propose(survey, self._options, self._secret)
-        first_stage, planned = make_plan(survey, replace(self._options, pools={}))
+        mesh = examine_mesh(self._config)
+        options = self._addresses.complete(survey, self._options, mesh)
+        first_stage, planned = make_plan(survey, replace(options, pools={}))
+        if first_stage.files[0].is_changed:
+            require_devices(planned)
+        if is_deferred := handover.is_replaced(survey, planned) and self._controls_keepalived:
+            first_stage, _ = make_plan(survey, replace(without_addresses(self._options), pools={}))
         if self._identity is None and self._secret is None and planned.gateway.addresses.has_any:
             self._shared = whole_pools(survey, self._options)
-        plan = self._plan(survey, examine_mesh(self._config))
+        plan, _ = self._plan(survey, mesh)
         changes = list(self._changes(survey, plan, planned))
         say(*changes or ["Nothing to change."], *(f"warning: {each}" for each in plan.warnings))
         if (changes or self._arguments.dry_run) and not may_apply(self._arguments):
             return
+        if self._identity is None and self._secret is not None:
+            self._backup.note(owes_test_move=True)
         configuration = self._join(first_stage)
+        if not is_deferred:
+            self._options = replace(without_addresses(self._options), settings=())
+        self._addresses.finish_removal(is_restarted=self._has_systemd)
         mesh = examine_mesh(self._config)
         unfinished = self._switch_over(configuration, mesh)
         if not unfinished and not is_running(self._config):
             unfinished = self._manual_start
         if not mesh.others and (authority := own_key(configuration)):
-            invite(load_configuration(self._config), authority, self._pools)
+            invite(load_configuration(self._config), authority, self._pools, pending=planned)
         if unfinished:
             raise GossipsaError(f"setup is not finished: {unfinished}. Then run this command again")
-        verify_mesh(load_configuration(self._config))
+        verify_mesh(load_configuration(self._config), self._try_moves)
+
+    def _try_moves(self) -> None:
+        if self._arguments.move_addresses or self._backup.record.owes_test_move:
+            with self._switch.or_back() if self._switch else nullcontext():
+                try_moves(load_configuration(self._config), self._arguments)
+            self._backup.note(owes_test_move=False)
 
     def _present_identity(self) -> MeshIdentity | None:
         """This gateway's usable identity. Raises ConfigurationError if it has none and cannot get one."""
@@ -127,7 +161,7 @@ class GatewaySetup:
             )
         return present
 
-    def _plan(self, survey: HostSurvey, mesh: Mesh) -> Plan:
+    def _plan(self, survey: HostSurvey, mesh: Mesh) -> tuple[Plan, Configuration]:
         """Choose the pools, and plan all files."""
         others = dict(self._secret.gateways if self._secret else {})
         for name, pools in mesh.pools.items():
@@ -135,25 +169,28 @@ class GatewaySetup:
             others[name] = others.get(name) if pools is None else (*pools, *(others.get(name) or ()))
         others.pop(self._labels.name, None)
         self._pools = choose_pools(survey, self._options, self._shared, others)
-        options = replace(self._options, pools=self._pools)
+        options = replace(self._addresses.complete(survey, self._options, mesh), pools=self._pools)
         plan, planned = make_plan(survey, options)
         if planned.charon is not None:
             strongswan_edits.replace_pools(plan, survey, ha_pools(survey, options))
             strongswan_edits.copy_attributes(plan, survey, self._secret.attributes if self._secret else {})
-            strongswan_edits.accept_service_addresses(plan, survey, planned)
+            # A reload is enough for the remaining edits.
+            self._restarts = _needs_restart(survey, plan, planned)
+            strongswan_edits.accept_service_addresses(plan, survey, planned, self._linked)
         if plan.steps:
             raise ConfigurationError("\n  ".join(["do this first, and run this command again:", *plan.steps]))
         plan.warnings += self._warnings(survey, planned)
-        return plan
+        return plan, planned
 
     def _warnings(self, survey: HostSurvey, planned: Configuration) -> Iterator[str]:
         clients = survey.charon.ike_sas if survey.charon else 0
         if 0 < sum(each.num_addresses for each in self._pools.values()) < 2 * clients:
             yield f"the pools are small for charon's IKE_SAs ({clients} now). Name larger ones with --pool."
-        if from_keepalived.is_replaced(survey, planned):
-            yield from from_keepalived.warnings(survey)
+        yield from self._addresses.warnings
         if self._identity is not None:
             return
+        for finding in check_known_crash(survey.charon) if survey.charon else ():
+            yield f"{finding.cause}; {finding.remedy}."
         if not planned.gateway.addresses.has_any:
             yield (
                 "without a service address, only clients that follow a redirect fail over. For Windows, "
@@ -169,6 +206,8 @@ class GatewaySetup:
             yield f"Join the mesh of {', '.join(sorted(self._secret.gateways))} as {name}."
         elif self._identity is None:
             yield f"Create a new mesh, with {name} as its first gateway."
+        elif self._renews_identity():
+            yield f"Replace the mesh identity of {name} by one from this invitation."
         for pool, network in self._pools.items():
             if pool not in self._options.pools:
                 yield f"Lease {network} ({network.num_addresses - 2:,} virtual IPs) from pool {pool}."
@@ -177,19 +216,28 @@ class GatewaySetup:
                 yield f"{'Create' if each.old is None else 'Back up and edit'} {each.file}:"
                 yield from (f"  {change.setting}" for change in each.changes)
         is_up = is_running(self._config)
-        if self._has_systemd and (plan.files[0].is_changed or not is_up):
+        if self._has_systemd and (plan.files[0].is_changed or not is_up or self._renews_identity()):
             yield "Restart gossipsa. Clients stay connected." if is_up else "Start gossipsa."
-        if from_keepalived.is_replaced(survey, planned):
+        if handover.is_replaced(survey, planned):
             yield "Stop and disable keepalived, on its MASTER last."
-        if survey.is_charon_running and _needs_restart(survey, plan, planned):
-            cost = restart_cost(survey)
+            if held_groups(planned) and not handover.is_master(survey, planned):
+                yield "This host's clients use the other keepalived until that host is set up, and so reconnect twice."
+        if survey.is_charon_running and self._restarts:
+            cost = self._restart_cost(survey)
             condition = "" if self._arguments.restart_charon else ", if you agree to that separately"
             yield f"Restart charon{condition}. {cost}" if cost else "Restart charon, which has no clients."
+        elif self._has_systemd and (self._restarts or any(each.is_changed for each in plan.files[1:])):
+            yield "Start charon." if self._restarts else "Reload strongSwan. Clients stay connected."
+
+    def _renews_identity(self) -> bool:
+        if self._secret is None or self._identity is None:
+            return False
+        key, now_s = self._secret.key, int(time.time())
+        return extends(key, self._identity, membership(self._config, key, now_s=now_s)[1], now_s=now_s)
 
     def _join(self, plan: Plan) -> Configuration:
         """The first stage."""
         self._backup.write(plan.files[:1])
-        self._options = replace(self._options, settings=())
         store_shared_pools(self._config, self._shared)
         configuration = load_configuration(self._config)
         invitation = self._admission(configuration)
@@ -197,7 +245,7 @@ class GatewaySetup:
         has_met_others = not is_new and read_gateways(configuration.state_directory) is not None
         if self._has_systemd and (is_new or plan.files[0].is_changed or not is_running(self._config)):
             services.start_gossipsa()
-            _wait_for_known_gateways(configuration)
+            wait_for_known_gateways(configuration)
         elif is_new and is_running(self._config) and _is_refused(self._config):
             raise GossipsaError(
                 "setup is not finished: restart gossipsa, which still uses its earlier mesh identity. "
@@ -228,43 +276,52 @@ class GatewaySetup:
         if configuration.charon is None:
             return None
         survey, shown = survey_host(configuration.charon.vici_path), self._pools
-        plan = self._plan(survey, mesh)
+        plan, planned = self._plan(survey, mesh)
         for name, network in self._pools.items() - shown.items():
             say(f"Another gateway has that part of pool {name}, so this one leases {network}.")
-        stops_keepalived = from_keepalived.is_replaced(survey, configuration)
-        if stops_keepalived and (reason := from_keepalived.why_not_stop(survey, configuration, mesh)):
+        for line in self._addresses.homes(mesh, planned):
+            say(line)
+        stops_keepalived, restarts = handover.is_replaced(survey, planned), self._restarts
+        if stops_keepalived and (reason := handover.why_not_stop(survey, planned, mesh)):
             return reason
-        if stops_keepalived and not (self._has_systemd and services.has_systemd(from_keepalived.UNIT)):
+        if stops_keepalived and not self._controls_keepalived:
             return "with gossipsa running, stop keepalived and remove its configuration, on the MASTER last"
-        restarts = _needs_restart(survey, plan, configuration)
-        if restarts and survey.is_charon_running and not self._may_restart(survey):
+        if restarts and survey.is_charon_running and not may_restart(self._arguments, self._restart_cost(survey)):
             return (
                 "clients are unprotected until charon restarts, and its files are unchanged. When clients "
                 "may reconnect, add --restart-charon"
             )
+        if not (stops_keepalived or restarts or any(each.is_changed for each in plan.files)):
+            return None
+        if mesh.others and (stops_keepalived or not (survey.charon and survey.charon.has_ha)):
+            self._backup.note(owes_test_move=True)
+        unit = services.charon_unit() if self._has_systemd else None
+        is_foreign = survey.is_charon_running and not (unit and services.unit_that_runs((unit,)))
+        if unit is None or is_foreign:
+            return self._without_unit(plan, keeps_keepalived=stops_keepalived)
+        self._switch = SwitchOver(survey, plan, planned, self._backup, unit)
+        self._switch.run(restarts=restarts)
+        return None
+
+    def _without_unit(self, plan: Plan, *, keeps_keepalived: bool) -> str | None:
+        """Write the files for a charon that systemd does not run. Returns the operator's next step."""
+        if keeps_keepalived:
+            return "no systemd unit runs charon. Stop it (`ipsec stop`), and start its unit with systemctl"
         self._backup.write(plan.files)
-        if not self._has_systemd and (restarts or plan.files[0].is_changed):
-            return f"{self._manual_start}, and restart charon without reloading it first"
+        step = "start or restart charon, without reloading it first" if self._restarts else "reload strongSwan"
+        if not self._has_systemd:
+            return f"{self._manual_start}, and {step}"
         if plan.files[0].is_changed:
             services.restart(services.GOSSIPSA_UNITS[1])
-            _wait_for_known_gateways(configuration)
-        if stops_keepalived:
-            services.disable(from_keepalived.UNIT)
-            say("Stopped and disabled keepalived.")
-        if not restarts:
-            return None
-        if (unit := services.unit_that_runs(services.CHARON_UNITS)) is None:
-            return "no systemd unit runs charon. Start or restart charon, without reloading it first"
-        services.restart(unit)
-        say(f"Restarted {unit}.")
-        survey = wait_for_charon(configuration.charon.vici_path)
-        reason = why_restart(survey) if survey.is_charon_running else "charon is not running"
-        return reason and f"{reason}. Find the cause with `journalctl -u {unit}`"
+        return f"no systemd unit runs charon, so {step}"
 
-    def _may_restart(self, survey: HostSurvey) -> bool:
-        if self._arguments.restart_charon or (cost := restart_cost(survey)) is None:
-            return True
-        return not self._arguments.yes and agrees(f"{cost} Restart charon now?")
+    def _restart_cost(self, survey: HostSurvey) -> str | None:
+        is_protected = survey.charon and survey.charon.has_ha and self._has_systemd and is_running(self._config)
+        return restart_cost(survey, drains=bool(is_protected and live_gateways(status_of(self._config))))
+
+    @property
+    def _controls_keepalived(self) -> bool:
+        return self._has_systemd and services.has_systemd(handover.UNIT)
 
     @property
     def _manual_start(self) -> str:
@@ -277,13 +334,13 @@ def _is_refused(config: Path) -> bool:
     return any(each.refuses_us for each in status_of(config).refusals)
 
 
-def _wait_for_known_gateways(configuration: Configuration) -> None:
-    """Give a restarted daemon time to find the mesh again. Some gateways may be down."""
-    if read_gateways(configuration.state_directory):
-        comes_true(
-            lambda: all(each.state == "alive" for each in status_of(configuration.file).members),
-            within_s=_REJOIN_S,
-        )
+def _require_readable(survey: HostSurvey) -> None:
+    """A plan from a part of the configuration could break the rest."""
+    unreadable = dict(survey.files.unreadable)
+    if survey.keepalived.is_in_use:
+        unreadable |= dict.fromkeys(survey.keepalived.unreadable, "it includes itself, is too large, or needs root")
+    for file, why in unreadable.items():
+        raise ConfigurationError(f"{file}: cannot be read: {why}. Nothing was changed. Fix that, and try again")
 
 
 def _needs_restart(survey: HostSurvey, plan: Plan, configuration: Configuration) -> bool:

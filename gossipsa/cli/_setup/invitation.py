@@ -15,6 +15,7 @@ from gossipsa.cli._setup.pools import stored_shared_pools
 from gossipsa.cli._setup.secret import Setting, SetupSecret
 from gossipsa.cli._setup.strongswan_edits import ATTR
 from gossipsa.cli._setup.terminal import say
+from gossipsa.cli.host_setup._group_tables import group_tables
 from gossipsa.cli.host_setup.charon_plan import own_file
 from gossipsa.daemon.config import Configuration
 from gossipsa.identifiers import IpNetwork
@@ -26,16 +27,17 @@ from gossipsa.wire.trust import TrustList
 _LIFE_S = 3_600
 _GATEWAYS_MAX = 7
 _SHARED_TABLES = ("addresses", "verify", "swim", "takeover", "replication", "connections")
-_OF_ONE_HOST = ("addresses.own", "addresses.takes", "addresses.interface", "verify.addresses")
+_OF_ONE_HOST = ("addresses.own", "addresses.group", "addresses.takes", "addresses.interface", "verify.addresses")
 
 
 def invite(
-    configuration: Configuration, authority: SigningKey, planned: Mapping[str, IpNetwork] | None = None
+    configuration: Configuration, authority: SigningKey, planned: Mapping[str, IpNetwork] | None = None, *, pending: Configuration | None = None
 ) -> None:
     """Print the command.
 
     Args:
         planned: pools that this gateway has chosen, and may not have configured yet.
+        pending: the configuration that this gateway will have once keepalived has stopped.
     """
     keyring, mesh = keyring_of(configuration), examine_mesh(configuration.file)
     issued_s = issue_time_s(keyring.trust)
@@ -57,7 +59,7 @@ def invite(
     pools = {*(configuration.charon.address_pools if configuration.charon else ()), *(planned or {}).values()}
     secret = SetupSecret(
         key=key,
-        settings=tuple(_shared_settings(configuration)),
+        settings=tuple(_shared_settings(pending or configuration)),
         shared_pools=stored_shared_pools(configuration.file),
         attributes={
             name.removeprefix(ATTR): value
@@ -83,6 +85,8 @@ def _shared_settings(configuration: Configuration) -> Iterator[Setting]:
     addresses = configuration.gateway.addresses
     if takes := dict.fromkeys((*addresses.takes, *map(ip_network, addresses.own))):
         yield "addresses", "takes", list(map(str, takes))
+    if groups := configuration.address_means.group:
+        yield "addresses", "group", group_tables(groups)
     written = read_toml(configuration.file)
     for table in _SHARED_TABLES:
         for key, value in written.get(table, {}).items():

@@ -11,10 +11,13 @@ import msgspec
 
 from gossipsa.cli._common.asking import ask, ask_summary
 from gossipsa.daemon._admin.admin_client import DaemonUnreachableError
+from gossipsa.daemon._state.state_files import read_gateways
+from gossipsa.daemon.config import Configuration
 from gossipsa.examination import Check, Examination
-from gossipsa.status import GatewayStatus, MemberStatus
+from gossipsa.status import AddressStatus, GatewayStatus, MemberStatus
 
 _PATIENCE_S = 30.0
+_REJOIN_S = 10.0
 _POLL_S = 0.5
 
 
@@ -25,6 +28,7 @@ class Mesh:
     others: tuple[MemberStatus, ...] = ()
     examinations: Mapping[str, Examination] = field(default_factory=dict)
     """Of the gateways that answered, including this one."""
+    addresses: tuple[AddressStatus, ...] = ()
 
     @property
     def pools(self) -> dict[str, tuple[str, ...] | None]:
@@ -71,7 +75,20 @@ def examine_mesh(config: Path) -> Mesh:
         return found.keys() >= set(reply.get("silent", ()))
 
     comes_true(have_all_answered)
-    return Mesh(tuple(others), found)
+    return Mesh(tuple(others), found, tuple(status_of(config).addresses))
+
+
+def live_gateways(status: GatewayStatus) -> list[str]:
+    return sorted(each.name for each in status.members if each.state in ("alive", "suspect"))
+
+
+def wait_for_known_gateways(configuration: Configuration) -> None:
+    """Give a restarted daemon time to find the mesh again. Some gateways may be down."""
+    if read_gateways(configuration.state_directory):
+        comes_true(
+            lambda: all(each.state == "alive" for each in status_of(configuration.file).members),
+            within_s=_REJOIN_S,
+        )
 
 
 def comes_true(

@@ -12,12 +12,15 @@ from dataclasses import replace
 from functools import cache, partial
 from ipaddress import ip_address, ip_network
 
+from typing import Any
+
 import trio
 
 from gossipsa._input.config_table import read_toml
 from gossipsa.backends._packets.hosts import check_ping
 from gossipsa.backends.strongswan.charon_configuration import Source, split_list
-from gossipsa.cli._setup import from_keepalived
+from gossipsa.cli._setup.keepalived.translation import proposed_settings
+from gossipsa.backends.addresses._groups import Member
 from gossipsa.cli._setup.secret import Setting, SetupSecret
 from gossipsa.cli._setup.strongswan_edits import ATTR
 from gossipsa.cli.host_setup.options import SetupOptions
@@ -37,12 +40,10 @@ def propose(survey: HostSurvey, options: SetupOptions, secret: SetupSecret | Non
     decided.update(each[:2] for each in options.settings)
     lans = [network for network, _ in trio.run(connected_networks)]
     has_vrrp = survey.keepalived.is_in_use and bool(survey.keepalived.addresses)
-    if not (options.service_addresses or options.standby_for or "addresses" in dict(decided)):
-        if has_vrrp:
-            options = from_keepalived.with_addresses(survey, options)
-        elif secret is None:
-            options = replace(options, service_addresses=_unassigned(survey, lans))
-    proposed = [*(from_keepalived.settings(survey) if has_vrrp else ()), *_inherited(secret, lans)]
+    if not (has_vrrp or secret or options.service_addresses or options.standby_for or "addresses" in dict(decided)):
+        options = replace(options, service_addresses=_unassigned(survey, lans))
+    managed = [ip_network(each.address) for each in survey.keepalived.addresses]
+    proposed = [*(proposed_settings(survey) if has_vrrp else ()), *_inherited(secret, [*lans, *managed])]
     settings = {each[:2]: each for each in proposed if each[:2] not in decided}
     if ("verify", "targets") not in {*decided, *settings} and (targets := _drill_targets(survey)):
         settings["verify", "targets"] = ("verify", "targets", targets)
@@ -63,11 +64,12 @@ def _unassigned(survey: HostSurvey, lans: list[IpNetwork]) -> tuple[IpAddress, .
 def _inherited(secret: SetupSecret | None, lans: list[IpNetwork]) -> list[Setting]:
     """The inviting gateway's settings, without service addresses that this host could not announce."""
     settings = secret.settings if secret else ()
-    addresses = {key: value for table, key, value in settings if table == "addresses"}
+    addresses: dict[str, Any] = {key: value for table, key, value in settings if table == "addresses"}
     can_hold = addresses.get("by", "lan") != "lan"
-    if isinstance(takes := addresses.get("takes"), list):
-        with suppress(ValueError):
-            can_hold |= any(ip_network(each)[0] in lan for each in takes for lan in lans)
+    with suppress(ValueError, TypeError, LookupError):
+        named = [ip_network(each)[0] for each in addresses.get("takes", ())]
+        named += (Member.parse(text).address for each in addresses.get("group", ()) for text in each["addresses"])
+        can_hold |= any(each in lan for each in named for lan in lans)
     return [each for each in settings if can_hold or each[0] != "addresses"]
 
 

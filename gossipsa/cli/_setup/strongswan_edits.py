@@ -6,7 +6,7 @@ These files may hold secrets, so an edit is described and never shown as a diff.
 from __future__ import annotations
 
 import re
-from collections.abc import Iterable, Mapping
+from collections.abc import Collection, Iterable, Mapping
 from contextlib import suppress
 from ipaddress import ip_address
 from pathlib import Path
@@ -14,6 +14,8 @@ from pathlib import Path
 from gossipsa.backends.strongswan.charon_configuration import ConfiguredConnection, Source, split_list
 from gossipsa.backends.strongswan.configuration_file import Setting, parse_statements
 from gossipsa.backends.strongswan.pool_listing import Pool
+from gossipsa.cli._setup.addresses import first_addresses
+from gossipsa.cli.host_setup._group_tables import same_link
 from gossipsa.cli.host_setup.charon_plan import own_file
 from gossipsa.cli.host_setup.plan import Change, FilePlan, Plan, read_if_present
 from gossipsa.cli.host_setup.planner import accepting_steps
@@ -22,7 +24,7 @@ from gossipsa.cli.host_setup.settings_edit import remove_section, set_setting
 from gossipsa.cli.host_setup.survey import HostSurvey
 from gossipsa.daemon.config import Configuration
 from gossipsa.errors import ConfigurationError
-from gossipsa.identifiers import IpNetwork
+from gossipsa.identifiers import IpAddress, IpNetwork
 
 ATTR = "charon.plugins.attr."
 
@@ -57,32 +59,41 @@ def copy_attributes(plan: Plan, survey: HostSurvey, attributes: Mapping[str, str
                 _change(planned, set_setting(planned.new, ATTR + key, value), f"{ATTR}{key} = {value}")
 
 
-def accept_service_addresses(plan: Plan, survey: HostSurvey, configuration: Configuration) -> None:
+def accept_service_addresses(
+    plan: Plan, survey: HostSurvey, configuration: Configuration, added: Collection[IpAddress]
+) -> None:
     """Add the service addresses to the connections with pools that are bound to other addresses.
 
     Only the operator knows which peers of other connections will use a service address.
+
+    Args:
+        added: new members of groups. Those on the clients' link count as service addresses.
     """
-    service = configuration.gateway.addresses
-    addresses = dict.fromkeys([*service.own, *(each[0] for each in service.takes if each.num_addresses == 1)])
     for step in accepting_steps(survey, configuration):
         plan.steps.remove(step)
-        for connection in survey.files.connections.values():
-            key = connection.local_side if connection.conn else "local_addrs"
-            listed, versions = _values(survey, connection, key), set()
-            with suppress(ValueError):
-                versions = {ip_address(each).version for each in listed}
-            missing = [
-                str(each)
-                for each in addresses
-                if each.version in versions and each not in survey.ike_addresses
-            ]
-            if missing and not (
-                connection.pools and _set(plan, survey, connection, key, [*listed, *missing])
-            ):
-                plan.warnings.append(
-                    f"connection {connection.name} does not accept peers at {', '.join(missing)}. If it "
-                    f"should, add that to `{key}` in {connection.file}."
-                )
+    accepted = survey.ike_addresses
+    # A new member concerns only the connections of its own group.
+    wanted = {
+        each: first if first in accepted else None
+        for first in first_addresses(configuration)
+        for each in same_link(configuration.address_means.group_of(first))
+        if each not in accepted and (each == first or each in added)
+    }
+    for connection in survey.files.connections.values() if wanted else ():
+        key = connection.local_side if connection.conn else "local_addrs"
+        listed, bound = _values(survey, connection, key), set()
+        with suppress(ValueError):
+            bound = set(map(ip_address, listed))
+        missing = [
+            str(each)
+            for each, first in wanted.items()
+            if (first in bound if first else any(each.version == one.version for one in bound))
+        ]
+        if missing and not (connection.pools and _set(plan, survey, connection, key, [*listed, *missing])):
+            plan.warnings.append(
+                f"connection {connection.name} does not accept peers at {', '.join(missing)}. If it "
+                f"should, add that to `{key}` in {connection.file}."
+            )
 
 
 def _replace_pool(plan: Plan, survey: HostSurvey, pool: Pool, name: str) -> bool:
@@ -157,7 +168,7 @@ def _set(
 def _planned(plan: Plan, file: Path) -> FilePlan:
     if not any(each.file == file for each in plan.files):
         old = read_if_present(file)
-        plan.files.append(FilePlan(file=file, old=old, new=old or ""))
+        plan.files.append(FilePlan(file=file, old=old, new=old or "", keeps_format=True))
     return next(each for each in plan.files if each.file == file)
 
 

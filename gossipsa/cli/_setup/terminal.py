@@ -4,7 +4,11 @@ from __future__ import annotations
 
 import argparse
 import getpass
+import os
+import signal
 import sys
+from collections.abc import Iterator
+from contextlib import contextmanager
 from pathlib import Path
 
 from gossipsa.errors import GossipsaError
@@ -37,6 +41,29 @@ def may_apply(arguments: argparse.Namespace) -> bool:
     if not arguments.yes and not agrees("Apply these changes?"):
         raise GossipsaError("nothing was changed")
     return True
+
+
+def may_restart(arguments: argparse.Namespace, cost: str | None) -> bool:
+    """True if a restart of charon interrupts nothing, or the operator accepts its cost."""
+    if arguments.restart_charon or cost is None:
+        return True
+    return not arguments.yes and agrees(f"{cost} Restart charon now?")
+
+
+@contextmanager
+def despite_hangup() -> Iterator[None]:
+    """Continue without output if the terminal closes. The operator may be logged in through the VPN."""
+
+    def discard_output(*_: object) -> None:
+        with open(os.devnull, "wb") as nowhere:
+            for descriptor in (1, 2):
+                os.dup2(nowhere.fileno(), descriptor)
+
+    earlier = signal.signal(signal.SIGHUP, discard_output)
+    try:
+        yield
+    finally:
+        signal.signal(signal.SIGHUP, earlier)
 
 
 def secret_text(file: Path, prompt: str) -> str:

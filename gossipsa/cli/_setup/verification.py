@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable
+
 import msgspec
 
 from gossipsa.cli._common.asking import admin_socket
@@ -22,7 +24,7 @@ _RETRY_S = 3.0
 _LAN_ROUND_TRIP_MS = 100
 
 
-def verify_mesh(configuration: Configuration) -> None:
+def verify_mesh(configuration: Configuration, move_addresses: Callable[[], None]) -> None:
     """Say whether failover works, or why that is not known yet. Raises GossipsaError if it does not."""
     config = configuration.file
     if not status_of(config).members:
@@ -34,6 +36,7 @@ def verify_mesh(configuration: Configuration) -> None:
     if waiting := mesh.with_problem(Check.CHARON, "without its plugin"):
         say(f"Failover is not verified yet: run `gossipsa setup` again on {', '.join(waiting)}.")
         return
+    move_addresses()
     works = True
     if configuration.verify.targets:
         works = _run_drills(configuration)

@@ -8,10 +8,11 @@ from __future__ import annotations
 
 import re
 from collections import Counter
+from typing import Any
 
 import tomlkit
 from tomlkit.exceptions import TOMLKitError
-from tomlkit.items import AbstractTable, Comment, Item, Key, Table
+from tomlkit.items import AbstractTable, AoT, Comment, Item, Key, Table
 
 _Body = list[tuple[Key | None, Item]]
 """A table's entries in the order of the file. Comments and empty lines have no key."""
@@ -35,6 +36,29 @@ def edit(text: str, table: str, key: str, value: str | None) -> str:
     if Counter(_comments(text)) - Counter(_comments(edited)):
         raise ValueError("a comment would be lost")
     return edited
+
+
+def edit_tables(text: str, table: str, key: str, entries: Any) -> str | None:
+    """Write a list as `[[table.key]]` tables. Returns None if the key exists in another form."""
+    try:
+        document = tomlkit.parse(text)
+        old = (document.get(table, {}) if table else document).get(key)
+        if old is None:
+            header = f"[[{table}.{key}]]" if table else f"[[{key}]]"
+            return text + "".join(f"\n{header}\n{tomlkit.dumps(each)}" for each in entries)
+        if not isinstance(old, AoT):
+            return None
+        for index in reversed(range(len(old))):
+            if len(old) > len(entries) and old[index] not in entries:
+                del old[index]
+        for written, entry in zip(old, entries, strict=False):
+            for name in written.keys() - entry.keys():
+                del written[name]
+            written.update({name: value for name, value in entry.items() if written.get(name) != value})
+        old.extend(entries[len(old) :])
+    except TOMLKitError as error:
+        raise ValueError(str(error)) from None
+    return document.as_string()
 
 
 def _set(section: AbstractTable, key: str, value: str | None) -> None:

@@ -17,6 +17,7 @@ from gossipsa._input.config_table import read_toml
 from gossipsa.backends.strongswan.pool_listing import HA_POOLS
 from gossipsa.backends.strongswan.settings import HA_PORT, CharonSettings
 from gossipsa.cli._common.asking import CONFIG_FILE
+from gossipsa.cli.host_setup._group_tables import group_tables, with_member
 from gossipsa.cli.host_setup._new_configuration import configuration_text
 from gossipsa.cli.host_setup.charon_plan import HA
 from gossipsa.cli.host_setup.options import SetupOptions
@@ -56,7 +57,11 @@ class _Editor:
             old = self.get(table, key)
             setting = f"[{table}] {key} " + ("is removed" if value is None else f"= {toml_text(value)}")
             self.planned.new = edited
-            self.planned.changes.append(Change(setting + (f" (was {toml_text(old)})" if old else ""), effect))
+            lines = [setting + (f" (was {toml_text(old)})" if old else "")]
+            tables = [each for each in value if isinstance(each, dict)] if isinstance(value, list) else []
+            header = f"[[{table}.{key}]] ".replace("[.", "[")
+            shown = [header + ", ".join(f"{name} = {toml_text(item)}" for name, item in each.items()) for each in tables]
+            self.planned.changes += (Change(each, effect) for each in shown or lines)
 
     def add(self, table: str, key: str, values: Iterable[object], effect: str) -> None:
         """Append the values that a list lacks."""
@@ -95,7 +100,7 @@ def plan_configuration(plan: Plan, survey: HostSurvey, options: SetupOptions) ->
             editor.set("ike", key, None, "It applies only to charon.")
     # These tables are valid only once their service addresses are set. --linked-address adds to `linked`.
     tables = ("nat",) if options.linked else ("nat", "linked")
-    late = [each for each in options.settings if each[0] == "addresses" and each[1] in tables]
+    late = [each for each in options.settings if each[0] == "addresses" and each[1] in tables and each[2]]
     for setting in options.settings:
         if setting not in late:
             editor.set(*setting, "")
@@ -209,8 +214,12 @@ def _service_addresses(plan: Plan, editor: _Editor, before: Configuration, optio
             editor.add("addresses", "takes", [network], effect)
     if options.linked:
         linked = {str(key): list(map(str, each)) for key, each in before.address_means.linked.items()}
+        groups = {each.address: each for each in before.address_means.group}
         for service, address in options.linked:
-            if address not in before.address_means.linked.get(service, ()):
+            if service in groups:
+                groups[service] = with_member(groups[service], address)
+                editor.set("addresses", "group", group_tables(groups.values()), f"{address} joins the group.")
+            elif address not in before.address_means.linked.get(service, ()):
                 linked[str(service)] = list(dict.fromkeys([*linked.get(str(service), []), str(address)]))
                 editor.set("addresses", "linked", linked, f"{address} moves together with {service}.")
     method = options.address_method or ("command" if options.address_command else None)

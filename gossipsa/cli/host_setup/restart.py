@@ -29,12 +29,18 @@ def why_restart(survey: HostSurvey) -> str | None:
     return None
 
 
-def restart_cost(survey: HostSurvey) -> str | None:
-    """What a restart of the running charon would interrupt, as a sentence; None if nothing."""
+def restart_cost(survey: HostSurvey, *, drains: bool = False) -> str | None:
+    """What a restart of the running charon would interrupt, as a sentence; None if nothing.
+
+    Args:
+        drains: gossipsa moves the clients to a standby before charon stops.
+    """
     if survey.charon is None:
         return "A restart disconnects its clients, if it has any."
     costs = []
-    if survey.charon.ike_sas:
+    if survey.charon.ike_sas and drains:
+        costs.append("Protected clients first move to a standby; any others must reconnect.")
+    elif survey.charon.ike_sas:
         costs.append(
             f"A restart closes its IKE_SAs ({survey.charon.ike_sas} now), and clients must reconnect."
         )

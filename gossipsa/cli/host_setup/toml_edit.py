@@ -8,16 +8,19 @@ import tomllib
 from collections.abc import Mapping
 from contextlib import suppress
 from importlib.util import find_spec
+from typing import Any
 
 from gossipsa.errors import ConfigurationError
 
-TomlValue = str | int | list[str] | dict[str, list[str]]
+TomlValue = str | int | list[str] | dict[str, list[str]] | list[dict[str, Any]]
 
 
 def toml_text(value: TomlValue) -> str:
     """A value in TOML syntax, on one line."""
     if isinstance(value, Mapping):
         return "{ " + ", ".join(f"{toml_text(key)} = {toml_text(each)}" for key, each in value.items()) + " }"
+    if isinstance(value, list):
+        return f"[{', '.join(map(toml_text, value))}]"
     return json.dumps(value, ensure_ascii=False)
 
 
@@ -38,16 +41,20 @@ def parse_setting(text: str) -> tuple[str, str, TomlValue]:
 def set_key(text: str, table: str, key: str, value: TomlValue | None) -> str:
     """Return the text with a key of a top-level table set, or removed if the value is None.
 
+    The table "" stands for the top level, where only a list of tables can be set.
+
     Raises:
         ConfigurationError: the text defines the table in a form that cannot be edited without loss.
     """
     expected = tomllib.loads(text)
-    section = expected.get(table, {})
+    section = expected.get(table, {}) if table else expected
     if isinstance(section, dict):
         if section.get(key) == value:
             return text
-        changed = {**section, key: value}
-        expected[table] = {name: each for name, each in changed.items() if each is not None}
+        section[key] = value
+        if value is None:
+            del section[key]
+        expected = {table: section if table else {}} | expected
         with suppress(ValueError):
             edited = _edited(text, table, key, value)
             # The daemon reads the result with tomllib, so tomllib must confirm it.
@@ -66,6 +73,9 @@ def _edited(text: str, table: str, key: str, value: TomlValue | None) -> str:
             "cannot edit a gateway's configuration without tomlkit, which the package gossipsa-client "
             "lacks. On a gateway, install the package gossipsa"
         )
-    from gossipsa.cli.host_setup._toml_layout import edit  # noqa: PLC0415
+    from gossipsa.cli.host_setup._toml_layout import edit, edit_tables  # noqa: PLC0415
 
+    is_tables = isinstance(value, list) and bool(value) and all(isinstance(each, dict) for each in value)
+    if (is_tables or value is None) and (edited := edit_tables(text, table, key, value or [])) is not None:
+        return edited
     return edit(text, table, key, None if value is None else toml_text(value))

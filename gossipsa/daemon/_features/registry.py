@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from gossipsa.daemon._features.address_requests.feature import AddressRequestsFeature
 from gossipsa.daemon._features.applications.feature import ApplicationsFeature
 from gossipsa.daemon._features.arrivals.feature import ArrivalsFeature
 from gossipsa.daemon._features.connections.feature import ConnectionsFeature
@@ -22,6 +23,7 @@ FEATURES: tuple[Feature, ...] = (
     ConnectionsFeature(),
     GuardsFeature(),
     InitiationFeature(),
+    AddressRequestsFeature(),
     VerifyFeature(),
     RadiusFeature(),
     ReauthenticationFeature(),

@@ -5,20 +5,19 @@ Source: keepalived.conf(5).
 
 from __future__ import annotations
 
-import glob
 import re
 import socket
 from collections.abc import Iterator, Sequence
+from contextlib import suppress
 from dataclasses import dataclass, field
 from ipaddress import ip_interface
 from pathlib import Path
 
-from gossipsa._input.input_files import file_bytes
 from gossipsa.daemon.config import Configuration
+from gossipsa.daemon.doctor._keepalived_conf import read_configuration
 from gossipsa.daemon.doctor.interfaces import InterfaceAddress
 from gossipsa.daemon.doctor.processes import command_lines
 from gossipsa.identifiers import IpAddress
-from gossipsa.wire.text_form import saved_text
 
 CONFIGURATION_FILES = (
     Path("/etc/keepalived/keepalived.conf"),
@@ -30,11 +29,6 @@ _INTERFACES = Path("/sys/class/net")
 _VRRP_MACS = ("00:00:5e:00:01:", "00:00:5e:00:02:")
 """RFC 5798 section 7.3. With `use_vmac`, the addresses are on an interface that has such a MAC address."""
 _ADDRESS_BLOCKS = ("virtual_ipaddress", "virtual_ipaddress_excluded")
-_DEPTH_MAX = 10
-_WORD = re.compile(r'"[^"]*"|[#!].*|[{}]|[^\s{}#!"]+')
-_DEFINITION = re.compile(r"\s*\$(\w+)\s*=(.*)")
-_PARAMETER = re.compile(r"\$\{(\w+)\}|\$(\w+)")
-_CONDITION = re.compile(r"\s*@(\^?)(\S+)(.*)")
 _FILE_OPTION = re.compile(r"\0(?:-[a-zA-Z]*f\0?|--use-file[=\0])([^\0]+)")
 _ID_OPTION = re.compile(r"\0(?:-i\0?|--config-id[=\0])([^\0]+)")
 
@@ -65,16 +59,8 @@ class Keepalived:
 
     def statements(self) -> Iterator[tuple[str, list[str]]]:
         """The words of each configuration line, after the keyword of the block that it is in."""
-        for file in self.files:
-            blocks, previous = [""], ""
-            for _, words in _statements(file, self.config_id, {"_INSTANCE": self.config_id}, [], 0):
-                if words == ["{"]:
-                    blocks.append(previous)
-                elif words == ["}"]:
-                    blocks = blocks[:-1] or [""]
-                else:
-                    yield blocks[-1], words
-                previous = words[0]
+        for block, statement in read_configuration(self.files, self.config_id, []).walk():
+            yield block.keyword, statement.words
 
     @property
     def is_in_use(self) -> bool:
@@ -103,7 +89,7 @@ def find_keepalived(host: Sequence[InterfaceAddress] = ()) -> Keepalived:
         for file in files
         for each in read_addresses(file, config_id=own_id, unreadable=unreadable)
     }
-    is_configured = bool(addresses)
+    is_configured = bool(addresses or unreadable)
     for own in host:
         if _text(_INTERFACES / own.interface / "address").startswith(_VRRP_MACS):
             addresses.setdefault(own.address, VrrpAddress(address=own.address, interface=own.interface))
@@ -124,63 +110,16 @@ def read_addresses(file: Path, *, config_id: str, unreadable: list[Path]) -> lis
         config_id: selects the lines that start with `@ID` or `@^ID`.
         unreadable: gets the files that exist but cannot be read.
     """
-    blocks: list[list[str]] = []
-    previous: list[str] = []
-    interfaces: dict[str, str] = {}
-    found: list[tuple[IpAddress, str, str, Path]] = []
-    for origin, words in _statements(file, config_id, {"_INSTANCE": config_id}, unreadable, 0):
-        instance = blocks[0][1] if blocks and blocks[0][:1] == ["vrrp_instance"] and blocks[0][1:] else ""
-        if words == ["{"]:
-            blocks.append(previous)
-        elif words == ["}"]:
-            del blocks[-1:]
-        elif instance and len(blocks) == 1 and words[0] == "interface":
-            interfaces[instance] = words[-1]
-        elif instance and any(word in _ADDRESS_BLOCKS for word in blocks[-1][:1]):
-            device = words[words.index("dev") + 1] if "dev" in words[:-1] else ""
-            try:
-                found.append((ip_interface(words[0]).ip, device, instance, origin))
-            except ValueError:
-                continue
-        previous = words
-    return [
-        VrrpAddress(address=address, interface=device or interfaces.get(name, ""), instance=name, file=origin)
-        for address, device, name, origin in found
-    ]
-
-
-def _statements(
-    file: Path, config_id: str, parameters: dict[str, str], unreadable: list[Path], depth: int
-) -> Iterator[tuple[Path, list[str]]]:
-    """The words of each line. A brace is a statement of its own."""
-    try:
-        text = saved_text(file_bytes(file))
-    except FileNotFoundError:
-        return
-    except OSError:
-        unreadable.append(file)
-        return
-    for written in text.splitlines():
-        line = written
-        if condition := _CONDITION.match(line):
-            line = condition[3] if (condition[2] == config_id) != bool(condition[1]) else ""
-        line = _PARAMETER.sub(lambda each: _expanded(each, parameters), line)
-        if definition := _DEFINITION.match(line):
-            parameters[definition[1]] = definition[2].strip()
-            continue
-        words = [word.strip('"') for word in _WORD.findall(line) if word[0] not in "#!"]
-        if len(words) > 1 and re.fullmatch("include[rmwba]?", words[0]):
-            for each in sorted(glob.glob(str(file.parent / words[1]))) if depth < _DEPTH_MAX else ():
-                yield from _statements(Path(each), config_id, parameters, unreadable, depth + 1)
-            continue
-        for part in re.split(r"([{}])", " ".join(words)):
-            if part.strip():
-                yield file, part.split()
-
-
-def _expanded(use: re.Match[str], parameters: dict[str, str]) -> str:
-    is_definition = use.string[use.end() :].lstrip().startswith("=")
-    return use[0] if is_definition else parameters.get(use[1] or use[2], use[0])
+    found = []
+    for instance in read_configuration((file,), config_id, unreadable).named("vrrp_instance"):
+        for line in instance.inside(*_ADDRESS_BLOCKS):
+            device = line.after("dev") or instance.value("interface")
+            with suppress(ValueError):
+                address = ip_interface(line.keyword).ip
+                found.append(
+                    VrrpAddress(address=address, interface=device, instance=instance.name, file=line.file)
+                )
+    return found
 
 
 def _text(file: Path) -> str:
