@@ -244,6 +244,52 @@ class Verification(msgspec.Struct, frozen=True, kw_only=True):
     """The drills, by owner and standby."""
 
 
+class StopCost(msgspec.Struct, frozen=True, kw_only=True):
+    """A prediction of what a reboot of a gateway, or a stop of its strongSwan, would cost now."""
+
+    safe: bool
+    """True if all its clients and service addresses are known to move."""
+    moved: dict[str, int] = {}
+    """By standby, how many clients would move there."""
+    lost: dict[str, int] = {}
+    """By reason, how many clients would be disconnected. `no-standby` means that no other gateway is in
+    service, and `no-drain` refers to `obstacle`."""
+    at_risk: dict[str, int] = {}
+    """By reason, how many clients may or may not keep their service. `redirect-unproven` means that they are
+    not known to follow a redirect, and `arriving` that this gateway is still taking them over."""
+    addresses: dict[str, str] = {}
+    """For each service address that the gateway holds, the standby that would get it; empty if none would."""
+    incomplete: tuple[str, ...] = ()
+    """The addresses whose standby could not place their whole group."""
+    obstacle: str = ""
+    """Why the stop would not drain the gateway; empty if it would."""
+
+
+class Failover(msgspec.Struct, frozen=True, kw_only=True):
+    """One entry of the failover history: clients or service addresses left a gateway."""
+
+    time: float
+    """When it began, in Unix seconds. For a dead gateway, this is when it was first suspected."""
+    duration_s: float
+    """Seconds until the last client or address had its new owner. This is not the length of an outage."""
+    planned: bool
+    """True for a drain, a stop, a failback or a requested move; false after a fault."""
+    cause: str
+    """What happened to `gateway`. The wording may change between versions."""
+    gateway: str
+    """The gateway that the clients and addresses left."""
+    to: dict[str, int]
+    """By new owner, how many clients it took."""
+    addresses: tuple[str, ...]
+    """The service addresses that moved; of a group, only the first."""
+    moved: int
+    """How many clients have a new owner."""
+    lost: int
+    """How many clients no gateway took over."""
+    unconfirmed: int
+    """How many clients are still moving, or went to a gateway that has not reported."""
+
+
 class Rehearsal(msgspec.Struct, frozen=True, kw_only=True):
     """A prediction of what would happen to a gateway's clients if it failed now."""
 
@@ -266,6 +312,10 @@ class Rehearsal(msgspec.Struct, frozen=True, kw_only=True):
     """The gateway's latest drills, as in its status. Only `gossipsa rehearse` fills this in."""
     armed: dict[str, int] = {}
     """By standby, for how many of the clients it is armed. Only `gossipsa rehearse` fills this in."""
+    unproven: int = 0
+    """How many clients in `carried` need a redirect that they are not known to follow."""
+    stop: StopCost | None = None
+    """What a planned stop would cost; None unless the gateway itself made the prediction."""
 
 
 class TakeoverProgress(msgspec.Struct, frozen=True, kw_only=True):
@@ -396,6 +446,10 @@ class GatewayStatus(msgspec.Struct, frozen=True, kw_only=True):
     """Clients that this gateway could not take over, and keeps trying to."""
     refusals: tuple[RefusalStatus, ...] = ()
     """The refusals of mesh identities in the last 30 seconds; at most 16."""
+    last_move: Failover | None = None
+    """The last entry of the failover history, planned or not; None if there is none."""
+    last_failover: Failover | None = None
+    """The last entry that was not planned; None if there is none."""
     armed: dict[str, int] = {}
     """By owner, the copies for which this gateway has prepared the kernel's messages."""
     unrepaired: tuple[str, ...] = ()

@@ -203,6 +203,14 @@ class ConfigTable:
         path = f"{self.path}.{key}" if self.path else key
         return ConfigTable(values, file=self.file, path=path, known=self.known)
 
+    def take_tables(self, key: str) -> list[ConfigTable]:
+        """An array of tables; none if the key is not there."""
+        path = f"{self.path}.{key}" if self.path else key
+        tables = self._left.pop(key, [])
+        if not isinstance(tables, list) or not all(isinstance(each, dict) for each in tables):
+            raise self.error(key, f"must be a list of tables; start each with [[{path}]], in double brackets")
+        return [ConfigTable(each, file=self.file, path=path, known=self.known) for each in tables]
+
     def take_settings(
         self, base: Settings, *, exclude: frozenset[str] = frozenset(), **given: object
     ) -> Settings:

@@ -6,12 +6,12 @@ and the flags, and the body follows. `_system.leaving` is a short example.
 To add a flag, edit `add_NAME`. To add a command, write such a module and add a row to the table. Then run
 `make reference`. The manual page and shell completion are generated from the same declarations.
 
-- `_inspect`: status, doctor, members, clients, explain, events, check, rehearse, metrics.
+- `_inspect`: status, doctor, members, clients, explain, history, events, check, rehearse, metrics.
 - `_operate`: drain, undrain, addresses, verify.
 - `_setup`: setup, which combines the manual steps of the next two packages.
 - `_enrolment`: init, join, enrol, genkey, request.
 - `_authority`: authority, renew, trust, enrolled.
-- `_system`: run, restart, leave, ha-guard, completion, client.
+- `_system`: run, restart, leave, notify, ha-guard, completion, client.
 - `web`: page.
 - `demo`: demo.
 

@@ -5,6 +5,9 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Callable, Iterator, Sequence
 
+from msgspec.structs import replace
+
+from gossipsa.core._stop_plan import StopPlan
 from gossipsa.core.failover.protection import OwnerChecks
 from gossipsa.core.mesh.mesh_view import MeshView
 from gossipsa.core.model.ineligible_reasons import IneligibleReason
@@ -51,15 +54,11 @@ class FailoverPlan:
 
     def taker(self, owned: OwnedRecord) -> GatewayName | None:
         """The first live standby, in takeover order, that has checked its copy and accepts the client."""
-        able = [holder for holder in owned.takers() if not owned.copies[holder].is_unchecked]
-        return next(
-            (
-                holder.gateway
-                for holder in owned.record.replicas
-                if holder in able and self._is_live_instance(holder)
-            ),
-            None,
-        )
+        return next((holder.gateway for holder in self._able(owned)), None)
+
+    def _able(self, owned: OwnedRecord) -> list[GatewayInstance]:
+        checked = [each for each in self._replicator.standbys(owned) if not owned.copies[each].is_unchecked]
+        return [each for each in owned.record.replicas if each in checked and self._is_live_instance(each)]
 
     def why_unprotected(self, owned: OwnedRecord) -> str:
         """Return why an own client would not fail over now, as `keyword: detail`; empty if it would."""
@@ -83,7 +82,7 @@ class FailoverPlan:
 
     def copies(self, owned: OwnedRecord) -> tuple[CopyStatus, ...]:
         """Return the status of each copy of an own client, with the reason if it is unusable."""
-        current = owned.acknowledged_by()
+        current = self._replicator.standbys(owned)
         copies = []
         for holder in owned.record.replicas:
             because = owned.refusals.get(holder, "")
@@ -101,26 +100,35 @@ class FailoverPlan:
             copies.append(CopyStatus(gateway=holder.gateway, usable=False, because=owned.refusals[holder]))
         return tuple(copies)
 
-    def rehearse(self, gateway: GatewayName) -> Iterator[Rehearsal | None]:
+    def rehearse(self, gateway: GatewayName, stop: StopPlan | None = None) -> Iterator[Rehearsal | None]:
         """Predict the outcome of a gateway's death. For another gateway, use the copies stored here.
 
-        Yields None after each client, so that other tasks can run, and the result last.
+        Yields None after each client, so that other tasks can run, and the result last. This gateway's own
+        clients are also added to `stop`.
         """
         if gateway != self._own:
             yield from self._rehearse_by_copies(gateway)
             return
         carried: Counter[str] = Counter()
         left: Counter[str] = Counter()
+        unproven = 0
         for client in self._replicator.clients():
             owned = self._replicator.get(client)
             if owned is not None:
+                able, is_unproven = self._able(owned), False
                 if reason := self.why_unprotected(owned):
-                    left[NO_COPY if reason is _NO_COPY else IneligibleReason.of(reason)] += 1
+                    reason = NO_COPY if reason is _NO_COPY else IneligibleReason.of(reason).value
+                    left[reason] += 1
                 else:
-                    carried[self.taker(owned) or ""] += 1
+                    carried[able[0].gateway] += 1
+                    is_unproven = bool(self._protection and self._protection.is_redirect_unproven(owned))
+                    unproven += is_unproven
+                if stop is not None:
+                    address = owned.record.state.ike_sa.local.address
+                    stop.add(address, able, reason=reason, is_unproven=is_unproven)
             yield None
         obstacle = self._protection.ike_daemon_obstacle if self._protection is not None else ""
-        yield _rehearsal(gateway, carried, left, by=self._own, obstacle=obstacle)
+        yield replace(_rehearsal(gateway, carried, left, by=self._own, obstacle=obstacle), unproven=unproven)
 
     def _rehearse_by_copies(self, gateway: GatewayName) -> Iterator[Rehearsal | None]:
         carried: Counter[str] = Counter()

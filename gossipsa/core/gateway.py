@@ -286,6 +286,7 @@ class Gateway:
         ):
             self._finish(now_ns)
             self._is_housekeeping_due_stale = True
+        self._replicator.lack.now_ns = now_ns
         effects, self._outbox.effects = self._outbox.effects, []
         for effect in effects:
             if isinstance(effect, Report):

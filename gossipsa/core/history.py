@@ -18,6 +18,7 @@ from gossipsa.status import Happening
 EVENTS_MAX = 4_096
 CLIENTS_MAX = 16_384
 _EVENTS_A_CLIENT_MAX = 16
+_GENERAL_MAX = 256
 
 _BEGINNINGS = frozenset({"client-connected", "client-activated"})
 """The events that mark when this gateway began to serve a client."""
@@ -49,6 +50,8 @@ class History:
         self._own = own
         self._number = 0
         self._events: deque[_Entry] = deque(maxlen=EVENTS_MAX)
+        self._general: deque[_Entry] = deque(maxlen=_GENERAL_MAX)
+        """The events that concern no single client, so that a large failover cannot displace its cause."""
         self._clients: OrderedDict[ClientId, _Past] = OrderedDict()
         """Ordered by each client's latest event, oldest first."""
 
@@ -66,6 +69,7 @@ class History:
         entry = _Entry(self._number, now_ns, report, takeover)
         self._events.append(entry)
         if report.client is None:
+            self._general.append(entry)
             return
         past = self._clients.pop(report.client, None) or _Past(names)
         past.names = names or past.names
@@ -103,13 +107,20 @@ class History:
     def since(self, number: int, *, now_ns: int, most: int = EVENTS_MAX) -> Iterator[Happening]:
         """Yield the latest events after event `number`, oldest first.
 
-        A number that this instance has not reached comes from an earlier instance, and counts as 0.
+        A number that this instance has not reached comes from an earlier instance, and counts as 0. If
+        not all events fit, up to half of the room goes to earlier ones that concern no single client.
         """
         if number > self._number:
             number = 0
         new = min(self._number - number, len(self._events), most)
-        for entry in islice(self._events, len(self._events) - new, None):
-            yield self._tell(entry, now_ns)
+        general = (entry for entry in islice(reversed(self._general), new // 2) if entry.number > number)
+        chosen = {entry.number: entry for entry in general}
+        for entry in reversed(self._events):
+            if len(chosen) >= new:
+                break
+            chosen[entry.number] = entry
+        for each in sorted(chosen):
+            yield self._tell(chosen[each], now_ns)
 
     def _tell(self, entry: _Entry, now_ns: int) -> Happening:
         report = entry.report

@@ -18,6 +18,9 @@ from gossipsa.ikev2.errors import IkeMessageError
 from gossipsa.ikev2.message import peek_header
 from gossipsa.ipsec.security_association import IkeSpis
 
+_DELETED = "closed by the client or by charon, whose log has the reason"
+_STOPPED = "closed while strongSwan was being stopped; it had not moved"
+
 
 class InputRouter:
     """Knows which parts handle each kind of input, and in which order."""
@@ -57,7 +60,7 @@ class InputRouter:
                 parts.ownership_changes.deleted(client)
                 if (ours := parts.cases.ours(client)) is not None:
                     parts.kept_records.stale_copies.session_ended(ours.record)
-                parts.own_clients.deleted(client)
+                parts.own_clients.deleted(client, _STOPPED if parts.planned_moves.is_stopping else _DELETED)
                 parts.imports.removed(client)
             case inputs.AttachmentGiven():
                 parts.attaching.handle(event, now_ns=now_ns)

@@ -4,9 +4,11 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Callable, Iterator, Mapping, Sequence
+from itertools import takewhile
 
 from msgspec.structs import replace
 
+from gossipsa.core._stop_plan import ARRIVING, StopPlan, targets
 from gossipsa.core.client_search import ClientSearch, names_of, numbers_of, traces_of
 from gossipsa.core.clients import Clients
 from gossipsa.core.drain import Drain, DrainReason
@@ -17,6 +19,7 @@ from gossipsa.core.mesh.mesh_port import MeshPort
 from gossipsa.core.mesh.mesh_view import MeshView
 from gossipsa.core.mesh.questions import AskGateway
 from gossipsa.core.model._ikev1 import Ikev1Peer
+from gossipsa.core.model.address_messages import HoldReason
 from gossipsa.core.model.effects import Report
 from gossipsa.core.model.ineligible_reasons import IneligibleReason
 from gossipsa.core.model.record import ClientRecord, Version
@@ -88,6 +91,8 @@ class Inspection:
         tracker: Tracker | None = None,
     ) -> None:
         self._ikev1: Callable[[], Sequence[Ikev1Peer]] = tuple
+        self.stop_obstacle: Callable[[], str] = str
+        """Set by the driver. Returns why a stop would not drain this gateway; empty if it would."""
         self._me = me
         self._keyring = keyring
         self._swim = swim
@@ -121,6 +126,11 @@ class Inspection:
     def boot(self) -> str:
         """This gateway's instance ID, in hexadecimal."""
         return self._me.boot.hex()
+
+    @property
+    def has_host_addresses(self) -> bool:
+        """True once it is known which service addresses the previous instance left on this host."""
+        return self._clients.service_addresses.has_host_addresses
 
     @property
     def has_settled(self) -> bool:
@@ -277,7 +287,7 @@ class Inspection:
     def rehearse(self, gateway: GatewayName) -> Iterator[Rehearsal | None]:
         """Predict what would happen to a gateway's clients if it failed now: see `FailoverPlan`."""
         if gateway == self.name:
-            return (each and self._with_ikev1(each) for each in self._plan.rehearse(gateway))
+            return self._rehearse_own()
         if self._swim.state(gateway) is not MemberState.LEFT:
             return self._plan.rehearse(gateway)
         # Copies of its clients may remain here, but they are no longer updated, so nothing is promised.
@@ -291,6 +301,53 @@ class Inspection:
             obstacle=f"gossipsa is stopped on {gateway}, which has left the mesh. Start gossipsa there",
         )
         return iter((rehearsal,))
+
+    def _rehearse_own(self) -> Iterator[Rehearsal | None]:
+        unseen = self._clients.protection.ike_daemon_obstacle
+        if not (unseen or self.has_settled):
+            unseen = "gossipsa is still looking for this gateway's clients"
+        addresses = self._clients.service_addresses.statuses(now_ns=self._replicator.lack.now_ns)
+        stop = StopPlan(self.move_targets(), addresses, obstacle=unseen or self.stop_obstacle())
+        stop.lost[IneligibleReason.IKEV1.value] = len(self._ikev1())
+        stop.at_risk[ARRIVING] = self.count_arriving()
+        for each in self._plan.rehearse(self.name, stop):
+            yield each and replace(self._with_ikev1(each), stop=stop.cost(sees_all=not unseen))
+
+    def move_targets(self) -> set[str]:
+        """Return the gateways to which a drain could move clients now."""
+        return {name for name in targets(self._mesh) if self.serves_clients(GatewayName(name))} - {self.name}
+
+    def count_arriving(self) -> int:
+        """Count the clients whose takeover is in progress, and has not failed before."""
+        return max(0, self._clients.count_takeovers().total() - self.count_unserved())
+
+    def count_first_copies(self, owner: GatewayName) -> int:
+        """Count a gateway's clients whose first live replica is this one. All gateways' counts add up."""
+        copies = map(self._store.peek, self._store.clients_of(owner))
+
+        def is_first(replicas: tuple[GatewayInstance, ...]) -> bool:
+            before = takewhile(lambda each: each.gateway != self.name, replicas)
+            return not any(
+                self._mesh.is_live(it.gateway) and self._mesh.holder(it.gateway) == it for it in before
+            )
+
+        lists = Counter(copy.replicas for copy in copies if copy is not None)
+        return sum(count for replicas, count in lists.items() if is_first(replicas))
+
+    def is_released(self, client: ClientId) -> bool:
+        """Return True for a client that this gateway has released, and that has no known new owner."""
+        return self._replicator.is_released(client)
+
+    def was_passed_here(self, address: IpAddress) -> bool:
+        """Return True if a held service address came here in a planned move."""
+        known = self._clients.service_addresses
+        return any(each.address == address and each.reason is HoldReason.PASSED for each in known)
+
+    @property
+    def is_faulty(self) -> bool:
+        """True if a tracked check has failed, or the IKE daemon is down."""
+        checks = self._tracker.statuses() if self._tracker else ()
+        return self._drain_state.is_faulty or any(each.has_failed for each in checks)
 
     def _with_ikev1(self, rehearsal: Rehearsal) -> Rehearsal:
         if not (count := len(self._ikev1())):

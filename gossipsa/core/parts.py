@@ -160,6 +160,7 @@ class Parts:
             addresses=told_addresses,
             doors=self.pinholes,
             first_standby=self.service_addresses.places.first_standby,
+            standbys=self.replicator.standbys,
         )
         self.announcer = Announcer(shared)
         standing_by = StandingBy()
@@ -352,7 +353,7 @@ class Parts:
         if self.imports.is_failing(context):
             self.imports.removed(context.client)
             self.ownership_changes.deleted(context.client)
-            self.own_clients.deleted(context.client)
+            self.own_clients.deleted(context.client, "charon could not import it; it was told to reconnect")
 
     def _is_being_taken(self, client: ClientId) -> bool:
         """Return True if this gateway has begun to take the client over."""

@@ -29,6 +29,7 @@ from gossipsa.core.model.settings import (
 )
 from gossipsa.core.swim.settings import PROFILES, SwimSettings
 from gossipsa.daemon._features.connections.settings import ConnectionSettings
+from gossipsa.daemon._features.notify.settings import NotifyProgram, take_program
 from gossipsa.daemon._features.radius.settings import RadiusSettings
 from gossipsa.daemon._features.stops.drain_progress import STOP_LIMIT_MAX_S
 from gossipsa.daemon._features.tracking.settings import TrackSettings, take_track
@@ -210,6 +211,10 @@ class Configuration:
         metadata=holds(Table("connections", fields_of(ConnectionSettings))),
     )
     """Whether and how connection tracking entries follow their clients."""
+    notify: tuple[NotifyProgram, ...] = field(
+        default=(), metadata=holds(Table("notify", take_program, repeated=True), reloads=True)
+    )
+    """The programs that run when a service address moves."""
     verify: VerifySettings = field(
         default_factory=VerifySettings, metadata=holds(Table("verify", take_verify), reloads=True)
     )
@@ -259,6 +264,8 @@ def load_configuration(file: Path) -> Configuration:
     for attribute, setting in declared(Configuration):
         if isinstance(setting, Key) and setting.read is not None:
             values[attribute] = setting.read(tables[setting.table], setting.name)
+        elif isinstance(setting, Table) and setting.read is not None and setting.repeated:
+            values[attribute] = tuple(map(setting.read, top.take_tables(setting.table)))
         elif isinstance(setting, Table) and setting.read is not None:
             values[attribute] = setting.read(tables[setting.table])
     _take_dependent(tables, values)
@@ -299,7 +306,10 @@ def _take_tables(top: ConfigTable) -> dict[str, ConfigTable]:
     names = dict.fromkeys(setting.table for _, setting in declared(Configuration))
     # First, so that a misspelt table is not reported as the settings that are missing from it.
     top.end(keeping=names)
-    return {name: _take_table(top, name) for name in names}
+    repeated = {
+        each.table for _, each in declared(Configuration) if isinstance(each, Table) and each.repeated
+    }
+    return {name: _take_table(top, name) for name in names if name not in repeated}
 
 
 def _take_table(top: ConfigTable, name: str) -> ConfigTable:

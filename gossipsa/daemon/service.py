@@ -178,7 +178,7 @@ class Service:
             status=self._status,
             tell=self._tell,
             examine=self._examiner.examine,
-            report=log.report,
+            report=self._report,
         )
         self._features = self._open_features(resources)
         self._health = self._build_health_watch(configuration, resources)
@@ -210,7 +210,7 @@ class Service:
             installer=self._installer,
             counters=self._counters,
             state=self._state,
-            report=log.report,
+            report=self._report,
             hold_address=self._addresses.hold,
             hear_gateway=self._hear_gateway,
             handlers=self._features.effects,
@@ -242,7 +242,7 @@ class Service:
             reconnect_unmovable=lambda: self._tell(DrainRequested(draining=True, reconnect=True)),
             offer=ike.offer if isinstance(ike, DirectInstall) else None,
             questions=self._questions,
-            address=self._addresses.ask,
+            address=self._ask_for_address,
             requests=self._features.requests,
             streams=self._features.streams,
         )
@@ -257,7 +257,8 @@ class Service:
             next_reload=self._reloader.wait,
             inspection=self.gateway.inspection,
             tell=self._tell,
-            report=self._log.report,
+            report=self._report,
+            findings=lambda: self._examiner.findings,
             owned=self._owned,
             kernel=self._kernel,
             ike=self._ike,
@@ -405,6 +406,15 @@ class Service:
         await self._reloader.reload()
         self._features.reloaded()
         self._examiner.note_change()
+
+    def _report(self, report: Report) -> None:
+        self._log.report(report)
+        self._features.observe(report)
+
+    async def _ask_for_address(self, address: str, action: str, to: str) -> None:
+        if action == "move":
+            self._report(Report(event="move-requested", detail=address))
+        await self._addresses.ask(address, action, to)
 
     def _hear_gateway(self, heard: HeardFromGateway) -> None:
         if not self._features.hear(heard) and isinstance(heard.message, AskGateway | AnswerGateway):

@@ -17,8 +17,9 @@ from gossipsa.cli._inspect.status import StatusReport
 from gossipsa.cli._operate.draining import Progress
 from gossipsa.cli._operate.real_rehearsal import RealRehearsal
 from gossipsa.client.report import ClientReport
+from gossipsa.daemon._features.history.entries import FailoverHistory
 from gossipsa.daemon.doctor.mesh_diagnosis import Diagnosis
-from gossipsa.status import AddressStatus, ClientStatus, Happening, Rehearsal, Verification
+from gossipsa.status import AddressStatus, ClientStatus, Happening, Rehearsal, StopCost, Verification
 
 
 class WithTime(msgspec.Struct):
@@ -196,6 +197,8 @@ class Output(NamedTuple):
 _OBJECT = "Prints one object."
 OUTPUTS = {
     "status": Output(_OBJECT, StatusReport),
+    "status --safe-to-stop": Output(_OBJECT, StopCost),
+    "history": Output(_OBJECT, FailoverHistory),
     "doctor": Output(_OBJECT, Diagnosis),
     "members": Output(_OBJECT, MemberList),
     "clients": Output(_OBJECT, ClientList),

@@ -11,6 +11,7 @@ from pathlib import Path
 from gossipsa._input.setting_checks import as_typed, key_of_field
 from gossipsa.client.settings import CLIENT_FILE, ClientSettings
 from gossipsa.core.swim.settings import PROFILES, SwimSettings
+from gossipsa.daemon._features.notify.settings import NotifyProgram
 from gossipsa.daemon._settings.config_keys import KEYS, Source, fields_as_keys
 from gossipsa.daemon._settings.declaration import Table, declared
 from gossipsa.daemon.config import load_configuration
@@ -48,6 +49,8 @@ _TABLES = {
     "radius": "[RADIUS](../radius.md): accounting and Session-Timeout for clients that have moved.",
     "track": "[Health tracking](../tracking.md): checks whose failure moves this gateway's clients to a "
     "healthier gateway. There are none by default. A reload applies all of these settings.",
+    "notify": "[Programs](../failovers.md#running-a-program-when-an-address-moves) that run when a service "
+    "address moves. Write one `[[notify]]`, with double brackets, for each. A reload applies them.",
     "swim": "Failure detection and gossip, which use the [SWIM protocol](../internals/membership.md). Choose "
     "a `profile`. The other settings override single values of that profile, and are rarely needed.",
     "admin": "The [admin socket](json.md#admin-socket).",
@@ -65,6 +68,7 @@ COMMON = {
     "takeover": ("return_after_ms",),
     "track": ("interfaces", "routes", "ping", "tcp", "command"),
     "verify": ("targets", "interval_ms"),
+    "notify": ("command", "on", "address", "user"),
     "swim": ("profile",),
     "metrics": ("listen",),
     "log": ("level", "format", "events_file"),
@@ -77,6 +81,7 @@ _SPECIAL_DEFAULTS = {
     "ike.addresses": "detected",
     "ike.public_addresses": "detected",
     "kernel.backend": '`"xfrm"`',
+    "notify.command": "required",
     "swim.profile": '`"lan"`',
 }
 """For keys whose field does not hold the value as it is typed."""
@@ -118,7 +123,7 @@ def _defaults() -> dict[type, object]:
         file.write_text(_SMALLEST_FILE)
         loaded = load_configuration(file)
     tables = (attrgetter(path)(loaded) for path, setting in declared(loaded) if isinstance(setting, Table))
-    return {type(part): part for part in (loaded, loaded.gateway, *tables, ClientSettings())}
+    return {type(part): part for part in (loaded, loaded.gateway, *tables, NotifyProgram(), ClientSettings())}
 
 
 def _row(name: str, key: str, source: Source, defaults: Mapping[type, object]) -> tuple[str, ...]:

@@ -11,7 +11,8 @@ from functools import partial
 import msgspec
 
 from gossipsa.cli._common.asking import add_config, ask
-from gossipsa.cli._common.times import local_time
+from gossipsa.cli._common.text_table import warning
+from gossipsa.cli._common.times import add_since, local_time
 from gossipsa.cli._inspect.event_stream import EventStream
 from gossipsa.cli.command_parser import describe
 from gossipsa.daemon._events.event_catalogue import EVENTS
@@ -21,13 +22,14 @@ from gossipsa.status import Happening
 
 POLL_S = 1.0
 _SHOWN = 50
+_GENERAL_SHOWN = 20
 
 
 def add_events(parser: argparse.ArgumentParser) -> None:
     describe(
         parser,
         "Merges the events that each running gateway keeps in memory, oldest first. "
-        "docs/reference/events.md explains every event.",
+        "docs/reference/events.md explains every event. `gossipsa history` also covers the time before a restart.",
         examples=[
             ("Watch events as they happen", "sudo gossipsa events --follow"),
             ("Show the last 200 events of this gateway", "sudo gossipsa events --here --last 200"),
@@ -42,10 +44,11 @@ def add_events(parser: argparse.ArgumentParser) -> None:
     parser.add_argument(
         "--last",
         type=int,
-        default=_SHOWN,
         metavar="N",
-        help=f"start with the last N events (default: {_SHOWN})",
+        help=f"start with the last N events (default: all with --since; otherwise {_SHOWN}, and in text "
+        f"output also the last {_GENERAL_SHOWN} that concern no single client)",
     )
+    add_since(parser)
     parser.add_argument(
         "--takeover",
         metavar="ID",
@@ -60,7 +63,10 @@ def _events(options: argparse.Namespace) -> None:
     gaps = tuple(answers.gaps())
     _print_gaps(gaps)
     wanted = _wanted(shown, options.takeover)
-    _print(wanted[-options.last :] if options.last > 0 else [], options)
+    if options.since is not None:
+        wanted = [each for each in wanted if each[0] >= options.since]
+        _print_gaps(_forgotten(shown, options.since))
+    _print(_last(wanted, options), options)
     if not (wanted or options.follow or options.json):
         of = "" if options.takeover is None else f" of takeover '{plain(options.takeover)}'"
         print(f"No recent events{of}.", file=sys.stderr)
@@ -71,6 +77,33 @@ def _events(options: argparse.Namespace) -> None:
         before, gaps = gaps, tuple(answers.gaps())
         _print_gaps(line for line in gaps if line not in before)
         _print(_wanted(shown, options.takeover), options)
+
+
+def _last(
+    events: list[tuple[float, Happening]], options: argparse.Namespace
+) -> list[tuple[float, Happening]]:
+    if options.last is not None:
+        return events[-options.last :] if options.last > 0 else []
+    if options.since is not None:
+        return events
+    general = [] if options.json else [each for each in events if not each[1].client][-_GENERAL_SHOWN:]
+    return [each for each in events[:-_SHOWN] if each in general] + events[-_SHOWN:]
+
+
+def _forgotten(events: Iterable[tuple[float, Happening]], since_s: float) -> Iterator[str]:
+    """A warning for each gateway whose unbroken series of events starts after `since_s`."""
+    numbers: dict[str, int] = {}
+    starts_s: dict[str, float] = {}
+    for unix_s, event in events:
+        if numbers.get(event.own) != event.number - 1:
+            starts_s[event.own] = unix_s
+        numbers[event.own] = event.number
+    for name, start_s in sorted(starts_s.items()):
+        if start_s > since_s:
+            yield warning(
+                f"the events of {plain(name)} are complete only from {local_time(start_s)}. For earlier "
+                "ones, see `gossipsa history`, or `journalctl -u gossipsa` there"
+            )
 
 
 def _wanted(events: Iterable[tuple[float, Happening]], takeover: str | None) -> list[tuple[float, Happening]]:

@@ -8,6 +8,7 @@ from pathlib import Path
 import msgspec
 
 from gossipsa.cli._common.asking import add_config, add_json, ask, print_json
+from gossipsa.cli._common.outcomes import describe_stop
 from gossipsa.cli._common.text_table import print_table, warning
 from gossipsa.cli._operate.verify import render
 from gossipsa.cli.command_parser import describe
@@ -81,6 +82,7 @@ def _rehearse(options: argparse.Namespace) -> None:
         )
     elif not rehearsal.obstacle:
         print(f"{name} has no clients, so there is nothing to fail over.")
+    _print_stop(rehearsal)
     if rehearsal.by != rehearsal.gateway:
         print(
             warning(
@@ -104,6 +106,15 @@ def _rehearse(options: argparse.Namespace) -> None:
         print("", *render(rehearsal.drills, with_age=True), sep="\n")
     elif rehearsal.carried:
         print("\nThis is a prediction. `gossipsa verify` tests the standbys with traffic.")
+
+
+def _print_stop(rehearsal: Rehearsal) -> None:
+    if rehearsal.unproven:
+        print(f"For {rehearsal.unproven} of them, that needs a redirect which they are not known to follow.")
+    if (stop := rehearsal.stop) is not None:
+        if not stop.obstacle and (stranded := [each for each, to in stop.addresses.items() if not to]):
+            print(warning(f"no standby would take over {', '.join(stranded)}"))
+        print(f"A reboot or a stop of strongSwan is {describe_stop(stop)}.")
 
 
 def _armed(config: Path, rehearsal: Rehearsal) -> dict[str, int]:

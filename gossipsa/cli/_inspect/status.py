@@ -7,10 +7,12 @@ import argparse
 import msgspec
 
 from gossipsa.cli._common.asking import add_config, add_json, ask, print_json
+from gossipsa.cli._common.outcomes import describe_stop
 from gossipsa.cli._inspect.status_view import CLIENTS_SHOWN, render_status
 from gossipsa.cli.command_parser import describe
 from gossipsa.daemon.health.summary import Health, assess
-from gossipsa.status import GatewayStatus
+from gossipsa.errors import GossipsaError
+from gossipsa.status import GatewayStatus, Rehearsal
 
 
 class StatusReport(GatewayStatus, frozen=True, kw_only=True):
@@ -24,9 +26,10 @@ def add_status(parser: argparse.ArgumentParser) -> None:
     describe(
         parser,
         "The first line is the health summary for this gateway and its clients: healthy, degraded or "
-        "critical. The exit status is 0 in all three cases; in a monitoring check, use `gossipsa doctor`.",
+        "critical. The exit status is 0 in all three cases; a monitoring check reads `health.state` of --json.",
         examples=[
             ("Show the status", "sudo gossipsa status"),
+            ("Reboot only if no client would be lost", "sudo gossipsa status --safe-to-stop && sudo reboot"),
             ("Print everything that the daemon reports, for a script", "sudo gossipsa status --json"),
         ],
     )
@@ -42,7 +45,14 @@ def add_status(parser: argparse.ArgumentParser) -> None:
         metavar="TEXT",
         help="list only the clients whose identity, ID, SPIs, connection name or address contains TEXT",
     )
-    parser.add_argument(
+    question = parser.add_mutually_exclusive_group()
+    question.add_argument(
+        "--safe-to-stop",
+        action="store_true",
+        help="print only what a reboot or a stop of strongSwan would cost now, and fail unless all clients "
+        "and service addresses would move",
+    )
+    question.add_argument(
         "--ready",
         action="store_true",
         help="for rolling upgrades: fail unless this gateway runs the installed version, has joined the mesh "
@@ -51,7 +61,24 @@ def add_status(parser: argparse.ArgumentParser) -> None:
     parser.set_defaults(command=_status)
 
 
+def _require_safe_stop(options: argparse.Namespace) -> None:
+    # With many clients, the prediction in the status is some seconds old.
+    rehearsal = msgspec.convert(ask(options.config, "rehearse"), Rehearsal)
+    if rehearsal.stop is None:
+        raise GossipsaError("not checked: the running daemon is an older version. Run `gossipsa restart`")
+    line = f"Stopping {rehearsal.gateway} now is {describe_stop(rehearsal.stop)}."
+    if options.json:
+        print_json(rehearsal.stop)
+    elif rehearsal.stop.safe:
+        print(line)
+    if not rehearsal.stop.safe:
+        raise GossipsaError(f"{line} `gossipsa status --all` shows the standbys and clients")
+
+
 def _status(options: argparse.Namespace) -> None:
+    if options.safe_to_stop:
+        _require_safe_stop(options)
+        return
     answer = ask(options.config, "status")
     health = assess(msgspec.convert(answer, GatewayStatus))
     if options.client is not None:

@@ -5,7 +5,9 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from gossipsa.cli._common.advice import date
+from gossipsa.cli._common.outcomes import describe_failover, describe_stop
 from gossipsa.cli._common.text_table import heading, table
+from gossipsa.cli._common.times import local_time
 from gossipsa.cli._operate.verify import drill_table
 from gossipsa.core.swim.outputs import Way
 from gossipsa.daemon._process.version import actual_release
@@ -83,6 +85,13 @@ def _this_gateway(status: GatewayStatus) -> Iterator[str]:
     if status.rehearsal is not None and status.rehearsal.carried:
         carried = status.rehearsal.carried.items()
         rows["On failure"] = ", ".join(f"{plural(count, 'client')} to {name}" for name, count in carried)
+    if status.rehearsal is not None and status.rehearsal.stop is not None:
+        rows["Stopping now"] = describe_stop(status.rehearsal.stop)
+    for entry in filter(None, (status.last_failover, status.last_move)):
+        label = "Last move" if entry.planned else "Last failover"
+        rows[label] = f"{local_time(entry.time)}, {describe_failover(entry)}"
+    if status.drift is not None:
+        rows["In step"] = status.drift.summary
     for label, value in rows.items():
         yield plain(f"{label + ':':<15}{value}")
 

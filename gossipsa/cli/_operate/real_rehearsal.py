@@ -14,8 +14,6 @@ from gossipsa.errors import GossipsaError
 from gossipsa.plain_text import plain, plural
 
 POLL_S = 0.3
-_REPLICATED_S = 1.0
-"""A client has no standby while a change of its record is in flight."""
 _PATIENCE_S = 30.0
 
 
@@ -41,10 +39,7 @@ class RealRehearsal(msgspec.Struct, frozen=True, kw_only=True):
 def there_and_back(config: Path, text: str, *, quiet: bool = False) -> RealRehearsal:
     """Move the client and reclaim it, printing progress unless `quiet`. Raises RehearsalError."""
     here = ask_summary(config)["name"]
-    client, deadline_s = _the_one(config, text), time.monotonic() + _REPLICATED_S
-    while client.owner == here and not client.taker and time.monotonic() < deadline_s:
-        time.sleep(POLL_S)
-        client = _the_one(config, text)
+    client = _the_one(config, text)
     name = plain(client.names[0])
     if client.owner != here:
         raise RehearsalError(f"{name} is served by {client.owner}. Run this command on that gateway")

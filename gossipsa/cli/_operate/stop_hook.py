@@ -42,7 +42,7 @@ def drain_for_stop(config: Path, *, as_json: bool) -> None:
         cause = progress.detail or "new clients have connected"
         raise GossipsaError(
             f"{' and '.join(left)} did not move before the stop: {cause}. "
-            "Clients may have to reconnect. `gossipsa rehearse` shows beforehand which clients can move"
+            "Clients may have to reconnect. `gossipsa status --safe-to-stop` shows this beforehand"
         )
     if not as_json:
         print("No protected client and no service address is left on this gateway.")

@@ -32,6 +32,8 @@ ESP_SUITES = (
 _NONCE_BYTES = 32
 _SHARED_SECRET_BYTES = 32
 _INDEXES = 1 << 16
+_EXT_STRONGSWAN = 1 << 4
+"""The demo's clients follow redirects, and say so as strongSwan does."""
 _ID_FQDN = 2  # RFC 7296 section 3.5
 
 
@@ -65,6 +67,7 @@ def invent_client(
         local_identity=Identity(type=_ID_FQDN, data=b"gateway.demo"),
         remote_identity=Identity(type=_ID_FQDN, data=f"client-{index:04}.demo".encode()),
         connection="demo",
+        extensions=_EXT_STRONGSWAN,
         virtual_addresses=(virtual_address,),
         message_id_initiator=0,
         # IKE_SA_INIT had 0 and IKE_AUTH 1.

@@ -8,6 +8,7 @@ from typing import Literal
 
 import msgspec
 
+from gossipsa.cli._common.outcomes import describe_failover
 from gossipsa.cli._inspect.status_view import remarks_of
 from gossipsa.cli.web.films import Film
 from gossipsa.core.outages import MOVING
@@ -90,6 +91,8 @@ class Outlook(msgspec.Struct, frozen=True, kw_only=True):
     """The latest failover drills of all gateways."""
     results: tuple[Last, ...] = ()
     """The recent failovers and planned moves, with the times at which they ended, oldest first."""
+    recorded: Last | None = None
+    """The last entry of the failover history, which outlasts restarts."""
 
 
 def look_out(
@@ -138,6 +141,7 @@ def look_out(
         addresses=_addresses(statuses),
         health=health,
         drills=tuple(drill for status in statuses for drill in status.drills),
+        recorded=own.last_move and Last(own.last_move.time, describe_failover(own.last_move)),
         results=tuple(sorted((*failovers, *moves), key=lambda result: result.time)),
     )
 

@@ -30,6 +30,7 @@ from gossipsa.core.failover.redirect import with_endpoints
 from gossipsa.core.failover.route_generations import route_of
 from gossipsa.core.failover.states import INSTALLED
 from gossipsa.core.failover.used_message_ids import UsedMessageIds
+from gossipsa.core.model._release_reasons import ADDRESS_MOVED, GONE_AT_START, NOT_IN_CHARON
 from gossipsa.core.model.effects import AdoptClients, RemoveClient
 from gossipsa.core.model.failover_messages import (
     AnnounceOwnership,
@@ -220,7 +221,7 @@ class Adoption(FailoverComponent):
             if record is None:
                 if not is_present:
                     # The client was adopted early by `found`, and has disappeared since.
-                    self._own_clients.deleted(client)
+                    self._own_clients.deleted(client, GONE_AT_START)
                 continue
             if self._is_owned(record):
                 continue
@@ -306,7 +307,10 @@ class Adoption(FailoverComponent):
 
     def release(self, case: ClientContext) -> None:
         """Give up an owned client. This gateway becomes its last standby."""
-        self._release([self._contexts.disown(case, is_released=True)])
+        addresses, address = self._advertised_addresses, case.ike_sa.local.address
+        has_moved = addresses.is_service_address(address) and not addresses.is_address_here(address)
+        why = ADDRESS_MOVED if has_moved else NOT_IN_CHARON
+        self._release([self._contexts.disown(case, is_released=True)], why)
 
     def take_released_at(self) -> dict[IpAddress, tuple[GatewayInstance, ...]]:
         """The gateway addresses of clients released since the last call, each with the clients' replicas."""
@@ -435,7 +439,9 @@ class Adoption(FailoverComponent):
             known = context.record
             # mark: adopted-client-deduplicated
             if record.state.shares_ike_sa(known.state):
-                self._own_clients.deleted(known.client)
+                self._own_clients.deleted(
+                    known.client, "a duplicate record; the session continues under its earlier ID"
+                )
                 keys = {key.outbound_spi: key for key in (*known.keys, *record.keys)}
                 record = msgspec.structs.replace(record, state=known.state, keys=tuple(keys.values()))
                 record = record.with_counters(())
@@ -463,12 +469,12 @@ class Adoption(FailoverComponent):
         context = self._contexts.get(client)
         return context is not None and (context.state in INSTALLED or context.is_leaving)
 
-    def _release(self, records: Iterable[ClientRecord]) -> None:
+    def _release(self, records: Iterable[ClientRecord], why: str = GONE_AT_START) -> None:
         """Remove absent clients' remaining kernel state, and notify the gateways that have their records."""
         released: dict[GatewayName, list[RecordVersion]] = {}
         taken: dict[GatewayName, list[Ownership]] = {}
         for record in records:
-            self._outbox.report("client-released", client=record.client)
+            self._outbox.report("client-released", client=record.client, detail=why)
             if not self._is_accounted_for(record.client):
                 # mark: recovered-record-released
                 self._removals.release(record)

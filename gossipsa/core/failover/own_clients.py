@@ -105,13 +105,13 @@ class OwnClients(FailoverComponent):
                 # The previous instance may have left an outbound block, whose selectors are known only now.
                 self._outbox.do(UnblockClient(client=client, state=state))
 
-    def deleted(self, client: ClientId) -> None:
+    def deleted(self, client: ClientId, why: str = "") -> None:
         """Forget a client whose IKE_SA was deleted by either side, and withdraw its routes."""
         context = self._contexts.ours(client)
         if context is not None:
             self._unblock(context)
             record = self._contexts.disown(context)
-            self._outbox.report("client-gone", client=client)
+            self._outbox.report("client-gone", client=client, detail=why)
             self._outbox.do(RouteClient(client=client, state=record.state, present=False))
 
     def counters_read(self, counters: tuple[SaCounters, ...], *, now_ns: int) -> None:

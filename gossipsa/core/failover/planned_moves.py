@@ -11,6 +11,7 @@ from collections.abc import Callable
 from itertools import islice
 
 from gossipsa.core.failover._last_resort import LastResort
+from gossipsa.core.failover._targets import is_target
 from gossipsa.core.failover.client_context import ClientContext
 from gossipsa.core.failover.handovers import Handovers
 from gossipsa.core.failover.part import FailoverComponent, FailoverDependencies
@@ -97,6 +98,10 @@ class PlannedMoves(FailoverComponent):
         """Note whether the IKE daemon is about to be stopped."""
         self._stop_retry_ns = now_ns + _STOP_RETRY_NS if is_stopping else None
         self._patient_until_ns = min(self._patient_until_ns, now_ns + _STOP_RETRY_NS)
+
+    @property
+    def is_stopping(self) -> bool:
+        return self._stop_retry_ns is not None
 
     def gateway_alive(self, name: GatewayName, *, now_ns: int) -> None:
         """Restart the time for which a gateway must be healthy before clients fail back to it."""
@@ -202,8 +207,7 @@ class PlannedMoves(FailoverComponent):
         return next((holder for holder in fit if not owned.copies[holder].is_unchecked), last_resort)
 
     def _is_fit(self, holder: GatewayInstance) -> bool:
-        name, peers = holder.gateway, self._peers
-        return peers.takes_clients(name) and peers.is_healthy_enough(name) and peers.holder(name) == holder
+        return is_target(self._peers, holder)
 
     def _return(self, now_ns: int) -> None:
         """Fail back clients whose home gateway is healthy: one for each interval, or as many as fit."""

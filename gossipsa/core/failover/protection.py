@@ -45,7 +45,9 @@ class OwnerChecks:
         addresses: AdvertisedAddresses,
         doors: NatPinholes,
         first_standby: Callable[[IpAddress], GatewayName | None],
+        standbys: Callable[[OwnedRecord], tuple[GatewayInstance, ...]] = OwnedRecord.takers,
     ) -> None:
+        self._standbys = standbys
         self._first_standby = first_standby
         self._addresses = addresses
         self._pinholes = doors
@@ -56,7 +58,7 @@ class OwnerChecks:
         record = owned.record
         if not _is_behind_nat(record) or self._addresses.moves_with_address(record):
             return ""
-        if self._addresses.is_service_address(record.state.ike_sa.local.address) and not _able(owned):
+        if self._addresses.is_service_address(record.state.ike_sa.local.address) and not self._able(owned):
             # The client lacks a standby. Once it has one, the service address may get through its NAT.
             return ""
         return "open" if self._pinholes.is_kept_open(record.client) else "closed"
@@ -65,7 +67,7 @@ class OwnerChecks:
         """True if a local client's failover needs a redirect that the client is not known to follow."""
         record, ike_sa = owned.record, owned.record.state.ike_sa
         standby = self._first_standby(ike_sa.local.address)
-        if self._addresses.moves_with_address(record) and standby in (None, *_able(owned)):
+        if self._addresses.moves_with_address(record) and standby in (None, *self._able(owned)):
             return False
         # Every client answers at the address that it uses. Libreswan follows only until it rekeys its IKE_SA.
         has_followed = (
@@ -93,7 +95,7 @@ class OwnerChecks:
                 "service address if it floats (keepalived), or else add it to `[ike] addresses`"
             )
         standby = self._first_standby(address) if _is_behind_nat(owned.record) else None
-        able = _able(owned)
+        able = self._able(owned)
         if standby is not None and able and standby not in able:
             return IneligibleReason.BEHIND_NAT.because(
                 f"only {standby}, which would get {address}, can reach the client through its NAT, but "
@@ -123,10 +125,9 @@ class OwnerChecks:
         )
         return "" if is_reached else _BEHIND_NAT
 
-
-def _able(owned: OwnedRecord) -> list[GatewayName]:
-    """The standbys that have checked their copy and accept the client."""
-    return [holder.gateway for holder in owned.takers() if not owned.copies[holder].is_unchecked]
+    def _able(self, owned: OwnedRecord) -> list[GatewayName]:
+        """The standbys that have checked their copy and accept the client."""
+        return [holder.gateway for holder in self._standbys(owned) if not owned.copies[holder].is_unchecked]
 
 
 def _is_behind_nat(record: ClientRecord) -> bool:

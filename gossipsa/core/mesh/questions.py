@@ -41,7 +41,8 @@ class AskGateway(Value, frozen=True, tag=80):
     body: Secret = _NO_BODY
     """For the topic `verify`, whose numbers start at 2^63: a request of a failover drill, which may contain
     the key of a synthetic client. It and its answer are MessagePack, as in
-    `daemon/_features/verify/messages.py`."""
+    `daemon/_features/verify/messages.py`. For `history`, a notice with the number 0: accounts of failovers as
+    JSON lines, as in `daemon/_features/history/entries.py`."""
 
 
 class AnswerGateway(Value, frozen=True, tag=81):

@@ -177,6 +177,13 @@ class Replicator:
         news, self._away_news = self._away_news, []
         return news
 
+    def standbys(self, owned: OwnedRecord) -> tuple[GatewayInstance, ...]:
+        """Return `OwnedRecord.takers` for predictions, which must not flicker with every update."""
+        if not self.lack.has_just_changed(owned.record.client):
+            return owned.takers()
+        copied = (holder for holder, copy in owned.copies.items() if copy.acknowledged)
+        return tuple(holder for holder in copied if holder not in owned.refusals)
+
     def copies(self) -> dict[int, int]:
         """Return a histogram of clients by usable, acknowledged copies, capped at the configured number."""
         counts = Counter({number: count for number, (count, _) in self.lack.by_copies().items()})

@@ -6,6 +6,9 @@ from collections.abc import Container
 
 from gossipsa.identifiers import ClientId
 
+_IN_FLIGHT_NS = 1_000_000_000
+"""Longer than a healthy replica needs to acknowledge a change."""
+
 
 class UnderReplicated:
     """The clients that lack at least one copy.
@@ -16,6 +19,8 @@ class UnderReplicated:
 
     def __init__(self, *, wanted: int) -> None:
         self._wanted = wanted
+        self.now_ns = 0
+        """The time of the latest run of the core."""
         self._with_at_most: tuple[dict[ClientId, int], ...] = tuple({} for _ in range(max(wanted, 1)))
         """Entry n maps the clients with at most n copies to the time when that began, oldest first."""
 
@@ -34,6 +39,11 @@ class UnderReplicated:
     def since_ns(self) -> int | None:
         """Since when the longest-waiting client has been under-replicated."""
         return next(iter(self._with_at_most[-1].values()), None)
+
+    def has_just_changed(self, client: ClientId) -> bool:
+        """True if a client has been without a current copy for no longer than an update takes."""
+        since_ns = self._with_at_most[0].get(client)
+        return since_ns is not None and self.now_ns - since_ns < _IN_FLIGHT_NS
 
     def note(self, client: ClientId, copies: int, *, now_ns: int) -> None:
         """Set a client's current number of copies."""

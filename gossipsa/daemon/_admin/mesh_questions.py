@@ -177,6 +177,7 @@ class MeshQuestions:
 
     async def move(self, client: ClientId) -> None:
         """Start a switchover of one of this gateway's clients to its first standby."""
+        self._report(Report(event="move-requested", client=client))
         await self._tell(MoveClient(client=client))
 
     async def call_back(self, client: ClientId, *, gateway: str) -> bool:
@@ -193,6 +194,7 @@ class MeshQuestions:
             return {"error": "invalid client ID"}
         if not self._inspection.was_given_by(wanted, sender):
             return {"error": "the client is not here, or was not moved here from the requesting gateway"}
+        self._report(Report(event="move-requested", client=wanted))
         await self._tell(MoveClient(client=wanted, to=sender))
         return {"ok": True}
 

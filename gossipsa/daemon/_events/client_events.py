@@ -338,6 +338,12 @@ FAILOVER = (
 
 PLANNED_MOVES = (
     EventKind(
+        "move-requested",
+        "info",
+        "was asked to move",
+        "The operator asked for the move of a client, or of the service address in the detail.",
+    ),
+    EventKind(
         "draining",
         "info",
         "started draining",

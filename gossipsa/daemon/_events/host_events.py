@@ -87,9 +87,9 @@ HOST = (
     EventKind(
         "client-released",
         "info",
-        "was cleaned up after gossipsa restarted",
-        "A client of an earlier instance is no longer here. Its leftovers were removed, and its replicas "
-        "were notified.",
+        "was released to its standbys",
+        "This gateway no longer serves a client, for the reason in the detail. Its SAs were removed, and its "
+        "replicas were notified.",
     ),
     EventKind(
         "adoption-failed",

@@ -8,6 +8,8 @@
 - `verify`: failover drills.
 - `radius`: accounting for clients that have moved.
 - `stops`: the drain before strongSwan stops.
+- `history`: the failover history.
+- `notify`: programs that run when a service address moves.
 - `applications`: the stream of clients, and their attachments.
 
 In each package, the same file has the same job. The first two extend the classes in `feature` and `task`

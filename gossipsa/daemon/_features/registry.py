@@ -7,7 +7,9 @@ from gossipsa.daemon._features.arrivals.feature import ArrivalsFeature
 from gossipsa.daemon._features.connections.feature import ConnectionsFeature
 from gossipsa.daemon._features.feature import Feature
 from gossipsa.daemon._features.guards.feature import GuardsFeature
+from gossipsa.daemon._features.history.feature import HistoryFeature
 from gossipsa.daemon._features.initiation.feature import InitiationFeature
+from gossipsa.daemon._features.notify.feature import NotifyFeature
 from gossipsa.daemon._features.radius.feature import RadiusFeature
 from gossipsa.daemon._features.reauthentication.feature import ReauthenticationFeature
 from gossipsa.daemon._features.stops.feature import StopsFeature
@@ -24,6 +26,8 @@ FEATURES: tuple[Feature, ...] = (
     RadiusFeature(),
     ReauthenticationFeature(),
     StopsFeature(),
+    HistoryFeature(),
+    NotifyFeature(),
     ApplicationsFeature(),
 )
 """In the order in which their tasks are started and called."""

@@ -11,6 +11,7 @@ from gossipsa.core.mesh.own_metadata import FaultsFound
 from gossipsa.core.mesh.questions import HeardFromGateway
 from gossipsa.core.model.effects import (
     Effect,
+    Report,
 )
 from gossipsa.core.model.inputs import Input
 from gossipsa.daemon._features.guards.task import GuardsTask
@@ -36,9 +37,16 @@ class RunningFeatures:
         self.streams = {name: handle for task in tasks for name, handle in task.streams.items()}
         self.topics = [each for task in tasks for each in task.topics.items()]
         self.effects: dict[type[Effect], list[EffectHandler]] = {}
+        self._observers: dict[str, list[EffectHandler]] = {}
         for task in tasks:
+            for name, observe in task.events.items():
+                self._observers.setdefault(name, []).append(observe)
             for kind, handle in task.effects.items():
                 self.effects.setdefault(kind, []).append(handle)
+
+    def observe(self, report: Report) -> None:
+        for observe in self._observers.get(report.event, ()):
+            observe(report)
 
     def hear(self, heard: HeardFromGateway) -> bool:
         """Pass another gateway's message to the task with its topic. Returns False if there is none."""

@@ -22,6 +22,7 @@ from gossipsa.core.model.inputs import Input
 from gossipsa.daemon._admin.request import RequestHandler, StreamHandler
 from gossipsa.daemon._clients.owned_clients import OwnedClients
 from gossipsa.daemon.config import Configuration
+from gossipsa.examination import Finding
 from gossipsa.identifiers import ClientId, GatewayName, IpAddress
 from gossipsa.status import GatewayStatus, Rehearsal
 
@@ -53,6 +54,8 @@ class Daemon:
     """Returns how many changes of clients wait for the kernel or the IKE daemon."""
     resources: ExitStack
     """Closed when the daemon stops."""
+    findings: Callable[[], tuple[Finding, ...]] = tuple
+    """Returns the results of this gateway's last check of itself."""
 
 
 class Topic(NamedTuple):
@@ -81,12 +84,14 @@ class Task:
 
     Attributes:
         effects: the effects of the core that it performs. Several tasks may list the same one.
+        events: the events that it observes, by name.
         topics: its messages from other gateways.
         requests, streams: a handler for each of `Feature.operations`.
     """
 
     def __init__(self) -> None:
         self.effects: dict[type[Effect], EffectHandler] = {}
+        self.events: dict[str, Callable[[Report], None]] = {}
         self.topics: dict[Topic, Callable[[HeardFromGateway], object]] = {}
         self.requests: dict[str, RequestHandler] = {}
         self.streams: dict[str, StreamHandler] = {}

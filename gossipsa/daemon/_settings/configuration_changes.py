@@ -19,6 +19,10 @@ def changed_settings(before: Configuration, after: Configuration) -> tuple[str, 
     tables: defaultdict[str, dict[str, None]] = defaultdict(dict)
     for attribute, setting in sorted(declared(Configuration), key=itemgetter(0)):
         value_in = attrgetter(attribute)
+        if isinstance(setting, Table) and setting.repeated:
+            if value_in(before) != value_in(after):
+                tables[setting.table][f"[[{setting.table}]]"] = None
+            continue
         for key in _differences(setting, value_in(before), value_in(after)):
             tables[setting.table][f"{setting.table}.{key}"] = None
     return tuple(

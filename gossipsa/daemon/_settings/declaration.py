@@ -44,6 +44,8 @@ class Table:
     """A further key, which selects the defaults, or whether there are such settings at all."""
     without: tuple[str, ...] = ()
     """The fields that are not keys."""
+    repeated: bool = False
+    """True for an array of tables. `read` reads one of them, and the field is a tuple."""
 
 
 def holds(*settings: Key | Table, reloads: bool = False) -> dict[str, object]:

@@ -65,6 +65,8 @@ class Health(msgspec.Struct, frozen=True, kw_only=True):
     """The clients that are known to be protected. A client that has just connected is in neither count."""
     unprotected: int = 0
     """The clients that are known to be unprotected."""
+    unproven: int = 0
+    """How many of `protected` need a redirect that they are not known to follow."""
     reasons: tuple[Reason, ...] = ()
     """What is wrong or needs attention, the most serious first."""
 
@@ -114,6 +116,11 @@ def assess(
         clients=sum(each.served for each in statuses),
         protected=sum(protected for protected, _ in counts),
         unprotected=sum(unprotected for _, unprotected in counts),
+        unproven=sum(
+            min(each.rehearsal.unproven, protected)
+            for each, (protected, _) in zip(statuses, counts, strict=True)
+            if each.rehearsal is not None
+        ),
         reasons=reasons,
     )
     return replace(health, summary=_summary(health, status, max(total, health.clients)))
@@ -237,8 +244,9 @@ def _clients(health: Health, total: int) -> str:
     noun = f"{'local ' if health.scope == 'gateway' else ''}{form_for(total, 'client')}"
     if not total:
         return f"no {noun}"
+    unproven = f", {health.unproven} relying on an unproven redirect" if health.unproven else ""
     if health.unprotected:
-        return f"{health.unprotected} of {total} {noun} unprotected"
+        return f"{health.unprotected} of {total} {noun} unprotected{unproven}"
     unconfirmed = health.clients - health.protected
     note = f" ({unconfirmed} not confirmed yet)" if unconfirmed else ""
-    return f"{health.protected} of {total} {noun} protected{note}"
+    return f"{health.protected - health.unproven} of {total} {noun} protected{note}{unproven}"

@@ -60,7 +60,7 @@ function showOutlook() {
     () => row([[""], [""], [""], [""]]),
     (line, client) => [client.identity || client.client.slice(0, 12), client.remote, client.owner,
       client.detail || WHY[client.why] || client.why].forEach((text, index) => write(line.children[index], text)));
-  const [time, text] = outlook.results.at(-1) ?? [];
+  const [time, text] = outlook.recorded ?? outlook.results.at(-1) ?? [];
   $("result").hidden = !text;
   if (text) {
     write($("last"), `${text}.`);

@@ -2,13 +2,18 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 
 from gossipsa.backends import services
 from gossipsa.examination import Check, Finding, warning
 
 _HOOK = "drain --for-stop"
 _OR_OFF = "If you do not want this drain, set `[gateway] drain_on_stop_ms = 0`"
+
+
+def missing_hook(findings: Iterable[Finding]) -> str:
+    """The cause of the first finding that is from `check_stop_hooks`; empty if there is none."""
+    return next((each.cause for each in findings if each.remedy.endswith(_OR_OFF)), "")
 
 
 def check_stop_hooks() -> Iterator[Finding]:

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable
 from typing import TYPE_CHECKING
 
-from gossipsa.daemon._declarations import Operation
+from gossipsa.daemon._declarations import EventKind, Operation
 from gossipsa.daemon._features.feature import Feature
 from gossipsa.daemon._features.stops.drain_progress import StopProgress
 from gossipsa.examination import Outcome
@@ -15,6 +15,15 @@ if TYPE_CHECKING:
     from gossipsa.daemon.config import Configuration
     from gossipsa.daemon.doctor.charon_facts import CharonFacts
 
+_EVENTS = (
+    EventKind(
+        "stop-incomplete",
+        "warning",
+        "stops strongSwan although clients are left",
+        "The drain before a stop has ended, and `count` clients have not moved. The detail gives the reason.",
+        action="The clients have to reconnect. Run `gossipsa status --safe-to-stop` before the next stop.",
+    ),
+)
 _OPERATIONS = {
     "drain-for-stop": Operation(
         "Drains the gateway until charon has restarted. Repeat the request until the answer has `done`.",
@@ -26,6 +35,7 @@ _OPERATIONS = {
 
 class StopsFeature(Feature):
     title = "Stops of strongSwan"
+    events = _EVENTS
     operations = _OPERATIONS
 
     def task(self, configuration: Configuration) -> OpenTask | None:

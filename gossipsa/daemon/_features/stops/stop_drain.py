@@ -15,7 +15,9 @@ import msgspec
 import trio
 
 from gossipsa.core.drain import StopDrainRequested
+from gossipsa.core.failover._targets import address_target
 from gossipsa.core.inspection import Inspection
+from gossipsa.core.model.effects import Report
 from gossipsa.core.model.ineligible_reasons import IneligibleReason
 from gossipsa.core.model.inputs import (
     AddressAction,
@@ -43,6 +45,8 @@ _KEPT_S = 90.0
 """The drain ends after this time even if charon has not restarted: the stop may have been cancelled."""
 _IDLE_ROLES = ("owner", "replica", "held")
 _TEMPORARY = frozenset({IneligibleReason.NOT_CHECKED, IneligibleReason.NO_LANE})
+_TURNED_OFF = "`[gateway] drain_on_stop_ms` is 0"
+_NO_CHARON = "charon is not running"
 _NO_STANDBY = "no standby is available"
 
 
@@ -64,7 +68,9 @@ class StopDrain:
         rehearse: Callable[[GatewayName], Awaitable[Rehearsal]],
         limit_s: Callable[[], float],
         tell: Callable[[Input], Awaitable[None]],
+        report: Callable[[Report], None] = lambda _: None,
     ) -> None:
+        self._report = report
         self.notices = StopNotices(inspection, tell=tell)
         self._inspection = inspection
         self._status = status
@@ -84,12 +90,18 @@ class StopDrain:
     def request(self, restarting: bool) -> StopProgress:
         """Start the drain unless this stop already has one, and return its progress."""
         if not self._limit_s():
-            return self._outcome("`[gateway] drain_on_stop_ms` is 0")
+            return self._outcome(_TURNED_OFF)
         if self._progress.done and trio.current_time() >= self._ended_s + _SAME_STOP_S:
             self._progress, self._is_restarting = StopProgress(done=False), False
             self._wake.set()
         self._is_restarting |= restarting
         return self._progress
+
+    def obstacle(self) -> str:
+        """Why `request` would move nothing, even with a standby; empty if there is no such reason."""
+        if not self._limit_s():
+            return _TURNED_OFF
+        return self._charon_obstacle if self._has_charon else _NO_CHARON
 
     def follow(self, event: object) -> None:
         """Note the start or the end of charon. Ignores its other events."""
@@ -145,7 +157,7 @@ class StopDrain:
             standbys, returning = self._standbys(status), self._returning()
             if not self._has_charon:
                 if now_s >= self._joined_s:
-                    return "charon is not running"
+                    return _NO_CHARON
             elif self._charon_obstacle:
                 return self._charon_obstacle
             elif not status.settled:
@@ -215,9 +227,8 @@ class StopDrain:
     async def _move_addresses(self, status: GatewayStatus, *, is_overdue: bool) -> None:
         """Move the addresses that a drain leaves here, each to the standby that has most of its clients."""
         for held in held_addresses(status):
-            kept = {name: held.kept.get(name, 0) for name in held.takers}
-            to = max(kept, key=kept.__getitem__, default=None)
-            if to is not None and (is_overdue or (held.pinned and kept[to] == held.clients)):
+            to = address_target(held)
+            if to is not None and (is_overdue or (held.pinned and held.kept.get(to, 0) == held.clients)):
                 address = ip_address(held.address)
                 await self._tell(
                     AddressRequested(address=address, action=AddressAction.MOVE, to=GatewayName(to))
@@ -234,13 +245,9 @@ class StopDrain:
 
     def _standbys(self, status: GatewayStatus) -> set[str]:
         """The gateways that would take clients now. Also expires the notices of those that are back."""
-        in_service = {
-            member.name
-            for member in status.members
-            if member.state in ("alive", "suspect")
-            and not member.draining
-            and self._inspection.standby(GatewayName(member.name))
-        }
+        # A suspected standby is worth waiting for: it is cleared or declared dead within a moment.
+        suspected = {each.name for each in status.members if each.state == "suspect" and not each.draining}
+        in_service = self._inspection.move_targets() | suspected
         self.notices.expire(in_service=in_service)
         return in_service - self.notices.just_finished()
 
@@ -260,6 +267,9 @@ class StopDrain:
 
     def _outcome(self, obstacle: str) -> StopProgress:
         status = self._status()
+        if status.served:
+            detail = obstacle or ("IKEv1 peers cannot move" if status.ikev1 else "new clients have connected")
+            self._report(Report(event="stop-incomplete", count=status.served, detail=detail))
         return StopProgress(
             done=True,
             detail=obstacle,

@@ -6,6 +6,7 @@ import trio
 
 from gossipsa.backends.ike_daemon import IkeDaemonEvent
 from gossipsa.daemon._admin.request import Request
+from gossipsa.daemon._features.stops.checks import missing_hook
 from gossipsa.daemon._features.stops.drain_progress import StopProgress
 from gossipsa.daemon._features.stops.stop_drain import StopDrain
 from gossipsa.daemon._features.stops.stop_notices import MESSAGES
@@ -21,7 +22,9 @@ class StopsTask(Task):
             rehearse=daemon.rehearse,
             limit_s=lambda: daemon.configuration().drain_on_stop_s,
             tell=daemon.tell,
+            report=daemon.report,
         )
+        daemon.inspection.stop_obstacle = lambda: self._drain.obstacle() or missing_hook(daemon.findings())
         self.topics[MESSAGES] = self._drain.notices.hear
         self.requests["drain-for-stop"] = self._request
 

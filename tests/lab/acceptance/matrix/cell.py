@@ -12,6 +12,7 @@ from tests.lab.acceptance.console import say
 from tests.lab.acceptance.gateway import Gateway
 from tests.lab.acceptance.matrix.faults import STANDBY, Cell
 from tests.lab.acceptance.matrix.mesh import RECOVERY_S, Mesh, Status, comes_true, wait_for_replies
+from tests.lab.acceptance.matrix.predictions import Prediction, Result, predicted
 from tests.lab.acceptance.network import OUTSIDE
 from tests.lab.acceptance.traffic import Loss, Traffic
 from tests.lab.capture import Capture, Exchange, repeated_sequence_numbers
@@ -46,6 +47,8 @@ class Record:
     clear_text: dict[str, int] = dataclasses.field(default_factory=dict)
     esp_packets: int = 0
     repeated_sequence_numbers: int = 0
+    prediction: Prediction | None = None
+    result: Result | None = None
 
     @property
     def outage_s(self) -> float:
@@ -97,12 +100,35 @@ def _strike_and_repair(mesh: Mesh, cell: Cell, victim: Gateway, traffic: Traffic
 
     if silent := wait_for_replies(traffic, 3):
         raise RuntimeError(f"no traffic before the fault: {silent}")
-    began_s = begin("fault")
+    others = mesh.others(victim)
+    drained = others if cell.fault.is_unsafe else []
+    for gateway in drained:
+        mesh.type(gateway, "gossipsa drain")
+        comes_true(lambda: all(each.draining for each in mesh.report(victim).members), 5)
+    if cell.fault.predicted_as and mesh.has_predictions:
+        record.prediction = predicted(cell.fault.predicted_as, mesh.report(victim))
+        before = _event_counts(mesh, others)
+    began_s = struck_s = begin("fault")
     with contextlib.contextmanager(cell.fault.injection)(mesh, victim):
         time.sleep(cell.fault.lasts_s)
         record.phases["fault"] = look(began_s, mesh.others(victim)[0])
+        if record.prediction:
+            new = {name: counts - before[name] for name, counts in _event_counts(mesh, others).items()}
+            record.result = Result(
+                moved={name: counts["client-moved"] for name, counts in new.items()},
+                holders=[name for name, counts in new.items() if counts["address-held"]],
+            )
         began_s = begin("repair")
+    for gateway in drained:
+        mesh.type(gateway, "gossipsa undrain")
     record.has_recovered = comes_true(mesh.is_ready, RECOVERY_S, interval_s=1)
     recovered_s = time.monotonic()
     record.phases["repair"] = look(began_s, victim)
     time.sleep(max(0.0, recovered_s + _AFTER_REPAIR_S - time.monotonic()))
+    if record.result:
+        entries = (each for each in mesh.history(others[0]) if each.gateway == victim.name)
+        record.result.history = next((it for it in entries if it.time + it.duration_s >= struck_s), None)
+
+
+def _event_counts(mesh: Mesh, gateways: list[Gateway]) -> dict[str, Counter[str]]:
+    return {each.name: Counter(mesh.report(each).counts) for each in gateways}

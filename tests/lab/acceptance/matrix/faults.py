@@ -6,6 +6,7 @@ from collections.abc import Sequence
 from tests.lab.acceptance.matrix import damage, switches
 from tests.lab.acceptance.matrix import injections as inject
 from tests.lab.acceptance.matrix.injections import CHARON, INNER, OUTER, UPGRADE, Injection, typed
+from tests.lab.acceptance.matrix.predictions import FAILURE, STOP
 
 OWNER, STANDBY, ALL = "owner", "standby", "all"
 NO_LOSS, PLANNED_S, LOST_S, CHARON_S = 0.0, 1.0, 2.0, 5.0
@@ -26,6 +27,8 @@ class Fault:
         lasts_s: the time between striking and observing, in which a late reaction can do harm.
         strikes_new_owner: that may be the bystander's gateway, so `outage_max_s` applies to all clients.
         network_down_s: how long a plain gateway would be unreachable too. `outage_max_s` comes on top.
+        predicted_as: the prediction that must come true, if the fault is a stop or failure of one gateway.
+        is_unsafe: the standbys are drained first. The sessions end, which the prediction must say.
     """
 
     name: str
@@ -37,6 +40,8 @@ class Fault:
     layouts: Sequence[str] = ("pair", "sites")
     strikes_new_owner: bool = False
     network_down_s: float = 0.0
+    predicted_as: str = ""
+    is_unsafe: bool = False
 
 
 def _stopped(unit: str) -> Injection:
@@ -58,14 +63,15 @@ def _of_switch(name: str, ports: Sequence[int], *, down_s: float, blocked_s: flo
 
 
 FAULTS = (
-    Fault("power-cut", inject.power_cut, LOST_S, is_lasting=True),
+    Fault("power-cut", inject.power_cut, LOST_S, predicted_as=FAILURE, is_lasting=True),
     Fault("cut-and-roam", damage.roam_in_power_cut, BOOT_S, roles=[OWNER], layouts=["sites"]),
-    Fault("poweroff", inject.poweroff, PLANNED_S, is_lasting=True),
-    Fault("reboot", inject.reboot, PLANNED_S, lasts_s=0),
+    Fault("poweroff", inject.poweroff, PLANNED_S, predicted_as=STOP, is_lasting=True),
+    Fault("reboot", inject.reboot, PLANNED_S, predicted_as=STOP, lasts_s=0),
     Fault("rolling-reboot", inject.rolling_reboot, PLANNED_S, lasts_s=0, roles=[OWNER]),
     Fault("pause", inject.pause, LOST_S, is_lasting=True),
-    Fault("charon-restart", typed(f"systemctl restart {CHARON}"), PLANNED_S, lasts_s=1),
-    Fault("charon-stop", _stopped(CHARON), PLANNED_S, is_lasting=True),
+    Fault("charon-restart", typed(f"systemctl restart {CHARON}"), PLANNED_S, predicted_as=STOP, lasts_s=1),
+    Fault("charon-stop", _stopped(CHARON), PLANNED_S, is_lasting=True, predicted_as=STOP),
+    _of_pair("stop-without-standby", _stopped(CHARON), BOOT_S, OWNER, predicted_as=STOP, is_unsafe=True),
     Fault(
         "charon-upgrade",
         typed(f"{UPGRADE} {{layout.ike_daemon}} libcharon-extra-plugins"),
@@ -109,7 +115,7 @@ FAULTS = (
     Fault("full-disk-restart", inject.restart_on_full_disk, PLANNED_S, lasts_s=1),
     Fault("clock-forward", inject.clock_step(3600), NO_LOSS, lasts_s=2),
     Fault("clock-back", inject.clock_step(-3600), NO_LOSS, lasts_s=2),
-    Fault("drain", inject.drain, PLANNED_S, lasts_s=1),
+    Fault("drain", inject.drain, PLANNED_S, predicted_as=STOP, lasts_s=1),
     _of_pair("drain-target-cut", inject.drain_to_dead_target, LOST_S, OWNER, is_lasting=True),
     _of_pair("drain-target-kill", inject.drain_to_crashing_target, CHARON_S, OWNER, lasts_s=8),
     _of_pair("move-and-back", inject.move_and_back, PLANNED_S, OWNER),

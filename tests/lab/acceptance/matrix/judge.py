@@ -2,6 +2,7 @@
 
 from collections.abc import Iterator
 
+from tests.lab.acceptance.matrix import predictions
 from tests.lab.acceptance.matrix.cell import Record
 from tests.lab.acceptance.matrix.faults import NO_LOSS, STANDBY, Cell
 from tests.lab.acceptance.matrix.layouts import BYSTANDER
@@ -14,15 +15,25 @@ def violations(cell: Cell, record: Record, *, others_max_s: float = NO_LOSS) -> 
         yield record.error
     elif not record.has_recovered:
         yield f"not healthy after the repair: {record.phases['repair'].status}"
-    yield from _outages(cell, record, others_max_s)
-    if record.reconnects:
-        yield f"sessions lost: {record.reconnects}"
+    if record.prediction and record.result:
+        lost = len(record.reconnects)
+        yield from predictions.violations(
+            cell.fault.predicted_as, record.prediction, record.result, lost=lost
+        )
     if record.clear_text:
         yield f"clear text: {record.clear_text}"
     if record.repeated_sequence_numbers:
         yield f"{record.repeated_sequence_numbers} sequence numbers were used twice"
     if not record.esp_packets:
         yield "the capture has no ESP"
+    if not cell.fault.is_unsafe:
+        yield from _service(cell, record, others_max_s)
+
+
+def _service(cell: Cell, record: Record, others_max_s: float) -> Iterator[str]:
+    yield from _outages(cell, record, others_max_s)
+    if record.reconnects:
+        yield f"sessions lost: {record.reconnects}"
     for name, phase in record.phases.items():
         states = {each.state for each in phase.status.values()} - {OFF}
         if not phase.admits_newcomer:

@@ -36,6 +36,7 @@ vrrp_instance vpn {
 
 
 class KeepalivedPair(Mesh):
+    has_predictions = False
     outage_patience_s = 60.0
 
     def start_traffic(self) -> Traffic:

@@ -12,7 +12,7 @@ from gossipsa.daemon._admin.admin_client import ask_daemon
 from gossipsa.daemon.config import ADMIN_SOCKET
 from gossipsa.daemon.health.summary import assess
 from gossipsa.errors import GossipsaError
-from gossipsa.status import GatewayStatus
+from gossipsa.status import Failover, GatewayStatus
 from tests.lab.acceptance.clients import Client
 from tests.lab.acceptance.console import say
 from tests.lab.acceptance.deployment import CHECK
@@ -54,6 +54,7 @@ def wait_for_replies(traffic: Traffic, timeout_s: float) -> list[str]:
 
 
 class Mesh(Testbed):
+    has_predictions = True
     outage_patience_s = 8.0
     """How long to wait for traffic after a fault has lasted its time."""
 
@@ -123,6 +124,15 @@ class Mesh(Testbed):
 
     def statuses(self) -> dict[str, Status]:
         return {gateway.name: _status(gateway) for gateway in self.gateways}
+
+    def report(self, gateway: Gateway) -> GatewayStatus:
+        if (status := _ask(gateway)) is None:
+            raise RuntimeError(f"{gateway.name} does not answer")
+        return status
+
+    def history(self, gateway: Gateway) -> list[Failover]:
+        answer = ask_daemon(gateway.running_path(str(ADMIN_SOCKET)), {"op": "history"})
+        return msgspec.convert(answer["entries"], list[Failover])
 
     def is_ready(self) -> bool:
         """Tell whether all gateways are healthy and routed, and all connected clients protected."""

@@ -1,0 +1,5 @@
+"""The details of the event `client-released`."""
+
+ADDRESS_MOVED = "its service address has moved to another gateway"
+NOT_IN_CHARON = "charon has lost it, or could not import it"
+GONE_AT_START = "it was no longer here when gossipsa started"

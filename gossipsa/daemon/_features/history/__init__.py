@@ -1,0 +1,6 @@
+"""The failover history.
+
+No gateway sees a whole failover: the old owner knows the cause of a drain, and each new owner knows its own
+clients. The `recorder` of every gateway therefore writes an account of its part. The `ledger` stores all
+gateways' accounts, which `task` exchanges, and `entries` joins those that belong together.
+"""

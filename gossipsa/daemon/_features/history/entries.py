@@ -1,0 +1,95 @@
+"""Joins the gateways' accounts into the entries of the failover history. No IO."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Sequence
+from typing import Annotated
+
+import msgspec
+from msgspec import Meta
+
+from gossipsa.status import Failover
+
+TEXT_MAX = 255
+ADDRESSES_MAX = 16
+_TOGETHER_S = 10.0
+"""The longest gap between the accounts of one entry: for failure detection, and differences of clocks."""
+
+_Text = Annotated[str, Meta(max_length=TEXT_MAX)]
+_Count = Annotated[int, Meta(ge=0, le=1 << 40)]
+_Seconds = Annotated[float, Meta(ge=0, le=1e11)]
+
+
+class FailoverHistory(msgspec.Struct, frozen=True):
+    """The failovers and planned moves that a gateway has stored."""
+
+    entries: tuple[Failover, ...]
+    """The entries, oldest first."""
+
+
+class Account(msgspec.Struct, kw_only=True, omit_defaults=True):
+    """What `author` saw when clients or addresses left `origin`. Stored, and sent to other gateways."""
+
+    author: _Text
+    origin: _Text
+    time: _Seconds
+    version: _Count = 0
+    duration_s: _Seconds = 0.0
+    cause: _Text = ""
+    planned: bool = False
+    addresses: Annotated[tuple[_Text, ...], Meta(max_length=ADDRESSES_MAX)] = ()
+    expected: _Count = 0
+    """The origin counts the clients that it gave up, and a standby its share of a dead origin's clients."""
+    moved: _Count = 0
+    """The clients that the author took over."""
+    stayed: _Count = 0
+    """Of the origin: the clients that were left when strongSwan stopped."""
+    target: _Text = ""
+    """Of the origin: where it last sent a client or an address."""
+    settled: bool = False
+    """False while the author is still taking clients over."""
+
+
+def join(accounts: Iterable[Account]) -> tuple[Failover, ...]:
+    """Return one entry for the accounts of different authors about the same origin and time."""
+    groups: list[list[Account]] = []
+    latest: dict[str, list[Account]] = {}
+    for account in sorted(accounts, key=lambda each: (each.time, each.author)):
+        group = latest.get(account.origin, [])
+        is_new = not group or any(each.author == account.author for each in group)
+        if is_new or account.time > _end(group) + _TOGETHER_S:
+            group = latest[account.origin] = []
+            groups.append(group)
+        group.append(account)
+    return tuple(map(_entry, groups))
+
+
+def _end(group: Iterable[Account]) -> float:
+    return max(each.time + each.duration_s for each in group)
+
+
+def _entry(group: Sequence[Account]) -> Failover:
+    first = group[0]
+    standbys = [each for each in group if each.author != each.origin]
+    own = next((each for each in group if each.author == each.origin), None)
+    stayed, given_up = (own.stayed, own.expected) if own else (0, 0)
+    moved = sum(each.moved for each in group)
+    missing = max(0, max(given_up + stayed, sum(each.expected for each in standbys)) - moved)
+    to = {each.author: each.moved for each in group if each.moved or (each.addresses and each is not own)}
+    is_known = bool(standbys) and all(each.settled for each in standbys)
+    if own and own.target and all(each.author != own.target for each in standbys):
+        to, is_known = {**to, own.target: 0}, False
+    lost = missing if is_known else min(missing, stayed)
+    best_informed = min(group, key=lambda each: (each.planned, each is not own))
+    return Failover(
+        time=first.time,
+        duration_s=round(_end(group) - first.time, 3),
+        planned=best_informed.planned,
+        cause=best_informed.cause,
+        gateway=first.origin,
+        to=dict(sorted(to.items())),
+        addresses=tuple(sorted({address for each in group for address in each.addresses})),
+        moved=moved,
+        lost=lost,
+        unconfirmed=missing - lost,
+    )

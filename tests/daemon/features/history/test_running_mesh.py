@@ -1,0 +1,98 @@
+"""Real daemons predict a stop, and record what happened."""
+
+import pytest
+import trio
+
+from gossipsa.cli.commands import main
+from tests.daemon.features.stops.test_stop_drain import prepare_stop, set_limit
+from tests.daemon.test_three_gateways import CLIENTS, running_mesh, until
+
+
+async def run(host, *words):
+    return await trio.to_thread.run_sync(main, [*words, "--config", str(host.files.configuration)])
+
+
+async def await_history(host, *expected):
+    found = []
+
+    async def matches():
+        entries = (await host.ask({"op": "history"}))["entries"]
+        found[:] = [(each["cause"], each["moved"], each["lost"]) for each in entries]
+        return found == list(expected)
+
+    try:
+        await until(matches, within_s=30)
+    except trio.TooSlowError:
+        pytest.fail(f"{host.files.name} has {found}")
+
+
+async def test_failover_is_one_entry_that_outlasts_all_daemons(tmp_path, capsys):
+    entry = ("stopped answering", CLIENTS, 0)
+    async with running_mesh(tmp_path) as mesh:
+        await mesh.cut_power(0)
+        for host in mesh.hosts[1:]:
+            await await_history(host, entry)
+        for host in mesh.hosts[1:]:
+            await host.stop()
+        await host.start()
+        await await_history(host, entry)
+        for words in (["status"], ["history", "--since", "1h"], ["events", "--since", "yesterday"]):
+            assert await run(host, *words) == 0
+    assert capsys.readouterr().out.count("stopped answering") == 2
+
+
+async def test_stop_does_what_was_predicted_and_an_absent_gateway_learns_of_it(tmp_path):
+    async with running_mesh(tmp_path) as mesh:
+        owner, standby, absent = mesh.hosts
+        await absent.stop()
+
+        async def is_safe():
+            return await run(owner, "status", "--safe-to-stop") == 0
+
+        await until(is_safe)
+        assert (await owner.ask({"op": "rehearse"}))["stop"]["moved"] == {standby.files.name: CLIENTS}
+        await prepare_stop(owner)
+        await owner.stop()
+        await absent.start()
+        await await_history(absent, ("strongSwan stopped or restarted", CLIENTS, 0))
+
+
+@pytest.mark.parametrize("fault", [pytest.param("no-standby", marks=pytest.mark.long), "no-drain"])
+async def test_stop_that_moves_nothing_is_predicted_and_recorded(tmp_path, capsys, fault):
+    async with running_mesh(tmp_path) as mesh:
+        owner = mesh.hosts[0]
+        if fault == "no-drain":
+            await set_limit(owner, 0)
+        else:
+            for host in mesh.hosts[1:]:
+                await host.ask({"op": "drain"})
+
+        async def is_predicted():
+            return (await owner.ask({"op": "rehearse"}))["stop"]["lost"] == {fault: CLIENTS}
+
+        await until(is_predicted)
+        assert [
+            await run(owner, *each.split()) for each in ("status --safe-to-stop", "status", "rehearse")
+        ] == [1, 0, 0]
+        outcome = await prepare_stop(owner)
+        assert outcome["clients"] == CLIENTS
+        await await_history(
+            mesh.hosts[1], (f"strongSwan stopped or restarted ({outcome['detail']})", 0, CLIENTS)
+        )
+    assert "".join(capsys.readouterr()).count("6 clients would be disconnected") == 3
+
+
+@pytest.mark.long
+async def test_client_that_does_not_answer_is_lost(tmp_path, monkeypatch):
+    async with running_mesh(tmp_path) as mesh:
+        monkeypatch.setattr(mesh.clients[0], "_receive_ike", lambda *_: None)
+        await mesh.cut_power(0)
+        await await_history(mesh.hosts[1], ("stopped answering", CLIENTS - 1, 1))
+
+
+@pytest.mark.long
+async def test_each_quick_move_has_its_entry(tmp_path):
+    async with running_mesh(tmp_path) as mesh:
+        for _ in range(2):
+            assert await run(mesh.hosts[0], "rehearse", "--for-real", "client-0001.demo") == 0
+        await await_history(mesh.hosts[2], *[("moved by the operator", 1, 0)] * 4)
