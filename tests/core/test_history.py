@@ -33,6 +33,14 @@ def test_events_are_told_from_a_number_on_with_their_age():
     assert [each.number for each in history.since(0, now_ns=0, most=2)] == [4, 5]
 
 
+def test_events_of_many_clients_do_not_displace_their_cause():
+    history = History(HERE)
+    note(history, "gateway-failed")
+    for number in range(EVENTS_MAX):
+        note(history, "client-moved", number)
+    assert [each.number for each in history.since(0, now_ns=0, most=3)] == [1, EVENTS_MAX, EVENTS_MAX + 1]
+
+
 def test_client_that_is_gone_is_known_by_its_name_and_its_takeover():
     history = History(HERE)
     note(history, "redirect-sent", 1, at_s=1, takeover="dead-1")

@@ -10,6 +10,7 @@ from gossipsa.core.failover.redirect import with_endpoints
 from gossipsa.core.model import inputs
 from gossipsa.core.model.effects import CheckClients, TakeAddress
 from gossipsa.core.model.settings import AddressSettings
+from gossipsa.daemon.health.summary import assess
 from gossipsa.identifiers import ClientId, Endpoint
 from gossipsa.ikev2.nat_detection import NatCondition
 from tests.bench.state.linked_cores import LinkedCores
@@ -22,7 +23,7 @@ ADDRESSES = {
 }
 
 
-def client_status(*, refused_by, conditions, dead=()):
+def connected(*, refused_by, conditions, dead=(), drained=()):
     """Connect a client to the service address. Only `near` can take that address; `far` cannot."""
     cores = LinkedCores(("owner", "near", "far"), cost_ns=50_000, addresses=ADDRESSES)
 
@@ -60,6 +61,14 @@ def client_status(*, refused_by, conditions, dead=()):
     for name in dead:
         cores.kill(name)
         wait(30)
+    for name in drained:
+        carry_out(cores.give(name, inputs.DrainRequested(draining=True)))
+        wait(2)
+    return cores
+
+
+def client_status(**situation):
+    cores = connected(**situation)
     (client,) = cores.cores["owner"].status(now_ns=cores.now_ns).clients
     return client
 
@@ -92,3 +101,34 @@ def test_without_a_live_standby_for_the_address_the_reason_names_the_address():
 @pytest.mark.parametrize(("refused_by", "is_unproven"), [("", False), ("near", True)])
 def test_a_client_needs_no_redirect_if_the_standby_of_its_address_accepts_it(refused_by, is_unproven):
     assert client_status(refused_by=refused_by, conditions=0).redirect_unproven == is_unproven
+
+
+@pytest.mark.parametrize(
+    ("drained", "holder", "counts", "headline"),
+    [
+        ((), "near", ({"near": 1}, {}, {}), "1 of 1 local client protected"),
+        (("near",), "", ({}, {"redirect-unproven": 1}, {}), "0 of 1 local client protected, 1 relying on"),
+        (("near", "far"), "", ({}, {}, {"no-standby": 1}), "0 of 1 local client protected"),
+    ],
+)
+def test_no_move_to_a_drained_standby_is_promised(drained, holder, counts, headline):
+    cores = connected(refused_by="", conditions=0, drained=drained)
+    owner = cores.cores["owner"]
+    cores.give("owner", inputs.ClientsAdopted(clients=(), absent=()))
+    *_, rehearsal = owner.inspection.rehearse("owner")
+    stop = rehearsal.stop
+    assert (stop.moved, stop.at_risk, stop.lost) == counts
+    assert (stop.safe, stop.addresses) == (not drained, {str(FLOATING): holder})
+    owner.inspection.keep_rehearsal(rehearsal)
+    assert headline in assess(owner.status(now_ns=cores.now_ns)).summary
+
+
+def test_client_keeps_its_standby_while_an_update_is_in_flight_but_no_longer():
+    cores = connected(refused_by="", conditions=0)
+    inspection, client = cores.cores["owner"].inspection, ClientId(b"a" * 16)
+    cores.give("owner", inputs.AttachmentGiven(client=client, name="note", value=b"new"))
+    (found,) = filter(None, inspection.explain(client.hex(), now_ns=cores.now_ns))
+    assert (found.status.acknowledged, found.taker, found.status.redirect_unproven) == (0, "near", False)
+    cores.cores["owner"].handle(inputs.TimerDue(), now_ns=cores.now_ns + 2 * 10**9)
+    (found,) = filter(None, inspection.explain(client.hex(), now_ns=cores.now_ns))
+    assert not found.taker
