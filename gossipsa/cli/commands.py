@@ -13,6 +13,7 @@ from collections.abc import Iterator, Sequence
 from importlib import import_module
 from typing import NamedTuple
 
+from gossipsa.backends._journal import JournalPriorities
 from gossipsa.cli._common.asking import output_format
 from gossipsa.cli.command_parser import EXIT_USAGE, CommandParser, describe, subcommands
 from gossipsa.daemon._process.version import release
@@ -237,7 +238,8 @@ def _main(arguments: Sequence[str]) -> int:
         if not all(isinstance(leaf, GossipsaError) for leaf in errors):
             raise
         for leaf in errors:
-            print("gossipsa:", "\n".join(map(plain, str(leaf).split("\n"))), file=sys.stderr)
+            text = "\n".join(map(plain, f"gossipsa: {leaf}".split("\n")))
+            print(JournalPriorities(sys.stderr).mark("error", text), file=sys.stderr)
         is_misconfigured = any(isinstance(leaf, ConfigurationError) for leaf in errors)
         return EXIT_CONFIGURATION if is_misconfigured else EXIT_FAILED
     return 0

@@ -10,7 +10,7 @@ class EventKind(NamedTuple):
     """One entry of the event catalogue."""
 
     name: str
-    level: Literal["info", "warning", "error"]
+    level: Literal["debug", "info", "warning", "error"]
     phrase: str
     """A few words that follow the name of the client or of the reporting gateway. `{gateway}` is replaced by
     the gateway that the event is about."""

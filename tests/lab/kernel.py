@@ -23,7 +23,7 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 from pathlib import Path
 from typing import Any, TextIO
 
-from tests.lab import qemu, systems
+from tests.lab import kernel_warnings, qemu, systems
 from tests.lab.debian_root import PACKAGES, RootUnavailableError
 from tests.lab.interface_module import (
     MODULE,
@@ -430,7 +430,9 @@ def _init_script(
 mount -t tmpfs run /run && mkdir /run/netns
 ip link set lo up
 ( {job} ) </dev/null 2>&1
-echo $? > {status}/exit
+ended=$?
+{"true" if kind == "host" else kernel_warnings.check_command(results)} || ended=1
+echo $ended > {status}/exit
 {"" if kind == "host" else "$(command -v busybox) poweroff -f"}
 """
 

@@ -47,6 +47,7 @@ def under_systemd(check: str, configuration: str, name: str, tmp_path: Path) -> 
     )
     log = tmp_path / "check.log"
     print(done.console, log.read_text() if log.exists() else "no check was made", sep="\n")
+    assert "kernel warning:" not in done.console
     return dict(line.split(" ", 1) for line in (tmp_path / "findings").read_text().splitlines())
 
 

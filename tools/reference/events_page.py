@@ -17,6 +17,7 @@ is stable, and is the value of `event=` in the log. The wording of its detail ma
 | Recent events on all gateways | [`gossipsa events`](commands.md#events) |
 | The last 16 events of one client on each gateway | [`gossipsa explain`](commands.md#explain) |
 | This gateway's events at [`[log] level`](settings.md#log-level) or above | `journalctl -u gossipsa` |
+| Only its warnings and errors | `journalctl -u gossipsa -p warning` |
 | This gateway's events as [JSON](json.md#log-line) | [`[log] events_file`](settings.md#log-events_file) |
 | How often each event happened | [`gossipsa_events_total`](metrics.md#gossipsa_events_total) |
 

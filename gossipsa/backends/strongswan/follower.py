@@ -84,7 +84,6 @@ _REKEYS_SINCE = (5, 5, 2)
 """The first strongSwan release with the VICI command `rekey`."""
 _EVENTS = ("ike-updown", "ike-update")
 _PER_CPU_SINCE = (6, 0, 2)
-_CRASHES_ON_HALF_OPEN = (6, 0, 1)
 """The release that crashes if a segment with half-open IKE_SAs is flipped. See `activation`."""
 _OWN_VIRTUAL_IP = Uncarried(
     inbound_spi=0, what="the gateway has requested a virtual IP (vips, leftsourceip); use a fixed local_ts"
@@ -526,11 +525,6 @@ class CharonFollower:
                 "strongSwan %s cannot rekey CHILD_SAs on request, so clients that fail over to here can "
                 "use only the rest of their sequence number range; upgrade to strongSwan 5.5.2 or later",
                 release,
-            )
-        if release_numbers(release) == _CRASHES_ON_HALF_OPEN:
-            logger.warning(
-                "charon 6.0.1 crashes if a client starts to connect during a takeover (strongSwan issue "
-                "2781); upgrade to 6.0.2, or set the log level of `ike` to 0 in all of charon's loggers"
             )
         if release_numbers(release) >= _PER_CPU_SINCE:
             await events.register(["child-updown"])

@@ -6,7 +6,7 @@ import argparse
 import sys
 import time
 from pathlib import Path
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, TextIO
 
 from gossipsa.cli._common.asking import add_json, print_json
 from gossipsa.cli.command_parser import describe
@@ -70,11 +70,18 @@ def _client(options: argparse.Namespace) -> None:
         return
     import logging  # noqa: PLC0415
 
+    from gossipsa.backends._journal import JournalPriorities  # noqa: PLC0415
     from gossipsa.backends.kernel.architecture import require_supported  # noqa: PLC0415
     from gossipsa.client.agent import run_client  # noqa: PLC0415
 
     require_supported()
-    logging.basicConfig(stream=sys.stderr, level=logging.INFO, format="%(message)s")
+    priorities = JournalPriorities(sys.stderr)
+
+    class Handler(logging.StreamHandler[TextIO]):
+        def format(self, record: logging.LogRecord) -> str:
+            return priorities.mark(record.levelname.lower(), super().format(record))
+
+    logging.basicConfig(handlers=[Handler()], level=logging.INFO, format="%(message)s")
     run_client(settings)
 
 

@@ -40,4 +40,4 @@ def is_routine(event: Happening, level: str) -> bool:
     """True for a step of the protocol that needs no attention."""
     if event.event == "message-refused":
         return any(reason in event.detail for reason in _AFTER_A_START)
-    return level == "info" and event.event not in _NOTABLE
+    return level in ("debug", "info") and event.event not in _NOTABLE

@@ -31,6 +31,7 @@ EVENTS = {kind.name: kind for group in GROUPS.values() for kind in group}
 
 ERRORS = frozenset(name for name, kind in EVENTS.items() if kind.level == "error")
 WARNINGS = frozenset(name for name, kind in EVENTS.items() if kind.level == "warning")
+_LEVELS = logging.getLevelNamesMapping()
 _WARNING_ENDINGS = (
     "dropped",
     "failed",
@@ -48,8 +49,7 @@ REPEATED = frozenset(name for name, kind in EVENTS.items() if kind.is_repeated)
 
 
 def level_of(event: str) -> int:
-    """ERROR, WARNING, or INFO for what happens in a healthy mesh, as the `logging` module numbers them."""
-    if event in ERRORS:
-        return logging.ERROR
-    is_warning = event in WARNINGS if event in EVENTS else event.endswith(_WARNING_ENDINGS)
-    return logging.WARNING if is_warning else logging.INFO
+    """The event's level, as the `logging` module numbers it."""
+    if event in EVENTS:
+        return _LEVELS[EVENTS[event].level.upper()]
+    return logging.WARNING if event.endswith(_WARNING_ENDINGS) else logging.INFO

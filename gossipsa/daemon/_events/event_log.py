@@ -14,6 +14,7 @@ from typing import Literal
 import msgspec
 
 from gossipsa._compat.importer import released_path
+from gossipsa.backends._journal import JournalPriorities
 from gossipsa.core.model.effects import Report
 from gossipsa.daemon._events.appended_file import AppendedFile
 from gossipsa.daemon._events.event_catalogue import REPEATED, level_of
@@ -32,7 +33,12 @@ _LINES_A_SECOND_MAX = 200
 _CLIENT_LINES_A_SECOND_MAX = 20_000
 _REPEAT_INTERVAL_S = 60
 _REPEATS_MAX = 256
-_LEVEL_NAMES = {logging.INFO: "info", logging.WARNING: "warning", logging.ERROR: "error"}
+_LEVEL_NAMES = {
+    logging.DEBUG: "debug",
+    logging.INFO: "info",
+    logging.WARNING: "warning",
+    logging.ERROR: "error",
+}
 _SYNTAX = re.compile(r'[ "=\\]')
 
 
@@ -128,6 +134,7 @@ class EventLog:
         self._own = own
         self._lines = lines
         self._stream = stream
+        self._priorities = JournalPriorities(stream)
         self._format: LineFormat = configuration.format
         self._level = level_number(configuration)
         self._events_file = open_events_file(configuration)
@@ -218,7 +225,8 @@ class EventLog:
             )
 
     def _write(self, line: EventLine) -> None:
-        self._lines.write(self._stream, self._encode(line) if self._format == "json" else format_text(line))
+        text = self._encode(line) if self._format == "json" else format_text(line)
+        self._lines.write(self._stream, self._priorities.mark(line.level, text))
 
     def _encode(self, line: EventLine) -> str:
         return self._encoder.encode(line).decode()

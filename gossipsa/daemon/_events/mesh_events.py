@@ -222,7 +222,7 @@ MESH_TRAFFIC = (
     ),
     EventKind(
         "welcome-unexpected",
-        "info",
+        "debug",
         "ignored a duplicate handshake response",
         "A handshake response arrived that was no longer awaited. This is normal at startup, because "
         "handshakes are retransmitted.",

@@ -19,6 +19,7 @@ from gossipsa.identifiers import IpAddress
 OLDEST_CHARON = (5, 9, 2)
 """The first release with VICI's event `ike-update`."""
 _FIRST_TO_REKEY = (5, 5, 2)
+_CRASHES_ON_HALF_OPEN = (6, 0, 1)
 _HA = "charon.plugins.ha"
 _IKE_SAS_A_ROW = 500
 """With this many IKE_SAs in a row of charon's table, a lookup costs as much as a takeover."""
@@ -60,6 +61,22 @@ def check_charon(
     yield from _check_secrets(charon)
     yield from _check_certificates(charon, now)
     yield from check_pools(charon)
+    yield from check_known_crash(charon)
+
+
+def check_known_crash(charon: CharonFacts) -> Iterator[Finding]:
+    """Warn of the release that crashes when an HA segment with a half-open IKE_SA changes its state.
+
+    The fault is in a log message, but no log level avoids it: charon formats every such message for the
+    vici plugin.
+    """
+    if _release(charon.version) == _CRASHES_ON_HALF_OPEN:
+        yield warning(
+            Check.CHARON,
+            "strongSwan 6.0.1 can crash if a client starts to connect at the moment of a takeover. "
+            "gossipsa makes that rare, but cannot rule it out",
+            f"install strongSwan 6.0.2 or later when you can. Until then, keep {_HA}.segment_count at 16",
+        )
 
 
 def _check_software(charon: CharonFacts) -> Iterator[Finding]:

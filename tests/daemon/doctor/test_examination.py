@@ -116,7 +116,9 @@ def test_converted_pool_is_fine_only_once_charon_has_read_it(tmp_path: Path) -> 
         found = examine(configuration, is_running=True)
         os.utime(tmp_path / "strongswan.conf", (0, vici.stat().st_mtime + 1))
         edited = examine(configuration, is_running=True)
-    assert {Check.POOLS, Check.CHARON} <= {*(found.checked or ())} - {each.check for each in found.findings}
+    # No setting avoids the warning about the release of Debian 13.
+    failed = {each.check for each in found.findings if "6.0.1 can crash" not in each.cause}
+    assert {Check.POOLS, Check.CHARON} <= {*(found.checked or ())} - failed
     assert not any(each.required for each in found.not_checked)
     assert Check.POOLS not in (edited.checked or ())
     assert any(each.required and "changed after charon started" in each.reason for each in edited.not_checked)
@@ -242,6 +244,13 @@ def test_remedy_for_a_missing_ha_plugin_fits_the_cause(
         charon, CharonSettings(), written, now=datetime(2027, 1, 1), has_selinux=has_selinux
     )
     assert remedy in first.remedy
+
+
+@pytest.mark.parametrize("version", ["5.9.8", "6.0.0", "6.0.1", "6.0.2", "6.0.10"])
+def test_crash_of_one_release_is_reported_at_any_log_level(version: str) -> None:
+    charon = CharonFacts(vici_path=Path("vici"), version=version, plugins=frozenset({"ha"}), ike_sas=0)
+    found = check_charon(charon, CharonSettings(), {"charon.journal.ike": "0"}, now=datetime(2027, 1, 1))
+    assert [each.severity for each in found if "crash" in each.cause] == ["warning"] * (version == "6.0.1")
 
 
 def test_address_of_keepalived_is_a_problem_if_clients_or_gossipsa_use_it(tmp_path: Path) -> None:

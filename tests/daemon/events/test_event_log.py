@@ -9,7 +9,7 @@ import pytest
 
 from gossipsa.core.model.effects import Report
 from gossipsa.daemon._events.event_catalogue import level_of
-from gossipsa.daemon._events.event_log import EventLog, EventLogHandler, Repeats
+from gossipsa.daemon._events.event_log import EventLog, EventLogHandler, LineFormat, Repeats
 from gossipsa.daemon._events.line_writer import LineWriter
 from gossipsa.daemon._metrics.counts import Count, Counts
 from gossipsa.daemon.config import LogConfiguration
@@ -129,3 +129,33 @@ def test_log_repeats_no_refusal_and_the_events_file_has_each(tmp_path: Path) -> 
 
     assert [line.split()[2] for line in lines] == ["event=identity-refused"] + 2 * ["event=gateway-failed"]
     assert len(events_file.read_text().splitlines()) == 4
+
+
+@pytest.mark.parametrize("line_format", ["text", "json"])
+@pytest.mark.parametrize("is_journal", [True, False])
+def test_only_the_journal_gets_priorities(
+    line_format: LineFormat, is_journal: bool, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    output, events = tmp_path / "output", tmp_path / "events"
+    with output.open("w") as stream:
+        journal = (output if is_journal else tmp_path).stat()
+        monkeypatch.setenv("JOURNAL_STREAM", f"{journal.st_dev}:{journal.st_ino}")
+        lines = LineWriter(counts=Counts())
+        log = EventLog(
+            LogConfiguration(format=line_format, events_file=events), own=OWN, lines=lines, stream=stream
+        )
+        log.report(Report(event="gateway-alive"))
+        log.report(FAILED)
+        log.log(logging.LogRecord("any", logging.ERROR, "", 0, "", (), None), "two\nlines")
+        lines.close()
+        log.close()
+
+    marks = [line[:3] for line in output.read_text().splitlines() if line.startswith("<")]
+    assert marks == (["<6>", "<4>", "<3>"] if is_journal else [])
+    assert "<" not in events.read_text()
+
+
+def test_duplicate_handshake_response_is_logged_only_for_debugging() -> None:
+    report = Report(event="welcome-unexpected")
+    assert _lines_of(LogConfiguration(), report) == []
+    assert len(_lines_of(LogConfiguration(level="debug"), report)) == 1

@@ -10,6 +10,7 @@ from pathlib import Path
 from typing import Any
 
 from tests.lab.gossipsa_node import GossipsaNode
+from tests.lab.kernel_warnings import expect_earlier_release
 from tests.lab.laboratory import Laboratory
 from tests.lab.waiting import wait_until
 from tests.releases.earlier_release import FIRST, ROOT
@@ -31,6 +32,7 @@ class _FirstRelease:
 
 def rolling_upgrade(results: Path) -> dict[str, Any]:
     """Restart gossipsa with this release on gateways a and b, and on a with the first one again."""
+    expect_earlier_release(results)
     with Laboratory(results, clients=_CLIENTS, bystanders=1) as lab:
         lab.start_gateways()
         with _running_in(FIRST.source()):

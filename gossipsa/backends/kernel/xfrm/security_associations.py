@@ -12,7 +12,7 @@ from typing import Any, TypeVar
 import msgspec
 import trio
 
-from gossipsa.backends._netlink.framing import NetlinkRefusal
+from gossipsa.backends._netlink.framing import NetlinkRefusal, encode_request
 from gossipsa.backends._netlink.sockets import RequestSocket
 from gossipsa.backends.kernel._sa_keys import KeyedSa, SaKey
 from gossipsa.backends.kernel.backend import Answer, KernelSa, NewSa, SaId, SetNumbers, SetPacketLimit
@@ -30,7 +30,7 @@ from gossipsa.backends.kernel.xfrm.sa_messages import (
 from gossipsa.backends.kernel.xfrm.sa_record import SaRecord, decode_kernel_sa, decode_mark, decode_sa_record
 from gossipsa.backends.kernel.xfrm.segmentation import may_segment, used_part
 from gossipsa.backends.kernel.xfrm.tunnel_interfaces import Carrier, decode_carrier
-from gossipsa.backends.kernel.xfrm.uapi import Mark, UserSaId, XfrmMessageType
+from gossipsa.backends.kernel.xfrm.uapi import Mark, XfrmMessageType
 from gossipsa.errors import KernelError
 
 T = TypeVar("T", KernelSa, SaRecord, SaCopy, Carrier)
@@ -70,14 +70,12 @@ class SecurityAssociations:
 
     async def dump(self) -> tuple[KernelSa, ...]:
         """Return all ESP SAs. Raises KernelError."""
-        request = encode(XfrmMessageType.GETSA, UserSaId())
-        sas = await self._requests.dump(request, decode_kernel_sa, what="cannot list SAs")
+        sas = await self._requests.dump(_encode_dump(), decode_kernel_sa, what="cannot list SAs")
         return tuple(map(self._with_number_limit, sas))
 
     async def dump_records(self) -> list[SaRecord]:
         """Return all ESP SAs, with the fields needed to change them. Raises KernelError."""
-        request = encode(XfrmMessageType.GETSA, UserSaId())
-        return await self._requests.dump(request, decode_sa_record, what="cannot list SAs")
+        return await self._requests.dump(_encode_dump(), decode_sa_record, what="cannot list SAs")
 
     async def find(self, ids: Sequence[SaId]) -> tuple[KernelSa, ...]:
         """Return the given ESP SAs that exist. One with a new mark may be missed for `_MARKS_LAST_S`.
@@ -326,8 +324,7 @@ class SecurityAssociations:
         return list(found.values())
 
     async def _list_marks(self) -> None:
-        request = encode(XfrmMessageType.GETSA, UserSaId())
-        marks = await self._requests.dump(request, decode_mark, what="cannot list SAs")
+        marks = await self._requests.dump(_encode_dump(), decode_mark, what="cannot list SAs")
         self._marks = dict(marks)
         counts = Counter(self._marks.values())
         usual = counts.most_common(_USUAL_MARKS_MAX)
@@ -385,3 +382,8 @@ class _Answers:
 def describe(sa_id: SaId) -> str:
     """Describe an SA for an error message."""
     return f"SA {sa_id.spi:08x} to {sa_id.destination}"
+
+
+def _encode_dump() -> bytearray:
+    """A request for all SAs. The kernel would read a body as attributes, and log a warning."""
+    return encode_request(XfrmMessageType.GETSA, b"")
