@@ -110,7 +110,12 @@ def _do(*arguments: str) -> None:
 def _systemctl(*arguments: str) -> subprocess.CompletedProcess[str]:
     try:
         return subprocess.run(
-            ["systemctl", *arguments], capture_output=True, text=True, check=False, timeout=_TIMEOUT_S, start_new_session=True
+            ["systemctl", *arguments],
+            capture_output=True,
+            text=True,
+            check=False,
+            timeout=_TIMEOUT_S,
+            start_new_session=True,
         )
     except (OSError, subprocess.TimeoutExpired) as error:
         return subprocess.CompletedProcess(arguments, returncode=1, stdout="", stderr=str(error))

@@ -11,7 +11,7 @@ import trio
 
 from gossipsa._input.spellings import host_address
 from gossipsa.backends.addresses._groups import AddressGroup
-from gossipsa.cli._setup.addresses import first_addresses, with_keepalived, without_address
+from gossipsa.cli._setup.addresses import with_keepalived, without_address
 from gossipsa.cli._setup.host_state import present_addresses, release
 from gossipsa.cli._setup.keepalived.handover import is_replaced
 from gossipsa.cli._setup.keepalived.translation import translate
@@ -56,7 +56,7 @@ class AddressPlan:
             return options
         is_open = keepalived.is_in_use and keepalived.addresses and not asked.gateway.addresses.has_any
         if is_open or is_replaced(survey, asked):
-            translation = translate(survey, {*first_addresses(asked), *homes}, self._ignored)
+            translation = translate(survey, {*asked.gateway.addresses.named, *homes}, self._ignored)
             self.warnings = translation.warnings
             return with_keepalived(options, asked, translation, survey, homes)
         if self._is_new and all(each.state == "alive" for each in mesh.others):
@@ -89,7 +89,9 @@ class AddressPlan:
         group = means.group_of(before.gateway.addresses.members(address)[0])
         gone = tuple(each for each in group.members if not is_moved(each.address, after))
         rest = AddressGroup(gone, group.routes if gone == group.members else ())
-        release(replace(before, address_means=replace(means, linked={}, nat={}, group=(rest,))), [rest.address])
+        release(
+            replace(before, address_means=replace(means, linked={}, nat={}, group=(rest,))), [rest.address]
+        )
 
     def _require_unused(self, survey: HostSurvey, before: Configuration, after: Configuration) -> None:
         for address in trio.run(addresses_with_clients, survey.charon.vici_path) if survey.charon else ():

@@ -2,31 +2,20 @@
 
 from __future__ import annotations
 
-import socket
 from collections.abc import Mapping
 from dataclasses import replace
 from ipaddress import ip_network
 from typing import Any
 
-import trio
-
 from gossipsa._input.config_table import read_toml
 from gossipsa.backends.addresses._groups import AddressGroup, Member
 from gossipsa.cli._setup.keepalived.translation import Translation
-from gossipsa.cli.host_setup._group_tables import group_tables, same_link
+from gossipsa.cli.host_setup._group_tables import group_tables, obstacle_of, same_link
 from gossipsa.cli.host_setup.options import SetupOptions
 from gossipsa.cli.host_setup.survey import HostSurvey
-from gossipsa.daemon._features.arrivals.links import connected_networks
 from gossipsa.daemon.config import Configuration
 from gossipsa.errors import ConfigurationError
 from gossipsa.identifiers import IpAddress
-
-
-def first_addresses(configuration: Configuration) -> list[IpAddress]:
-    """The address that names each group. A wider network in `takes` names none."""
-    service = configuration.gateway.addresses
-    single = (each[0] for each in service.takes if each.num_addresses == 1)
-    return list(dict.fromkeys([*service.own, *single, *configuration.address_means.groups]))
 
 
 def without_addresses(options: SetupOptions) -> SetupOptions:
@@ -60,9 +49,19 @@ def with_keepalived(
     if means.by != "lan":
         for first, (members, routes) in groups.items():
             groups[first] = AddressGroup(tuple(Member.bare(each.address) for each in members), routes)
-    held = [] if options.standby_for else [each for each in groups if survey.has_address(each) and not homes.get(each)]
-    own = [each for each in asked.gateway.addresses.own if each in groups or not survey.keepalived.manages(each)]
-    takes = [each for each in asked.gateway.addresses.takes if not survey.keepalived.manages(each[0]) or each.num_addresses > 1]
+    held = (
+        []
+        if options.standby_for
+        else [each for each in groups if survey.has_address(each) and not homes.get(each)]
+    )
+    own = [
+        each for each in asked.gateway.addresses.own if each in groups or not survey.keepalived.manages(each)
+    ]
+    takes = [
+        each
+        for each in asked.gateway.addresses.takes
+        if not survey.keepalived.manages(each[0]) or each.num_addresses > 1
+    ]
     changed = _with_table(
         options,
         linked=None,
@@ -77,18 +76,21 @@ def with_keepalived(
     return replace(changed, settings=(*changed.settings, ("", "notify", translation.notify)))
 
 
-def without_address(
-    options: SetupOptions, asked: Configuration, address: IpAddress
-) -> SetupOptions:
+def without_address(options: SetupOptions, asked: Configuration, address: IpAddress) -> SetupOptions:
     """Remove one address. If it names a group, the next on its link does so from now on."""
     service, means = asked.gateway.addresses, asked.address_means
     if not service.can_hold(address) and not any(address in each for each in means.companions.values()):
-        raise ConfigurationError(f"--remove-address {address}: is not in {options.config}. See `gossipsa addresses`")
+        raise ConfigurationError(
+            f"--remove-address {address}: is not in {options.config}. See `gossipsa addresses`"
+        )
     heir = same_link(means.group_of(address))[1:2]
     groups = []
     for first, (members, routes) in means.groups.items():
         if first != address or heir:
-            kept = sorted((each for each in members if each.address != address), key=lambda each: each.address not in heir)
+            kept = sorted(
+                (each for each in members if each.address != address),
+                key=lambda each: each.address not in heir,
+            )
             groups.append(AddressGroup(tuple(kept), routes))
     for route in (route for each in groups for route in each.routes if route.source == address):
         raise ConfigurationError(f'the route "{route}" needs {address}. Change it in {options.config} first')
@@ -101,12 +103,13 @@ def without_address(
         group=group_tables(groups),
     )
     successor = heir or [each for each in service.members(address)[:1] if each != address]
-    notify: Any = [
+    notify = [
         {**each, "address": str(*successor)} if each.get("address") == str(address) else each
         for each in read_toml(options.config).get("notify", ())
         if successor or each.get("address") != str(address)
     ]
-    return replace(changed, settings=(*changed.settings, ("", "notify", notify or None)))
+    setting: Any = ("", "notify", notify or None)
+    return replace(changed, settings=(*changed.settings, setting))
 
 
 def require_devices(configuration: Configuration) -> None:
@@ -114,20 +117,12 @@ def require_devices(configuration: Configuration) -> None:
     means = configuration.address_means
     if means.by != "lan" or configuration.xfrm is None:
         return
-    devices, lans = {name for _, name in socket.if_nameindex()}, trio.run(connected_networks)
-    for members, routes in map(means.group_of, first_addresses(configuration)):
-        for text, device in [*((str(each), each.device) for each in members), *((str(each), each.device) for each in routes)]:
-            if device and device not in devices:
-                raise ConfigurationError(
-                    f'"{text}": this host has no device {device}. Create it, or write the group with this '
-                    f"host's devices in {configuration.file} (docs/service-addresses.md)"
-                )
-        for each in members:
-            if not each.device and not any(each.address in lan for lan, _ in lans):
-                raise ConfigurationError(
-                    f"{each.address} is in no subnet of this host. Check the address, or name its device: "
-                    f"--set 'addresses.group=[{{addresses=[\"{each.address}/PREFIX dev DEVICE\"]}}]'"
-                )
+    for group in map(means.group_of, configuration.gateway.addresses.named):
+        if obstacle := obstacle_of(group):
+            raise ConfigurationError(
+                f"this host could not hold {obstacle}. Nothing was changed. Fix that, or name each address's "
+                "device with --set 'addresses.group=[{addresses=[\"ADDRESS/PREFIX dev DEVICE\"]}]'"
+            )
 
 
 def _with_table(options: SetupOptions, **values: Any) -> SetupOptions:

@@ -63,7 +63,9 @@ def add_setup(parser: argparse.ArgumentParser) -> None:
         help="leave the mesh, reverse setup's edits, and start keepalived again on the last gateway",
     )
     task.add_argument(
-        "--remove-address", metavar="ADDRESS", help="remove a service address or linked address that has no clients"
+        "--remove-address",
+        metavar="ADDRESS",
+        help="remove a service address or linked address that has no clients",
     )
     parser.add_argument(
         "--recovery-key",
@@ -102,7 +104,10 @@ def add_setup(parser: argparse.ArgumentParser) -> None:
 
 
 def _setup(arguments: argparse.Namespace) -> None:
-    if any(kind_of(str(each)) or "gossipsa-setup:" in str(each) for each in (arguments.join, arguments.recovery_key)):
+    if any(
+        kind_of(str(each)) or "gossipsa-setup:" in str(each)
+        for each in (arguments.join, arguments.recovery_key)
+    ):
         raise ConfigurationError(
             "a secret was given on the command line, where other users can see it. Name a file that contains "
             "it, or use - and pass it on standard input"

@@ -11,27 +11,31 @@ from __future__ import annotations
 import argparse
 import re
 import time
-from contextlib import nullcontext
 from collections.abc import Iterator
+from contextlib import nullcontext
 from dataclasses import replace
 from pathlib import Path
 
 from gossipsa.backends import services
 from gossipsa.cli._enrolment.enrol import extends, gateway_keys, key_obstacle, membership
 from gossipsa.cli._enrolment.init import setup_options, wanted_labels
-from gossipsa.cli._enrolment.join import install_identity, wait_for_charon, wait_for_others
+from gossipsa.cli._enrolment.join import install_identity, wait_for_others
 from gossipsa.cli._setup import strongswan_edits
 from gossipsa.cli._setup.address_plan import AddressPlan
 from gossipsa.cli._setup.addresses import require_devices, without_addresses
-from gossipsa.cli._setup.keepalived import handover
-from gossipsa.cli._setup.switch_over import SwitchOver
-from gossipsa.cli._setup.trial_move import try_moves
-from gossipsa.daemon.doctor.charon_checks import check_known_crash
 from gossipsa.cli._setup.authority import create_mesh, keyring_of, own_key
 from gossipsa.cli._setup.backup import Backup
 from gossipsa.cli._setup.host_state import held_groups
 from gossipsa.cli._setup.invitation import invite
-from gossipsa.cli._setup.mesh import Mesh, comes_true, examine_mesh, is_running, live_gateways, status_of, wait_for_known_gateways
+from gossipsa.cli._setup.keepalived import handover
+from gossipsa.cli._setup.mesh import (
+    Mesh,
+    examine_mesh,
+    is_running,
+    live_gateways,
+    status_of,
+    wait_for_known_gateways,
+)
 from gossipsa.cli._setup.pools import (
     Pools,
     choose_pools,
@@ -41,7 +45,9 @@ from gossipsa.cli._setup.pools import (
 )
 from gossipsa.cli._setup.proposal import propose
 from gossipsa.cli._setup.secret import SetupSecret, decode_secret
-from gossipsa.cli._setup.terminal import agrees, may_apply, may_restart, say, secret_text
+from gossipsa.cli._setup.switch_over import SwitchOver
+from gossipsa.cli._setup.terminal import may_apply, may_restart, say, secret_text
+from gossipsa.cli._setup.trial_move import try_moves
 from gossipsa.cli._setup.verification import verify_mesh
 from gossipsa.cli.host_setup.options import SetupOptions
 from gossipsa.cli.host_setup.plan import Plan, can_write
@@ -51,6 +57,7 @@ from gossipsa.cli.host_setup.restart import restart_cost, why_restart
 from gossipsa.cli.host_setup.survey import HostSurvey, survey_host
 from gossipsa.daemon._state.state_files import read_gateways
 from gossipsa.daemon.config import Configuration, load_configuration
+from gossipsa.daemon.doctor.charon_checks import check_known_crash
 from gossipsa.errors import ConfigurationError, GossipsaError
 from gossipsa.key_files import take_text
 from gossipsa.wire.enrolment import Invitation
@@ -221,7 +228,7 @@ class GatewaySetup:
         if handover.is_replaced(survey, planned):
             yield "Stop and disable keepalived, on its MASTER last."
             if held_groups(planned) and not handover.is_master(survey, planned):
-                yield "This host's clients use the other keepalived until that host is set up, and so reconnect twice."
+                yield "This host's clients reconnect twice: now, and when the other MASTER is set up."
         if survey.is_charon_running and self._restarts:
             cost = self._restart_cost(survey)
             condition = "" if self._arguments.restart_charon else ", if you agree to that separately"
@@ -286,7 +293,11 @@ class GatewaySetup:
             return reason
         if stops_keepalived and not self._controls_keepalived:
             return "with gossipsa running, stop keepalived and remove its configuration, on the MASTER last"
-        if restarts and survey.is_charon_running and not may_restart(self._arguments, self._restart_cost(survey)):
+        if (
+            restarts
+            and survey.is_charon_running
+            and not may_restart(self._arguments, self._restart_cost(survey))
+        ):
             return (
                 "clients are unprotected until charon restarts, and its files are unchanged. When clients "
                 "may reconnect, add --restart-charon"
@@ -308,7 +319,9 @@ class GatewaySetup:
         if keeps_keepalived:
             return "no systemd unit runs charon. Stop it (`ipsec stop`), and start its unit with systemctl"
         self._backup.write(plan.files)
-        step = "start or restart charon, without reloading it first" if self._restarts else "reload strongSwan"
+        step = (
+            "start or restart charon, without reloading it first" if self._restarts else "reload strongSwan"
+        )
         if not self._has_systemd:
             return f"{self._manual_start}, and {step}"
         if plan.files[0].is_changed:
@@ -316,7 +329,9 @@ class GatewaySetup:
         return f"no systemd unit runs charon, so {step}"
 
     def _restart_cost(self, survey: HostSurvey) -> str | None:
-        is_protected = survey.charon and survey.charon.has_ha and self._has_systemd and is_running(self._config)
+        is_protected = (
+            survey.charon and survey.charon.has_ha and self._has_systemd and is_running(self._config)
+        )
         return restart_cost(survey, drains=bool(is_protected and live_gateways(status_of(self._config))))
 
     @property
@@ -338,9 +353,13 @@ def _require_readable(survey: HostSurvey) -> None:
     """A plan from a part of the configuration could break the rest."""
     unreadable = dict(survey.files.unreadable)
     if survey.keepalived.is_in_use:
-        unreadable |= dict.fromkeys(survey.keepalived.unreadable, "it includes itself, is too large, or needs root")
+        unreadable |= dict.fromkeys(
+            survey.keepalived.unreadable, "it includes itself, is too large, or needs root"
+        )
     for file, why in unreadable.items():
-        raise ConfigurationError(f"{file}: cannot be read: {why}. Nothing was changed. Fix that, and try again")
+        raise ConfigurationError(
+            f"{file}: cannot be read: {why}. Nothing was changed. Fix that, and try again"
+        )
 
 
 def _needs_restart(survey: HostSurvey, plan: Plan, configuration: Configuration) -> bool:

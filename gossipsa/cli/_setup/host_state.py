@@ -16,13 +16,12 @@ from gossipsa.backends.addresses.host import HostAddresses
 from gossipsa.backends.kernel.host_addresses import read_host_addresses
 from gossipsa.backends.kernel.xfrm.guard_tables import DEVICE, RULE_PRIORITY
 from gossipsa.cli._setup.terminal import say
-from gossipsa.daemon._addresses.filtered_link import probe_for
-from gossipsa.daemon._features.arrivals.links import connected_networks
+from gossipsa.cli.host_setup._group_tables import device_of
+from gossipsa.daemon._addresses.filtered_link import is_answered
 from gossipsa.daemon.config import Configuration
-from gossipsa.errors import GossipsaError
 from gossipsa.identifiers import IpAddress
 
-_PROBES, _PROBE_S = 3, 0.2
+_NOTIFY_UNIT = "gossipsa-notify.service"
 
 
 def present_addresses() -> set[IpAddress]:
@@ -38,17 +37,12 @@ def held_groups(configuration: Configuration) -> list[IpAddress]:
 
 def answered_elsewhere(members: Sequence[Member]) -> list[Member]:
     """The addresses for which another host answers ARP or neighbour solicitations."""
-    answered = set()
+    devices, answered = {each: device_of(each) for each in members}, set()
 
     async def probe(member: Member) -> None:
-        with suppress(OSError, GossipsaError):
-            lans = (index for lan, index in await connected_networks() if member.address in lan)
-            device = socket.if_nametoindex(member.device) if member.device else next(lans, 0)
-            with closing(probe_for(member.address, device)) as neighbour:
-                for _ in range(_PROBES):
-                    if await neighbour.ask(timeout_s=_PROBE_S):
-                        answered.add(member)
-                        return
+        with suppress(OSError):
+            if await is_answered(member.address, socket.if_nametoindex(devices[member])):
+                answered.add(member)
 
     async def probe_all() -> None:
         async with trio.open_nursery() as nursery:
@@ -64,6 +58,8 @@ def disable_daemon() -> None:
     for unit in (services.GOSSIPSA_UNITS[1], services.ADDRESSES_UNIT):
         if services.has_systemd(unit):
             services.disable(unit)
+    if services.has_systemd(_NOTIFY_UNIT):
+        services.stop(_NOTIFY_UNIT)
     # systemd disables the socket together with the service.
     services.enable(services.GOSSIPSA_UNITS[0])
 

@@ -27,11 +27,21 @@ from gossipsa.wire.trust import TrustList
 _LIFE_S = 3_600
 _GATEWAYS_MAX = 7
 _SHARED_TABLES = ("addresses", "verify", "swim", "takeover", "replication", "connections")
-_OF_ONE_HOST = ("addresses.own", "addresses.group", "addresses.takes", "addresses.interface", "verify.addresses")
+_OF_ONE_HOST = (
+    "addresses.own",
+    "addresses.group",
+    "addresses.takes",
+    "addresses.interface",
+    "verify.addresses",
+)
 
 
 def invite(
-    configuration: Configuration, authority: SigningKey, planned: Mapping[str, IpNetwork] | None = None, *, pending: Configuration | None = None
+    configuration: Configuration,
+    authority: SigningKey,
+    planned: Mapping[str, IpNetwork] | None = None,
+    *,
+    pending: Configuration | None = None,
 ) -> None:
     """Print the command.
 

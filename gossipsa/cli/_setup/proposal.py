@@ -11,16 +11,15 @@ from contextlib import suppress
 from dataclasses import replace
 from functools import cache, partial
 from ipaddress import ip_address, ip_network
-
 from typing import Any
 
 import trio
 
 from gossipsa._input.config_table import read_toml
 from gossipsa.backends._packets.hosts import check_ping
+from gossipsa.backends.addresses._groups import Member
 from gossipsa.backends.strongswan.charon_configuration import Source, split_list
 from gossipsa.cli._setup.keepalived.translation import proposed_settings
-from gossipsa.backends.addresses._groups import Member
 from gossipsa.cli._setup.secret import Setting, SetupSecret
 from gossipsa.cli._setup.strongswan_edits import ATTR
 from gossipsa.cli.host_setup.options import SetupOptions
@@ -40,7 +39,9 @@ def propose(survey: HostSurvey, options: SetupOptions, secret: SetupSecret | Non
     decided.update(each[:2] for each in options.settings)
     lans = [network for network, _ in trio.run(connected_networks)]
     has_vrrp = survey.keepalived.is_in_use and bool(survey.keepalived.addresses)
-    if not (has_vrrp or secret or options.service_addresses or options.standby_for or "addresses" in dict(decided)):
+    if not (
+        has_vrrp or secret or options.service_addresses or options.standby_for or "addresses" in dict(decided)
+    ):
         options = replace(options, service_addresses=_unassigned(survey, lans))
     managed = [ip_network(each.address) for each in survey.keepalived.addresses]
     proposed = [*(proposed_settings(survey) if has_vrrp else ()), *_inherited(secret, [*lans, *managed])]
@@ -68,7 +69,9 @@ def _inherited(secret: SetupSecret | None, lans: list[IpNetwork]) -> list[Settin
     can_hold = addresses.get("by", "lan") != "lan"
     with suppress(ValueError, TypeError, LookupError):
         named = [ip_network(each)[0] for each in addresses.get("takes", ())]
-        named += (Member.parse(text).address for each in addresses.get("group", ()) for text in each["addresses"])
+        named += (
+            Member.parse(text).address for each in addresses.get("group", ()) for text in each["addresses"]
+        )
         can_hold |= any(each in lan for each in named for lan in lans)
     return [each for each in settings if can_hold or each[0] != "addresses"]
 

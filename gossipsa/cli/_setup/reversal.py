@@ -14,7 +14,7 @@ from gossipsa.cli._setup.backup import Edit
 from gossipsa.cli.host_setup.settings_edit import remove_section
 
 _MARKER = re.compile(r"# Pool (\S+) is now in strongswan\.d/gossipsa\.conf\.")
-_LIST = re.compile(r'(.*\b(local_addrs|left|right|pools|leftsourceip|rightsourceip)\s*=)([^#}]*)')
+_LIST = re.compile(r"(.*\b(local_addrs|left|right|pools|leftsourceip|rightsourceip)\s*=)([^#}]*)")
 _SECRET = re.compile(r'(?i)((?:secret|pin|password)\s*=\s*)(?:"(?:[^"\\]|\\[\s\S])*"|[^\n])*')
 
 
@@ -39,8 +39,8 @@ def difference(old: str, new: str) -> list[str]:
 def _reverse_one(before: str, after: str, text: str) -> str:
     old, new, lines = (each.split("\n") for each in (before, after, text))
     places = {-1: -1}
-    for start, place, count in SequenceMatcher(None, new, lines).get_matching_blocks():
-        places.update((start + step, place + step) for step in range(count))
+    for start, found, count in SequenceMatcher(None, new, lines).get_matching_blocks():
+        places.update((start + step, found + step) for step in range(count))
     for start, end, original in reversed(list(_changes(new, old))):
         place = places.get(start)
         # Lines that setup deleted return only between their two former neighbours.
@@ -69,7 +69,9 @@ def _presumed_result(before: str, text: str, ours: Collection[str]) -> str:
     lines = before.split("\n")
     for start, end, present in list(_changes(lines, text.split("\n"))):
         for index in range(start, end):
-            lines[index] = next((each for each in present if _is_ours(lines[index], each, ours)), lines[index])
+            lines[index] = next(
+                (each for each in present if _is_ours(lines[index], each, ours)), lines[index]
+            )
     return "\n".join(lines)
 
 
@@ -80,7 +82,9 @@ def _is_ours(old: str, new: str, ours: Collection[str]) -> bool:
         return False
     had, has = ({*re.findall(r'[^\s,"%]+', each[3])} for each in (first, second))
     # setup replaces pools, but only ever adds addresses.
-    return bool(has - had) and has - had <= {*ours} and (had < has or first[2].endswith(("pools", "sourceip")))
+    return (
+        bool(has - had) and has - had <= {*ours} and (had < has or first[2].endswith(("pools", "sourceip")))
+    )
 
 
 def _pools(text: str) -> list[str]:

@@ -14,7 +14,6 @@ from pathlib import Path
 from gossipsa.backends.strongswan.charon_configuration import ConfiguredConnection, Source, split_list
 from gossipsa.backends.strongswan.configuration_file import Setting, parse_statements
 from gossipsa.backends.strongswan.pool_listing import Pool
-from gossipsa.cli._setup.addresses import first_addresses
 from gossipsa.cli.host_setup._group_tables import same_link
 from gossipsa.cli.host_setup.charon_plan import own_file
 from gossipsa.cli.host_setup.plan import Change, FilePlan, Plan, read_if_present
@@ -75,7 +74,7 @@ def accept_service_addresses(
     # A new member concerns only the connections of its own group.
     wanted = {
         each: first if first in accepted else None
-        for first in first_addresses(configuration)
+        for first in configuration.gateway.addresses.named
         for each in same_link(configuration.address_means.group_of(first))
         if each not in accepted and (each == first or each in added)
     }

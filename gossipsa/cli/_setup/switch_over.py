@@ -12,9 +12,8 @@ from ipaddress import ip_address
 
 from gossipsa.backends import services
 from gossipsa.cli._enrolment.join import wait_for_charon
-from gossipsa.cli._setup.addresses import first_addresses
 from gossipsa.cli._setup.backup import Backup
-from gossipsa.cli._setup.host_state import disable_daemon, held_groups, present_addresses, release
+from gossipsa.cli._setup.host_state import disable_daemon, held_groups, release
 from gossipsa.cli._setup.keepalived import handover
 from gossipsa.cli._setup.mesh import comes_true, is_running, live_gateways, status_of, wait_for_known_gateways
 from gossipsa.cli._setup.terminal import despite_hangup, say
@@ -36,7 +35,9 @@ class SwitchOver:
         unit: charon's.
     """
 
-    def __init__(self, survey: HostSurvey, plan: Plan, planned: Configuration, backup: Backup, unit: str) -> None:
+    def __init__(
+        self, survey: HostSurvey, plan: Plan, planned: Configuration, backup: Backup, unit: str
+    ) -> None:
         self._survey, self._planned, self._backup, self._unit = survey, planned, backup, unit
         self._own_file, *self._charon_files = plan.files
         self._replaces = handover.is_replaced(survey, planned)
@@ -107,12 +108,16 @@ class SwitchOver:
             return sorted(wanted.difference(now.charon.connections if now.charon else ()))
 
         if lost(survey) and not comes_true(lambda: not lost(survey_host(vici))):
-            raise GossipsaError(f"charon has not loaded {', '.join(lost(survey))}. See `journalctl -u {self._unit}`")
+            raise GossipsaError(
+                f"charon has not loaded {', '.join(lost(survey))}. See `journalctl -u {self._unit}`"
+            )
         return survey
 
     def _stop_keepalived(self) -> None:
         self._has_begun_handover = True
-        self._backup.note(replaced_keepalived=True, keepalived_was_enabled=self._survey.keepalived.starts_at_boot)
+        self._backup.note(
+            replaced_keepalived=True, keepalived_was_enabled=self._survey.keepalived.starts_at_boot
+        )
         services.disable(handover.UNIT)
         say("Stopped and disabled keepalived.")
 
@@ -140,7 +145,7 @@ class SwitchOver:
 
     def _gather(self) -> None:
         """Make sure that this host has keepalived's groups. Raises GossipsaError."""
-        for address in filter(self._survey.keepalived.manages, first_addresses(self._planned)):
+        for address in filter(self._survey.keepalived.manages, self._planned.gateway.addresses.named):
             GroupMove(self._planned, str(address)).bring_here()
 
     def _go_back(self) -> str:
@@ -156,7 +161,11 @@ class SwitchOver:
             outcome = "strongSwan runs with its earlier files"
         if self._has_begun_handover:
             return f"{outcome}, and {self._return_to_keepalived()}"
-        if not self._replaces and self._own_file.is_changed and (self._is_charon_in_doubt or not is_running(self._own_file.file)):
+        if (
+            not self._replaces
+            and self._own_file.is_changed
+            and (self._is_charon_in_doubt or not is_running(self._own_file.file))
+        ):
             self._backup.take_back([self._own_file])
             services.restart(services.GOSSIPSA_UNITS[1])
         if self._is_master and self._is_held_by_mesh():

@@ -10,7 +10,6 @@ import msgspec
 
 from gossipsa.cli._common.asking import ask
 from gossipsa.cli._operate.address_move import fetch, move
-from gossipsa.cli._setup.addresses import first_addresses
 from gossipsa.cli._setup.host_state import answered_elsewhere, present_addresses
 from gossipsa.cli._setup.mesh import comes_true, status_of
 from gossipsa.cli._setup.terminal import agrees, say
@@ -25,7 +24,7 @@ _WITHOUT_REQUESTS = ("0.1.", "0.2.", "0.3.", "0.4.")
 
 def try_moves(configuration: Configuration, arguments: argparse.Namespace) -> None:
     """Raises GossipsaError if a group does not move as it should."""
-    for address in first_addresses(configuration):
+    for address in configuration.gateway.addresses.named:
         GroupMove(configuration, str(address)).test(arguments)
 
 
@@ -45,7 +44,10 @@ class GroupMove:
         was_found = self._seen().reason == "found"
         target = other if start == self._own else self._own
         if obstacle := self._obstacle(other, target, arguments):
-            say(f"Moving {self._address} is not tested: {obstacle}. Later, run `gossipsa setup --move-addresses`.")
+            say(
+                f"Moving {self._address} is not tested: {obstacle}. "
+ "Later, run `gossipsa setup --move-addresses`."
+            )
             return
         say(f"\nMoving {self._address} to {target} and back.")
         try:
@@ -84,10 +86,14 @@ class GroupMove:
             return "it is pinned"
         if held.clients and not arguments.move_addresses:
             clients = plural(held.clients, "client")
-            question = f"Move {self._address} to {target} and back as a test? Traffic pauses briefly for {clients}."
+            question = (
+                f"Move {self._address} to {target} and back as a test? Traffic pauses briefly for {clients}."
+            )
             if arguments.yes or not agrees(question):
                 return f"it has {clients}"
-        if self._status_of(held.holder).immovable.get("ikev1") or not comes_true(lambda: self._is_ready_for(target)):
+        if self._status_of(held.holder).immovable.get("ikev1") or not comes_true(
+            lambda: self._is_ready_for(target)
+        ):
             return "some clients would have to reconnect (see `gossipsa clients`)"
         return None
 
@@ -105,7 +111,10 @@ class GroupMove:
         if holder == self._own:
             return next((f"this host lacks {each}" for each in members if each.address not in present), None)
         answered = answered_elsewhere(members) if means.by == "lan" else members
-        return next((f"{holder} does not answer for {each} on the LAN" for each in members if each not in answered), None)
+        return next(
+            (f"{holder} does not answer for {each} on the LAN" for each in members if each not in answered),
+            None,
+        )
 
     def _partner(self) -> str:
         seen = self._seen()

@@ -27,6 +27,7 @@ from gossipsa.daemon._state import state_files
 from gossipsa.daemon.config import Configuration, load_configuration
 from gossipsa.daemon.doctor.keepalived import is_moved
 from gossipsa.errors import ConfigurationError, GossipsaError
+from gossipsa.identifiers import IpAddress
 
 _MESH_STATE = (
     *(state_files.TRUST_FILE, state_files.MEMBERS_FILE, state_files.GATEWAYS_FILE, state_files.CALLED_FILE),
@@ -54,7 +55,9 @@ class Undo:
         self._status = status_of(self._config) if is_running(self._config) else None
         self._others = live_gateways(self._status) if self._status else []
         self._has_systemd = services.has_systemd(services.GOSSIPSA_UNITS[0])
-        self._restarts = self._files.concern_charon or bool(ours and self._survey.charon and self._survey.charon.has_ha)
+        self._restarts = self._files.concern_charon or bool(
+            ours and self._survey.charon and self._survey.charon.has_ha
+        )
         self._unit = services.charon_unit() if self._has_systemd and self._restarts else None
         keepalived = self._survey.keepalived
         # Version 0.4.0 kept no record.
@@ -62,10 +65,19 @@ class Undo:
             self._backup.record.replaced_keepalived or (ours and is_moved(each.address, ours))
             for each in keepalived.addresses
         )
-        self._is_last = not any(
-            {each.holder, *each.takers}.intersection(self._others) for each in (self._status.addresses if self._status else ())
+        self._with_heir = {
+            each.address
+            for each in (self._status.addresses if self._status else ())
+            if {each.holder, *each.takers}.intersection(self._others)
+        }
+        if ours and not self._status and self._held() and state_files.read_gateways(ours.state_directory):
+            raise GossipsaError(
+                f"this host has {self._held()[0]}, which cannot move while gossipsa is stopped. "
+ "Start gossipsa, or delete the address from the host, and run this command again"
+            )
+        self._starts_keepalived = (
+            self._owes_keepalived and not self._others and not handover.would_collide(keepalived)
         )
-        self._starts_keepalived = self._owes_keepalived and not self._others and not handover.would_collide(keepalived)
 
     def run(self) -> None:
         """Raises GossipsaError if a step fails, or the operator must do something to finish."""
@@ -85,10 +97,26 @@ class Undo:
                 handover.restore(self._survey.keepalived, self._backup)
             self._forget()
         if left := list(self._left_to_operator()):
-            raise GossipsaError(f"the files are restored, but no systemd unit was found. Now {', and '.join(left)}")
-        say("Setup is undone." + ("" if self._backup.record.replaced_keepalived else " You can remove the package."))
+            raise GossipsaError(
+                f"the files are restored, but no systemd unit was found. Now {', and '.join(left)}"
+            )
+        say(
+            "Setup is undone."
+            + ("" if self._backup.record.replaced_keepalived else " You can remove the package.")
+        )
         if self._status and self._others:
             say(f"If the mesh stays, run `gossipsa setup --revoke {self._status.name}` on {self._others[0]}.")
+
+    def _held(self) -> list[IpAddress]:
+        """The groups that gossipsa, and not keepalived, has put on this host."""
+        keepalived = self._survey.keepalived
+        held = held_groups(self._configuration) if self._configuration else []
+        return [each for each in held if not (keepalived.is_running and keepalived.manages(each))]
+
+    def _stays(self, address: IpAddress) -> bool:
+        """True if nothing else will serve the clients of a group."""
+        is_returned = self._starts_keepalived and self._survey.keepalived.manages(address)
+        return not is_returned and str(address) not in self._with_heir
 
     def _changes(self) -> Iterator[str]:
         ours = self._configuration
@@ -103,11 +131,11 @@ class Undo:
             yield "Start keepalived. If it takes the addresses from another host, clients must reconnect."
         elif self._owes_keepalived:
             yield _KEEPALIVED_WAITS
-        elif ours and self._is_last and not self._survey.keepalived.is_running:
-            for group in map(ours.address_means.group_of, held_groups(ours)):
+        if ours:
+            for group in map(ours.address_means.group_of, filter(self._stays, self._held())):
                 yield (
-                    f"warning: this host keeps {', '.join(map(str, (*group.members, *group.routes)))} only until "
-                    "it reboots. Add what clients need to its network configuration."
+                    f"warning: this host keeps {', '.join(map(str, (*group.members, *group.routes)))} "
+ "only until it reboots. Add what clients need to its network configuration."
                 )
         if ours and self._others and key_file(ours).exists():
             yield "warning: afterwards, only the recovery key can add and revoke gateways."
@@ -118,16 +146,18 @@ class Undo:
             )
 
     def _empty(self) -> None:
-        """Move what can move, and get consent for the rest. Raises GossipsaError with the gateway in service."""
+        """Drain, and get consent for what stays. Raises GossipsaError with the gateway back in service."""
         ours = self._configuration
-        if ours and self._status is None and held_groups(ours) and not self._survey.keepalived.is_running:
-            say("warning: gossipsa is not running, so clients and addresses cannot move to another gateway.")
         was_drained = ours is not None and state_files.is_drained(ours.state_directory)
         try:
-            if self._others and not self._survey.keepalived.is_running:
+            if self._others and self._status and (self._status.owned or self._with_heir):
                 self._drain()
             survey = survey_host(self._vici)
-            if self._restarts and survey.is_charon_running and not may_restart(self._arguments, restart_cost(survey)):
+            if (
+                self._restarts
+                and survey.is_charon_running
+                and not may_restart(self._arguments, restart_cost(survey))
+            ):
                 raise GossipsaError("nothing was undone. When clients may reconnect, add --restart-charon")
         except (GossipsaError, KeyboardInterrupt):
             if self._others and not was_drained:
@@ -136,7 +166,7 @@ class Undo:
 
     def _drain(self) -> None:
         for each in status_of(self._config).addresses:
-            if each.state == "held" and (each.pinned or not each.takers) and (each.pinned or self._owes_keepalived):
+            if each.state == "held" and (each.pinned or (self._owes_keepalived and not each.takers)):
                 raise GossipsaError(
                     f"nothing was undone: {each.address} {'is pinned' if each.pinned else 'has no standby'}. "
                     "Change that, or undo the other gateways first"
@@ -147,25 +177,28 @@ class Undo:
             say(f"warning: {error}")
 
     def _restart_without_gossipsa(self) -> None:
-        """charon stops first: its DELETEs need the addresses, and the daemon then removes what it installed."""
+        """charon stops first: its DELETEs need the addresses, and the daemon then cleans the kernel."""
         ours = self._configuration
         try:
             if self._unit:
                 services.stop(self._unit)
             if self._status:
                 with suppress(GossipsaError):
-                    comes_true(lambda: not (self._unit and status_of(self._config).owned), within_s=_CLEANING_S)
+                    comes_true(
+                        lambda: not (self._unit and status_of(self._config).owned), within_s=_CLEANING_S
+                    )
                     ask(self._config, "leave")
             if ours and self._has_systemd:
                 disable_daemon()
             if not comes_true(lambda: not is_running(self._config)):
                 raise GossipsaError("gossipsa does not stop. Stop it, and run this command again")
-            if ours and ours.xfrm and self._unit:
-                if (self._starts_keepalived or not self._is_last) and not self._survey.keepalived.is_running:
-                    release(ours, held_groups(ours))
-                # A gateway that stays behind in a mesh may still get packets for clients that have moved.
-                if not self._others:
+            if ours and ours.xfrm:
+                release(ours, [each for each in self._held() if not self._stays(each)])
+                # While the mesh exists, this host may still get packets for clients that have moved.
+                if self._unit and not self._others:
                     remove_guards()
+            elif self._starts_keepalived:
+                remove_guards()
             if unit := self._backup.record.enabled_charon:
                 services.disable(unit)
         finally:
@@ -191,5 +224,9 @@ class Undo:
 def _delete_membership(configuration: Configuration) -> None:
     """Keys do not go to the backup, which outlives the package."""
     keys = (configuration.identity_file, configuration.trust_file, configuration.private_key_file)
-    for file in (*keys, key_file(configuration), *(configuration.state_directory / each for each in _MESH_STATE)):
+    for file in (
+        *keys,
+        key_file(configuration),
+        *(configuration.state_directory / each for each in _MESH_STATE),
+    ):
         file.unlink(missing_ok=True)

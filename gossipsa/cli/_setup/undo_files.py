@@ -8,7 +8,6 @@ from pathlib import Path
 
 from gossipsa.backends.strongswan.configuration_file import find_file, read_settings
 from gossipsa.backends.strongswan.pool_listing import HA_POOLS
-from gossipsa.cli._setup.addresses import first_addresses
 from gossipsa.cli._setup.backup import Backup
 from gossipsa.cli._setup.pools import stored_shared_pools
 from gossipsa.cli._setup.reversal import difference, reverse
@@ -25,13 +24,17 @@ _SHOWN_MAX = 60
 class UndoFiles:
     """Raises ConfigurationError if a connection would be left without its pool."""
 
-    def __init__(self, survey: HostSurvey, config: Path, configuration: Configuration | None, backup: Backup) -> None:
+    def __init__(
+        self, survey: HostSurvey, config: Path, configuration: Configuration | None, backup: Backup
+    ) -> None:
         self._backup = backup
         own = own_file(find_file())
         self._removed = [each for each in (Path(f"{own}.disabled"), own) if each.exists()]
         self._settings = {key: value for each in self._removed for key, value in read_settings(each).items()}
-        pools = self._below(HA_POOLS) | {name: str(each) for name, each in stored_shared_pools(config).items()}
-        ours = {*pools, *map(str, first_addresses(configuration) if configuration else ())}
+        pools = self._below(HA_POOLS) | {
+            name: str(each) for name, each in stored_shared_pools(config).items()
+        }
+        ours = {*pools, *map(str, configuration.gateway.addresses.named if configuration else ())}
         self._edits = backup.edits()
         self._plans = [
             FilePlan(file=file, old=text, new=reverse(edits, text, ours), keeps_format=True)
@@ -61,19 +64,31 @@ class UndoFiles:
             self._backup.remove(file)
 
     def _below(self, prefix: str) -> dict[str, str]:
-        return {key.removeprefix(prefix): value for key, value in self._settings.items() if key.startswith(prefix)}
+        return {
+            key.removeprefix(prefix): value for key, value in self._settings.items() if key.startswith(prefix)
+        }
 
     def _require_pool(self, survey: HostSurvey, name: str, network: str) -> None:
         users = [each for each in survey.files.connections.values() if name in each.pools]
         trace = re.compile(rf"(# Pool |%){re.escape(name)}(?![\w-])")
-        returns = any(len(trace.findall(each.new)) < len(trace.findall(each.old or "")) for each in self._plans)
+        returns = any(
+            len(trace.findall(each.new)) < len(trace.findall(each.old or "")) for each in self._plans
+        )
         if users and not returns and ("pools", name, "addrs") not in survey.files.swanctl.values:
-            lines = [f"addrs = {network}", *(f"{key} = {value}" for key, value in self._below(ATTR).items() if key != "load")]
+            lines = [
+                f"addrs = {network}",
+                *(f"{key} = {value}" for key, value in self._below(ATTR).items() if key != "load"),
+            ]
             pool = "".join(f"\n      {each}" for each in lines)
-            remedy = f"replace %{name} by {network}" if users[0].conn else f"add:\n  pools {{\n    {name} {{{pool}\n    }}\n  }}"
+            remedy = (
+                f"replace %{name} by {network}"
+                if users[0].conn
+                else f"add:\n  pools {{\n    {name} {{{pool}\n    }}\n  }}"
+            )
             raise ConfigurationError(
                 f"nothing was undone: connection {users[0].name} would lose pool {name}, which no backup can "
-                f"restore. Edit {users[0].file} without reloading it, and run this command again. There, {remedy}"
+                f"restore. Edit {users[0].file} without reloading it, and run this command again. "
+ f"There, {remedy}"
             )
 
 

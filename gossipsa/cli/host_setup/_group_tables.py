@@ -1,16 +1,19 @@
-"""Address groups as gossipsa.toml has them."""
+"""Address groups as gossipsa.toml has them, and their devices on this host."""
 
 from __future__ import annotations
 
-import socket
-from collections.abc import Iterable
-from typing import Any
+from collections.abc import Awaitable, Callable, Iterable
+from contextlib import closing
+from typing import Any, TypeVar
 
 import trio
 
+from gossipsa.backends.addresses._devices import HostDevices
 from gossipsa.backends.addresses._groups import AddressGroup, Member
-from gossipsa.daemon._features.arrivals.links import connected_networks
+from gossipsa.backends.addresses.host import HostAddresses
 from gossipsa.identifiers import IpAddress
+
+_Answer = TypeVar("_Answer")
 
 
 def group_tables(groups: Iterable[AddressGroup]) -> list[dict[str, Any]]:
@@ -31,11 +34,24 @@ def with_member(group: AddressGroup, address: IpAddress) -> AddressGroup:
 
 def same_link(group: AddressGroup) -> list[IpAddress]:
     """The group's first address, and the others on its device: those that clients can connect to."""
-    lans = trio.run(connected_networks)
-    devices = {
-        each.address: each.device
-        or next((socket.if_indextoname(index) for lan, index in lans if each.address in lan), "")
-        for each in group.members
-        if not each.address.is_link_local
-    }
-    return [address for address, device in devices.items() if device == devices[group.address]]
+    devices = {each.address: device_of(each) for each in group.members if not each.address.is_link_local}
+    return [address for address, device in devices.items() if device == devices.get(group.address)]
+
+
+def device_of(member: Member) -> str:
+    """Empty if this host has no device for the address."""
+    return _ask(lambda devices: devices.device_of(member))
+
+
+def obstacle_of(group: AddressGroup) -> str:
+    """Why this host could not place the whole group; empty if it could."""
+    obstacle = _ask(lambda devices: devices.obstacle(group))
+    return obstacle.reason if obstacle else ""
+
+
+def _ask(question: Callable[[HostDevices], Awaitable[_Answer]]) -> _Answer:
+    async def run() -> _Answer:
+        with closing(HostAddresses()) as host:
+            return await question(await HostDevices.read(host.requests))
+
+    return trio.run(run)

@@ -60,7 +60,10 @@ class _Editor:
             lines = [setting + (f" (was {toml_text(old)})" if old else "")]
             tables = [each for each in value if isinstance(each, dict)] if isinstance(value, list) else []
             header = f"[[{table}.{key}]] ".replace("[.", "[")
-            shown = [header + ", ".join(f"{name} = {toml_text(item)}" for name, item in each.items()) for each in tables]
+            shown = [
+                header + ", ".join(f"{name} = {toml_text(item)}" for name, item in each.items())
+                for each in tables
+            ]
             self.planned.changes += (Change(each, effect) for each in shown or lines)
 
     def add(self, table: str, key: str, values: Iterable[object], effect: str) -> None:

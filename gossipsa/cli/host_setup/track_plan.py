@@ -23,7 +23,9 @@ def routed_links(survey: HostSurvey, mesh: IpAddress) -> list[str]:
 def _other_links(survey: HostSurvey, mesh: tuple[IpAddress, ...]) -> list[str]:
     # Without the link that carries the mesh, a gateway is declared dead anyway.
     excluded = {"lo", *(each.interface for each in survey.addresses if each.address in mesh)}
-    names = dict.fromkeys(each.interface for each in survey.addresses if not survey.keepalived.manages(each.address))
+    names = dict.fromkeys(
+        each.interface for each in survey.addresses if not survey.keepalived.manages(each.address)
+    )
     return [name for name in names if name not in excluded and not name.startswith(_LOCAL_PREFIXES)]
 
 

@@ -114,7 +114,9 @@ class _Reader:
 
     def _expand(self, line: str) -> str:
         def expanded(text: str) -> str:
-            return _PARAMETER.sub(lambda use: self._parameters.get(use[1] or use[2], use[0]), text)[:_LINE_MAX]
+            return _PARAMETER.sub(lambda use: self._parameters.get(use[1] or use[2], use[0]), text)[
+                :_LINE_MAX
+            ]
 
         line = line[:_LINE_MAX]
         if condition := _CONDITION.match(line):

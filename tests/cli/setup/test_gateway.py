@@ -14,7 +14,7 @@ import pytest
 
 from gossipsa.backends import services
 from gossipsa.cli._setup import terminal
-from gossipsa.cli._setup.from_keepalived import why_not_stop
+from gossipsa.cli._setup.keepalived.handover import why_not_stop
 from gossipsa.cli._setup.mesh import Mesh
 from gossipsa.cli._setup.pools import choose_pools
 from gossipsa.cli.commands import EXIT_CONFIGURATION, EXIT_FAILED
@@ -154,6 +154,35 @@ def test_second_gateway_follows_the_first(gateway, copied):
     assert files(gateway) == before
 
 
+def test_whole_command_can_be_pasted_and_a_new_invitation_is_a_change(gateway):
+    printed = run(gateway, FIRST)
+    again = run(gateway, "--invite", status=0)
+    join = become_second_host(gateway, printed)
+    run(gateway, join)
+    gateway.write("secret", re.search(r"echo .*--join", again)[0])
+    assert "Replace the mesh identity of b" in run(gateway, join)
+
+
+def test_oversized_file_is_refused(gateway):
+    os.truncate(gateway.directory / FILE, 2 << 30)
+    assert "larger than 16 MiB" in run(gateway, FIRST, status=EXIT_CONFIGURATION)
+    assert not gateway.config.parent.exists()
+
+
+def test_address_is_renumbered(gateway):
+    run(gateway, FIRST)
+    for old, new in (("192.0.2.100", "192.0.2.101"), ("192.0.2.101", "192.0.2.102")):
+        run(gateway, f"--yes --linked-address {old}={new}")
+        assert f"{old},{new} # outside" in (gateway.directory / FILE).read_text()
+        run(gateway, f"--yes --remove-address {old}")
+        service = gateway.configuration.gateway.addresses
+        assert list(map(str, service.members(*service.own))) == [new, "10.0.0.100"]
+        assert old not in gateway.config.read_text()
+    assert "is not in" in run(gateway, "--yes --remove-address 192.0.2.7", status=EXIT_CONFIGURATION)
+    run(gateway, "--yes --remove-address 192.0.2.102")
+    assert not gateway.configuration.gateway.addresses.has_any
+
+
 def test_unusable_secret_changes_nothing(gateway, monkeypatch):
     join = become_second_host(gateway, run(gateway, FIRST))
     secret = (gateway.directory / "secret").read_text()
@@ -187,7 +216,7 @@ def test_what_setup_cannot_do_safely_is_refused_first(gateway):
 
 @pytest.mark.parametrize(
     ("is_master", "line", "reason"),
-    [(True, "", "Set up the other gateways first"), (False, "notify /bin/true", "other tasks (notify)")],
+    [(True, "", "Set up the other gateways first"), (False, "notify /bin/true", "stop keepalived and")],
 )
 def test_keepalived_is_translated_and_stays_while_it_is_needed(gateway, is_master, line, reason):
     gateway.write("keepalived.conf", KEEPALIVED % line)
@@ -198,9 +227,10 @@ def test_keepalived_is_translated_and_stays_while_it_is_needed(gateway, is_maste
     assert "track_script check_dns is not copied" in printed
     made = gateway.configuration
     assert bool(made.gateway.addresses.own) == is_master
-    assert {str(key): str(*each) for key, each in made.address_means.linked.items()} == {
-        "192.0.2.100": "10.0.0.100"
-    }
+    assert list(map(str, made.address_means.group[0].members)) == [
+        "192.0.2.100/24 dev wan",
+        "10.0.0.100/24 dev lan",
+    ]
     assert (made.track.interfaces, made.gateway.swim) == (("lan",), WAN)
     assert made.gateway.takeover.return_after_ns == 300 * 10**9
     assert not gateway.charon_file.exists()

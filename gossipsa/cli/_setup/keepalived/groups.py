@@ -53,7 +53,11 @@ def read_groups(
     def is_outer(unit: VrrpGroup) -> bool:
         return any(each.address in outer for each in unit.group.members)
 
-    if not all(map(is_outer, units)):
+    has_next_hops = any(member.address not in outer for each in units for member in each.group.members)
+    is_complete = all(
+        {each.address in outer for each in unit.group.members} == {True, False} for unit in units
+    )
+    if not all(map(is_outer, units)) or (has_next_hops and not is_complete):
         # An inner next hop must follow the clients. Without a sync group, equal priorities did that.
         ranked: dict[str, list[VrrpGroup]] = {}
         for unit in units:

@@ -28,7 +28,9 @@ _LISTEN_S = 6.0
 def is_replaced(survey: HostSurvey, configuration: Configuration) -> bool:
     """True if keepalived is in use for an address that gossipsa moves."""
     keepalived = survey.keepalived
-    return keepalived.is_in_use and any(is_moved(each.address, configuration) for each in keepalived.addresses)
+    return keepalived.is_in_use and any(
+        is_moved(each.address, configuration) for each in keepalived.addresses
+    )
 
 
 def is_master(survey: HostSurvey, configuration: Configuration) -> bool:
@@ -90,7 +92,11 @@ def _is_advertised(keepalived: Keepalived) -> bool:
     """Listen for a VRRP advertisement that lists one of the addresses (RFC 5798 section 5)."""
     with ExitStack() as stack:
         listeners = []
-        for family, protocol in ((socket.AF_INET, _VRRP), (socket.AF_INET, socket.IPPROTO_AH), (socket.AF_INET6, _VRRP)):
+        for family, protocol in (
+            (socket.AF_INET, _VRRP),
+            (socket.AF_INET, socket.IPPROTO_AH),
+            (socket.AF_INET6, _VRRP),
+        ):
             with suppress(OSError):
                 listeners.append(stack.enter_context(socket.socket(family, socket.SOCK_RAW, protocol)))
                 for device in {words[-1] for _, words in keepalived.statements() if words[0] == "interface"}:

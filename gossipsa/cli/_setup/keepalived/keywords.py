@@ -27,7 +27,7 @@ _KNOWN = {
 """By block, the keywords that are translated, or that concern only VRRP itself."""
 _REMEDIES = {
     "static_": "Move it to this host's network configuration",
-    "virtual_rules": "Add the rules to this host's network configuration; `virtual_routes` can fill their table",
+    "virtual_rules": "Move them to this host's network configuration; `virtual_routes` can fill their table",
     "virtual_server": "gossipsa is no load balancer. Run that in a keepalived without VRRP instances",
 }
 _LISTS = ("static_ipaddress", "static_routes", "static_rules", "virtual_rules")

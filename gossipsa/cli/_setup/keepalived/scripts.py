@@ -60,7 +60,7 @@ def _command(line: Statement, losses: Losses) -> list[str] | None:
         return [str(Path(program).absolute()), *arguments]
     if all(map(_STRONGSWAN.search, steps)):
         losses.warnings.append(
-            f"keepalived's {line.keyword} {name} is not copied: it starts or stops strongSwan or its tunnels. "
+            f"keepalived's {line.keyword} {name} is not copied: it starts or stops strongSwan or tunnels. "
             "charon now runs on all gateways, and the holder starts tunnels that have a start action."
         )
     else:

@@ -8,6 +8,7 @@ from ipaddress import ip_address
 import trio
 
 from gossipsa.core.mesh.questions import AskGateway, HeardFromGateway, SayToGateway
+from gossipsa.core.model.effects import Report
 from gossipsa.core.model.inputs import AddressAction, AddressRequested
 from gossipsa.daemon._admin.request import Request, RequestError
 from gossipsa.daemon._features.task import Daemon, Task, Topic
@@ -45,7 +46,12 @@ class AddressRequestsTask(Task):
     async def _serve(self) -> None:
         async for sender, address in self._waiting:
             for each in self._daemon.status().addresses:
-                if (each.address, each.state) == (address, "held") and sender in each.takers and not each.pinned:
+                if (
+                    (each.address, each.state) == (address, "held")
+                    and sender in each.takers
+                    and not each.pinned
+                ):
+                    self._daemon.report(Report(event="move-requested", detail=address))
                     await self._daemon.tell(
                         AddressRequested(address=ip_address(address), action=AddressAction.MOVE, to=sender)
                     )
