@@ -13,6 +13,7 @@ from collections.abc import Iterator, Sequence
 from importlib import import_module
 from typing import NamedTuple
 
+from gossipsa.backends._journal import JournalPriorities
 from gossipsa.cli._common.asking import output_format
 from gossipsa.cli.command_parser import EXIT_USAGE, CommandParser, describe, subcommands
 from gossipsa.daemon._process.version import release
@@ -75,6 +76,7 @@ _EVERYDAY = {
         ("members", "_inspect.members:add_members", "List the gateways of the mesh."),
         ("clients", "_inspect.clients:add_clients", "List this gateway's clients and their protection."),
         ("explain", "_inspect.explain:add_explain", "Show one client's gateway, standbys and history."),
+        ("history", "_inspect.history:add_history", "List past failovers and planned moves."),
         ("events", "_inspect.events:add_events", "Show recent events from all gateways."),
         ("page", "web._command:add_page", "Serve a live web page of the mesh."),
     ),
@@ -124,6 +126,7 @@ _ADVANCED = {
         ("run", "_system.running:add_run", "Run the daemon in the foreground."),
         ("restart", "_system.restarting:add_restart", "Restart the daemon without interrupting clients."),
         ("leave", "_system.leaving:add_leave", "Leave the mesh and stop the daemon."),
+        ("notify", "_system.notify:add_notify", "Run programs when service addresses move."),
         ("ha-guard", "_system.ha_guard:add_ha_guard", "Keep other local users from reading clients' keys."),
         ("completion", "_system.completion:add_completion", "Print the completion script for bash or zsh."),
     ),
@@ -237,7 +240,8 @@ def _main(arguments: Sequence[str]) -> int:
         if not all(isinstance(leaf, GossipsaError) for leaf in errors):
             raise
         for leaf in errors:
-            print("gossipsa:", "\n".join(map(plain, str(leaf).split("\n"))), file=sys.stderr)
+            text = "\n".join(map(plain, f"gossipsa: {leaf}".split("\n")))
+            print(JournalPriorities(sys.stderr).mark("error", text), file=sys.stderr)
         is_misconfigured = any(isinstance(leaf, ConfigurationError) for leaf in errors)
         return EXIT_CONFIGURATION if is_misconfigured else EXIT_FAILED
     return 0

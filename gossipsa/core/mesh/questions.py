@@ -31,7 +31,8 @@ class AskGateway(Value, frozen=True, tag=80):
     """`status`, `explain`, `rehearse`, `events`, `doctor`, `unserved`, `takeovers`, `give-back` or
     `networks`. A question about `networks` has the number 2^64 - 1 and is answered again after each change,
     with `{"home": name, "networks": [prefix, ...]}`. The topic `stopping` is a notice that the
-    sender's IKE daemon is about to stop. It has the number 0, and needs no response."""
+    sender's IKE daemon is about to stop. It has the number 0, and needs no response. The same goes for
+    `pass-address`, by which a standby asks the holder to move the service address in `subject` to it."""
     subject: Annotated[str, Meta(max_length=512)] = ""
     """For `explain`: a client's name or address. For `rehearse`: a gateway's name. For `give-back`: a client
     ID in hexadecimal. For `networks`: the name of a home gateway. For `stopping`: `moving` or `waiting`
@@ -41,7 +42,8 @@ class AskGateway(Value, frozen=True, tag=80):
     body: Secret = _NO_BODY
     """For the topic `verify`, whose numbers start at 2^63: a request of a failover drill, which may contain
     the key of a synthetic client. It and its answer are MessagePack, as in
-    `daemon/_features/verify/messages.py`."""
+    `daemon/_features/verify/messages.py`. For `history`, a notice with the number 0: accounts of failovers as
+    JSON lines, as in `daemon/_features/history/entries.py`."""
 
 
 class AnswerGateway(Value, frozen=True, tag=81):

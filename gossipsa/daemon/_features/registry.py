@@ -2,13 +2,17 @@
 
 from __future__ import annotations
 
+from gossipsa.daemon._features.address_requests.feature import AddressRequestsFeature
 from gossipsa.daemon._features.applications.feature import ApplicationsFeature
 from gossipsa.daemon._features.arrivals.feature import ArrivalsFeature
 from gossipsa.daemon._features.connections.feature import ConnectionsFeature
 from gossipsa.daemon._features.feature import Feature
+from gossipsa.daemon._features.groups.feature import GroupsFeature
 from gossipsa.daemon._features.guards.feature import GuardsFeature
+from gossipsa.daemon._features.history.feature import HistoryFeature
 from gossipsa.daemon._features.initiation.feature import InitiationFeature
 from gossipsa.daemon._features.leases.feature import LeasesFeature
+from gossipsa.daemon._features.notify.feature import NotifyFeature
 from gossipsa.daemon._features.radius.feature import RadiusFeature
 from gossipsa.daemon._features.reauthentication.feature import ReauthenticationFeature
 from gossipsa.daemon._features.stops.feature import StopsFeature
@@ -17,15 +21,19 @@ from gossipsa.daemon._features.verify.feature import VerifyFeature
 
 FEATURES: tuple[Feature, ...] = (
     TrackingFeature(),
+    GroupsFeature(),
     ArrivalsFeature(),
     ConnectionsFeature(),
     GuardsFeature(),
     LeasesFeature(),
     InitiationFeature(),
+    AddressRequestsFeature(),
     VerifyFeature(),
     RadiusFeature(),
     ReauthenticationFeature(),
     StopsFeature(),
+    HistoryFeature(),
+    NotifyFeature(),
     ApplicationsFeature(),
 )
 """In the order in which their tasks are started and called."""
