@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import msgspec
 
-from gossipsa.examination import Finding
+from gossipsa.examination import Check, Finding, NotChecked, counted, named
 
 
 class AddressStatus(msgspec.Struct, frozen=True, kw_only=True):
@@ -300,6 +300,47 @@ class TrackStatus(msgspec.Struct, frozen=True, kw_only=True):
         return self.state in ("failed", "recovering")
 
 
+class Difference(msgspec.Struct, frozen=True, kw_only=True):
+    """One difference between the strongSwan configurations of gateways."""
+
+    check: Check
+    """The subject under which `gossipsa doctor` lists it."""
+    item: str
+    """What differs, as `[drift] ignore` names it, such as `secret eap-bob` or `pool staff: dns`."""
+    gateways: tuple[str, ...]
+    """The gateways that disagree."""
+    detail: str
+    """How it differs. The wording may change between versions."""
+
+
+class DriftStatus(msgspec.Struct, frozen=True, kw_only=True):
+    """The latest comparison of the gateways' strongSwan configurations."""
+
+    compared: tuple[str, ...] = ()
+    """The other gateways that were compared, with this one and with each other."""
+    count: int = 0
+    """The number of differences."""
+    differences: tuple[Difference, ...] = ()
+    """The first 12 differences."""
+    changing: bool = False
+    """True if there are new differences, which count only if the next comparison finds them too."""
+    not_compared: tuple[NotChecked, ...] = ()
+    """The live gateways, or the parts of their configuration, that could not be compared."""
+
+    @property
+    def summary(self) -> str:
+        """Whether the gateways are in step, in words."""
+        if self.count:
+            return f"no, {counted(self.count, 'difference')}"
+        if self.changing:
+            return "not yet: the configuration has just changed"
+        if not self.not_compared:
+            return f"yes, with {named(self.compared)}" if self.compared else "unknown: no other gateway is up"
+        gap = self.not_compared[0]
+        verdict = "no difference found, but not all was compared" if self.compared else "not compared"
+        return f"{verdict} ({gap.gateway}{gap.gateway and ': '}{gap.reason})"
+
+
 class RadiusStatus(msgspec.Struct, frozen=True, kw_only=True):
     """The RADIUS sessions of one gateway."""
 
@@ -385,6 +426,8 @@ class GatewayStatus(msgspec.Struct, frozen=True, kw_only=True):
     """The latest drills of this gateway's clients, for each standby; empty unless `[verify]` has targets."""
     radius: RadiusStatus | None = None
     """None if charon uses no RADIUS server, or `[radius] enabled` is false."""
+    drift: DriftStatus | None = None
+    """Whether the gateways are in step. None without charon, and before version 0.5.0."""
     unconfirmed: int = 0
     """Clients that have left this gateway in the current drain, and that no other gateway's charon is known
     to have yet."""

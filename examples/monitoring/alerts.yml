@@ -175,6 +175,15 @@ groups:
           summary: "A client of {{ $labels.instance }} shares its virtual IP with another client"
           description: "Only one of the two gets traffic. `gossipsa status` there names the address."
 
+      - alert: GossipsaGatewaysDiffer
+        expr: gossipsa_health_condition{condition="gateways-differ"} == 1
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          condition: gateways-differ
+          summary: "{{ $labels.instance }} reports gateways whose strongSwan configurations differ"
+          description: "A failover would change who can connect, or what clients reach. `gossipsa status` there names the differences."
+
       - alert: GossipsaFindings
         expr: >
           gossipsa_findings{severity="problem"} > 0

@@ -98,3 +98,18 @@ tests:
           - {labels: '{alertname="GossipsaGatewayFault", severity="critical"}', value: 1}
           - {labels: '{alertname="GossipsaClientsImmovable", severity="warning"}', value: 1}
           - {labels: '{alertname="GossipsaClientsNotServed", severity="critical"}', value: 1}
+
+  - name: a lasting difference fires, and a change that reaches the gateways in turn does not
+    interval: 1m
+    input_series:
+      - {series: 'gossipsa_health_condition{instance="a", condition="gateways-differ"}', values: "1x3 0x5 1x10"}
+    alert_rule_test:
+      - {eval_time: 3m, alertname: GossipsaGatewaysDiffer}
+      - eval_time: 16m
+        alertname: GossipsaGatewaysDiffer
+        exp_alerts:
+          - exp_labels: {severity: warning, instance: a, condition: gateways-differ}
+            exp_annotations:
+              condition: gateways-differ
+              summary: "a reports gateways whose strongSwan configurations differ"
+              description: "A failover would change who can connect, or what clients reach. `gossipsa status` there names the differences."

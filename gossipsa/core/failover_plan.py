@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 
 from gossipsa.core.failover.protection import OwnerChecks
 from gossipsa.core.mesh.mesh_view import MeshView
@@ -13,6 +13,7 @@ from gossipsa.core.replication.packed_record import PackedRecord
 from gossipsa.core.replication.replicator import Replicator
 from gossipsa.core.replication.store import RecordStore
 from gossipsa.identifiers import ClientId, GatewayInstance, GatewayName, IpNetwork
+from gossipsa.ipsec.security_association import ClientState
 from gossipsa.status import CopyStatus, DrillResult, Rehearsal
 
 NO_COPY = "no-copy"
@@ -48,6 +49,8 @@ class FailoverPlan:
         self._store = store
         self.failed_drills: Sequence[tuple[DrillResult, Sequence[IpNetwork]]] = ()
         """Each with the networks of its pool, or with none if it stands for all clients."""
+        self.narrowing: Mapping[str, Callable[[ClientState], str]] = {}
+        """By standby: returns what a client's tunnel would lose there."""
 
     def taker(self, owned: OwnedRecord) -> GatewayName | None:
         """The first live standby, in takeover order, that has checked its copy and accepts the client."""
@@ -70,7 +73,7 @@ class FailoverPlan:
         if (standby := self.taker(owned)) is not None:
             if any(holder.gateway == standby and owned.is_endangered_at(holder) for holder in owned.copies):
                 return _NO_LANE
-            return self._failed_drill(owned, standby)
+            return self._failed_drill(owned, standby) or self._narrowed(owned, standby)
         return _NOT_CHECKED if any(map(self._is_live_instance, owned.takers())) else _NO_COPY
 
     def _failed_drill(self, owned: OwnedRecord, standby: GatewayName) -> str:
@@ -79,6 +82,11 @@ class FailoverPlan:
             is_in_pool = not networks or any(each in network for each in addresses for network in networks)
             if drill.standby == standby and is_in_pool:
                 return IneligibleReason.DRILL_FAILED.because(drill.cause)
+        return ""
+
+    def _narrowed(self, owned: OwnedRecord, standby: GatewayName) -> str:
+        if standby in self.narrowing and (lost := self.narrowing[standby](owned.record.state)):
+            return IneligibleReason.NARROWED.because(f"it would move to {standby}, but lose {lost} there")
         return ""
 
     def copies(self, owned: OwnedRecord) -> tuple[CopyStatus, ...]:

@@ -30,6 +30,7 @@ from gossipsa.core.swim.swim import Swim
 from gossipsa.core.tracking import Tracker
 from gossipsa.identifiers import ClientId, GatewayInstance, GatewayName, IpAddress, IpNetwork
 from gossipsa.ikev2.identity_text import identity_text
+from gossipsa.ipsec.security_association import ClientState
 from gossipsa.status import (
     AddressStatus,
     AttachmentStatus,
@@ -62,6 +63,7 @@ _FOUND_BY_OWNER = tuple(
         IneligibleReason.NO_LANE,
         IneligibleReason.UNKNOWN_KEYS,
         IneligibleReason.SA_DIFFERS,
+        IneligibleReason.NARROWED,
     )
 )
 
@@ -195,6 +197,10 @@ class Inspection:
     def keep_failed_drills(self, drills: Sequence[tuple[DrillResult, Sequence[IpNetwork]]]) -> None:
         """Report clients as unprotected whose standby failed a drill for the networks of their pool."""
         self._plan.failed_drills = drills
+
+    def keep_narrowing(self, losses: Mapping[str, Callable[[ClientState], str]]) -> None:
+        """Report clients as unprotected for which their standby's function names a lost network."""
+        self._plan.narrowing = losses
 
     def has_left(self, name: GatewayName) -> bool:
         """Return True if a gateway has announced that it leaves the mesh."""

@@ -218,6 +218,11 @@ class Configuration:
         default_factory=RadiusSettings, metadata=holds(Table("radius", fields_of(RadiusSettings)))
     )
     """How RADIUS sessions continue after a move."""
+    drift_ignore: tuple[str, ...] = field(
+        default=(), metadata=holds(Key("drift", "ignore", ConfigTable.take_texts), reloads=True)
+    )
+    """The items in which this gateway may differ from others, as `gossipsa status` names them, such as
+    `"connection backbone"` or `"pool *: dns"`. `*` matches any text."""
     drain_on_stop_s: float = field(
         default=_DRAIN_ON_STOP_MS / _MS_PER_S,
         metadata=holds(

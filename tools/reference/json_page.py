@@ -63,6 +63,8 @@ OBJECTS: dict[type, str] = {
     status.RefusalStatus: "Refusal",
     status.DrillResult: "Drill result",
     status.Verification: "Verification",
+    status.DriftStatus: "Comparison of configurations",
+    status.Difference: "Difference",
     status.RadiusStatus: "RADIUS sessions",
     status.MemberStatus: "Member",
     json_outputs.MemberRow: "Member row",

@@ -45,6 +45,7 @@ _TABLES = {
     "clients.",
     "verify": "[Failover drills](../verify.md): test traffic through each standby. No drill is scheduled "
     "until there are targets. A reload applies all of these settings.",
+    "drift": "Intended [differences between gateways](../monitoring.md#are-the-gateways-in-step).",
     "radius": "[RADIUS](../radius.md): accounting and Session-Timeout for clients that have moved.",
     "track": "[Health tracking](../tracking.md): checks whose failure moves this gateway's clients to a "
     "healthier gateway. There are none by default. A reload applies all of these settings.",

@@ -68,6 +68,10 @@ def check_client(state: ClientState, means: CharonMeans) -> None:
         )
     for child in state.children:
         _check_child(child, state.ike_sa, means.connections)
+    # A peer with one CHILD_SA for each network keeps those that the standby offers.
+    mismatches = [_mismatch(child, state.ike_sa, means.connections) for child in state.children]
+    if mismatches and all(mismatches):
+        _refuse(IneligibleReason.OTHER, mismatches[0])
     if not _has_key_exchanges(state, means.formats):
         _refuse(
             IneligibleReason.OLDER_RELEASE,
@@ -167,7 +171,7 @@ def _check_child(child: ChildSa, sa: IkeSa, connections: Connections) -> None:
 
 
 def _check_selectors(child: ChildSa, sa: IkeSa, configured: ListedChild, where: str) -> None:
-    """Check the traffic selectors: a rekey narrows them to the configured ones, and fails if none remain."""
+    """Check that a traffic selector that is the owner's address is also the standby's."""
     own = AddressRange(first=sa.local.address, last=sa.local.address)
     if child.mode is IpsecMode.TRANSPORT:
         if not _overlap(child.local_selectors, [own]):
@@ -176,25 +180,29 @@ def _check_selectors(child: ChildSa, sa: IkeSa, configured: ListedChild, where: 
                 "the CHILD_SA is in transport mode, so its policies contain the owner's address; use "
                 f"tunnel mode in {where}, or connect the client to a service address",
             )
-    elif configured.local and all(each is None for each in configured.local):
-        if not _overlap(child.local_selectors, [own]):
-            _refuse(
-                IneligibleReason.OTHER,
-                "the CHILD_SA's local traffic selector is the owner's address, because local_ts is not set "
-                f"in {where}; set local_ts, or connect the client to a service address",
-            )
-    elif not _overlap(child.local_selectors, configured.local):
+    elif set(configured.local) == {None} and not _overlap(child.local_selectors, [own]):
         _refuse(
             IneligibleReason.OTHER,
+            "the CHILD_SA's local traffic selector is the owner's address, because local_ts is not set "
+            f"in {where}; set local_ts, or connect the client to a service address",
+        )
+
+
+def _mismatch(child: ChildSa, sa: IkeSa, connections: Connections) -> str:
+    """Say why a rekey would fail: it narrows the selectors to the configured ones, and needs a remainder."""
+    configured = connections[sa.connection].children[child.name]
+    where = f"child {child.name!r} of connection {sa.connection!r}"
+    if child.mode is not IpsecMode.TRANSPORT and not _overlap(child.local_selectors, configured.local):
+        return (
             f"local_ts of {where} matches none of the networks that the client uses; use the same local_ts "
-            "on all gateways",
+            "on all gateways"
         )
     if not _overlap(child.remote_selectors, configured.remote):
-        _refuse(
-            IneligibleReason.OTHER,
+        return (
             f"remote_ts of {where} matches none of the client's networks; use the same remote_ts on all "
-            "gateways",
+            "gateways"
         )
+    return ""
 
 
 def _overlap(selectors: Sequence[TrafficSelector], ranges: Sequence[AddressRange | None]) -> bool:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import argparse
 from collections.abc import Iterable, Iterator
+from contextlib import suppress
 from typing import Any, TypeVar
 
 import msgspec
@@ -86,6 +87,9 @@ def _diagnose(options: argparse.Namespace) -> Diagnosis:
         return Diagnosis(gateway="", findings=findings, not_checked=gaps, health=health)
     status = None
     try:
+        # The running daemon may be older than this command.
+        with suppress(DaemonRefusedError):
+            ask(options.config, "compare")
         status = msgspec.convert(ask(options.config, "status"), GatewayStatus)
         reports = _ask_mesh(options, status)
     except DaemonUnreachableError as error:

@@ -31,7 +31,8 @@ class AskGateway(Value, frozen=True, tag=80):
     """`status`, `explain`, `rehearse`, `events`, `doctor`, `unserved`, `takeovers`, `give-back` or
     `networks`. A question about `networks` has the number 2^64 - 1 and is answered again after each change,
     with `{"home": name, "networks": [prefix, ...]}`. The topic `stopping` is a notice that the
-    sender's IKE daemon is about to stop. It has the number 0, and needs no response."""
+    sender's IKE daemon is about to stop. It has the number 0, and needs no response. The topic
+    `inventory` asks for a description of charon's configuration, as in `daemon/_features/drift/task.py`."""
     subject: Annotated[str, Meta(max_length=512)] = ""
     """For `explain`: a client's name or address. For `rehearse`: a gateway's name. For `give-back`: a client
     ID in hexadecimal. For `networks`: the name of a home gateway. For `stopping`: `moving` or `waiting`

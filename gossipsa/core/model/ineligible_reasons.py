@@ -38,6 +38,7 @@ class IneligibleReason(StrEnum):
     NO_LANE = "no-lane"
     UNKNOWN_KEYS = "unknown-keys"
     SA_DIFFERS = "sa-differs"
+    NARROWED = "narrowed"
     OTHER = "other"
 
     def because(self, particulars: str) -> str:
@@ -102,5 +103,6 @@ _SUMMARIES = {
     IneligibleReason.NO_LANE: "whose standby has no sequence numbers left for their keys",
     IneligibleReason.UNKNOWN_KEYS: "whose ESP keys gossipsa learns only at their next rekey",
     IneligibleReason.SA_DIFFERS: "whose record differs from their SAs in charon or the kernel",
+    IneligibleReason.NARROWED: "that would move, but lose networks that the standby's selectors lack",
     IneligibleReason.OTHER: "for other reasons",
 }

@@ -6,6 +6,7 @@
 - `guards`: routes and rules against cleartext traffic.
 - `initiation`: tunnels that the gateway initiates.
 - `verify`: failover drills.
+- `drift`: differences between the gateways' strongSwan configurations.
 - `radius`: accounting for clients that have moved.
 - `stops`: the drain before strongSwan stops.
 - `applications`: the stream of clients, and their attachments.

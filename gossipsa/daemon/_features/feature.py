@@ -32,6 +32,8 @@ class MeshFacts(NamedTuple):
     """The gateways whose release cannot be asked for a digest."""
     firewall: Iterable[FirewallHook]
     """This host's rules, as far as they could be listed."""
+    status: GatewayStatus | None = None
+    """The status of `own`."""
 
 
 class Feature(ABC):

@@ -5,6 +5,7 @@ from __future__ import annotations
 from gossipsa.daemon._features.applications.feature import ApplicationsFeature
 from gossipsa.daemon._features.arrivals.feature import ArrivalsFeature
 from gossipsa.daemon._features.connections.feature import ConnectionsFeature
+from gossipsa.daemon._features.drift.feature import DriftFeature
 from gossipsa.daemon._features.feature import Feature
 from gossipsa.daemon._features.guards.feature import GuardsFeature
 from gossipsa.daemon._features.initiation.feature import InitiationFeature
@@ -21,6 +22,7 @@ FEATURES: tuple[Feature, ...] = (
     GuardsFeature(),
     InitiationFeature(),
     VerifyFeature(),
+    DriftFeature(),
     RadiusFeature(),
     ReauthenticationFeature(),
     StopsFeature(),

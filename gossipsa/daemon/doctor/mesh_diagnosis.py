@@ -50,7 +50,7 @@ _COMPARED = (
 NOT_TESTED = (
     "whether firewalls forward the traffic of a client that failed over",
     "whether routers and the cloud follow a moved address",
-    "whether all gateways accept the same credentials",
+    "whether each charon has reloaded the passwords and proposals in its files",
 )
 
 
@@ -141,7 +141,7 @@ def diagnose_mesh(
         survey.add(check_firewall(firewall[0], digests, own=name))
         survey.add(check_exposure(firewall[0], own.digest, reports.status.members))
         survey.add([_firewall_gap(firewall[1])])
-    mesh = MeshFacts(name, digests, reports.older, firewall=() if firewall is None else firewall[0])
+    mesh = MeshFacts(name, digests, reports.older, () if firewall is None else firewall[0], reports.status)
     for feature in FEATURES:
         survey.add(feature.check_mesh(mesh))
     if with_charon := [other for other, each in others.items() if each.digest.charon_version]:

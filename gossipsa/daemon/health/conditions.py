@@ -50,6 +50,8 @@ class Condition(StrEnum):
     """No standby would take over a service address."""
     VIRTUAL_IP_CONFLICT = "virtual-ip-conflict", Severity.DEGRADED, "duplicate virtual IP"
     """Two clients have the same virtual IP."""
+    GATEWAYS_DIFFER = "gateways-differ", Severity.DEGRADED, "gateways differ"
+    """The gateways' connections, pools, users or trusted authorities differ."""
     CHECK_PROBLEM = "check-problem", Severity.DEGRADED, "failed checks"
     """Another check of `gossipsa doctor` found a problem."""
     TRACK_FAILED = "track-failed", Severity.DEGRADED

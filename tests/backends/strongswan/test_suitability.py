@@ -72,6 +72,11 @@ def child(**changes: object) -> Callable[[ClientState], ClientState]:
     return change
 
 
+def test_a_peer_moves_although_one_of_its_networks_is_missing(state: ClientState) -> None:
+    other = child(local_selectors=(selector("10.7.0.0", "10.7.0.255"),), inbound_spi=0x22)(state)
+    check_client(msgspec.structs.replace(state, children=state.children + other.children), means())
+
+
 def test_a_client_that_fits_is_no_trouble(state: ClientState) -> None:
     check_client(state, means())
 

@@ -10,7 +10,7 @@ from gossipsa.cli._inspect.doctor import render
 from gossipsa.daemon.doctor.comparison import compare
 from gossipsa.daemon.doctor.mesh_diagnosis import Diagnosis, MeshReports, diagnose_mesh
 from gossipsa.examination import OF_GATEWAY, Check, ConnectionDigest, Examination, not_checked, problem
-from gossipsa.status import ClientStatus, GatewayStatus, Rehearsal
+from gossipsa.status import ClientStatus, DriftStatus, GatewayStatus, Rehearsal
 from tests.daemon.doctor.test_mesh_checks import ALIVE, DIGEST, SALES, STATUS
 
 HERE = Examination(findings=(), digest=replace(DIGEST, takes=()), checked=OF_GATEWAY)
@@ -34,10 +34,17 @@ def problems(diagnosis: Diagnosis) -> list[tuple[str, str]]:
 
 
 def test_correct_mesh_passes_but_its_firewall_is_never_called_fine() -> None:
-    diagnosis = diagnosed()
+    diagnosis = diagnosed(status=replace(STATUS, drift=DriftStatus(compared=("b",))))
     assert diagnosis.findings == ()
     assert not any(each.required for each in diagnosis.not_checked)
     assert diagnosis.healthy == (*OF_GATEWAY, Check.MESH, Check.CLIENTS)
+
+
+def test_secrets_that_were_not_compared_are_fine_only_here() -> None:
+    gap = not_checked(Check.SECRETS, reason="hidden", gateway="b")
+    for drift in (None, DriftStatus(compared=("b",), not_compared=(gap,))):
+        diagnosis = diagnosed(status=replace(STATUS, drift=drift))
+        assert Check.SECRETS in {*diagnosis.healthy_here} - {*diagnosis.healthy}
 
 
 def test_check_that_another_gateway_skipped_is_fine_only_here() -> None:

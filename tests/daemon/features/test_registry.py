@@ -29,6 +29,8 @@ def test_every_package_is_listed_once():
         (AnswerGateway(number=2**63, answer=b""), ["verify"]),
         (AskGateway(number=2**64 - 1, topic="networks"), ["guards"]),
         (AnswerGateway(number=2**64 - 1, answer=b""), ["guards"]),
+        (AskGateway(number=5 << 60, topic="inventory"), ["drift"]),
+        (AnswerGateway(number=5 << 60, answer=b""), ["drift"]),
         (SeekSessions(sessions=()), ["radius"]),
         (ReportSessions(), ["radius"]),
     ],
