@@ -34,4 +34,4 @@ def test_doctor_finds_no_problem_where_there_is_none(findings: Findings) -> None
     diagnosis = findings["doctor"]
     assert [finding for finding in diagnosis["findings"] if finding["severity"] == "problem"] == []
     assert [gap for gap in diagnosis["not_checked"] if gap["required"]] == []
-    assert {"charon", "connections", "mesh"} <= set(diagnosis["healthy"])
+    assert {"charon", "connections", "secrets", "mesh"} <= set(diagnosis["healthy"])

@@ -228,7 +228,7 @@ def _compare_service_addresses(gateways: Digests, *, is_complete: bool) -> Itera
                     yield problem(
                         Check.ADDRESSES,
                         f"its linked addresses for service address {address} differ from those of {name}",
-                        "use the same `linked` under [addresses] on both gateways",
+                        "list the same addresses in `[[addresses.group]]` or `linked` on both gateways",
                         gateway=other,
                     )
 
