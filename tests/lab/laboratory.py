@@ -177,13 +177,20 @@ class Laboratory:
         self.timeline.note("lab", "gateways accept clients")
 
     def start_gossipsa(
-        self, *, replicas: int = 2, more: str = "", without: Sequence[str] = (), **takeover: int
+        self,
+        *,
+        replicas: int = 2,
+        more: str = "",
+        ike: str = "",
+        without: Sequence[str] = (),
+        **takeover: int,
     ) -> None:
         """Start the daemon on every gateway and wait until each sees all others.
 
         Args:
             replicas: copies of each client.
             more: further tables of the configuration.
+            ike: further lines of that table.
             without: gateways that never join.
             takeover: settings of that table of the configuration that are not to have their defaults.
         """
@@ -197,8 +204,8 @@ class Laboratory:
         )
         if replicas != 2:
             more += f"\n[replication]\nreplicas = {replicas}\n"
-        for path in configurations.values() if more else ():
-            path.write_text(f"{path.read_text()}\n{more}")
+        for path in configurations.values():
+            path.write_text(path.read_text().replace("[ike]\n", f"[ike]\n{ike}") + f"\n{more}")
         self.nodes = {
             name: GossipsaNode(
                 topology.GATEWAY[name],

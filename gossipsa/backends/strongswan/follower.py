@@ -85,7 +85,6 @@ _REKEYS_SINCE = (5, 5, 2)
 """The first strongSwan release with the VICI command `rekey`."""
 _EVENTS = ("ike-updown", "ike-update")
 _PER_CPU_SINCE = (6, 0, 2)
-"""The release that crashes if a segment with half-open IKE_SAs is flipped. See `activation`."""
 _OWN_VIRTUAL_IP = Uncarried(
     inbound_spi=0, what="the gateway has requested a virtual IP (vips, leftsourceip); use a fixed local_ts"
 )

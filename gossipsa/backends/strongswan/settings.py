@@ -66,7 +66,7 @@ class CharonSettings:
     reserve_leases: bool = False
     """Keep the pools of swanctl.conf and ipsec.conf from leasing a virtual IP that another gateway uses or
     may lease, so that gateways can have the same pools. `gossipsa setup` turns this on. It needs `nft`.
-    Restart strongSwan too after changing it."""
+    After turning it off, restart strongSwan to release the reserved addresses."""
     command_timeout_ns: int = 10 * 10**9
     """How long to wait for the next part of a VICI response, and for charon to read an HA message; 100 ms to
     10 min."""

@@ -42,6 +42,8 @@ from gossipsa.cli._setup.pools import (
     store_shared_pools,
     stored_shared_pools,
     whole_pools,
+    why_ha_pools,
+    with_reservations,
 )
 from gossipsa.cli._setup.proposal import propose
 from gossipsa.cli._setup.secret import SetupSecret, decode_secret
@@ -89,6 +91,7 @@ class GatewaySetup:
             self._secret.shared_pools if self._secret else {}
         )
         self._pools: Pools = {}
+        self._why_ha = ""
         self._backup = Backup(self._config)
         self._addresses = AddressPlan(arguments, is_new=self._identity is None)
         self._switch: SwitchOver | None = None
@@ -103,6 +106,10 @@ class GatewaySetup:
             _require_readable(survey)
         if self._identity is None:
             self._options = propose(survey, self._options, self._secret)
+        self._why_ha = why_ha_pools(survey, self._options, self._secret.gateways if self._secret else {})
+        has_charon = make_plan(survey, replace(without_addresses(self._options), pools={}))[1].charon
+        if has_charon and not self._why_ha and (not self._shared or ha_pools(survey, self._options)):
+            self._options = with_reservations(survey, self._options)
         mesh = examine_mesh(self._config)
         options = self._addresses.complete(survey, self._options, mesh)
         first_stage, planned = make_plan(survey, replace(options, pools={}))
@@ -110,7 +117,12 @@ class GatewaySetup:
             require_devices(planned)
         if is_deferred := handover.is_replaced(survey, planned) and self._controls_keepalived:
             first_stage, _ = make_plan(survey, replace(without_addresses(self._options), pools={}))
-        if self._identity is None and self._secret is None and planned.gateway.addresses.has_any:
+        if (
+            self._why_ha
+            and self._identity is None
+            and self._secret is None
+            and planned.gateway.addresses.has_any
+        ):
             self._shared = whole_pools(survey, self._options)
         plan, _ = self._plan(survey, mesh)
         changes = list(self._changes(survey, plan, planned))
@@ -175,7 +187,7 @@ class GatewaySetup:
             # The secret also has the part that the inviting gateway is about to use.
             others[name] = others.get(name) if pools is None else (*pools, *(others.get(name) or ()))
         others.pop(self._labels.name, None)
-        self._pools = choose_pools(survey, self._options, self._shared, others)
+        self._pools = choose_pools(survey, self._options, self._shared, others, moves_all=bool(self._why_ha))
         options = replace(self._addresses.complete(survey, self._options, mesh), pools=self._pools)
         plan, planned = make_plan(survey, options)
         if planned.charon is not None:
@@ -193,6 +205,8 @@ class GatewaySetup:
         clients = survey.charon.ike_sas if survey.charon else 0
         if 0 < sum(each.num_addresses for each in self._pools.values()) < 2 * clients:
             yield f"the pools are small for charon's IKE_SAs ({clients} now). Name larger ones with --pool."
+        if self._why_ha and self._pools:
+            yield f"the pools move to charon's ha plugin, because {self._why_ha}. See docs/pools.md."
         yield from self._addresses.warnings
         if self._identity is not None:
             return

@@ -18,7 +18,7 @@ import trio
 from gossipsa._input.config_table import read_toml
 from gossipsa.backends._packets.hosts import check_ping
 from gossipsa.backends.addresses._groups import Member
-from gossipsa.backends.strongswan.charon_configuration import Source, split_list
+from gossipsa.backends.strongswan.charon_configuration import split_list
 from gossipsa.cli._setup.keepalived.translation import proposed_settings
 from gossipsa.cli._setup.secret import Setting, SetupSecret
 from gossipsa.cli._setup.strongswan_edits import ATTR
@@ -46,7 +46,7 @@ def propose(survey: HostSurvey, options: SetupOptions, secret: SetupSecret | Non
     managed = [ip_network(each.address) for each in survey.keepalived.addresses]
     proposed = [*(proposed_settings(survey) if has_vrrp else ()), *_inherited(secret, [*lans, *managed])]
     settings = {each[:2]: each for each in proposed if each[:2] not in decided}
-    if ("verify", "targets") not in {*decided, *settings} and (targets := _drill_targets(survey)):
+    if ("verify", "targets") not in {*decided, *settings} and (targets := _drill_targets(survey, lans)):
         settings["verify", "targets"] = ("verify", "targets", targets)
     if secret is not None:
         settings["mesh", "seeds"] = ("mesh", "seeds", list(map(str, secret.key.all_seeds)))
@@ -76,12 +76,12 @@ def _inherited(secret: SetupSecret | None, lans: list[IpNetwork]) -> list[Settin
     return [each for each in settings if can_hold or each[0] != "addresses"]
 
 
-def _drill_targets(survey: HostSurvey) -> list[str]:
+def _drill_targets(survey: HostSurvey, lans: list[IpNetwork]) -> list[str]:
     """A host for each pool that answers pings. Empty unless all pools can be tested.
 
     A scheduled drill that cannot run would leave the mesh degraded.
     """
-    if any(each.connections and (each.source is Source.EXTERNAL or each.size == 1) for each in survey.pools):
+    if not all(each.reserved for each in drill_pools(survey.files, (), lans=lans)):
         return []
 
     @cache

@@ -41,7 +41,10 @@ def verify_mesh(configuration: Configuration, move_addresses: Callable[[], None]
     if configuration.verify.targets:
         works = _run_drills(configuration)
     else:
-        say("Failover is not verified: drills need a host to reach. Add --target ADDRESS on each gateway.")
+        say(
+            "Failover is not verified: drills need a host to reach. Add --target ADDRESS on each gateway.",
+            "A pool that is not a network also needs an unused client address: see docs/verify.md.",
+        )
     status = status_of(configuration.file)
     distant = [each.name for each in status.members if (each.round_trip_ms or 0) > _LAN_ROUND_TRIP_MS]
     if distant and configuration.gateway.swim == LAN:

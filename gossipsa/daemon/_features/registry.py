@@ -6,6 +6,7 @@ from gossipsa.daemon._features.address_requests.feature import AddressRequestsFe
 from gossipsa.daemon._features.applications.feature import ApplicationsFeature
 from gossipsa.daemon._features.arrivals.feature import ArrivalsFeature
 from gossipsa.daemon._features.connections.feature import ConnectionsFeature
+from gossipsa.daemon._features.drift.feature import DriftFeature
 from gossipsa.daemon._features.feature import Feature
 from gossipsa.daemon._features.groups.feature import GroupsFeature
 from gossipsa.daemon._features.guards.feature import GuardsFeature
@@ -29,6 +30,7 @@ FEATURES: tuple[Feature, ...] = (
     InitiationFeature(),
     AddressRequestsFeature(),
     VerifyFeature(),
+    DriftFeature(),
     RadiusFeature(),
     ReauthenticationFeature(),
     StopsFeature(),

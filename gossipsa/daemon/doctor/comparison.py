@@ -198,14 +198,16 @@ def _compare_pools(gateways: Digests) -> Iterator[Finding]:
     for (one, pool, first), (other, other_pool, second) in combinations(ranges, 2):
         # The fixed address of one client belongs on every gateway.
         is_fixed = first[0] == first[1] and second[0] == second[1]
-        if one == other or is_fixed or first[0].version != second[0].version:
+        methods = {gateways[one].reserved_pools.get(pool), gateways[other].reserved_pools.get(other_pool)}
+        is_reserved = "leases" in methods and None not in methods
+        if one == other or is_fixed or is_reserved or first[0].version != second[0].version:
             continue
         if int(first[0]) <= int(second[1]) and int(second[0]) <= int(first[1]):
             yield problem(
                 Check.POOLS,
                 f"pool {pool!r} of {one} and pool {other_pool!r} of {other} share addresses, such as "
                 f"{max(first[0], second[0], key=int)}: two clients can get one address",
-                "give each gateway its own network for virtual IPs",
+                "give each gateway its own network for virtual IPs, or see docs/pools.md for sharing a pool",
             )
 
 
@@ -228,7 +230,7 @@ def _compare_service_addresses(gateways: Digests, *, is_complete: bool) -> Itera
                     yield problem(
                         Check.ADDRESSES,
                         f"its linked addresses for service address {address} differ from those of {name}",
-                        "use the same `linked` under [addresses] on both gateways",
+                        "list the same addresses in `[[addresses.group]]` or `linked` on both gateways",
                         gateway=other,
                     )
 

@@ -26,24 +26,27 @@ def pools_in_use(charon: CharonFacts) -> tuple[Pool, ...]:
     return tuple(pool for pool in charon.all_pools if pool.connections or may_use_any)
 
 
-def check_pools(charon: CharonFacts) -> Iterator[Finding]:
+def check_pools(charon: CharonFacts, *, reserves_leases: bool = False) -> Iterator[Finding]:
     """Check that each pool has free addresses, and cannot lease the address of a client that failed over.
 
-    A pool of one address is the fixed address of one client, and needs neither.
+    A pool of one address is the fixed address of one client, and needs neither. With
+    `reserves_leases`, charon also counts placeholders, so the daemon reports a full pool.
     """
-    for name in charon.full_pools:
+    for name in () if reserves_leases else charon.full_pools:
         if name not in charon.pools or charon.pools[name].size > 1:
             yield problem(
                 Check.POOLS,
                 f"pool {name!r} has no address left: new clients get INTERNAL_ADDRESS_FAILURE",
-                "enlarge it in swanctl.conf, and run `swanctl --load-pools`",
+                "add a pool to the connection, and run `swanctl --load-all`",
             )
     for pool in pools_in_use(charon):
         if pool.source in (Source.SWANCTL, Source.IPSEC_CONF) and pool.size > 1:
+            if reserves_leases and _successor(charon, pool) is None:
+                continue
             yield problem(
                 Check.POOLS,
                 f"pool {pool.name!r} of {pool.file or pool.source} forgets its leases when charon restarts, "
-                "and gossipsa cannot reserve addresses in it: after a failover, a new client can get the "
+                "and gossipsa does not reserve addresses in it: after a failover, a new client can get the "
                 "virtual IP of a client that moved",
                 _conversion(charon, pool),
             )
@@ -53,7 +56,7 @@ def check_pools(charon: CharonFacts) -> Iterator[Finding]:
                 f"gossipsa cannot keep the leases of pool {pool.name!r}: unless each identity has a fixed "
                 "address, a new client can get the virtual IP of a client that moved",
                 f"{_FIXED_ADDRESSES.get(pool.name, _FIXED_IN_SQL)}. gossipsa cannot check that. Or use a "
-                "pool of the `ha` plugin: `gossipsa init --pool`",
+                "pool of swanctl.conf",
             )
         elif pool.source is Source.HA and not pool.size:
             yield problem(
@@ -66,7 +69,7 @@ def check_pools(charon: CharonFacts) -> Iterator[Finding]:
                 Check.POOLS,
                 f"pool {pool.name!r} of connection {named(pool.connections)} is not defined or not loaded: "
                 "clients get no virtual IP from it",
-                f"define it as {HA_POOLS}{pool.name} in strongswan.conf, or correct the name",
+                "define it in swanctl.conf and reload, or correct the name",
             )
         if pool.source in (Source.HA, Source.IPSEC_CONF) and 1 < pool.size <= charon.ike_sas:
             yield warning(
@@ -77,17 +80,21 @@ def check_pools(charon: CharonFacts) -> Iterator[Finding]:
             )
 
 
-def _conversion(charon: CharonFacts, pool: Pool) -> str:
-    """The steps that remain to replace a pool with one of the `ha` plugin."""
+def _successor(charon: CharonFacts, pool: Pool) -> str | None:
+    """The pool of the `ha` plugin that is meant to replace an ordinary one."""
     successors = (
         each.name
         for each in charon.all_pools
         if each.source is Source.HA
         and (each.name == pool.name or any(a.overlaps(b) for a in each.networks for b in pool.networks))
     )
-    name = next(successors, None)
-    if name is None:
-        return f"make it a pool of the `ha` plugin: {RUN_INIT}, which prints the steps (`--pool`)"
+    return next(successors, None)
+
+
+def _conversion(charon: CharonFacts, pool: Pool) -> str:
+    """The steps that remain to make an ordinary pool safe."""
+    if (name := _successor(charon, pool)) is None:
+        return "set `[ike] reserve_leases = true` on all gateways, and restart gossipsa"
     if pool.source is Source.IPSEC_CONF:
         edit = f"replace {pool.addresses} with %{name} in {pool.file}, and "
     elif pool.file is not None:

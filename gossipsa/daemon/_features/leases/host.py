@@ -78,11 +78,15 @@ class LeaseHost(LeaseWatcher):
             for name, pool in self.pools.items()
             if name not in self.keepers or self.keepers[name].ledger.range != range_of(pool)
         ]
+        is_first = not self.keepers
         for name in added:
             self.keepers[name] = Keeper(name, Ledger(range_of(self.pools[name]), is_unsure=True), self)
         if added or before.keys() != self.pools.keys():
             for client in table.clients():
                 if state := table.state(client):
+                    record = self._inspection.owned_record(client)
+                    if is_first and record and record.former_owners:
+                        self._imported[client] = set(state.ike_sa.virtual_addresses)
                     self.note(client, state)
         self._imported = {client: each for client, each in self._imported.items() if table.ike_sa_of(client)}
         if any(each.ledger.is_unsure for each in self.keepers.values()):
@@ -124,7 +128,11 @@ class LeaseHost(LeaseWatcher):
             # The message for an ordinary pool must not undo that for an ha pool.
             return True
         configured = self.survey.files.connections.get(connection)
-        is_local = any(range_of(pool).offsets([address.packed]) for pool in self.survey.pools)
+        is_local = any(
+            range_of(pool).offsets([address.packed])
+            for pool in self.survey.pools
+            if connection in pool.connections
+        )
         return configured is not None and "dhcp" in configured.pools and not is_local
 
     def _leases(self, client: ClientId, state: ClientState) -> Iterator[tuple[Ledger, int, Identity]]:

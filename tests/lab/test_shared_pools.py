@@ -1,0 +1,49 @@
+"""Gateways with the same ordinary pool lease all of it, and no address twice."""
+
+import pytest
+
+pytestmark = pytest.mark.lab
+
+
+def assert_sound(findings, *, full=""):
+    assert findings["failures"] == []
+    earlier = {}
+    for name, step in findings["steps"].items():
+        leases = step["leases"]
+        assert len(set(leases.values())) == len(leases), name
+        assert earlier.items() <= leases.items(), name
+        assert not step.get("silent"), name
+        assert (None in step["new"]) == (name == full), name
+        earlier = leases
+
+
+def test_a_pair_leases_the_whole_pool_through_moves_and_faults(run_scenario):
+    findings = run_scenario("shared_pool", timeout_s=300)
+    assert_sound(findings, full="full")
+    assert findings["pools"] == [{"name": "leases", "size": 20, "leases": 20, "problem": ""}]
+    assert max(findings["handshakes"].values()) < 20
+
+
+@pytest.mark.long
+def test_the_younger_client_of_a_clash_reconnects_and_an_early_one_waits(run_scenario):
+    findings = run_scenario("partitioned_pool", timeout_s=300)
+    assert findings["older_after"] == findings["older"]
+    assert findings["again"] is not None
+    assert findings["was_delayed"]
+    for step in ("healed", "rebooted"):
+        addresses = [*findings["steps"][step]["leases"].values(), *findings["older"].values()]
+        assert len(set(addresses)) == len(addresses)
+
+
+@pytest.mark.long
+def test_ha_pools_raise_an_alarm_if_shadowed_and_can_be_converted(run_scenario):
+    findings = run_scenario("converted_pool", timeout_s=300)
+    assert_sound(findings)
+    assert all("can lease an address twice" in " ".join(each.split()) for each in findings["problems"])
+    assert "twice" not in findings["status"]
+
+
+@pytest.mark.long
+def test_a_drain_releases_no_dhcp_lease(run_scenario):
+    findings = run_scenario("dhcp_pool", timeout_s=150)
+    assert findings == {**findings, "at_disconnection": 1, "at_drain": 0, "serving": {"c000": "b"}}
