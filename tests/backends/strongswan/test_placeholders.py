@@ -101,7 +101,8 @@ async def test_its_radius_session_is_closed(tmp_path):
             head = b"\5" + request[1:2] + b"\0\x14"
             await server.sendto(head + hashlib.md5(head + request[4:20] + b"shared").digest(), sender)
 
-    radius = "plugins {\neap-radius {\naccounting = yes\nservers { one {\naddress = 127.0.0.1\nsecret = shared\n} }\n}"
+    radius = "plugins {\neap-radius {\naccounting = yes\n"
+    radius += "servers { one {\naddress = 127.0.0.1\nsecret = shared\n} }\n}"
     with trio.socket.socket(type=socket.SOCK_DGRAM) as server:
         await server.bind(("127.0.0.1", 1813))
         async with (

@@ -42,10 +42,8 @@ class _Pair:
         return self.lab.gateways[name].directory / "strongswan.conf"
 
     def start(self, ike=_RESERVES):
-        for name in "ab":
-            self.lab.gateways[name].start()
-        for name in "ab":
-            self.lab.gateways[name].wait_ready()
+        self.lab.start_gateways()
+        self.lab.gateways["c"].kill()
         self.lab.start_gossipsa(replicas=1, without=["c"], ike=ike)
 
     def cli(self, name, *words):
@@ -64,8 +62,15 @@ class _Pair:
         if via:
             hop = f"via {topology.GATEWAY[via].inner_address} dev {topology.towards(via)}"
             topology.change_server([f"route replace 10.99.1.0/24 {hop} src {topology.SERVER_ADDRESS}"])
-            receiving = self.lab.wait_until_receiving(list(found["leases"]), timeout_s=8)
-            found["silent"] = sorted(found["leases"].keys() - set(receiving))
+            ping = ["ip", "netns", "exec", "server", "busybox", "ping", "-c1", "-W1"]
+            found["silent"] = [
+                name
+                for name, address in found["leases"].items()
+                if all(
+                    subprocess.run([*ping, address], capture_output=True, check=False).returncode
+                    for _ in range(5)
+                )
+            ]
         self.steps[what] = found
         print(what, found, flush=True)
 
@@ -139,7 +144,6 @@ def partitioned_pool(results: Path) -> dict[str, Any]:
         time.sleep(3)
         filter_mesh(topology.GATEWAY["b"])
         time.sleep(3)
-        lab.bystander_host.start()
         lab.bystander_host.wait_ready()
         wait_until(lambda: len(lab.bystander_statuses()) == 4, timeout_s=30, what="the clients of b")
 

@@ -120,8 +120,8 @@ class Keeper:
             self.wants = 0
             return await self._look()
         while step := plan.protect() or plan.surrender():
-            if plan.is_exposed or (step.number >= plan.free and self._host.is_holder(self.pool)):
-                await self._host.delay_new_clients()
+            # A client in between could get one of the addresses that this step is meant for.
+            await self._host.delay_new_clients()
             if not await self._take(step):
                 ledger.stuck |= plan.foreign & ledger.claimed & ~ledger.leased
                 plan = await self._look()

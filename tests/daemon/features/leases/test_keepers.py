@@ -155,7 +155,7 @@ class Gateway:
 
 
 class Mesh:
-    def __init__(self, nursery, size, names="ab", seed=0, delay_s=0.002, is_listed=True):
+    def __init__(self, nursery, size, *, names="ab", seed=0, delay_s=0.002, is_listed=True):
         self.nursery, self.range, self.delay_s = nursery, Range(ip_address("fd00::1"), size), delay_s
         self.random, self.numbers, self.is_listed = random.Random(seed), count(1000), is_listed
         self.gateways = {name: Gateway(self, name) for name in names}
@@ -235,7 +235,7 @@ ACTIONS = (
     delay_s=st.sampled_from((0.002, 0.2)),
     is_listed=st.booleans(),
 )
-def test_no_address_is_leased_twice_and_none_is_lost(size, names, actions, seed, delay_s, is_listed):
+def test_no_address_is_leased_twice_and_none_is_lost(*, size, names, actions, seed, delay_s, is_listed):
     async def history():
         async with running(size, names=names, seed=seed, delay_s=delay_s, is_listed=is_listed) as mesh:
             for action in actions:
