@@ -51,7 +51,7 @@ def _command(line: Statement, losses: Losses) -> list[str] | None:
         losses.refuse(line.keyword, line, "its command is empty, or has an unclosed quote")
         return None
     if (program := shutil.which(name)) is None:
-        losses.refuse(line.keyword, line, f"{name} is not an executable program")
+        losses.warnings.append(f"keepalived's {line.keyword} {name} is not copied: it is not executable.")
         return None
     steps = _steps(line.name)
     if not any(map(_controls_strongswan, steps)):
