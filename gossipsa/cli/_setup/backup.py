@@ -115,6 +115,7 @@ class Backup:
         if (changed := msgspec.structs.replace(self.record, **changes)) == Record():
             (self._parent / _RECORD).unlink(missing_ok=True)
         else:
+            make_directory(self._parent)
             write_file(self._parent / _RECORD, msgspec.json.encode(changed))
 
     def _place(self, file: Path) -> Path:

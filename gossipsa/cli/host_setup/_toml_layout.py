@@ -40,14 +40,18 @@ def edit(text: str, table: str, key: str, value: str | None) -> str:
 
 def edit_tables(text: str, table: str, key: str, entries: Any) -> str | None:
     """Write a list as `[[table.key]]` tables. Returns None if the key exists in another form."""
+    header = f"[[{table}.{key}]]" if table else f"[[{key}]]"
     try:
         document = tomlkit.parse(text)
         old = (document.get(table, {}) if table else document).get(key)
         if old is None:
-            header = f"[[{table}.{key}]]" if table else f"[[{key}]]"
             return text + "".join(f"\n{header}\n{tomlkit.dumps(each)}" for each in entries)
         if not isinstance(old, AoT):
             return None
+        if not entries:
+            # tomlkit would leave a second header of the parent table.
+            tables = re.compile(rf"(?m)^\s*{re.escape(header)}.*(\n(?![ \t]*\[).*)*")
+            return tables.sub(lambda found: "\n".join(_comments(found[0])), text)
         for index in reversed(range(len(old))):
             if len(old) > len(entries) and old[index] not in entries:
                 del old[index]
