@@ -242,7 +242,23 @@ groups:
           summary: "{{ $labels.instance }} sees gateways that fail and return repeatedly: {{ $value }}"
           description: "`gossipsa status` names them. Look for packet loss on the path, or an overloaded host."
 
+      # A pool of one address is one client's fixed address, and is meant to be full.
+      - alert: GossipsaPoolFilling
+        expr: gossipsa_pool_leases / (gossipsa_pool_size > 1) > 0.7
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "Pool {{ $labels.pool }} on {{ $labels.instance }} is {{ $value | humanizePercentage }} full"
+          description: "A full pool refuses new clients, and part of a shared pool is reserved for the standbys. docs/pools.md shows how to add addresses."
+
       # Recent events, which the health summary does not cover.
+
+      - alert: GossipsaFailedOver
+        expr: time() - max(gossipsa_last_failover_timestamp_seconds > 0) < 900
+        labels: {severity: warning}
+        annotations:
+          summary: "A failover has taken place in the last 15 minutes"
+          description: "`gossipsa history` on any gateway shows its cause, and the clients that moved or were lost."
 
       - alert: GossipsaTrouble
         expr: >

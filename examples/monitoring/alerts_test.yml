@@ -113,3 +113,36 @@ tests:
               condition: gateways-differ
               summary: "a reports gateways whose strongSwan configurations differ"
               description: "A failover would change who can connect, or what clients reach. `gossipsa status` there names the differences."
+
+  - name: a failover fires once for the mesh, and resolves by itself
+    interval: 1m
+    input_series:
+      - {series: 'gossipsa_last_failover_timestamp_seconds{instance="a"}', values: "0x9 _x3 600x20"}
+      - {series: 'gossipsa_last_failover_timestamp_seconds{instance="b"}', values: "0x9 600x23"}
+    alert_rule_test:
+      - {eval_time: 5m, alertname: GossipsaFailedOver}
+      - eval_time: 15m
+        alertname: GossipsaFailedOver
+        exp_alerts:
+          - exp_labels: {severity: warning}
+            exp_annotations:
+              summary: "A failover has taken place in the last 15 minutes"
+              description: "`gossipsa history` on any gateway shows its cause, and the clients that moved or were lost."
+      - {eval_time: 26m, alertname: GossipsaFailedOver}
+
+  - name: a filling pool fires, and a fixed address does not
+    interval: 1m
+    input_series:
+      - {series: 'gossipsa_pool_size{instance="a", pool="staff"}', values: "200x20"}
+      - {series: 'gossipsa_pool_leases{instance="a", pool="staff"}', values: "100x9 150x10"}
+      - {series: 'gossipsa_pool_size{instance="a", pool="bob"}', values: "1x20"}
+      - {series: 'gossipsa_pool_leases{instance="a", pool="bob"}', values: "1x20"}
+    alert_rule_test:
+      - {eval_time: 9m, alertname: GossipsaPoolFilling}
+      - eval_time: 16m
+        alertname: GossipsaPoolFilling
+        exp_alerts:
+          - exp_labels: {severity: warning, instance: a, pool: staff}
+            exp_annotations:
+              summary: "Pool staff on a is 75% full"
+              description: "A full pool refuses new clients, and part of a shared pool is reserved for the standbys. docs/pools.md shows how to add addresses."
