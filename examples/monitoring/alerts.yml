@@ -166,6 +166,15 @@ groups:
           summary: "{{ $labels.instance }} reports a service address without a standby"
           description: "The address would not fail over. `gossipsa addresses` lists the standbys of each address."
 
+      - alert: GossipsaGroupIncomplete
+        expr: gossipsa_health_condition{condition="group-incomplete"} == 1
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          condition: group-incomplete
+          summary: "{{ $labels.instance }} reports a gateway that cannot place a whole address group"
+          description: "Some addresses or routes of the group would be missing there. `gossipsa status` names the gateway and the cause."
+
       - alert: GossipsaVirtualIpConflict
         expr: gossipsa_health_condition{condition="virtual-ip-conflict"} == 1
         for: 1m
