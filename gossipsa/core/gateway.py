@@ -127,7 +127,7 @@ class Gateway:
         )
         ledger = LaneLedger()
         store = RecordStore(ledger)
-        replicator = Replicator(
+        replicator = self._replicator = Replicator(
             me=me, settings=settings.replication, ledger=ledger, level_of=self._mesh.level
         )
         self._left_in_drain: set[ClientId] = set()
