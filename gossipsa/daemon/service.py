@@ -82,6 +82,7 @@ from gossipsa.daemon.config import Configuration
 from gossipsa.daemon.doctor._examiner import Examiner
 from gossipsa.daemon.gathered_inputs import gather
 from gossipsa.daemon.health._watch import HealthWatch
+from gossipsa.daemon.request_boundary import RequestBoundary
 from gossipsa.daemon.run_loop import RunLoop
 from gossipsa.identifiers import BOOT_ID_BYTES, BootId
 from gossipsa.status import GatewayStatus
@@ -409,7 +410,8 @@ class Service:
 
     def _report(self, report: Report) -> None:
         self._log.report(report)
-        self._features.observe(report)
+        with RequestBoundary("recording of an event", self._log.report):
+            self._features.observe(report)
 
     async def _ask_for_address(self, address: str, action: str, to: str) -> None:
         if action == "move":

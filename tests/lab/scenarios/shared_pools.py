@@ -72,7 +72,7 @@ class _Pair:
                 )
             ]
         self.steps[what] = found
-        print(what, found, flush=True)
+        print(what, new, flush=True)
 
     def findings(self, **more):
         logs = {name: self.lab.gateways[name].log.read_text() for name in "ab"}
@@ -140,8 +140,7 @@ def partitioned_pool(results: Path) -> dict[str, Any]:
         pair = _Pair(lab, "10.99.1.10-10.99.1.21")
         pair.start()
         lab.connect_clients()
-        lab.wait_replicated(copies=1)
-        time.sleep(3)
+        time.sleep(4)
         filter_mesh(topology.GATEWAY["b"])
         time.sleep(3)
         lab.bystander_host.wait_ready()

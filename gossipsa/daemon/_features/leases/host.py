@@ -70,7 +70,9 @@ class LeaseHost(LeaseWatcher):
         """Give each pool of the survey a keeper. Raises IkeDaemonError."""
         self._placeholders.use(session)
         before, table = self.pools, self._follower.table
-        self.pools = {pool.name: pool for pool in self.survey.pools if pool.source is not Source.HA}
+        # charon never unloads a pool of ipsec.conf.
+        self.pools = {name: pool for name, pool in before.items() if pool.source is Source.IPSEC_CONF}
+        self.pools |= {pool.name: pool for pool in self.survey.pools if pool.source is not Source.HA}
         if is_loaded:
             self.keepers = {name: each for name, each in self.keepers.items() if name in self.pools}
         added = [

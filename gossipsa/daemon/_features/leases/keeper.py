@@ -13,6 +13,7 @@ import trio
 from gossipsa.backends.strongswan._placeholders import BATCH, PLACEHOLDER
 from gossipsa.daemon._features.leases.ledger import Bits, Ledger, Range, below, bits_of, offsets_in
 from gossipsa.daemon._features.leases.plan import Plan, Share, Take
+from gossipsa.errors import IkeDaemonError
 from gossipsa.identifiers import GatewayName, IpAddress
 from gossipsa.ipsec.security_association import Identity
 
@@ -20,6 +21,8 @@ _MOVING_S = 2.0
 """How long an address counts as used after its client was last seen."""
 _ENDING_S = 5.0
 """How long a client's record may outlast its IKE_SA."""
+_UNANSWERED_MAX = 3
+"""A gateway that is live, but misses this many questions in a row, counts as silent."""
 _STRANGERS_S = 10.0
 """How often gateways without a share are asked."""
 
@@ -74,6 +77,7 @@ class Keeper:
         self._leased: Bits = 0
         self._online: int | None = None
         self._all_asked_s = -math.inf
+        self._unanswered: dict[GatewayName, int] = {}
 
     def plan(self) -> Plan:
         """Plan with the clients of this moment, and the last answers."""
@@ -143,16 +147,18 @@ class Keeper:
             self.ledger.intent = 0
 
     async def _ask(self, *, everybody: bool) -> bool:
-        """Return whether all live gateways that were asked have answered."""
-        live = self._host.live_peers()
-        asked = [name for name in live if everybody or self.peers.get(name) != Share()]
+        """Return whether all gateways that were asked have answered, or count as silent."""
+        now_s = trio.current_time()
+        asked = [name for name in self._host.live_peers() if everybody or self.peers.get(name) != Share()]
         if everybody:
-            self._all_asked_s = trio.current_time()
+            self._all_asked_s = now_s
         for name, share in (answers := await self._host.ask(asked, self.ledger.range)).items():
             self.peers[name] = share
-        for other in self.peers.keys() - self._host.live_peers():
+        self._unanswered = {name: self._unanswered.get(name, 0) + 1 for name in asked if name not in answers}
+        silent = {name for name, count in self._unanswered.items() if count >= _UNANSWERED_MAX}
+        for other in self.peers.keys() - (set(self._host.live_peers()) - silent):
             self.peers[other] = replace(self.peers[other], is_current=False)
-        return len(answers) == len(asked)
+        return self._unanswered.keys() <= silent
 
     async def _look(self) -> Plan:
         ledger = self.ledger
@@ -174,6 +180,8 @@ class Keeper:
                 self.pool, lessee, version=ledger.range.first.version, count=count
             )
             offsets = ledger.range.offsets(each.packed for each in addresses)
+            if not offsets and not ledger.top:
+                raise IkeDaemonError("charon has not loaded the pool. Reload strongSwan")
             ledger.took(offsets, asked=count, lessee=step.lessee)
             ledger.is_unsure = False
             if len(offsets) < count:

@@ -21,6 +21,7 @@ logger = logging.getLogger(__name__)
 
 class _SavedPool(msgspec.Struct):
     range: str
+    top: int
     held: Hex
     parked: dict[int, Identity]
     is_unsure: bool
@@ -52,7 +53,9 @@ class LedgerFile:
     async def write(self, charon: str, ledgers: Mapping[str, Ledger]) -> None:
         async with self._lock:
             pools = {
-                name: _SavedPool(str(each.range), f"{each.held:x}", dict(each.parked), each.is_unsure)
+                name: _SavedPool(
+                    str(each.range), each.top, f"{each.held:x}", dict(each.parked), each.is_unsure
+                )
                 for name, each in ledgers.items()
             }
             if (saved := _Saved(charon, pools)) != self._saved:
@@ -71,8 +74,6 @@ class LedgerFile:
 
 def _ledger(saved: _SavedPool) -> Ledger:
     held = int(saved.held, 16)
-    ledger = Ledger(
-        Range.parse(saved.range), held.bit_length(), held, parked=saved.parked, is_unsure=saved.is_unsure
-    )
+    ledger = Ledger(Range.parse(saved.range), saved.top, held, parked=saved.parked, is_unsure=saved.is_unsure)
     ledger.given = ledger.claimed
     return ledger

@@ -43,7 +43,7 @@ logger = logging.getLogger(__name__)
 _ROUND_S, _WATCH_S, _URGENT_S = 1.0, 5.0, 0.1
 _CLIENTS_A_SECOND = 2_000
 """With more, rounds are further apart."""
-_RETRY_MAX_S = 30.0
+_RETRY_MAX_S, _FINISH_S = 30.0, 3.0
 _FAILURES_REPORTED = 3
 """A reload of charon can make a single round fail."""
 _HEARING_S = 1.5
@@ -58,7 +58,7 @@ class LeasesTask(Task):
         self._daemon, self._charon, self._settings = daemon, charon, settings
         self._host = charon.leases = LeaseHost(daemon, charon.follower, settings)
         self.topics[MESSAGES] = self._host.exchange.hear
-        self._wake = trio.Event()
+        self._wake, self._in_round = trio.Event(), trio.Semaphore(1)
         self._settled_s = math.inf
         self._is_ready = bool(self._host.keepers)
         """The running charon may take new clients."""
@@ -80,6 +80,9 @@ class LeasesTask(Task):
 
     async def finish(self) -> None:
         if self._settings.reserve_leases:
+            # In the middle of a round, the gate may be closed and the pool empty. No further one begins.
+            with trio.move_on_after(_FINISH_S):
+                await self._in_round.acquire()
             await self._host.save()
 
     def follow(self, event: IkeDaemonEvent) -> None:
@@ -131,20 +134,24 @@ class LeasesTask(Task):
                     await host.delay_new_clients()
                 await self._pause(POOL_FALLBACK_S / 2)
                 continue
+            session = follower.session
             with RequestBoundary("reservation of leases", self._daemon.report) as boundary:
                 try:
-                    await self._round(follower.session)
+                    async with self._in_round:
+                        await self._round(session)
                     self._failures = 0
                 except IkeDaemonError as error:
                     self._failed(str(error))
             if boundary.failure:
                 self._failed(boundary.failure)
             if self._failures:
-                await trio.sleep(min(_RETRY_MAX_S, _URGENT_S * 2 ** min(self._failures, 10)))
+                with trio.move_on_after(min(_RETRY_MAX_S, _URGENT_S * 2 ** min(self._failures, 10))):
+                    while self._failures and follower.is_up:
+                        await self._pause(math.inf)
             else:
                 # Two gateways that claim the same addresses at the same time both fail.
-                idle_s = SystemRandom().uniform(0.5, 1) * (
-                    _ROUND_S + sum(self._used.values()) / _CLIENTS_A_SECOND
+                idle_s = (_ROUND_S + sum(self._used.values()) / _CLIENTS_A_SECOND) * SystemRandom().uniform(
+                    0.5, 1
                 )
                 await self._pause(idle_s if self._is_ready else _URGENT_S)
 
@@ -175,10 +182,13 @@ class LeasesTask(Task):
         host.gate.store(is_needed=bool(host.keepers) or not is_loaded)
         await self._date_newcomers()
         await self._resolve_clashes()
-        plans = {
-            name: await host.keepers[name].reconcile(is_resized=host.survey.is_resized(pool))
-            for name, pool in host.pools.items()
-        }
+        plans, errors = {}, []
+        for name, pool in host.pools.items():
+            try:
+                plans[name] = await host.keepers[name].reconcile(is_resized=host.survey.is_resized(pool))
+            except IkeDaemonError as error:
+                plans[name] = host.keepers[name].plan()
+                errors.append(f"cannot reserve addresses in {name!r}: {error}")
         await host.save()
         self._used = {name: plan.used.bit_count() for name, plan in plans.items()}
         self._exposed_s = {
@@ -194,6 +204,8 @@ class LeasesTask(Task):
             await host.gate.set(
                 is_closed=not self._is_ready or bool(self._exposed_s) or is_starved or is_ending
             )
+        if errors:
+            raise IkeDaemonError(errors[0])
 
     async def _date_newcomers(self) -> None:
         peers = [share for each in self._host.keepers.values() for share in each.peers.values()]
