@@ -365,6 +365,8 @@ class PoolStatus(msgspec.Struct, frozen=True, kw_only=True):
     """How many of them IKEv2 clients use, on any gateway."""
     problem: str = ""
     """Why it could lease an address twice; empty if no cause is known."""
+    gate_problem: str = ""
+    """Why new clients cannot be delayed while addresses are being reserved; empty if they can."""
 
 
 class Difference(msgspec.Struct, frozen=True, kw_only=True):

@@ -20,7 +20,9 @@ def assert_sound(findings, *, full=""):
 def test_a_pair_leases_the_whole_pool_through_moves_and_faults(run_scenario):
     findings = run_scenario("shared_pool", timeout_s=300)
     assert_sound(findings, full="full")
-    assert findings["pools"] == [{"name": "leases", "size": 20, "leases": 20, "problem": ""}]
+    assert findings["pools"] == [
+        {"name": "leases", "size": 20, "leases": 20, "problem": "", "gate_problem": ""}
+    ]
     assert max(findings["handshakes"].values()) < 20
 
 

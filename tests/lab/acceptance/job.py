@@ -95,7 +95,8 @@ def run_on_testbed(
         system=system,
         shared=[image.path, package.parent, *(root.path for root in deployment.roots)],
         needs_own_kernel=True,
-        has_nftables=True,
+        # The archive no longer has the source of every other system's kernel.
+        has_nftables=system.root is None,
         show=show,
     )
     (results / "transcript.txt").write_text(done.console)

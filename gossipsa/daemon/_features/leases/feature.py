@@ -33,7 +33,10 @@ class LeasesFeature(Feature):
                     cause = f"pool {pool.name!r} can lease an address twice: {pool.problem}"
                     remedy = "see the manual's page on pools"
                     yield reason(Condition.CHECK_PROBLEM, Check.POOLS, status.name, cause, remedy)
-                elif pool.leases >= pool.size:
+                elif pool.gate_problem:
+                    cause = f"as charon starts, a new client can get a used address ({pool.gate_problem})"
+                    yield reason(Condition.CHECK_WARNING, Check.POOLS, status.name, cause, "install nftables")
+                if pool.leases >= pool.size:
                     cause = f"pool {pool.name!r} has no address left for new clients"
                     remedy = "add a pool to the connection"
                     yield reason(Condition.CHECK_WARNING, Check.POOLS, status.name, cause, remedy)

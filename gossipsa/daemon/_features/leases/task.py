@@ -251,6 +251,7 @@ class LeasesTask(Task):
                 size=pool.size,
                 leases=self._used.get(pool.name) or len(range_of(pool).offsets({*owned, *copied})),
                 problem=self._problem(pool),
+                gate_problem=self._host.gate.problem,
             )
             for pool in self._host.survey.pools
             if pool.connections or self._problem(pool)
@@ -270,9 +271,7 @@ class LeasesTask(Task):
             return "charon has an old lease of an address that is in use. Restart strongSwan"
         if pool.name in host.keepers and pool.size > host.keepers[pool.name].ledger.top >= WINDOW:
             return f"charon has used more than its first {WINDOW:,} addresses. Restart strongSwan"
-        return (
-            host.gate.problem and f"new clients cannot be delayed while charon starts ({host.gate.problem})"
-        )
+        return ""
 
 
 def open_task(daemon: Daemon) -> Task:
