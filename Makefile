@@ -81,14 +81,14 @@ fuzz: $(STAMP)
 model: $(STAMP)
 	$(BIN)/python -m formal
 
-# The packages for this machine's release and architecture. Needs no development tools.
+# The packages for this machine's architecture. Needs no development tools.
 package: $(DEMO_STAMP)
 	$(BIN)/pip install --quiet --disable-pip-version-check -c constraints.txt build
 	$(BIN)/python packaging/debian_package.py
 
-# For Debian 12, Debian 13 and Ubuntu 24.04, on amd64 and arm64: out/gossipsa_*.deb, and out/gossipsa-client_*.deb.
+# For amd64 and arm64: out/gossipsa_*.deb, and out/gossipsa-client_*.deb.
 deb: $(STAMP)
-	$(BIN)/python packaging/debian_package.py --system all --architecture all
+	$(BIN)/python packaging/debian_package.py --architecture all
 
 lint: $(STAMP)
 	$(BIN)/ruff check .

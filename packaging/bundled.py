@@ -20,6 +20,12 @@ def revision(pins: Path = PINS) -> int:
     return int(re.findall(r"(?m)^# revision: (\d+)$", pins.read_text())[0])
 
 
+def pin_of(library: str) -> str:
+    """The lines with one library's version and hashes."""
+    name = re.sub(r"[-.]", "_", library.lower())
+    return str(re.findall(rf"(?m)^{name}==.*\n(?: .*\n)*", PINS.read_text())[0])
+
+
 def write_pins(wheels: Iterable[Path], pins: Path = PINS) -> None:
     """Pin these wheels. A change raises the revision, so that apt takes the next build for an upgrade."""
     hashes = defaultdict(list)

@@ -1,11 +1,11 @@
 """Builds the Debian packages of this checkout, `gossipsa` for gateways and `gossipsa-client` for clients:
 
-    python packaging/debian_package.py [--system debian13] [--architecture arm64] [--out DIRECTORY]
+    python packaging/debian_package.py [--architecture arm64] [--out DIRECTORY]
 
 Debian and Ubuntu have older versions of trio, msgspec and pyroute2 than gossipsa needs, so the packages
-bundle their Python dependencies in the private directory /usr/lib/gossipsa. Some of these are binary wheels
-for one version of Python, so each release and architecture has its own package. Nothing is compiled, so any
-Debian or Ubuntu host can build all of them: both options accept `all`.
+bundle their Python dependencies in the private directory /usr/lib/gossipsa. Their compiled modules are
+included for the Python of every supported release, so one package serves all of them, and survives a release
+upgrade. Nothing is compiled here, so any Debian or Ubuntu host can build `--architecture all`.
 
 DEBFULLNAME and DEBEMAIL set the maintainer.
 """
@@ -24,10 +24,10 @@ import subprocess
 import sys
 import tempfile
 import tomllib
+from importlib.metadata import distributions
 from pathlib import Path
-from typing import NamedTuple
 
-from bundled import PINS, revision, write_pins
+from bundled import PINS, pin_of, revision, write_pins
 from debian_documents import changelog, copyright_text, maintainer
 from manual_pages import completions, manual_pages
 
@@ -45,27 +45,14 @@ ALL = "all"
 _WHEEL_PLATFORMS = ("manylinux2014", "manylinux_2_28", "manylinux_2_34")
 """The platform tags of the wheels that the libc of every system can run."""
 _PIP = (sys.executable, "-m", "pip", "--disable-pip-version-check", "--quiet")
-
-
-class System(NamedTuple):
-    """A release of Debian or Ubuntu."""
-
-    suffix: str
-    python: tuple[int, int]
-
-
-SYSTEMS = {
-    "debian12": System("deb12u", (3, 11)),
-    "debian13": System("deb13u", (3, 13)),
-    "ubuntu24.04": System("ubuntu24.04.", (3, 12)),
-}
+PYTHONS = ("3.11", "3.12", "3.13")
+"""Those of Debian 12, Ubuntu 24.04 and Debian 13."""
 
 
 def main() -> None:
     parser = argparse.ArgumentParser(prog="python packaging/debian_package.py")
-    parser.add_argument(
-        "--system", choices=[*SYSTEMS, ALL], default=_own_system(), help="default: %(default)s"
-    )
+    # Accepted for build scripts that were written when each release had its own package.
+    parser.add_argument("--system", help=argparse.SUPPRESS)
     parser.add_argument(
         "--architecture",
         choices=[*ARCHITECTURES, ALL],
@@ -80,29 +67,28 @@ def main() -> None:
         _pin()
         return
     os.umask(0o022)
-    systems = SYSTEMS if options.system == ALL else [options.system]
     architectures = ARCHITECTURES if options.architecture == ALL else [options.architecture]
     with tempfile.TemporaryDirectory() as directory:
         wheel = options.wheel.resolve() if options.wheel else _build_wheel(Path(directory))
-        for name, architecture in itertools.product(systems, architectures):
-            print(*build(wheel, SYSTEMS[name], architecture, options.out), sep="\n", flush=True)
+        for architecture in architectures:
+            print(*build(wheel, architecture, options.out), sep="\n", flush=True)
 
 
-def build(wheel: Path, system: System, architecture: str, out: Path) -> tuple[Path, ...]:
-    """Build the packages for one release and architecture, and return their paths."""
-    version = f"{__version__}~{system.suffix}{revision()}"
+def build(wheel: Path, architecture: str, out: Path) -> tuple[Path, ...]:
+    """Build the packages for one architecture, and return their paths."""
+    version = f"{__version__}-{revision()}"
     machine = ARCHITECTURES[architecture]
     with tempfile.TemporaryDirectory() as directory:
         root = Path(directory, "root")
         root.mkdir(mode=0o755)
-        _install_python_packages(wheel, root / PRIVATE, system, machine)
+        _install_python_packages(wheel, root / PRIVATE, machine)
         _strip_libraries(root / PRIVATE, machine)
         _place_files(root)
         out.mkdir(parents=True, exist_ok=True)
 
         def pack(package: str, scripts: str) -> Path:
             _write_documents(root, package, version)
-            _write_control(root, SKELETON / scripts, system, version=version, architecture=architecture)
+            _write_control(root, SKELETON / scripts, version=version, architecture=architecture)
             file = out / f"{package}_{version}_{architecture}.deb"
             _run("dpkg-deb", "--root-owner-group", "-Zgzip", "--build", str(root), str(file))
             shutil.rmtree(root / "DEBIAN")
@@ -118,14 +104,14 @@ def _leave_out_gateway(root: Path) -> None:
     for directory in list((root / PRIVATE).glob("tomlkit*")):
         shutil.rmtree(directory)
     pins = root / DOCS / PINS.name
-    pins.write_text(re.sub(r"(?m)^tomlkit==.*\n( .*\n)*", "", pins.read_text()))
+    pins.write_text(pins.read_text().replace(pin_of("tomlkit"), ""))
     shutil.rmtree(root / "etc/logrotate.d")
     for unit in (root / UNITS).iterdir():
         if unit.is_dir():
             shutil.rmtree(unit)
         elif unit.name != "gossipsa-client.service":
             unit.unlink()
-    for name in (f"{DOCS}/copyright", f"{DOCS}/changelog.gz", f"{OVERRIDES}/gossipsa"):
+    for name in (f"{DOCS}/copyright", f"{DOCS}/changelog.Debian.gz", f"{OVERRIDES}/gossipsa"):
         (root / name).unlink()
 
 
@@ -140,40 +126,56 @@ def _pin() -> None:
     needed = tomllib.loads((REPOSITORY / "pyproject.toml").read_text())["project"]["dependencies"]
     with tempfile.TemporaryDirectory() as directory:
         download = (*_PIP, "download", "--dest", directory, "-c", str(REPOSITORY / "constraints.txt"))
-        for system, machine in itertools.product(SYSTEMS.values(), ARCHITECTURES.values()):
-            _run(*download, *_wheel_options(system, machine), *needed)
+        for python, machine in itertools.product(PYTHONS, ARCHITECTURES.values()):
+            _run(*download, *_wheel_options(python, machine), *needed)
         write_pins(Path(directory).iterdir())
 
 
-def _wheel_options(system: System, machine: str) -> list[str]:
-    version = ".".join(map(str, system.python))
+def _wheel_options(python: str, machine: str) -> list[str]:
     platforms = [f"--platform={each}_{machine}" for each in _WHEEL_PLATFORMS]
-    return ["--only-binary=:all:", f"--python-version={version}", "--implementation=cp", *platforms]
+    return ["--only-binary=:all:", f"--python-version={python}", "--implementation=cp", *platforms]
 
 
-def _install_python_packages(wheel: Path, target: Path, system: System, machine: str) -> None:
+def _install_python_packages(wheel: Path, target: Path, machine: str) -> None:
     # With gossipsa in the same run, pip fails if the pins lack one of its dependencies.
-    with tempfile.NamedTemporaryFile("w") as own:
-        print(
-            f"{wheel.as_uri()} --hash=sha256:{hashlib.sha256(wheel.read_bytes()).hexdigest()}",
-            file=own,
-            flush=True,
-        )
-        pinned = ("--require-hashes", "-r", str(PINS), "-r", own.name)
-        _run(
-            *_PIP,
-            "install",
-            "--no-compile",
-            "--target",
-            str(target),
-            *_wheel_options(system, machine),
-            *pinned,
-        )
+    own = f"{wheel.as_uri()} --hash=sha256:{hashlib.sha256(wheel.read_bytes()).hexdigest()}"
+    _install(PINS.read_text() + own, target, *_wheel_options(PYTHONS[0], machine))
+    _add_later_pythons(target, machine)
     # The dependencies' scripts are not needed, and the package has its own /usr/bin/gossipsa.
     shutil.rmtree(target / "bin", ignore_errors=True)
     # This file records the temporary path of the wheel.
     for origin in target.glob("*.dist-info/direct_url.json"):
         origin.unlink()
+
+
+def _add_later_pythons(target: Path, machine: str) -> None:
+    """Add the other builds of each module that has the version of Python in its file name."""
+    pattern = "*.cpython-*.so"
+    pins = "".join(
+        pin_of(each.name)
+        for each in distributions(path=[str(target)])
+        if any(file.match(pattern) for file in each.files or ())
+    )
+    for python in PYTHONS[1:]:
+        with tempfile.TemporaryDirectory() as directory:
+            _install(pins, Path(directory), "--no-deps", *_wheel_options(python, machine))
+            for module in Path(directory).rglob(pattern):
+                shutil.copyfile(module, target / module.relative_to(directory))
+
+
+def _install(pins: str, target: Path, *options: str) -> None:
+    with tempfile.NamedTemporaryFile("w") as file:
+        print(pins, file=file, flush=True)
+        _run(
+            *_PIP,
+            "install",
+            "--no-compile",
+            f"--target={target}",
+            *options,
+            "--require-hashes",
+            "-r",
+            file.name,
+        )
 
 
 def _strip_libraries(directory: Path, machine: str) -> None:
@@ -216,7 +218,7 @@ def _write_documents(root: Path, package: str, version: str) -> None:
     docs = root / "usr/share/doc" / package
     docs.mkdir(exist_ok=True)
     (docs / "copyright").write_text(copyright_text(root, PRIVATE))
-    (docs / "changelog.gz").write_bytes(gzip.compress(changelog(version).encode(), mtime=0))
+    (docs / "changelog.Debian.gz").write_bytes(gzip.compress(changelog(version).encode(), mtime=0))
     (root / OVERRIDES).mkdir(parents=True, exist_ok=True)
     shutil.copyfile(SKELETON / f"{package}.lintian-overrides", root / OVERRIDES / package)
 
@@ -232,13 +234,13 @@ def _write_manual(root: Path) -> None:
         file.write_text(text)
 
 
-def _write_control(root: Path, scripts: Path, system: System, *, version: str, architecture: str) -> None:
+def _write_control(root: Path, scripts: Path, *, version: str, architecture: str) -> None:
     control = root / "DEBIAN"
     shutil.copytree(scripts, control)
     for script in ("postinst", "prerm", "postrm"):
         (control / script).chmod(0o755)
     installed_kib = sum(file.stat().st_size for file in root.rglob("*") if file.is_file()) // 1024
-    major, minor = system.python
+    major, minor = map(int, PYTHONS[-1].split("."))
     fields = (
         (control / "control")
         .read_text()
@@ -246,7 +248,7 @@ def _write_control(root: Path, scripts: Path, system: System, *, version: str, a
             version=version,
             architecture=architecture,
             installed_kib=installed_kib,
-            python=f"{major}.{minor}",
+            python=PYTHONS[0],
             next_python=f"{major}.{minor + 1}",
         )
     )
@@ -262,12 +264,6 @@ def _write_control(root: Path, scripts: Path, system: System, *, version: str, a
     kept = sorted(file for file in (root / "etc").rglob("*") if file.is_file())
     if kept:
         (control / "conffiles").write_text("".join(f"/{file.relative_to(root)}\n" for file in kept))
-
-
-def _own_system() -> str:
-    release = platform.freedesktop_os_release()
-    name = f"{release.get('ID')}{release.get('VERSION_ID')}"
-    return name if name in SYSTEMS else "debian13"
 
 
 def _own_architecture() -> str:

@@ -27,7 +27,7 @@ jobs:
     steps:
       - run: >-
           apt-get update && apt-get install -y --no-install-recommends
-          ca-certificates git make python3-venv iproute2 binutils binutils-aarch64-linux-gnu
+          ca-certificates git make python3-venv iproute2 nftables binutils binutils-aarch64-linux-gnu
       - uses: actions/checkout@v4
       - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
       - run: TAG="$GITHUB_REF_NAME" make release

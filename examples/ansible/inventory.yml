@@ -14,7 +14,7 @@ gateways:
       ansible_host: 192.0.2.30
       gossipsa_pools: {staff: 10.99.3.0/24}
   vars:
-    gossipsa_package: gossipsa_0.5.0~deb12u1_amd64.deb
+    gossipsa_package: gossipsa_0.5.0-1_amd64.deb
     gossipsa_mesh: example
     gossipsa_site: office
     gossipsa_standby_for: [192.0.2.100]

@@ -21,7 +21,8 @@ mount -t proc proc root/proc
 ip link set lo up
 exec chroot root env -i PATH=/usr/sbin:/usr/bin:/sbin:/bin HOME=/root sh -e <<'END'
 cd /root
-dpkg -i package.deb
+# The lab's systems lack nftables, which only the running daemon uses.
+dpkg -i --ignore-depends=nftables package.deb
 gossipsa --version
 echo "enabled:" $(find /etc/systemd/system -name 'gossipsa*' -printf '%f\\n' | sort)
 
@@ -34,22 +35,32 @@ cd ..
 gossipsa check
 sha256sum /etc/gossipsa/* > before
 
-dpkg -i package.deb
+dpkg -i --ignore-depends=nftables package.deb
 sha256sum --quiet -c before && echo "kept over the upgrade"
 ls /usr/lib/gossipsa/gossipsa/__pycache__ | grep -q pyc && echo "compiled"
 
 settings=/etc/strongswan.d/gossipsa.conf
 link='charon {\\n plugins {\\n ha {\\n remote = 127.0.0.1\\n }\\n }\\n}\\n'
 printf "$link" | tee $settings > /etc/strongswan.d/own.conf
+pool='charon {\\n plugins {\\n ha {\\n pools {\\n staff = 10.99.0.0/24\\n }\\n }\\n }\\n}\\n'
+printf "$pool" >> $settings
+sha256sum /etc/strongswan.d/*.conf > linked
+dpkg -r gossipsa
+grep -q 'remote = 127' /etc/strongswan.d/*.conf || echo "link disabled"
+dpkg -i --ignore-depends=nftables package.deb
+sha256sum --quiet -c linked && echo "link restored"
+
+echo 'raise ImportError' > /usr/lib/gossipsa/gossipsa/__init__.py
 dpkg -r gossipsa || echo "not removed while charon would send keys"
 rm /etc/strongswan.d/own.conf
 dpkg -r gossipsa
-[ -e $settings ] || echo "link disabled"
-dpkg -i package.deb
-[ -e $settings ] && echo "link restored"
-dpkg -r gossipsa
+[ -e $settings ] || echo "removed although it cannot run"
 sha256sum --quiet -c before && echo "kept when removed"
+mkdir /etc/gossipsa/backup
+touch /etc/gossipsa/backup/swanctl.conf /etc/gossipsa/shared-pools /etc/gossipsa/aws.toml
 dpkg -P gossipsa
+echo "kept when purged:" $(find /etc/gossipsa -type f -printf '%f\\n' | sort)
+rm -r /etc/gossipsa
 
 dpkg -i client.deb
 gossipsa client --help > /dev/null
@@ -67,7 +78,7 @@ END
 def test_package_is_installed_upgraded_and_purged(name: str, tmp_path: Path) -> None:
     system = systems.system(name)
     kernel.prepare(system)
-    make = [sys.executable, "packaging/debian_package.py", "--system", name, "--out", str(tmp_path)]
+    make = [sys.executable, "packaging/debian_package.py", "--out", str(tmp_path)]
     made = subprocess.run(make, cwd=REPOSITORY, capture_output=True, text=True, check=False)
     assert made.returncode == 0, made.stdout + made.stderr
     for pattern, short in (("gossipsa_*.deb", "package.deb"), ("gossipsa-client_*.deb", "client.deb")):
@@ -91,7 +102,9 @@ def test_package_is_installed_upgraded_and_purged(name: str, tmp_path: Path) -> 
         "not removed while charon would send keys",
         "link disabled",
         "link restored",
+        "removed although it cannot run",
         "kept when removed",
+        "kept when purged: aws.toml gossipsa.conf.disabled gossipsa.toml shared-pools swanctl.conf",
         "units of a client: gossipsa-client.service",
     ):
         assert line in said, done.stdout + done.stderr

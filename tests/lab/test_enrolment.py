@@ -34,4 +34,9 @@ def test_doctor_finds_no_problem_where_there_is_none(findings: Findings) -> None
     diagnosis = findings["doctor"]
     assert [finding for finding in diagnosis["findings"] if finding["severity"] == "problem"] == []
     assert [gap for gap in diagnosis["not_checked"] if gap["required"]] == []
-    assert {"charon", "connections", "mesh"} <= set(diagnosis["healthy"])
+    assert {"connections", "mesh"} <= set(diagnosis["healthy"])
+    # No setting avoids the warning about the release of Debian 13.
+    is_crash = {
+        "6.0.1 can crash" in each["cause"] for each in diagnosis["findings"] if each["check"] == "charon"
+    }
+    assert "charon" in diagnosis["healthy"] or is_crash == {True}

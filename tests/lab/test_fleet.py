@@ -106,8 +106,12 @@ def test_one_command_builds_a_verified_mesh(found):
 
 def test_doctor_warns_only_of_the_lab(found):
     """The lab has no NTP, and its certificates are valid for a day."""
+    expected = {"clock", "certificates"}
+    if systems.own().name == "debian13":
+        # Its strongSwan has a known crash.
+        expected.add("charon")
     for report in (found["build"]["output"], found["upgrade"]["output"], found["doctor"]):
-        assert set(re.findall(r"warning \[(\w+)\]", report)) == {"clock", "certificates"}, report
+        assert set(re.findall(r"warning \[(\w+)\]", report)) == expected, report
 
 
 def test_second_run_changes_nothing(found):

@@ -17,7 +17,7 @@ cd "$1" && : > status
 dpkg-deb --build package gossipsa.deb > /dev/null
 options="-o Dir::State::status=$1/status"
 options="$options -o Dir::Cache::pkgcache=$1/cache -o Dir::Cache::srcpkgcache=$1/sources"
-apt-get $options --simulate --no-install-recommends install python3 $2 > plan
+apt-get $options --simulate --no-install-recommends install python3 nftables $2 > plan
 packages=$(sed -n 's/^Inst \\(\\S*\\).*/\\1/p' plan)
 apt-cache $options show --no-all-versions $packages > shown
 version=$(apt-cache $options show --no-all-versions libstrongswan | sed -n 's/^Version: //p')

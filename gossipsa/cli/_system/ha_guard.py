@@ -165,23 +165,32 @@ def _add_disable(parser: argparse.ArgumentParser) -> None:
     describe(
         parser,
         "Renames the settings file that `gossipsa init` wrote, so that charon stops sending keys after its "
-        "next restart. Removing the package runs this.",
+        "next restart. Removing the package runs this with `--force`.",
         examples=[("Prepare to uninstall gossipsa by hand", "sudo gossipsa ha-guard disable-charon")],
+    )
+    parser.add_argument(
+        "--force",
+        action="store_true",
+        help="only warn if charon loses its pools, and also disable the HA link in your own files",
     )
     parser.set_defaults(command=_disable)
 
 
-def _disable(_: argparse.Namespace) -> None:
-    from gossipsa.backends.ha_guard.removal import disable_charon_settings, require_running_charon_guarded
+def _disable(options: argparse.Namespace) -> None:
+    from gossipsa.backends.ha_guard import removal
+    from gossipsa.cli._common.advice import advise
 
-    if file := disable_charon_settings():
+    if options.force:
+        for consequence in removal.force_charon_settings_off():
+            advise(f"warning: {consequence}")
+    elif file := removal.disable_charon_settings():
         print(
             f"charon's settings for gossipsa were renamed to {file}. charon stops sending keys when it is "
             "next restarted"
         )
     else:
         print("charon has no settings file from `gossipsa init`, so there is nothing to disable")
-    require_running_charon_guarded()
+    removal.require_running_charon_guarded()
 
 
 def _add_restore(parser: argparse.ArgumentParser) -> None:

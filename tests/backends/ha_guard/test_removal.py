@@ -57,3 +57,25 @@ def test_link_to_another_host_does_not_prevent_removal(ours: Path) -> None:
     ours.unlink()
     ours.with_name("cluster.conf").write_text(LINK.replace("127.0.0", "192.0.2"))
     assert main(["ha-guard", "disable-charon"]) == 0
+
+
+@pytest.mark.parametrize(
+    "text", [LINK, LINK.replace("charon", "charon-systemd"), 'charon{plugins{ha{remote="localhost"}}}\n']
+)
+def test_forced_removal_disables_every_link_and_is_reversible(ours: Path, text: str) -> None:
+    files = {ours.with_name("first.conf"): LINK, ours: LINK, ours.with_name("last.conf"): text}
+    for file, content in files.items():
+        file.write_text(content)
+        file.chmod(0o640)
+    for _ in range(2):
+        assert main(["ha-guard", "disable-charon", "--force"]) == 0
+        assert [name for name in read_settings() if name.endswith(".remote")] == []
+    assert main(["ha-guard", "restore-charon"]) == 0
+    assert {file: file.read_text() for file in ours.parent.iterdir()} == files
+    assert {file.stat().st_mode & 0o777 for file in files} == {0o640}
+
+
+def test_forced_removal_names_the_pools_that_end(ours: Path, capsys: pytest.CaptureFixture[str]) -> None:
+    ours.write_text(LINK.replace("local = 127.0.0.2", "pools {\n vpn = 10.0.0.0/24\n }"))
+    assert main(["ha-guard", "disable-charon", "--force"]) == 0
+    assert "pool vpn (10.0.0.0/24) stops working" in capsys.readouterr().err

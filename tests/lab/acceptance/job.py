@@ -19,14 +19,7 @@ _TIMEOUT_S = 900
 
 def build_package(system: System, directory: Path) -> Path:
     """Build this checkout's Debian package into an empty directory."""
-    command = [
-        sys.executable,
-        "packaging/debian_package.py",
-        "--system",
-        system.name,
-        "--out",
-        str(directory),
-    ]
+    command = [sys.executable, "packaging/debian_package.py", "--out", str(directory)]
     subprocess.run(command, cwd=REPOSITORY, check=True, stdout=subprocess.DEVNULL)
     (package,) = directory.glob("gossipsa_*.deb")
     _compile(package, system)
