@@ -95,6 +95,8 @@ class GatewayDigest(msgspec.Struct, frozen=True, kw_only=True):
     """The connections that charon has loaded, by name."""
     pools: dict[str, str] = {}
     """The network or range of each pool, by name."""
+    reserved_pools: dict[str, str] = {}
+    """For the pools whose addresses other gateways can avoid: `leases` with `ike.reserve_leases`, or `ha`."""
     mtu: int = 0
     """The MTU of the interface with the mesh address; 0 if unknown."""
     algorithms: tuple[str, ...] = ()

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import msgspec
 
-from gossipsa.examination import Finding
+from gossipsa.examination import Check, Finding, NotChecked, counted, named
 
 
 class AddressStatus(msgspec.Struct, frozen=True, kw_only=True):
@@ -44,6 +44,10 @@ class AddressStatus(msgspec.Struct, frozen=True, kw_only=True):
     answers: bool | None = None
     """While no live gateway holds the address: whether an IKE daemon answers liveness probes there. None if
     that was not checked."""
+    members: tuple[str, ...] = ()
+    """The other addresses of its group, except link-local ones. The client counts cover the whole group."""
+    incomplete: dict[str, str] = {}
+    """By gateway, why it could not place all addresses and routes of the group."""
 
 
 class RefusalStatus(msgspec.Struct, frozen=True, kw_only=True):
@@ -244,6 +248,52 @@ class Verification(msgspec.Struct, frozen=True, kw_only=True):
     """The drills, by owner and standby."""
 
 
+class StopCost(msgspec.Struct, frozen=True, kw_only=True):
+    """A prediction of what a reboot of a gateway, or a stop of its strongSwan, would cost now."""
+
+    safe: bool
+    """True if all its clients and service addresses are known to move."""
+    moved: dict[str, int] = {}
+    """By standby, how many clients would move there."""
+    lost: dict[str, int] = {}
+    """By reason, how many clients would be disconnected. `no-standby` means that no other gateway is in
+    service, and `no-drain` refers to `obstacle`."""
+    at_risk: dict[str, int] = {}
+    """By reason, how many clients may or may not keep their service. `redirect-unproven` means that they are
+    not known to follow a redirect, and `arriving` that this gateway is still taking them over."""
+    addresses: dict[str, str] = {}
+    """For each service address that the gateway holds, the standby that would get it; empty if none would."""
+    incomplete: tuple[str, ...] = ()
+    """The addresses whose standby could not place their whole group."""
+    obstacle: str = ""
+    """Why the stop would not drain the gateway; empty if it would."""
+
+
+class Failover(msgspec.Struct, frozen=True, kw_only=True):
+    """One entry of the failover history: clients or service addresses left a gateway."""
+
+    time: float
+    """When it began, in Unix seconds. For a dead gateway, this is when it was first suspected."""
+    duration_s: float
+    """Seconds until the last client or address had its new owner. This is not the length of an outage."""
+    planned: bool
+    """True for a drain, a stop, a failback or a requested move; false after a fault."""
+    cause: str
+    """What happened to `gateway`. The wording may change between versions."""
+    gateway: str
+    """The gateway that the clients and addresses left."""
+    to: dict[str, int]
+    """By new owner, how many clients it took."""
+    addresses: tuple[str, ...]
+    """The service addresses that moved; of a group, only the first."""
+    moved: int
+    """How many clients have a new owner."""
+    lost: int
+    """How many clients no gateway took over."""
+    unconfirmed: int
+    """How many clients are still moving, or went to a gateway that has not reported."""
+
+
 class Rehearsal(msgspec.Struct, frozen=True, kw_only=True):
     """A prediction of what would happen to a gateway's clients if it failed now."""
 
@@ -266,6 +316,10 @@ class Rehearsal(msgspec.Struct, frozen=True, kw_only=True):
     """The gateway's latest drills, as in its status. Only `gossipsa rehearse` fills this in."""
     armed: dict[str, int] = {}
     """By standby, for how many of the clients it is armed. Only `gossipsa rehearse` fills this in."""
+    unproven: int = 0
+    """How many clients in `carried` need a redirect that they are not known to follow."""
+    stop: StopCost | None = None
+    """What a planned stop would cost; None unless the gateway itself made the prediction."""
 
 
 class TakeoverProgress(msgspec.Struct, frozen=True, kw_only=True):
@@ -298,6 +352,60 @@ class TrackStatus(msgspec.Struct, frozen=True, kw_only=True):
     def has_failed(self) -> bool:
         """True from the end of the down delay to the end of the up delay."""
         return self.state in ("failed", "recovering")
+
+
+class PoolStatus(msgspec.Struct, frozen=True, kw_only=True):
+    """A pool of virtual IPs."""
+
+    name: str
+    """As in charon's configuration."""
+    size: int
+    """Its number of addresses."""
+    leases: int
+    """How many of them IKEv2 clients use, on any gateway."""
+    problem: str = ""
+    """Why it could lease an address twice; empty if no cause is known."""
+
+
+class Difference(msgspec.Struct, frozen=True, kw_only=True):
+    """One difference between the strongSwan configurations of gateways."""
+
+    check: Check
+    """The subject under which `gossipsa doctor` lists it."""
+    item: str
+    """What differs, as `[drift] ignore` names it, such as `secret eap-bob` or `pool staff: dns`."""
+    gateways: tuple[str, ...]
+    """The gateways that disagree."""
+    detail: str
+    """How it differs. The wording may change between versions."""
+
+
+class DriftStatus(msgspec.Struct, frozen=True, kw_only=True):
+    """The latest comparison of the gateways' strongSwan configurations."""
+
+    compared: tuple[str, ...] = ()
+    """The other gateways that were compared, with this one and with each other."""
+    count: int = 0
+    """The number of differences."""
+    differences: tuple[Difference, ...] = ()
+    """The first 12 differences."""
+    changing: bool = False
+    """True if there are new differences, which count only if the next comparison finds them too."""
+    not_compared: tuple[NotChecked, ...] = ()
+    """The live gateways, or the parts of their configuration, that could not be compared."""
+
+    @property
+    def summary(self) -> str:
+        """Whether the gateways are in step, in words."""
+        if self.count:
+            return f"no, {counted(self.count, 'difference')}"
+        if self.changing:
+            return "not yet: the configuration has just changed"
+        if not self.not_compared:
+            return f"yes, with {named(self.compared)}" if self.compared else "unknown: no other gateway is up"
+        gap = self.not_compared[0]
+        verdict = "no difference found, but not all was compared" if self.compared else "not compared"
+        return f"{verdict} ({gap.gateway}{gap.gateway and ': '}{gap.reason})"
 
 
 class RadiusStatus(msgspec.Struct, frozen=True, kw_only=True):
@@ -385,6 +493,10 @@ class GatewayStatus(msgspec.Struct, frozen=True, kw_only=True):
     """The latest drills of this gateway's clients, for each standby; empty unless `[verify]` has targets."""
     radius: RadiusStatus | None = None
     """None if charon uses no RADIUS server, or `[radius] enabled` is false."""
+    pools: tuple[PoolStatus, ...] = ()
+    """charon's pools of more than one virtual IP."""
+    drift: DriftStatus | None = None
+    """Whether the gateways are in step. None without charon, and before version 0.5.0."""
     unconfirmed: int = 0
     """Clients that have left this gateway in the current drain, and that no other gateway's charon is known
     to have yet."""
@@ -396,6 +508,10 @@ class GatewayStatus(msgspec.Struct, frozen=True, kw_only=True):
     """Clients that this gateway could not take over, and keeps trying to."""
     refusals: tuple[RefusalStatus, ...] = ()
     """The refusals of mesh identities in the last 30 seconds; at most 16."""
+    last_move: Failover | None = None
+    """The last entry of the failover history, planned or not; None if there is none."""
+    last_failover: Failover | None = None
+    """The last entry that was not planned; None if there is none."""
     armed: dict[str, int] = {}
     """By owner, the copies for which this gateway has prepared the kernel's messages."""
     unrepaired: tuple[str, ...] = ()

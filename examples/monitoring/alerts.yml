@@ -166,6 +166,15 @@ groups:
           summary: "{{ $labels.instance }} reports a service address without a standby"
           description: "The address would not fail over. `gossipsa addresses` lists the standbys of each address."
 
+      - alert: GossipsaGroupIncomplete
+        expr: gossipsa_health_condition{condition="group-incomplete"} == 1
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          condition: group-incomplete
+          summary: "{{ $labels.instance }} reports a gateway that cannot place a whole address group"
+          description: "Some addresses or routes of the group would be missing there. `gossipsa status` names the gateway and the cause."
+
       - alert: GossipsaVirtualIpConflict
         expr: gossipsa_health_condition{condition="virtual-ip-conflict"} == 1
         for: 1m
@@ -174,6 +183,15 @@ groups:
           condition: virtual-ip-conflict
           summary: "A client of {{ $labels.instance }} shares its virtual IP with another client"
           description: "Only one of the two gets traffic. `gossipsa status` there names the address."
+
+      - alert: GossipsaGatewaysDiffer
+        expr: gossipsa_health_condition{condition="gateways-differ"} == 1
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          condition: gateways-differ
+          summary: "{{ $labels.instance }} reports gateways whose strongSwan configurations differ"
+          description: "A failover would change who can connect, or what clients reach. `gossipsa status` there names the differences."
 
       - alert: GossipsaFindings
         expr: >
@@ -233,7 +251,23 @@ groups:
           summary: "{{ $labels.instance }} sees gateways that fail and return repeatedly: {{ $value }}"
           description: "`gossipsa status` names them. Look for packet loss on the path, or an overloaded host."
 
+      # A pool of one address is one client's fixed address, and is meant to be full.
+      - alert: GossipsaPoolFilling
+        expr: gossipsa_pool_leases / (gossipsa_pool_size > 1) > 0.7
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "Pool {{ $labels.pool }} on {{ $labels.instance }} is {{ $value | humanizePercentage }} full"
+          description: "A full pool refuses new clients, and part of a shared pool is reserved for the standbys. docs/pools.md shows how to add addresses."
+
       # Recent events, which the health summary does not cover.
+
+      - alert: GossipsaFailedOver
+        expr: time() - max(gossipsa_last_failover_timestamp_seconds > 0) < 900
+        labels: {severity: warning}
+        annotations:
+          summary: "A failover has taken place in the last 15 minutes"
+          description: "`gossipsa history` on any gateway shows its cause, and the clients that moved or were lost."
 
       - alert: GossipsaTrouble
         expr: >

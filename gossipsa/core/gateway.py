@@ -127,7 +127,7 @@ class Gateway:
         )
         ledger = LaneLedger()
         store = RecordStore(ledger)
-        replicator = Replicator(
+        replicator = self._replicator = Replicator(
             me=me, settings=settings.replication, ledger=ledger, level_of=self._mesh.level
         )
         self._left_in_drain: set[ClientId] = set()
@@ -286,6 +286,7 @@ class Gateway:
         ):
             self._finish(now_ns)
             self._is_housekeeping_due_stale = True
+        self._replicator.lack.now_ns = now_ns
         effects, self._outbox.effects = self._outbox.effects, []
         for effect in effects:
             if isinstance(effect, Report):

@@ -16,7 +16,13 @@ from gossipsa._input.config_table import ConfigTable, read_toml
 from gossipsa._input.seeds import MESH_PORT as MESH_PORT  # noqa: PLC0414
 from gossipsa._input.seeds import SeedName, take_seeds
 from gossipsa._input.setting_checks import SettingError
-from gossipsa.backends.addresses.settings import KINDS, AddressBackendSettings, take_linked
+from gossipsa.backends.addresses.settings import (
+    KINDS,
+    AddressBackendSettings,
+    take_groups,
+    take_linked,
+    with_groups,
+)
 from gossipsa.backends.strongswan.settings import CharonSettings
 from gossipsa.core.model._cookie_only import CookieOnlySettings
 from gossipsa.core.model.ike_addresses import IkeAddresses
@@ -29,6 +35,7 @@ from gossipsa.core.model.settings import (
 )
 from gossipsa.core.swim.settings import PROFILES, SwimSettings
 from gossipsa.daemon._features.connections.settings import ConnectionSettings
+from gossipsa.daemon._features.notify.settings import NotifyProgram, take_program
 from gossipsa.daemon._features.radius.settings import RadiusSettings
 from gossipsa.daemon._features.stops.drain_progress import STOP_LIMIT_MAX_S
 from gossipsa.daemon._features.tracking.settings import TrackSettings, take_track
@@ -159,7 +166,7 @@ class Configuration:
             Key("ike", "addresses", _take_ike_addresses, inner="ike_addresses"),
             Key("ike", "addresses", inner="translated_ike_addresses"),
             Key("ike", "port", number(IKE_NAT_PORT, lowest=1, highest=_HIGHEST_PORT), inner="ike_port"),
-            Table("addresses", inner="addresses"),
+            Table("addresses", inner="addresses", without=("groups",)),
             Table("replication", fields_of(ReplicationSettings), inner="replication"),
             Table("takeover", inner="takeover"),
             Table("swim", _take_swim, inner="swim", chosen_by="profile"),
@@ -210,6 +217,10 @@ class Configuration:
         metadata=holds(Table("connections", fields_of(ConnectionSettings))),
     )
     """Whether and how connection tracking entries follow their clients."""
+    notify: tuple[NotifyProgram, ...] = field(
+        default=(), metadata=holds(Table("notify", take_program, repeated=True), reloads=True)
+    )
+    """The programs that run when a service address moves."""
     verify: VerifySettings = field(
         default_factory=VerifySettings, metadata=holds(Table("verify", take_verify), reloads=True)
     )
@@ -218,6 +229,11 @@ class Configuration:
         default_factory=RadiusSettings, metadata=holds(Table("radius", fields_of(RadiusSettings)))
     )
     """How RADIUS sessions continue after a move."""
+    drift_ignore: tuple[str, ...] = field(
+        default=(), metadata=holds(Key("drift", "ignore", ConfigTable.take_texts), reloads=True)
+    )
+    """The items in which this gateway may differ from others, as `gossipsa status` names them, such as
+    `"connection backbone"` or `"pool *: dns"`. `*` matches any text."""
     drain_on_stop_s: float = field(
         default=_DRAIN_ON_STOP_MS / _MS_PER_S,
         metadata=holds(
@@ -259,6 +275,8 @@ def load_configuration(file: Path) -> Configuration:
     for attribute, setting in declared(Configuration):
         if isinstance(setting, Key) and setting.read is not None:
             values[attribute] = setting.read(tables[setting.table], setting.name)
+        elif isinstance(setting, Table) and setting.read is not None and setting.repeated:
+            values[attribute] = tuple(map(setting.read, top.take_tables(setting.table)))
         elif isinstance(setting, Table) and setting.read is not None:
             values[attribute] = setting.read(tables[setting.table])
     _take_dependent(tables, values)
@@ -299,7 +317,10 @@ def _take_tables(top: ConfigTable) -> dict[str, ConfigTable]:
     names = dict.fromkeys(setting.table for _, setting in declared(Configuration))
     # First, so that a misspelt table is not reported as the settings that are missing from it.
     top.end(keeping=names)
-    return {name: _take_table(top, name) for name in names}
+    repeated = {
+        each.table for _, each in declared(Configuration) if isinstance(each, Table) and each.repeated
+    }
+    return {name: _take_table(top, name) for name in names if name not in repeated}
 
 
 def _take_table(top: ConfigTable, name: str) -> ConfigTable:
@@ -358,6 +379,12 @@ def _take_dependent(tables: Mapping[str, ConfigTable], values: dict[str, Any]) -
     values["gateway.addresses"], values["address_means"] = _take_addresses(
         tables["addresses"], is_memory=is_memory
     )
+    groups = values["address_means"].group
+    for address in (each.address for group in groups for each in group.members):
+        if address in (listen.address, advertise.address, *local):
+            raise tables["addresses"].error(
+                "group", f"{address} is this gateway's IKE or mesh address, which cannot move; remove it"
+            )
     takeover = CookieOnlySettings() if is_memory else TakeoverSettings()
     values["gateway.takeover"] = tables["takeover"].take_settings(takeover)
 
@@ -387,7 +414,8 @@ def _take_addresses(
     service_addresses = _take_service_addresses(addresses, _DemoAddresses if is_memory else AddressSettings)
     address_means = addresses.take_settings(
         AddressBackendSettings(),
-        exclude=frozenset({"by", "command", "linked", "nat"}),
+        exclude=frozenset({"by", "command", "linked", "nat", "group"}),
+        group=take_groups(addresses),
         linked=take_linked(addresses, service_addresses),
         nat=take_linked(addresses, service_addresses, key="nat"),
         by=addresses.take_choice("by", KINDS, "lan"),
@@ -397,9 +425,10 @@ def _take_addresses(
         address_means.companions or (service_addresses.has_any and address_means.by == "route")
     ):
         raise addresses.error(
-            "", '`linked`, `nat` and by = "route" need [kernel] backend = "xfrm"; remove them'
+            "", '`group`, `linked`, `nat` and by = "route" need [kernel] backend = "xfrm"; remove them'
         )
-    return service_addresses, address_means
+    with addresses.checking():
+        return with_groups(service_addresses, address_means), address_means
 
 
 class _DemoAddresses(AddressSettings, frozen=True):

@@ -113,7 +113,7 @@ def add_setup_options(parser: argparse.ArgumentParser) -> None:
         help="the address at which other gateways reach this one, if it differs, as behind a 1:1 NAT",
     )
     for option, metavar, purpose in (
-        ("--pool", "NAME=NETWORK", "a pool of virtual IPs whose leases are kept when clients fail over"),
+        ("--pool", "NAME=NETWORK", "move a pool of virtual IPs to charon's ha plugin, with this network"),
         ("--service-address", "ADDRESS", "a floating IP for clients, which this gateway normally holds"),
         ("--standby-for", "NETWORK_OR_ADDRESS", "service addresses that this gateway can take over"),
         (

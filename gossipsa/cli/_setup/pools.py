@@ -1,15 +1,18 @@
-"""Chooses this gateway's virtual IPs.
+"""Decides how this gateway's pools are kept from leasing the virtual IPs of clients that have moved.
 
-A client keeps its virtual IP when it fails over, so no two gateways may lease the same one. Gateways behind
-one service address usually have the same pool. Each takes a part of that shared pool, which the operator's
-routes and firewall rules already cover.
+Normally the pools stay as they are, and the daemon reserves leases in them. They move to the ha plugin with
+`--pool`, in a mesh that already has ha pools, and if charon must not be asked for placeholder leases. Each
+gateway then takes a part of a shared pool, which the operator's routes and firewall rules already cover.
 """
 
 from __future__ import annotations
 
 from collections.abc import Mapping
+from dataclasses import replace
 from pathlib import Path
 
+from gossipsa._input.config_table import read_toml
+from gossipsa.backends.strongswan._placeholders import placeholder_obstacle
 from gossipsa.backends.strongswan.charon_configuration import Source
 from gossipsa.cli._setup.secret import GatewayPools
 from gossipsa.cli.host_setup.options import SetupOptions
@@ -24,6 +27,7 @@ from gossipsa.key_files import write_file
 Pools = dict[str, IpNetwork]
 
 _FILE = "shared-pools"
+_SETTING = ("ike", "reserve_leases")
 _HALVED_FROM, _QUARTERED_FROM = 16, 1_024
 """Numbers of addresses. A small pool keeps no room for later gateways, because its clients need it."""
 
@@ -45,6 +49,30 @@ def store_shared_pools(config: Path, shared: Pools) -> None:
         )
 
 
+def why_ha_pools(survey: HostSurvey, options: SetupOptions, invited_by: GatewayPools) -> str:
+    """Why all pools must move to the ha plugin; empty if they need not."""
+    if (chosen := _reserves(options)) is not None:
+        return "" if chosen else "ike.reserve_leases is false"
+    # An invitation names ha pools as networks, and others as ranges.
+    if any("/" in each for pools in invited_by.values() for each in pools or ()):
+        return "the other gateways have ha pools"
+    return placeholder_obstacle(survey.charon.plugins if survey.charon else (), survey.settings)
+
+
+def with_reservations(survey: HostSurvey, options: SetupOptions) -> SetupOptions:
+    """Turn `ike.reserve_leases` on, unless the operator has decided, or all pools are the ha plugin's."""
+    pools = ha_pools(survey, options)
+    if _reserves(options) is not None or (pools and not unconverted(survey, pools)):
+        return options
+    return replace(options, settings=(*options.settings, (*_SETTING, True)))
+
+
+def _reserves(options: SetupOptions) -> object:
+    table = (read_toml(options.config) if options.config.exists() else {}).get(_SETTING[0])
+    written = table.get(_SETTING[1]) if isinstance(table, dict) else None
+    return next((each[2] for each in options.settings if each[:2] == _SETTING), written)
+
+
 def whole_pools(survey: HostSurvey, options: SetupOptions) -> Pools:
     """The networks of the pools that must still move to the ha plugin. Raises ConfigurationError."""
     found = {}
@@ -55,10 +83,15 @@ def whole_pools(survey: HostSurvey, options: SetupOptions) -> Pools:
     return found
 
 
-def choose_pools(survey: HostSurvey, options: SetupOptions, shared: Pools, others: GatewayPools) -> Pools:
+def choose_pools(
+    survey: HostSurvey, options: SetupOptions, shared: Pools, others: GatewayPools, *, moves_all: bool
+) -> Pools:
     """The ha pools to define or change, including those of `--pool`. Raises ConfigurationError."""
     used = _used(others, shared)
-    wanted = whole_pools(survey, options)
+    is_unfinished = (
+        not _reserves(options) and shared.keys() & unconverted(survey, ha_pools(survey, options)).keys()
+    )
+    wanted = whole_pools(survey, options) if moves_all or is_unfinished else {}
     # Files that were copied from another gateway have no such pool, or that gateway's part.
     for pool in survey.pools:
         is_copied = pool.source is Source.HA and any(_users(each, used) for each in pool.networks)

@@ -12,7 +12,7 @@ from gossipsa.cli.host_setup.configuration_plan import plan_configuration
 from gossipsa.cli.host_setup.ha_cluster import refuse_ha_cluster
 from gossipsa.cli.host_setup.options import SetupOptions
 from gossipsa.cli.host_setup.plan import Plan
-from gossipsa.cli.host_setup.pool_plan import ha_pools, plan_pools
+from gossipsa.cli.host_setup.pool_plan import ha_pools, plan_pools, unconverted
 from gossipsa.cli.host_setup.restart import restart_cost, why_restart
 from gossipsa.cli.host_setup.survey import HostSurvey
 from gossipsa.daemon.config import Configuration
@@ -54,8 +54,13 @@ def preparations(survey: HostSurvey, options: SetupOptions, configuration: Confi
     assert configuration.charon is not None
     refuse_ha_cluster(survey)
     plan = Plan()
-    wanted = [*basic_settings(configuration.charon), *plan_pools(plan, survey, options)]
-    wanted += settings_for_many(survey.files, ha_pools(survey, options).values())
+    reserves, pools = configuration.charon.reserve_leases, ha_pools(survey, options)
+    wanted = [
+        *basic_settings(configuration.charon),
+        *plan_pools(plan, survey, options, reserves_leases=reserves),
+    ]
+    ordinary = [each for pool in unconverted(survey, pools).values() for each in pool.networks if reserves]
+    wanted += settings_for_many(survey.files, [*pools.values(), *ordinary])
     if configuration.gateway.addresses.has_any:
         wanted.append(WITHOUT_ROAMING)
     plan_charon(plan, survey, wanted)

@@ -58,7 +58,9 @@ def ha_pools(survey: HostSurvey, options: SetupOptions) -> dict[str, IpNetwork]:
     return pools
 
 
-def plan_pools(plan: Plan, survey: HostSurvey, options: SetupOptions) -> list[Wanted]:
+def plan_pools(
+    plan: Plan, survey: HostSurvey, options: SetupOptions, *, reserves_leases: bool = False
+) -> list[Wanted]:
     """Add the operator's edits to the plan. Returns the settings that charon needs for the pools."""
     pools = ha_pools(survey, options)
     wanted = [
@@ -74,12 +76,17 @@ def plan_pools(plan: Plan, survey: HostSurvey, options: SetupOptions) -> list[Wa
     plan.steps += pool_edits(survey, pools)
     for pool, name in successors(survey, pools):
         new = pools[name]
+        plan.warnings.append(
+            f"in the ha plugin, pool {name} has {new.num_addresses - 2:,} addresses on this gateway (now "
+            f"{pool.size:,}). A client's address can then change at each reconnection and reauthentication. "
+            f"Configuration management must not restore the pool in {pool.source}."
+        )
         if pool.bounds and not all(any(end in each for each in pool.networks) for end in (new[1], new[-2])):
             plan.warnings.append(
                 f"clients will get addresses from {new} instead of {pool}. Make sure that your routes, "
                 "firewall and NAT rules cover them."
             )
-    if remaining := unconverted(survey, pools):
+    if (remaining := unconverted(survey, pools)) and not reserves_leases:
         plan.warnings.append(_proposal(remaining, options))
     return [*wanted, *fallback_settings()] if pools else [WITHOUT_MONITOR]
 
@@ -217,9 +224,10 @@ def _proposal(pools: Mapping[str, Pool], options: SetupOptions) -> str:
             notes.append(f" An ha pool is one network of 8 addresses or more, which {pool} is not.")
     return (
         f"charon forgets the leases of {', '.join(pool.name for pool in pools.values())} when it restarts, "
-        "and can then give a new client the virtual IP of a client that failed over. To prevent this, run:\n"
+        "and can then give a new client the virtual IP of a client that failed over. To prevent this, add "
+        "--set ike.reserve_leases=true. Or move the pools to the ha plugin:\n"
         f"  {options.command} {' '.join(arguments)}\n"
-        f"Each gateway needs its own network: if another gateway has the same pool, split it.{''.join(notes)}"
+        f"Each gateway needs its own network for that: split a pool that they share.{''.join(notes)}"
     )
 
 

@@ -81,8 +81,8 @@ REPLICATION = (
         "has the same virtual IP as a client on {gateway}",
         "A new client was leased a virtual IP that a client on another gateway still uses. Only one of "
         "them receives its traffic.",
-        action="Disconnect one of the two. Give each gateway its own pool, and list it in `[ike] "
-        "address_pools`. `gossipsa doctor` checks the pools.",
+        action="With `[ike] reserve_leases`, gossipsa disconnects the younger one. Otherwise, do that "
+        "yourself. `gossipsa doctor` checks the pools.",
     ),
     EventKind(
         "addresses-not-kept",
@@ -337,6 +337,12 @@ FAILOVER = (
 )
 
 PLANNED_MOVES = (
+    EventKind(
+        "move-requested",
+        "info",
+        "was asked to move",
+        "The operator asked for the move of a client, or of the service address in the detail.",
+    ),
     EventKind(
         "draining",
         "info",

@@ -60,7 +60,7 @@ def check_charon(
     yield from _check_connections(charon)
     yield from _check_secrets(charon)
     yield from _check_certificates(charon, now)
-    yield from check_pools(charon)
+    yield from check_pools(charon, reserves_leases=ours.reserve_leases)
     yield from check_known_crash(charon)
 
 

@@ -11,8 +11,10 @@ import trio
 from msgspec.structs import replace
 
 from gossipsa.backends.ha_guard.protection import inspect_protection
+from gossipsa.backends.strongswan.charon_configuration import Source
 from gossipsa.backends.strongswan.configuration_file import is_enabled
 from gossipsa.backends.strongswan.errors import CharonRefusedError, CharonUnavailableError
+from gossipsa.backends.strongswan.settings import CharonSettings
 from gossipsa.backends.strongswan.suitability import integrity_name
 from gossipsa.daemon._features.registry import FEATURES
 from gossipsa.daemon.config import Configuration
@@ -98,7 +100,8 @@ def examine(configuration: Configuration, *, is_running: bool) -> Examination:
         takes=tuple(map(str, service.takes)),
         linked={
             str(address): tuple(sorted(map(str, linked)))
-            for address, linked in configuration.address_means.linked.items()
+            for address, others in configuration.address_means.companions.items()
+            if (linked := set(others).difference(configuration.address_means.nat.get(address, ())))
         },
         nat={
             str(address): tuple(sorted(map(str, nat)))
@@ -115,7 +118,7 @@ def examine(configuration: Configuration, *, is_running: bool) -> Examination:
         digest = feature.add_to_digest(digest, configuration)
     return Examination(
         findings=tuple(survey.findings),
-        digest=digest if charon is None else _with_charon(digest, charon),
+        digest=digest if charon is None else _with_charon(digest, charon, configuration.charon),
         checked=tuple(check.value for check in survey.checked),
         not_checked=tuple(survey.not_checked),
     )
@@ -227,11 +230,15 @@ def _check_pool_routes(charon: CharonFacts) -> Iterator[Outcome]:
     yield from check_routes({pool.name: pool for pool in pools}, unreachable=set(map(str, unreachable)))
 
 
-def _with_charon(digest: GatewayDigest, charon: CharonFacts) -> GatewayDigest:
+def _with_charon(digest: GatewayDigest, charon: CharonFacts, ours: CharonSettings | None) -> GatewayDigest:
     pools: dict[str, str] = {}
+    reserved: dict[str, str] = {}
     for pool in pools_in_use(charon):
         if pool.bounds is not None:
-            pools[f"{pool.name} ({pool.source})" if pool.name in pools else pool.name] = str(pool)
+            name = f"{pool.name} ({pool.source})" if pool.name in pools else pool.name
+            pools[name] = str(pool)
+            if pool.source is Source.HA or (ours and ours.reserve_leases):
+                reserved[name] = "ha" if pool.source is Source.HA else "leases"
     children = (child for each in charon.connections.values() for child in each.listed.children.values())
     selectors = {f"{each.first}-{each.last}" for child in children for each in child.local if each}
     return replace(
@@ -248,6 +255,7 @@ def _with_charon(digest: GatewayDigest, charon: CharonFacts) -> GatewayDigest:
         },
         local_selectors=tuple(sorted(selectors)),
         pools=pools,
+        reserved_pools=reserved,
         has_updown=any(
             child.updown
             for each in charon.configuration.connections.values()

@@ -88,6 +88,7 @@ def run_on_testbed(
         system=system,
         shared=[image.path, package.parent, *(root.path for root in deployment.roots)],
         needs_own_kernel=True,
+        has_nftables=True,
         show=show,
     )
     (results / "transcript.txt").write_text(done.console)

@@ -1,0 +1,269 @@
+"""Two gateways have the same ordinary pool."""
+
+import json
+import re
+import socket
+import subprocess
+import time
+from contextlib import suppress
+from pathlib import Path
+from typing import Any
+
+from tests.lab import topology
+from tests.lab.client_kind import ClientKind
+from tests.lab.gossipsa_node import filter_mesh
+from tests.lab.laboratory import Laboratory
+from tests.lab.namespaces import socket_in
+from tests.lab.strongswan import CHILD
+from tests.lab.vici_client import ViciError
+from tests.lab.waiting import wait_until
+
+_RESERVES = "reserve_leases = true\n"
+_DHCP_RELEASE = bytes([99, 130, 83, 99, 53, 1, 7])
+
+
+def _edit(file, pattern, new):
+    text, count = re.subn(pattern, new, file.read_text(), count=1)
+    assert count, f"{file} lacks {pattern}"
+    file.write_text(text)
+
+
+class _Pair:
+    def __init__(self, lab, addresses=""):
+        self.lab, self.steps, self._waiting = lab, {}, iter(lab.newcomers)
+        for name in "ab" if addresses else ():
+            _edit(self.swanctl(name), r"leases \{ addrs = \S+", f"leases {{ addrs = {addresses}")
+            _edit(self.settings(name), r"marks = .*", "")
+
+    def swanctl(self, name):
+        return self.lab.gateways[name].swanctl_directory / "swanctl.conf"
+
+    def settings(self, name):
+        return self.lab.gateways[name].directory / "strongswan.conf"
+
+    def start(self, ike=_RESERVES):
+        self.lab.start_gateways()
+        self.lab.gateways["c"].kill()
+        self.lab.start_gossipsa(replicas=1, without=["c"], ike=ike)
+
+    def cli(self, name, *words):
+        return self.lab.nodes[name].command(*words, timeout_s=60).stdout
+
+    def leases(self):
+        return {name: each.virtual_address for name, each in self.lab.client_statuses().items()}
+
+    def drain(self, name):
+        self.cli(name, "drain", "--wait")
+        self.cli(name, "undrain")
+
+    def step(self, what, newcomers=0, *, via=""):
+        new = [self.lab.connect_newcomer(next(self._waiting).name) for _ in range(newcomers)]
+        found = {"new": new, "leases": self.leases()}
+        if via:
+            hop = f"via {topology.GATEWAY[via].inner_address} dev {topology.towards(via)}"
+            topology.change_server([f"route replace 10.99.1.0/24 {hop} src {topology.SERVER_ADDRESS}"])
+            ping = ["ip", "netns", "exec", "server", "busybox", "ping", "-c1", "-W1"]
+            found["silent"] = [
+                name
+                for name, address in found["leases"].items()
+                if all(
+                    subprocess.run([*ping, address], capture_output=True, check=False).returncode
+                    for _ in range(5)
+                )
+            ]
+        self.steps[what] = found
+        print(what, found, flush=True)
+
+    def findings(self, **more):
+        logs = {name: self.lab.gateways[name].log.read_text() for name in "ab"}
+        reports = [each for node in self.lab.nodes.values() for each in node.reports()]
+        return {
+            "steps": self.steps,
+            "handshakes": {
+                name: len(re.findall(r"gossipsa-leases\[\d+\] established", it)) for name, it in logs.items()
+            },
+            "failures": [
+                str(each) for each in reports if each.event in ("addresses-not-kept", "request-failed")
+            ],
+            **more,
+        }
+
+
+def shared_pool(results: Path) -> dict[str, Any]:
+    """A range of 20 fills up through a move, restarts of both daemons, a power cut and a reboot."""
+    with Laboratory(results, clients=4, bystanders=0, newcomers=18, kind=ClientKind(service="lan")) as lab:
+        pair = _Pair(lab, "10.99.1.10-10.99.1.29")
+        pair.start()
+        pair.drain("b")
+        lab.connect_clients()
+        lab.wait_replicated(copies=1)
+        pair.step("start", via="a")
+        with lab.client_host.vici() as vici:
+            vici.request("rekey", {"ike": "c000", "reauth": "yes"})
+        time.sleep(3)
+        pair.step("reauthenticated")
+        pair.drain("a")
+        pair.step("moved", 2, via="b")
+        time.sleep(2)
+        lab.nodes["b"].kill()
+        pair.step("without gossipsa", 2)
+        lab.nodes["b"].start()
+        time.sleep(6)
+        lab.gateways["b"].load_all()
+        pair.step("gossipsa restarted", 1, via="b")
+        lab.gateways["a"].kill()
+        lab.gateways["a"].start()
+        lab.gateways["a"].wait_ready()
+        time.sleep(5)
+        lab.power_cut("b")
+        lab.wait_until_held("a", by="a", timeout_s=20)
+        pair.step("power cut", 3, via="a")
+        lab.power_on("b", without_power=["c"])
+        time.sleep(4)
+        pair.drain("a")
+        for number in range(8):
+            time.sleep(1)
+            pair.step(f"filling {number}", 1)
+        pair.step("full", 1, via="b")
+        status = json.loads(pair.cli("b", "status", "--json"))
+        for name in "ab":
+            _edit(pair.swanctl(name), "pools = leases", "pools = leases, more")
+            _edit(pair.swanctl(name), r"\npools \{", "\npools {\nmore { addrs = 10.99.1.64/26 }")
+            lab.gateways[name].load_all()
+        pair.step("pool added", 1, via="b")
+        return pair.findings(pools=status["pools"])
+
+
+def partitioned_pool(results: Path) -> dict[str, Any]:
+    """Both gateways accept clients. A partition outlasts their reserves, and then one reboots."""
+    with Laboratory(results, clients=2, bystanders=4, newcomers=12) as lab:
+        pair = _Pair(lab, "10.99.1.10-10.99.1.21")
+        pair.start()
+        lab.connect_clients()
+        lab.wait_replicated(copies=1)
+        time.sleep(3)
+        filter_mesh(topology.GATEWAY["b"])
+        time.sleep(3)
+        lab.bystander_host.wait_ready()
+        wait_until(lambda: len(lab.bystander_statuses()) == 4, timeout_s=30, what="the clients of b")
+
+        def at_b():
+            return {name: each.virtual_address for name, each in lab.bystander_statuses().items()}
+
+        older = at_b()
+        while set(older.values()).isdisjoint(pair.leases().values()):
+            time.sleep(1)
+            pair.step("partition", 1)
+        younger = [name for name, address in pair.leases().items() if address in older.values()]
+        topology.in_namespace("b", ["iptables-legacy", "-F"])
+        wait_until(
+            lambda: pair.leases().get(younger[0]) not in older.values(), timeout_s=60, what="the clash to end"
+        )
+        with lab.client_host.vici() as vici:
+            for name in ("c001", "n000"):
+                vici.request("terminate", {"ike": name})
+        time.sleep(8)
+        again = lab.connect_newcomer(younger[0])
+        pair.step("healed")
+        time.sleep(2)
+
+        lab.power_cut("a")
+        lab.wait_until_moved(pair.leases(), away_from="a", timeout_s=30)
+        home = topology.GATEWAY["a"]
+        topology.empty_kernel(home)
+        topology.drop_unsealed(home)
+        topology.mend(home)
+        # As strongSwan's unit does.
+        topology.in_namespace(
+            "a", ["nft", "-f", str(lab.nodes["a"].configuration.parent / "state/lease-gate.nft")]
+        )
+        lab.gateways["a"].start()
+        lab.gateways["a"].wait_ready()
+        with lab.client_host.vici() as vici, suppress(ViciError):
+            vici.request("initiate", {"child": CHILD, "ike": "n000", "timeout": "1000"})
+        was_delayed = "n000" not in pair.leases()
+        lab.nodes["a"].start()
+        wait_until(lambda: "n000" in pair.leases(), timeout_s=40, what="the early client")
+        pair.step("rebooted")
+        return pair.findings(older=older, older_after=at_b(), again=again, was_delayed=was_delayed)
+
+
+def converted_pool(results: Path) -> dict[str, Any]:
+    """A restored definition beside an ha pool, and then the conversion of docs/pools.md."""
+    kind = ClientKind(service="lan")
+    with Laboratory(results, clients=3, bystanders=0, newcomers=6, has_ha_pools=True, kind=kind) as lab:
+        pair = _Pair(lab)
+        pair.start(ike="")
+        wait_until(
+            lambda: "HA segment 16 activated" in lab.gateways["a"].log.read_text(),
+            timeout_s=60,
+            what="the pool",
+        )
+        lab.connect_clients()
+        lab.wait_replicated(copies=1)
+        pair.step("start")
+        problems = []
+        for name in "ba":
+            pair.cli(name, "drain", "--wait")
+            _edit(pair.swanctl(name), r"leases \{ addrs = \S+", "marks { addrs = 10.99.1.1-10.99.2.254")
+            lab.gateways[name].load_all()
+            time.sleep(7)
+            problems.append(pair.cli(name, "status"))
+            _edit(pair.settings(name), r"marks = .*", "")
+            _edit(lab.nodes[name].configuration, r"address_pools = .*", _RESERVES)
+            lab.nodes[name].stop()
+            lab.nodes[name].start()
+            lab.gateways[name].stop()
+            lab.gateways[name].start()
+            lab.gateways[name].wait_ready()
+            time.sleep(8)
+            pair.cli(name, "undrain")
+            pair.step(f"{name} converted", 2)
+        pair.drain("b")
+        pair.step("moved back", 2)
+        return pair.findings(problems=problems, status=pair.cli("a", "status"))
+
+
+def dhcp_pool(results: Path) -> dict[str, Any]:
+    """The virtual IPs come from a DHCP server, and the gateway is drained."""
+    with Laboratory(results, clients=2, bystanders=0) as lab:
+        pair, settings = _Pair(lab), lab.scratch / "udhcpd.conf"
+        topology.change_server([f"address add {topology.SERVER_ADDRESS}/32 dev to-a"])
+        settings.write_text(
+            f"interface to-a\nstart 10.99.1.1\nend 10.99.1.2\nlease_file {lab.scratch}/leases\n"
+        )
+        for name in "ab":
+            _edit(pair.settings(name), "socket-default", "socket-default dhcp")
+            _edit(pair.settings(name), r"ha \{", "dhcp {\ninterface = lan\nidentity_lease = yes\n}\nha {")
+            _edit(pair.swanctl(name), "pools = leases", "pools = dhcp")
+        tap = socket_in("server", lambda: socket.socket(socket.AF_INET, socket.SOCK_RAW, socket.IPPROTO_UDP))
+        tap.settimeout(2)
+
+        def releases():
+            found = 0
+            with suppress(TimeoutError):
+                while True:
+                    found += _DHCP_RELEASE in tap.recv(2_048)
+            return found
+
+        server = subprocess.Popen(
+            ["ip", "netns", "exec", "server", "busybox", "udhcpd", "-f", "-a", "100", settings]
+        )
+        try:
+            pair.start(ike="")
+            lab.connect_clients()
+            lab.wait_replicated(copies=1)
+            with lab.client_host.vici() as vici:
+                vici.request("terminate", {"ike": "c001"})
+            at_disconnection = releases()
+            pair.drain("a")
+            return {
+                "at_disconnection": at_disconnection,
+                "at_drain": releases(),
+                "serving": lab.gateways_serving(),
+            }
+        finally:
+            server.kill()
+
+
+shared_pool.has_nftables = partitioned_pool.has_nftables = converted_pool.has_nftables = True
