@@ -36,6 +36,7 @@ pytestmark = needs_charon
 FILE = "swanctl/swanctl.conf"
 POOL = "charon.plugins.ha.pools.staff"
 FIRST = "--yes --service-address 192.0.2.100 --linked-address 10.0.0.100"
+WITH_HA_POOLS = f"{FIRST} --set ike.reserve_leases=false"
 SWANCTL = """connections {
     staff {
         local_addrs = 192.0.2.10 # outside
@@ -90,7 +91,7 @@ def become_second_host(gateway, printed):
 def test_first_gateway_is_configured_and_a_repeat_changes_nothing(gateway):
     file = gateway.directory / FILE
     file.chmod(0o600)
-    printed = run(gateway, FIRST)
+    printed = run(gateway, WITH_HA_POOLS)
     assert gateway.settings[POOL] == "10.99.0.0/24"
     assert gateway.settings["charon.plugins.attr.dns"] == "10.0.0.53"
     assert "local_addrs = 192.0.2.10,192.0.2.100 # outside" in file.read_text()
@@ -113,7 +114,7 @@ def test_first_gateway_is_configured_and_a_repeat_changes_nothing(gateway):
 @pytest.mark.parametrize("answer", [b"\n", b"no\n", b"y\n"])
 def test_only_consent_changes_the_host(gateway, monkeypatch, answer):
     before = files(gateway)
-    assert "remove pool staff" in run(gateway, "--dry-run", status=0)
+    assert "reserve_leases = true" in run(gateway, "--dry-run", status=0)
     assert "Add --yes" in run(gateway, "")
     keyboard, device = os.openpty()
     monkeypatch.setattr(terminal, "TERMINAL", os.ttyname(device))
@@ -127,7 +128,7 @@ def test_only_consent_changes_the_host(gateway, monkeypatch, answer):
 def test_charon_with_clients_keeps_its_files_until_it_may_restart(gateway):
     gateway.write(FILE, SWANCTL + SITE % "start")
     gateway.restart_charon()
-    assert "add --restart-charon" in run(gateway, FIRST)
+    assert "add --restart-charon" in run(gateway, WITH_HA_POOLS)
     assert "10.99.0.0/22" in (gateway.directory / FILE).read_text()
     assert not gateway.charon_file.exists()
     run(gateway, "--yes --restart-charon")
@@ -136,7 +137,7 @@ def test_charon_with_clients_keeps_its_files_until_it_may_restart(gateway):
 
 @pytest.mark.parametrize("copied", ["nothing", "swanctl.conf", "everything"])
 def test_second_gateway_follows_the_first(gateway, copied):
-    join = become_second_host(gateway, run(gateway, f"{FIRST} --target 10.0.0.53:53 --set swim.profile=wan"))
+    join = become_second_host(gateway, run(gateway, f"{WITH_HA_POOLS} --target 10.0.0.53:53 --set swim.profile=wan"))
     if copied != "everything":
         gateway.charon_file.unlink()
     if copied == "nothing":
@@ -152,6 +153,13 @@ def test_second_gateway_follows_the_first(gateway, copied):
     assert not any(b"gossipsa-authority-key" in data for data in before.values())
     run(gateway, join)
     assert files(gateway) == before
+
+
+def test_pools_stay_in_the_file_on_both_gateways(gateway):
+    run(gateway, become_second_host(gateway, run(gateway, FIRST)))
+    assert (gateway.directory / FILE).read_text() == SWANCTL.replace(".10 #", ".10,192.0.2.100 #")
+    assert POOL not in gateway.settings
+    assert gateway.configuration.charon.reserve_leases
 
 
 def test_whole_command_can_be_pasted_and_a_new_invitation_is_a_change(gateway):
@@ -200,7 +208,7 @@ def test_ipsec_conf_is_edited_where_each_value_is_set(gateway):
     gateway.write(FILE, "")
     text = "conn %%default\n left=%s\n\n rightsourceip=%s # both\n auto=add\nconn a\nconn b\n left=%%any\n"
     gateway.write("ipsec.conf", text % ("192.0.2.10", "10.99.0.0/24, fd00::/120"))
-    run(gateway, FIRST)
+    run(gateway, WITH_HA_POOLS)
     edited = (gateway.directory / "ipsec.conf").read_text()
     assert edited == text % ("192.0.2.10,192.0.2.100", "%clients,%clients2")
     assert list(map(str, gateway.configuration.charon.address_pools)) == ["10.99.0.0/25", "fd00::/121"]
@@ -210,7 +218,7 @@ def test_what_setup_cannot_do_safely_is_refused_first(gateway):
     gateway.load(PLUGINS.replace(" ha", ""))
     assert "Add `ha` to the list" in run(gateway, FIRST, status=EXIT_CONFIGURATION)
     gateway.write(FILE, SWANCTL + "connections { b { pools = b } }\npools { b { addrs = 10.98.0.0/24 } }\n")
-    assert "different attributes" in run(gateway, FIRST, status=EXIT_CONFIGURATION)
+    assert "different attributes" in run(gateway, WITH_HA_POOLS, status=EXIT_CONFIGURATION)
     assert not gateway.config.parent.exists()
 
 
@@ -255,7 +263,7 @@ def test_each_gateway_gets_a_part_that_no_other_uses(gateway):
     survey, shared = survey_host(), {"staff": ip_network("10.99.0.0/22")}
 
     def part(shared=shared, **others):
-        return str(choose_pools(survey, SetupOptions(config=gateway.config), shared, others)["staff"])
+        return str(choose_pools(survey, SetupOptions(config=gateway.config), shared, others, moves_all=True)["staff"])
 
     assert part(a=("10.99.0.0/24",), b=("10.99.1.1-10.99.1.254",)) == "10.99.2.0/24"
     assert part(survivor=("10.99.1.0/24",)) == "10.99.2.0/24"
