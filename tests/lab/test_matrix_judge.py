@@ -57,3 +57,8 @@ def test_each_violation_is_found(change, text):
 def test_the_manual_has_a_row_for_each_fault():
     names = re.findall(r"\| `([a-z-]+)` \|$", (DOCS / "faults.md").read_text(), re.MULTILINE)
     assert names == [fault.name for fault in FAULTS]
+
+
+def test_the_manual_has_the_limit_of_each_fault():
+    limits = re.findall(r"\| (\d+) \| (?:both|pair|sites) \|", (DOCS / "faults.md").read_text())
+    assert list(map(float, limits)) == [fault.outage_max_s for fault in FAULTS]

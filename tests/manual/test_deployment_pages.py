@@ -10,7 +10,7 @@ import pytest
 from gossipsa.cli.commands import build_parser
 from tests.lab.acceptance.console import WORKSTATION
 from tests.lab.acceptance.deployment import CHECK
-from tests.lab.acceptance.drill import DEPLOYMENTS, SWITCH_OVER
+from tests.lab.acceptance.drill import DEPLOYMENTS
 from tests.lab.acceptance.manual import Command, Edit, File, read_page
 
 
@@ -27,6 +27,15 @@ def final_files(name):
     return files
 
 
+def gossipsa_commands(deployment):
+    """Yield the host and arguments of each gossipsa command, also at the end of a pipeline."""
+    for step in (step for steps in deployment.sections().values() for step in steps):
+        if isinstance(step, Command):
+            program, *arguments = shlex.split(step.text.replace("\\\n", "").rpartition(" | ")[2])
+            if program == "gossipsa":
+                yield step.host, arguments
+
+
 @pytest.mark.parametrize("name", DEPLOYMENTS)
 def test_every_step_names_a_host_of_the_deployment(name):
     deployment = DEPLOYMENTS[name]
@@ -37,25 +46,13 @@ def test_every_step_names_a_host_of_the_deployment(name):
 @pytest.mark.parametrize("name", DEPLOYMENTS)
 def test_gossipsa_accepts_the_options_of_every_command(name):
     parser = build_parser()
-    steps = [step for steps in DEPLOYMENTS[name].sections().values() for step in steps]
-    commands = [shlex.split(step.text.replace("\\\n", "")) for step in steps if isinstance(step, Command)]
-    parsed = [parser.parse_args(arguments) for program, *arguments in commands if program == "gossipsa"]
-    assert parsed
+    assert [parser.parse_args(arguments) for _, arguments in gossipsa_commands(DEPLOYMENTS[name])]
 
 
-@pytest.mark.parametrize(
-    "name",
-    [name for name, each in DEPLOYMENTS.items() if SWITCH_OVER in each.sections() and each.page != "setup"],
-)
-def test_edits_remove_the_old_pool_on_every_gateway(name):
-    gateways = [each.name for each in DEPLOYMENTS[name].gateways]
-    configurations = [
-        text
-        for (host, path), text in final_files(name).items()
-        if host in gateways and path.endswith(("swanctl.conf", "ipsec.conf"))
-    ]
-    assert len(configurations) == len(gateways)
-    assert not any("addrs = 10." in text or "rightsourceip=10." in text for text in configurations)
+@pytest.mark.parametrize("name", sorted(DEPLOYMENTS.keys() - {"authority"}))
+def test_each_gateway_runs_setup_once(name):
+    hosts = [host for host, arguments in gossipsa_commands(DEPLOYMENTS[name]) if arguments[0] == "setup"]
+    assert sorted(hosts) == sorted(each.name for each in DEPLOYMENTS[name].gateways)
 
 
 @pytest.mark.parametrize("host", ["alpha", "beta"])

@@ -14,19 +14,9 @@ from gossipsa.core.model.ineligible_reasons import IneligibleReason
 from tests.manual.hosts import Hosts
 
 DOCS = Path(__file__).parents[2] / "docs"
-PAGES = ("monitoring", "troubleshooting", "upgrade", "operations")
-"""`operations` is last, because it removes gateways and replaces the authority."""
+PAGES = ("monitoring", "troubleshooting", "upgrade", "operations", "authority")
+"""The last two remove gateways and replace the authority."""
 FLEET_PAGE = "deployments/fleet"
-STARTING_POINT = """
-authority$ gossipsa authority init --mesh example
-amsterdam# gossipsa init --site ams1
-authority$ gossipsa authority admit 'gossipsa-request:...'
-amsterdam# gossipsa join 'gossipsa-token:...'
-brussels# gossipsa init --site bru1
-authority$ gossipsa authority admit 'gossipsa-request:...'
-brussels# gossipsa join 'gossipsa-token:...'
-"""
-"""Two gateways in a mesh that still accepts version 0.1.0, so that the upgrade can be ended."""
 NOT_RUN = re.compile(r"gossipsa (explain|rehearse --for-real|doctor|page)\b|curl ")
 """These need a client, a charon or a browser, and have tests of their own."""
 
@@ -54,9 +44,13 @@ def test_procedures_work_on_one_mesh(tmp_path: Path, monkeypatch: pytest.MonkeyP
     monkeypatch.setenv("NOTIFY_SOCKET", "/run/notify")
     with Hosts(tmp_path) as hosts:
         try:
-            run_commands(hosts, STARTING_POINT)
+            blocks = {page: _BLOCK.findall((DOCS / f"{page}.md").read_text()) for page in PAGES}
+            create, add, *blocks["authority"] = blocks["authority"]
+            blocks["operations"].insert(0, add)
+            # The mesh still accepts version 0.1.0, so that the upgrade can be ended.
+            run_commands(hosts, create.replace(" --current-protocol-only", ""))
             for page in PAGES:
-                run_commands(hosts, "".join(_BLOCK.findall((DOCS / f"{page}.md").read_text())))
+                run_commands(hosts, "".join(blocks[page]))
             members = hosts.type("brussels", "gossipsa members").stdout
             authority = hosts.type("authority", "gossipsa authority renew")
         finally:

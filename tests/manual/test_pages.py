@@ -11,6 +11,7 @@ import pytest
 from gossipsa.backends.strongswan.configuration_file import read_settings
 from gossipsa.cli.host_setup._new_configuration import CHARON_SETTINGS
 from gossipsa.daemon.config import load_configuration
+from tests.lab.acceptance.changes import jobs
 from tests.lab.acceptance.drill import DEPLOYMENTS
 from tests.manual.test_operator_pages import FLEET_PAGE
 from tests.manual.test_operator_pages import PAGES as OPERATOR_PAGES
@@ -18,7 +19,7 @@ from tests.manual.test_operator_pages import PAGES as OPERATOR_PAGES
 DOCS = Path(__file__).parents[2] / "docs"
 PAGES = {page.relative_to(DOCS).with_suffix("").as_posix(): page for page in sorted(DOCS.rglob("*.md"))}
 """By path below docs/, without the suffix."""
-DEPLOYED = {each.page for each in DEPLOYMENTS.values()}
+DEPLOYED = {jobs.PAGE, *(each.page for each in DEPLOYMENTS.values())}
 """The acceptance lab follows these."""
 ILLUSTRATED = {"service-addresses", "security", "client-routes", "verify"}
 """These show single commands that need charon and a real kernel, rather than a procedure."""
@@ -35,6 +36,10 @@ def blocks(page: str, language: str) -> list[str]:
 def test_every_page_with_commands_is_followed() -> None:
     with_commands = {page for page in PAGES if any(map(_COMMAND.search, blocks(page, "console")))}
     assert with_commands - ILLUSTRATED == {*OPERATOR_PAGES, FLEET_PAGE, *DEPLOYED}
+
+
+def test_the_lab_does_every_routine_change() -> None:
+    assert list(jobs.sections()) == list(jobs.JOBS)
 
 
 @pytest.mark.parametrize(

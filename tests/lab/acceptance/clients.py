@@ -147,11 +147,15 @@ class PageClient(Client):
 class LabClient(Client):
     """Only a charon, which the lab configures. It is starting when the constructor returns."""
 
+    plugins = f"{PLUGINS} {PLUGINS_FOR[Authentication.EAP_MSCHAPV2]}"
+    plugin_settings = ""
+
     def __init__(self, user: User, number: int, *, scratch: Path, ca_certificates: Path) -> None:
         super().__init__(user, number)
         self.line.plug_in()
         settings = charon_settings(
-            plugins=f"{PLUGINS} {PLUGINS_FOR[Authentication.EAP_MSCHAPV2]}",
+            plugins=self.plugins,
+            extra=self.plugin_settings,
             daemon="initiator_only = yes" if user.is_initiator_only else "",
         )
         self.charon = Charon(self.name, scratch, settings=settings, swanctl=self._swanctl(user.server))

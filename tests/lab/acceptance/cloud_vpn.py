@@ -29,6 +29,7 @@ _STAFF = f"""connections {{
         children {{ net {{ local_ts = 10.0.0.0/16; }} }}
     }}
 }}
+pools {{ staff {{ addrs = 10.99.0.0/24; }} }}
 """
 _TO_BRANCH = f"""connections {{
     branch {{
@@ -102,7 +103,7 @@ class CloudVpn(GatewayPair):
         ]
 
     def try_faults(self, operator):
-        """Add the branch only now: `join` does not restart a charon that has trap policies."""
+        """Add the branch only now: `setup` restarts charon, which would initiate the tunnel again."""
         for host in ("beta", "alpha"):
             file = File(host, "/etc/swanctl/conf.d/branch.conf", _TO_BRANCH.replace(";", "\n"))
             operator.follow([file, Command(host, "swanctl --load-conns")])

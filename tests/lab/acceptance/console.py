@@ -28,7 +28,7 @@ class Operator:
     """Has a root shell on each host, and a workstation with the authority's key."""
 
     def __init__(self, hosts: Mapping[str, Gateway], *, scratch: Path) -> None:
-        self._hosts = hosts
+        self.hosts = dict(hosts)
         self.workstation = scratch / WORKSTATION[0]
         self.workstation.mkdir()
         self._clipboard: dict[str, str] = {}
@@ -38,9 +38,9 @@ class Operator:
         for step in steps:
             match step:
                 case File(host, path, text):
-                    self._hosts[host].write(path, text)
+                    self.hosts[host].write(path, text)
                 case Edit(host, path):
-                    file = self._hosts[host].path(path)
+                    file = self.hosts[host].path(path)
                     file.write_text(step.apply(file.read_text()))
                 case Command(host, text):
                     if self.type(host, text).returncode:
@@ -51,19 +51,28 @@ class Operator:
         say(f"{host}# {command}")
         for kind, text in self._clipboard.items():
             command = command.replace(f"{kind}:...", text)
-        if host in WORKSTATION:
+        if host in WORKSTATION and host not in self.hosts:
             done = self._at_workstation(command)
         elif "gossipsa setup" in command:
-            # It asks at the terminal: about the changes, and about a restart that disconnects clients.
-            done = self._hosts[host].run(shlex.join(["script", "-qec", command, "/dev/null"]), typed="y\ny\n")
+            done = self.hosts[host].converse(
+                shlex.join(["script", "-qec", command, "/dev/null"]), self._answer
+            )
         else:
-            done = self._hosts[host].run(command, typed="y\n")
+            done = self.hosts[host].run(command, typed="y\n")
         self._clipboard.update((found[1], found[0]) for found in _PASTED.finditer(done.stdout))
         output = _PASTED.sub(r"\1:...", done.stderr + done.stdout)
         if done.returncode:
             output += f"exit status {done.returncode}\n"
         print("".join(f"         {line}\n" for line in output.splitlines()), end="", flush=True)
         return done
+
+    def _answer(self, prompt: str) -> str:
+        """Agree to every question of `setup`, and paste the recovery key when it asks for that."""
+        if prompt.endswith("[y/N] "):
+            return "y\n"
+        if re.fullmatch(r"Recovery key.*: ", prompt):
+            return f"{self._clipboard['gossipsa-authority-key']}\n"
+        return ""
 
     def _at_workstation(self, command: str) -> subprocess.CompletedProcess[str]:
         """The workstation runs gossipsa from the checkout, and has no terminal for a passphrase."""
@@ -85,7 +94,7 @@ class Operator:
         """The hosts run no SSH server, so `scp` becomes a copy to the host's disk."""
         if copy := _SCP.fullmatch(command):
             sources, host, path = copy.groups()
-            command = f"cp {sources} {self._hosts[host].path(path)}"
+            command = f"cp {sources} {self.hosts[host].path(path)}"
         return subprocess.run(
             ["sh", "-c", command], cwd=self.workstation, capture_output=True, text=True, check=False
         )

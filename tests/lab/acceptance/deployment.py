@@ -7,12 +7,14 @@ from typing import Any
 from tests.lab.acceptance.clients import ACCESS, PUBLIC_ADDRESSES, Client, User
 from tests.lab.acceptance.console import Operator
 from tests.lab.acceptance.gateway import Gateway
+from tests.lab.acceptance.images import gateway_image
 from tests.lab.acceptance.manual import Step, read_page
 from tests.lab.acceptance.network import Node, Port, Switch
 from tests.lab.acceptance.traffic import Flow
 from tests.lab.certificates import CertificateAuthority
 from tests.lab.clear_text import ClearPacket
 from tests.lab.debian_root import DebianRoot
+from tests.lab.systems import System
 
 CHECK = "Check the result"
 """The section that is followed once all clients are connected."""
@@ -51,6 +53,11 @@ class Deployment:
     """How long after a takeover clients may wait for updown scripts to open the firewall."""
     roots: Sequence[DebianRoot] = ()
     """Root file systems of other servers in the network."""
+
+    @classmethod
+    def image(cls, system: System) -> DebianRoot:
+        """Return the disk image of its hosts."""
+        return gateway_image(system, cls.ike_daemon)
 
     @classmethod
     def sections(cls) -> dict[str, list[Step]]:

@@ -30,7 +30,7 @@ from tests.lab.acceptance.plugins import CloudWithPlugins
 from tests.lab.acceptance.sandbox import inspect_sandbox
 from tests.lab.acceptance.site_to_site import SiteToSite
 from tests.lab.acceptance.testbed import PATIENCE_S, Testbed
-from tests.lab.acceptance.three_sites import SitesWithBird, SitesWithFrr
+from tests.lab.acceptance.three_sites import SitesWithAuthority, SitesWithBird, SitesWithFrr
 from tests.lab.acceptance.traffic import Traffic
 from tests.lab.acceptance.tutorial import SetupFromKeepalived, Tutorial
 from tests.lab.capture import Capture, Exchange, repeated_sequence_numbers
@@ -41,6 +41,7 @@ DEPLOYMENTS: dict[str, type[Deployment]] = {
     "lan": OneLan,
     "bird": SitesWithBird,
     "frr": SitesWithFrr,
+    "authority": SitesWithAuthority,
     "cloud": CloudVms,
     "tutorial": Tutorial,
     "keepalived": SetupFromKeepalived,

@@ -4,13 +4,14 @@ import os
 import shutil
 import struct
 import subprocess
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from pathlib import Path
 
 from tests.lab.acceptance.network import Node, shell
 from tests.lab.waiting import wait_until
 
 _PATH = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
+_ENVIRONMENT = {"PATH": _PATH, "HOME": "/root", "LANG": "C.UTF-8"}
 _BOOT_TIMEOUT_S = 120
 _COMMAND_TIMEOUT_S = 300
 _SHUTDOWN_TIMEOUT_S = 60
@@ -50,7 +51,12 @@ class Gateway:
         self._boots = 0
         self._process: subprocess.Popen[bytes] | None = None
         self._init_pid = 0
-        lower = ":".join(map(str, layers))
+        self._layers = layers
+        self.erase_disk()
+
+    def erase_disk(self) -> None:
+        """Give a host that is off a new disk, with only the image on it."""
+        lower, scratch = ":".join(map(str, self._layers)), self._scratch
         shell(f"""
             mkdir -p {self._root.parent} {scratch}/cgroups
             mount -t tmpfs disk {self._root.parent}
@@ -162,18 +168,41 @@ class Gateway:
         Args:
             typed: the operator's answers to prompts.
         """
-        session = self._cgroup / "operator"
-        session.mkdir(exist_ok=True)
-        enter = f'echo $$ > {session}/cgroup.procs; exec nsenter -t {self._init_pid} -a sh -c "cd /root; $0"'
         return subprocess.run(
-            ["sh", "-ec", enter, command],
-            env={"PATH": _PATH, "HOME": "/root", "LANG": "C.UTF-8"},
+            self._in_session(command),
+            env=_ENVIRONMENT,
             input=typed,
             capture_output=True,
             text=True,
             timeout=_COMMAND_TIMEOUT_S,
             check=False,
         )
+
+    def converse(self, command: str, answer: Callable[[str], str]) -> subprocess.CompletedProcess[str]:
+        """Like `run`, but type what `answer` returns for the unfinished last line of the output.
+
+        A prompt for a secret discards what was typed ahead.
+        """
+        output = b""
+        with subprocess.Popen(
+            ["timeout", "--signal=KILL", str(_COMMAND_TIMEOUT_S), *self._in_session(command)],
+            env=_ENVIRONMENT,
+            bufsize=0,
+            stdin=subprocess.PIPE,
+            stdout=subprocess.PIPE,
+            stderr=subprocess.STDOUT,
+        ) as process:
+            while more := process.stdout.read(65536):
+                output += more
+                if typed := answer(output.rpartition(b"\n")[2].decode(errors="replace")):
+                    process.stdin.write(typed.encode())
+        return subprocess.CompletedProcess(command, process.returncode, output.decode().replace("\r", ""), "")
+
+    def _in_session(self, command: str) -> list[str]:
+        session = self._cgroup / "operator"
+        session.mkdir(exist_ok=True)
+        enter = f'echo $$ > {session}/cgroup.procs; exec nsenter -t {self._init_pid} -a sh -c "cd /root; $0"'
+        return ["sh", "-ec", enter, command]
 
     def journal(self, *, only_new: bool = False) -> str:
         """Return the log of all boots, or what is new since the last such call. The gateway may be down."""

@@ -8,7 +8,6 @@ from pathlib import Path
 from tests.lab import kernel
 from tests.lab.acceptance.deployment import Deployment
 from tests.lab.acceptance.drill import DEPLOYMENTS
-from tests.lab.acceptance.images import gateway_image
 from tests.lab.acceptance.testbed import BYTECODE
 from tests.lab.debian_root import CACHE_ENVIRONMENT_NAME, RootUnavailableError, cache
 from tests.lab.scenario_job import REPOSITORY, compile_sources
@@ -77,7 +76,7 @@ def run_on_testbed(
 ) -> kernel.JobResult:
     """Run a Python module with its arguments in a kernel that has the deployment's images."""
     kernel.prepare(system)
-    image = gateway_image(system, deployment.ike_daemon)
+    image = deployment.image(system)
     try:
         for root in (image, *deployment.roots):
             root.make()

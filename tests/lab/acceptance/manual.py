@@ -4,6 +4,7 @@ A `console` block holds commands after prompts such as `amsterdam#`; its other l
 other block is a file if one of its first two lines is a comment such as `# /etc/ipsec.conf on north`, and a
 `diff` block is an edit of the file that it names in the same way. A file `on each gateway` is shown with
 the values of the first gateway; the page's table, if it has one, gives those of the others.
+A relative path starts in the operator's home directory.
 """
 
 import dataclasses
@@ -15,7 +16,7 @@ DOCS = Path(__file__).parents[3] / "docs"
 
 _PART = re.compile(r"^(#{2,3}) (?:\d+\. )?([^\n]+)$|^```(\w*)\n(.*?)^```$", re.MULTILINE | re.DOTALL)
 _COMMAND = re.compile(r"^([a-z]+)[$#] ((?:.*\\\n)*.+)$", re.MULTILINE)
-_FILE = re.compile(r"(?:#!.*\n)?(?:#|!|---) (/\S+) on (.+)\n")
+_FILE = re.compile(r"(?:#!.*\n)?(?:#|!|---) (\S*/\S+) on (.+)\n")
 
 
 @dataclasses.dataclass(frozen=True)
@@ -82,7 +83,7 @@ def _steps(language: str, block: str, values: dict[str, dict[str, str]]) -> Iter
     if language == "console":
         yield from (Command(host, text) for host, text in _COMMAND.findall(block))
     elif named := _FILE.match(block):
-        path, where = named.groups()
+        path, where = str(Path("/root", named[1])), named[2]
         for host in values if where == "each gateway" else [where]:
             text = _adapt(block, values[host]) if where == "each gateway" else block
             yield Edit(host, path, _hunks(text)) if language == "diff" else File(host, path, text)

@@ -52,7 +52,7 @@ conn phones
 
 def _switch_over(host: str) -> list[Step]:
     (override,) = re.findall(r"```ini\n(.*?)```", (DOCS / "applications.md").read_text(), re.DOTALL)
-    fixed_rules = "-A FORWARD -s 10.10.10.0/23 -m policy --dir in"
+    fixed_rules = "-A FORWARD -s 10.10.10.0/24 -m policy --dir in"
     return [
         File(host, _RADIUS_FILE, _RADIUS),
         File(host, "/usr/local/sbin/log-session", _SCRIPT),
@@ -67,7 +67,7 @@ def _switch_over(host: str) -> list[Step]:
         Command(host, f"chmod +x /usr/local/sbin/log-session && mkdir {Path(_LOG).parent}"),
         # A host that has not used iptables since it booted has no lock file.
         Command(host, "iptables-restore /etc/iptables/rules.v4 && rm -f /run/xtables.lock"),
-        Command(host, "systemctl daemon-reload && systemctl restart gossipsa"),
+        Command(host, "systemctl daemon-reload"),
     ]
 
 
@@ -78,8 +78,14 @@ class CloudWithPlugins(CloudVms):
     @classmethod
     def sections(cls) -> dict[str, list[Step]]:
         sections = super().sections()
-        sections["Switch over"][:0] = [step for each in cls.gateways for step in _switch_over(each.name)]
-        # `verify` runs no script for its synthetic client, and so reports that it could not check.
+        first, second = sections["Switch over"]
+        # A drill runs no script for its synthetic client, and so reports that it could not check.
+        without_drills = first.text.replace(f"--target {cls.server}", "--set 'verify.targets=[]'")
+        sections["Switch over"] = [
+            *(step for each in cls.gateways for step in _switch_over(each.name)),
+            Command(first.host, without_drills),
+            second,
+        ]
         sections[CHECK].remove(Command("south", f"gossipsa verify {cls.server}"))
         return sections
 

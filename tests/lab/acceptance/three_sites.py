@@ -7,9 +7,10 @@ from pathlib import Path
 
 from tests.lab.acceptance import credentials
 from tests.lab.acceptance.clients import Client, User
-from tests.lab.acceptance.deployment import ACCESS_ROUTER, UPLINK, Deployment, internet
+from tests.lab.acceptance.deployment import ACCESS_ROUTER, CHECK, UPLINK, Deployment, internet
 from tests.lab.acceptance.gateway import Gateway
 from tests.lab.acceptance.images import CHARON_SYSTEMD
+from tests.lab.acceptance.manual import Command, Step, read_page
 from tests.lab.acceptance.network import INSIDE, Node, Port, Switch, build, shell
 from tests.lab.acceptance.traffic import ANY_SOURCE, Flow
 from tests.lab.certificates import CertificateAuthority
@@ -113,3 +114,20 @@ class SitesWithBird(Deployment):
 class SitesWithFrr(SitesWithBird):
     alternative = "With BIRD"
     routing_unit = "frr"
+
+
+class SitesWithAuthority(SitesWithBird):
+    """Joins with an offline authority instead of `gossipsa setup`, while clients are connected."""
+
+    page = "authority"
+
+    @classmethod
+    def sections(cls) -> dict[str, list[Step]]:
+        sites, own = SitesWithBird.sections(), read_page(cls.page, list(_SITES))
+        routing = [each for each in sites["Switch over"] if "gossipsa setup" not in getattr(each, "text", "")]
+        return {
+            **{heading: sites[heading] for heading in ("Starting point", "Install gossipsa")},
+            **{heading: own[heading] for heading in ("Create a mesh", "Add a gateway")},
+            "Switch over": [*routing, *(Command(name, "systemctl restart strongswan") for name in _SITES)],
+            CHECK: sites[CHECK],
+        }

@@ -1,0 +1,1 @@
+"""Follows the page of routine changes on a pair, while a bystander stays connected."""

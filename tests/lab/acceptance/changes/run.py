@@ -1,0 +1,59 @@
+"""Does the page's jobs in order, and continues after a failure. Runs inside the lab's kernel:
+
+    python -m tests.lab.acceptance.changes.run [HEADING ...] --image DIRECTORY --package FILE --results DIRECTORY
+
+`tests/lab/test_routine_changes.py` judges the findings.
+"""
+
+import argparse
+import json
+import traceback
+from pathlib import Path
+from typing import Any
+
+from tests.lab.acceptance.changes.jobs import JOBS, Jobs, sections
+from tests.lab.acceptance.changes.pair import ManagedPair
+from tests.lab.acceptance.console import say
+from tests.lab.acceptance.drill import FINDINGS_FILE
+
+
+def _observe(pair: ManagedPair, jobs: Jobs, heading: str) -> dict[str, Any]:
+    if JOBS[heading] is Jobs.renumber_address:
+        # This concerns every client of the old address, so the new address's client becomes the bystander.
+        pair.clients[0].disconnect()
+        pair.clients = [jobs.migrant]
+    (bystander,) = pair.clients
+    session, error = bystander.session().get("responder-spi"), ""
+    traffic = pair.start_traffic()
+    try:
+        JOBS[heading](jobs, sections()[heading])
+        pair.wait_ready()
+    except Exception:
+        error = f"{traceback.format_exc()}{pair.statuses()}"
+    flows = traffic.stop().values()
+    return {
+        "error": error,
+        "is_session_kept": bool(session) and bystander.session().get("responder-spi") == session,
+        "replies": min(each["sent"] - each["lost"] for each in flows),
+        "outage_s": max((each.outage_s for each in traffic.losses()), default=0),
+    }
+
+
+def main() -> None:
+    parser = argparse.ArgumentParser()
+    parser.add_argument("headings", nargs="*", default=list(JOBS))
+    for option in ("--image", "--package", "--results"):
+        parser.add_argument(option, type=Path, required=True)
+    options = parser.parse_args()
+    pair = ManagedPair(image=options.image, package=options.package, results=options.results)
+    jobs, findings = Jobs(pair), {}
+    assert pair.serves(pair.clients[0])
+    for heading in options.headings:
+        findings[heading] = _observe(pair, jobs, heading)
+        say(f"{heading}: {findings[heading]}")
+        (options.results / FINDINGS_FILE).write_text(json.dumps(findings, indent=1))
+        pair.keep_new_logs(options.results / JOBS[heading].__name__)
+
+
+if __name__ == "__main__":
+    main()
