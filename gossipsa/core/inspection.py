@@ -132,7 +132,7 @@ class Inspection:
     @property
     def has_host_addresses(self) -> bool:
         """True once it is known which service addresses the previous instance left on this host."""
-        return self._clients.service_addresses._has_host_addresses
+        return self._clients.service_addresses.has_host_addresses
 
     @property
     def has_settled(self) -> bool:

@@ -29,7 +29,7 @@ def add_events(parser: argparse.ArgumentParser) -> None:
     describe(
         parser,
         "Merges the events that each running gateway keeps in memory, oldest first. "
-        "docs/reference/events.md explains every event. `gossipsa history` also covers the time before a restart.",
+        "docs/reference/events.md explains every event. `gossipsa history` outlasts restarts.",
         examples=[
             ("Watch events as they happen", "sudo gossipsa events --follow"),
             ("Show the last 200 events of this gateway", "sudo gossipsa events --here --last 200"),

@@ -75,9 +75,12 @@ def _rehearse(options: argparse.Namespace) -> None:
         print(warning(f"{name} does not answer, and {rehearsal.by} is not a replica for any of its clients"))
         return
     moved, left = sum(rehearsal.carried.values()), sum(rehearsal.left.values())
+    narrowed = rehearsal.left.get(IneligibleReason.NARROWED, 0)
+    left -= narrowed
     if rehearsal.clients:
         print(
             f"If {name} failed now, {moved} of its {plural(rehearsal.clients, 'client')} would fail over"
+            + (f", {narrowed} would fail over but lose networks" if narrowed else "")
             + (f" and {left} would have to reconnect." if left else ".")
         )
     elif not rehearsal.obstacle:

@@ -26,7 +26,7 @@ def add_status(parser: argparse.ArgumentParser) -> None:
     describe(
         parser,
         "The first line is the health summary for this gateway and its clients: healthy, degraded or "
-        "critical. The exit status is 0 in all three cases; a monitoring check reads `health.state` of --json.",
+        "critical. The exit status is 0 in all three cases; monitoring reads `health.state` of --json.",
         examples=[
             ("Show the status", "sudo gossipsa status"),
             ("Reboot only if no client would be lost", "sudo gossipsa status --safe-to-stop && sudo reboot"),

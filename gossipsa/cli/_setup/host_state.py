@@ -18,6 +18,7 @@ from gossipsa.backends.kernel.xfrm.guard_tables import DEVICE, RULE_PRIORITY
 from gossipsa.cli._setup.terminal import say
 from gossipsa.cli.host_setup._group_tables import device_of
 from gossipsa.daemon._addresses.filtered_link import is_answered
+from gossipsa.daemon._features.leases.gate import remove_gate
 from gossipsa.daemon.config import Configuration
 from gossipsa.identifiers import IpAddress
 
@@ -60,6 +61,7 @@ def disable_daemon() -> None:
             services.disable(unit)
     if services.has_systemd(_NOTIFY_UNIT):
         services.stop(_NOTIFY_UNIT)
+    trio.run(remove_gate)
     # systemd disables the socket together with the service.
     services.enable(services.GOSSIPSA_UNITS[0])
 

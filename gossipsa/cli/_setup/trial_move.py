@@ -46,7 +46,7 @@ class GroupMove:
         if obstacle := self._obstacle(other, target, arguments):
             say(
                 f"Moving {self._address} is not tested: {obstacle}. "
- "Later, run `gossipsa setup --move-addresses`."
+                "Later, run `gossipsa setup --move-addresses`."
             )
             return
         say(f"\nMoving {self._address} to {target} and back.")

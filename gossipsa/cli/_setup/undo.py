@@ -23,6 +23,7 @@ from gossipsa.cli.host_setup.plan import can_write
 from gossipsa.cli.host_setup.restart import restart_cost
 from gossipsa.cli.host_setup.survey import survey_host
 from gossipsa.daemon._features.guards.network_guards import STATE_FILE
+from gossipsa.daemon._features.leases import gate, ledger_file
 from gossipsa.daemon._state import state_files
 from gossipsa.daemon.config import Configuration, load_configuration
 from gossipsa.daemon.doctor.keepalived import is_moved
@@ -32,6 +33,7 @@ from gossipsa.identifiers import IpAddress
 _MESH_STATE = (
     *(state_files.TRUST_FILE, state_files.MEMBERS_FILE, state_files.GATEWAYS_FILE, state_files.CALLED_FILE),
     *(state_files.PINNED_FILE, state_files.IDENTITIES_FILE, state_files.DRAINED_FILE, STATE_FILE),
+    *(gate.FILE_NAME, ledger_file.FILE_NAME),
 )
 _CLEANING_S = 10.0
 _KEEPALIVED_WAITS = (
@@ -73,7 +75,7 @@ class Undo:
         if ours and not self._status and self._held() and state_files.read_gateways(ours.state_directory):
             raise GossipsaError(
                 f"this host has {self._held()[0]}, which cannot move while gossipsa is stopped. "
- "Start gossipsa, or delete the address from the host, and run this command again"
+                "Start gossipsa, or delete the address from the host, and run this command again"
             )
         self._starts_keepalived = (
             self._owes_keepalived and not self._others and not handover.would_collide(keepalived)
@@ -135,7 +137,7 @@ class Undo:
             for group in map(ours.address_means.group_of, filter(self._stays, self._held())):
                 yield (
                     f"warning: this host keeps {', '.join(map(str, (*group.members, *group.routes)))} "
- "only until it reboots. Add what clients need to its network configuration."
+                    "only until it reboots. Add what clients need to its network configuration."
                 )
         if ours and self._others and key_file(ours).exists():
             yield "warning: afterwards, only the recovery key can add and revoke gateways."

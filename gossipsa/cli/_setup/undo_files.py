@@ -88,7 +88,7 @@ class UndoFiles:
             raise ConfigurationError(
                 f"nothing was undone: connection {users[0].name} would lose pool {name}, which no backup can "
                 f"restore. Edit {users[0].file} without reloading it, and run this command again. "
- f"There, {remedy}"
+                f"There, {remedy}"
             )
 
 

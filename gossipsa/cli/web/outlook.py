@@ -141,7 +141,7 @@ def look_out(
         addresses=_addresses(statuses),
         health=health,
         drills=tuple(drill for status in statuses for drill in status.drills),
-        recorded=own.last_move and Last(own.last_move.time, describe_failover(own.last_move)),
+        recorded=Last(own.last_move.time, describe_failover(own.last_move)) if own.last_move else None,
         results=tuple(sorted((*failovers, *moves), key=lambda result: result.time)),
     )
 

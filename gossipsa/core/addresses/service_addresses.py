@@ -143,7 +143,7 @@ class ServiceAddresses(AddressComponent):
         self._acquired: list[IpAddress] = []
         self._unproven: dict[IpAddress, ServiceAddress] = {}
         self._regained: dict[IpAddress, GatewayInstance] = {}
-        self._has_host_addresses = False
+        self.has_host_addresses = False
         """True once the driver has reported which addresses the host has."""
         self._ike_daemon = ike_daemon or IkeDaemon()
         self._settled_ns = 0
@@ -262,7 +262,7 @@ class ServiceAddresses(AddressComponent):
         """Handle a report from the driver, or an operator's request."""
         match event:
             case AddressesThere(addresses=addresses, counters=counters):
-                self._has_host_addresses = True
+                self.has_host_addresses = True
                 self.places.is_in_one_place = event.is_in_one_place
                 for address, counter in zip(addresses, counters, strict=True):
                     self._found(self._known.meet(address), counter, now_ns)
@@ -732,7 +732,7 @@ class ServiceAddresses(AddressComponent):
         self._news.review()
         self._withdraw_if_cut_off(now_ns)
         self._pass_due(now_ns)
-        if self._has_host_addresses and self._has_heard_all(now_ns):
+        if self.has_host_addresses and self._has_heard_all(now_ns):
             self._vacancies.review(now_ns=now_ns)
 
     def _withdraw_if_cut_off(self, now_ns: int) -> None:

@@ -137,7 +137,9 @@ def test_charon_with_clients_keeps_its_files_until_it_may_restart(gateway):
 
 @pytest.mark.parametrize("copied", ["nothing", "swanctl.conf", "everything"])
 def test_second_gateway_follows_the_first(gateway, copied):
-    join = become_second_host(gateway, run(gateway, f"{WITH_HA_POOLS} --target 10.0.0.53:53 --set swim.profile=wan"))
+    join = become_second_host(
+        gateway, run(gateway, f"{WITH_HA_POOLS} --target 10.0.0.53:53 --set swim.profile=wan")
+    )
     if copied != "everything":
         gateway.charon_file.unlink()
     if copied == "nothing":
@@ -263,7 +265,9 @@ def test_each_gateway_gets_a_part_that_no_other_uses(gateway):
     survey, shared = survey_host(), {"staff": ip_network("10.99.0.0/22")}
 
     def part(shared=shared, **others):
-        return str(choose_pools(survey, SetupOptions(config=gateway.config), shared, others, moves_all=True)["staff"])
+        return str(
+            choose_pools(survey, SetupOptions(config=gateway.config), shared, others, moves_all=True)["staff"]
+        )
 
     assert part(a=("10.99.0.0/24",), b=("10.99.1.1-10.99.1.254",)) == "10.99.2.0/24"
     assert part(survivor=("10.99.1.0/24",)) == "10.99.2.0/24"

@@ -102,7 +102,7 @@ function prediction(gateway) {
   if (gateway.state === "left") return `gossipsa was stopped on ${gateway.name}.`;
   if (gateway.standbys === null) return `${gateway.name} has not reported where its clients would go.`;
   const parts = [...standbysOf(gateway)].map(([name, taken]) => `${name} would take over ${describe(taken)}`);
-  if (gateway.immovable) parts.push(`${plural(gateway.immovable, "client")} would have to reconnect`);
+  if (gateway.immovable) parts.push(`${plural(gateway.immovable, "client")} would have to reconnect, or lose networks`);
   if (parts.length) return `If ${gateway.name} failed now: ${parts.join("; ")}.`;
   return gateway.clients ? `No standby is confirmed for the clients of ${gateway.name} yet.` : `${gateway.name} has no clients.`;
 }

@@ -85,6 +85,11 @@ class Gate:
                 self.problem = problem if is_closed else self.problem or problem
 
 
+async def remove_gate() -> None:
+    """Let new clients in at once, after the daemon has stopped for good."""
+    await _load(_REMOVAL)
+
+
 async def _load(rules: str) -> str:
     program = shutil.which("nft", path=f"{os.environ.get('PATH', os.defpath)}:/usr/sbin:/sbin")
     if program is None:

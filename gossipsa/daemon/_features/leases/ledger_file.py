@@ -18,6 +18,8 @@ from gossipsa.key_files import replace_file
 
 logger = logging.getLogger(__name__)
 
+FILE_NAME = "leases"
+
 
 class _SavedPool(msgspec.Struct):
     range: str
@@ -35,7 +37,7 @@ class _Saved(msgspec.Struct):
 
 class LedgerFile:
     def __init__(self, directory: Path) -> None:
-        self._file = directory / "leases"
+        self._file = directory / FILE_NAME
         self._saved: _Saved | None = None
         self._lock = trio.Lock()
 

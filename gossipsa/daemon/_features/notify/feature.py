@@ -16,7 +16,7 @@ if TYPE_CHECKING:
 
 _OPERATIONS = {
     "watch-addresses": Operation(
-        'Streams `{"held": [...], "others": [...], "faulty": false}`: the service addresses that this gateway '
+        'Streams `{"held": [...], "others": [...], "faulty": false}`: the addresses that this gateway '
         "holds and could hold, and whether charon or a tracked check has failed. A line follows each change."
     ),
 }

@@ -1,6 +1,6 @@
 """Does the page's jobs in order, and continues after a failure. Runs inside the lab's kernel:
 
-    python -m tests.lab.acceptance.changes.run [HEADING ...] --image DIRECTORY --package FILE --results DIRECTORY
+    python -m tests.lab.acceptance.changes.run [HEADING ...] --image DIR --package FILE --results DIR
 
 `tests/lab/test_routine_changes.py` judges the findings.
 """

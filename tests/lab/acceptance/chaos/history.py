@@ -12,7 +12,9 @@ SUFFIX = ".history"
 FIXED = {file.stem: file for file in sorted(Path(__file__).with_name("histories").glob(f"*{SUFFIX}"))}
 TRAITS = ("public", "no-mobike", "initiator-only", "dpd")
 HABITS = ("talk", "receive", "idle")
-PLAYABLE_CELLS = [name for name in cells_of("pair") if name not in ("terminate.owner", "stop-without-standby.owner")]
+PLAYABLE_CELLS = [
+    name for name in cells_of("pair") if name not in ("terminate.owner", "stop-without-standby.owner")
+]
 """The first has a client without a twin, and the step `terminate` replaces it. The second ends sessions."""
 
 AWAKE, ASLEEP, OFFLINE = "awake", "asleep", "offline"
