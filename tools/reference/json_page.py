@@ -22,6 +22,7 @@ from gossipsa.daemon._admin.mesh_questions import MeshAnswer
 from gossipsa.daemon._admin.request import Request
 from gossipsa.daemon._declarations import Operation
 from gossipsa.daemon._events.event_log import EventLine
+from gossipsa.daemon._features.history.entries import FailoverHistory
 from gossipsa.daemon._features.stops.drain_progress import StopProgress
 from gossipsa.daemon.health.conditions import Condition, Reason
 from gossipsa.daemon.health.summary import Health
@@ -100,6 +101,7 @@ ADMIN_OBJECTS: dict[type, str] = {
     client_events.Left: "Left line",
     client_events.Client: "Watched client",
     StopProgress: "Stop progress",
+    FailoverHistory: "Failover history",
     MeshAnswer: "Mesh answer",
     Found: "Search result",
     status.ClientExplanation: "Client report",

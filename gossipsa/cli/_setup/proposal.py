@@ -46,7 +46,8 @@ def propose(survey: HostSurvey, options: SetupOptions, secret: SetupSecret | Non
     managed = [ip_network(each.address) for each in survey.keepalived.addresses]
     proposed = [*(proposed_settings(survey) if has_vrrp else ()), *_inherited(secret, [*lans, *managed])]
     settings = {each[:2]: each for each in proposed if each[:2] not in decided}
-    if ("verify", "targets") not in {*decided, *settings} and (targets := _drill_targets(survey, lans)):
+    # Drills need targets on all gateways, so the first one decides.
+    if not secret and ("verify", "targets") not in decided and (targets := _drill_targets(survey, lans)):
         settings["verify", "targets"] = ("verify", "targets", targets)
     if secret is not None:
         settings["mesh", "seeds"] = ("mesh", "seeds", list(map(str, secret.key.all_seeds)))
