@@ -41,6 +41,8 @@ _NS_PER_MS = 1_000_000
 _MS_PER_S = 1_000
 _LARGEST = 10**15
 """30,000 years in milliseconds. Neither TOML nor Python bounds an integer."""
+_REPEATED = ("notify",)
+"""Arrays of tables. Their keys, such as `name`, are too common to mean that a key is misplaced."""
 _SHORT_FORMS = frozenset({"ike", "kernel"})
 """Tables that may be written as one string, such as `ike = "none"`."""
 _SHOWN_MAX = 80
@@ -263,7 +265,9 @@ class ConfigTable:
         is_table = not self.path and isinstance(value, dict)
         unknown = f"is not a known {'table' if is_table else 'setting'}"
         homes = [
-            f"[{table}]" for table, keys in known.items() if table not in ("", self.path) and key in keys
+            f"[{table}]"
+            for table, keys in known.items()
+            if table not in ("", self.path, *_REPEATED) and key in keys
         ]
         if homes and not is_table and f"{key}s" not in known.get(self.path, ()):
             return f"is in the wrong place; move it into {' or '.join(homes)}"

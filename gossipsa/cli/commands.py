@@ -77,7 +77,6 @@ _EVERYDAY = {
         ("clients", "_inspect.clients:add_clients", "List this gateway's clients and their protection."),
         ("explain", "_inspect.explain:add_explain", "Show one client's gateway, standbys and history."),
         ("history", "_inspect.history:add_history", "List past failovers and planned moves."),
-        ("events", "_inspect.events:add_events", "Show recent events from all gateways."),
         ("page", "web._command:add_page", "Serve a live web page of the mesh."),
     ),
     "Test failover and do maintenance": (
@@ -120,6 +119,7 @@ _ADVANCED = {
     "Diagnostics": (
         ("check", "_inspect.checking:add_check", "Validate the configuration and key files."),
         ("rehearse", "_inspect.rehearse:add_rehearse", "Show what would happen if a gateway failed now."),
+        ("events", "_inspect.events:add_events", "Show recent events from all gateways."),
         ("metrics", "_inspect.metrics:add_metrics", "Print the daemon's metrics in Prometheus text format."),
     ),
     "System": (

@@ -23,6 +23,7 @@ from gossipsa.backends.ike_daemon import IkeDaemon
 from gossipsa.backends.kernel.architecture import require_supported
 from gossipsa.backends.kernel.backend import Kernel
 from gossipsa.backends.kernel.direct_install import DirectInstall
+from gossipsa.backends.strongswan.configuration_file import read_settings
 from gossipsa.daemon._events.event_log import EventLog, EventLogHandler
 from gossipsa.daemon._events.line_writer import LineWriter
 from gossipsa.daemon._features.registry import FEATURES
@@ -233,7 +234,9 @@ async def open_kernel(configuration: Configuration) -> AsyncIterator[Kernel]:
         return
     from gossipsa.backends.kernel.xfrm.kernel import open_xfrm_kernel  # noqa: PLC0415
 
-    async with open_xfrm_kernel(configuration.xfrm) as xfrm:
+    # Until setup has restarted charon, a new device makes it look for other paths to its clients.
+    is_linked = configuration.charon is None or "charon.plugins.ha.remote" in read_settings()
+    async with open_xfrm_kernel(configuration.xfrm, creates_device=is_linked) as xfrm:
         yield xfrm
 
 

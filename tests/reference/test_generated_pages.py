@@ -47,8 +47,8 @@ def test_every_command_with_json_has_its_section() -> None:
         for parser in _commands(build_parser())
         if "--json" in parser._option_string_actions
     }
-    # These two are modes of a command, not commands of the parser.
-    modes = {"client status": "client", "rehearse --for-real": "rehearse"}
+    # These are modes of a command, not commands of the parser.
+    modes = {"client status": "client", "rehearse --for-real": "rehearse", "status --safe-to-stop": "status"}
     assert with_json == {modes.get(name, name) for name in OUTPUTS}
 
 
@@ -85,4 +85,6 @@ def test_catalogue_has_exactly_the_events_that_the_code_reports() -> None:
 
 
 def test_every_warning_and_error_says_what_to_do() -> None:
-    assert [kind.name for kind in EVENTS.values() if kind.level != "info" and not kind.action] == []
+    assert [
+        kind.name for kind in EVENTS.values() if kind.level in ("warning", "error") and not kind.action
+    ] == []

@@ -24,7 +24,8 @@ def test_errors_name_settings_as_they_are_typed(tmp_path: Path, table: str) -> N
         for value in VALUES:
             tables = SMALLEST | {table: SMALLEST.get(table, {}) | {key: value}}
             lines = (f"{name}.{each} = {text}\n" for name in tables for each, text in tables[name].items())
-            file.write_text("".join(lines))
+            command = "" if key == "command" else 'command = ["/bin/true"]\n'
+            file.write_text(re.sub(r"(?m)^notify\.", f"[[notify]]\n{command}", "".join(lines)))
             try:
                 load_configuration(file)
             except ConfigurationError as error:

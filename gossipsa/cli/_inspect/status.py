@@ -29,7 +29,7 @@ def add_status(parser: argparse.ArgumentParser) -> None:
         "critical. The exit status is 0 in all three cases; monitoring reads `health.state` of --json.",
         examples=[
             ("Show the status", "sudo gossipsa status"),
-            ("Reboot only if no client would be lost", "sudo gossipsa status --safe-to-stop && sudo reboot"),
+            ("Ask whether a reboot would lose a client", "sudo gossipsa status --safe-to-stop"),
             ("Print everything that the daemon reports, for a script", "sudo gossipsa status --json"),
         ],
     )

@@ -130,6 +130,6 @@ def test_running_charon_is_examined(tmp_path: Path) -> None:
         "connection 'certified' needs a preshared key, and charon has none loaded",
         "connection 'certified' uses a certificate, and charon has no private key loaded",
         "connection 'shared' needs a preshared key, and charon has none loaded",
-        "pool 'tiny' of swanctl.conf forgets its leases when charon restarts, and gossipsa cannot reserve "
+        "pool 'tiny' of swanctl.conf forgets its leases when charon restarts, and gossipsa does not reserve "
         "addresses in it: after a failover, a new client can get the virtual IP of a client that moved",
     ]

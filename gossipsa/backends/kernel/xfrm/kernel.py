@@ -282,6 +282,10 @@ class XfrmKernel:
     async def add_routes(self, routes: Sequence[ClientRoute]) -> tuple[Answer, ...]:
         return await self._routes.add(routes)
 
+    async def create_guard_device(self) -> None:
+        """Create the guards' device ahead of need, unless it exists."""
+        await self._guard_tables.create_device()
+
     async def guard_networks(
         self, name: str, version: int, *, sources: Sequence[Network], destinations: Sequence[Network]
     ) -> None:
@@ -329,7 +333,9 @@ class XfrmKernel:
 
 
 @asynccontextmanager
-async def open_xfrm_kernel(settings: XfrmSettings) -> AsyncIterator[XfrmKernel]:
+async def open_xfrm_kernel(
+    settings: XfrmSettings, *, creates_device: bool = True
+) -> AsyncIterator[XfrmKernel]:
     """Open the sockets to the kernel, and follow its events while the block runs.
 
     Raises:
@@ -371,7 +377,8 @@ async def open_xfrm_kernel(settings: XfrmSettings) -> AsyncIterator[XfrmKernel]:
                     ike_messages=ike_messages,
                     counters=counters,
                 )
-                await GuardTables(route).create_device()
+                if creates_device:
+                    await kernel.create_guard_device()
                 await kernel.departure_routes.adopt()
                 nursery.start_soon(kernel.departure_routes.run)
                 yield kernel

@@ -6,7 +6,7 @@ from functools import partial
 
 import trio
 
-from gossipsa.backends.ike_daemon import IkeDaemonEvent
+from gossipsa.backends.ike_daemon import IkeDaemonEvent, IkeDaemonStarted
 from gossipsa.core.model.effects import (
     NoteClientNetworks,
 )
@@ -37,6 +37,8 @@ class GuardsTask(Task):
             tell=daemon.tell,
             report=daemon.report,
         )
+        self._kernel, self._is_linked = daemon.kernel, trio.Event()
+        self._has_xfrm = configuration.xfrm is not None
         daemon.owned.listen(self.moves.client_changed)
         self.effects[NoteClientNetworks] = self._note
         self.topics[MESSAGES] = self.networks.hear
@@ -44,6 +46,20 @@ class GuardsTask(Task):
     async def prepare(self, nursery: trio.Nursery) -> None:
         await nursery.start(self.networks.run)
         nursery.start_soon(self.moves.run)
+        if self._has_xfrm:
+            nursery.start_soon(self._create_device)
+
+    def follow(self, event: IkeDaemonEvent) -> None:
+        if isinstance(event, IkeDaemonStarted) and not event.obstacle:
+            self._is_linked.set()
+
+    async def _create_device(self) -> None:
+        """The daemon starts without the guards' device if charon's files lack the HA link."""
+        from gossipsa.backends.kernel.xfrm.kernel import XfrmKernel  # noqa: PLC0415
+
+        await self._is_linked.wait()
+        if isinstance(self._kernel, XfrmKernel):
+            await self._kernel.create_guard_device()
 
     def with_lessor(self, event: IkeDaemonEvent) -> IkeDaemonEvent:
         """Name the other gateway from whose pool a client has its virtual IP, if there is one."""

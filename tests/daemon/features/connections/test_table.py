@@ -21,6 +21,7 @@ from gossipsa.backends.kernel.xfrm.kernel import XfrmSettings, open_xfrm_kernel
 from gossipsa.core.model.effects import OwnedClientChanged, OwnershipCause, WriteFlows
 from gossipsa.core.model.flow_inputs import FlowListingBegan, FlowListingEnded, FlowsChanged
 from gossipsa.core.model.flows import ICMP, ICMPV6, TCP, TCP_ESTABLISHED, UDP
+from gossipsa.core.model.settings import AddressSettings
 from gossipsa.daemon._features.connections import flow_keeper
 from gossipsa.daemon._features.connections.event_socket import EventSocket
 from gossipsa.daemon._features.connections.flow_keeper import FlowKeeper
@@ -41,7 +42,10 @@ _SET_UP = (
     "nft 'table inet t { chain c { type filter hook output priority 0; ct state new; }; }'"
 )
 _CONFIGURATION = SimpleNamespace(
-    connections=ConnectionSettings(), xfrm=object(), address_means=AddressBackendSettings()
+    connections=ConnectionSettings(),
+    xfrm=object(),
+    address_means=AddressBackendSettings(),
+    gateway=SimpleNamespace(addresses=AddressSettings()),
 )
 
 
