@@ -1,3 +1,5 @@
+from __future__ import annotations
+
 from gossipsa.backends._netlink.framing import NetlinkRefusal
 from gossipsa.backends._netlink.routes import decode_next_hop, encode_lookup
 

@@ -1,3 +1,5 @@
+from __future__ import annotations
+
 from gossipsa.backends.addresses.lan import LanBackend
 
 
