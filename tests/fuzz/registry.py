@@ -9,6 +9,7 @@ from tests.fuzz import (
     conntrack_targets,
     daemon_targets,
     enrolment_targets,
+    feature_targets,
     guard_targets,
     ike_targets,
     mesh_targets,
@@ -34,6 +35,7 @@ def all_targets() -> dict[str, Target]:
         daemon_targets,
         enrolment_targets,
         setup_targets,
+        feature_targets,
         guard_targets,
         track_targets,
         neighbour_targets,
@@ -51,6 +53,7 @@ def all_targets() -> dict[str, Target]:
 
 
 NOT_DECODERS = {
+    "gossipsa.daemon._features.history.ledger:read": "calls `decode`, which has a target",
     "gossipsa.backends.kernel.xfrm._notifications:Notifications.read": "passes on what only the kernel sends",
     "gossipsa.daemon._features.radius.session_file:read_state": "calls `decode_state`, which has a target",
     "gossipsa.daemon.doctor.charon_facts:read_charon": "reads by the VICI codec, which has targets",

@@ -10,6 +10,7 @@ from gossipsa.cli.host_setup.plan import read_if_present
 from gossipsa.cli.host_setup.pool_plan import parse_pool
 from gossipsa.cli.host_setup.settings_edit import set_setting
 from gossipsa.cli.host_setup.toml_edit import set_key
+from gossipsa.daemon.doctor._keepalived_conf import _Reader, read_configuration
 from gossipsa.daemon.doctor.keepalived import read_addresses
 from gossipsa.errors import ConfigurationError, PeerError
 from gossipsa.wire.text_form import TextKind, from_text
@@ -29,7 +30,7 @@ def targets() -> Iterator[Target]:
             b"$A=192.0.2.1\nvrrp_instance a { ! c\n @a interface e\n virtual_ipaddress { ${A}/24 dev f }\n}",
         ),
         input_bytes_max=_BYTES_MAX,
-        covers=(name_of(read_addresses),),
+        covers=tuple(map(name_of, (read_addresses, read_configuration, _Reader.read))),
         syntax=Syntax.TEXT,
         growth=400,
     )

@@ -33,6 +33,12 @@ IN_A_DECODER = {
     "cli/host_setup/toml_edit.py",
     "cli/web/server.py",
     "wire/codec.py",
+    "cli/_setup/backup.py",
+    "daemon/_features/drift/inventory.py",
+    "daemon/_features/drift/task.py",
+    "daemon/_features/history/ledger.py",
+    "daemon/_features/leases/exchange.py",
+    "daemon/_features/leases/ledger_file.py",
 }
 
 

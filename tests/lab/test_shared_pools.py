@@ -17,6 +17,7 @@ def assert_sound(findings, *, full=""):
         earlier = leases
 
 
+@pytest.mark.long
 def test_a_pair_leases_the_whole_pool_through_moves_and_faults(run_scenario):
     findings = run_scenario("shared_pool", timeout_s=300)
     assert_sound(findings, full="full")

@@ -17,7 +17,7 @@ DOCS = Path(__file__).parents[2] / "docs"
 PAGES = ("monitoring", "troubleshooting", "upgrade", "operations", "authority")
 """The last two remove gateways and replace the authority."""
 FLEET_PAGE = "deployments/fleet"
-NOT_RUN = re.compile(r"gossipsa (explain|rehearse --for-real|doctor|page)\b|curl |apt update|reboot")
+NOT_RUN = re.compile(r"gossipsa (explain|rehearse --for-real|doctor|page)\b|curl |reboot")
 """These need a client, a charon, a browser or a whole machine, and have tests of their own."""
 
 _BLOCK = re.compile(r"^ *```console\n(.*?)^ *```", re.MULTILINE | re.DOTALL)

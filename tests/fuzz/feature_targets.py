@@ -1,0 +1,45 @@
+"""What the features history, drift and leases read from other gateways and from disk."""
+
+from __future__ import annotations
+
+import zlib
+from collections.abc import Iterator
+
+import msgspec
+
+from gossipsa.daemon._features.drift.inventory import Inventory, unpack
+from gossipsa.daemon._features.history import ledger
+from gossipsa.daemon._features.leases.exchange import decode_share
+from gossipsa.daemon._features.leases.ledger import Range
+from gossipsa.errors import PeerError
+from tests.fuzz.target import Target, name_of
+
+_BYTES_MAX = 4096
+
+
+def targets() -> Iterator[Target]:
+    yield Target(
+        name="history-accounts",
+        run=lambda data: list(ledger.decode(data)),
+        refuses=(),
+        seeds=(b'{"author":"a","origin":"b","time":1.5,"addresses":["192.0.2.100"],"moved":2}\n',),
+        input_bytes_max=_BYTES_MAX,
+        covers=(name_of(ledger.decode),),
+    )
+    yield Target(
+        name="drift-inventory",
+        run=lambda data: unpack(zlib.compress(data)),
+        refuses=(PeerError,),
+        seeds=(msgspec.msgpack.encode(Inventory(loaded={"pool": {"staff": {"dns": ("10.0.0.53",)}}})),),
+        input_bytes_max=_BYTES_MAX,
+        covers=(name_of(unpack),),
+        fixed_bytes=1 << 19,
+    )
+    yield Target(
+        name="leases-share",
+        run=lambda data: decode_share(data, Range.parse("10.99.0.1+254")),
+        refuses=(ValueError,),
+        seeds=(b'{"served":"3","claimed":"f","top":4,"holder":true}',),
+        input_bytes_max=_BYTES_MAX,
+        covers=(name_of(decode_share),),
+    )
