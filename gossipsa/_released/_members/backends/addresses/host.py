@@ -1,7 +1,11 @@
 from __future__ import annotations
 
+import errno
+import socket
+
 from gossipsa.backends._netlink.framing import NetlinkRefusal
 from gossipsa.backends._netlink.routes import decode_next_hop, encode_lookup
+from gossipsa.errors import KernelError
 
 
 class HostAddresses:

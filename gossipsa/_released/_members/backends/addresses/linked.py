@@ -1,6 +1,7 @@
 from __future__ import annotations
 
 from gossipsa.backends.addresses.lan import LanBackend
+from gossipsa.backends.addresses.linked import LinkedAddresses
 
 
 class LinkedLan(LinkedAddresses):
