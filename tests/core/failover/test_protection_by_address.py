@@ -114,7 +114,7 @@ def test_a_client_needs_no_redirect_if_the_standby_of_its_address_accepts_it(ref
 def test_no_move_to_a_drained_standby_is_promised(drained, holder, counts, headline):
     cores = connected(refused_by="", conditions=0, drained=drained)
     owner = cores.cores["owner"]
-    cores.give("owner", inputs.ClientsAdopted(clients=(), absent=()))
+    cores.give("owner", inputs.ClientsAdopted(clients=(), absent=(), counters=()))
     *_, rehearsal = owner.inspection.rehearse("owner")
     stop = rehearsal.stop
     assert (stop.moved, stop.at_risk, stop.lost) == counts

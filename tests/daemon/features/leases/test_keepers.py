@@ -31,13 +31,13 @@ class Gateway:
 
     def boot(self):
         self.pool, self.clients, self.copies = MemoryPool(self.mesh.range.size), {}, {}
-        self.keeper, self.saved = None, (0, {}, True)
+        self.keeper, self.saved = None, (0, 0, {}, True)
         self.opens_s = trio.current_time() + 20
         self.start()
 
     def start(self):
-        held, parked, is_unsure = self.saved
-        ledger = Ledger(self.mesh.range, held.bit_length(), held, parked=dict(parked), is_unsure=is_unsure)
+        top, held, parked, is_unsure = self.saved
+        ledger = Ledger(self.mesh.range, top, held, parked=dict(parked), is_unsure=is_unsure)
         ledger.given = ledger.claimed
         for offset, user in self.clients.values():
             ledger.note_lease(offset, user)
@@ -148,6 +148,7 @@ class Gateway:
         await trio.lowlevel.checkpoint()
         if self.keeper:
             self.saved = (
+                self.keeper.ledger.top,
                 self.keeper.ledger.held,
                 dict(self.keeper.ledger.parked),
                 self.keeper.ledger.is_unsure,
