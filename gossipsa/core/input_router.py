@@ -8,6 +8,7 @@ from gossipsa.core.failover.pinholes import PinholeKeepaliveReceived
 from gossipsa.core.failover.planned_moves import MoveClient
 from gossipsa.core.failover.states import State
 from gossipsa.core.model import inputs
+from gossipsa.core.model._ike_daemon import ImportsRunning
 from gossipsa.core.model.flow_inputs import FlowInput
 from gossipsa.core.model.ineligible_reasons import IneligibleReason
 from gossipsa.core.parts import Parts
@@ -111,6 +112,8 @@ class InputRouter:
                     parts.imports.awaited((client,))
                 else:
                     parts.imports.imported(client)
+            case ImportsRunning():
+                parts.ike_daemon.is_importing = event.is_running
             case inputs.ClientImported(client=client):
                 parts.outbox.report("client-imported", client=client)
                 parts.imports.imported(client)

@@ -98,7 +98,7 @@ def schedule_parts(p: Parts) -> Scheduler:
                 ),
             },
         ),
-        Entry(p.rekeys, {Step.TIMER: p.rekeys.tick}, priority=Priority.AFTER_TAKEOVERS),
+        Entry(p.rekeys, {Step.TIMER: p.rekeys.tick}, priority=Priority.AFTER_IMPORTS),
         Entry(p.custody, {Step.EVERY_SECOND: p.custody.review}),
         Entry(p.connections, {Step.TIMER: p.connections.tick}),
         Entry(p.pinholes, {Step.EVERY_SECOND: p.pinholes.forget_closed}),
@@ -224,6 +224,9 @@ def schedule_parts(p: Parts) -> Scheduler:
         must_wait={
             Priority.AFTER_TRAFFIC: p.groups.is_urgent,
             Priority.AFTER_TAKEOVERS: p.coordinator.is_busy,
+            Priority.AFTER_IMPORTS: lambda *, now_ns: (
+                p.ike_daemon.is_importing or p.coordinator.is_busy(now_ns=now_ns)
+            ),
             Priority.AFTER_RECOVERY: lambda *, now_ns: not p.adoption.has_settled,
         },
     )

@@ -48,6 +48,8 @@ class Priority(IntEnum):
     """Waits until the gateway knows which clients its previous instance left on this host."""
     AFTER_TRAFFIC = auto()
     """Waits while the traffic of armed clients is being restored."""
+    AFTER_IMPORTS = auto()
+    """Waits for takeovers, and for the IKE daemon's import of many clients."""
 
 
 class Membership(IntEnum):

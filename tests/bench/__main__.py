@@ -1,14 +1,16 @@
 """Prints the benchmark tables: ratios of two things measured in one run, since machines differ.
 
     python -m tests.bench [TABLE ...] [--results DIRECTORY]
-    python -m tests.bench failover [--real 1,50,500] [--invented 1000,10000]
+    python -m tests.bench failover [--real 1,50,500]
+    python -m tests.bench mass [--invented 1000,10000]
     python -m tests.bench mesh [--sizes 8,16,32] [--repetitions 5] [--quick]
     python -m tests.bench state [--records 100000]
     python -m tests.bench takeover [--clients 100,1000,10000] [--takers 1,2,4]
     python -m tests.bench sim simmesh [--full]
     python -m tests.bench compiled
 
-failover: gossipsa against the kernel's floor, a VRRP pair and reconnection. Needs Debian's `keepalived`.
+failover: gossipsa against a VRRP pair and reconnection. Needs Debian's `keepalived`.
+mass: failovers and an ordinary day of a pair with thousands of clients, against plain strongSwan.
 faults: power cut, reboot, charon's death and pulled cables on an installed pair, against keepalived.
 move: clients moved by gossipsa, against connecting anew. Boots a kernel with ESP and stock strongSwan.
 upkeep: takeover, restarts, drain and return of 1,000 and 4,000 invented clients in that lab.
@@ -43,7 +45,7 @@ from sim.output_paths import output_directory
 from sim.speed import BENCH_SIZES as SPEED_SIZES
 from sim.speed import FULL_SIZES as SPEED_SIZES_FULL
 from sim.speed import speed_table
-from tests.bench import beside_charon, failover, move_or_connect
+from tests.bench import beside_charon, failover, mass, move_or_connect
 from tests.bench.compiled import compiled_table
 from tests.bench.connections import connections_table
 from tests.bench.faults import faults_table
@@ -83,7 +85,9 @@ def _parser() -> argparse.ArgumentParser:
     parser.add_argument("--results", type=output_directory, default="out/bench")
     race = parser.add_argument_group("failover")
     race.add_argument("--real", type=_counts, default=failover.REAL, metavar="N,N,...")
-    race.add_argument("--invented", type=_counts, default=failover.INVENTED, metavar="N,N,...")
+    parser.add_argument_group("mass").add_argument(
+        "--invented", type=_counts, default=mass.SIZES, metavar="N,N,..."
+    )
     mesh = parser.add_argument_group("mesh")
     mesh.add_argument("--quick", action="store_true", help="some minutes, for the shape")
     mesh.add_argument("--sizes", type=_sizes, metavar="N,N,...", help="numbers of agents")
@@ -109,7 +113,12 @@ def _parser() -> argparse.ArgumentParser:
 
 
 def _failover(options: argparse.Namespace) -> Iterator[Table]:
-    yield failover.failover_table(options.results.resolve(), real=options.real, invented=options.invented)
+    yield failover.failover_table(options.results.resolve(), real=options.real)
+
+
+def _mass(options: argparse.Namespace) -> Iterator[Table]:
+    for clients in options.invented:
+        yield mass.mass_table(options.results.resolve(), clients)
 
 
 def _faults(options: argparse.Namespace) -> Iterator[Table]:
@@ -177,6 +186,7 @@ def _simulated_mesh(options: argparse.Namespace) -> Iterator[Table]:
 
 _TABLES: dict[str, Callable[[argparse.Namespace], Iterator[Table]]] = {
     "failover": _failover,
+    "mass": _mass,
     "faults": _faults,
     "move": _move,
     "upkeep": _upkeep,

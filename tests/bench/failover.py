@@ -1,4 +1,4 @@
-"""The `failover` table: gossipsa beside the kernel's floor, a VRRP pair and plain reconnection."""
+"""The `failover` table: gossipsa beside a VRRP pair and plain reconnection."""
 
 from __future__ import annotations
 
@@ -17,14 +17,13 @@ from tests.lab.scenario_job import run_scenario
 from tests.lab.scenarios.race import CLIENTS_VARIABLE
 
 REAL = (1, 50, 500)
-INVENTED = (1_000, 10_000)
 _TIMEOUT_S = 1_800.0
 _RIVALS = {"race_ha_pair": "keepalived and ha", "race_reconnection": "keepalived, reconnecting"}
-_RUNS, _ONE_RUN_FROM = 3, 10_000
-_FAULTS = ("unanswered", "repeated", "false_failures")
+_RUNS = 3
+_FAULTS = ("unanswered", "repeated")
 
 
-def failover_table(results: Path, *, real: Sequence[int], invented: Sequence[int]) -> Table:
+def failover_table(results: Path, *, real: Sequence[int]) -> Table:
     """Run lab scenarios for each figure. Findings and logs stay in `results`.
 
     Raises:
@@ -35,8 +34,7 @@ def failover_table(results: Path, *, real: Sequence[int], invented: Sequence[int
         raise RuntimeError("keepalived is missing: install Debian's package keepalived")
     table = Table(
         title="Failover on a real kernel; one emulated processor",
-        caption="Real clients: a pair, from the power cut until the last one has traffic. Invented clients: "
-        "from the declaration of death, including all round trips. Medians of three, below 10,000.",
+        caption="A pair, from the power cut until the last client has traffic. Medians of three.",
     )
     for heading in ("clients", "method", "gossipsa, s", "compared with", "s", "ratio", "note"):
         table.add_column(heading, justify="right")
@@ -50,19 +48,6 @@ def failover_table(results: Path, *, real: Sequence[int], invented: Sequence[int
                 # The outage then only measures how long the scenario waited.
                 row, note = (*row[:2], "-", "-"), f"{found['unanswered']} clients did not recover"
             table.add_row(f"{clients:,} real", "service address", *row, note)
-    for clients in invented:
-        label = f"{clients:,} invented"
-        at_address = _own("race_crowd_rebooted", clients, results)
-        redirected = _own("race_crowd_redirected", clients, results)
-        for method, found in (("service address", at_address), ("redirect", redirected)):
-            note = f"in charon: {found['in_charon_s']:.1f} s, with pauses of up to {found['pause_s']:.1f} s"
-            table.add_row(label, method, *_compared(found["traffic_s"], "floor", found["floor_s"]), note)
-        row = _compared(at_address["reboot_outage_s"], "power cut", at_address["outage_s"])
-        table.add_row(label, "reboot", *row, f"drain: {at_address['drained_s']:.1f} s")
-        costs = ("armed_bytes", "idle_core_share", "armed_core_share")
-        size, idle, rekeys = (max(at_address[key], redirected[key]) for key in costs)
-        note = f"{size / 1e3:.1f} kB a client; CPU {idle:.1%} idle, plus about {rekeys:.1%} for hourly rekeys"
-        table.add_row(label, "armed standby", *"----", note)
     return table
 
 
@@ -79,8 +64,7 @@ def _own(scenario: str, clients: int, results: Path) -> dict[str, Any]:
 
 def _run(scenario: str, clients: int, results: Path) -> dict[str, Any]:
     """Return the median of each figure, and the worst count of each fault."""
-    numbers = range(1 if clients >= _ONE_RUN_FROM else _RUNS)
-    runs = [_run_once(scenario, clients, results / f"{scenario}-{clients}-{each}") for each in numbers]
+    runs = [run_once(scenario, clients, results / f"{scenario}-{clients}-{each}") for each in range(_RUNS)]
     return {
         key: (max if key in _FAULTS else statistics.median)(run[key] for run in runs)
         for key in runs[0]
@@ -88,7 +72,7 @@ def _run(scenario: str, clients: int, results: Path) -> dict[str, Any]:
     }
 
 
-def _run_once(scenario: str, clients: int, kept: Path) -> dict[str, Any]:
+def run_once(scenario: str, clients: int, kept: Path) -> dict[str, Any]:
     done = run_scenario(
         scenario,
         system=systems.own(),

@@ -1,6 +1,6 @@
 """Very many clients, invented as in the demo: real ones would have the lab's one processor to themselves.
 
-Their gateway has no IKE daemon. They answer its requests, and send ESP only when a scenario asks for it.
+Their gateway has no IKE daemon. They answer its requests, and send no ESP.
 """
 
 import base64
@@ -8,12 +8,10 @@ import json
 import os
 import socket
 import threading
-import time
 from collections import Counter
-from collections.abc import Iterable, Iterator, Sequence
-from contextlib import ExitStack, contextmanager
+from collections.abc import Sequence
+from contextlib import ExitStack
 from ipaddress import IPv4Address, ip_network
-from itertools import pairwise
 from pathlib import Path
 from types import TracebackType
 
@@ -30,7 +28,6 @@ from gossipsa.ikev2.registry import EncryptionTransform
 from gossipsa.ipsec.security_association import ClientState, Identity
 from gossipsa.wire.codec import encode
 from tests.lab import strongswan, topology
-from tests.lab.crowd_pings import Pinger
 from tests.lab.gossipsa_node import GossipsaNode
 from tests.lab.namespaces import socket_in
 from tests.lab.waiting import wait_until
@@ -41,7 +38,7 @@ daemon = "none"
 addresses = ["{address}"]
 
 [kernel]
-backend = "{kernel}"
+backend = "memory"
 
 """
 _ID_FQDN = 2
@@ -54,9 +51,8 @@ _OFFERS_AT_ONCE = 30
 class Crowd:
     """Clients of one gateway, behind one NAT. They answer until the block ends."""
 
-    def __init__(self, count: int, *, of: topology.Gateway, at: str | None = None) -> None:
-        self._states = [_invent(index, at or of.address) for index in range(count)]
-        self._pingers = {state.children[0].outbound_spi: Pinger(state) for _, state in self._states}
+    def __init__(self, count: int, *, of: topology.Gateway) -> None:
+        self._states = [invent(index, of.address) for index in range(count)]
         self._clients = {
             state.ike_sa.spis.initiator: Client(client=client, state=state) for client, state in self._states
         }
@@ -72,17 +68,15 @@ class Crowd:
     ) -> None:
         self._udp.close()
 
-    def connect(self, node: GossipsaNode, *, kernel: str = "memory") -> None:
+    def connect(self, node: GossipsaNode) -> None:
         """Restart their gateway's daemon without an IKE daemon, and give it these clients."""
         text = node.configuration.read_text()
         ike = text[text.index("[ike]") : text.index("[admin]")]
-        without_charon = _WITHOUT_CHARON.format(address=node.gateway.address, kernel=kernel)
+        without_charon = _WITHOUT_CHARON.format(address=node.gateway.address)
         node.stop()
         node.configuration.write_text(text.replace(ike, without_charon))
         node.start()
         wait_until(node.sees_all_members, timeout_s=30, what="the crowd's gateway to see the mesh")
-        address = str(self._states[0][1].ike_sa.local.address)
-        wait_until(lambda: topology.has_address(node.gateway, address), timeout_s=90, what="their address")
         _offer(admin_socket(node.configuration), self._states)
 
     def gateways(self) -> Counter[str]:
@@ -93,51 +87,10 @@ class Crowd:
         """How often one of them has moved."""
         return sum(len(each.moves) for each in self._clients.values())
 
-    def ping(self, indexes: Iterable[int]) -> None:
-        """Let each of these clients send an echo request to the gateway that it uses."""
-        for index in indexes:
-            gateway = self._clients[self._states[index][1].ike_sa.spis.initiator].gateway
-            self._udp.sendto(self._pinger(index).request(), (str(gateway.address), gateway.port))
-
-    @contextmanager
-    def pinging(self, indexes: Sequence[int], *, interval_s: float) -> Iterator[None]:
-        """Let these clients ping until the block ends."""
-        ended = threading.Event()
-
-        def repeat() -> None:
-            while not ended.wait(interval_s):
-                self.ping(indexes)
-
-        thread = threading.Thread(target=repeat, daemon=True)
-        thread.start()
-        try:
-            yield
-        finally:
-            ended.set()
-            thread.join()
-
-    def first_reply_ns(self, index: int, *, after_ns: int) -> int | None:
-        return next((each for each in self._pinger(index).replies_ns if each > after_ns), None)
-
-    def silence_s(self, index: int, *, since_ns: int) -> float:
-        """The longest time without a reply, until now."""
-        replies_ns = [each for each in self._pinger(index).replies_ns if each > since_ns]
-        return max(end - start for start, end in pairwise([since_ns, *replies_ns, time.time_ns()])) / 1e9
-
-    def repeated_sequence_numbers(self) -> int:
-        numbers = (pinger.sequence_numbers for pinger in self._pingers.values())
-        return sum(len(each) - len(set(each)) for each in numbers)
-
-    def _pinger(self, index: int) -> Pinger:
-        return self._pingers[self._states[index][1].children[0].outbound_spi]
-
     def _answer(self) -> None:
         spi = slice(len(NON_ESP_MARKER), len(NON_ESP_MARKER) + IKE_SPI_BYTES)
         while True:
             data, (host, port) = self._udp.recvfrom(2_048)
-            if pinger := self._pingers.get(int.from_bytes(data[:4], "big")):
-                pinger.receive(data)
-                continue
             client = self._clients.get(data[spi])
             answer = client and client.receive(data, source=Endpoint(IPv4Address(host), port), now_ns=0)
             if answer:
@@ -167,7 +120,7 @@ def _open() -> socket.socket:
     return udp
 
 
-def _invent(index: int, gateway_address: str) -> tuple[ClientId, ClientState]:
+def invent(index: int, gateway_address: str) -> tuple[ClientId, ClientState]:
     """One that the lab's charons could have negotiated."""
     there = Endpoint(IPv4Address(gateway_address), 4500)
     client, state = invent_client(index=index, client=_CLIENTS_AT, gateway=there, draw=os.urandom)

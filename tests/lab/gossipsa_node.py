@@ -69,7 +69,7 @@ class GossipsaNode:
         self.profile = configuration.parent / "gossipsa.prof"
         self.python: tuple[str, ...] = ()
         """A module that runs gossipsa as `python` would, and measures it."""
-        self._ha_socket = socket_in(gateway.name, _ha_socket)
+        self._ha_socket = socket_in(gateway.name, ha_socket)
         self._process: Fork | subprocess.Popen[bytes] | None = None
 
     @property
@@ -224,10 +224,10 @@ def filter_mesh(gateway: topology.Gateway, *, port: int = MESH_PORT) -> None:
         topology.in_namespace(gateway.name, rule)
 
 
-def _ha_socket() -> socket.socket:
-    ha_socket = socket.socket(socket.AF_INET, socket.SOCK_DGRAM)
-    ha_socket.setsockopt(socket.SOL_SOCKET, _SO_RCVBUFFORCE, _HA_RECEIVE_BUFFER_BYTES)
-    ha_socket.bind((HA_SIDECAR_ADDRESS, HA_PORT))
+def ha_socket() -> socket.socket:
+    link = socket.socket(socket.AF_INET, socket.SOCK_DGRAM)
+    link.setsockopt(socket.SOL_SOCKET, _SO_RCVBUFFORCE, _HA_RECEIVE_BUFFER_BYTES)
+    link.bind((HA_SIDECAR_ADDRESS, HA_PORT))
     # Charon's end is connected, so its address must match; connecting ours keeps everyone else out.
-    ha_socket.connect((HA_CHARON_ADDRESS, HA_PORT))
-    return ha_socket
+    link.connect((HA_CHARON_ADDRESS, HA_PORT))
+    return link

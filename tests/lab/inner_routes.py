@@ -24,6 +24,7 @@ from tests.lab.namespaces import socket_in
 Network = IPv4Network | IPv6Network
 
 _RTM_NEWROUTE, _RTM_DELROUTE = 24, 25
+_RTM_NEWADDR, _RTMGRP_IPV4_IFADDR = 20, 0x10
 _RTMGRP_ROUTES = 0x40 | 0x400
 """Of IPv4 and of IPv6."""
 _RTA_DST, _RTA_OIF, _RTA_GATEWAY, _RTA_PRIORITY, _RTA_PREFSRC = 1, 4, 5, 6, 7
@@ -54,12 +55,21 @@ class RouteMove:
 
 
 class InnerRoutes:
-    """Follows the gateways' routes until closed. `moves` grows while it runs."""
+    """Follows the gateways' routes until closed. `moves` grows while it runs.
 
-    def __init__(self, gateways: Sequence[topology.Gateway]) -> None:
+    Args:
+        linked: an IPv4 service address and a pool. The pool then follows that address instead, as it does
+            with a linked address as its next hop.
+    """
+
+    def __init__(
+        self, gateways: Sequence[topology.Gateway], linked: tuple[str, Network] | None = None
+    ) -> None:
+        groups = _RTMGRP_IPV4_IFADDR if linked else _RTMGRP_ROUTES
+        self._events = functools.partial(_linked_routes, *linked) if linked else _routes
         self.moves: list[RouteMove] = []
         self._gateway_of = {
-            socket_in(gateway.name, lambda: _route_socket(_RTMGRP_ROUTES)): gateway for gateway in gateways
+            socket_in(gateway.name, lambda: _route_socket(groups)): gateway for gateway in gateways
         }
         self._server = socket_in(topology.SERVER, lambda: _route_socket(0))
         self._index_of = {
@@ -96,7 +106,7 @@ class InnerRoutes:
             with self._lock:
                 for route_socket in ready:
                     gateway = self._gateway_of[route_socket]
-                    for kind, network, metric in _routes(_waiting(route_socket)):
+                    for kind, network, metric in self._events(_waiting(route_socket)):
                         metrics = self._metrics.setdefault((gateway.name, network), set())
                         if kind == _RTM_NEWROUTE:
                             metrics.add(metric)
@@ -199,6 +209,14 @@ def _routes(events: bytes) -> Iterator[tuple[int, Network, bytes]]:
                 found = dict(_attributes(events[at + _NLMSG.size + _RTMSG.size : at + length]))
                 yield kind, ip_network((found[_RTA_DST], bits)), found.get(_RTA_PRIORITY, b"")
         at += (length + 3) & ~3
+
+
+def _linked_routes(address: str, pool: Network, events: bytes) -> Iterator[tuple[int, Network, bytes]]:
+    while events:
+        length, kind, *_ = _NLMSG.unpack_from(events)
+        if ip_address(address).packed in events[:length]:
+            yield _RTM_NEWROUTE if kind == _RTM_NEWADDR else _RTM_DELROUTE, pool, b""
+        events = events[length:]
 
 
 def _attributes(attributes: bytes) -> Iterator[tuple[int, bytes]]:

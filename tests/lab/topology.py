@@ -193,13 +193,14 @@ def join_lan(*, has_ipv6: bool = False) -> None:
             _ip(ROUTER, [f"address add 2001:db8:9::1/64 dev {_LAN} nodad"])
 
 
-def put_gateways_in_one_rack() -> None:
+def put_gateways_in_one_rack(clients: tuple[ClientHost, ...] = (CLIENT,)) -> None:
     """Move the delay from the site links to the clients' link. Call it after `build`."""
     for gateway in GATEWAYS:
         _run(f"tc -n {ROUTER} qdisc delete dev {towards(gateway.name)} root")
         _run(f"tc -n {gateway.name} qdisc delete dev {gateway.wan} root")
-    _delay(ROUTER, towards(CLIENT.name))
-    _delay(CLIENT.name, CLIENT.wan)
+    for host in clients:
+        _delay(ROUTER, towards(host.name))
+        _delay(host.name, host.wan)
 
 
 def add_client_host(name: str, number: int) -> ClientHost:

@@ -11,6 +11,7 @@ from __future__ import annotations
 import errno
 import socket
 import struct
+import time
 from bisect import bisect_right
 from collections.abc import Callable, Iterator, Sequence
 from itertools import accumulate
@@ -35,6 +36,8 @@ from gossipsa.backends._packets import bpf
 from gossipsa.errors import KernelError
 
 T = TypeVar("T")
+Skim = Callable[[memoryview], int]
+"""Takes the first messages of a datagram in a quick loop of its own, and returns their length."""
 
 OWN_SENDER = 0x67737061
 """The sender in gossipsa's requests, which XFRM copies into its notifications. No process has this ID."""
@@ -56,6 +59,8 @@ _BATCH_MESSAGES_MAX = 256
 _RECEIVE_BYTES = 64 * 1024
 _REQUEST_BUFFER_BYTES = 4 * 1024 * 1024
 _NOTHING = bytes(_RECEIVE_BYTES)
+_SKIMMED_AT_ONCE = 8
+_SLICE_MIN, _SLICE_S = 32, 0.05
 _MESSAGES_AT_ONCE = 128
 """How many messages to process before yielding to other tasks: some milliseconds of work."""
 
@@ -167,6 +172,24 @@ class RequestSocket(NetlinkSocket):
         self._next_sequence = 1
         self._taken = 0
         """Messages sent or received since the last yield to other tasks."""
+        self._slice = _SLICE_MIN
+        self._sending_s = 0.0
+        """How long the kernel worked on the last datagram."""
+
+    async def execute_in_slices(self, messages: Sequence[bytearray]) -> list[NetlinkRefusal | None]:
+        """Like `execute`, for requests that take milliseconds each if the kernel searches a long list.
+
+        A datagram holds up the daemon until it is processed, so its size follows the kernel's speed.
+        """
+        answers: list[NetlinkRefusal | None] = []
+        while some := messages[len(answers) : len(answers) + self._slice]:
+            answers += await self.execute(some)
+            if self._sending_s > _SLICE_S:
+                self._slice = max(self._slice // 2, _SLICE_MIN)
+                await trio.lowlevel.checkpoint()
+            elif len(some) == self._slice and 2 * self._sending_s < _SLICE_S:
+                self._slice = min(2 * self._slice, _BATCH_MESSAGES_MAX)
+        return answers
 
     async def execute(self, messages: Sequence[bytearray]) -> list[NetlinkRefusal | None]:
         """Execute requests in order, and return a `NetlinkRefusal` or None for each."""
@@ -257,7 +280,12 @@ class RequestSocket(NetlinkSocket):
                 answers[index] = failure
 
     async def dump(
-        self, request: bytearray, decode: Callable[[memoryview, int, int], T | None], *, what: str
+        self,
+        request: bytearray,
+        decode: Callable[[memoryview, int, int], T | None],
+        *,
+        what: str,
+        skim: Skim | None = None,
     ) -> list[T]:
         """Dump a kernel table, omitting the entries for which `decode` returns None.
 
@@ -285,7 +313,7 @@ class RequestSocket(NetlinkSocket):
         try:
             reader._number([request])
             _set_flags(request, NLM_F_DUMP)
-            failure = await reader._converse(request, take)
+            failure = await reader._converse(request, take, skim)
             is_at_end = failure is None
         finally:
             reader.wipe()
@@ -318,14 +346,19 @@ class RequestSocket(NetlinkSocket):
             await trio.lowlevel.checkpoint()
 
     async def _converse(
-        self, data: bytes | bytearray, take: Callable[[memoryview, NetlinkMessage], bool]
+        self,
+        data: bytes | bytearray,
+        take: Callable[[memoryview, NetlinkMessage], bool],
+        skim: Skim | None = None,
     ) -> NetlinkRefusal | None:
         """Send, then pass responses to `take` until it returns True. Returns a `NetlinkRefusal` on
         failure."""
         await self._yield_if_due()
         try:
             try:
+                began_s = time.monotonic()
                 self._plain.send(data)
+                self._sending_s = time.monotonic() - began_s
             except BlockingIOError:
                 await self.send(data)
             while True:
@@ -334,6 +367,9 @@ class RequestSocket(NetlinkSocket):
                 if buffer is None:
                     with trio.fail_after(self._timeout_s):
                         buffer = await self.receive()
+                if skim is not None:
+                    buffer = buffer[skim(buffer) :]
+                    self._taken += _MESSAGES_AT_ONCE // _SKIMMED_AT_ONCE
                 for message in split_messages(buffer):
                     self._taken += 1
                     if take(buffer, message):

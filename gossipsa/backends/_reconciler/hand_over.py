@@ -32,7 +32,7 @@ from gossipsa.core.model.effects import Report
 from gossipsa.core.model.inputs import ClientLost, ClientNotImported, NumbersSpent
 from gossipsa.errors import IkeDaemonUnavailableError
 
-BATCH_MAX = 32
+BATCH_MAX = 256
 """These clients share one activation, whose cost grows with the number of the IKE daemon's clients."""
 REFUSED_MAX_S = 60.0
 """Report a restore to the core once it has failed for this long. charon may load its connections late."""
@@ -41,14 +41,15 @@ FIRST_REFUSED_MAX_S = 15.0
 SUSPENDED_MAX_S = 10.0
 FAILURES_MAX = 3
 """A client without traffic is released after that time, or after this many imports were refused."""
-_PAUSE_S = 0.07
-"""The interruption of traffic that the size of a group aims at."""
+_FIRST_GROUP, GROUP_MAX = 2, 24
+"""These clients pause together. Groups double while their imports succeed. They do not depend on elapsed
+time, because any other load would then shrink them, and make each client more expensive."""
 _POSTPONED = IkeDaemonUnavailableError("the import of another client has not succeeded yet")
 
 
 class HandOvers:
     def __init__(self) -> None:
-        self._group_size = 2
+        self._group_size = _FIRST_GROUP
 
     async def __call__(self, host: Host, batch: Batch) -> None:
         if host.table.suspended:
@@ -62,13 +63,15 @@ class HandOvers:
         waiting = list(batch)
         while waiting:
             some, waiting = waiting[: self._group_size], waiting[self._group_size :]
-            began_s = host.runtime.now_s()
             await _replace_sas(host, batch.where(some.__contains__))
             if any(isinstance(entry.phase, Suspended) for entry in some):
                 batch.where(waiting.__contains__).fail_all(_POSTPONED)
+                self._group_size = _FIRST_GROUP
                 break
-            fitting = int(len(some) * _PAUSE_S / max(host.runtime.now_s() - began_s, 1e-6))
-            self._group_size = max(1, min(fitting, 2 * self._group_size, BATCH_MAX))
+            # A stopping daemon waits only while it sees progress.
+            for entry in some:
+                host.table.refresh(entry)
+            self._group_size = min(self._group_size + len(some), GROUP_MAX)
         for entry, reason in batch.failures():
             _note_failure(host, batch, entry, reason)
 

@@ -1,6 +1,10 @@
 """The loop: plans each client that has changed, and runs the planned steps in batches.
 
 Different steps run side by side, so that deleting SAs or lifting a block never waits for the IKE daemon.
+
+A large takeover has one order of work: traffic, then the imports of clients that have sent a request, then
+the other imports. Imports run in rounds with one activation each. During a round, the core and the counter
+reader put off what can wait, which would otherwise prolong each client's pause.
 """
 
 from __future__ import annotations
@@ -27,6 +31,7 @@ from gossipsa.backends._reconciler.calls import Batch
 from gossipsa.backends._reconciler.entry import Empty, Entry, Retry, Step
 from gossipsa.backends._reconciler.host import Host
 from gossipsa.backends._reconciler.runtime import Nursery, Signal
+from gossipsa.core.model._ike_daemon import ImportsRunning
 from gossipsa.core.model.effects import ActivateClient, InstallClient
 from gossipsa.core.model.inputs import Input
 
@@ -44,6 +49,10 @@ _ACTIVATION_DELAY_S = 1.0
 """How long activations yield to clients without traffic. Clients retransmit IKE requests after seconds."""
 _READY_PER_STAGED = 4
 """They stop waiting for redirected clients once this many are ready for each, because some never answer."""
+_ASKERS_A_ROUND, _GATHERING_S = 64, 1.0
+"""In a large takeover, clients with a request wait this long for that many others."""
+PRECEDENCE_MAX_S = 5.0
+"""How long other work yields to one round, and clients with a request to clients without traffic."""
 _ARRIVALS = (InstallClient, ActivateClient)
 
 
@@ -54,6 +63,9 @@ class _Queue:
     entries: OrderedDict[Entry, None] = field(default_factory=OrderedDict)
     since_s: float = 0.0
     """When the queue was last empty."""
+
+    def take(self, size: int) -> list[Entry]:
+        return [self.entries.popitem(last=False)[0] for _ in range(min(size, len(self.entries)))]
 
 
 class Loop:
@@ -100,7 +112,14 @@ class Loop:
         self._changed = Signal(host.runtime)
         self._has_started = False
         self._install_size = _FIRST_INSTALLS
-        self._arrived_s = -math.inf
+        self._arrived_s = self._round_began_s = -math.inf
+        self._unsent = 0
+        self._has_precedence = False
+
+    @property
+    def is_taking_over(self) -> bool:
+        """True while many clients are waiting for traffic or for the IKE daemon."""
+        return self._has_precedence or self._unsent > hand_over.BATCH_MAX
 
     def waiting(self) -> int:
         """Return how much work is in progress or due now, roughly in clients."""
@@ -117,11 +136,13 @@ class Loop:
         for entry in entries:
             entry.running = step
         self.unanswered += len(entries)
+        self._unsent += len(entries)
         self._changed.notify()
 
     def release(self, batch: Batch) -> None:
         """Take reserved entries back. Those without an error are `Forwarding`."""
         self.unanswered -= len(batch.all)
+        self._unsent -= len(batch.all)
         self._arrived_s = self.host.runtime.now_s()
         for entry in batch.all:
             entry.running = None
@@ -186,6 +207,7 @@ class Loop:
                         wake_s = min(wake_s, due_s)
                         break
                     nursery.start_soon(partial(self._run_batch, queue.step, self._take(queue)))
+            wake_s = min(wake_s, self._announce_round())
             if host.answers:
                 answers = host.answers[:]
                 await self.answer(answers)
@@ -197,6 +219,20 @@ class Loop:
 
     async def perform(self, step: Step, batch: Batch) -> None:
         await self.steps[step](self.host, batch)
+
+    @property
+    def _has_many(self) -> bool:
+        table = self.host.table
+        return len(table.unconfirmed) + len(table.not_imported) + self._unsent > hand_over.BATCH_MAX
+
+    def _announce_round(self) -> float:
+        """Tell the core whether imports have precedence. Return when that ends at the latest."""
+        until_s = self._round_began_s + PRECEDENCE_MAX_S
+        has_precedence = not self._has_room(Step.HAND_OVER) and self.host.runtime.now_s() < until_s
+        if has_precedence != self._has_precedence:
+            self._has_precedence = has_precedence
+            self.host.answers.append(ImportsRunning(has_precedence))
+        return until_s if has_precedence else math.inf
 
     def _next_step(self, entry: Entry) -> Step | None:
         for step in plan.steps_for(entry, self.host.blocks):
@@ -227,6 +263,16 @@ class Loop:
         return bool(self._running[Step.INSTALL] or self._queues[Step.INSTALL, False].entries)
 
     def _due_s(self, queue: _Queue) -> float:
+        if (
+            queue.step is Step.HAND_OVER
+            and not queue.can_wait
+            and self._has_many
+            and not self.host.table.suspended
+        ):
+            if self._unsent:
+                return queue.since_s + PRECEDENCE_MAX_S
+            if len(queue.entries) < _ASKERS_A_ROUND and not self._others_are_due:
+                return queue.since_s + _GATHERING_S
         if not queue.can_wait or (queue.step is Step.HAND_OVER and self.host.has_few_arrivals):
             return -math.inf
         if queue.step is Step.HAND_OVER:
@@ -237,11 +283,20 @@ class Loop:
         is_early = self._is_installing or coming * _READY_PER_STAGED > len(queue.entries)
         return queue.since_s + _ACTIVATION_DELAY_S if is_early else -math.inf
 
+    @property
+    def _others_are_due(self) -> bool:
+        others = self._queues[Step.HAND_OVER, True]
+        return bool(others.entries) and self._due_s(others) <= self.host.runtime.now_s()
+
     def _take(self, queue: _Queue) -> Batch:
         size = BATCH_MAX[queue.step]
         if queue.step is Step.INSTALL:
             size, self._install_size = self._install_size, min(2 * self._install_size, size)
-        batch = Batch(queue.entries.popitem(last=False)[0] for _ in range(min(size, len(queue.entries))))
+        batch = Batch(queue.take(size))
+        if queue.step is Step.HAND_OVER and (self._has_many or self._has_precedence):
+            self._round_began_s = self.host.runtime.now_s()
+            if self._others_are_due:
+                batch.all += self._queues[Step.HAND_OVER, True].take(size - len(batch.all))
         for entry in batch.all:
             del self._queued[entry]
             entry.running = queue.step

@@ -15,6 +15,7 @@ from gossipsa.backends._reconciler.obstacles import Forecast
 from gossipsa.backends._reconciler.orders import Changed, ClientEffect
 from gossipsa.backends._reconciler.requests import NOT_HELD
 from gossipsa.backends._reconciler.runtime import Signal
+from gossipsa.backends._reconciler.sa_table import SaTable
 from gossipsa.backends._reconciler.sending import Sending
 from gossipsa.backends.ike_daemon import ImportClient
 from gossipsa.backends.kernel.backend import IkeDatagram, KernelSa, SaId
@@ -44,7 +45,7 @@ REQUESTS_MAX = 8
 """The limits on the datagrams kept for one client. One request may have several fragments."""
 ADOPTION_WAIT_S = 20.0
 """How long adoption waits for the IKE daemon, so as not to mistake it for one without clients."""
-SWEEP_S = 5.0
+SWEEP_S, _SWEEP_AN_SA_S = 5.0, 0.001
 _IMPORTS_STALLED_S = 3.0
 _ANSWERED = (effects.InstallClient, effects.ActivateClient, effects.RemoveClient, effects.RestoreClient)
 
@@ -67,6 +68,7 @@ class Reconciler:
         self._forecast = Forecast(host)
         self._has_obstacle = False
         self._swept_s = -math.inf
+        self._dumped = SaTable(host.runtime)
         self._chores: dict[type[Chore], deque[Chore]] = {
             kind: deque() for kind in (AdoptClients, CheckClients, DeleteUnusedRoutes, KeepAddresses)
         }
@@ -167,14 +169,14 @@ class Reconciler:
                 entry.is_suspect = True
                 self._loop.postpone(entry, Step.INSPECT, repair.GRACE_S, failures=0)
 
-    async def kernel_sas(self) -> dict[SaId, KernelSa]:
+    async def kernel_sas(self) -> SaTable:
         """Return all SAs, and now and then use the listing for the sweep. Raises KernelError."""
-        host = self._host
-        sas = await host.calls.sas()
-        if host.runtime.now_s() - self._swept_s >= SWEEP_S:
+        host, sas = self._host, self._dumped.sas
+        await self._dumped.update(await host.calls.in_time(host.kernel.sas()))
+        if host.runtime.now_s() - self._swept_s >= max(SWEEP_S, len(sas) * _SWEEP_AN_SA_S):
             self._swept_s = host.runtime.now_s()
             self.suspect([sa_id for sa_id in host.table.by_sa if sa_id not in sas])
-        return sas
+        return self._dumped
 
     async def kernel_sas_of(self, ids: Sequence[SaId]) -> dict[SaId, KernelSa]:
         return await self._host.calls.sas(ids)
@@ -185,6 +187,10 @@ class Reconciler:
     def awaiting_answer(self) -> Sized:
         """The clients that are being taken over, and have not answered yet."""
         return self._host.table.unconfirmed
+
+    @property
+    def is_taking_over(self) -> bool:
+        return self._loop.is_taking_over
 
     def waiting(self) -> int:
         return self._loop.waiting()

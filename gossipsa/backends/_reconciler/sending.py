@@ -20,9 +20,7 @@ from gossipsa.backends.kernel.data_paths import NotInstalledError
 from gossipsa.core.model.effects import ForwardArmed
 from gossipsa.core.model.inputs import ArmedForwarded
 
-_BATCH_MIN, _BATCH_MAX = 16, 256
-_BATCH_S = 0.1
-"""What the size of a batch aims at. A write holds up the daemon, and may be slow among many policies."""
+_BATCH_MAX = 256
 _FORWARDING = Forwarding()
 
 
@@ -51,17 +49,14 @@ class Sending:
         self._changed.notify()
 
     async def run(self) -> None:
-        runtime, size = self._loop.host.runtime, 4 * _BATCH_MIN
+        runtime = self._loop.host.runtime
         while True:
             while not self._queue:
                 await self._changed.wait()
-            batch = Batch([self._queue.popleft() for _ in range(min(size, len(self._queue)))])
-            began_s = runtime.now_s()
+            batch = Batch([self._queue.popleft() for _ in range(min(_BATCH_MAX, len(self._queue)))])
             with runtime.shielded():
                 await self._loop.perform(Step.SEND, batch)
             self._loop.release(batch)
-            fitting = int(len(batch.all) * _BATCH_S / max(runtime.now_s() - began_s, 1e-6))
-            size = max(_BATCH_MIN, min(fitting, _BATCH_MAX))
             await runtime.checkpoint()
 
     async def _send(self, host: Host, batch: Batch) -> None:

@@ -154,7 +154,9 @@ class Importer:
             if all_read:
                 # Missing SAs are detected in the kernel. A listing would delay the clients, because charon
                 # queries the kernel for each listed CHILD_SA.
-                await listing.settle()
+                # Waiting walks all IKE_SAs. A decoy needs none: its last message only sets a message ID.
+                if not all(client.is_decoy for client in sent):
+                    await listing.settle()
                 return
             for _ in range(_LISTINGS_MAX):
                 listed = await listing.ike_sas()

@@ -31,6 +31,8 @@ POLICY_HASHING = """\
 overlapping policies of equal priority applies."""
 POLICY_HASH_BITS = "charon.plugins.kernel-netlink.spdh_thresh.ipv{}.lbits"
 PROCESS_ROUTE = "charon.process_route"
+ROUTING_MARK, UNUSED_MARK = "charon.plugins.kernel-netlink.fwmark", "!0x67737061"
+"""If its routing rule excludes a mark, charon can look up one route where it would otherwise read all."""
 HASHED_FROM_CLIENTS = 1_000
 
 

@@ -5,9 +5,39 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator
 
 from gossipsa.backends.strongswan.charon_configuration import CharonConfiguration
-from gossipsa.backends.strongswan.settings import HASHED_FROM_CLIENTS, POLICY_HASH_BITS, PROCESS_ROUTE
+from gossipsa.backends.strongswan.settings import (
+    HASHED_FROM_CLIENTS,
+    POLICY_HASH_BITS,
+    PROCESS_ROUTE,
+    ROUTING_MARK,
+    UNUSED_MARK,
+)
 from gossipsa.cli.host_setup.charon_plan import Wanted
 from gossipsa.identifiers import IpNetwork
+
+FOR_MANY = (
+    Wanted(
+        POLICY_HASH_BITS.format(4),
+        "0",
+        "The kernel finds policies by the client's address, which speeds up large failovers.\n"
+        "Remove this before you add a site or a shunt policy that overlaps a pool.",
+        is_required=False,
+    ),
+    Wanted(POLICY_HASH_BITS.format(6), "0", "", is_required=False),
+    Wanted(
+        PROCESS_ROUTE,
+        "no",
+        "charon ignores route changes, of which a failover makes one for each client.\n"
+        "A changed route then causes no MOBIKE update from this gateway.",
+        is_required=False,
+    ),
+    Wanted(
+        ROUTING_MARK,
+        UNUSED_MARK,
+        "charon looks up one route for each client instead of reading all. No packet has this mark.",
+        is_required=False,
+    ),
+)
 
 
 def settings_for_many(files: CharonConfiguration, pools: Iterable[IpNetwork]) -> Iterator[Wanted]:
@@ -16,14 +46,4 @@ def settings_for_many(files: CharonConfiguration, pools: Iterable[IpNetwork]) ->
     children = [child for each in files.connections.values() for child in each.children.values()]
     is_safe = children and not files.unreadable and not any(child.remote_selectors for child in children)
     if is_safe and addresses >= 2 * HASHED_FROM_CLIENTS:
-        effect = (
-            "The kernel finds policies by the client's address, which speeds up large failovers.\n"
-            "Remove this before you add a site or a shunt policy that overlaps a pool."
-        )
-        yield Wanted(POLICY_HASH_BITS.format(4), "0", effect, is_required=False)
-        yield Wanted(POLICY_HASH_BITS.format(6), "0", "", is_required=False)
-        effect = (
-            "charon ignores route changes, of which a failover makes one for each client.\n"
-            "A changed route then causes no MOBIKE update from this gateway."
-        )
-        yield Wanted(PROCESS_ROUTE, "no", effect, is_required=False)
+        yield from FOR_MANY

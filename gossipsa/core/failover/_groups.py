@@ -316,7 +316,7 @@ class GroupTakeovers(FailoverComponent):
         if not self._groups:
             return None
         is_calm = not self.is_urgent(now_ns=now_ns)
-        if self._arming.disturbed or (self._to_detach and is_calm):
+        if self._arming.disturbed or (self._has_next and is_calm):
             return now_ns
         deadlines = [self._burst.next_deadline_ns(now_ns=now_ns)]
         for group in self._groups:
@@ -452,6 +452,16 @@ class GroupTakeovers(FailoverComponent):
             self._to_detach[client] = None
             self._to_detach.move_to_end(client, last=False)
 
+    @property
+    def _has_next(self) -> bool:
+        """True if a client is to be detached now. One with traffic yields to the imports."""
+        if (client := next(iter(self._to_detach), None)) is None:
+            return False
+        return (
+            not self._ike_daemon.is_importing
+            or self._group_of[client].clients[client].stage is not Stage.FORWARDED
+        )
+
     def _detach_some(self) -> None:
         for group in self._groups:
             forwarded, group.forwarded = group.forwarded, []
@@ -462,7 +472,7 @@ class GroupTakeovers(FailoverComponent):
             if self._now_ns >= group.releasing_ns:
                 self._to_detach.update(group.held_back)
                 group.held_back.clear()
-        for client in tuple(islice(self._to_detach, _DETACHED_AT_ONCE)):
+        for client in tuple(islice(self._to_detach, _DETACHED_AT_ONCE)) if self._has_next else ():
             self._contexts.detach(client)
         self._groups = [group for group in self._groups if group.clients]
 

@@ -159,7 +159,11 @@ class TakeoverSlots(FailoverComponent):
     @property
     def _has_next_ready(self) -> bool:
         """True if a ready client is to be contacted now. Clients without traffic come first."""
-        if not self._ready or self._used >= self._settings.installs_at_once_max:
+        if (
+            not self._ready
+            or self._ike_daemon.is_importing
+            or self._used >= self._settings.installs_at_once_max
+        ):
             return False
         return not self._has_arrivals and not self._contexts.counts[State.INSTALLING]
 

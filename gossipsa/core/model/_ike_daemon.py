@@ -4,6 +4,14 @@ from __future__ import annotations
 
 from enum import Enum, auto
 
+from gossipsa.core.model.inputs import Input
+
+
+class ImportsRunning(Input, frozen=True):
+    """The driver begins or ends a round of a large import. Work for clients that have traffic waits."""
+
+    is_running: bool
+
 
 class IkeDaemonState(Enum):
     UNSEEN = auto()
@@ -19,6 +27,7 @@ class IkeDaemon:
 
     def __init__(self) -> None:
         self.state = IkeDaemonState.UNSEEN
+        self.is_importing = False
 
     @property
     def is_running(self) -> bool:

@@ -2,8 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Awaitable, Callable, Mapping
-from itertools import chain
+from collections.abc import Awaitable, Callable, Iterable, Mapping
 
 import trio
 
@@ -25,13 +24,13 @@ _COUNTERS_A_READING_MAX = 256
 _PACKETS_AHEAD_MAX = 1000
 _LOOKUP_COST = 3
 """An estimate: looking up one SA takes as long as dumping this many."""
+POSTPONED_MAX_S, _POSTPONED_POLL_S = 5.0, 0.25
+"""How long a reading yields to a large takeover. Packet limits need one in 30 s: see `needs_fence`."""
 _REUSE = (
     "the kernel encrypted several packets with the same sequence number. This happens to large packets "
     "from virtual machines and virtio devices while esp4_offload or esp6_offload is loaded; unload these "
     "modules"
 )
-_CLIENTS_AT_ONCE = 512
-"""Clients processed between two checkpoints; about 4 ms of work, so that heartbeats are not delayed."""
 
 
 class CounterReader:
@@ -59,9 +58,15 @@ class CounterReader:
         self._report = report
         self._compare = compare
         self._clients: dict[ClientId, ClientState] = {}
-        self._pairs: dict[ClientId, tuple[SaPair, ...]] = {}
+        self._users: dict[SaPair, int] = {}
+        self._pairs: dict[SaId, SaPair] = {}
+        """The CHILD_SAs of those clients, by each of their SAs."""
+        self._followed: dict[SaPair, None] = {}
+        """Those that are new here, although the previous dump may have had them."""
         self._last: dict[int, SaCounters] = {}
         """The previous reading, by inbound SPI."""
+        self._odd: dict[SaId, KernelSa] = {}
+        """The SAs that need a limit or have reused numbers, whether they have changed or not."""
         self._awaited = trio.Event()
         """Set when a client is added, to wake the idle reader."""
         self._is_failing = False
@@ -69,28 +74,47 @@ class CounterReader:
 
     def follow(self, client: ClientId, state: ClientState) -> None:
         """Track the sequence numbers of a client that this gateway serves."""
+        before = sa_pairs(self._clients[client]) if client in self._clients else ()
         self._clients[client] = state
-        self._pairs[client] = sa_pairs(state)
+        if (pairs := sa_pairs(state)) != before:
+            self._count_users(pairs, 1)
+            self._count_users(before, -1)
         self._awaited.set()
 
     def forget(self, client: ClientId) -> None:
-        self._clients.pop(client, None)
-        self._pairs.pop(client, None)
+        if (state := self._clients.pop(client, None)) is not None:
+            self._count_users(sa_pairs(state), -1)
+
+    def _count_users(self, pairs: Iterable[SaPair], change: int) -> None:
+        """One connection can have two client IDs for a moment."""
+        for pair in pairs:
+            if users := self._users.pop(pair, 0) + change:
+                self._users[pair], self._followed[pair] = users, None
+                self._pairs.update(dict.fromkeys(pair, pair))
+                continue
+            self._followed.pop(pair, None)
+            self._last.pop(pair[1].spi, None)
+            for sa_id in pair:
+                if self._pairs.get(sa_id) == pair:
+                    del self._pairs[sa_id]
 
     async def run(self, inputs: trio.MemorySendChannel[Input]) -> None:
         """Poll until cancelled, pausing while there are no clients."""
         while True:
-            if not self._clients and not self._last:
+            if not self._clients:
                 self._awaited = trio.Event()
                 await self._awaited.wait()
             await trio.sleep(self._interval_s)
+            with trio.move_on_after(POSTPONED_MAX_S):
+                while self._backends.is_taking_over:  # noqa: ASYNC110
+                    await trio.sleep(_POSTPONED_POLL_S)
             for reading in await self.read():
                 await inputs.send(reading)
 
     async def read(self) -> list[CountersRead]:
         """Dump the SAs once, and return the changes since the last dump in batches of bounded size."""
         try:
-            sas = await self._read_sas()
+            sas, new = await self._read_sas()
         except KernelError as error:
             self._counts.add(Count.COUNTER_DUMPS_FAILED)
             if not self._is_failing:
@@ -99,21 +123,20 @@ class CounterReader:
             return []
         self._is_failing = False
         self._counts.add(Count.COUNTER_DUMPS)
-        odd: dict[SaId, KernelSa] = {}
-        async for part in in_turns(tuple(sas.values()), SAS_AT_ONCE):
-            odd.update({sa.id: sa for sa in part if needs_fence(sa) or _is_reused(sa)})
-        self._look_for_reuse(odd)
-        await self._numbers.fence_creators(self._clients, odd)
+        pairs, self._followed = self._followed, {}
+        suspects, self._odd = [*filter(None, map(sas.get, self._odd)), *new], {}
+        async for part in in_turns(suspects, SAS_AT_ONCE):
+            self._odd.update({sa.id: sa for sa in part if needs_fence(sa) or _is_reused(sa)})
+            pairs.update({pair: None for sa in part if (pair := self._pairs.get(sa.id))})
+        self._look_for_reuse(self._odd)
+        await self._numbers.fence_creators(self._clients, self._odd)
         changed: list[SaCounters] = []
-        seen: dict[int, SaCounters] = {}
-        async for of_clients in in_turns(tuple(self._pairs.values()), _CLIENTS_AT_ONCE):
-            for pair in chain.from_iterable(of_clients):
+        async for some in in_turns(tuple(pairs), 2 * _COUNTERS_A_READING_MAX):
+            for pair in some:
                 counters = counters_of(sas, pair)
-                if counters is not None:
-                    seen[counters.inbound_spi] = counters
-                    if self._last.get(counters.inbound_spi) != counters:
-                        changed.append(counters)
-        self._last = seen
+                if counters and self._last.get(counters.inbound_spi) != counters and pair in self._users:
+                    self._last[counters.inbound_spi] = counters
+                    changed.append(counters)
         if self._compare is not None:
             await self._compare(sas)
         return [
@@ -121,12 +144,13 @@ class CounterReader:
             for start in range(0, len(changed), _COUNTERS_A_READING_MAX)
         ]
 
-    async def _read_sas(self) -> dict[SaId, KernelSa]:
-        """Dump the SAs, or look up ours if most belong to a takeover, which the dump would slow down."""
-        if len(self._backends.awaiting_answer) <= _LOOKUP_COST * len(self._pairs):
-            return await self._backends.kernel_sas()
-        pairs = chain.from_iterable(self._pairs.values())
-        return await self._backends.kernel_sas_of([*chain.from_iterable(pairs)])
+    async def _read_sas(self) -> tuple[Mapping[SaId, KernelSa], Iterable[KernelSa]]:
+        """Return the SAs, and those that may have changed. Leaves out a takeover's, if they are far more."""
+        if len(self._backends.awaiting_answer) <= _LOOKUP_COST * len(self._users):
+            table = await self._backends.kernel_sas()
+            return table.sas, table.changed
+        sas = await self._backends.kernel_sas_of([*self._pairs])
+        return sas, sas.values()
 
     def _look_for_reuse(self, sas: Mapping[SaId, KernelSa]) -> None:
         """Warn of a Linux bug that reuses sequence numbers and so breaks encryption, with or without

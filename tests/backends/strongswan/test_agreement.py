@@ -139,8 +139,16 @@ async def test_difference_from_the_kernel_is_repaired_or_reported(
         name, real = await follower.only_client()
         wrong = replace(real, ike_sas=(replace(real.ike_sa, conditions=real.ike_sa.conditions & ~15),))
         follower.charon._table.amend(name, wrong)
-        await follower.charon.compare_with_kernel(kernel_sas(real))
-        await follower.until(lambda: follower.charon._table.state(name) == real)
+        # As in the daemon, comparisons repeat. A listing skips a client that has sent a request meanwhile.
+        with trio.fail_after(10):
+            while (
+                repaired := follower.charon._table.state(name)
+            ).ike_sa.conditions != real.ike_sa.conditions:
+                await follower.charon.compare_with_kernel(kernel_sas(real))
+                await trio.sleep(0.05)
+        assert repaired == real.with_message_ids(
+            initiator=repaired.ike_sa.message_id_initiator, responder=repaired.ike_sa.message_id_responder
+        )
 
         for in_kernel, discrepancy in ((real, ""), (wrong, OTHER_PATH), (real, "")):
             with trio.fail_after(10):

@@ -70,7 +70,8 @@ class _Sending:
     async def write(self, what: str, messages_of: Callable[[ClientBuffer], list[bytearray]]) -> None:
         groups = list(map(messages_of, self.left))
         messages = list(chain.from_iterable(groups))
-        refusals = await self._requests.execute(messages)
+        execute = self._requests.execute_in_slices if what == "policies" else self._requests.execute
+        refusals = await execute(messages)
         self._written.append((messages, refusals))
         if any(refusals):
             self.note(

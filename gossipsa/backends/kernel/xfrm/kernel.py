@@ -32,6 +32,7 @@ from gossipsa.backends.kernel.prefix import Prefix
 from gossipsa.backends.kernel.xfrm._absence_guards import AbsenceGuards
 from gossipsa.backends.kernel.xfrm._buffers import XfrmBuffers
 from gossipsa.backends.kernel.xfrm._kept import KeptObjects
+from gossipsa.backends.kernel.xfrm._new_marks import NewMarks
 from gossipsa.backends.kernel.xfrm._policy_ledger import PolicyLedger
 from gossipsa.backends.kernel.xfrm._route_ways import unusable_scopes
 from gossipsa.backends.kernel.xfrm.client_routes import ClientRoutes
@@ -347,11 +348,14 @@ async def open_xfrm_kernel(
     with (
         PolicyLedger(timeout_s=settings.answer_timeout_s) as xfrm,
         RequestSocket(NETLINK_ROUTE, timeout_s=settings.answer_timeout_s) as route,
+        NewMarks() as new_marks,
     ):
         left = await xfrm.inherit()
         listing = PolicyListing(xfrm, buffer_bytes=settings.event_buffer_bytes)
         departures = Departures(xfrm=xfrm, route=route, left=left)
-        associations = SecurityAssociations(xfrm, window_packets=settings.replay_window_packets)
+        associations = SecurityAssociations(
+            xfrm, window_packets=settings.replay_window_packets, new_marks=new_marks
+        )
         with (
             ExpiryMonitor(
                 associations, send_limit, counters, buffer_bytes=settings.event_buffer_bytes

@@ -17,7 +17,9 @@ from gossipsa.backends._netlink.sockets import RequestSocket
 from gossipsa.backends.kernel._sa_keys import KeyedSa, SaKey
 from gossipsa.backends.kernel.backend import Answer, KernelSa, NewSa, SaId, SetNumbers, SetPacketLimit
 from gossipsa.backends.kernel.xfrm._deletion_reports import DeletionReports
+from gossipsa.backends.kernel.xfrm._new_marks import NewMarks
 from gossipsa.backends.kernel.xfrm._sa_copies import SaCopy, decode_sa_copy, encode_replacement
+from gossipsa.backends.kernel.xfrm._sa_dumps import SaDumps
 from gossipsa.backends.kernel.xfrm.messages import encode
 from gossipsa.backends.kernel.xfrm.pacing import paced
 from gossipsa.backends.kernel.xfrm.sa_messages import (
@@ -49,9 +51,14 @@ class SecurityAssociations:
 
     Args:
         window_packets: replay window of the SAs that `add` installs.
+        new_marks: without it, each missing SA costs a dump.
     """
 
-    def __init__(self, requests: RequestSocket, *, window_packets: int) -> None:
+    def __init__(
+        self, requests: RequestSocket, *, window_packets: int, new_marks: NewMarks | None = None
+    ) -> None:
+        self._new_marks = new_marks
+        self._dumps = SaDumps(requests)
         self._requests = requests
         self._window_packets = window_packets
         self._marks: dict[SaId, Mark] = {}
@@ -59,6 +66,9 @@ class SecurityAssociations:
         self._usual_marks: tuple[Mark, ...] = ()
         """The most common marks, such as a shared VTI's. Trying them is cheaper than a dump."""
         self._marks_listed_s = -math.inf
+        self._marks_max = 0
+        """A dump is due once `_marks` has this size, because it keeps deleted SAs."""
+        self._listing_marks = trio.Lock()
         self._changing = trio.Lock()
         """Serialises changes, because each message is built from the SA's previous state."""
         self._fences: dict[SaId, SetPacketLimit] = {}
@@ -70,8 +80,8 @@ class SecurityAssociations:
 
     async def dump(self) -> tuple[KernelSa, ...]:
         """Return all ESP SAs. Raises KernelError."""
-        sas = await self._requests.dump(_encode_dump(), decode_kernel_sa, what="cannot list SAs")
-        return tuple(map(self._with_number_limit, sas))
+        sas = await self._dumps.read(_encode_dump())
+        return tuple(map(self._with_number_limit, sas) if self._fences else sas)
 
     async def dump_records(self) -> list[SaRecord]:
         """Return all ESP SAs, with the fields needed to change them. Raises KernelError."""
@@ -324,6 +334,16 @@ class SecurityAssociations:
         return list(found.values())
 
     async def _list_marks(self) -> None:
+        async with self._listing_marks:
+            new = self._new_marks.take() if self._new_marks else None
+            if new is not None and len(self._marks) < self._marks_max:
+                self._marks |= new
+            else:
+                self._marks_max = 0
+                await self._dump_marks()
+                self._marks_max = 2 * len(self._marks) + _USUAL_MARKS_MAX
+
+    async def _dump_marks(self) -> None:
         marks = await self._requests.dump(_encode_dump(), decode_mark, what="cannot list SAs")
         self._marks = dict(marks)
         counts = Counter(self._marks.values())

@@ -3,6 +3,7 @@
 import errno
 import socket
 import time
+from unittest import mock
 
 import trio
 
@@ -81,6 +82,26 @@ async def test_marked_sa_is_changed_and_deleted(real_rig: XfrmRig) -> None:
     assert (sa.sent, sa.packet_limit) == (9, 21)
     assert await kernel.delete_sas([gone, MARKED]) == (None, None)
     assert await kernel.sas() == ()
+
+
+async def test_missing_sa_and_new_mark_cost_no_dump(real_rig: XfrmRig) -> None:
+    kernel = real_rig.kernel
+    assert await kernel.delete_sas([MARKED]) == (None,)
+    add_by_ip(MARKED, "mark 0x7 mask 0xff")
+    with mock.patch.object(RequestSocket, "dump", autospec=True, side_effect=RequestSocket.dump) as dump:
+        assert await kernel.delete_sas([LEGACY, MARKED]) == (None, None)
+    assert not dump.called
+    assert await kernel.sas() == ()
+
+
+async def test_only_changed_sas_are_decoded_again(real_rig: XfrmRig) -> None:
+    kernel = real_rig.kernel
+    add_by_ip(LEGACY)
+    add_by_ip(MARKED, "mark 0x7 mask 0xff")
+    idle = await find(kernel, MARKED)
+    assert await kernel.set_numbers([SetNumbers(id=LEGACY, received=70)]) == (None,)
+    assert (await find(kernel, LEGACY)).received == 70
+    assert await find(kernel, MARKED) is idle
 
 
 async def test_ike_daemon_hears_that_sas_expire_and_they_stay(real_rig: XfrmRig) -> None:

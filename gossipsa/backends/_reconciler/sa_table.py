@@ -1,0 +1,34 @@
+"""The kernel's SAs at the last dump. Only the changed ones are hashed, which is most of the cost."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+from gossipsa.backends._reconciler.calls import SAS_AT_ONCE
+from gossipsa.backends._reconciler.runtime import TaskRuntime
+from gossipsa.backends.kernel.backend import KernelSa, SaId
+
+
+class SaTable:
+    """Relies on the backend to return the same object for an unchanged SA, but works without that.
+
+    Attributes:
+        changed: the SAs that may differ from the dump before.
+    """
+
+    def __init__(self, runtime: TaskRuntime) -> None:
+        self._runtime = runtime
+        self._objects: dict[int, KernelSa] = {}
+        self.sas: dict[SaId, KernelSa] = {}
+        self.changed: list[KernelSa] = []
+
+    async def update(self, dump: Sequence[KernelSa]) -> None:
+        gone, self._objects = self._objects, dict(zip(map(id, dump), dump, strict=True))
+        self.changed = [sa for key, sa in self._objects.items() if gone.pop(key, None) is None]
+        for start in range(0, len(self.changed), SAS_AT_ONCE):
+            if start:
+                await self._runtime.checkpoint()
+            self.sas.update({sa.id: sa for sa in self.changed[start : start + SAS_AT_ONCE]})
+        for sa in gone.values():
+            if self.sas.get(sa.id) is sa:
+                del self.sas[sa.id]

@@ -1,0 +1,66 @@
+"""A large takeover: clients that ask go first, load does not shrink groups, and nothing starves."""
+
+import pytest
+import trio
+
+from gossipsa.backends._reconciler.hand_over import BATCH_MAX, GROUP_MAX
+from gossipsa.backends._reconciler.loop import PRECEDENCE_MAX_S
+from gossipsa.core.model._ike_daemon import ImportsRunning
+from gossipsa.core.model.inputs import ClientImported
+from gossipsa.daemon._clients.counters import POSTPONED_MAX_S
+from tests.backends.reconciler.test_counters import _reader
+from tests.backends.reconciler.test_hand_over import _request
+from tests.daemon.recorders import activate_of, install_of, make_client
+
+CLIENTS = 2 * BATCH_MAX + 40
+
+
+async def carried(bench, *, import_s):
+    await bench.start(is_direct=True)
+    clients, quickly = dict(map(make_client, range(1, CLIENTS + 1))), bench.ike.import_clients
+
+    async def slowly(some):
+        await trio.sleep(import_s)
+        return await quickly(some)
+
+    bench.ike.import_clients = slowly
+    await bench.do(*(make(*client) for client in clients.items() for make in (install_of, activate_of)))
+    return clients
+
+
+def told(bench, kind):
+    return [each for each in bench.answers if isinstance(each, kind)]
+
+
+@pytest.mark.parametrize("import_s", [0.01, 0.3])
+async def test_a_busy_gateway_needs_no_more_groups_or_activations(bench, autojump_clock, import_s):
+    clients = await carried(bench, import_s=import_s)
+    await trio.sleep(import_s)
+    *_, (last, state) = clients.items()
+    await trio.sleep(0.3)
+    bench.reconciler.hear(_request(state, 2))
+    await bench.reconciler.finish_imports()
+    await bench.wait(1)
+
+    imported = [each.client for each in told(bench, ClientImported)]
+    assert set(imported) == set(clients)
+    assert imported.index(last) == BATCH_MAX, "it is the first of the next round"
+    assert bench.kernel.calls.count("activate") == 3
+    assert bench.kernel.calls.count("import") <= CLIENTS / GROUP_MAX + 6
+    assert told(bench, ImportsRunning) == [ImportsRunning(True), ImportsRunning(False)]
+
+
+async def test_the_core_does_not_wait_for_a_hung_ike_daemon(bench, autojump_clock):
+    await carried(bench, import_s=20)
+    await bench.wait(PRECEDENCE_MAX_S + 1)
+    assert told(bench, ImportsRunning) == [ImportsRunning(True), ImportsRunning(False)]
+
+
+async def test_counters_yield_to_imports_for_a_limited_time(bench, autojump_clock, nursery):
+    clients, reader = await carried(bench, import_s=0.3), _reader(bench)
+    reader.follow(*clients.popitem())
+    began_s, (send, readings) = trio.current_time(), trio.open_memory_channel(9)
+    nursery.start_soon(reader.run, send)
+    await readings.receive()
+    assert trio.current_time() - began_s == pytest.approx(1 + POSTPONED_MAX_S)
+    assert bench.reconciler.kernel_only()

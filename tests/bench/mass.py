@@ -1,0 +1,58 @@
+"""The `mass` table: a pair with thousands of clients, beside the kernel, charon and plain strongSwan."""
+
+from collections.abc import Callable, Iterator
+from pathlib import Path
+
+from rich.table import Table
+
+from tests.bench.failover import run_once
+from tests.lab.scenarios.mass import FAULTS, Findings
+from tests.releases.earlier_release import LATEST
+
+SIZES = (1_000, 10_000)
+
+
+def mass_table(results: Path, clients: int) -> Table:
+    """Raises KernelUnavailableError, or RuntimeError if a client was harmed."""
+
+    def run(name: str) -> Findings:
+        found = run_once(f"mass_{name}", clients, results / f"mass_{name}-{clients}")
+        if faults := {key: found[key] for key in FAULTS if found.get(key)}:
+            raise RuntimeError(f"mass_{name} with {clients} clients failed: {faults}")
+        return found
+
+    LATEST.source()
+    table = Table(
+        "", "gossipsa", "compared with", "", "ratio", title=f"{clients:,} clients on one emulated processor"
+    )
+    for what, own, *other in _rows(run, clients):
+        table.add_row(
+            what, f"{own:.3g}", *((other[0], f"{other[1]:.3g}", f"{own / other[1]:.2f}") if other else ())
+        )
+    return table
+
+
+def _rows(run: Callable[[str], Findings], clients: int) -> Iterator[tuple]:
+    floors = run("floors")
+    for name in ("power_cut", "reboot", "redirect"):
+        found, label = run(name), name.replace("_", " ")
+        yield f"{label}: outage, s", found["outage_s"]
+        if name == "reboot":
+            yield "  drain, s", found["drained_s"]
+        else:
+            yield "  traffic after detection, s", found["traffic_s"], "kernel alone", floors["kernel_s"]
+            yield "  longest second pause, s", found["pauses_s"][-1]
+        yield "  all in charon, s", found["in_charon_s"], "charon alone", floors["charon_s"]
+        yield "  longest wait for an IKE response, s", found["longest_wait_s"]
+        yield "  gossipsa's CPU a client, ms", 1e3 * found["taking_over"]["gossipsa of b"] / clients
+        yield "  charon's timers a client", found["timers_a_client"]
+    own, before, plain = map(run, ("day", "day_before", "day_plain"))
+    for name, role in (("a", "owner"), ("b", "standby")):
+        now, then = (
+            100 * it["steady"][f"gossipsa of {name}"] / it["steady"]["elapsed"] for it in (own, before)
+        )
+        yield f"{role}: CPU, %", now, "latest release", then
+        yield "  memory a client, kB", own["bytes"][name] / 1e3, "latest release", before["bytes"][name] / 1e3
+    now, then = (clients / it["connecting"]["elapsed"] for it in (own, plain))
+    yield "new connections a second", now, "plain strongSwan", then
+    yield "ESP, Mbit/s", own["throughput_bits"] / 1e6, "plain strongSwan", plain["throughput_bits"] / 1e6

@@ -1,0 +1,76 @@
+"""Two gateways with the settings of `gossipsa setup`, and the example VPN's DPD, ESP suite and pool."""
+
+import os
+import re
+from ipaddress import ip_network
+from pathlib import Path
+from typing import Any
+
+from gossipsa.backends.strongswan.settings import CharonSettings
+from gossipsa.cli._common.asking import admin_socket
+from gossipsa.cli.host_setup._many_clients import FOR_MANY
+from gossipsa.cli.host_setup.charon_plan import (
+    WITHOUT_MONITOR,
+    WITHOUT_ROAMING,
+    basic_settings,
+    settings_text,
+)
+from gossipsa.daemon._admin.admin_client import ask_daemon
+from tests.lab import strongswan, topology
+from tests.lab.client_kind import ClientKind
+from tests.lab.inner_routes import InnerRoutes
+from tests.lab.laboratory import Laboratory
+from tests.lab.mass import client
+from tests.lab.vrrp_pair import replace_in
+
+POOL = ip_network("10.99.128.0/18")
+REAL_CLIENTS, NEWCOMERS = 20, 6
+
+
+class Pair(Laboratory):
+    """Args:
+    is_plain: charon keeps its tuning, but does not load the `ha` plugin.
+    """
+
+    def __init__(self, results: Path, *, has_address: bool, is_plain: bool = False) -> None:
+        kind = ClientKind(service="lan" if has_address else None)
+        super().__init__(results, clients=REAL_CLIENTS, bystanders=0, newcomers=NEWCOMERS, kind=kind)
+        topology.put_gateways_in_one_rack(clients=topology.CLIENT_HOSTS)
+        first = topology.GATEWAY["a"]
+        self.address = kind.gateway_address(first)
+        topology.change_server([f"route add {POOL} via {first.inner_address} metric 1"])
+        if has_address:
+            self.inner_routes.close()
+            self.inner_routes = InnerRoutes(topology.GATEWAYS, linked=(self.address, POOL))
+        del self.gateways["c"]
+        wanted = (
+            *basic_settings(CharonSettings()),
+            WITHOUT_MONITOR,
+            *[WITHOUT_ROAMING] * has_address,
+            *FOR_MANY,
+        )
+        settings = strongswan.charon_settings(plugins=strongswan.PLUGINS + " ha" * (not is_plain))
+        for name, charon in self.gateways.items():
+            text = re.sub(".*reuse_ikesa.*", "", settings).replace("@LOG@", str(charon.log))
+            (charon.directory / "strongswan.conf").write_text(text + settings_text(wanted))
+            edits = {
+                " proposals = ": f" dpd_delay = 300s\nproposals = {client.IKE_PROPOSAL},",
+                "esp_proposals = ": f"rekey_time = 0\nesp_proposals = {client.ESP_PROPOSAL},",
+                topology.GATEWAY[name].pool: str(POOL),
+            }
+            replace_in(charon.swanctl_directory / "swanctl.conf", edits)
+            charon.add("", identities=client.IDENTITIES, secret=client.KEY)
+
+    def start_daemons(self, *, reserves_leases: bool = True) -> None:
+        self.start_gossipsa(replicas=1, without=["c"], ike="reserve_leases = true\n" * reserves_leases)
+
+    def ask(self, name: str, operation: str = "summary") -> dict[str, Any]:
+        return ask_daemon(admin_socket(self.nodes[name].configuration), {"op": operation})
+
+    def memory_bytes(self, name: str) -> int:
+        pages = Path(f"/proc/{self.nodes[name].pid}/statm").read_text().split()[1]
+        return int(pages) * os.sysconf("SC_PAGE_SIZE")
+
+    def stats(self, name: str) -> dict[str, Any]:
+        with self.gateways[name].vici() as vici:
+            return vici.request("stats")

@@ -1,0 +1,215 @@
+"""A pair with thousands of clients, for `make bench`. `GOSSIPSA_LAB_CLIENTS` has their number."""
+
+import gc
+import os
+import time
+from collections.abc import Callable, Iterator
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import chdir, closing, contextmanager
+from pathlib import Path
+from typing import Any
+
+from tests.lab import topology
+from tests.lab.kernel_floor import floor_s
+from tests.lab.kernel_warnings import expect_earlier_release
+from tests.lab.mass.pair import REAL_CLIENTS, Pair
+from tests.lab.mass.population import Population
+from tests.lab.mass.yardsticks import import_loop_s, throughput_bits
+from tests.lab.scenarios.race import CLIENTS_VARIABLE
+from tests.releases.earlier_release import LATEST, ROOT
+
+Findings = dict[str, Any]
+FAULTS = (
+    "unanswered",
+    "repeated",
+    "false_failures",
+    "real_lost",
+    "not_rekeyed",
+    "not_admitted",
+    "leased_twice",
+)
+"""The findings that must be zero."""
+_STEADY_S = 10.0
+
+
+def mass_power_cut(results: Path) -> Findings:
+    """The holder of a service address loses power."""
+    return _failover(results, _cut_power, has_address=True)
+
+
+def mass_redirect(results: Path) -> Findings:
+    """The same without a service address."""
+    return _failover(results, _cut_power, has_address=False)
+
+
+def mass_reboot(results: Path) -> Findings:
+    """The holder drains as its shutdown does, and goes down."""
+    return _failover(results, _shut_down, has_address=True)
+
+
+def mass_floors(results: Path) -> Findings:
+    """What the kernel and charon alone need for as many clients."""
+    found = {"kernel_s": floor_s(_size())}
+    with Pair(results, has_address=False) as pair:
+        pair.start_gateways()
+        return found | {"charon_s": import_loop_s(pair, _size())}
+
+
+def mass_day(results: Path) -> Findings:
+    """Clients connect and stay, and nothing fails."""
+    return _day(results, ROOT)
+
+
+def mass_day_before(results: Path) -> Findings:
+    """The same with the latest release, which the caller has checked out."""
+    expect_earlier_release(results)
+    return _day(results, LATEST.source())
+
+
+def mass_day_plain(results: Path) -> Findings:
+    """The same without gossipsa."""
+    return _day(results, None)
+
+
+def _day(results: Path, release: Path | None) -> Findings:
+    with Pair(results, has_address=bool(release), is_plain=not release) as pair:
+        pair.start_gateways()
+        if release:
+            with chdir(release):
+                pair.start_daemons(reserves_leases=release is ROOT)
+        pair.connect_clients()
+        found = {"throughput_bits": throughput_bits(pair)}
+        with closing(Population(_size(), pair.address, all_follow=False)) as crowd:
+            return found | _connect(pair, crowd) | _stay(pair, crowd)
+
+
+def _size() -> int:
+    return int(os.environ.get(CLIENTS_VARIABLE, "1000"))
+
+
+def _failover(results: Path, fault: Callable[[Pair, Population], Findings], *, has_address: bool) -> Findings:
+    found = {}
+    with Pair(results, has_address=has_address) as pair:
+        pair.start_gateways()
+        pair.start_daemons()
+        pair.connect_clients()
+        with closing(Population(_size(), pair.address, all_follow=not has_address)) as crowd:
+            for step in (_connect, _stay, lambda *both: _take_over(*both, fault), _call_roll):
+                print(figures := step(pair, crowd), flush=True)
+                found |= figures
+    return found
+
+
+@contextmanager
+def _costs(pair: Pair) -> Iterator[dict[str, float]]:
+    """Yields a dictionary that gets each process's CPU seconds in the block, and the block's duration."""
+    costs, began_s, before = {}, time.time(), pair.cpu_seconds(clients=os.getpid())
+    yield costs
+    costs |= {
+        name: round(now - before[name], 2) for name, now in pair.cpu_seconds(clients=os.getpid()).items()
+    }
+    costs["elapsed"] = round(time.time() - began_s, 2)
+
+
+def _connect(pair: Pair, crowd: Population) -> Findings:
+    before, size = {name: pair.memory_bytes(name) for name in pair.nodes}, len(crowd.clients)
+    # A collection would stop the clients for seconds.
+    gc.disable()
+    with _costs(pair) as costs:
+        crowd.connect(crowd.clients)
+    if pair.nodes:
+        crowd.wait(lambda: pair.ask("b")["armed"].get("a", 0) >= size + REAL_CLIENTS, "arming", interval_s=2)
+    return {
+        "connecting": costs,
+        "bytes": {name: (pair.memory_bytes(name) - it) // size for name, it in before.items()},
+    }
+
+
+def _stay(pair: Pair, crowd: Population) -> Findings:
+    """Measure an ordinary day, on which each reading finds new counters for all active clients."""
+    usual_s, crowd.traffic_interval_s = crowd.traffic_interval_s, 1.0
+    crowd.begin_habits()
+    time.sleep(3)
+    with _costs(pair) as costs:
+        time.sleep(_STEADY_S)
+    crowd.traffic_interval_s = usual_s
+    return {"steady": costs}
+
+
+def _cut_power(pair: Pair, crowd: Population) -> Findings:
+    cut_ns = pair.power_cut("a")
+    # Replies that were in flight do not count.
+    after_s = time.time() + 0.2
+    crowd.wait(lambda: all(crowd.first_reply_s(each, after_s) for each in crowd.sample), "traffic")
+    return {
+        "detected_s": pair.detection_s("a", cut_ns),
+        "sampled_s": max(crowd.first_reply_s(each, after_s) for each in crowd.sample) - cut_ns / 1e9,
+    }
+
+
+def _shut_down(pair: Pair, crowd: Population) -> Findings:
+    began_s = time.time()
+    crowd.wait(lambda: pair.ask("a", "drain-for-stop")["done"], "the drain")
+    drained_s = time.time() - began_s
+    pair.stop_gateway("a")
+    return {"drained_s": drained_s}
+
+
+def _take_over(pair: Pair, crowd: Population, fault: Callable[[Pair, Population], Findings]) -> Findings:
+    before, node, crowd.is_sampling = pair.client_statuses(), pair.nodes["b"], True
+    # Only the holder of an address can serve a client that does not answer.
+    expected = len(crowd.clients) + REAL_CLIENTS - (0 if pair.kind.service else len(crowd.asleep))
+    time.sleep(3)
+    began_s = time.time()
+    with ThreadPoolExecutor(1) as pool, _costs(pair) as costs:
+        acting = pool.submit(_act_as_real_clients, pair)
+        found = fault(pair, crowd)
+        crowd.wait(lambda: int(pair.stats("b")["ikesas"]["total"]) >= expected, "the imports")
+        crowd.wait(lambda: not pair.ask("b").get("kernel_only"), "the last imports", interval_s=2)
+    found["outage_s"] = max(crowd.silence_s(each, began_s) for each in crowd.sample)
+    if "sampled_s" in found:
+        # The sample may miss the client that got traffic last.
+        last_s = max(
+            began_s + found["sampled_s"], *(it.wall_ns / 1e9 for it in node.reports("clients-forwarding"))
+        )
+        found["traffic_s"] = last_s - began_s - found["detected_s"]
+        found["pauses_s"] = sorted(round(crowd.silence_s(each, last_s), 2) for each in crowd.sample)
+    crowd.is_sampling = False
+    found |= acting.result()
+    pings = pair.ping_clients(interval_ms=500)
+    time.sleep(_STEADY_S)
+    answered = {address for address, log in pings.stop().items() if log.first_reply_from_ns(0)}
+    waits_s, after = crowd.waits_s(began_s), pair.client_statuses()
+    addresses = [each.virtual_address for each in after.values()]
+    kept = {each.ike_spis for each in after.values() if each.virtual_address in answered}
+    addresses += (str(each.virtual_ip) for each in crowd.clients)
+    return found | {
+        "taking_over": costs,
+        "in_charon_s": max(each.wall_ns for each in node.reports("client-imported")) / 1e9 - began_s,
+        "median_wait_s": waits_s[len(waits_s) // 2],
+        "longest_wait_s": waits_s[-1],
+        "timers_a_client": int(pair.stats("b")["scheduled"]) / expected,
+        "real_lost": sum(each.ike_spis not in kept for each in before.values()),
+        "leased_twice": len(addresses) - len(set(addresses)),
+    }
+
+
+def _act_as_real_clients(pair: Pair) -> Findings:
+    """strongSwan clients rekey, roam and connect while the takeover runs."""
+    time.sleep(3)
+    names, began_s = [each.name for each in pair.clients[::2]], time.time()
+    found = {"not_rekeyed": len(names) - len(pair.rekey_children(names, timeout_s=165))}
+    found["rekeyed_s"] = time.time() - began_s
+    if pair.kind.service:
+        topology.change_address(topology.CLIENT, topology.SECOND_ADDRESS)
+        found["not_admitted"] = sum(not pair.connect_newcomer(each.name) for each in pair.newcomers)
+    return found
+
+
+def _call_roll(pair: Pair, crowd: Population) -> Findings:
+    return {
+        "unanswered": crowd.roll_call(),
+        "repeated": sum(each.repeated_numbers for each in crowd.clients),
+        "rekeys": sum(each.rekeys for each in crowd.clients),
+        "false_failures": pair.nodes["a"].count_logged("gateway-failed"),
+    }
