@@ -243,6 +243,9 @@ class InputRouter:
         parts.service_addresses.paths.hear(header, data, source=source, destination=event.destination)
         for answered in parts.coordinator.ike_received(header, data, source, now_ns=now_ns):
             parts.committed(answered, now_ns)
+        if not header.is_response and parts.cases.has_takeovers:
+            # The request may just have started the test of its own path, which not every client answers.
+            parts.service_addresses.paths.hear_packet(source=source, destination=event.destination)
         case = parts.cases.ours(parts.replicator.index.with_ike_sa(IkeSpis(header.spi_i, header.spi_r)))
         if case is not None:
             note_rekey(case, header, data)

@@ -15,7 +15,7 @@ from collections import Counter, OrderedDict
 from collections.abc import Awaitable, Callable, Sequence
 from dataclasses import dataclass, field
 from functools import partial
-from itertools import count
+from itertools import count, islice
 
 from gossipsa.backends._reconciler import (
     arrival,
@@ -34,6 +34,7 @@ from gossipsa.backends._reconciler.runtime import Nursery, Signal
 from gossipsa.core.model._ike_daemon import ImportsRunning
 from gossipsa.core.model.effects import ActivateClient, InstallClient
 from gossipsa.core.model.inputs import Input
+from gossipsa.ipsec.security_association import ClientState
 
 BATCH_MAX = dict.fromkeys(Step, 256) | {
     Step.INSTALL: 64,
@@ -51,6 +52,8 @@ _READY_PER_STAGED = 4
 """They stop waiting for redirected clients once this many are ready for each, because some never answer."""
 _ASKERS_A_ROUND, _GATHERING_S = 64, 1.0
 """In a large takeover, clients with a request wait this long for that many others."""
+_STALLED_S, _COMMITS_MAX_S = 2.0, 90.0
+"""The same as `Loop.quiet_s` and `hand_over_wait_s`, while many clients have not answered yet."""
 PRECEDENCE_MAX_S = 5.0
 """How long other work yields to one round, and clients with a request to clients without traffic."""
 _ARRIVALS = (InstallClient, ActivateClient)
@@ -112,7 +115,10 @@ class Loop:
         self._changed = Signal(host.runtime)
         self._has_started = False
         self._install_size = _FIRST_INSTALLS
-        self._arrived_s = self._round_began_s = -math.inf
+        self._arrived_s = self._round_began_s = self._round_ended_s = -math.inf
+        self._goes_last: Callable[[ClientState], bool] = getattr(
+            host.ike, "is_imported_last", lambda _: False
+        )
         self._unsent = 0
         self._has_precedence = False
 
@@ -275,6 +281,9 @@ class Loop:
                 return queue.since_s + _GATHERING_S
         if not queue.can_wait or (queue.step is Step.HAND_OVER and self.host.has_few_arrivals):
             return -math.inf
+        if queue.step is Step.HAND_OVER and len(self.host.table.unconfirmed) > hand_over.BATCH_MAX:
+            # Until the core has committed a client, the client has no new copies.
+            return min(max(self._arrived_s, self._round_ended_s) + _STALLED_S, queue.since_s + _COMMITS_MAX_S)
         if queue.step is Step.HAND_OVER:
             return min(
                 max(self._arrived_s, queue.since_s) + self.quiet_s, queue.since_s + self.hand_over_wait_s
@@ -288,15 +297,21 @@ class Loop:
         others = self._queues[Step.HAND_OVER, True]
         return bool(others.entries) and self._due_s(others) <= self.host.runtime.now_s()
 
+    def _begin_round(self) -> list[Entry]:
+        self._round_began_s, size = self.host.runtime.now_s(), hand_over.BATCH_MAX
+        entries, others = self._queues[Step.HAND_OVER, False].take(size), self._queues[Step.HAND_OVER, True]
+        if not self._others_are_due:
+            return entries
+        for entry in [each for each in islice(others.entries, 2 * size) if self._goes_last(each.state)]:
+            others.entries.move_to_end(entry)
+        return entries + others.take(size - len(entries))
+
     def _take(self, queue: _Queue) -> Batch:
         size = BATCH_MAX[queue.step]
         if queue.step is Step.INSTALL:
             size, self._install_size = self._install_size, min(2 * self._install_size, size)
-        batch = Batch(queue.take(size))
-        if queue.step is Step.HAND_OVER and (self._has_many or self._has_precedence):
-            self._round_began_s = self.host.runtime.now_s()
-            if self._others_are_due:
-                batch.all += self._queues[Step.HAND_OVER, True].take(size - len(batch.all))
+        is_round = queue.step is Step.HAND_OVER and (self._has_many or self._has_precedence)
+        batch = Batch(self._begin_round() if is_round else queue.take(size))
         for entry in batch.all:
             del self._queued[entry]
             entry.running = queue.step
@@ -308,6 +323,8 @@ class Loop:
         with self.host.runtime.shielded():
             await self.perform(step, batch)
         self._running[step] -= 1
+        if step is Step.ACTIVATE:
+            self._round_ended_s = self.host.runtime.now_s()
         for entry in batch.all:
             entry.running = None
             if entry.order is not None and entry.order.request is step:

@@ -108,6 +108,13 @@ def accept(host: Host, entry: Entry, effect: Effect) -> None:
             entry.retries.pop(Step.RENUMBER, None)
         case effects.CloseWindow():
             order.request = Step.CLOSE_WINDOW
+        case effects.ExpectRequest() if isinstance(entry.phase, KernelOnly) and not effect.is_repeated:
+            # Part of the import, so that the IKE daemon accepts the request that is kept for it.
+            ike_sa = entry.state.ike_sa
+            entry.state = entry.state.with_message_ids(
+                initiator=ike_sa.message_id_initiator,
+                responder=max(effect.message_id, ike_sa.message_id_responder),
+            )
         case effects.ExpectRequest():
             order.request = Step.EXPECT_REQUEST
         case effects.RekeyChild() | effects.RekeyIkeSa() | effects.RekeyUnknownChildren():

@@ -27,7 +27,10 @@ logger = logging.getLogger(__name__)
 
 _IKE_PORTS = (500, 4500)
 _SOURCES_MAX = 1_000
-"""Addresses per filter, half of what would fit. Further clients are watched once others have been heard."""
+"""Addresses per filter, within `net.core.optmem_max`. Further ones are watched once others are heard."""
+_JUMP_MAX = 250
+_REST_A_SOURCE_S = 0.001
+"""The pause after a change of the filter, whose cost grows with its addresses."""
 _AT_ONCE_MAX = 64
 _PAUSE_S = 0.02
 """Pause between reads. One packet per client is enough, so it does not matter if the socket overflows."""
@@ -81,7 +84,9 @@ class ClientPackets:
                         nursery.start_soon(self._hear, raw, family, protocol)
                         while sources := self._sources(family):
                             self._set_filter(raw, source_filter(family, sources))
-                            await self._changed.wait()
+                            changed = self._changed
+                            await trio.sleep(_REST_A_SOURCE_S * min(len(sources), _SOURCES_MAX))
+                            await changed.wait()
                         nursery.cancel_scope.cancel()
             else:
                 await self._changed.wait()
@@ -134,8 +139,11 @@ def source_filter(family: int, sources: Iterable[IpAddress]) -> list[Instruction
         Instruction(bpf.LOAD_WORD, 0, 0, bpf.NETWORK_HEADER_AT + _SOURCE_AT[socket.AddressFamily(family)])
     ]
     words = dict.fromkeys(int.from_bytes(source.packed[-4:], "big") for source in sources)
-    for word in list(words)[:_SOURCES_MAX]:
-        program += [Instruction(bpf.JUMP_IF_EQUAL, 0, 1, word), Instruction(bpf.RETURN, 0, 0, _READ_BYTES)]
+    watched = list(words)[:_SOURCES_MAX]
+    for start in range(0, len(watched), _JUMP_MAX):
+        *some, last = watched[start : start + _JUMP_MAX]
+        program += [Instruction(bpf.JUMP_IF_EQUAL, len(some) - at, 0, word) for at, word in enumerate(some)]
+        program += [Instruction(bpf.JUMP_IF_EQUAL, 0, 1, last), Instruction(bpf.RETURN, 0, 0, _READ_BYTES)]
     return [*program, bpf.DROP]
 
 

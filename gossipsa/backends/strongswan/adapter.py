@@ -46,6 +46,7 @@ from gossipsa.backends.strongswan.import_plan import (
 )
 from gossipsa.backends.strongswan.importer import Importer
 from gossipsa.backends.strongswan.sa_listing import ESTABLISHED, PASSIVE, Connections, ListedIkeSa
+from gossipsa.backends.strongswan.segments import segment_of
 from gossipsa.backends.strongswan.settings import CharonSettings
 from gossipsa.backends.strongswan.suitability import CharonMeans, check_client
 from gossipsa.core.model._ikev1 import Ikev1Peer
@@ -355,6 +356,14 @@ class Charon:
             None if client in held else ClientNotHeldError("charon does not have the client")
             for client in clients
         )
+
+    def is_imported_last(self, state: ClientState) -> bool:
+        """True for the clients of one HA segment, which a large import keeps free for its activations.
+
+        Each flip costs every client in the segment kernel queries, and timers that it never loses.
+        """
+        count = self._follower.segment_count
+        return segment_of(state.ike_sa.remote.address, segment_count=count) == count
 
     def may_install(self, client: ClientId) -> bool:
         """Tell whether an import of this client may be in charon's HA socket, or in progress."""

@@ -10,6 +10,7 @@ from gossipsa.backends.strongswan.settings import CharonSettings
 from gossipsa.cli._common.asking import admin_socket
 from gossipsa.cli.host_setup._many_clients import FOR_MANY
 from gossipsa.cli.host_setup.charon_plan import (
+    SEGMENT_COUNT,
     WITHOUT_MONITOR,
     WITHOUT_ROAMING,
     basic_settings,
@@ -44,7 +45,7 @@ class Pair(Laboratory):
             self.inner_routes = InnerRoutes(topology.GATEWAYS, linked=(self.address, POOL))
         del self.gateways["c"]
         wanted = (
-            *basic_settings(CharonSettings()),
+            *basic_settings(CharonSettings(segment_count=SEGMENT_COUNT)),
             WITHOUT_MONITOR,
             *[WITHOUT_ROAMING] * has_address,
             *FOR_MANY,
