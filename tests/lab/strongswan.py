@@ -209,8 +209,7 @@ def gateway_charon(
             roam_events = {"yes" if kind.service is None or kind.has_roam_events else "no"}
         }}""",
         # Gateways forward; what leads to clients are the routes that gossipsa adds.
-        daemon=f"""install_routes = {"yes" if kind.installs_routes else "no"}
-    process_route = {"yes" if kind.processes_routes else "no"}""",
+        daemon=f"""install_routes = {"yes" if kind.installs_routes else "no"}""",
     )
     pool = gateway.pool if len(clients) <= _POOL_ADDRESSES else gateway.large_pool
     pools = {4: ("leases", pool), 6: ("leases-6", gateway.pool_6)}

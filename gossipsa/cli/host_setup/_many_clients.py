@@ -46,4 +46,6 @@ def settings_for_many(files: CharonConfiguration, pools: Iterable[IpNetwork]) ->
     children = [child for each in files.connections.values() for child in each.children.values()]
     is_safe = children and not files.unreadable and not any(child.remote_selectors for child in children)
     if is_safe and addresses >= 2 * HASHED_FROM_CLIENTS:
-        yield from FOR_MANY
+        # charon would discard the one route that the kernel returns, if it is in such a table.
+        needs_dumps = files.settings.get("charon.ignore_routing_tables")
+        yield from (each for each in FOR_MANY if not (needs_dumps and each.name == ROUTING_MARK))

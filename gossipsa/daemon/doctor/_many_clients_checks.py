@@ -5,7 +5,14 @@ from __future__ import annotations
 import re
 from collections.abc import Iterator, Mapping
 
-from gossipsa.backends.strongswan.settings import HASHED_FROM_CLIENTS, POLICY_HASH_BITS, PROCESS_ROUTE
+from gossipsa.backends.strongswan.configuration_file import is_enabled
+from gossipsa.backends.strongswan.settings import (
+    HASHED_FROM_CLIENTS,
+    POLICY_HASH_BITS,
+    PROCESS_ROUTE,
+    ROUTING_MARK,
+    UNUSED_MARK,
+)
 from gossipsa.daemon.doctor.remedies import RESTART_CHARON
 from gossipsa.examination import Check, Finding, warning
 from gossipsa.plain_text import plural
@@ -34,4 +41,16 @@ def check_route_events(settings: Mapping[str, str], *, ike_sas: int) -> Iterator
             f"charon reads every new route, which slows down the failover of {plural(ike_sas, 'client')}",
             f"on every gateway, set {PROCESS_ROUTE} = no and {RESTART_CHARON}. Set it to yes instead if "
             "charon must send MOBIKE updates when the gateway's routes change",
+        )
+
+
+def check_route_dumps(settings: Mapping[str, str], *, ike_sas: int) -> Iterator[Finding]:
+    """Warn if charon reads all routes for each client that connects or is imported."""
+    installs_routes = is_enabled(settings.get("charon.install_routes"), default=True)
+    if ike_sas >= HASHED_FROM_CLIENTS and installs_routes and not settings.get(ROUTING_MARK):
+        yield warning(
+            Check.CHARON,
+            f"charon reads all routes for each client, which slows down the failover of "
+            f"{plural(ike_sas, 'client')}",
+            f"on every gateway, set {ROUTING_MARK} = {UNUSED_MARK} and {RESTART_CHARON}",
         )

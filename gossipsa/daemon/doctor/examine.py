@@ -19,7 +19,11 @@ from gossipsa.backends.strongswan.suitability import integrity_name
 from gossipsa.daemon._features.registry import FEATURES
 from gossipsa.daemon.config import Configuration
 from gossipsa.daemon.doctor._forecast_check import check_forecast
-from gossipsa.daemon.doctor._many_clients_checks import check_policy_hashing, check_route_events
+from gossipsa.daemon.doctor._many_clients_checks import (
+    check_policy_hashing,
+    check_route_dumps,
+    check_route_events,
+)
 from gossipsa.daemon.doctor._site_checks import check_sites, marked_children, read_children
 from gossipsa.daemon.doctor.charon_checks import check_charon
 from gossipsa.daemon.doctor.charon_coverage import charon_gaps
@@ -197,6 +201,7 @@ def _examine_charon(host: HostFacts, configuration: Configuration, survey: Surve
     survey.add(check_forecast(charon.configuration, charon.plugins))
     if settings is not None:
         survey.add(check_policy_hashing(settings, ike_sas=charon.ike_sas, kernel=os.uname().release))
+        survey.add(check_route_dumps(settings, ike_sas=charon.ike_sas))
         survey.add(check_route_events(settings, ike_sas=charon.ike_sas))
         survey.add(check_charon_on_host(host, configuration, settings))
         if not is_enabled(settings.get(INSTALL_ROUTES), default=True):

@@ -6,10 +6,11 @@ import trio
 from gossipsa.backends._reconciler.hand_over import BATCH_MAX, GROUP_MAX
 from gossipsa.backends._reconciler.loop import PRECEDENCE_MAX_S
 from gossipsa.core.model._ike_daemon import ImportsRunning
+from gossipsa.core.model.effects import ExpectRequest
 from gossipsa.core.model.inputs import ClientImported
 from gossipsa.daemon._clients.counters import POSTPONED_MAX_S
 from tests.backends.reconciler.test_counters import _reader
-from tests.backends.reconciler.test_hand_over import _request
+from tests.backends.reconciler.test_hand_over import _carried, _request
 from tests.daemon.recorders import activate_of, install_of, make_client
 
 CLIENTS = 2 * BATCH_MAX + 40
@@ -64,3 +65,12 @@ async def test_counters_yield_to_imports_for_a_limited_time(bench, autojump_cloc
     await readings.receive()
     assert trio.current_time() - began_s == pytest.approx(1 + POSTPONED_MAX_S)
     assert bench.reconciler.kernel_only()
+
+
+async def test_a_client_that_is_ahead_is_imported_with_the_id_of_its_request(bench, autojump_clock):
+    client, state = await _carried(bench)
+    ahead, imported, unwatched = state.ike_sa.message_id_responder + 1, [], bench.ike.import_clients
+    bench.ike.import_clients = lambda some: imported.extend(some) or unwatched(some)
+    await bench.do(ExpectRequest(client=client, message_id=ahead))
+    await bench.wait(1)
+    assert [each.state.ike_sa.message_id_responder for each in imported] == [ahead]

@@ -16,3 +16,4 @@ def test_policies_are_hashed_for_large_pools_without_sites(gateway: Gateway, len
     gateway.init(f"--pool staff=10.99.0.0/{length}")
     assert gateway.settings.get("charon.plugins.kernel-netlink.spdh_thresh.ipv4.lbits") == bits
     assert gateway.settings.get("charon.process_route") == (bits and "no")
+    assert gateway.settings.get("charon.plugins.kernel-netlink.fwmark") == (bits and "!0x67737061")

@@ -1,4 +1,8 @@
-from gossipsa.daemon.doctor._many_clients_checks import check_policy_hashing, check_route_events
+from gossipsa.daemon.doctor._many_clients_checks import (
+    check_policy_hashing,
+    check_route_dumps,
+    check_route_events,
+)
 
 BITS = "charon.plugins.kernel-netlink.spdh_thresh.ipv4.lbits"
 
@@ -16,3 +20,10 @@ def test_many_clients_need_a_decision_on_route_events() -> None:
     assert "charon.process_route = no" in finding.remedy
     assert not [*check_route_events({}, ike_sas=999)]
     assert not [*check_route_events({"charon.process_route": "yes"}, ike_sas=1_000)]
+
+
+def test_many_clients_need_route_lookups_without_a_dump() -> None:
+    (finding,) = check_route_dumps({}, ike_sas=1_000)
+    assert "kernel-netlink.fwmark = !" in finding.remedy
+    assert not [*check_route_dumps({}, ike_sas=999)]
+    assert not [*check_route_dumps({"charon.install_routes": "no"}, ike_sas=1_000)]
