@@ -8,6 +8,8 @@ few are suspended at a time, and none while an earlier one is still waiting.
 
 from __future__ import annotations
 
+import math
+
 from msgspec.structs import replace
 
 from gossipsa.backends._reconciler.arrival import forward
@@ -50,6 +52,8 @@ _POSTPONED = IkeDaemonUnavailableError("the import of another client has not suc
 class HandOvers:
     def __init__(self) -> None:
         self._group_size = _FIRST_GROUP
+        self.progress_s = -math.inf
+        """When the last group got its traffic back."""
 
     async def __call__(self, host: Host, batch: Batch) -> None:
         if host.table.suspended:
@@ -68,6 +72,7 @@ class HandOvers:
                 batch.where(waiting.__contains__).fail_all(_POSTPONED)
                 self._group_size = _FIRST_GROUP
                 break
+            self.progress_s = host.runtime.now_s()
             # A stopping daemon waits only while it sees progress.
             for entry in some:
                 host.table.refresh(entry)

@@ -53,9 +53,9 @@ _READY_PER_STAGED = 4
 _ASKERS_A_ROUND, _GATHERING_S = 64, 1.0
 """In a large takeover, clients with a request wait this long for that many others."""
 _STALLED_S, _COMMITS_MAX_S = 2.0, 90.0
-"""The same as `Loop.quiet_s` and `hand_over_wait_s`, while many clients have not answered yet."""
+"""The same as `Loop.quiet_s` and `hand_over_wait_s`, while a large takeover is being committed."""
 PRECEDENCE_MAX_S = 5.0
-"""How long other work yields to one round, and clients with a request to clients without traffic."""
+"""How long other work yields to a round without progress, and clients with a request to traffic."""
 _ARRIVALS = (InstallClient, ActivateClient)
 
 
@@ -92,11 +92,12 @@ class Loop:
         self.answer = answer
         self.progress = Signal(host.runtime)
         self.unanswered = 0
+        self._hand_overs = hand_over.HandOvers()
         self.steps: dict[Step, Callable[[Host, Batch], Awaitable[None]]] = {
             Step.INSTALL: arrival.install,
             Step.FORWARD: arrival.forward,
             Step.ACTIVATE: arrival.activate,
-            Step.HAND_OVER: hand_over.HandOvers(),
+            Step.HAND_OVER: self._hand_overs,
             Step.CUT_OFF: removal.cut_off,
             Step.CLEAR: removal.clear,
             Step.RENUMBER: live_sas.renumber,
@@ -115,12 +116,12 @@ class Loop:
         self._changed = Signal(host.runtime)
         self._has_started = False
         self._install_size = _FIRST_INSTALLS
-        self._arrived_s = self._round_began_s = self._round_ended_s = -math.inf
+        self._arrived_s = self._round_began_s = -math.inf
         self._goes_last: Callable[[ClientState], bool] = getattr(
             host.ike, "is_imported_last", lambda _: False
         )
         self._unsent = 0
-        self._has_precedence = False
+        self._has_precedence = self._is_askers_round = False
 
     @property
     def is_taking_over(self) -> bool:
@@ -192,6 +193,8 @@ class Loop:
             if not entry.backlog:
                 break
         self._enqueue(entry, None if step is None else self._queues[step, plan.can_wait(entry, step)])
+        if step is Step.HAND_OVER and self._has_many and plan.is_impatient(entry):
+            self._queued[entry].entries.move_to_end(entry, last=False)
         host.table.refresh(entry)
         is_gone = step is None and isinstance(entry.phase, Empty)
         if is_gone and not entry.has_stale_routes and not host.blocks.has(entry):
@@ -233,8 +236,11 @@ class Loop:
 
     def _announce_round(self) -> float:
         """Tell the core whether imports have precedence. Return when that ends at the latest."""
-        until_s = self._round_began_s + PRECEDENCE_MAX_S
-        has_precedence = not self._has_room(Step.HAND_OVER) and self.host.runtime.now_s() < until_s
+        # A client that has roamed is cleared and installed again, and has no traffic meanwhile.
+        is_working = not self._has_room(Step.HAND_OVER) or self._running[Step.CLEAR] > 0
+        until_s = max(self._round_began_s, self._hand_overs.progress_s) + PRECEDENCE_MAX_S
+        is_large = self._has_many or self._has_precedence
+        has_precedence = is_working and is_large and self.host.runtime.now_s() < until_s
         if has_precedence != self._has_precedence:
             self._has_precedence = has_precedence
             self.host.answers.append(ImportsRunning(has_precedence))
@@ -281,9 +287,9 @@ class Loop:
                 return queue.since_s + _GATHERING_S
         if not queue.can_wait or (queue.step is Step.HAND_OVER and self.host.has_few_arrivals):
             return -math.inf
-        if queue.step is Step.HAND_OVER and len(self.host.table.unconfirmed) > hand_over.BATCH_MAX:
+        if queue.step is Step.HAND_OVER and self.host.table.unconfirmed and self._has_many:
             # Until the core has committed a client, the client has no new copies.
-            return min(max(self._arrived_s, self._round_ended_s) + _STALLED_S, queue.since_s + _COMMITS_MAX_S)
+            return min(self._arrived_s + _STALLED_S, queue.since_s + _COMMITS_MAX_S)
         if queue.step is Step.HAND_OVER:
             return min(
                 max(self._arrived_s, queue.since_s) + self.quiet_s, queue.since_s + self.hand_over_wait_s
@@ -300,7 +306,8 @@ class Loop:
     def _begin_round(self) -> list[Entry]:
         self._round_began_s, size = self.host.runtime.now_s(), hand_over.BATCH_MAX
         entries, others = self._queues[Step.HAND_OVER, False].take(size), self._queues[Step.HAND_OVER, True]
-        if not self._others_are_due:
+        self._is_askers_round = not self._others_are_due and bool(self.host.table.unconfirmed)
+        if self._is_askers_round:
             return entries
         for entry in [each for each in islice(others.entries, 2 * size) if self._goes_last(each.state)]:
             others.entries.move_to_end(entry)
@@ -323,8 +330,9 @@ class Loop:
         with self.host.runtime.shielded():
             await self.perform(step, batch)
         self._running[step] -= 1
-        if step is Step.ACTIVATE:
-            self._round_ended_s = self.host.runtime.now_s()
+        if step is Step.ACTIVATE and self._is_askers_round:
+            # The core has paused, so its silence means nothing.
+            self._arrived_s, self._is_askers_round = self.host.runtime.now_s(), False
         for entry in batch.all:
             entry.running = None
             if entry.order is not None and entry.order.request is step:

@@ -21,6 +21,7 @@ from gossipsa.backends._reconciler.entry import (
     Suspended,
     Unknown,
 )
+from gossipsa.ikev2._empty_messages import is_empty
 
 REKEYS_MAX = 3
 """charon repeats each rekey that a client refuses for ever, so the requests are limited."""
@@ -85,6 +86,12 @@ def can_wait(entry: Entry, step: Step) -> bool:
     if step is Step.ACTIVATE and isinstance(phase, Passive):
         return phase.hand_over is None and entry.goal == Serving() and not entry.unusable
     return False
+
+
+def is_impatient(entry: Entry) -> bool:
+    """True if a client wants more than a liveness check. strongSwan gives up roaming after 27 s."""
+    phase = entry.phase
+    return isinstance(phase, KernelOnly) and not all(is_empty(each.data) for each in phase.hand_over.requests)
 
 
 def delays_answer(entry: Entry, step: Step | None) -> bool:

@@ -42,6 +42,8 @@ from gossipsa.wire._capabilities import Capability
 
 _MS = 1_000_000
 _REVIEW_NS = 100 * _MS
+_BUSY_REVIEW_NS = 400 * _MS
+"""With many clients, answering would take time from the successor's imports."""
 _IDLE_REVIEW_NS = 1_000 * _MS
 _IDLE_NS = 5_000 * _MS
 """Reviews slow down when no departure has made progress for this long."""
@@ -192,7 +194,8 @@ class Departures(FailoverComponent):
         if not self._departures:
             return None
         is_idle = self._reviewed_ns >= self._progress_ns + _IDLE_NS
-        return self._reviewed_ns + (_IDLE_REVIEW_NS if is_idle else _REVIEW_NS)
+        review_ns = _REVIEW_NS if len(self._departures) <= _REVIEWED_AT_ONCE else _BUSY_REVIEW_NS
+        return self._reviewed_ns + (_IDLE_REVIEW_NS if is_idle else review_ns)
 
     def tick(self, *, now_ns: int) -> None:
         """Review a batch of departures, and ask about those that go on."""

@@ -279,7 +279,9 @@ class GroupTakeovers(FailoverComponent):
             if (group := self._group_of.get(client)) is None:
                 continue
             if not header.is_response:
-                self._contexts.detach(client)
+                # Outside its group, an unreleased client would have no traffic until its release.
+                if client not in group.unreleased or group.clients[client].stage is not Stage.GROUPED:
+                    self._contexts.detach(client)
             elif (armed := group.clients[client]).stage is Stage.CALLED:
                 self._burst.hear(armed, data, source, now_ns)
                 return True

@@ -34,8 +34,8 @@ from gossipsa.core.model.record import ClientRecord
 from gossipsa.core.model.replication_messages import RecordCopy
 from gossipsa.errors import CallerError
 from gossipsa.identifiers import ClientId
+from gossipsa.ikev2._empty_messages import is_empty
 from gossipsa.ikev2.errors import IkeMessageError
-from gossipsa.ikev2.header import HEADER_BYTES
 from gossipsa.ikev2.message import open_message, peek_header
 from gossipsa.ikev2.payloads import Delete
 from gossipsa.ikev2.registry import ProtocolId
@@ -213,8 +213,7 @@ def _deleted_by(data: bytes, context: ClientContext) -> list[ChildSa]:
     try:
         header = peek_header(data)
         first = max(taken.state.ike_sa.message_id_responder + 1, ike_sa.message_id_responder - 1)
-        # The SK payload of a liveness check names no first payload.
-        if header.is_response or header.message_id < first or data[HEADER_BYTES:][:1] == b"\0":
+        if header.is_response or header.message_id < first or is_empty(data):
             return []
         message = open_message(data, ike_keys_of(ike_sa))
     except (IkeMessageError, CallerError):

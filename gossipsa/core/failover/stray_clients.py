@@ -48,6 +48,7 @@ class StrayClients(FailoverComponent):
             record is None
             or not self._peers.is_live(record.owner)
             or self._is_being_taken(record.client)
+            or self._awaits_release(record)
             or not is_recent_request(header, data, record.state.ike_sa)
             or self._claim_if_served(record)
         ):
@@ -62,3 +63,8 @@ class StrayClients(FailoverComponent):
             remote=source,
         )
         self._outbox.send(record.owner, AnswerOffers(answers=(answer,)))
+
+    def _awaits_release(self, record: ClientRecord) -> bool:
+        """True if the client has only followed its address. Its owner could not reclaim it."""
+        address, addresses = record.state.ike_sa.local.address, self._advertised_addresses
+        return addresses.binds_clients(address) and addresses.is_held_alone(address)

@@ -2,6 +2,7 @@
 
 import pytest
 import trio
+from msgspec.structs import replace
 
 from gossipsa.backends._reconciler.hand_over import BATCH_MAX, GROUP_MAX
 from gossipsa.backends._reconciler.loop import PRECEDENCE_MAX_S
@@ -74,3 +75,13 @@ async def test_a_client_that_is_ahead_is_imported_with_the_id_of_its_request(ben
     await bench.do(ExpectRequest(client=client, message_id=ahead))
     await bench.wait(1)
     assert [each.state.ike_sa.message_id_responder for each in imported] == [ahead]
+
+
+async def test_a_roaming_client_goes_before_liveness_checks(bench, autojump_clock):
+    clients = await carried(bench, import_s=0.01)
+    *_, roaming = clients
+    for client, state in clients.items():
+        request, first_payload = _request(state, 2), 41 if client == roaming else 0
+        bench.reconciler.hear(replace(request, data=request.data[:24] + bytes([0, 0, 0, 29, first_payload])))
+    await bench.wait(1)
+    assert told(bench, ClientImported)[0].client == roaming

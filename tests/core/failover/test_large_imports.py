@@ -1,8 +1,8 @@
 """What the core puts off during a round of imports, and what it does not."""
 
 from gossipsa.core.model._ike_daemon import ImportsRunning
-from gossipsa.core.model.effects import ActivateClient, ForwardArmed, RekeyChild, SendIke
-from gossipsa.core.model.inputs import IkeReceived
+from gossipsa.core.model.effects import ActivateClient, ForwardArmed, RekeyChild, SendIke, TakeAddress
+from gossipsa.core.model.inputs import DrainRequested, IkeReceived
 from gossipsa.ikev2.message import Message, peek_header, seal_message
 from gossipsa.ikev2.registry import ExchangeType
 from gossipsa.ikev2.sa_keys import ike_keys_of
@@ -60,3 +60,14 @@ def test_a_request_proves_the_path_of_a_client_that_ignores_the_path_test():
     mesh.wait(0.05)
     sent = [it for _, it in mesh.effects if isinstance(it, SendIke) and it.destination == state.ike_sa.remote]
     assert peek_header(sent[-1].data).exchange == ExchangeType.INFORMATIONAL
+
+
+def test_a_request_during_a_planned_move_leaves_the_client_in_its_group():
+    mesh = ArmedMesh("lan", 3)
+    mesh.delays_ns[TakeAddress] = 50_000_000
+    mesh.give(OWNER, DrainRequested(draining=True))
+    holder = mesh.wait_for(TakeAddress)
+    mesh.give(holder, liveness_check(next(iter(mesh.states.values())).ike_sa))
+    mesh.wait(2)
+    assert set(mesh.named_in(ForwardArmed)) == set(mesh.states)
+    assert not mesh.events()["client-astray"]

@@ -33,6 +33,8 @@ from gossipsa.status import GatewayStatus, Rehearsal
 
 _STEP_S = 0.25
 """The polling interval. It is also the time that a notice gets to reach the other gateways."""
+_STEP_A_CLIENT_S = 0.0005
+"""A status visits each client that is leaving."""
 _JOINING_S = 5.0
 """A daemon younger than this may not have found charon and its standbys yet."""
 _STALLED_S = 10.0
@@ -207,8 +209,9 @@ class StopDrain:
         """Wait until other gateways serve all clients and addresses. Returns why they do not."""
         self._show("moving clients and service addresses")
         least, most_kept, progress_s = math.inf, 0, trio.current_time()
+        left = 0
         while True:
-            await trio.sleep(_STEP_S)
+            await trio.sleep(_STEP_S + min(left * _STEP_A_CLIENT_S, 2.0))
             status, now_s = self._status(), trio.current_time()
             held, in_transit = held_addresses(status), addresses_in_transit(status)
             if not (_pending_clients(status) or in_transit or any(each.takers for each in held)):
