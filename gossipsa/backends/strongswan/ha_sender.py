@@ -78,6 +78,10 @@ class HaSender:
             logger.warning("charon's HA receive buffer was full; resending messages (%d)", len(datagrams))
         raise CharonUnavailableError("charon's HA receive buffer is full")
 
+    async def wait_until_read(self) -> None:
+        """Wait until charon's receive queue is empty. Raises CharonUnavailableError."""
+        await self._drained()
+
     def send_now(self, datagrams: Sequence[bytes]) -> None:
         """Send a few datagrams without a pause between them.
 
