@@ -5,7 +5,7 @@ from __future__ import annotations
 import errno
 import resource
 import socket
-from collections.abc import Awaitable, Callable
+from collections.abc import Callable
 
 import msgspec
 import trio
@@ -22,6 +22,8 @@ from gossipsa.identifiers import Endpoint
 
 _BACKLOG = 64
 _CHUNK_BYTES = 64 << 10
+_FRAMES_A_TURN = 16
+"""A busy daemon has only some dozen turns a second, and a drain sends a frame for each client."""
 _KEEPALIVE_IDLE_S = 15
 _KEEPALIVE_INTERVAL_S = 5
 _KEEPALIVE_PROBES = 3
@@ -123,7 +125,7 @@ class StreamListener:
                 )
                 self._make_room()
                 self._connections[connection] = None
-                nursery.start_soon(self._serve, connection, inputs.send)
+                nursery.start_soon(self._serve, connection, inputs)
 
     def _make_room(self) -> None:
         files_max, _ = resource.getrlimit(resource.RLIMIT_NOFILE)
@@ -154,31 +156,27 @@ class StreamListener:
         self._held_bytes -= connection.held_bytes
         connection.held_bytes = 0
 
-    async def _serve(
-        self, connection: _Connection, pass_on: Callable[[FrameReceived], Awaitable[None]]
-    ) -> None:
+    async def _serve(self, connection: _Connection, inputs: trio.MemorySendChannel[Input]) -> None:
         try:
             with RequestBoundary(f"connection from {connection.peer}", self._report), connection.scope:
-                await self._read_until_broken(connection, pass_on)
+                await self._read_until_broken(connection, inputs)
         finally:
             self._forget(connection)
             connection.stream.socket.close()
 
     async def _read_until_broken(
-        self, connection: _Connection, pass_on: Callable[[FrameReceived], Awaitable[None]]
+        self, connection: _Connection, inputs: trio.MemorySendChannel[Input]
     ) -> None:
         try:
             _set_keepalive(connection.stream.socket)
-            await self._read(connection, pass_on)
+            await self._read(connection, inputs)
         except FrameError as error:
             self._counts.add(Count.STREAMS_BROKEN)
             self._report(Report(event="stream-refused", detail=f"{connection.peer}: {error}"))
         except (trio.BrokenResourceError, OSError):
             self._counts.add(Count.STREAMS_BROKEN)
 
-    async def _read(
-        self, connection: _Connection, pass_on: Callable[[FrameReceived], Awaitable[None]]
-    ) -> None:
+    async def _read(self, connection: _Connection, inputs: trio.MemorySendChannel[Input]) -> None:
         reader = FrameReader()
         deadline_s = trio.current_time() + self._limits.idle_s
         while True:
@@ -195,10 +193,15 @@ class StreamListener:
             frames = reader.feed(chunk)
             connection.heard_s = trio.current_time()
             self._hold(connection, reader.held_bytes)
-            for frame in frames:
+            for number, frame in enumerate(frames, 1):
                 connection.has_delivered = True
                 self._counts.add(Count.FRAMES_RECEIVED)
-                await pass_on(FrameReceived(data=frame))
+                try:
+                    inputs.send_nowait(FrameReceived(data=frame))
+                except trio.WouldBlock:
+                    await inputs.send(FrameReceived(data=frame))
+                if number % _FRAMES_A_TURN == 0:
+                    await trio.lowlevel.checkpoint()
             if reader.is_between_frames:
                 deadline_s = trio.current_time() + self._limits.idle_s
             elif frames or was_between_frames:

@@ -113,7 +113,7 @@ class Population:
             self.asleep.discard(client)
             if not tries:
                 self._ask(client, client.check_liveness)
-            if tries < 10 and not self.first_reply_s(client, began_s):
+            if not self.first_reply_s(client, began_s):
                 client.ping()
                 self._after(2, partial(call, client, tries + 1))
 
