@@ -9,6 +9,7 @@ few are suspended at a time, and none while an earlier one is still waiting.
 from __future__ import annotations
 
 import math
+from collections.abc import Callable
 
 from msgspec.structs import replace
 
@@ -46,11 +47,15 @@ FAILURES_MAX = 3
 _FIRST_GROUP, GROUP_MAX = 2, 24
 """These clients pause together. Groups double while their imports succeed. They do not depend on elapsed
 time, because any other load would then shrink them, and make each client more expensive."""
+ROUND_S = 2.0
 _POSTPONED = IkeDaemonUnavailableError("the import of another client has not succeeded yet")
 
 
 class HandOvers:
-    def __init__(self) -> None:
+    """A slow round ends early if `is_awaited`, and the loop plans the clients that are left again."""
+
+    def __init__(self, is_awaited: Callable[[list[Entry]], bool]) -> None:
+        self._is_awaited = is_awaited
         self._group_size = _FIRST_GROUP
         self.progress_s = -math.inf
         """When the last group got its traffic back."""
@@ -64,8 +69,8 @@ class HandOvers:
             # The import would replace the policies of the peer's newer connection.
             if not _progress(entry).restores and any(each.phase == Active() for each in host.rivals(entry)):
                 _give_up(host, batch, entry, "in-use: the client has reconnected to this gateway")
-        waiting = list(batch)
-        while waiting:
+        waiting, overdue_s = list(batch), host.runtime.now_s() + ROUND_S
+        while waiting and not (host.runtime.now_s() > overdue_s and self._is_awaited(batch.all)):
             some, waiting = waiting[: self._group_size], waiting[self._group_size :]
             await _replace_sas(host, batch.where(some.__contains__))
             if any(isinstance(entry.phase, Suspended) for entry in some):

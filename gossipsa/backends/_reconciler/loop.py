@@ -92,7 +92,7 @@ class Loop:
         self.answer = answer
         self.progress = Signal(host.runtime)
         self.unanswered = 0
-        self._hand_overs = hand_over.HandOvers()
+        self._hand_overs = hand_over.HandOvers(self._is_awaited)
         self.steps: dict[Step, Callable[[Host, Batch], Awaitable[None]]] = {
             Step.INSTALL: arrival.install,
             Step.FORWARD: arrival.forward,
@@ -302,6 +302,11 @@ class Loop:
     def _others_are_due(self) -> bool:
         others = self._queues[Step.HAND_OVER, True]
         return bool(others.entries) and self._due_s(others) <= self.host.runtime.now_s()
+
+    def _is_awaited(self, running: list[Entry]) -> bool:
+        """True if an impatient client waits for this round's activation, or for the next round."""
+        askers = self._queues[Step.HAND_OVER, False].entries
+        return any(map(plan.is_impatient, (running[0], *islice(askers, 1))))
 
     def _begin_round(self) -> list[Entry]:
         self._round_began_s, size = self.host.runtime.now_s(), hand_over.BATCH_MAX

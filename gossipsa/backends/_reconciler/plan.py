@@ -90,8 +90,8 @@ def can_wait(entry: Entry, step: Step) -> bool:
 
 def is_impatient(entry: Entry) -> bool:
     """True if a client wants more than a liveness check. strongSwan gives up roaming after 27 s."""
-    phase = entry.phase
-    return isinstance(phase, KernelOnly) and not all(is_empty(each.data) for each in phase.hand_over.requests)
+    hand_over = entry.phase.hand_over if isinstance(entry.phase, KernelOnly | Passive) else None
+    return hand_over is not None and not all(is_empty(each.data) for each in hand_over.requests)
 
 
 def delays_answer(entry: Entry, step: Step | None) -> bool:

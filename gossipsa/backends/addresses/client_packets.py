@@ -7,9 +7,11 @@ filter passes only packets from those clients' addresses.
 from __future__ import annotations
 
 import logging
+import math
 import socket
 import struct
 from collections.abc import Awaitable, Callable, Iterable
+from contextlib import suppress
 from typing import Any
 
 import trio
@@ -29,8 +31,8 @@ _IKE_PORTS = (500, 4500)
 _SOURCES_MAX = 1_000
 """Addresses per filter, within `net.core.optmem_max`. Further ones are watched once others are heard."""
 _JUMP_MAX = 250
-_REST_A_SOURCE_S = 0.001
-"""The pause after a change of the filter, whose cost grows with its addresses."""
+_QUICK_CHANGES, _CHANGE_S = 4, 1.0
+"""A filter may change this often at once, and then once in this time. Freeing one flushes all TLBs."""
 _AT_ONCE_MAX = 64
 _PAUSE_S = 0.02
 """Pause between reads. One packet per client is enough, so it does not matter if the socket overflows."""
@@ -82,14 +84,21 @@ class ClientPackets:
                 with raw:
                     async with trio.open_nursery() as nursery:
                         nursery.start_soon(self._hear, raw, family, protocol)
-                        while sources := self._sources(family):
-                            self._set_filter(raw, source_filter(family, sources))
-                            changed = self._changed
-                            await trio.sleep(_REST_A_SOURCE_S * min(len(sources), _SOURCES_MAX))
-                            await changed.wait()
+                        await self._follow_sources(raw, family)
                         nursery.cancel_scope.cancel()
             else:
                 await self._changed.wait()
+
+    async def _follow_sources(self, raw: socket.socket, family: int) -> None:
+        watched: list[IpAddress] = []
+        allowed_s = -math.inf
+        while sources := self._sources(family)[:_SOURCES_MAX]:
+            changed = self._changed
+            if sources != watched:
+                self._set_filter(raw, source_filter(family, watched := sources))
+                allowed_s = max(allowed_s, trio.current_time() - _QUICK_CHANGES * _CHANGE_S) + _CHANGE_S
+                await trio.sleep_until(allowed_s)
+            await changed.wait()
 
     def _open(self, family: int, protocol: int) -> socket.socket | None:
         try:
@@ -99,6 +108,9 @@ class ClientPackets:
             return None
 
     def _set_filter(self, raw: socket.socket, program: list[Instruction]) -> None:
+        with suppress(OSError):
+            bpf.attach_filter(raw, program)
+            return
         try:
             # The kernel charges the socket for the old filter and the new one, which may not fit together.
             bpf.attach_filter(raw, [bpf.DROP])

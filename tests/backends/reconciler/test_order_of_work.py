@@ -4,7 +4,7 @@ import pytest
 import trio
 from msgspec.structs import replace
 
-from gossipsa.backends._reconciler.hand_over import BATCH_MAX, GROUP_MAX
+from gossipsa.backends._reconciler.hand_over import BATCH_MAX, GROUP_MAX, ROUND_S
 from gossipsa.backends._reconciler.loop import PRECEDENCE_MAX_S
 from gossipsa.core.model._ike_daemon import ImportsRunning
 from gossipsa.core.model.effects import ExpectRequest
@@ -14,6 +14,7 @@ from tests.backends.reconciler.test_counters import _reader
 from tests.backends.reconciler.test_hand_over import _carried, _request
 from tests.daemon.recorders import activate_of, install_of, make_client
 
+EMPTY, NOTIFY = 0, 41
 CLIENTS = 2 * BATCH_MAX + 40
 
 
@@ -30,6 +31,11 @@ async def carried(bench, *, import_s):
     return clients
 
 
+def request_of(state, first_payload):
+    request = _request(state, 2)
+    return replace(request, data=request.data[:24] + bytes([0, 0, 0, 29, first_payload]))
+
+
 def told(bench, kind):
     return [each for each in bench.answers if isinstance(each, kind)]
 
@@ -40,7 +46,7 @@ async def test_a_busy_gateway_needs_no_more_groups_or_activations(bench, autojum
     await trio.sleep(import_s)
     *_, (last, state) = clients.items()
     await trio.sleep(0.3)
-    bench.reconciler.hear(_request(state, 2))
+    bench.reconciler.hear(request_of(state, EMPTY))
     await bench.reconciler.finish_imports()
     await bench.wait(1)
 
@@ -81,7 +87,16 @@ async def test_a_roaming_client_goes_before_liveness_checks(bench, autojump_cloc
     clients = await carried(bench, import_s=0.01)
     *_, roaming = clients
     for client, state in clients.items():
-        request, first_payload = _request(state, 2), 41 if client == roaming else 0
-        bench.reconciler.hear(replace(request, data=request.data[:24] + bytes([0, 0, 0, 29, first_payload])))
+        bench.reconciler.hear(request_of(state, NOTIFY if client == roaming else EMPTY))
     await bench.wait(1)
     assert told(bench, ClientImported)[0].client == roaming
+
+
+async def test_a_roaming_client_does_not_wait_for_slow_rounds(bench, autojump_clock):
+    clients = await carried(bench, import_s=1)
+    await bench.wait(1)
+    *_, (roaming, state) = clients.items()
+    bench.reconciler.hear(request_of(state, NOTIFY))
+    assert ClientImported(client=roaming) in await bench.wait(2 * (ROUND_S + 1))
+    await bench.wait(60)
+    assert len(told(bench, ClientImported)) == CLIENTS

@@ -329,3 +329,13 @@ async def test_frame_for_a_new_gateway_while_the_daemon_ends_is_no_error() -> No
         nursery.cancel_scope.cancel()
     streams.send(A, unused_endpoint(), b"late")
     assert streams.waiting_frames() == 1
+
+
+async def test_a_busy_daemon_reads_many_frames_in_each_of_its_turns() -> None:
+    counts = Counts()
+    async with listening(counts=counts) as here, await here.connect() as stream:
+        await stream.send_all(encode_frame(b"x") * 64)
+        await here.frame()
+        for _ in range(8):
+            await trio.lowlevel.checkpoint()
+        assert counts[Count.FRAMES_RECEIVED] == 64

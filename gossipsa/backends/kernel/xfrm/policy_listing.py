@@ -11,7 +11,7 @@ from collections.abc import Mapping
 
 import trio
 
-from gossipsa.backends._netlink.framing import NETLINK_XFRM, NetlinkFormatError, split_messages
+from gossipsa.backends._netlink.framing import HEADER, NETLINK_XFRM, NetlinkFormatError, split_messages
 from gossipsa.backends._netlink.sockets import NetlinkSocket, RequestSocket
 from gossipsa.backends.kernel.xfrm.messages import encode
 from gossipsa.backends.kernel.xfrm.policies import PolicyRecord, decode_policy_record, remote_network
@@ -70,7 +70,7 @@ class PolicyListing:
         events = NetlinkSocket(NETLINK_XFRM, receive_buffer_bytes=self._buffer_bytes, groups=(Group.POLICY,))
         try:
             request = encode(XfrmMessageType.GETPOLICY, UserPolicyId())
-            await self._requests.dump(request, self._note, what="cannot list policies")
+            await self._requests.dump(request, self._note, what="cannot list policies", skim=self._skim)
         except BaseException:
             events.close()
             raise
@@ -90,6 +90,14 @@ class PolicyListing:
                 await trio.lowlevel.checkpoint()
         except (OSError, NetlinkFormatError):
             return False
+
+    def _skim(self, buffer: memoryview) -> int:
+        """This yields to other tasks less often. A client that has roamed is waiting without traffic."""
+        for message in split_messages(buffer):
+            if message.type not in _ADDITIONS:
+                return message.start - HEADER.size
+            self._note(buffer, message.start, message.end)
+        return len(buffer)
 
     def _note(self, buffer: memoryview, start: int, end: int) -> None:
         record = decode_policy_record(buffer, start, end)
