@@ -11,8 +11,10 @@ from gossipsa.daemon._features.drift.inventory import Inventory, unpack
 from gossipsa.daemon._features.history import ledger
 from gossipsa.daemon._features.leases.exchange import decode_share
 from gossipsa.daemon._features.leases.ledger import Range
+from gossipsa.daemon._features.leases.ledger_file import decode_ledgers
 from gossipsa.errors import PeerError
-from tests.fuzz.target import Target, name_of
+from gossipsa.ipsec.security_association import Identity
+from tests.fuzz.target import Syntax, Target, name_of
 
 _BYTES_MAX = 4096
 
@@ -43,3 +45,27 @@ def targets() -> Iterator[Target]:
         input_bytes_max=_BYTES_MAX,
         covers=(name_of(decode_share),),
     )
+    pool = {
+        "range": "10.99.0.1+6",
+        "top": 4,
+        "held": "3",
+        "parked": {2: Identity(2, b"a")},
+        "is_unsure": False,
+    }
+    yield Target(
+        name="leases-file",
+        run=_ledgers,
+        refuses=(ValueError,),
+        seeds=(msgspec.msgpack.encode({"charon": "", "pools": {"staff": pool}}),),
+        input_bytes_max=_BYTES_MAX,
+        covers=(name_of(decode_ledgers),),
+        syntax=Syntax.MESSAGEPACK,
+    )
+
+
+def _ledgers(data: bytes) -> object:
+    ledgers = decode_ledgers(data, "")
+    for each in ledgers.values():
+        assert each.tail >= 0
+        assert all(0 <= offset < each.range.size for offset in each.parked)
+    return ledgers

@@ -5,6 +5,7 @@ from __future__ import annotations
 import tomllib
 from collections.abc import Iterator
 
+from gossipsa.cli._setup.backup import Backup
 from gossipsa.cli._setup.secret import SetupSecret, decode_secret
 from gossipsa.cli.host_setup.plan import read_if_present
 from gossipsa.cli.host_setup.pool_plan import parse_pool
@@ -70,6 +71,21 @@ def targets() -> Iterator[Target]:
         covers=(name_of(parse_pool),),
         syntax=Syntax.TEXT,
     )
+    yield Target(
+        name="setup-record",
+        run=_record,
+        refuses=(ConfigurationError,),
+        seeds=(b'{"replaced_keepalived":true,"enabled_charon":"strongswan.service","later":[[1]]}',),
+        input_bytes_max=_BYTES_MAX,
+        covers=(name_of(read_if_present),),
+        syntax=Syntax.TEXT,
+    )
+
+
+def _record(data: bytes) -> object:
+    (directory() / "backup").mkdir(exist_ok=True)
+    (directory() / "backup/edits.json").write_bytes(data)
+    return Backup(directory() / "gossipsa.toml").record
 
 
 def _keepalived(data: bytes) -> object:

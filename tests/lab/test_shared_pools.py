@@ -50,3 +50,12 @@ def test_ha_pools_raise_an_alarm_if_shadowed_and_can_be_converted(run_scenario):
 def test_a_drain_releases_no_dhcp_lease(run_scenario):
     findings = run_scenario("dhcp_pool", timeout_s=150)
     assert findings == {**findings, "at_disconnection": 1, "at_drain": 0, "serving": {"c000": "b"}}
+
+
+@pytest.mark.long
+def test_reservations_keep_no_client_out_without_need(run_scenario):
+    findings = run_scenario("pool_edges", timeout_s=200)
+    assert findings["fixed_leases"] == 0
+    assert not findings["closed_without_pools"]
+    assert not findings["closed_while_serving"]
+    assert findings["closed_while_down"]

@@ -107,7 +107,7 @@ class Backup:
         file = self._parent / _RECORD
         try:
             return msgspec.json.decode(read_if_present(file) or "{}", type=Record)
-        except msgspec.DecodeError as error:
+        except (msgspec.DecodeError, RecursionError, UnicodeError) as error:
             raise ConfigurationError(f"{file}: is damaged ({error}). Delete it, and try again") from None
 
     def note(self, **changes: object) -> None:

@@ -106,7 +106,7 @@ def read_host(*, tries_esp: bool = False, expected: Iterable[IpAddress] = ()) ->
     return HostFacts(
         addresses=addresses,
         mtus={name: mtu for name in names if (mtu := mtu_of(name)) is not None},
-        udp=frozenset((*_listening("udp", IPv4Address), *_listening("udp6", IPv6Address))),
+        udp=udp_listeners(),
         is_clock_set=is_clock_synchronised(gaps),
         offload_modules=tuple(
             module
@@ -131,6 +131,11 @@ def read_host(*, tries_esp: bool = False, expected: Iterable[IpAddress] = ()) ->
 async def _read_tunnel_interfaces() -> list[TunnelInterface]:
     with RequestSocket(NETLINK_ROUTE, timeout_s=_ANSWER_WAIT_S) as route:
         return await dump_tunnel_interfaces(route)
+
+
+def udp_listeners() -> frozenset[Endpoint]:
+    """The local ends of the host's UDP sockets; empty if they cannot be listed."""
+    return frozenset((*_listening("udp", IPv4Address), *_listening("udp6", IPv6Address)))
 
 
 def _listening(table: str, kind: type[IPv4Address | IPv6Address]) -> list[Endpoint]:

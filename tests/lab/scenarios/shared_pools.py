@@ -223,6 +223,37 @@ def converted_pool(results: Path) -> dict[str, Any]:
         return pair.findings(problems=problems, status=pair.cli("a", "status"))
 
 
+def pool_edges(results: Path) -> dict[str, Any]:
+    """A fixed address inside a pool, a gateway without pools, and a charon whose VICI socket is elsewhere."""
+
+    def is_closed(name):
+        listing = ["ip", "netns", "exec", name, "nft", "list", "set", "inet", "gossipsa_leases", "closed"]
+        return b"expires" in subprocess.run(listing, capture_output=True, check=False).stdout
+
+    with Laboratory(results, clients=1, bystanders=0) as lab:
+        pair, found = _Pair(lab, "10.99.1.10-10.99.1.29"), {}
+        for name in "ab":
+            _edit(pair.swanctl(name), "pools = leases", "pools = fixed")
+            _edit(pair.swanctl(name), r"\npools \{", "\npools {\nfixed { addrs = 10.99.1.12 }")
+        complete = pair.swanctl("b").read_text()
+        pair.swanctl("b").write_text("")
+        pair.start()
+        found["closed_without_pools"] = any(time.sleep(0.5) or is_closed("b") for _ in range(10))
+        pair.swanctl("b").write_text(complete)
+        lab.gateways["b"].load_all()
+        lab.connect_clients()
+        lab.wait_replicated(copies=1)
+        pair.drain("a")
+        with lab.gateways["a"].vici() as vici:
+            found["fixed_leases"] = int(vici.request("get-pools")["fixed"]["online"])
+        for name in "ab":
+            lab.gateways[name].kill()
+        _edit(pair.settings("a"), r"ha \{", "vici { socket = unix:///run/elsewhere }\nha {")
+        lab.gateways["a"].start()
+        time.sleep(25)
+        return {**found, "closed_while_serving": is_closed("a"), "closed_while_down": is_closed("b")}
+
+
 def dhcp_pool(results: Path) -> dict[str, Any]:
     """The virtual IPs come from a DHCP server, and the gateway is drained."""
     with Laboratory(results, clients=2, bystanders=0) as lab:
@@ -265,4 +296,5 @@ def dhcp_pool(results: Path) -> dict[str, Any]:
             server.kill()
 
 
+pool_edges.has_nftables = True
 shared_pool.has_nftables = partitioned_pool.has_nftables = converted_pool.has_nftables = True

@@ -14,6 +14,7 @@ from pathlib import Path
 import trio
 
 from gossipsa.backends.strongswan.settings import POOL_FALLBACK_S
+from gossipsa.daemon.doctor.host_facts import udp_listeners
 from gossipsa.key_files import replace_file
 
 logger = logging.getLogger(__name__)
@@ -48,22 +49,23 @@ class Gate:
     """The table and the stored rules.
 
     Attributes:
-        was_needed: the previous instance of the daemon had pools.
+        is_needed: charon had pools when it was last seen, by this instance of the daemon or an earlier one.
         problem: why the gate could not be closed; empty if it could.
     """
 
     def __init__(self, directory: Path, *, port: int, nat_port: int) -> None:
         self._file, self._rules = directory / FILE_NAME, _rules(port, nat_port)
+        self._port = nat_port
         self._is_closed: bool | None = None
         self._is_stored: bool | None = None
         self._lock = trio.Lock()
-        self.was_needed = os.path.exists(self._file)
+        self.is_needed = os.path.exists(self._file)
         self.problem = ""
 
     def store(self, *, is_needed: bool) -> None:
         """Say whether charon's next start needs the gate."""
         if is_needed != self._is_stored:
-            self._is_stored = is_needed
+            self._is_stored = self.is_needed = is_needed
             try:
                 if is_needed:
                     replace_file(self._file, self._rules.encode())
@@ -75,6 +77,13 @@ class Gate:
     def forget(self) -> None:
         """Make the next `set` act: charon's unit may have closed the gate, or it may have expired."""
         self._is_closed = None
+
+    async def close_for_next_start(self) -> None:
+        """Close the gate, and extend its time unless a charon that gossipsa cannot reach is serving."""
+        ports = {each.port for each in udp_listeners()}
+        if ports and self._port not in ports:
+            self.forget()
+        await self.set(is_closed=True)
 
     async def set(self, *, is_closed: bool) -> None:
         """Closing a closed gate does not extend its time, so that no fault keeps clients out for long."""

@@ -124,7 +124,7 @@ class LeaseHost(LeaseWatcher):
             ledger.parked[offset] = lessee
 
     def keeps(self, connection: str, address: IpAddress) -> bool:
-        if any(each.ledger.range.offset(address) is not None for each in self.keepers.values()):
+        if any(each.range.offset(address) is not None for each in self._ledgers_of(connection)):
             return True
         if self.keepers and any(address in each for each in self._settings.address_pools):
             # The message for an ordinary pool must not undo that for an ha pool.
@@ -137,18 +137,21 @@ class LeaseHost(LeaseWatcher):
         )
         return configured is not None and "dhcp" in configured.pools and not is_local
 
-    def _leases(self, client: ClientId, state: ClientState) -> Iterator[tuple[Ledger, int, Identity]]:
-        lessee, connection = lessee_of(state), state.ike_sa.connection
+    def _ledgers_of(self, connection: str) -> Iterator[Ledger]:
+        """Those of the connection's pools. A user's fixed address may lie inside another pool."""
         configured = self.survey.files.connections.get(connection)
         for name, keeper in self.keepers.items():
-            # A user's fixed address may lie inside another connection's pool.
-            if configured is not None and name not in configured.pools:
-                continue
+            if configured is None or name in configured.pools:
+                yield keeper.ledger
+
+    def _leases(self, client: ClientId, state: ClientState) -> Iterator[tuple[Ledger, int, Identity]]:
+        lessee = lessee_of(state)
+        for ledger in self._ledgers_of(state.ike_sa.connection):
             for address in state.ike_sa.virtual_addresses:
-                offset = keeper.ledger.range.offset(address)
+                offset = ledger.range.offset(address)
                 is_ours = address not in self._imported.get(client, ())
-                if lessee and offset is not None and is_ours and not keeper.ledger.held >> offset & 1:
-                    yield keeper.ledger, offset, lessee
+                if lessee and offset is not None and is_ours and not ledger.held >> offset & 1:
+                    yield ledger, offset, lessee
 
     def _share(self, pool: Range) -> Share:
         owned, copied = self._inspection.virtual_addresses()

@@ -23,7 +23,7 @@ _ENDING_S = 5.0
 """How long a client's record may outlast its IKE_SA."""
 _UNANSWERED_MAX = 3
 """A gateway that is live, but misses this many questions in a row, counts as silent."""
-_STRANGERS_S = 10.0
+_DISCOVERY_INTERVAL_S = 10.0
 """How often gateways without a share are asked."""
 
 
@@ -105,7 +105,7 @@ class Keeper:
             is_resized: the operator's file has other addresses. charon loads them only while it has no lease.
         """
         ledger = self.ledger
-        await self._ask(everybody=trio.current_time() > self._all_asked_s + _STRANGERS_S)
+        await self._ask(all_peers=trio.current_time() > self._all_asked_s + _DISCOVERY_INTERVAL_S)
         plan = await self._look()
         if ledger.is_unsure:
             if plan.is_exposed:
@@ -141,16 +141,16 @@ class Keeper:
         """Of two gateways that want an address, at least one sees the other's intent."""
         self.ledger.intent = wanted
         try:
-            if await self._ask(everybody=True) and (won := wanted & self.plan().unclaimed):
+            if await self._ask(all_peers=True) and (won := wanted & self.plan().unclaimed):
                 await self._give(won)
         finally:
             self.ledger.intent = 0
 
-    async def _ask(self, *, everybody: bool) -> bool:
+    async def _ask(self, *, all_peers: bool) -> bool:
         """Return whether all gateways that were asked have answered, or count as silent."""
         now_s = trio.current_time()
-        asked = [name for name in self._host.live_peers() if everybody or self.peers.get(name) != Share()]
-        if everybody:
+        asked = [name for name in self._host.live_peers() if all_peers or self.peers.get(name) != Share()]
+        if all_peers:
             self._all_asked_s = now_s
         for name, share in (answers := await self._host.ask(asked, self.ledger.range)).items():
             self.peers[name] = share

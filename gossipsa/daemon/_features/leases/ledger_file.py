@@ -44,11 +44,10 @@ class LedgerFile:
     def read(self, charon: str) -> dict[str, Ledger]:
         """The ledgers by pool; none if the file is missing, invalid or about another run of charon."""
         try:
-            saved = msgspec.msgpack.decode(file_bytes(self._file, RECORDS_BYTES_MAX), type=_Saved)
-            return {name: _ledger(each) for name, each in saved.pools.items() if saved.charon == charon}
+            return decode_ledgers(file_bytes(self._file, RECORDS_BYTES_MAX), charon)
         except FileNotFoundError:
             pass
-        except (OSError, ValueError, RecursionError, msgspec.DecodeError) as error:
+        except (OSError, ValueError) as error:
             logger.warning("%s: cannot be used: %s", self._file, error)
         return {}
 
@@ -74,8 +73,21 @@ class LedgerFile:
                 self._file.unlink()
 
 
+def decode_ledgers(data: bytes, charon: str) -> dict[str, Ledger]:
+    """Raises ValueError."""
+    try:
+        saved = msgspec.msgpack.decode(data, type=_Saved)
+    except (RecursionError, msgspec.DecodeError) as error:
+        raise ValueError(str(error)) from None
+    return {name: _ledger(each) for name, each in saved.pools.items() if saved.charon == charon}
+
+
 def _ledger(saved: _SavedPool) -> Ledger:
     held = int(saved.held, 16)
     ledger = Ledger(Range.parse(saved.range), saved.top, held, parked=saved.parked, is_unsure=saved.is_unsure)
+    first, size = ledger.range
+    ends = (saved.top, held.bit_length(), *saved.parked, *(each + 1 for each in saved.parked))
+    if int(first) + size > 1 << first.max_prefixlen or not all(0 <= each <= size for each in ends):
+        raise ValueError(f"a lease is outside the pool {ledger.range}")
     ledger.given = ledger.claimed
     return ledger

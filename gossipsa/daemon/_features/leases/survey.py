@@ -32,6 +32,7 @@ class Survey:
     Attributes:
         pools: those whose addresses are known, except the fixed address of one user.
         written: the pools of swanctl.conf, which may not be loaded yet.
+        expects_pools: the files name a pool in which leases would be reserved.
         is_loaded: charon has all pools that its files name.
     """
 
@@ -39,7 +40,7 @@ class Survey:
         self.files = CharonConfiguration()
         self.pools: list[Pool] = []
         self.written: dict[str, Pool] = {}
-        self.is_loaded = False
+        self.expects_pools = self.is_loaded = False
         self._seen: object = None
         self._due_s = -math.inf
 
@@ -59,6 +60,7 @@ class Survey:
         pools, written = list_pools(running, loaded=loaded), list_pools(self.files)
         self.pools = [pool for pool in pools if pool.bounds and pool.size > 1]
         self.written = {pool.name: pool for pool in written if pool.source is Source.SWANCTL}
+        self.expects_pools = any(pool.size > 1 and pool.source is not Source.HA for pool in written)
         self.is_loaded = bool(connections) and {each.name for each in written} <= {
             each.name for each in pools
         }

@@ -30,7 +30,7 @@ from gossipsa.core.model.record import ClientRecord
 from gossipsa.daemon._features.leases.clashes import ATTACHMENT, younger
 from gossipsa.daemon._features.leases.exchange import MESSAGES
 from gossipsa.daemon._features.leases.host import LeaseHost
-from gossipsa.daemon._features.leases.ledger import WINDOW
+from gossipsa.daemon._features.leases.ledger import WINDOW, Range
 from gossipsa.daemon._features.leases.survey import range_of
 from gossipsa.daemon._features.task import Daemon, Task
 from gossipsa.daemon.request_boundary import RequestBoundary
@@ -64,6 +64,8 @@ class LeasesTask(Task):
         """The running charon may take new clients."""
         self._failures, self._failure = 0, ""
         self._used: dict[str, int] = {}
+        self._scanned: dict[Range, int] = {}
+        self._scanned_s = -math.inf
         self._exposed_s: dict[str, float] = {}
         self._newcomers: dict[ClientId, int] = {}
         """When each connected, in Unix milliseconds."""
@@ -124,14 +126,13 @@ class LeasesTask(Task):
 
     async def _keep(self) -> None:
         host, follower = self._host, self._charon.follower
-        if not self._is_ready and host.gate.was_needed:
+        if not self._is_ready and host.gate.is_needed:
             await host.delay_new_clients()
         await self._pause(_ROUND_S)
         while True:
             if not follower.is_up:
                 if host.keepers:
-                    host.gate.forget()
-                    await host.delay_new_clients()
+                    await host.gate.close_for_next_start()
                 await self._pause(POOL_FALLBACK_S / 2)
                 continue
             session = follower.session
@@ -179,7 +180,8 @@ class LeasesTask(Task):
         if now_s < self._settled_s + _HEARING_S * (not self._is_ready):
             return
         await host.follow_pools(session, is_loaded=is_loaded)
-        host.gate.store(is_needed=bool(host.keepers) or not is_loaded)
+        awaits_pools = not is_loaded and (host.survey.expects_pools or host.gate.is_needed)
+        host.gate.store(is_needed=bool(host.keepers) or awaits_pools)
         await self._date_newcomers()
         await self._resolve_clashes()
         plans, errors = {}, []
@@ -201,9 +203,8 @@ class LeasesTask(Task):
         self._is_ready = self._is_ready or is_loaded
         is_starved = any(plan.is_starved for plan in plans.values())
         if session is self._charon.follower.session:
-            await host.gate.set(
-                is_closed=not self._is_ready or bool(self._exposed_s) or is_starved or is_ending
-            )
+            is_early = host.gate.is_needed and not self._is_ready
+            await host.gate.set(is_closed=is_early or bool(self._exposed_s) or is_starved or is_ending)
         if errors:
             raise IkeDaemonError(errors[0])
 
@@ -244,19 +245,30 @@ class LeasesTask(Task):
                     self._losers.pop(client, None)
 
     def add_status(self, status: GatewayStatus) -> GatewayStatus:
-        owned, copied = self._daemon.inspection.virtual_addresses()
         pools = [
             PoolStatus(
                 name=pool.name,
                 size=pool.size,
-                leases=self._used.get(pool.name) or len(range_of(pool).offsets({*owned, *copied})),
-                problem=self._problem(pool),
+                leases=self._lease_count(pool),
+                problem=problem,
                 gate_problem=self._host.gate.problem,
             )
             for pool in self._host.survey.pools
-            if pool.connections or self._problem(pool)
+            if (problem := self._problem(pool)) or pool.connections
         ]
         return replace(status, pools=tuple(pools))
+
+    def _lease_count(self, pool: Pool) -> int:
+        """The count of the last round. Other pools need a scan of all clients, which is rationed."""
+        if pool.name in self._used and pool.source is not Source.HA and self._charon.follower.is_up:
+            return self._used[pool.name]
+        owned, copied = self._daemon.inspection.virtual_addresses()
+        now_s, addresses = trio.current_time(), range_of(pool)
+        if now_s >= self._scanned_s + (len(owned) + len(copied)) / _CLIENTS_A_SECOND:
+            self._scanned, self._scanned_s = {}, now_s
+        if addresses not in self._scanned:
+            self._scanned[addresses] = len(addresses.offsets({*owned, *copied}))
+        return self._scanned[addresses]
 
     def _problem(self, pool: Pool) -> str:
         host = self._host
