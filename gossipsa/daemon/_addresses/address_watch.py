@@ -154,7 +154,7 @@ class AddressWatch:
         lan = means if isinstance(means, LanBackend) else None
 
         async def listed() -> list[IpAddress]:
-            if lan is not None and configuration.address_means.group:
+            if lan is not None and lan.groups:
                 try:
                     await lan.remove_leftovers(gateway.addresses.is_elected)
                 except KernelError as error:

@@ -11,7 +11,9 @@ from types import SimpleNamespace
 import pytest
 import trio
 
-from gossipsa.core.model.inputs import AddressesFound
+from gossipsa.backends.addresses.host import METRIC_FIRST
+from gossipsa.cli._setup.host_state import present_addresses
+from gossipsa.core.model.inputs import AddressesFound, AddressesThere
 from gossipsa.daemon._addresses.address_watch import AddressWatch
 from gossipsa.daemon.config import load_configuration
 from gossipsa.errors import ConfigurationError
@@ -99,6 +101,28 @@ def test_changes_of_the_host_are_followed_inside(tmp_path):
                 nursery.cancel_scope.cancel()
 
     trio.run(main)
+
+
+@inside
+@pytest.mark.usefixtures("host")
+def test_a_renumbered_linked_address_leaves_the_holder_inside(tmp_path):
+    service, old, new = (ip_address(PRIVATE) + each for each in (100, 101, 102))
+    table = f'[addresses]\nown = ["{service}"]\nlinked = {{ "{service}" = ["{new}"] }}'
+    configuration = load(tmp_path, PRIVATE, PRIVATE, table)
+    for each in (service, old):
+        ip(f"address add {each}/32 dev eth0 metric {METRIC_FIRST}")
+
+    async def main():
+        tell, told = trio.open_memory_channel(99)
+        with trio.fail_after(20):
+            async with trio.open_nursery() as nursery:
+                await AddressWatch(configuration, None, tell=tell.send).start(nursery)
+                while not isinstance(await told.receive(), AddressesThere):
+                    pass
+                nursery.cancel_scope.cancel()
+
+    trio.run(main)
+    assert present_addresses() & {service, old, new} == {service, new}
 
 
 @pytest.mark.parametrize(
