@@ -2,16 +2,20 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 
 import msgspec
+import trio
 
 from gossipsa.cli._common.asking import admin_socket
 from gossipsa.cli._operate.verify import render, summary
 from gossipsa.cli._setup.mesh import comes_true, examine_mesh, status_of
 from gossipsa.cli._setup.terminal import say
+from gossipsa.cli.host_setup.survey import survey_host
 from gossipsa.core.swim.settings import LAN
 from gossipsa.daemon._admin.admin_client import ask_daemon
+from gossipsa.daemon._features.arrivals.links import connected_networks
+from gossipsa.daemon._features.verify.pools import drill_pools
 from gossipsa.daemon.config import Configuration
 from gossipsa.daemon.doctor.comparison import compare
 from gossipsa.errors import GossipsaError
@@ -41,10 +45,7 @@ def verify_mesh(configuration: Configuration, move_addresses: Callable[[], None]
     if configuration.verify.targets:
         works = _run_drills(configuration)
     else:
-        say(
-            "Failover is not verified: drills need a host to reach. Add --target ADDRESS on each gateway.",
-            "A pool that is not a network also needs an unused client address: see docs/verify.md.",
-        )
+        say(*drill_advice(configuration))
     status = status_of(configuration.file)
     distant = [each.name for each in status.members if (each.round_trip_ms or 0) > _LAN_ROUND_TRIP_MS]
     if distant and configuration.gateway.swim == LAN:
@@ -64,6 +65,20 @@ def verify_mesh(configuration: Configuration, move_addresses: Callable[[], None]
                 ["gossipsa is set up, but a check failed. Fix it, and run this command again", *problems]
             )
         )
+
+
+def drill_advice(configuration: Configuration) -> Iterator[str]:
+    """Say how to turn the drills on. An address beside a range may be another host's, so none is guessed."""
+    yield "Failover is not verified: drills need a host that clients can reach. Run on each gateway:"
+    files = survey_host(configuration.charon.vici_path if configuration.charon else None).files
+    lans = [network for network, _ in trio.run(connected_networks)]
+    pools = drill_pools(files, configuration.verify.addresses, lans=lans)
+    if pools and all(each.reserved for each in pools):
+        yield "  gossipsa setup --target ADDRESS"
+        return
+    lacking = ", ".join(each.name for each in pools if not each.reserved) or "your clients"
+    yield """  gossipsa setup --target ADDRESS --set 'verify.addresses=["UNUSED"]'"""
+    yield f"UNUSED must be routed like {lacking}, be outside all pools, and differ on each gateway."
 
 
 def _run_drills(configuration: Configuration) -> bool:

@@ -17,6 +17,7 @@ from gossipsa.cli._setup import terminal
 from gossipsa.cli._setup.keepalived.handover import why_not_stop
 from gossipsa.cli._setup.mesh import Mesh
 from gossipsa.cli._setup.pools import choose_pools
+from gossipsa.cli._setup.verification import drill_advice
 from gossipsa.cli.commands import EXIT_CONFIGURATION, EXIT_FAILED
 from gossipsa.cli.host_setup.options import SetupOptions
 from gossipsa.cli.host_setup.survey import survey_host
@@ -277,3 +278,14 @@ def test_each_gateway_gets_a_part_that_no_other_uses(gateway):
         part(a=("10.99.0.0/23",), b=("10.99.2.0/23",))
     with pytest.raises(ConfigurationError, match="pools of down are unknown"):
         part(down=None)
+
+
+def test_the_advised_command_gives_a_range_its_drill(gateway):
+    gateway.write(FILE, SWANCTL.replace("10.99.0.0/22", "10.99.0.10-10.99.0.200"))
+    run(gateway, FIRST)
+    _, command, rule = drill_advice(gateway.configuration)
+    assert "10.99.0.10-10.99.0.200" in rule
+    options = command.replace("gossipsa setup", "--yes").replace("ADDRESS", "10.0.0.53")
+    run(gateway, options.replace("UNUSED", "10.99.0.201"))
+    assert gateway.configuration.verify.targets
+    assert "UNUSED" not in "".join(drill_advice(gateway.configuration))
