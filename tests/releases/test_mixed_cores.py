@@ -2,9 +2,13 @@
 
 from __future__ import annotations
 
+from ipaddress import ip_address
+
 import pytest
+from msgspec.structs import replace
 
 from gossipsa.core.gateway import Gateway
+from gossipsa.core.model.settings import GatewaySettings
 from sim.checkers import Checker, Patience
 from sim.process import Core
 from sim.schedule import parse_schedule
@@ -89,3 +93,25 @@ def test_an_earlier_release_takes_over_a_lan_address(earlier: type[EarlierCore])
     outcome = run_schedule(schedule, 2, make_core=make_core)
     assert outcome.violation is None, f"{outcome.violation}\n{outcome.reproduction}"
     assert outcome.cluster.trace.counts["client-moved"]
+
+
+@pytest.mark.parametrize("old", ["g1", "g2"])
+@pytest.mark.parametrize("action", ["crash", "drain"])
+def test_a_group_moves_to_and_from_a_release_without_groups(old: str, action: str) -> None:
+    def make_core(*, settings: GatewaySettings, **arguments: object) -> Core:
+        own[arguments["keyring"].name] = settings.addresses.own
+        groups = tuple((each, ip_address(f"2001:db8::{each}")) for each in own["g1"])
+        assert groups
+        settings = replace(settings, addresses=replace(settings.addresses, groups=groups))
+        core: Core = (LatestCore if arguments["keyring"].name == old else Gateway)(
+            settings=settings, **arguments
+        )
+        return core
+
+    own = {}
+    schedule = parse_schedule(f"g2 c4; 0 service lan; 500 {action} g1 +9000")
+    outcome = run_schedule(schedule, 2, make_core=make_core)
+    assert outcome.violation is None, f"{outcome.violation}\n{outcome.reproduction}"
+    assert outcome.cluster.trace.counts["client-moved"]
+    assert outcome.cluster.trace.counts["address-held"] > 2
+    assert not outcome.cluster.trace.counts["address-contested"]

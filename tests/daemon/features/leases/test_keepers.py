@@ -291,12 +291,13 @@ async def test_two_gateways_lease_from_one_pool_at_once(size, autojump_clock):
         assert max(each.pool.unused for each in mesh.gateways.values()) < 8_000
 
 
-async def test_an_ordinary_day_leaves_the_holders_charon_alone(autojump_clock):
-    async with running(1022) as mesh:
+@pytest.mark.parametrize("size", [1022, 65_534])
+async def test_an_ordinary_day_leaves_the_holders_charon_alone(size, autojump_clock):
+    async with running(size) as mesh:
         await mesh.fill(mesh.holder, 500)
         holder, standby = (each.pool for each in mesh.gateways.values())
         assert holder.operations == 500
-        assert standby.operations <= 500 + 3 * reserve_of(1022)
+        assert standby.operations <= 500 + 3 * reserve_of(size)
 
 
 @given(
