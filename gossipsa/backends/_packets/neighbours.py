@@ -69,9 +69,11 @@ def solicitation(target: IpAddress) -> bytes:
     return _DISCOVERY.pack(_SOLICITATION, 0, 0, 0, target.packed)
 
 
-def advertises(message: bytes, target: IpAddress) -> bool:
+def advertises(message: bytes, target: IpAddress, *, solicited_only: bool = False) -> bool:
     """True if a message from an ICMPv6 socket is an advertisement of the target."""
-    kind, *_, advertised = _DISCOVERY.unpack_from(message.ljust(_DISCOVERY.size, b"\0"))
+    kind, *_, flags, advertised = _DISCOVERY.unpack_from(message.ljust(_DISCOVERY.size, b"\0"))
+    if solicited_only and not flags & _SOLICITED:
+        return False
     return (kind, advertised) == (_ADVERTISEMENT, target.packed)
 
 

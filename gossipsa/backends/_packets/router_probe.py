@@ -31,11 +31,15 @@ class Router(NamedTuple):
 class RouterProbe:
     """Probes one router. Its socket stays open, because closing a packet socket blocks for milliseconds.
 
+    Args:
+        solicited_only: ignore announcements, which a host also sends if it receives nothing.
+
     Raises:
         OSError: the socket cannot be opened.
     """
 
-    def __init__(self, interface: str, router: Router) -> None:
+    def __init__(self, interface: str, router: Router, *, solicited_only: bool = False) -> None:
+        self._solicited_only = solicited_only
         self.router = router
         self._interface = interface
         self._hardware = _BROADCAST
@@ -95,7 +99,9 @@ class RouterProbe:
         if address.version == 6:
             # Routers on different links may have the same link-local address.
             is_on_link = sender[3] in (0, socket.if_nametoindex(self._interface))
-            return is_on_link and neighbours.advertises(packet, address)
+            return is_on_link and neighbours.advertises(packet, address, solicited_only=self._solicited_only)
+        if self._solicited_only and sender[2] != socket.PACKET_HOST:
+            return False
         if (hardware := neighbours.hardware_in_reply(packet, address)) is None:
             return False
         self._hardware = hardware

@@ -36,13 +36,14 @@ def held_groups(configuration: Configuration) -> list[IpAddress]:
     return list({service.members(each)[0] for each in present_addresses() - fixed if service.can_hold(each)})
 
 
-def answered_elsewhere(members: Sequence[Member]) -> list[Member]:
+def answered_elsewhere(members: Sequence[Member], *, solicited_only: bool = False) -> list[Member]:
     """The addresses for which another host answers ARP or neighbour solicitations."""
     devices, answered = {each: device_of(each) for each in members}, set()
 
     async def probe(member: Member) -> None:
         with suppress(OSError):
-            if await is_answered(member.address, socket.if_nametoindex(devices[member])):
+            index = socket.if_nametoindex(devices[member])
+            if await is_answered(member.address, index, solicited_only=solicited_only):
                 answered.add(member)
 
     async def probe_all() -> None:

@@ -110,7 +110,7 @@ class GroupMove:
         members, present = means.group_of(ip_address(self._address)).members, present_addresses()
         if holder == self._own:
             return next((f"this host lacks {each}" for each in members if each.address not in present), None)
-        answered = answered_elsewhere(members) if means.by == "lan" else members
+        answered = answered_elsewhere(members, solicited_only=True) if means.by == "lan" else members
         return next(
             (f"{holder} does not answer for {each} on the LAN" for each in members if each not in answered),
             None,

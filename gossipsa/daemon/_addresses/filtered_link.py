@@ -83,15 +83,16 @@ async def check_unused(member: Member) -> None:
         raise KernelError(f"another host on {device} answers for it", errno=errno.EADDRINUSE)
 
 
-async def is_answered(address: IpAddress, interface: int) -> bool:
+async def is_answered(address: IpAddress, interface: int, *, solicited_only: bool = False) -> bool:
     """True if another host answers ARP or neighbour solicitations for an address."""
-    with suppress(OSError), closing(probe_for(address, interface)) as probe:
+    with suppress(OSError), closing(probe_for(address, interface, solicited_only=solicited_only)) as probe:
         for _ in range(_TRIES):
             if await probe.ask(timeout_s=_TIMEOUT_S):
                 return True
     return False
 
 
-def probe_for(address: IpAddress, interface: int) -> RouterProbe:
+def probe_for(address: IpAddress, interface: int, *, solicited_only: bool = False) -> RouterProbe:
     """A probe from the unspecified address changes no neighbour's cache (RFC 5227 section 2.1.1)."""
-    return RouterProbe(socket.if_indextoname(interface), Router(address, type(address)(0)))
+    target = Router(address, type(address)(0))
+    return RouterProbe(socket.if_indextoname(interface), target, solicited_only=solicited_only)

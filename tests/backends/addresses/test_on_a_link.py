@@ -19,6 +19,7 @@ from gossipsa.backends.addresses.command import CommandBackend, CommandFailedErr
 from gossipsa.backends.addresses.host import METRIC_FIRST, HostAddresses
 from gossipsa.backends.addresses.lan import LanBackend
 from gossipsa.backends.addresses.linked import LinkedAddresses
+from gossipsa.backends.addresses.neighbours import announce
 from gossipsa.backends.addresses.route import RouteBackend
 from gossipsa.backends.kernel.xfrm.kernel import XfrmSettings, open_xfrm_kernel
 from gossipsa.core.model.effects import LeaveAddress, ProveAddress, TakeAddress
@@ -26,7 +27,7 @@ from gossipsa.core.model.inputs import AddressesThere, AddressFailed, AddressLef
 from gossipsa.core.model.settings import AddressSettings
 from gossipsa.daemon._addresses import address_holder
 from gossipsa.daemon._addresses.address_holder import AddressHolder
-from gossipsa.daemon._addresses.filtered_link import FilteredLink
+from gossipsa.daemon._addresses.filtered_link import FilteredLink, is_answered
 from gossipsa.daemon._addresses.next_hops import NextHops, has_routing_daemon
 from gossipsa.daemon._clients.upkeep import Upkeep
 from gossipsa.errors import KernelError
@@ -97,6 +98,27 @@ async def test_inside_neighbours_are_told_of_an_address(link, host):
     await lan.leave(SERVICE)
     await lan.leave(SERVICE)
     assert str(SERVICE) not in ip("address", "show", "near")
+
+
+@inside
+@pytest.mark.parametrize("address", [SERVICE, SERVICE_6])
+async def test_inside_an_announcement_does_not_show_that_a_host_answers(link, address):
+    near, far = map(socket.if_nametoindex, ("near", "far"))
+
+    async def keep_announcing():
+        while True:
+            announce(address, far)
+            await trio.sleep(0.02)
+
+    async with trio.open_nursery() as nursery:
+        nursery.start_soon(keep_announcing)
+        with trio.fail_after(10):
+            while not await is_answered(address, near):
+                await trio.lowlevel.checkpoint()
+        assert not await is_answered(address, near, solicited_only=True)
+        nursery.cancel_scope.cancel()
+    ip("address", "add", str(address), "dev", "far", *["nodad"] * (address.version == 6))
+    assert any([await is_answered(address, near, solicited_only=True) for _ in range(10)])
 
 
 @inside
