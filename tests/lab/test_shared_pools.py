@@ -59,3 +59,8 @@ def test_reservations_keep_no_client_out_without_need(run_scenario):
     assert not findings["closed_without_pools"]
     assert not findings["closed_while_serving"]
     assert findings["closed_while_down"]
+
+
+@pytest.mark.long
+def test_a_renamed_pool_leases_no_address_that_is_in_use(run_scenario):
+    assert_sound(run_scenario("renamed_pool", timeout_s=200))

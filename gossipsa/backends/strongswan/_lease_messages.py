@@ -98,6 +98,12 @@ def unmarking_messages(
         yield DELETE_MARKER
 
 
+def receipt_messages(receipt: IpAddress) -> Iterator[HaMessage]:
+    """The messages after which charon lists an IKE_SA with this virtual IP, until `DELETE_MARKER`."""
+    yield from _NEW_MARKER
+    yield with_addresses(_MARKER, (receipt,), (Attribute.CONFIG_NAME, CONNECTION))
+
+
 def _in_parts(addresses: Sequence[IpAddress]) -> Iterator[Sequence[IpAddress]]:
     for start in range(0, len(addresses), _ADDRESSES_A_MESSAGE):
         yield addresses[start : start + _ADDRESSES_A_MESSAGE]

@@ -14,6 +14,7 @@ import os
 from collections import deque
 from collections.abc import AsyncIterator, Collection, Iterable, Mapping, Sequence
 from contextlib import asynccontextmanager, suppress
+from ipaddress import IPv4Address
 
 import trio
 
@@ -21,6 +22,7 @@ from gossipsa.backends.strongswan._lease_messages import (
     CONNECTION,
     DELETE_MARKER,
     SPI_PREFIX,
+    receipt_messages,
     unmarking_messages,
     with_addresses,
 )
@@ -28,6 +30,8 @@ from gossipsa.backends.strongswan.configuration_file import is_enabled
 from gossipsa.backends.strongswan.errors import CharonRefusedError, CharonUnavailableError
 from gossipsa.backends.strongswan.follower import CharonFollower, CharonSession
 from gossipsa.backends.strongswan.ha_codec import HaMessage, IkeId, encode_in_each
+from gossipsa.backends.strongswan.sa_listing import ike_sas_in
+from gossipsa.backends.strongswan.vici import message_of
 from gossipsa.backends.strongswan.vici_codec import ViciArguments, subsections
 from gossipsa.errors import IkeDaemonError
 from gossipsa.identifiers import Endpoint, IpAddress, Secret
@@ -44,6 +48,7 @@ _RESPONDER = "leases.gossipsa"
 _KEY_TYPES = ("IKE", "PPK")
 _WAITS_S = (0.25, 0.75, 1.0)
 """For a response, after each transmission. Imports wait meanwhile."""
+_RECEIPT_PAUSES_S = (0, 0.005, 0.02, 0.1, 0.25, 0.5, 1.0)
 
 
 def placeholder_obstacle(plugins: Collection[str], settings: Mapping[str, str]) -> str:
@@ -119,10 +124,30 @@ class Placeholders:
             )
 
     async def _send(self, messages: Iterable[HaMessage]) -> None:
-        # charon reads the last message only after it has processed the others.
-        await self._follower.sender.send_until_read(
-            encode_in_each([*messages, DELETE_MARKER], self.session.wire_formats)
+        """Return once charon has processed the messages.
+
+        An empty receive queue does not show that: on a busy host, the next VICI command can overtake them.
+        """
+        sender, formats = self._follower.sender, self.session.wire_formats
+        receipt = IPv4Address(b"\xff" + os.urandom(3))
+        try:
+            await sender.send_until_read(encode_in_each([*messages, *receipt_messages(receipt)], formats))
+            for pause_s in _RECEIPT_PAUSES_S:
+                await trio.sleep(pause_s)
+                if receipt in await self._listed_addresses():
+                    return
+            raise CharonRefusedError("charon has not confirmed a change of its leases")
+        finally:
+            sender.send_now(encode_in_each([DELETE_MARKER], formats))
+
+    async def _listed_addresses(self) -> set[IpAddress]:
+        bodies: list[bytes] = []
+        await self.session.commands.stream(
+            "list-sas", "list-sa", {"ike": CONNECTION, "noblock": "yes"}, bodies.append
         )
+        return {
+            each for body in bodies for sa in ike_sas_in(message_of(body)) for each in sa.virtual_addresses
+        }
 
     @asynccontextmanager
     async def _connection(self, pool: str, group: int) -> AsyncIterator[None]:

@@ -136,3 +136,25 @@ async def test_charon_leases_as_the_model_does(tmp_path):
             for each in choose.sample(range(12), 4):
                 model.release(each, user)
                 await placeholders.give("range", {user: [FIRST + each]})
+
+
+async def test_changes_take_effect_although_ha_messages_arrive_late(tmp_path, monkeypatch):
+    async with gateway(tmp_path) as (charon, follower, placeholders), trio.open_nursery() as nursery:
+        sender, in_order = follower.charon.follower.sender, trio.StrictFIFOLock()
+        send_now = sender.send_now
+
+        async def send_late(datagrams):
+            async with in_order:
+                await trio.sleep(0.2)
+                send_now(datagrams)
+
+        async def online():
+            await trio.sleep(0.5)
+            return (await charon.request("get-pools", {}))["leases"]["online"]
+
+        monkeypatch.setattr(sender, "send_now", lambda datagrams: nursery.start_soon(send_late, datagrams))
+        await placeholders.take("leases", PLACEHOLDER, version=4, count=2)
+        assert await online() == "2"
+        await placeholders.give("leases", {PLACEHOLDER: [FIRST]})
+        assert await online() == "1"
+        monkeypatch.undo()

@@ -119,6 +119,8 @@ def test_a_renumbered_linked_address_leaves_the_holder_inside(tmp_path):
                 await AddressWatch(configuration, None, tell=tell.send).start(nursery)
                 while not isinstance(await told.receive(), AddressesThere):
                     pass
+                while new not in await trio.to_thread.run_sync(present_addresses):  # noqa: ASYNC110
+                    await trio.sleep(0.1)
                 nursery.cancel_scope.cancel()
 
     trio.run(main)
@@ -145,4 +147,4 @@ def test_on_a_host_behind_a_nat():
         command, env={**os.environ, _INSIDE: "1"}, capture_output=True, text=True, check=False
     )
     assert done.returncode == 0, done.stdout
-    assert "12 passed" in done.stdout
+    assert "13 passed" in done.stdout

@@ -254,6 +254,25 @@ def pool_edges(results: Path) -> dict[str, Any]:
         return {**found, "closed_while_serving": is_closed("a"), "closed_while_down": is_closed("b")}
 
 
+def renamed_pool(results: Path) -> dict[str, Any]:
+    """A reload renames a pool that has both moved and local clients."""
+    with Laboratory(results, clients=2, bystanders=0, newcomers=8, kind=ClientKind(service="lan")) as lab:
+        pair = _Pair(lab, "10.99.1.10-10.99.1.29")
+        pair.start()
+        pair.drain("b")
+        lab.connect_clients()
+        lab.wait_replicated(copies=1)
+        pair.drain("a")
+        pair.step("moved", 2)
+        for name in "ab":
+            _edit(pair.swanctl(name), "pools = leases", "pools = office")
+            _edit(pair.swanctl(name), r"leases \{ addrs", "office { addrs")
+            lab.gateways[name].load_all()
+        time.sleep(3)
+        pair.step("renamed", 6, via="b")
+        return pair.findings()
+
+
 def dhcp_pool(results: Path) -> dict[str, Any]:
     """The virtual IPs come from a DHCP server, and the gateway is drained."""
     with Laboratory(results, clients=2, bystanders=0) as lab:
@@ -296,5 +315,5 @@ def dhcp_pool(results: Path) -> dict[str, Any]:
             server.kill()
 
 
-pool_edges.has_nftables = True
+pool_edges.has_nftables = renamed_pool.has_nftables = True
 shared_pool.has_nftables = partitioned_pool.has_nftables = converted_pool.has_nftables = True

@@ -89,10 +89,22 @@ class LeaseHost(LeaseWatcher):
                     record = self._inspection.owned_record(client)
                     if is_first and record and record.former_owners:
                         self._imported[client] = set(state.ike_sa.virtual_addresses)
+                    elif stranded := self._leased_in_former_pools(state):
+                        self._imported.setdefault(client, set()).update(stranded)
                     self.note(client, state)
         self._imported = {client: each for client, each in self._imported.items() if table.ike_sa_of(client)}
         if any(each.ledger.is_unsure for each in self.keepers.values()):
             await self._placeholders.disconnect()
+
+    def _leased_in_former_pools(self, state: ClientState) -> set[IpAddress]:
+        """A client's addresses from pools that its connection no longer names, as after a renaming."""
+        current = list(self._ledgers_of(state.ike_sa.connection))
+        return {
+            address
+            for ledger in (each.ledger for each in self.keepers.values() if each.ledger not in current)
+            for address in state.ike_sa.virtual_addresses
+            if (offset := ledger.range.offset(address)) is not None and ledger.leased >> offset & 1
+        }
 
     def note(self, client: ClientId, state: ClientState) -> bool:
         """Record the leases of a client of charon. Returns True if one is new."""

@@ -167,6 +167,9 @@ class Keeper:
         if counts:
             # A lease counts twice during a reauthentication.
             ledger.top = min(sum(counts), ledger.range.size)
+            if counts[0] < ledger.held.bit_count():
+                ledger.held, ledger.is_unsure = 0, True
+                raise IkeDaemonError("charon has released addresses that gossipsa had reserved")
         ledger.given &= ledger.claimed
         return self.plan()
 

@@ -16,6 +16,7 @@ from gossipsa.daemon._features.leases.exchange import decode_share, encode_share
 from gossipsa.daemon._features.leases.keeper import Keeper
 from gossipsa.daemon._features.leases.ledger import Ledger, Range, bits_of
 from gossipsa.daemon._features.leases.plan import Share, reserve_of
+from gossipsa.errors import IkeDaemonError
 from gossipsa.ipsec.security_association import Identity
 from tests.daemon.features.leases.memory_pool import MemoryPool
 
@@ -312,3 +313,18 @@ def test_an_answer_is_refused_or_stays_within_the_pool(data):
     except ValueError:
         return
     assert 0 <= share.served < 1 << 6
+
+
+async def test_reservations_that_charon_has_lost_are_taken_again(autojump_clock):
+    async with running(21) as mesh:
+        await mesh.fill(mesh.holder, 3)
+        await trio.sleep(3)
+        standby = mesh.gateways["b"]
+        standby.scope.cancel()
+        for lease in list(standby.pool.online.items()):
+            standby.pool.release(*lease)
+        with pytest.raises(IkeDaemonError, match="has released"):
+            await standby.keeper.reconcile()
+        assert standby.keeper.plan().is_exposed
+        await standby.keeper.reconcile()
+        assert {0, 1, 2} <= standby.pool.online.keys()
