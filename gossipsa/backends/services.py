@@ -73,6 +73,16 @@ def disable(unit: str) -> None:
     _do("disable", "--now", unit)
 
 
+def mask(unit: str) -> None:
+    """Make every start of a service fail. Raises GossipsaError."""
+    _do("mask", unit)
+
+
+def unmask(unit: str) -> None:
+    """Allow a service to start again. Raises GossipsaError."""
+    _do("unmask", unit)
+
+
 def restart(unit: str) -> None:
     """Restart a service. Raises GossipsaError."""
     _do("restart", unit)

@@ -23,6 +23,7 @@ from gossipsa.key_files import make_directory, replace_file, write_file
 
 _RESULT = ".after-setup"
 _RECORD = "edits.json"
+_BEFORE_UNDO = "before-undo-"
 _RUNS = "[0-9]*-*"
 
 
@@ -48,7 +49,7 @@ class Backup:
     """The copies of one run, in a private directory. Beside its original, a copy could match an `include`."""
 
     def __init__(self, config: Path, *, is_undo: bool = False) -> None:
-        self._label = "before-undo-" if is_undo else ""
+        self._label = _BEFORE_UNDO if is_undo else ""
         self._parent = config.with_name("backup")
         self._directory: Path | None = None
         self._written: set[Path] = set()
@@ -95,6 +96,11 @@ class Backup:
             edit = Edit(copy, read_if_present(copy) or "", read_if_present(Path(f"{copy}{_RESULT}")))
             found.setdefault(file, []).append(edit)
         return found
+
+    def last_undone(self, file: Path) -> Path | None:
+        """The copy that the latest undo has kept of a file."""
+        copies = (run / file.resolve().relative_to("/") for run in self._parent.glob(f"{_BEFORE_UNDO}*"))
+        return max(filter(Path.exists, copies), key=lambda each: each.stat().st_mtime_ns, default=None)
 
     def mark_undone(self) -> None:
         """Keep all copies, but hide them from `edits`."""

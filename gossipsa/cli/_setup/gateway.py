@@ -52,7 +52,7 @@ from gossipsa.cli._setup.terminal import may_apply, may_restart, say, secret_tex
 from gossipsa.cli._setup.trial_move import try_moves
 from gossipsa.cli._setup.verification import verify_mesh
 from gossipsa.cli.host_setup.options import SetupOptions
-from gossipsa.cli.host_setup.plan import Plan, can_write
+from gossipsa.cli.host_setup.plan import Plan, can_write, read_if_present
 from gossipsa.cli.host_setup.planner import make_plan
 from gossipsa.cli.host_setup.pool_plan import ha_pools
 from gossipsa.cli.host_setup.restart import restart_cost, why_restart
@@ -212,6 +212,9 @@ class GatewaySetup:
             return
         for finding in check_known_crash(survey.charon) if survey.charon else ():
             yield f"{finding.cause}; {finding.remedy}."
+        former = self._backup.last_undone(self._config)
+        if former and not planned.notify and re.search(r"(?m)^\[\[notify]]", read_if_present(former) or ""):
+            yield f"the undo removed notify programs. To keep them, copy [[notify]] from {former}."
         if not planned.gateway.addresses.has_any:
             yield (
                 "without a service address, only clients that follow a redirect fail over. For Windows, "
@@ -240,7 +243,7 @@ class GatewaySetup:
         if self._has_systemd and (plan.files[0].is_changed or not is_up or self._renews_identity()):
             yield "Restart gossipsa. Clients stay connected." if is_up else "Start gossipsa."
         if handover.is_replaced(survey, planned):
-            yield "Stop and disable keepalived, on its MASTER last."
+            yield "Stop and disable keepalived, on its MASTER last. Mask its unit, so that nothing starts it."
             if held_groups(planned) and not handover.is_master(survey, planned):
                 yield "This host's clients reconnect twice: now, and when the other MASTER is set up."
         if survey.is_charon_running and self._restarts:

@@ -120,6 +120,11 @@ class SwitchOver:
         )
         services.disable(handover.UNIT)
         say("Stopped and disabled keepalived.")
+        try:
+            # Started by configuration management, it would take the addresses without the clients.
+            services.mask(handover.UNIT)
+        except GossipsaError as error:
+            say(f"warning: make sure that nothing starts keepalived again ({error}).")
 
     def _replace_keepalived(self) -> None:
         if self._is_master:

@@ -72,6 +72,7 @@ class Undo:
             for each in (self._status.addresses if self._status else ())
             if {each.holder, *each.takers}.intersection(self._others)
         }
+        self._drains = bool(self._others and self._status and (self._status.owned or self._with_heir))
         if ours and not self._status and self._held() and state_files.read_gateways(ours.state_directory):
             raise GossipsaError(
                 f"this host has {self._held()[0]}, which cannot move while gossipsa is stopped. "
@@ -86,6 +87,8 @@ class Undo:
         if not (self._configuration or self._files.concern_charon or self._starts_keepalived):
             say(_KEEPALIVED_WAITS if self._owes_keepalived else "Nothing to undo.")
             return
+        if self._drains:
+            self._require_movable()
         say(*self._changes())
         if not may_apply(self._arguments):
             return
@@ -152,7 +155,7 @@ class Undo:
         ours = self._configuration
         was_drained = ours is not None and state_files.is_drained(ours.state_directory)
         try:
-            if self._others and self._status and (self._status.owned or self._with_heir):
+            if self._drains:
                 self._drain()
             survey = survey_host(self._vici)
             if (
@@ -166,13 +169,17 @@ class Undo:
                 ask(self._config, "undrain")
             raise
 
-    def _drain(self) -> None:
+    def _require_movable(self) -> None:
         for each in status_of(self._config).addresses:
             if each.state == "held" and (each.pinned or (self._owes_keepalived and not each.takers)):
+                remedy = "Unpin it" if each.pinned else "Undrain or repair one (see `gossipsa status`)"
                 raise GossipsaError(
                     f"nothing was undone: {each.address} {'is pinned' if each.pinned else 'has no standby'}. "
-                    "Change that, or undo the other gateways first"
+                    f"{remedy}, or undo the other gateways first"
                 )
+
+    def _drain(self) -> None:
+        self._require_movable()
         try:
             drain_and_wait(self._config)
         except GossipsaError as error:

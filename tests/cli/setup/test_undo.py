@@ -71,3 +71,10 @@ def test_pool_without_a_backup_is_not_lost(gateway):
     assert "dns = 10.0.0.53" in printed
     gateway.write(FILE, (gateway.directory / FILE).read_text() + printed.partition("add:")[2])
     assert "Now restart charon" in run(gateway, UNDO)
+
+
+def test_a_later_setup_names_the_notify_programs_that_the_undo_removed(gateway):
+    run(gateway, FIRST)
+    gateway.config.write_text(f'{gateway.config.read_text()}\n[[notify]]\ncommand = ["/bin/true"]\n')
+    run(gateway, UNDO)
+    assert "copy [[notify]] from" in run(gateway, FIRST)

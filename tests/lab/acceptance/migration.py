@@ -117,6 +117,7 @@ class Migration(Testbed):
         )
         self._type("alpha", "gossipsa setup", status=1, says="Set up the other gateways first")
         self._type("beta", _JOIN)
+        self._type("beta", "systemctl enable --now keepalived", status=1, says="masked")
         fault = "/etc/systemd/system/strongswan.service.d/fault.conf"
         self._alpha.write(fault, "[Service]\nExecStartPre=test ! -e /etc/strongswan.d/gossipsa.conf\n")
         self._type("alpha", "systemctl daemon-reload; gossipsa setup", status=1, says="its earlier files")

@@ -69,6 +69,7 @@ def would_collide(keepalived: Keepalived) -> bool:
 
 def restore(keepalived: Keepalived, backup: Backup) -> None:
     """Start keepalived, and wait until some host has its addresses. Raises GossipsaError."""
+    services.unmask(UNIT)
     services.restart(UNIT)
     if backup.record.keepalived_was_enabled:
         services.enable(UNIT)
