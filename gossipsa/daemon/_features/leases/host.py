@@ -89,10 +89,22 @@ class LeaseHost(LeaseWatcher):
                     record = self._inspection.owned_record(client)
                     if is_first and record and record.former_owners:
                         self._imported[client] = set(state.ike_sa.virtual_addresses)
+                    elif stranded := self._leased_in_former_pools(state):
+                        self._imported.setdefault(client, set()).update(stranded)
                     self.note(client, state)
         self._imported = {client: each for client, each in self._imported.items() if table.ike_sa_of(client)}
         if any(each.ledger.is_unsure for each in self.keepers.values()):
             await self._placeholders.disconnect()
+
+    def _leased_in_former_pools(self, state: ClientState) -> set[IpAddress]:
+        """A client's addresses from pools that its connection no longer names, as after a renaming."""
+        current = list(self._ledgers_of(state.ike_sa.connection))
+        return {
+            address
+            for ledger in (each.ledger for each in self.keepers.values() if each.ledger not in current)
+            for address in state.ike_sa.virtual_addresses
+            if (offset := ledger.range.offset(address)) is not None and ledger.leased >> offset & 1
+        }
 
     def note(self, client: ClientId, state: ClientState) -> bool:
         """Record the leases of a client of charon. Returns True if one is new."""
@@ -124,7 +136,7 @@ class LeaseHost(LeaseWatcher):
             ledger.parked[offset] = lessee
 
     def keeps(self, connection: str, address: IpAddress) -> bool:
-        if any(each.ledger.range.offset(address) is not None for each in self.keepers.values()):
+        if any(each.range.offset(address) is not None for each in self._ledgers_of(connection)):
             return True
         if self.keepers and any(address in each for each in self._settings.address_pools):
             # The message for an ordinary pool must not undo that for an ha pool.
@@ -137,18 +149,21 @@ class LeaseHost(LeaseWatcher):
         )
         return configured is not None and "dhcp" in configured.pools and not is_local
 
-    def _leases(self, client: ClientId, state: ClientState) -> Iterator[tuple[Ledger, int, Identity]]:
-        lessee, connection = lessee_of(state), state.ike_sa.connection
+    def _ledgers_of(self, connection: str) -> Iterator[Ledger]:
+        """Those of the connection's pools. A user's fixed address may lie inside another pool."""
         configured = self.survey.files.connections.get(connection)
         for name, keeper in self.keepers.items():
-            # A user's fixed address may lie inside another connection's pool.
-            if configured is not None and name not in configured.pools:
-                continue
+            if configured is None or name in configured.pools:
+                yield keeper.ledger
+
+    def _leases(self, client: ClientId, state: ClientState) -> Iterator[tuple[Ledger, int, Identity]]:
+        lessee = lessee_of(state)
+        for ledger in self._ledgers_of(state.ike_sa.connection):
             for address in state.ike_sa.virtual_addresses:
-                offset = keeper.ledger.range.offset(address)
+                offset = ledger.range.offset(address)
                 is_ours = address not in self._imported.get(client, ())
-                if lessee and offset is not None and is_ours and not keeper.ledger.held >> offset & 1:
-                    yield keeper.ledger, offset, lessee
+                if lessee and offset is not None and is_ours and not ledger.held >> offset & 1:
+                    yield ledger, offset, lessee
 
     def _share(self, pool: Range) -> Share:
         owned, copied = self._inspection.virtual_addresses()
