@@ -390,6 +390,8 @@ class Service:
             if self._has_successor:
                 detail = "a new gossipsa process replaces this one"
             self._log.report(Report(event="daemon-stopping", detail=detail))
+            with trio.move_on_after(_FAREWELL_S):
+                await self._features.before_stop()
             if leaves:
                 self._is_leaving = True
                 await inputs.send(LeaveRequested())

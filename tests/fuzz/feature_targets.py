@@ -8,6 +8,7 @@ from collections.abc import Iterator
 import msgspec
 
 from gossipsa.daemon._features.drift.inventory import Inventory, unpack
+from gossipsa.daemon._features.drift.task import decode_answer
 from gossipsa.daemon._features.history import ledger
 from gossipsa.daemon._features.leases.exchange import decode_share
 from gossipsa.daemon._features.leases.ledger import Range
@@ -25,6 +26,14 @@ def targets() -> Iterator[Target]:
         seeds=(b'{"author":"a","origin":"b","time":1.5,"addresses":["192.0.2.100"],"moved":2}\n',),
         input_bytes_max=_BYTES_MAX,
         covers=(name_of(ledger.decode),),
+    )
+    yield Target(
+        name="drift-answer",
+        run=decode_answer,
+        refuses=(),
+        seeds=(msgspec.msgpack.encode({"inventory": b"packed", "problem": "none"}), b'{"error":"unknown"}'),
+        input_bytes_max=_BYTES_MAX,
+        covers=(name_of(decode_answer),),
     )
     yield Target(
         name="drift-inventory",

@@ -2,6 +2,7 @@
 
 import json
 import os
+import re
 from pathlib import Path
 
 import pytest
@@ -9,6 +10,7 @@ import pytest
 from tests.lab import kernel, systems
 from tests.lab.acceptance.changes.jobs import JOBS
 from tests.lab.acceptance.changes.pair import ExamplePair
+from tests.lab.acceptance.changes.run import IDLE
 from tests.lab.acceptance.drill import FINDINGS_FILE
 from tests.lab.acceptance.job import run_on_testbed
 from tests.lab.acceptance.matrix.faults import PLANNED_S
@@ -35,6 +37,11 @@ def found(package_for, tmp_path_factory):
     )
     assert done.exit_status == 0, f"logs are in {results}"
     return json.loads((results / FINDINGS_FILE).read_text())
+
+
+def test_an_idle_pair_logs_nothing_but_its_drills(found):
+    ours = [line for line in found[IDLE] if re.search("gossipsa|charon|kernel", line)]
+    assert [line for line in ours if "drill-passed" not in line] == []
 
 
 @pytest.mark.parametrize("heading", JOBS)

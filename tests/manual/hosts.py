@@ -3,13 +3,14 @@
 Each has a name, /etc, /run, /var/lib and /srv of its own. All share one loopback interface that leads
 nowhere else, so that each is told which address is its own. What is real: every gossipsa command, the
 daemons, and what they say to each other. What stands in: systemd, apt, ssh and swanctl; and the daemons have
-the in-memory kernel.
+the in-memory kernel. The commands run as root on this machine, so `check_command` limits what they may be.
 """
 
 from __future__ import annotations
 
 import os
 import re
+import shlex
 import shutil
 import subprocess
 import sys
@@ -18,6 +19,7 @@ from pathlib import Path
 _COPIED = ("passwd", "group", "nsswitch.conf", "ld.so.cache", "ld.so.conf", "ld.so.conf.d", "alternatives")
 """Of /etc: what programs need to run."""
 _BINDS = {"etc": "/etc", "run": "/run", "var": "/var/lib", "srv": "/srv"}
+_ALLOWED = frozenset({"gossipsa", "systemctl", "scp", "apt", "swanctl", "grep", "mv", "rm", "tar", "true"})
 _TIMEOUT_S = 60
 _TEXT = re.compile(r"gossipsa-(?:request|token|authority):[A-Za-z0-9+/=]+")
 
@@ -51,6 +53,23 @@ case "$1 $2 $*" in
 esac
 exec {python} -m gossipsa "$@"
 """
+
+
+def check_command(command: str) -> None:
+    """Raise ValueError unless a command line has only listed programs, and paths that belong to its host."""
+    if re.search(r"[`$(){}\n]", command):
+        raise ValueError(f"substitutions and groups are not allowed: {command}")
+    words = shlex.shlex(command, posix=True, punctuation_chars=True)
+    words.whitespace_split, words.commenters = True, ""
+    own = tuple(f"{place}/" for place in _BINDS.values())
+    is_program = True
+    for word in words:
+        if is_program and word not in _ALLOWED:
+            raise ValueError(f"the program {word} is not allowed: {command}")
+        path = word.rpartition("=")[2]
+        if ".." in path.split("/") or (path.startswith(("/", "~")) and not path.startswith(own)):
+            raise ValueError(f"the path {path} is not allowed: {command}")
+        is_program = word.startswith((";", "&", "|"))
 
 
 class Hosts:
@@ -88,6 +107,7 @@ class Hosts:
 
     def type(self, host: str, command: str) -> subprocess.CompletedProcess[str]:
         """Types a command, with texts pasted for `gossipsa-token:...` and the like."""
+        check_command(command)
         for kind, text in self._texts.items():
             command = command.replace(f"{kind}:...", text)
         home = self._directory / host
@@ -97,7 +117,7 @@ class Hosts:
         script = f'{binds}; hostname {host}; cd /srv; exec sh -c "$0"'
         network = f"--net=/proc/{self._network.pid}/ns/net"
         done = subprocess.run(
-            ["nsenter", network, "unshare", "--mount", "--uts", "sh", "-c", script, command],
+            ["nsenter", network, "unshare", "--mount", "--uts", "sh", "-ec", script, command],
             env={
                 **os.environ,
                 "PATH": f"{self._programs}:{os.environ['PATH']}",

@@ -11,7 +11,7 @@ from pathlib import Path
 import pytest
 
 from gossipsa.core.model.ineligible_reasons import IneligibleReason
-from tests.manual.hosts import Hosts
+from tests.manual.hosts import Hosts, check_command
 
 DOCS = Path(__file__).parents[2] / "docs"
 PAGES = ("monitoring", "troubleshooting", "upgrade", "operations", "authority")
@@ -70,6 +70,15 @@ def test_enrolment_key_and_renewal_work(tmp_path: Path) -> None:
         assert "vpn-1" in hosts.type("vpn-1", "gossipsa enrolled").stdout
         run_commands(hosts, "".join(renew))
         run_commands(hosts, "vpn-1# gossipsa enrolled 2>&1 | grep 'no gateway'")
+
+
+@pytest.mark.parametrize(
+    "command",
+    ["date", "true && date", "true;date", "true | date", "true $(date)", "/bin/true", "grep a /usr/b ../c"],
+)
+def test_other_programs_and_paths_are_refused(command: str) -> None:
+    with pytest.raises(ValueError, match="not allowed"):
+        check_command(command)
 
 
 def test_every_reason_for_an_unprotected_client_has_a_remedy() -> None:

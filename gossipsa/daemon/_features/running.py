@@ -64,6 +64,10 @@ class RunningFeatures:
         for task in self._tasks:
             await task.start(nursery)
 
+    async def before_stop(self) -> None:
+        for task in self._tasks:
+            await task.before_stop()
+
     async def finish(self) -> None:
         for task in self._tasks:
             await task.finish()

@@ -102,6 +102,9 @@ class Task:
     async def start(self, nursery: trio.Nursery) -> None:
         """Start working in `nursery`. The core has started, and the IKE daemon is not followed yet."""
 
+    async def before_stop(self) -> None:
+        """Send what other gateways must still learn. This delays the daemon's stop."""
+
     async def finish(self) -> None:
         """Save what the next instance needs. The nursery is cancelled afterwards."""
 

@@ -168,10 +168,7 @@ class DriftTask(Task):
         try:
             question = AskGateway(number=number, topic=_TOPIC, subject=subject)
             await self._daemon.tell(SayToGateway(to=name, message=question))
-            answer = msgspec.msgpack.decode(await answers.receive(), type=_Answer)
-        except (msgspec.DecodeError, UnicodeError, RecursionError):
-            # An earlier release says in JSON that it does not know the topic.
-            return _Answer(problem=_TOO_OLD)
+            answer = decode_answer(await answers.receive())
         finally:
             self._waiting.pop((number, name), None)
         return answer if answer.inventory or answer.problem else known
@@ -226,6 +223,14 @@ class DriftTask(Task):
                 self._files_due_s = begun_s + min(_FILES_REST * cpu_s, _FILES_REST_MAX_S)
             self._listed_s = begun_s
             return self._own
+
+
+def decode_answer(data: bytes) -> _Answer:
+    try:
+        return msgspec.msgpack.decode(data, type=_Answer)
+    except (msgspec.DecodeError, UnicodeError, RecursionError):
+        # An earlier release says in JSON that it does not know the topic.
+        return _Answer(problem=_TOO_OLD)
 
 
 def _packed(gateway: Inventory, listing: Listing, mesh: str) -> tuple[_Answer, float]:

@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 import logging
+import math
 import time
-from collections.abc import Sequence
 
 import trio
 from msgspec.structs import replace
@@ -12,7 +12,7 @@ from msgspec.structs import replace
 from gossipsa.core.mesh.questions import AskGateway, HeardFromGateway, SayToGateway
 from gossipsa.daemon._admin.request import Request
 from gossipsa.daemon._features.history import ledger
-from gossipsa.daemon._features.history.entries import Account, FailoverHistory
+from gossipsa.daemon._features.history.entries import FailoverHistory
 from gossipsa.daemon._features.history.recorder import Recorder
 from gossipsa.daemon._features.task import Daemon, Task, Topic
 from gossipsa.identifiers import GatewayName, Secret
@@ -22,6 +22,8 @@ from gossipsa.status import GatewayStatus
 _TOPIC = "history"
 _INTERVAL_S = 1.0
 _GATHERING_S = 0.2
+_SENDING_S = 0.2
+"""The time that a message gets to leave before the daemon stops."""
 _REPEAT_S = 300.0
 """Messages are not acknowledged, so all accounts are repeated to one gateway after the other."""
 _PEERS_MAX = 256
@@ -44,6 +46,7 @@ class HistoryTask(Task):
         self._saving = trio.Lock()
         self._informed: dict[GatewayName, object] = {}
         """The instances that were sent the stored accounts, the longest ago first."""
+        self._shared_s = -math.inf
         self._waiting = trio.lowlevel.ParkingLot()
         self._recorder = Recorder(
             daemon.inspection,
@@ -59,6 +62,11 @@ class HistoryTask(Task):
     async def start(self, nursery: trio.Nursery) -> None:
         nursery.start_soon(self._run)
         nursery.start_soon(self._repeat)
+
+    async def before_stop(self) -> None:
+        # Only this gateway knows why its clients left, and it may never return.
+        await self._share()
+        await trio.sleep_until(self._shared_s + _SENDING_S)
 
     async def finish(self) -> None:
         self._is_unsaved |= self._ledger.add(self._recorder.take_changes())
@@ -83,9 +91,7 @@ class HistoryTask(Task):
             with trio.move_on_after(_INTERVAL_S):
                 await self._waiting.park()
             await trio.sleep(_GATHERING_S)
-            if changes := self._recorder.take_changes():
-                self._is_unsaved |= self._ledger.add(changes)
-            await self._share(changes)
+            await self._share()
             await self._save()
 
     async def _repeat(self) -> None:
@@ -94,7 +100,9 @@ class HistoryTask(Task):
             if self._informed:
                 del self._informed[next(iter(self._informed))]
 
-    async def _share(self, changes: Sequence[Account]) -> None:
+    async def _share(self) -> None:
+        if changes := self._recorder.take_changes():
+            self._is_unsaved |= self._ledger.add(changes)
         inspection = self._daemon.inspection
         peers = {
             name: inspection.standby(name)
@@ -110,6 +118,7 @@ class HistoryTask(Task):
             for first in range(0, len(accounts), _ACCOUNTS_A_MESSAGE):
                 body = Secret(ledger.encode(accounts[first : first + _ACCOUNTS_A_MESSAGE]))
                 message = AskGateway(number=0, topic=_TOPIC, body=body)
+                self._shared_s = trio.current_time()
                 await self._daemon.tell(SayToGateway(to=name, message=message))
 
     async def _save(self) -> None:

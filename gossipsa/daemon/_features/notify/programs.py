@@ -13,6 +13,7 @@ from typing import Annotated, Any
 
 import msgspec
 
+from gossipsa.backends._journal import JournalPriorities
 from gossipsa.daemon._features.notify.settings import ANY, NotifyProgram
 from gossipsa.daemon.config import Configuration
 from gossipsa.identifiers import IpAddress
@@ -65,8 +66,8 @@ class Programs:
 
 
 def log(text: str, *, is_warning: bool) -> None:
-    priority = "<4>" if is_warning and "JOURNAL_STREAM" in os.environ else ""
-    print(priority + plain(text), file=sys.stderr, flush=True)
+    line = JournalPriorities(sys.stderr).mark("warning" if is_warning else "info", plain(text))
+    print(line, file=sys.stderr, flush=True)
 
 
 def credentials(program: NotifyProgram) -> dict[str, Any]:

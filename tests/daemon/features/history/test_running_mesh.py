@@ -41,7 +41,7 @@ async def test_failover_is_one_entry_that_outlasts_all_daemons(tmp_path, capsys)
     assert capsys.readouterr().out.count("stopped answering") == 2
 
 
-async def test_stop_does_what_was_predicted_and_an_absent_gateway_learns_of_it(tmp_path):
+async def test_stop_does_what_was_predicted_and_an_absent_gateway_learns_of_it(tmp_path, monkeypatch):
     async with running_mesh(tmp_path) as mesh:
         owner, standby, absent = mesh.hosts
         await absent.stop()
@@ -51,8 +51,11 @@ async def test_stop_does_what_was_predicted_and_an_absent_gateway_learns_of_it(t
 
         await until(is_safe)
         assert (await owner.ask({"op": "rehearse"}))["stop"]["moved"] == {standby.files.name: CLIENTS}
-        await prepare_stop(owner)
-        await owner.stop()
+        with monkeypatch.context() as patch:
+            # The daemon stops before its next regular exchange.
+            patch.setattr("gossipsa.daemon._features.history.task._GATHERING_S", 3)
+            await prepare_stop(owner)
+            await owner.stop()
         await absent.start()
         await await_history(absent, ("strongSwan stopped or restarted", CLIENTS, 0))
 

@@ -7,6 +7,7 @@
 
 import argparse
 import json
+import time
 import traceback
 from pathlib import Path
 from typing import Any
@@ -15,6 +16,19 @@ from tests.lab.acceptance.changes.jobs import JOBS, Jobs, sections
 from tests.lab.acceptance.changes.pair import ManagedPair
 from tests.lab.acceptance.console import say
 from tests.lab.acceptance.drill import FINDINGS_FILE
+
+IDLE = "idle"
+_SETTLING_S, _IDLE_S = 10, 65
+"""The idle time includes the checks that run once a minute."""
+
+
+def _idle_logs(pair: ManagedPair, results: Path) -> list[str]:
+    """What the gateways' journals get while a client is connected and nothing changes."""
+    pair.wait_ready()
+    time.sleep(_SETTLING_S)
+    pair.keep_new_logs(results / "setup")
+    time.sleep(_IDLE_S)
+    return [line for each in pair.gateways for line in each.journal(only_new=True).splitlines()]
 
 
 def _observe(pair: ManagedPair, jobs: Jobs, heading: str) -> dict[str, Any]:
@@ -41,7 +55,7 @@ def _observe(pair: ManagedPair, jobs: Jobs, heading: str) -> dict[str, Any]:
 
 def main() -> None:
     parser = argparse.ArgumentParser()
-    parser.add_argument("headings", nargs="*", default=list(JOBS))
+    parser.add_argument("headings", nargs="*", default=[IDLE, *JOBS])
     for option in ("--image", "--package", "--results"):
         parser.add_argument(option, type=Path, required=True)
     options = parser.parse_args()
@@ -49,10 +63,13 @@ def main() -> None:
     jobs, findings = Jobs(pair), {}
     assert pair.serves(pair.clients[0])
     for heading in options.headings:
-        findings[heading] = _observe(pair, jobs, heading)
+        if heading == IDLE:
+            findings[heading] = _idle_logs(pair, options.results)
+        else:
+            findings[heading] = _observe(pair, jobs, heading)
+            pair.keep_new_logs(options.results / JOBS[heading].__name__)
         say(f"{heading}: {findings[heading]}")
         (options.results / FINDINGS_FILE).write_text(json.dumps(findings, indent=1))
-        pair.keep_new_logs(options.results / JOBS[heading].__name__)
 
 
 if __name__ == "__main__":
