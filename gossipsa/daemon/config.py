@@ -166,7 +166,7 @@ class Configuration:
             Key("ike", "addresses", _take_ike_addresses, inner="ike_addresses"),
             Key("ike", "addresses", inner="translated_ike_addresses"),
             Key("ike", "port", number(IKE_NAT_PORT, lowest=1, highest=_HIGHEST_PORT), inner="ike_port"),
-            Table("addresses", inner="addresses", without=("groups",)),
+            Table("addresses", inner="addresses", without=("groups", "taking_ns")),
             Table("replication", fields_of(ReplicationSettings), inner="replication"),
             Table("takeover", inner="takeover"),
             Table("swim", _take_swim, inner="swim", chosen_by="profile"),

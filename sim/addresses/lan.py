@@ -45,6 +45,7 @@ class Host:
         has: the service addresses on its interface, with their epoch counters.
         is_on: the host has power; its IKE daemon runs unless `has_charon` is False.
         refuses: requests to add an address fail.
+        delay_ns: the extra time that adding or removing an address takes.
         serves: an address at which the host has a client.
     """
 
@@ -59,6 +60,7 @@ class Host:
         self.is_on = False
         self.has_charon = True
         self.refuses = False
+        self.delay_ns = 0
         self.serves: IpAddress | None = None
         self.seen: dict[GatewayName, str] = {}
         self.boots_seen: dict[GatewayName, BootId] = {}
@@ -181,7 +183,8 @@ class Host:
         messages, self.outbox.messages = self.outbox.messages, []
         for effect in effects:
             if isinstance(effect, TakeAddress | LeaveAddress):
-                self.lan.after(self.lan.random.randrange(_STEP_MAX_NS), self._carry_out, effect, self.boot)
+                wait_ns = self.delay_ns + self.lan.random.randrange(_STEP_MAX_NS)
+                self.lan.after(wait_ns, self._carry_out, effect, self.boot)
             elif isinstance(effect, ProbeIke):
                 self.lan.ask(self, effect)
             elif isinstance(effect, RememberPins):

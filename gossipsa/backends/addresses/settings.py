@@ -167,13 +167,14 @@ def _take_parsed(table: ConfigTable, key: str, parse: Callable[[str], _Parsed]) 
 
 
 def with_groups(service: AddressSettings, host: AddressBackendSettings) -> AddressSettings:
-    """Add the groups to the core's settings. Raises SettingError."""
+    """Add the groups and the command's time limit to the core's settings. Raises SettingError."""
     implied = (ip_network(each.address) for each in host.group if not service.can_hold(each.address))
     groups = tuple(
         (first, *(each for each in others if not each.is_link_local))
         for first, others in host.companions.items()
     )
-    return type(service)(own=service.own, takes=(*service.takes, *implied), groups=groups)
+    takes, taking_ns = (*service.takes, *implied), round(host.command_timeout_s * 1e9) if host.command else 0
+    return type(service)(own=service.own, takes=takes, groups=groups, taking_ns=taking_ns)
 
 
 def take_linked(

@@ -87,7 +87,8 @@ def _wait_until_held(config: Path, address: str, to: str) -> None:
         found = _address_in(_own_status(config), address)
         if found.holder == to and found.state != "taking":
             return
-        limit_s = _TAKING_S if found.state == "taking" else _TIMEOUT_S
+        is_moving = found.state in ("taking", "leaving") or (found.state == "yielded" and not found.holder)
+        limit_s = _TAKING_S if is_moving else _TIMEOUT_S
     raise GossipsaError(
         f"{to} did not take over {address} within {limit_s:g} s. See `gossipsa events` for the cause"
     )

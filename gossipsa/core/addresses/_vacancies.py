@@ -15,8 +15,7 @@ from gossipsa.core.addresses.priority import AddressPriority
 from gossipsa.core.addresses.states import OURS, AddressEvent, AddressState
 from gossipsa.identifiers import IpAddress
 
-PASSING_NS = 5_000_000_000
-"""How long an address may be without a holder during a planned move."""
+_PASSING_NS = 5_000_000_000
 _HOME_FIRST_NS = 10_000_000_000
 """How long standbys leave an address to its home gateway, which may be starting."""
 
@@ -40,6 +39,8 @@ class Vacancies(AddressComponent):
         self._election = election
         self._priority = priority
         self._fire = fire
+        self.passing_ns = max(_PASSING_NS, self._settings.taking_ns)
+        """How long an address may be without a holder during a planned move."""
         self._homeless_ns: dict[IpAddress, int] = {}
         """Since when each address has had neither a holder nor a home gateway that could take it."""
 
@@ -64,7 +65,8 @@ class Vacancies(AddressComponent):
             if known.claims or known.state in OURS:
                 self._homeless_ns.pop(address, None)
             elif home is None or not self._standbys.is_ready(home, address):
-                if now_ns - self._homeless_ns.setdefault(address, now_ns) >= _HOME_FIRST_NS:
+                since_ns = self._homeless_ns.setdefault(address, now_ns)
+                if now_ns - since_ns >= max(_HOME_FIRST_NS, 0 if known.left_ns is None else self.passing_ns):
                     self._stand_for(known, now_ns)
             elif self._homeless_ns.pop(address, None) is not None and known.state is AddressState.WATCHED:
                 self._fire(known, AddressEvent.WELL, now_ns)
@@ -73,7 +75,7 @@ class Vacancies(AddressComponent):
         """True if it is our turn for an address that its holder lost, as in a reboot too quick to detect."""
         if known.left_ns is None or not self._priority.has_one(known):
             return False
-        return now_ns >= known.left_ns + PASSING_NS + self._priority.wait_ns(known)
+        return now_ns >= known.left_ns + self.passing_ns + self._priority.wait_ns(known)
 
     def _stand_for(self, known: ServiceAddress, now_ns: int) -> None:
         if known.state is AddressState.ELSEWHERE:

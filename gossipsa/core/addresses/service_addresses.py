@@ -18,7 +18,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Iterator
 
 from gossipsa.core.addresses._failed_moves import FailedMoves
-from gossipsa.core.addresses._vacancies import PASSING_NS, Vacancies
+from gossipsa.core.addresses._vacancies import Vacancies
 from gossipsa.core.addresses.address import ServiceAddress
 from gossipsa.core.addresses.advertisements import Advertisements
 from gossipsa.core.addresses.election import Election
@@ -496,7 +496,7 @@ class ServiceAddresses(AddressComponent):
         elif event is AddressEvent.DUE and known.holder is None and known.doubted != self._me.gateway:
             # The address had no holder, and the gateway that wanted it failed. No death is awaited.
             event = AddressEvent.WELL
-            known.left_ns = now_ns - PASSING_NS
+            known.left_ns = now_ns - self._vacancies.passing_ns
         before = known.state
         after = TRANSITIONS[before].get(event)
         if after is None:
@@ -598,7 +598,8 @@ class ServiceAddresses(AddressComponent):
                     self._outbox.send(known.holder, GiveUpAddress(address=known.address, epoch=known.epoch))
                 self._fire(known, AddressEvent.CLAIMED, now_ns)
                 return
-            wait_ns = PASSING_NS
+            # A target that fails or dies ends this wait at once.
+            wait_ns = self._vacancies.passing_ns
             self._outbox.send(known.passed_to, PassAddress(address=known.address, epoch=known.epoch))
             # If the target does not take the address, we take it back.
             self._want_back(known, now_ns)

@@ -173,6 +173,8 @@ class AddressSettings(msgspec.Struct, frozen=True, kw_only=True):
     here needs the connections and certificates that clients of those addresses expect."""
     groups: tuple[tuple[IpAddress, ...], ...] = ()
     """Addresses that move together. The first of each group is in `own` or `takes`, and stands for all."""
+    taking_ns: int = 0
+    """How long one attempt to add an address may take, if that needs a provider's API."""
 
     def __post_init__(self) -> None:
         check_length("own", len(self.own), 0, 64)

@@ -160,6 +160,20 @@ def test_an_address_can_be_passed_on_by_plan(lan):
     assert lan.holders(home) == lan.held(home) == ["g1"]
 
 
+@pytest.mark.parametrize(("refuses", "delay_s", "holder"), [(False, 17, "g1"), (True, 1, "g0")])
+def test_a_planned_move_waits_for_a_slow_command_but_not_for_a_failed_one(refuses, delay_s, holder):
+    lan = Lan(3, seed=1)
+    for host in lan.hosts.values():
+        host.addresses = msgspec.structs.replace(host.addresses, taking_ns=20 * S)
+        host.start()
+    lan.run(5 * S)
+    sender, target = lan.hosts["g0"], lan.hosts["g1"]
+    sender.serves, target.refuses, target.delay_ns = sender.home, refuses, delay_s * S
+    sender.run(lambda core, now_ns: core.pass_on(sender.home, "g1", now_ns=now_ns))
+    lan.run((delay_s + 2) * S)
+    assert lan.holders(sender.home) == lan.held(sender.home) == [holder]
+
+
 def test_an_address_that_nobody_accepts_comes_back(lan):
     home = lan.hosts["g0"].home
     lan.hosts["g1"].refuses = True
