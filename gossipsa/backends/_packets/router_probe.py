@@ -29,7 +29,7 @@ class Router(NamedTuple):
 
 
 class RouterProbe:
-    """Probes one router. Its socket stays open, because closing a packet socket blocks for milliseconds.
+    """Probes one router.
 
     Raises:
         OSError: the socket cannot be opened.
@@ -50,7 +50,8 @@ class RouterProbe:
             self._socket.setsockopt(socket.IPPROTO_IPV6, socket.IPV6_MULTICAST_LOOP, 0)
 
     def close(self) -> None:
-        self._socket.close()
+        """Returns at once. Closing a packet socket blocks for milliseconds, and longer on a busy host."""
+        trio.lowlevel.start_thread_soon(self._socket.close, lambda _: None)
 
     async def ask(self, *, timeout_s: float) -> bool:
         """Send one request. Returns True if the router has answered since the previous call."""

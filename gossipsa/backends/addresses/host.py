@@ -29,6 +29,7 @@ from gossipsa.backends._netlink.routes import (
     list_routes,
 )
 from gossipsa.backends._netlink.sockets import RequestSocket
+from gossipsa.backends.addresses.neighbours import Announcer
 from gossipsa.backends.kernel.xfrm.uapi import family_of
 from gossipsa.errors import GossipsaError, KernelError
 from gossipsa.identifiers import Epoch, IpAddress
@@ -78,9 +79,11 @@ class HostAddresses:
 
     def __init__(self, *, timeout_s: float = 5.0) -> None:
         self.requests = RequestSocket(NETLINK_ROUTE, timeout_s=timeout_s)
+        self.neighbours = Announcer()
 
     def close(self) -> None:
         self.requests.close()
+        self.neighbours.close()
 
     async def listed(self) -> list[PlacedAddress]:
         """Return all addresses of the host. Raises KernelError."""

@@ -22,7 +22,6 @@ from gossipsa.backends.addresses.host import (
     interface_index,
     is_floating,
 )
-from gossipsa.backends.addresses.neighbours import announce
 from gossipsa.errors import KernelError
 from gossipsa.identifiers import BOOT_ID_BYTES, BootId, Epoch, IpAddress
 
@@ -87,10 +86,9 @@ class LanBackend:
         errors = []
         for member in filter(self._devices.__contains__, self._group(address).members):
             try:
-                announce(member.address, interface_index(self._devices[member]))
+                self._host.neighbours.announce(member.address, interface_index(self._devices[member]))
             except KernelError as error:
                 errors.append(error)
-            # Each announcement blocks for milliseconds.
             await trio.lowlevel.checkpoint()
         if errors:
             raise errors[0]
@@ -150,7 +148,7 @@ class LanBackend:
         index = interface_index(device)
         await self._host.add(member.address, index, epoch, prefix_bits=member.prefix_bits)
         self._devices[member] = device
-        announce(member.address, index)
+        self._host.neighbours.announce(member.address, index)
 
     async def _complete(
         self, group: AddressGroup, host: HostDevices, epoch: Epoch, *, again: bool = False

@@ -9,22 +9,39 @@ from __future__ import annotations
 
 import errno
 import socket
+from contextlib import closing
 
 from gossipsa.backends._packets.link import open_packet_socket, send_announcements
 from gossipsa.errors import KernelError
 from gossipsa.identifiers import IpAddress
 
 
-def announce(address: IpAddress, interface: int) -> None:
-    """Send one announcement to all neighbours. Does nothing on a link without hardware addresses.
+class Announcer:
+    """Keeps one packet socket, because closing it would block the event loop during a takeover."""
 
-    Raises:
-        KernelError: sending failed.
-    """
-    try:
-        with open_packet_socket() as link:
-            send_announcements(link, address, socket.if_indextoname(interface))
-    except OSError as error:
-        raise KernelError(
-            f"cannot announce {address} on the LAN: {error.strerror}", errno=error.errno or errno.EIO
-        ) from None
+    def __init__(self) -> None:
+        self._link: socket.socket | None = None
+
+    def close(self) -> None:
+        if self._link is not None:
+            self._link.close()
+
+    def announce(self, address: IpAddress, interface: int) -> None:
+        """Send one announcement to all neighbours. Does nothing on a link without hardware addresses.
+
+        Raises:
+            KernelError: sending failed.
+        """
+        try:
+            self._link = self._link or open_packet_socket()
+            send_announcements(self._link, address, socket.if_indextoname(interface))
+        except OSError as error:
+            raise KernelError(
+                f"cannot announce {address} on the LAN: {error.strerror}", errno=error.errno or errno.EIO
+            ) from None
+
+
+def announce(address: IpAddress, interface: int) -> None:
+    """Like `Announcer.announce`, with a socket of its own. Blocks for milliseconds."""
+    with closing(Announcer()) as announcer:
+        announcer.announce(address, interface)

@@ -70,6 +70,7 @@ def main() -> None:
             pair.keep_new_logs(options.results / JOBS[heading].__name__)
         say(f"{heading}: {findings[heading]}")
         (options.results / FINDINGS_FILE).write_text(json.dumps(findings, indent=1))
+    pair.operator.type("alpha", "gossipsa history")
 
 
 if __name__ == "__main__":

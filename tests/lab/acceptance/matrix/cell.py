@@ -74,6 +74,7 @@ def observe(mesh: Mesh, cell: Cell, directory: Path) -> Record:
     record.losses = list(traffic.losses())
     record.clear_text = dict(Counter(str(each) for each in watch.stop() if not mesh.layout.is_expected(each)))
     packets = capture.stop()
+    mesh.after_cell.close()
     initiators = {
         each.source for each in packets.ike if each.exchange == Exchange.IKE_SA_INIT and not each.is_response
     }

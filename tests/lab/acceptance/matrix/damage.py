@@ -69,6 +69,16 @@ def policy_flush(mesh: Mesh, victim: Gateway) -> Iterator[None]:
     yield
 
 
+def unsafe_stop(mesh: Mesh, victim: Gateway) -> Iterator[None]:
+    """The sessions end. As on a plain gateway, only the firewall then stops the server's packets to them."""
+    for gateway in mesh.gateways:
+        shell(f"iptables-legacy -A {_NO_CLEAR_TEXT}", namespace=gateway.name)
+        mesh.after_cell.callback(shell, f"iptables-legacy -D {_NO_CLEAR_TEXT}", namespace=gateway.name)
+    mesh.type(victim, f"systemctl stop {mesh.layout.ike_unit}")
+    yield
+    mesh.type(victim, f"systemctl start {mesh.layout.ike_unit}")
+
+
 def terminated_session(mesh: Mesh, victim: Gateway) -> Iterator[None]:
     client = mesh.connect_newcomer(victim)
     mesh.wait_ready()

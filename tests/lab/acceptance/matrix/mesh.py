@@ -64,6 +64,8 @@ class Mesh(Testbed):
         self.gateways = self._gateways
         self.switched_nodes = list(layout.gateways)
         """The hosts that a fault of the gateways' switches strikes."""
+        self.after_cell = contextlib.ExitStack()
+        """Closed once a cell's traffic has ended."""
         self._log_lengths: dict[str, int] = {}
         self._build_network()
         self._set_up()

@@ -35,6 +35,8 @@ def main(mesh_type: type[Mesh] = Mesh) -> None:
         (directory / RECORD_FILE).write_bytes(msgspec.json.format(msgspec.json.encode(record)))
         say(summary(CELLS[name], record))
         is_broken = not record.has_recovered
+    if mesh.has_predictions and not is_broken:
+        mesh.type(mesh.owner(), "gossipsa history")
 
 
 if __name__ == "__main__":
