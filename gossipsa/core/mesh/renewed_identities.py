@@ -93,7 +93,11 @@ class RenewedIdentities:
         unknown = [encoded for encoded in identities if encoded not in known]
         if sender is not None:
             unknown = unknown[: self._looks.take(sender, len(unknown), now_ns)]
-        self._spread([encoded for encoded in unknown if self._learn(encoded)], now_ns)
+        news = [encoded for encoded in unknown if self._learn(encoded)]
+        self._spread(news, now_ns)
+        if known and not news and known != frozenset(self._newest.values()):
+            # Another identity was stored before our own renewal was read back, and has replaced it on disk.
+            self._store()
 
     def record_enrolled(self, *, now_ns: int) -> None:
         """Store and gossip the identities from enrolment keys that the keyring has newly admitted."""
@@ -114,9 +118,12 @@ class RenewedIdentities:
                 self._newcomers.discard(name)
             self._untold += news
             self._now_ns = now_ns
-            # Former identities keep their key's places taken after a restart. A name's last entry counts.
-            former = set(map(encode, self._keyring.places_in_open_keys())).difference(self._newest.values())
-            self._outbox.do(RememberIdentities(identities=(*sorted(former), *self._newest.values())))
+            self._store()
+
+    def _store(self) -> None:
+        # Former identities keep their key's places taken after a restart. A name's last entry counts.
+        former = set(map(encode, self._keyring.places_in_open_keys())).difference(self._newest.values())
+        self._outbox.do(RememberIdentities(identities=(*sorted(former), *self._newest.values())))
 
     def tick(self, members: Callable[[], Iterable[MemberView]], *, now_ns: int) -> None:
         """Gossip new identities, and periodically send members that show an old identity their new one."""

@@ -117,3 +117,10 @@ def test_own_renewal_stays_stored_after_a_restart() -> None:
     side = Side()
     assert side.keyring.renew(later("a"))
     assert side.hear(later("a"), later("b"), sender=None) == [encode(later("a")), encode(later("b"))]
+
+
+def test_own_renewal_stays_stored_if_another_gateway_is_heard_first() -> None:
+    side = Side()
+    assert side.keyring.renew(later("a"))
+    side.hear(later("b"))
+    assert encode(later("a")) in side.hear(later("a"), later("b"), sender=None)
