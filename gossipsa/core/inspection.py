@@ -361,6 +361,11 @@ class Inspection:
         known = self._clients.service_addresses
         return any(each.address == address and each.reason is HoldReason.PASSED for each in known)
 
+    def was_found_here(self, address: IpAddress) -> bool:
+        """Return True if a held service address was already on the host when this instance started."""
+        known = self._clients.service_addresses
+        return any(each.address == address and each.reason is HoldReason.FOUND for each in known)
+
     @property
     def is_faulty(self) -> bool:
         """True if a tracked check has failed, or the IKE daemon is down."""

@@ -9,7 +9,9 @@ from pathlib import Path
 import msgspec
 
 from gossipsa.daemon._features.history.entries import Account, join
+from gossipsa.identifiers import Secret
 from gossipsa.status import Failover
+from gossipsa.wire.codec import SECRET_BYTES_MAX
 
 ACCOUNTS_MAX = 500
 _FILE_BYTES_MAX = 4 << 20
@@ -45,9 +47,27 @@ class Ledger:
             self._entries = join(self)
         return self._entries
 
+    def last_holder(self, address: str) -> str:
+        """The gateway to which an address last moved; empty if no move is recorded."""
+        arrivals = [it.author for it in self if address in it.addresses and it.author != it.origin]
+        return arrivals[-1] if arrivals else ""
+
 
 def encode(accounts: Iterable[Account]) -> bytes:
     return b"".join(msgspec.json.encode(each) + b"\n" for each in accounts)
+
+
+def in_messages(accounts: Iterable[Account]) -> Iterator[Secret]:
+    """Encode accounts as bodies of `AskGateway`. Leaves out an account that is too long for one."""
+    body = b""
+    for line in (encode([each]) for each in accounts):
+        if len(body) + len(line) <= SECRET_BYTES_MAX:
+            body += line
+        elif len(line) <= SECRET_BYTES_MAX:
+            yield Secret(body)
+            body = line
+    if body:
+        yield Secret(body)
 
 
 def decode(data: bytes) -> Iterator[Account]:

@@ -19,6 +19,7 @@ _QUIET_S = 15.0
 """After this time without a move, the next one starts a new account."""
 _SETTLING_S = 1.0
 _STOPPED = "strongSwan stopped or restarted"
+_VACANT = "no gateway held the address after a restart (lost clients are not counted)"
 _UNSERVED = "charon could not serve its clients"
 
 
@@ -48,6 +49,7 @@ class Recorder:
     Args:
         now_s, unix_s: a monotonic clock, and the date.
         fails_back: whether failback is configured.
+        last_holder: returns the holder of an address according to the stored history, or "".
         changed: called when `take_changes` has something new.
 
     Attributes:
@@ -61,11 +63,13 @@ class Recorder:
         now_s: Callable[[], float],
         unix_s: Callable[[], float],
         fails_back: bool,
+        last_holder: Callable[[str], str],
         changed: Callable[[], object],
     ) -> None:
         self._inspection, self._own = inspection, inspection.name
         self._now_s, self._unix_s = now_s, unix_s
         self._fails_back = fails_back
+        self._last_holder = last_holder
         self._notify = changed
         self._open: dict[str, _Open] = {}
         self._changed: dict[int, Account] = {}
@@ -139,6 +143,7 @@ class Recorder:
 
     def _address_arrived(self, report: Report) -> None:
         address = ip_address(report.detail.partition(": ")[0])
+        is_first_holder = report.gateway is None and address not in self._holders
         origin = report.gateway or self._holders.get(address, self._own)
         self._holders[address] = self._own
         is_passed = self._inspection.was_passed_here(address)
@@ -153,6 +158,13 @@ class Recorder:
             if account.planned and not is_passed:
                 is_restarted = self._now_s() - self._restarted_s.get(origin, -math.inf) < _QUIET_S
                 account.cause, account.planned = "restarted" if is_restarted else "lost its address", False
+        elif is_first_holder and not (is_passed or self._inspection.was_found_here(address)):
+            # All gateways were down, so none has seen the failure.
+            former = self._last_holder(str(address))
+            if former not in ("", self._own):
+                if former not in self._open:
+                    self._begin(former, _VACANT)
+                _add_address(self._extend(former), address)
 
     def _arrival(self, origin: str) -> Account:
         """The account for something that arrives from another gateway now."""

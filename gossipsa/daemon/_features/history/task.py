@@ -15,7 +15,7 @@ from gossipsa.daemon._features.history import ledger
 from gossipsa.daemon._features.history.entries import FailoverHistory
 from gossipsa.daemon._features.history.recorder import Recorder
 from gossipsa.daemon._features.task import Daemon, Task, Topic
-from gossipsa.identifiers import GatewayName, Secret
+from gossipsa.identifiers import GatewayName
 from gossipsa.key_files import replace_file
 from gossipsa.status import GatewayStatus
 
@@ -29,7 +29,6 @@ _REPEAT_S = 300.0
 _PEERS_MAX = 256
 _RELAYED_TO = 8
 """The nearest gateways also get the accounts of other authors, which may be gone for good."""
-_ACCOUNTS_A_MESSAGE = 100
 _CLOCKS_S = 60.0
 
 logger = logging.getLogger(__name__)
@@ -53,6 +52,7 @@ class HistoryTask(Task):
             now_s=trio.current_time,
             unix_s=time.time,
             fails_back=bool(daemon.configuration().gateway.takeover.return_after_ns),
+            last_holder=self._ledger.last_holder,
             changed=self._waiting.unpark_all,
         )
         self.events = self._recorder.handlers
@@ -115,8 +115,7 @@ class HistoryTask(Task):
             if name not in self._informed:
                 self._informed[name] = instance
                 accounts = [it for it in self._ledger if rank < _RELAYED_TO or it.author == inspection.name]
-            for first in range(0, len(accounts), _ACCOUNTS_A_MESSAGE):
-                body = Secret(ledger.encode(accounts[first : first + _ACCOUNTS_A_MESSAGE]))
+            for body in ledger.in_messages(accounts):
                 message = AskGateway(number=0, topic=_TOPIC, body=body)
                 self._shared_s = trio.current_time()
                 await self._daemon.tell(SayToGateway(to=name, message=message))

@@ -1,11 +1,18 @@
 """Real daemons predict a stop, and record what happened."""
 
+import os
+
 import pytest
 import trio
 
 from gossipsa.cli.commands import main
+from gossipsa.cli.demo._service_address import add_service_address
+from gossipsa.cli.demo.mesh_files import LoopbackAddresses, write_mesh
+from gossipsa.daemon._features.history import ledger
+from gossipsa.daemon._features.history.entries import Account
+from gossipsa.daemon.config import load_configuration
 from tests.daemon.features.stops.test_stop_drain import prepare_stop, set_limit
-from tests.daemon.test_three_gateways import CLIENTS, running_mesh, until
+from tests.daemon.test_three_gateways import CLIENTS, _power_up, running_mesh, until
 
 
 async def run(host, *words):
@@ -39,6 +46,17 @@ async def test_failover_is_one_entry_that_outlasts_all_daemons(tmp_path, capsys)
         for words in (["status"], ["history", "--since", "1h"], ["events", "--since", "yesterday"]):
             assert await run(host, *words) == 0
     assert capsys.readouterr().out.count("stopped answering") == 2
+
+
+async def test_full_history_reaches_another_gateway(tmp_path):
+    accounts = [Account(author="a", origin="b", time=60.0 * each) for each in range(ledger.ACCOUNTS_MAX)]
+    async with running_mesh(tmp_path) as mesh:
+        host = mesh.hosts[2]
+        await host.stop()
+        directory = load_configuration(host.files.configuration).state_directory
+        (directory / "history").write_bytes(ledger.encode(accounts))
+        await host.start()
+        await await_history(mesh.hosts[1], *[("", 0, 0)] * len(accounts))
 
 
 async def test_stop_does_what_was_predicted_and_an_absent_gateway_learns_of_it(tmp_path, monkeypatch):
@@ -99,3 +117,20 @@ async def test_each_quick_move_has_its_entry(tmp_path):
         for _ in range(2):
             assert await run(mesh.hosts[0], "rehearse", "--for-real", "client-0001.demo") == 0
         await await_history(mesh.hosts[2], *[("moved by the operator", 1, 0)] * 4)
+
+
+@pytest.mark.long
+async def test_address_that_is_taken_after_a_blackout_has_an_entry(tmp_path):
+    addresses = LoopbackAddresses(os.urandom)
+    files = write_mesh(tmp_path, count=2, addresses=addresses, draw=os.urandom)
+    address = str(add_service_address(files, addresses).address)
+    directory = load_configuration(files[0].configuration).state_directory
+    directory.mkdir(exist_ok=True)
+    move = Account(author=files[1].name, origin=files[0].name, time=1, cause="earlier", addresses=(address,))
+    (directory / "history").write_bytes(ledger.encode([move]))
+    async with trio.open_nursery() as nursery:
+        host, _ = await nursery.start(_power_up, files[0], nursery)
+        await host.start()
+        cause = "no gateway held the address after a restart (lost clients are not counted)"
+        await await_history(host, ("earlier", 0, 0), (cause, 0, 0))
+        nursery.cancel_scope.cancel()
