@@ -26,6 +26,7 @@ _INHERITED_MAX = 1_000_000
 """Bounds the work that sections which refer to each other can cause."""
 _TOKEN = re.compile(r"\#[^\n]*|[={}\n]|[^\s={}#]+")
 _VALUE = re.compile(r'[ \t]*("(?:[^"\\]|\\.)*"|[^\n#}]*)', re.DOTALL)
+_STRUCTURE = re.compile(r'\#[^\n]*|[{}]|=(?:"(?:[^"\\]|\\.)*+"|[^\n#}"])*+(?P<unclosed>")?', re.DOTALL)
 _ESCAPE = re.compile(r"\\(.)", re.DOTALL)
 _ESCAPED = {"n": "\n", "r": "\r", "t": "\t", "\n": ""}
 _PATTERN = re.compile(r'[ \t]+("[^"\n]*"|[^\s#]+)')
@@ -205,6 +206,18 @@ def _statements(text: str) -> Iterator[Setting | Include | _Reference]:
                 yield Include(tuple(sections), pattern[1].strip('"'))
 
 
+def _syntax_error(text: str) -> str:
+    """Name an unclosed quote or an unmatched brace, for which strongSwan ignores the whole configuration."""
+    depth = 0
+    for token in _STRUCTURE.finditer(text):
+        if token["unclosed"]:
+            return "a quote is not closed"
+        depth += {"{": 1, "}": -1}.get(token[0], 0)
+        if depth < 0:
+            return "a `}` has no section"
+    return "a section lacks its `}`" if depth else ""
+
+
 def _unquoted(value: str) -> str:
     """Remove the quotes around a value, and resolve the escapes between them as settings_lexer.l does."""
     if len(value) < 2 or value[0] != '"' or value[-1] != '"':
@@ -219,7 +232,10 @@ def _collect(
     found: SettingsFile,
     references: list[_Reference],
 ) -> None:
-    for statement in _statements(text_of(file, found.unreadable)):
+    text = text_of(file, found.unreadable)
+    if error := _syntax_error(text):
+        found.unreadable[file] = f"syntax error: {error}"
+    for statement in _statements(text):
         if isinstance(statement, Setting):
             found.values[(*within, *statement.path)] = statement.value
             found.origins[(*within, *statement.path)] = file

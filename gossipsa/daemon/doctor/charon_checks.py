@@ -210,6 +210,8 @@ def _check_secrets(charon: CharonFacts) -> Iterator[Finding]:
     # VICI does not list the keys of ipsec.secrets, but marks the certificates that they belong to.
     may_have_shared_key = charon.shared_keys or charon.configuration.secrets_file is not None
     has_private_key = charon.private_keys or any(each.has_private_key for each in charon.certificates)
+    keyless = {each.subject for each in charon.certificates}
+    keyless -= {each.subject for each in charon.certificates if each.has_private_key}
     for name, connection in sorted(charon.connections.items()):
         is_stroke = charon.is_from_ipsec_conf(name)
         if connection.needs_shared_key and not may_have_shared_key:
@@ -220,10 +222,12 @@ def _check_secrets(charon: CharonFacts) -> Iterator[Finding]:
                 if is_stroke
                 else "add it to `secrets` in swanctl.conf, and run `swanctl --load-creds`",
             )
-        if connection.needs_private_key and not has_private_key:
+        is_mismatched = connection.local_certificates and keyless.issuperset(connection.local_certificates)
+        if connection.needs_private_key and (is_mismatched or not has_private_key):
+            lack = "that matches it" if has_private_key else "loaded"
             yield problem(
                 Check.SECRETS,
-                f"connection {name!r} uses a certificate, and charon has no private key loaded",
+                f"connection {name!r} uses a certificate, and charon has no private key {lack}",
                 "name the key file in ipsec.secrets, and run `ipsec rereadsecrets`"
                 if is_stroke
                 else "put the key into swanctl's directory `private`, and run `swanctl --load-creds`",

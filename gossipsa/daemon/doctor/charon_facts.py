@@ -53,6 +53,8 @@ class ConnectionFacts:
     """After how long clients must reauthenticate; 0 for never."""
     remote_addresses: tuple[str, ...] = ()
     """As configured: addresses, names, networks or %any."""
+    local_certificates: tuple[str, ...] = ()
+    """The subjects of the gateway's certificates."""
 
     @property
     def is_shunt(self) -> bool:
@@ -205,6 +207,7 @@ def _connections(message: ViciMessage) -> Iterator[tuple[str, ConnectionFacts]]:
     for name, listed in connections_in(message):
         rounds = subsections(sections[name])
         remotes = sections[name].get("remote_addrs")
+        certificates = rounds.get("local-1", {}).get("certs")
         classes = {
             end: {text(each, "class") for round_, each in rounds.items() if round_.startswith(end)}
             for end in ("local", "remote")
@@ -214,6 +217,7 @@ def _connections(message: ViciMessage) -> Iterator[tuple[str, ConnectionFacts]]:
             needs_shared_key=_SHARED_KEY in classes["local"] | classes["remote"],
             needs_private_key=_PUBLIC_KEY in classes["local"],
             local_identity=text(rounds.get("local-1", {}), "id").replace("%any", ""),
+            local_certificates=tuple(certificates) if isinstance(certificates, list) else (),
             reauth_s=_number(sections[name], "reauth_time"),
             remote_addresses=tuple(remotes) if isinstance(remotes, list) else (),
         )

@@ -7,13 +7,14 @@ from pathlib import Path
 
 import pytest
 
-from gossipsa.backends.strongswan.configuration_file import read_settings
+from gossipsa.backends.strongswan.configuration_file import read_settings, read_settings_file
 from gossipsa.backends.strongswan.sa_listing import ListedChild, ListedConnection
 from gossipsa.backends.strongswan.settings import CharonSettings
 from gossipsa.daemon.doctor.charon_checks import check_charon
 from gossipsa.daemon.doctor.charon_facts import Certificate, CharonFacts, ConnectionFacts, find_charon
 from gossipsa.examination import Check, Finding
 from tests.daemon.doctor.local_charon import needs_charon, running_charon
+from tests.lab.certificates import CertificateAuthority
 
 NOW = datetime(2027, 1, 1)
 SETTINGS = {
@@ -133,3 +134,35 @@ def test_running_charon_is_examined(tmp_path: Path) -> None:
         "pool 'tiny' of swanctl.conf forgets its leases when charon restarts, and gossipsa does not reserve "
         "addresses in it: after a failover, a new client can get the virtual IP of a client that moved",
     ]
+
+
+@needs_charon
+def test_certificate_needs_its_own_key(tmp_path: Path) -> None:
+    for name in ("x509", "private"):
+        (tmp_path / name).mkdir()
+    swanctl = ""
+    for name in ("good", "bad"):
+        CertificateAuthority().issue(tmp_path, name)
+        swanctl += f"connections {{ {name} {{ local {{ auth = pubkey\n certs = {name}.pem }} }} }}\n"
+    (tmp_path / "private/bad.pem").unlink()
+    with running_charon(tmp_path, swanctl) as vici:
+        findings = check_charon(find_charon((vici,)), OURS, None, now=NOW)
+    assert [each.cause for each in findings if each.check is Check.SECRETS] == [
+        "connection 'bad' uses a certificate, and charon has no private key that matches it"
+    ]
+
+
+@needs_charon
+@pytest.mark.parametrize(
+    "text",
+    [
+        "a {\n",
+        "a {\n}\n}\n",
+        'a {\n b = "c\n}\n',
+        'a { # "{\n b = "c}\\"#" }\n d = e{\n f = g "}" h # "\n i = "j\nk"\n',
+    ],
+)
+def test_a_file_is_unreadable_if_strongswan_rejects_it(tmp_path: Path, text: str) -> None:
+    with running_charon(tmp_path, SWANCTL + text) as vici:
+        is_rejected = not find_charon((vici,)).connections
+    assert bool(read_settings_file(tmp_path / "swanctl.conf").unreadable) == is_rejected
