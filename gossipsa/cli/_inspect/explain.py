@@ -60,7 +60,8 @@ def _explain(options: argparse.Namespace) -> None:
             {"clients": found, "silent": answers.silent, "older": answers.older, "asked": [*answers.answers]}
         )
     else:
-        for index, client in enumerate(found):
+        # Ended sessions come first, so that they do not push the current one off the screen.
+        for index, client in enumerate(sorted(found, key=lambda each: bool(each.owner))):
             if index:
                 print()
             for line in _describe(client):

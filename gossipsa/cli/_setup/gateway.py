@@ -50,7 +50,7 @@ from gossipsa.cli._setup.secret import SetupSecret, decode_secret
 from gossipsa.cli._setup.switch_over import SwitchOver
 from gossipsa.cli._setup.terminal import may_apply, may_restart, say, secret_text
 from gossipsa.cli._setup.trial_move import try_moves
-from gossipsa.cli._setup.verification import verify_mesh
+from gossipsa.cli._setup.verification import verify_mesh, with_other_groups
 from gossipsa.cli.host_setup.options import SetupOptions
 from gossipsa.cli.host_setup.plan import Plan, can_write
 from gossipsa.cli.host_setup.planner import make_plan
@@ -143,7 +143,11 @@ class GatewaySetup:
             invite(load_configuration(self._config), authority, self._pools, pending=planned)
         if unfinished:
             raise GossipsaError(f"setup is not finished: {unfinished}. Then run this command again")
-        verify_mesh(load_configuration(self._config), self._try_moves)
+        is_regrouped = self._identity and changes and (self._linked or self._arguments.remove_address)
+        if is_regrouped and (others := ", ".join(with_other_groups(configuration))):
+            say(f"Failover is not verified yet: change the addresses on {others} in the same way.")
+        else:
+            verify_mesh(load_configuration(self._config), self._try_moves)
 
     def _try_moves(self) -> None:
         if self._arguments.move_addresses or self._backup.record.owes_test_move:

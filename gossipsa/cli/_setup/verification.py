@@ -80,6 +80,21 @@ def _run_drills(configuration: Configuration) -> bool:
     return works
 
 
+def with_other_groups(configuration: Configuration) -> list[str]:
+    """The gateways that have one of this gateway's address groups with other members."""
+    groups = {
+        name: [{first, *others} for first, others in each.digest.linked.items()]
+        + [{address} for address in each.digest.service_addresses if address not in each.digest.linked]
+        for name, each in examine_mesh(configuration.file).examinations.items()
+    }
+    ours = groups.pop(status_of(configuration.file).name, [])
+    return sorted(
+        name
+        for name, theirs in groups.items()
+        if any(one != other and one & other for one in ours for other in theirs)
+    )
+
+
 def _problems(configuration: Configuration, own: str) -> list[str]:
     """What a drill cannot see, such as a missing certificate, or connections that differ between gateways."""
     examinations = examine_mesh(configuration.file).examinations

@@ -7,7 +7,15 @@ from ipaddress import ip_address, ip_network
 from cryptography import x509
 from cryptography.hazmat.primitives.serialization import Encoding
 
-from tests.lab.acceptance.changes.pair import BRANCH, CAROL, MIGRANT, NEW_ADDRESS, VISITOR, ManagedPair
+from tests.lab.acceptance.changes.pair import (
+    BRANCH,
+    CAROL,
+    MIGRANT,
+    NEW_ADDRESS,
+    STRANGER,
+    VISITOR,
+    ManagedPair,
+)
 from tests.lab.acceptance.clients import LabClient
 from tests.lab.acceptance.manual import Command, Step, read_page
 from tests.lab.acceptance.matrix.mesh import comes_true
@@ -78,14 +86,11 @@ class Jobs:
         assert self._pool_sizes("extra") == [1022, 1022]
         # In this order, a client gets to the new pool without a thousand others before it.
         self._order_pools("extra, staff")
+        stranger, pool = self._pair.start_client(STRANGER), ip_network("10.99.16.0/22")
         try:
-            self._on_both(
-                lambda: (
-                    self._pair.serves(self._visitor)
-                    and ip_address(self._visitor.address) in ip_network("10.99.16.0/22")
-                )
-            )
+            self._on_both(lambda: self._pair.serves(stranger) and ip_address(stranger.address) in pool)
         finally:
+            stranger.disconnect()
             self._order_pools("staff, extra")
 
     def grow_pool(self, steps: list[Step]) -> None:

@@ -36,6 +36,8 @@ def _user(name: str, server: str = SERVICE_ADDRESS, network: str = "") -> User:
 
 
 BYSTANDER, VISITOR, MIGRANT = _user("bystander"), _user("visitor"), _user("migrant", NEW_ADDRESS)
+STRANGER = _user("stranger")
+"""Has never had a lease, which charon would prefer to one from another pool."""
 CAROL, BRANCH = _user("carol"), _user("branch", network=_BRANCH_NETWORK)
 """The page adds and removes these two."""
 
@@ -71,7 +73,7 @@ class ExamplePair(Layout, GatewayPair):
         ip("core", f"route add {_BRANCH_NETWORK} via 10.0.0.100")
 
     def equip(self, gateway: Gateway, authority: CertificateAuthority) -> None:
-        credentials.add_accounts(gateway, [BYSTANDER, VISITOR, MIGRANT])
+        credentials.add_accounts(gateway, [BYSTANDER, VISITOR, MIGRANT, STRANGER])
 
 
 class ResolvingClient(LabClient):
