@@ -96,8 +96,9 @@ def device_name(index: int) -> str:
 
 
 def has_device(name: str) -> bool:
+    """For an unknown name, even an empty one, the kernel would run modprobe and wait for it."""
     with suppress(OSError):
-        return socket.if_nametoindex(name) > 0
+        return bool(name) and socket.if_nametoindex(name) > 0
     return False
 
 

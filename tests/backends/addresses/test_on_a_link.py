@@ -82,6 +82,15 @@ def frames(listener, *, wanted):
 
 
 @inside
+async def test_inside_a_takeover_looks_up_no_missing_device(link, host, monkeypatch):
+    """The kernel would run modprobe for it, and block the daemon meanwhile."""
+    names, look_up = set(), socket.if_nametoindex
+    monkeypatch.setattr(socket, "if_nametoindex", lambda name: names.add(name) or look_up(name))
+    await LanBackend(host, interface="").take(SERVICE, EPOCH)
+    assert names == {"near"}
+
+
+@inside
 async def test_inside_neighbours_are_told_of_an_address(link, host):
     lan = LanBackend(host, interface="")
     await lan.take(SERVICE, EPOCH)
