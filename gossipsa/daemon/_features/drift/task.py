@@ -125,13 +125,14 @@ class DriftTask(Task):
         inspection = self._daemon.inspection
         answers = await self._collect(at_once=at_once)
         async with self._comparing:
-            before = {each.item for each in self._result.status.differences}
+            before = set(self._result.status.differences)
+            shown = {each.item for each in self._shown.differences}
             if answers != self._answers:
                 self._result = await trio.to_thread.run_sync(_compared, answers, inspection.name)
                 self._answers = answers
             found, selectors = self._result
             inspection.keep_narrowing({name: partial(loss, standby=it) for name, it in selectors.items()})
-            lasting = [each for each in found.differences if at_once or each.item in before]
+            lasting = [each for each in found.differences if at_once or each in before or each.item in shown]
             self._shown = replace(
                 found,
                 differences=tuple(lasting[:_SHOWN_MAX]),

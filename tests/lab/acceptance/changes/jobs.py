@@ -57,7 +57,7 @@ class Jobs:
     def disconnect_user(self, steps: list[Step]) -> None:
         """Her session has come from the other gateway."""
         find, terminate = steps
-        (number,) = re.findall(r"#(\d+),", self._pair.operator.type(find.host, find.text).stdout)
+        (number,) = re.findall(r"#(\d+), ESTABLISHED", self._pair.operator.type(find.host, find.text).stdout)
         self._follow([Command(terminate.host, re.sub(r"\d+$", number, terminate.text))])
         assert _is_disconnected(self._carol)
 
