@@ -9,6 +9,7 @@ from pathlib import Path
 
 import trio
 
+from gossipsa.backends.strongswan._lease_messages import CONNECTION as LEASE_CONNECTION
 from gossipsa.backends.strongswan.charon_configuration import (
     CharonConfiguration,
     Source,
@@ -205,6 +206,8 @@ async def _ask(commands: ViciCommands, command: str) -> ViciMessage:
 def _connections(message: ViciMessage) -> Iterator[tuple[str, ConnectionFacts]]:
     sections = subsections(message)
     for name, listed in connections_in(message):
+        if name == LEASE_CONNECTION:
+            continue
         rounds = subsections(sections[name])
         remotes = sections[name].get("remote_addrs")
         certificates = rounds.get("local-1", {}).get("certs")

@@ -43,6 +43,7 @@ SWANCTL = """connections {
         remote { auth = psk }
         children { net { local_ts = 10.1.0.0/16 } }
     }
+    gossipsa-leases { local { auth = psk } }
     certified {
         local { auth = pubkey }
         remote { auth = psk }

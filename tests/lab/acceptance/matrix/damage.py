@@ -70,10 +70,12 @@ def policy_flush(mesh: Mesh, victim: Gateway) -> Iterator[None]:
 
 
 def unsafe_stop(mesh: Mesh, victim: Gateway) -> Iterator[None]:
-    """The sessions end. As on a plain gateway, only the firewall then stops the server's packets to them."""
-    for gateway in mesh.gateways:
-        shell(f"iptables-legacy -A {_NO_CLEAR_TEXT}", namespace=gateway.name)
-        mesh.after_cell.callback(shell, f"iptables-legacy -D {_NO_CLEAR_TEXT}", namespace=gateway.name)
+    """The sessions end. As without gossipsa, only a firewall at each end then stops clear text."""
+    of_client = f"OUTPUT -d {mesh.layout.server} -m policy --dir out --pol none -j DROP"
+    for hosts, rule in ((mesh.gateways, _NO_CLEAR_TEXT), (mesh.clients, of_client)):
+        for host in hosts:
+            shell(f"iptables-legacy -A {rule}", namespace=host.name)
+            mesh.after_cell.callback(shell, f"iptables-legacy -D {rule}", namespace=host.name)
     mesh.type(victim, f"systemctl stop {mesh.layout.ike_unit}")
     yield
     mesh.type(victim, f"systemctl start {mesh.layout.ike_unit}")
