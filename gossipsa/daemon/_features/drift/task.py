@@ -125,13 +125,14 @@ class DriftTask(Task):
         inspection = self._daemon.inspection
         answers = await self._collect(at_once=at_once)
         async with self._comparing:
-            before = {each.item for each in self._result.status.differences}
+            before = set(self._result.status.differences)
+            shown = {each.item for each in self._shown.differences}
             if answers != self._answers:
                 self._result = await trio.to_thread.run_sync(_compared, answers, inspection.name)
                 self._answers = answers
             found, selectors = self._result
             inspection.keep_narrowing({name: partial(loss, standby=it) for name, it in selectors.items()})
-            lasting = [each for each in found.differences if at_once or each.item in before]
+            lasting = [each for each in found.differences if at_once or each in before or each.item in shown]
             self._shown = replace(
                 found,
                 differences=tuple(lasting[:_SHOWN_MAX]),
@@ -168,10 +169,7 @@ class DriftTask(Task):
         try:
             question = AskGateway(number=number, topic=_TOPIC, subject=subject)
             await self._daemon.tell(SayToGateway(to=name, message=question))
-            answer = msgspec.msgpack.decode(await answers.receive(), type=_Answer)
-        except (msgspec.DecodeError, UnicodeError, RecursionError):
-            # An earlier release says in JSON that it does not know the topic.
-            return _Answer(problem=_TOO_OLD)
+            answer = decode_answer(await answers.receive())
         finally:
             self._waiting.pop((number, name), None)
         return answer if answer.inventory or answer.problem else known
@@ -226,6 +224,14 @@ class DriftTask(Task):
                 self._files_due_s = begun_s + min(_FILES_REST * cpu_s, _FILES_REST_MAX_S)
             self._listed_s = begun_s
             return self._own
+
+
+def decode_answer(data: bytes) -> _Answer:
+    try:
+        return msgspec.msgpack.decode(data, type=_Answer)
+    except (msgspec.DecodeError, UnicodeError, RecursionError):
+        # An earlier release says in JSON that it does not know the topic.
+        return _Answer(problem=_TOO_OLD)
 
 
 def _packed(gateway: Inventory, listing: Listing, mesh: str) -> tuple[_Answer, float]:
