@@ -118,7 +118,7 @@ def _failover(options: argparse.Namespace) -> Iterator[Table]:
 
 def _mass(options: argparse.Namespace) -> Iterator[Table]:
     for clients in options.invented:
-        yield mass.mass_table(options.results.resolve(), clients)
+        yield from mass.mass_table(options.results.resolve(), clients)
 
 
 def _faults(options: argparse.Namespace) -> Iterator[Table]:

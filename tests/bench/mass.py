@@ -12,13 +12,14 @@ from tests.releases.earlier_release import LATEST
 SIZES = (1_000, 10_000)
 
 
-def mass_table(results: Path, clients: int) -> Table:
-    """Raises KernelUnavailableError, or RuntimeError if a client was harmed."""
+def mass_table(results: Path, clients: int) -> Iterator[Table]:
+    """Raises KernelUnavailableError, or RuntimeError after the table if a client was harmed."""
+    harm = {}
 
     def run(name: str) -> Findings:
         found = run_once(f"mass_{name}", clients, results / f"mass_{name}-{clients}")
         if faults := {key: found[key] for key in FAULTS if found.get(key)}:
-            raise RuntimeError(f"mass_{name} with {clients} clients failed: {faults}")
+            harm[name] = faults
         return found
 
     LATEST.source()
@@ -29,7 +30,9 @@ def mass_table(results: Path, clients: int) -> Table:
         table.add_row(
             what, f"{own:.3g}", *((other[0], f"{other[1]:.3g}", f"{own / other[1]:.2f}") if other else ())
         )
-    return table
+    yield table
+    if harm:
+        raise RuntimeError(f"of {clients} clients, some were harmed: {harm}")
 
 
 def _rows(run: Callable[[str], Findings], clients: int) -> Iterator[tuple]:
