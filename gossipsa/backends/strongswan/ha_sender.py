@@ -3,7 +3,9 @@
 from __future__ import annotations
 
 import logging
+import socket
 from collections.abc import Sequence
+from contextlib import suppress
 from enum import Enum, unique
 
 import trio
@@ -22,6 +24,7 @@ _TRIES_MAX = 5
 _LOOK_S = (0.001, 0.02)
 """Minimum and maximum interval for polling charon's receive queue. Polling competes with charon for CPU."""
 _BLIND_BURST_S = 0.05
+_DELIVERY_S = 0.1
 
 
 @unique
@@ -58,6 +61,7 @@ class HaSender:
         before = self._queue.look()
         for start in range(0, len(datagrams), BURST_DATAGRAMS):
             self.send_now(datagrams[start : start + BURST_DATAGRAMS])
+            await _loopback_delivered()
             after = await self._drained()
         if not datagrams:
             return HaDelivery.READ
@@ -77,10 +81,6 @@ class HaSender:
                 return delivery
             logger.warning("charon's HA receive buffer was full; resending messages (%d)", len(datagrams))
         raise CharonUnavailableError("charon's HA receive buffer is full")
-
-    async def wait_until_read(self) -> None:
-        """Wait until charon's receive queue is empty. Raises CharonUnavailableError."""
-        await self._drained()
 
     def send_now(self, datagrams: Sequence[bytes]) -> None:
         """Send a few datagrams without a pause between them.
@@ -115,3 +115,18 @@ class HaSender:
                 await trio.sleep(_BLIND_BURST_S)
                 return None
         raise CharonUnavailableError("charon does not read HA messages")
+
+
+async def _loopback_delivered() -> None:
+    """Wait until a datagram has followed the earlier ones through the loopback device.
+
+    A busy kernel leaves their delivery to ksoftirqd. charon's queue would look empty, and overflow later.
+    """
+    with suppress(OSError), socket.socket(socket.AF_INET, socket.SOCK_DGRAM | socket.SOCK_NONBLOCK) as link:
+        link.bind(("127.0.0.1", 0))
+        link.sendto(b"", link.getsockname())
+        try:
+            link.recv(1)
+        except BlockingIOError:
+            with trio.move_on_after(_DELIVERY_S):
+                await trio.lowlevel.wait_readable(link)

@@ -154,12 +154,9 @@ class Importer:
             if all_read:
                 # Missing SAs are detected in the kernel. A listing would delay the clients, because charon
                 # queries the kernel for each listed CHILD_SA.
+                # Settling walks all IKE_SAs, and a decoy's last message only sets a message ID.
                 if not all(client.is_decoy for client in sent) or await listing.is_short():
                     await listing.settle()
-                else:
-                    # That would walk all IKE_SAs, and a decoy's last message only sets a message ID. But a
-                    # busy kernel may have queued the messages only now.
-                    await self._sender.wait_until_read()
                 return
             for _ in range(_LISTINGS_MAX):
                 listed = await listing.ike_sas()

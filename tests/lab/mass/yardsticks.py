@@ -50,6 +50,8 @@ def import_loop_s(pair: Pair, clients: int) -> float:
         for start in range(0, len(datagrams), BURST_DATAGRAMS):
             for each in datagrams[start : start + BURST_DATAGRAMS]:
                 link.send(each)
+            # The kernel may not have delivered them yet.
+            time.sleep(0.005)
             while queue.look().bytes:
                 time.sleep(0.005)
         took_s = time.monotonic() - began_s
