@@ -178,7 +178,8 @@ class Migration(Testbed):
     def _type(self, host: str, command: str, *, status: int = 0, says: str = "") -> None:
         done = self._operator.type(host, command)
         self._note(
-            f"{host}# {command} exits with {status} {says}", done.returncode == status and says in done.stdout
+            f"{host}# {command} exits with {status} {says}",
+            done.returncode == status and says in done.stdout + done.stderr,
         )
 
     def _check(self, name: str, condition: Callable[[], bool]) -> None:
