@@ -35,7 +35,8 @@ FAILED_EVENT = "gateway-failed"
 _HA_RECEIVE_BUFFER_BYTES = 16 << 20
 # asm-generic/socket.h; Python has no name for it.
 _SO_RCVBUFFORCE = 33
-_STOP_TIMEOUT_S = 20.0
+_STOP_TIMEOUT_S = 90.0
+"""As in systemd."""
 
 
 @dataclasses.dataclass(frozen=True, slots=True, kw_only=True)

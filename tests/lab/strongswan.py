@@ -30,7 +30,8 @@ IKE_PROPOSAL = "aes128-sha256-x25519"
 ESP_PROPOSAL = "aes128gcm16-esn"
 # With a group, rekeys of the CHILD_SA make a Diffie-Hellman exchange of their own.
 ESP_PROPOSAL_PFS = "aes128gcm16-x25519-esn"
-_STOP_TIMEOUT_S = 20.0
+_STOP_TIMEOUT_S = 90.0
+"""As in systemd."""
 _POOL_ADDRESSES = 254
 
 
