@@ -42,12 +42,16 @@ from gossipsa.core.model.inputs import ArmedForwarded
 from gossipsa.core.model.record import ClientRecord
 from gossipsa.core.timers import earliest
 from gossipsa.identifiers import ClientId, Endpoint, Epoch, GatewayInstance, GatewayName, IpAddress
+from gossipsa.ikev2._empty_messages import is_empty
 from gossipsa.ikev2.header import Header
 from gossipsa.ipsec.security_association import IkeSpis
 
 _MS = 1_000_000
 _FORWARDED_AT_ONCE = 2_048
 _DETACHED_AT_ONCE = 64
+_ASKERS_AT_ONCE = 16
+_LARGE = 256
+_SENT = (Stage.SENT, Stage.FORWARDED)
 _PATIENCE_NS = 15_000 * _MS
 """How long a group waits for its address and for a packet there."""
 _PROBED = (8, 32, 128, 256)
@@ -122,6 +126,8 @@ class GroupTakeovers(FailoverComponent):
         self._groups: list[_Group] = []
         self._group_of: dict[ClientId, _Group] = {}
         self._to_detach: OrderedDict[ClientId, None] = OrderedDict()
+        self._asking: dict[ClientId, None] = {}
+        """Clients that have checked liveness while many others lacked traffic."""
         self._unanswered = 0
         """The number of clients for which the driver has yet to answer `ForwardArmed`."""
         self._now_ns = 0
@@ -274,10 +280,19 @@ class GroupTakeovers(FailoverComponent):
         return AnswerClaims(tuple(each for each in message.answers if each.client not in self._group_of))
 
     def ike_received(self, header: Header, data: bytes, source: Endpoint, *, now_ns: int) -> bool:
-        """Return True for a response to a burst. A request detaches its client, which then goes first."""
+        """Return True if the message is dealt with. A request detaches its client, which then goes first."""
         for client in self._store.with_responder_spi(header.spi_r):
             if (group := self._group_of.get(client)) is None:
                 continue
+            if (
+                not header.is_response
+                and self._unanswered > _LARGE
+                and is_empty(data)
+                and group.clients[client].stage in _SENT
+            ):
+                # A commit for each liveness check would keep the others without traffic.
+                self._asking[client] = None
+                return True
             if not header.is_response:
                 # Outside its group, an unreleased client would have no traffic until its release.
                 if client not in group.unreleased or group.clients[client].stage is not Stage.GROUPED:
@@ -318,7 +333,7 @@ class GroupTakeovers(FailoverComponent):
         if not self._groups:
             return None
         is_calm = not self.is_urgent(now_ns=now_ns)
-        if self._arming.disturbed or (self._has_next and is_calm):
+        if self._arming.disturbed or (is_calm and (self._asking or self._has_next)):
             return now_ns
         deadlines = [self._burst.next_deadline_ns(now_ns=now_ns)]
         for group in self._groups:
@@ -457,7 +472,7 @@ class GroupTakeovers(FailoverComponent):
     @property
     def _has_next(self) -> bool:
         """True if a client is to be detached now. One with traffic yields to the imports."""
-        if (client := next(iter(self._to_detach), None)) is None:
+        if (client := next(iter(self._to_detach), None)) is None or self._asking:
             return False
         return (
             not self._ike_daemon.is_importing
@@ -474,6 +489,9 @@ class GroupTakeovers(FailoverComponent):
             if self._now_ns >= group.releasing_ns:
                 self._to_detach.update(group.held_back)
                 group.held_back.clear()
+        for client in tuple(islice(self._asking, _ASKERS_AT_ONCE)):
+            if (context := self._contexts.detach(client)) is not None and context.state is State.READY:
+                self._contexts.fire(context, Event.SLOT_FREE, now_ns=self._now_ns)
         for client in tuple(islice(self._to_detach, _DETACHED_AT_ONCE)) if self._has_next else ():
             self._contexts.detach(client)
         self._groups = [group for group in self._groups if group.clients]
@@ -484,6 +502,7 @@ class GroupTakeovers(FailoverComponent):
         armed = group.clients.pop(client)
         group.held_back.pop(client, None)
         self._to_detach.pop(client, None)
+        self._asking.pop(client, None)
         self._arming.end(client)
         stage, armed.stage = armed.stage, Stage.OUTDATED
         return armed, stage

@@ -71,3 +71,17 @@ def test_a_request_during_a_planned_move_leaves_the_client_in_its_group():
     mesh.wait(2)
     assert set(mesh.named_in(ForwardArmed)) == set(mesh.states)
     assert not mesh.events()["client-astray"]
+
+
+def test_a_liveness_check_waits_for_the_traffic_of_many_clients_and_then_goes_first():
+    mesh = ArmedMesh("lan", 300)
+    mesh.delays_ns[ForwardArmed] = 10**9
+    announce(mesh, is_running=True)
+    mesh.kill(OWNER)
+    holder = mesh.wait_for(ForwardArmed)
+    *_, (client, state) = mesh.states.items()
+    mesh.give(holder, liveness_check(state.ike_sa))
+    mesh.wait(0.5)
+    assert not mesh.cores[holder]._clients._parts.cases.single_takeover(client)
+    mesh.wait(1)
+    assert mesh.named_in(ActivateClient) == [client]
