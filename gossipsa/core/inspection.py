@@ -110,6 +110,7 @@ class Inspection:
         self._history = History(me.gateway)
         self._takeovers = TakeoverHistory(me.gateway)
         self._rehearsal: Rehearsal | None = None
+        self._rehearsed_in: object = None
         self._plan = FailoverPlan(
             own=me.gateway,
             mesh=mesh,
@@ -281,7 +282,10 @@ class Inspection:
 
     def keep_rehearsal(self, rehearsal: Rehearsal) -> None:
         """Store a rehearsal for the status."""
-        self._rehearsal = rehearsal
+        self._rehearsal, self._rehearsed_in = rehearsal, self._situation()
+
+    def _situation(self) -> object:
+        return self.move_targets(), self.address_holders()
 
     def was_given_by(self, client: ClientId, gateway: GatewayName) -> bool:
         """Return True if this gateway owns the client, and `gateway` was its previous owner."""
@@ -416,6 +420,9 @@ class Inspection:
         """Return the gateway's status, with or without the client list. `counts` are the event counts."""
         if self._rehearsal is not None and len(self._replicator) <= _REHEARSED_ON_DEMAND_MAX:
             *_, self._rehearsal = self.rehearse(self.name)
+            self._rehearsed_in = self._situation()
+        elif self._rehearsal is not None and self._rehearsed_in != self._situation():
+            self._rehearsal = replace(self._rehearsal, stop=None)
         lack = self._replicator.lack
         return GatewayStatus(
             name=self._me.gateway,

@@ -19,6 +19,7 @@ from gossipsa.ikev2.nat_detection import NatCondition
 from gossipsa.ipsec.security_association import Uncarried
 from tests.bench.state.linked_cores import LinkedCores
 from tests.client_states import make_client_state
+from tests.core.failover import armed_mesh
 
 OWNER, STANDBY = GatewayName("owner"), GatewayName("standby")
 OWNER_AT, STANDBY_AT = IPv4Address("10.0.0.1"), IPv4Address("10.0.0.2")
@@ -189,3 +190,15 @@ def test_an_idle_client_with_unknown_keys_gets_a_request_of_gossipsa_and_no_reke
     effects += pair.cores.give(OWNER, inputs.ClientActivated(client=ANN, epoch=skip.epoch)).effects
     assert any(isinstance(each, SendIke) for each in effects)
     assert not any(isinstance(each, RekeyUnknownChildren) for each in effects)
+
+
+def test_a_large_gateway_does_not_call_a_stop_safe_after_its_standbys_have_died(monkeypatch):
+    monkeypatch.setattr("gossipsa.core.inspection._REHEARSED_ON_DEMAND_MAX", 1)
+    mesh = armed_mesh.ArmedMesh("lan", 2)
+    inspection = mesh.cores[armed_mesh.OWNER].inspection
+    inspection.keep_rehearsal([*inspection.rehearse(armed_mesh.OWNER)][-1])
+    assert mesh.status(armed_mesh.OWNER).rehearsal.stop.moved
+    for name in armed_mesh.STANDBYS:
+        mesh.kill(name)
+    mesh.wait(5)
+    assert mesh.status(armed_mesh.OWNER).rehearsal.stop is None
