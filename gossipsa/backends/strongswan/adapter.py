@@ -306,7 +306,7 @@ class Charon:
         Reads charon's pending HA messages first, so as not to undo requests that it has processed since.
         """
         answers: list[Answer] = []
-        messages = []
+        messages, undoing = [], []
         async with self._follower.changing:
             self._follower.read_messages()
             for each in requests:
@@ -321,10 +321,20 @@ class Charon:
                 expected = state.ike_sa.message_id_responder
                 if expected < each.message_id or (each.is_repeated and expected == each.message_id + 1):
                     messages.append(expected_request_message(state.ike_sa, each.message_id))
+                    if each.message_id < expected:
+                        # Messages only raise the table's IDs. The core must see this one fall, or it would
+                        # ask again after charon has answered, and charon would ignore the client for good.
+                        ours = state.ike_sa.message_id_initiator
+                        self._follower.amend(
+                            each.client, state.with_message_ids(initiator=ours, responder=each.message_id)
+                        )
+                        undoing.append(expected_request_message(state.ike_sa, expected))
             try:
                 datagrams = encode_in_each(messages, self._follower.session.wire_formats)
                 await self._follower.sender.send_until_read(datagrams)
             except CharonUnavailableError as error:
+                for message in undoing:
+                    self._follower.take(message)
                 return (error,) * len(requests)
             for message in messages:
                 self._follower.take(message)

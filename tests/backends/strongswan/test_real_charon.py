@@ -348,7 +348,11 @@ async def test_a_client_whose_answer_was_lost_with_its_former_gateway_gets_one(
 
         await eventually(is_ignored)
         expected = ExpectRequest(client=name, message_id=next_id, is_repeated=True)
+        await follower.charon.expect_requests([ExpectRequest(client=name, message_id=next_id)])
+        assert follower.charon.follower.table.state(name).ike_sa.message_id_responder == next_id + 1
         assert await follower.charon.expect_requests([expected]) == (None,)
+        # Otherwise the core would set the ID back again, after charon has answered.
+        assert follower.charon.follower.table.state(name).ike_sa.message_id_responder == next_id
         await follower.until(lambda: follower.state.children[-1] != state.children[-1])
 
 
