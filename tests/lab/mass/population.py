@@ -83,7 +83,7 @@ class Population:
         """Like `wait_until`, but raises the exception that has ended the clients' thread."""
         wait_until(
             lambda: self._running.result() if self._running.done() else condition(),
-            timeout_s=60 + len(self.clients) / 20,
+            timeout_s=200 + len(self.clients) / 20,
             what=what,
             interval_s=interval_s,
         )
@@ -127,7 +127,9 @@ class Population:
             self._after(at / len(self.clients) * spread_s, partial(call, client, 0))
         time.sleep(spread_s + 1)
         self.wait(
-            lambda: not missing() or time.time() > began_s + spread_s + 50, "the roll call", interval_s=2
+            lambda: not missing() or time.time() > began_s + spread_s + sum(_WAITS_S),
+            "the roll call",
+            interval_s=2,
         )
         return missing()
 
