@@ -19,6 +19,7 @@ from gossipsa.backends.addresses.client_packets import decode_client_packet
 from gossipsa.backends.kernel.xfrm._buffers import decode_own_traffic
 from gossipsa.backends.kernel.xfrm._policy_ledger import decode_key
 from gossipsa.backends.kernel.xfrm._sa_copies import decode_sa_copy
+from gossipsa.backends.kernel.xfrm._sa_dumps import decode_changed
 from gossipsa.backends.kernel.xfrm.expiry import decode_expire
 from gossipsa.backends.kernel.xfrm.ike_sockets import decode_ipv4, decode_ipv6
 from gossipsa.backends.kernel.xfrm.policies import decode_own_policy, decode_policy_record
@@ -201,6 +202,12 @@ def _kernel() -> Iterator[Target]:
             lambda data: decode_sa_copy(data, 0, len(data)),
             payloads,
             (name_of(decode_sa_copy),),
+        ),
+        (
+            "kernel-sa-dump",
+            lambda data: decode_changed({}, {}, memoryview(data)),
+            whole,
+            (name_of(decode_changed),),
         ),
         ("kernel-expire", lambda data: decode_expire(data, 0, len(data)), expire, (name_of(decode_expire),)),
         (

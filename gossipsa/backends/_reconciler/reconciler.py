@@ -171,12 +171,12 @@ class Reconciler:
 
     async def kernel_sas(self) -> SaTable:
         """Return all SAs, and now and then use the listing for the sweep. Raises KernelError."""
-        host, sas = self._host, self._dumped.sas
-        await self._dumped.update(await host.calls.in_time(host.kernel.sas()))
+        host, sas = self._host, self._dumped
+        await sas.take(await host.calls.in_time(host.kernel.sas()))
         if host.runtime.now_s() - self._swept_s >= max(SWEEP_S, len(sas) * _SWEEP_AN_SA_S):
             self._swept_s = host.runtime.now_s()
             self.suspect([sa_id for sa_id in host.table.by_sa if sa_id not in sas])
-        return self._dumped
+        return sas
 
     async def kernel_sas_of(self, ids: Sequence[SaId]) -> dict[SaId, KernelSa]:
         return await self._host.calls.sas(ids)

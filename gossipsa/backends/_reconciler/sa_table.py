@@ -9,7 +9,7 @@ from gossipsa.backends._reconciler.runtime import TaskRuntime
 from gossipsa.backends.kernel.backend import KernelSa, SaId
 
 
-class SaTable:
+class SaTable(dict[SaId, KernelSa]):
     """Relies on the backend to return the same object for an unchanged SA, but works without that.
 
     Attributes:
@@ -19,16 +19,15 @@ class SaTable:
     def __init__(self, runtime: TaskRuntime) -> None:
         self._runtime = runtime
         self._objects: dict[int, KernelSa] = {}
-        self.sas: dict[SaId, KernelSa] = {}
         self.changed: list[KernelSa] = []
 
-    async def update(self, dump: Sequence[KernelSa]) -> None:
+    async def take(self, dump: Sequence[KernelSa]) -> None:
         gone, self._objects = self._objects, dict(zip(map(id, dump), dump, strict=True))
         self.changed = [sa for key, sa in self._objects.items() if gone.pop(key, None) is None]
         for start in range(0, len(self.changed), SAS_AT_ONCE):
             if start:
                 await self._runtime.checkpoint()
-            self.sas.update({sa.id: sa for sa in self.changed[start : start + SAS_AT_ONCE]})
+            self.update({sa.id: sa for sa in self.changed[start : start + SAS_AT_ONCE]})
         for sa in gone.values():
-            if self.sas.get(sa.id) is sa:
-                del self.sas[sa.id]
+            if self.get(sa.id) is sa:
+                del self[sa.id]

@@ -106,7 +106,7 @@ class CounterReader:
                 await self._awaited.wait()
             await trio.sleep(self._interval_s)
             with trio.move_on_after(POSTPONED_MAX_S):
-                while self._backends.is_taking_over:  # noqa: ASYNC110
+                while getattr(self._backends, "is_taking_over", False):  # noqa: ASYNC110
                     await trio.sleep(_POSTPONED_POLL_S)
             for reading in await self.read():
                 await inputs.send(reading)
@@ -148,7 +148,8 @@ class CounterReader:
         """Return the SAs, and those that may have changed. Leaves out a takeover's, if they are far more."""
         if len(self._backends.awaiting_answer) <= _LOOKUP_COST * len(self._users):
             table = await self._backends.kernel_sas()
-            return table.sas, table.changed
+            # The backends of earlier releases return a plain dictionary, and lack `is_taking_over`.
+            return table, getattr(table, "changed", table.values())
         sas = await self._backends.kernel_sas_of([*self._pairs])
         return sas, sas.values()
 

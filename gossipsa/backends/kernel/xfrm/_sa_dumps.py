@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import struct
+from functools import partial
 from zlib import crc32
 
 from gossipsa.backends._netlink.framing import HEADER
@@ -24,29 +25,32 @@ class SaDumps:
         self._requests = requests
         self._decoded: dict[_Fingerprint, KernelSa] = {}
 
-    async def read(self, request: bytearray) -> list[KernelSa]:
+    async def dump(self, request: bytearray) -> list[KernelSa]:
         """Return all ESP SAs. Raises KernelError."""
         decoded: dict[_Fingerprint, KernelSa] = {}
-        known, unpack, new_sa, header = (
-            self._decoded.get,
-            _START.unpack_from,
-            int(XfrmMessageType.NEWSA),
-            HEADER.size,
-        )
-
-        def skim(buffer: memoryview) -> int:
-            at, size, shortest = 0, len(buffer), _START.size
-            while at + shortest <= size:
-                length, kind, identity, packets = unpack(buffer, at)
-                start, end = at + header, at + length
-                if kind != new_sa or length < shortest or end > size:
-                    break
-                fingerprint = (identity, packets, crc32(buffer[start:end]))
-                if sa := known(fingerprint) or decode_kernel_sa(buffer, start, end):
-                    decoded[fingerprint] = sa
-                at = (end + 3) & ~3
-            return at
-
+        skim = partial(decode_changed, self._decoded, decoded)
         rest = await self._requests.dump(request, decode_kernel_sa, what="cannot list SAs", skim=skim)
         self._decoded = decoded
         return [*decoded.values(), *rest]
+
+
+def decode_changed(
+    before: dict[_Fingerprint, KernelSa], decoded: dict[_Fingerprint, KernelSa], buffer: memoryview
+) -> int:
+    """Add the SAs at the start of a datagram to `decoded`, and return their length.
+
+    Raises:
+        NetlinkFormatError: an SA is malformed.
+    """
+    known, unpack, new_sa, header = before.get, _START.unpack_from, int(XfrmMessageType.NEWSA), HEADER.size
+    at, size, shortest = 0, len(buffer), _START.size
+    while at + shortest <= size:
+        length, kind, identity, packets = unpack(buffer, at)
+        start, end = at + header, at + length
+        if kind != new_sa or length < shortest or end > size:
+            break
+        fingerprint = (identity, packets, crc32(buffer[start:end]))
+        if sa := known(fingerprint) or decode_kernel_sa(buffer, start, end):
+            decoded[fingerprint] = sa
+        at = (end + 3) & ~3
+    return at

@@ -80,7 +80,7 @@ class SecurityAssociations:
 
     async def dump(self) -> tuple[KernelSa, ...]:
         """Return all ESP SAs. Raises KernelError."""
-        sas = await self._dumps.read(_encode_dump())
+        sas = await self._dumps.dump(_encode_dump())
         return tuple(map(self._with_number_limit, sas) if self._fences else sas)
 
     async def dump_records(self) -> list[SaRecord]:
