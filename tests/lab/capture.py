@@ -88,16 +88,17 @@ class Tcpdump:
         assert self._process.stderr is not None
         said = self._process.stderr.read()
         wait_until(lambda: self._process.poll() is not None, timeout_s=10, what="tcpdump to end")
-        if "0 packets dropped by kernel" not in said:
+        if "0 packets dropped by kernel" not in said.splitlines():
             raise RuntimeError(f"tcpdump: {said}")
 
 
 class Capture:
     """IKE and ESP on one interface of a namespace, into the scratch directory."""
 
-    def __init__(self, namespace: str, interface: str, path: Path) -> None:
+    def __init__(self, namespace: str, interface: str, path: Path, *, without: Iterable[str] = ()) -> None:
+        """`without` has the addresses of hosts whose packets are left out."""
         self._path = path
-        self._tcpdump = Tcpdump(namespace, interface, path, _FILTER)
+        self._tcpdump = Tcpdump(namespace, interface, path, " and not host ".join((f"({_FILTER})", *without)))
 
     def stop(self) -> "Packets":
         """End the capture and return what it holds.

@@ -4,7 +4,7 @@ import contextlib
 import dataclasses
 import shutil
 from collections.abc import Sequence
-from ipaddress import ip_network
+from ipaddress import IPv4Network, IPv6Network, ip_network
 from pathlib import Path
 
 from tests.lab.acceptance.gateway import Gateway
@@ -30,6 +30,7 @@ class User:
         ike, esp: its proposals.
         is_initiator_only: it ignores an IKE_SA_INIT, as built-in clients do.
         dpd_delay_s: the interval of its liveness checks, or 0 for none.
+        settings: further lines for its strongswan.conf.
     """
 
     name: str
@@ -38,10 +39,17 @@ class User:
     is_behind_nat: bool = False
     has_mobike: bool = True
     is_initiator_only: bool = False
+    has_certificate: bool = False
     dpd_delay_s: int = 0
+    settings: str = ""
     network: str = ""
     ike: str = "aes256gcm16-prfsha384-ecp384"
     esp: str = "aes256gcm16"
+
+    @property
+    def is_ipv6(self) -> bool:
+        """Whether it has only IPv6, both outside and inside its tunnel."""
+        return ":" in self.server
 
     @property
     def secret(self) -> str:
@@ -58,27 +66,40 @@ class AccessLine(Node):
 
     @property
     def public_address(self) -> str:
-        return f"100.64.{self.number}.2"
+        return f"100.64.{self.number}.2" if self.user.is_behind_nat else self.address
 
     @property
-    def subnet(self) -> str:
-        return f"192.168.{self.number}" if self.user.is_behind_nat else f"100.64.{self.number}"
+    def address(self) -> str:
+        return str(self._subnet[2])
+
+    @property
+    def router(self) -> str:
+        return str(self._subnet[1])
+
+    @property
+    def _subnet(self) -> IPv4Network | IPv6Network:
+        if self.user.is_ipv6:
+            return ip_network(f"2001:db8:64:{self.number}::/64")
+        return ip_network(f"{'192.168' if self.user.is_behind_nat else '100.64'}.{self.number}.0/24")
+
+    def on_link(self, address: str) -> str:
+        """Return one of its two addresses as `ip address` takes it."""
+        return f"{address}/64 nodad" if self.user.is_ipv6 else f"{address}/24"
 
     def plug_in(self) -> None:
-        subnet = self.subnet
         shell(f"ip netns add {self.name}")
         ip(
             ACCESS,
             f"link add {self.name} up type veth peer name eth0 netns {self.name}",
-            f"address add {subnet}.1/24 dev {self.name}",
+            f"address add {self.on_link(self.router)} dev {self.name}",
         )
-        own = ["link set lo up", "link set eth0 up", f"address add {subnet}.2/24 dev eth0"]
+        own = ["link set lo up", "link set eth0 up", f"address add {self.on_link(self.address)} dev eth0"]
         if self.user.network:
             own.append(f"address add {ip_network(self.user.network)[1]}/32 dev lo")
-        ip(self.name, *own, f"route add default via {subnet}.1")
+        ip(self.name, *own, f"route add default via {self.router}")
         if self.user.is_behind_nat:
             # Only replies get back in: nothing else is translated, and the public address has no route.
-            translate = f"-s {subnet}.2 -p udp -j SNAT --to {self.public_address}:20000-40000"
+            translate = f"-s {self.address} -p udp -j SNAT --to {self.public_address}:20000-40000"
             shell(f"iptables-legacy -t nat -A POSTROUTING {translate}", namespace=ACCESS)
 
 
@@ -156,7 +177,7 @@ class LabClient(Client):
         settings = charon_settings(
             plugins=self.plugins,
             extra=self.plugin_settings,
-            daemon="initiator_only = yes" if user.is_initiator_only else "",
+            daemon=f"initiator_only = {'yes' if user.is_initiator_only else 'no'}\n{user.settings}",
         )
         self.charon = Charon(self.name, scratch, settings=settings, swanctl=self._swanctl(user.server))
         shutil.copytree(ca_certificates, self.charon.swanctl_directory / "x509ca", dirs_exist_ok=True)
@@ -175,12 +196,13 @@ class LabClient(Client):
 
     def _swanctl(self, server: str) -> str:
         user = self.user
+        anywhere = "::" if user.is_ipv6 else "0.0.0.0"
         if user.network:
             own, other, kind = "psk", "psk", "ike"
             address, selectors = "", f"local_ts = {user.network}"
         else:
-            own, other, kind = "eap-mschapv2", "pubkey", "eap"
-            address, selectors = "vips = 0.0.0.0", ""
+            own, other, kind = "pubkey" if user.has_certificate else "eap-mschapv2", "pubkey", "eap"
+            address, selectors = f"vips = {anywhere}", ""
         return f"""
 connections {{
     vpn {{
@@ -200,7 +222,7 @@ connections {{
         children {{
             net {{
                 {selectors}
-                remote_ts = 0.0.0.0/0
+                remote_ts = {anywhere}/0
                 esp_proposals = {user.esp}
             }}
         }}

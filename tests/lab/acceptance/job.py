@@ -1,5 +1,6 @@
 """Prepares a drill from outside: builds the package and the image, and boots the kernel."""
 
+import os
 import subprocess
 import sys
 from collections.abc import Callable, Sequence
@@ -16,10 +17,13 @@ from tests.lab.systems import System
 _TIMEOUT_S = 900
 
 
-def build_package(system: System, directory: Path) -> Path:
-    """Build this checkout's Debian package into an empty directory."""
-    command = [sys.executable, "packaging/debian_package.py", "--out", str(directory)]
-    subprocess.run(command, cwd=REPOSITORY, check=True, stdout=subprocess.DEVNULL)
+def build_package(
+    system: System, directory: Path, *, source: Path = REPOSITORY, options: Sequence[str] = ()
+) -> Path:
+    """Build a checkout's Debian package into an empty directory."""
+    command = [sys.executable, "packaging/debian_package.py", "--out", str(directory), *options]
+    environment = {**os.environ, "PYTHONPATH": str(source)}
+    subprocess.run(command, cwd=source, env=environment, check=True, stdout=subprocess.DEVNULL)
     (package,) = directory.glob("gossipsa_*.deb")
     _compile(package, system)
     return package

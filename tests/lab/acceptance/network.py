@@ -43,6 +43,7 @@ class Port:
     interface: str
     address: str
     switch: Switch
+    address_6: str = ""
 
 
 @dataclasses.dataclass(frozen=True)
@@ -66,6 +67,8 @@ class Node:
                 f"link set {cable} master {port.switch.name} up",
             )
             own += [f"address add {port.address} dev {port.interface}", f"link set {port.interface} up"]
+            if port.address_6:
+                own.append(f"address add {port.address_6} dev {port.interface} nodad")
         ip(self.name, *own, *(f"route add {route}" for route in self.routes))
 
     def disconnect(self) -> None:

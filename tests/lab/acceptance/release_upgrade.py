@@ -10,7 +10,7 @@ import time
 from pathlib import Path
 from typing import Any
 
-from tests.lab.acceptance.chaos.pair import SetUpPair
+from tests.lab.acceptance.chaos.layouts import SetUpPair
 from tests.lab.acceptance.clients import User
 from tests.lab.acceptance.credentials import for_swanctl
 from tests.lab.acceptance.drill import FINDINGS_FILE
@@ -73,7 +73,7 @@ def main() -> None:
     for option in ("--image", "--package", "--results"):
         parser.add_argument(option, type=Path, required=True)
     options = parser.parse_args()
-    mesh = Mesh(UpgradablePair(()), **vars(options))
+    mesh = Mesh(UpgradablePair(), **vars(options))
     alpha, beta = mesh.gateways
     found: dict[str, Any] = {}
     try:

@@ -100,6 +100,8 @@ class Testbed:
             user, len(self._clients) + 1, scratch=self._scratch, ca_certificates=trusted
         )
         self._clients.append(client)
+        if user.has_certificate:
+            self._authority.issue(client.charon.swanctl_directory, user.name)
         client.charon.wait_ready()
         return client
 

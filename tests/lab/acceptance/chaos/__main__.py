@@ -1,18 +1,19 @@
-"""Play histories on a pair and on a plain strongSwan gateway, and compare their clients. Needs root."""
+"""Play histories on a mesh and on a plain strongSwan gateway, and compare their clients. Needs root."""
 
 import argparse
 import random
 import signal
 import sys
 import tempfile
+from collections import Counter
 from pathlib import Path
 
 from tests.lab import systems
-from tests.lab.acceptance.chaos.draw import draw, of_cell
-from tests.lab.acceptance.chaos.history import CLIENTS_MAX, FIXED, PLAYABLE_CELLS, History
+from tests.lab.acceptance.chaos.draw import MESHES, draw, of_cell
+from tests.lab.acceptance.chaos.history import CLIENTS_MAX, FIXED, History, playable_cells
 from tests.lab.acceptance.chaos.job import run_histories
-from tests.lab.acceptance.chaos.judge import violations
-from tests.lab.acceptance.chaos.record import HISTORY_FILE
+from tests.lab.acceptance.chaos.judge import exceptions, violations
+from tests.lab.acceptance.chaos.record import HISTORY_FILE, SHORT_FILE
 from tests.lab.acceptance.job import build_package
 from tests.lab.kernel import JobTimeoutError, KernelUnavailableError
 from tests.lab.scenario_job import REPOSITORY
@@ -32,6 +33,7 @@ def _parser() -> argparse.ArgumentParser:
     )
     parser.add_argument("--clients", type=int, default=8, help=f"for a seed: 1 to {CLIENTS_MAX}; default: 8")
     parser.add_argument("--faults", type=int, default=4, help="for a seed; default: 4")
+    parser.add_argument("--mesh", choices=MESHES, help="for a seed; default: drawn from the seed")
     parser.add_argument("--print", action="store_true", help="only print the histories")
     parser.add_argument("--system", choices=systems.NAMES, default=systems.own().name)
     parser.add_argument("--results", type=Path, default=REPOSITORY / "out/chaos", help="default: out/chaos")
@@ -40,11 +42,15 @@ def _parser() -> argparse.ArgumentParser:
 
 def _read(source: str, options: argparse.Namespace) -> tuple[str, History]:
     if source.isdecimal():
-        return f"seed-{source}", draw(int(source), clients=options.clients, faults=options.faults)
-    if source in PLAYABLE_CELLS:
+        return f"seed-{source}", draw(
+            int(source), clients=options.clients, faults=options.faults, mesh=options.mesh
+        )
+    if source in playable_cells("pair"):
         return source, of_cell(source)
     file = FIXED.get(source, Path(source)).resolve()
-    return f"{file.parent.name}-again" if file.name == HISTORY_FILE else file.stem, History(file.read_text())
+    return f"{file.parent.name}-again" if file.name in (HISTORY_FILE, SHORT_FILE) else file.stem, History(
+        file.read_text("utf-8-sig")
+    )
 
 
 def main() -> int:
@@ -82,8 +88,12 @@ def main() -> int:
     print(
         f"{len(histories) - len(failed)} of {len(histories)} histories passed; timelines and logs: {results}"
     )
+    for limit, count in sum(map(exceptions, records.values()), Counter()).items():
+        print(f"{count} clients met a known limit: {limit}")
     for name in failed:
         print(f"failed or not run; to replay it: make chaos HISTORY={results / name / HISTORY_FILE}")
+        if name in records:
+            print(f"  or only its first violation: make chaos HISTORY={results / name / SHORT_FILE}")
     return 1 if failed else 0
 
 

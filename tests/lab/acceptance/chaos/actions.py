@@ -4,113 +4,174 @@ import contextlib
 import time
 from collections.abc import Callable, Mapping, Sequence
 
-from tests.lab.acceptance.chaos.devices import Device, Twins, configure_router, forget_mapping
-from tests.lab.acceptance.chaos.history import HABITS
-from tests.lab.acceptance.chaos.pair import ControlledPair
+from tests.lab.acceptance.chaos import inventory
+from tests.lab.acceptance.chaos.devices import NAT_PORTS, Device, Tunnel, Twins
+from tests.lab.acceptance.chaos.history import EXCHANGES, HABITS
+from tests.lab.acceptance.chaos.lab import Lab
 from tests.lab.acceptance.chaos.probes import Probes
-from tests.lab.acceptance.matrix.damage import sessions
+from tests.lab.acceptance.chaos.record import Played
+from tests.lab.acceptance.chaos.router import forget_mapping
 from tests.lab.acceptance.matrix.mesh import comes_true
 from tests.lab.vici_client import ViciError
 
-_EXCHANGE_S = 20.0
-"""Covers two retransmissions, or charon's second try after a TEMPORARY_FAILURE."""
+_EXCHANGE_S = 28.0
+"""Covers three retransmissions, or charon's second try after a TEMPORARY_FAILURE."""
+_REFUSAL_S = 2.0
 _IN_FLIGHT_S = 0.3
+_HANDSHAKES = ("connect", "reauth")
+_ENDS = (*_HANDSHAKES, "disconnect", "vanish", "terminate", "remove-user")
 
 
 class Actions:
-    """Each action returns the devices for which it failed, if it can fail."""
+    """An action is prepared, begun and finished. Its clients can begin one by one, while a fault strikes."""
 
-    def __init__(self, pair: ControlledPair, clients: Mapping[str, Twins], probes: Probes) -> None:
-        self._pair, self._clients, self._probes = pair, clients, probes
+    def __init__(self, lab: Lab, clients: Mapping[str, Twins], probes: Probes) -> None:
+        self._lab, self._clients, self._probes = lab, clients, probes
+        self._before: dict[Device, Tunnel | None] = {}
+        self._failed: list[Device] = []
 
-    def take(self, verb: str, names: Sequence[str]) -> list[str]:
-        """Return the clients that failed where their twins did not."""
-        devices = [device for name in names for device in self._clients[name]]
-        if verb in HABITS:
-            for device in devices:
-                device.habit = verb
-            return []
-        if verb in ("connect", "disconnect", "terminate"):
-            self._probes.connected -= set(names)
+    def take(self, played: Played) -> None:
+        self.prepare(played)
+        self.begin(played.step.verb, played.step.arguments)
+        self.finish(played)
+
+    def prepare(self, played: Played) -> None:
+        verb, names = played.step.verb, played.step.arguments
+        if verb in (*_ENDS, *HABITS, "sleep", "download"):
+            self._probes.end_downloads(names)
+        if verb in _ENDS:
+            self._set_connected(self._probes.connected - set(names))
             time.sleep(_IN_FLIGHT_S)
-        failed = getattr(self, f"_{verb.replace('-', '_')}")(devices) or ()
         if verb == "connect":
-            self._probes.connected |= set(names)
-        return [name for name in names if [each in failed for each in self._clients[name]] == [True, False]]
+            self._disconnect(self._devices(names))
+        self._before = {each: each.tunnel() for each in self._devices(names) if verb in EXCHANGES}
+        self._failed = []
 
-    def _connect(self, devices: list[Device]) -> None:
-        for device in devices:
-            if not device.connect():
-                raise RuntimeError(f"{device.name} cannot connect")
+    def begin(self, verb: str, names: Sequence[str]) -> None:
+        if verb not in (*HABITS, *EXCHANGES):
+            getattr(self, f"_{verb.replace('-', '_')}")(self._devices(names))
+            return
+        for device in self._devices(names):
+            if verb in HABITS:
+                device.habit = verb
+            elif verb == "roam":
+                device.roam()
+            else:
+                device.request(verb)
+                if verb in _HANDSHAKES and len(names) > 1:
+                    # Handshakes cost the clients as much of the lab's one processor as the gateways.
+                    time.sleep(0.15)
+
+    def finish(self, played: Played) -> None:
+        verb, names = played.step.verb, played.step.arguments
+        failed = self._failed + _failing(list(self._before), lambda each: self._is_done(verb, each))
+        for name in names:
+            client, twin = self._clients[name]
+            if client in failed:
+                (played.failed_for_both if twin in failed else played.failed).append(name)
+            elif verb in _HANDSHAKES and twin not in failed:
+                if [_take_address(client), _take_address(twin)] == [True, False] and verb == "reauth":
+                    played.renumbered.append(name)
+                self._set_connected(self._probes.connected | {name})
+            elif twin in failed:
+                played.failed_for_twin.append(name)
+        played.ended_s = time.time()
+
+    def _devices(self, names: Sequence[str]) -> list[Device]:
+        return [device for name in names for device in self._clients[name]]
+
+    def _set_connected(self, names: set[str]) -> None:
+        self._probes.connected = names
+        self._lab.clients = [self._clients[name].client for name in sorted(names)]
+
+    def _is_done(self, verb: str, device: Device) -> bool:
+        before, now = self._before[device], device.tunnel()
+        if not now or now.is_busy or not now.children:
+            return False
+        if verb == "roam":
+            return now.outer_address == device.line.address
+        return not before or (
+            bool(now.children - before.children) if verb == "rekey" else now.ike_sa != before.ike_sa
+        )
 
     def _disconnect(self, devices: list[Device]) -> None:
         for device in devices:
             device.disconnect()
 
-    def _terminate(self, devices: list[Device]) -> list[Device]:
+    def _vanish(self, devices: list[Device]) -> None:
+        self._cut_off(devices, True)
         for device in devices:
-            for gateway, session in sessions([self._pair.owner(), self._pair.control], device):
-                command = f"swanctl --terminate --force --ike-id {session['uniqueid']}"
-                gateway.run(command).check_returncode()
-        failed = _failing(devices, lambda each: not each.session())
-        # The DELETE misses a client whose new NAT port the gateway has not seen yet.
-        self._disconnect(failed)
-        return failed
+            device.set_asleep(False)
+            device.disconnect()
+        self._cut_off(devices, False)
+
+    def _terminate(self, devices: list[Device]) -> None:
+        found = inventory.ike_sas([*self._lab.gateways, self._lab.control])
+        for gateway, sa in (each for device in devices for each in found[device.name]):
+            with contextlib.suppress(ViciError), inventory.vici_of(gateway) as vici:
+                vici.request("terminate", {"ike-id": sa["uniqueid"], "force": "yes", "timeout": -1})
+        self._failed = _failing(devices, lambda each: not each.tunnel(), _REFUSAL_S)
+        # The DELETE misses a client that sleeps, or whose new NAT port the gateway has not seen yet.
+        self._vanish(devices)
+
+    def _remove_user(self, devices: list[Device]) -> None:
+        self._lab.removed_users |= {each.name for each in devices}
+        self._lab.reload()
+        self._terminate(devices)
+        for device in devices:
+            device.request("connect")
+        time.sleep(_REFUSAL_S)
+        self._failed += [each for each in devices if each.tunnel()]
+        self._vanish(devices)
+
+    def _add_user(self, devices: list[Device]) -> None:
+        self._lab.removed_users -= {each.name for each in devices}
+        self._lab.reload()
+
+    def _download(self, devices: list[Device]) -> None:
+        for device in devices:
+            device.habit = "talk"
+        self._failed = [each for each in devices if not self._probes.start_download(each)]
 
     def _sleep(self, devices: list[Device]) -> None:
         for device in devices:
             device.set_asleep(True)
-        self._configure_router()
+        self._cut_off(devices, True)
 
     def _wake(self, devices: list[Device]) -> None:
-        self._configure_router(waking=devices)
+        self._cut_off(devices, False)
         for device in devices:
             device.set_asleep(False)
 
     def _new_port(self, devices: list[Device]) -> None:
         for device in devices:
-            device.choose_new_ports()
-        self._configure_router()
+            device.first_port += NAT_PORTS
+        self._lab.configure_router()
         for device in devices:
             forget_mapping(device)
 
-    def _roam(self, devices: list[Device]) -> list[Device]:
-        def has_roamed(device: Device) -> bool:
-            session = device.session()
-            return session.get("local-host") == f"{device.line.subnet}.2" and "tasks-active" not in session
-
+    def _cut_off(self, devices: list[Device], is_cut_off: bool) -> None:
         for device in devices:
-            device.roam()
-        return _failing(devices, has_roamed)
-
-    def _rekey(self, devices: list[Device]) -> list[Device]:
-        return _replace_keys(devices, {"child": "net"}, Device.child_spis)
-
-    def _rekey_ike(self, devices: list[Device]) -> list[Device]:
-        return _replace_keys(devices, {"ike": "vpn"}, Device.ike_spis)
-
-    def _configure_router(self, waking: Sequence[Device] = ()) -> None:
-        devices = [device for twins in self._clients.values() for device in twins]
-        configure_router(devices, cut_off=[each for each in devices if each.is_asleep and each not in waking])
+            device.is_cut_off = is_cut_off
+        self._lab.configure_router()
 
 
-def _replace_keys(
-    devices: list[Device], which: dict[str, str], spis: Callable[[Device], set[str]]
+def _take_address(device: Device) -> bool:
+    """Note its address after a handshake, and tell whether that has changed."""
+    before = device.address
+    if tunnel := device.tunnel():
+        device.address = tunnel.inner_address
+    return device.address != before
+
+
+def _failing(
+    devices: list[Device], is_done: Callable[[Device], bool], within_s: float = _EXCHANGE_S
 ) -> list[Device]:
-    before = {}
-    for device in devices:
-        before[device] = spis(device)
-        with contextlib.suppress(ViciError), device.vici() as vici:
-            vici.request("rekey", which)
-    return _failing(devices, lambda each: bool(spis(each) - before[each]))
-
-
-def _failing(devices: list[Device], is_done: Callable[[Device], bool]) -> list[Device]:
     pending = list(devices)
 
     def are_done() -> bool:
         pending[:] = [each for each in pending if not is_done(each)]
         return not pending
 
-    comes_true(are_done, _EXCHANGE_S, interval_s=0.5)
+    comes_true(are_done, within_s, interval_s=0.5)
     return pending

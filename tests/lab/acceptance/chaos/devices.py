@@ -1,113 +1,190 @@
-"""Clients that sleep, roam and lose their NAT mapping, and the access router's part in that."""
+"""The clients' hosts. A request to their IKE daemon returns at once, and `tunnel` shows its result."""
 
+import contextlib
 import dataclasses
-import errno
 import os
+import re
 import shutil
 import signal
-import socket
-import struct
-from collections.abc import Iterable
+from ipaddress import ip_network
+from pathlib import Path
 from typing import NamedTuple
 
-from tests.lab.acceptance.clients import ACCESS, AccessLine, LabClient
+from tests.lab.acceptance.clients import ACCESS, SERVER_ID, AccessLine, Client, LabClient, User
 from tests.lab.acceptance.network import ip, shell
-from tests.lab.namespaces import socket_in
-from tests.lab.vici_client import Message
+from tests.lab.other_daemons import OtherDaemon
+from tests.lab.vici_client import ViciError
+from tests.lab.waiting import wait_until
 
+NAT_PORTS = 20
 _AWAY = 128
 """The bit in a line's number that distinguishes a device's second network."""
-_NAT_PORTS = 20
-_NETLINK_NETFILTER, _CT_DELETE, _REQUEST_WITH_ACK, _NESTED = 12, 0x102, 5, 0x8000
+_LIBRESWAN = f"""
+conn vpn
+    left={{line.address}}
+    leftid=@{{user.name}}
+    leftsubnet={{user.network}}
+    leftupdown=%disabled
+    right={{user.server}}
+    rightid=@{SERVER_ID}
+    rightsubnet=10.0.0.0/16
+    authby=secret
+    initial-contact=yes
+    ike=aes_gcm256-sha2_384;dh20
+    esp=aes_gcm256
+    pfs=no
+    auto=add
+"""
 
 
-class Device(LabClient):
-    """One client or twin. Sleep and new ports need `configure_router` as well."""
+class Tunnel(NamedTuple):
+    """A client's own view of its session. `ike_sa` and `children` change with each rekey."""
+
+    gateway: str
+    outer_address: str
+    inner_address: str
+    ike_sa: str
+    children: frozenset[str]
+    is_busy: bool = False
+
+
+class Device(Client):
+    """One client or twin. `is_cut_off` and `first_port` take effect with `configure_router`."""
 
     habit = "talk"
-    is_asleep = False
+    is_asleep = is_cut_off = False
+    roams_across_nat = True
     first_port = 41000
     """The start of the range from which its NAT chooses ports."""
+    _pid: int
+    _directory: Path
 
-    def session(self) -> Message:
-        return self._last_session if self.is_asleep else super().session()
+    def request(self, verb: str) -> None:
+        """Start to connect, rekey, rekey-ike or reauth."""
+        raise NotImplementedError
 
-    def child_spis(self) -> set[str]:
-        children = self.session().get("child-sas", {}).values()
-        return {each["spi-in"] for each in children if each["state"] == "INSTALLED"}
+    def _read_tunnel(self) -> Tunnel | None:
+        raise NotImplementedError
 
-    def ike_spis(self) -> set[str]:
-        return {session["initiator-spi"]} if (session := self.session()) else set()
+    def tunnel(self) -> Tunnel | None:
+        return self._last_tunnel if self.is_asleep else self._read_tunnel()
 
     def set_asleep(self, is_asleep: bool) -> None:
-        self._last_session = self.session()
+        self._last_tunnel = self.tunnel()
         self.is_asleep = is_asleep
-        os.kill(self.charon.pid, signal.SIGSTOP if is_asleep else signal.SIGCONT)
-
-    def choose_new_ports(self) -> None:
-        self.first_port += _NAT_PORTS
+        os.kill(self._pid, signal.SIGSTOP if is_asleep else signal.SIGCONT)
 
     def roam(self) -> None:
-        """Change to its other network. Exactly one of the two has a NAT."""
-        old, self.line = self.line.subnet, self.other_line()
-        new = self.line.subnet
-        ip(ACCESS, f"address replace {new}.1/24 dev {self.name}")
+        old, new = self.line, self.other_line()
+        self.line = new
+        ip(ACCESS, f"address replace {new.on_link(new.router)} dev {self.name}")
         ip(
             self.name,
-            f"address add {new}.2/24 dev eth0",
-            f"route replace default via {new}.1",
-            f"address delete {old}.2/24 dev eth0",
+            f"address add {new.on_link(new.address)} dev eth0",
+            f"route replace default via {new.router}",
+            f"address delete {old.on_link(old.address)} dev eth0",
         )
 
     def other_line(self) -> AccessLine:
-        user = dataclasses.replace(self.user, is_behind_nat=not self.line.user.is_behind_nat)
+        has_nat = self.roams_across_nat and not (self.line.user.is_behind_nat or self.user.is_ipv6)
+        user = dataclasses.replace(self.user, is_behind_nat=has_nat)
         return dataclasses.replace(self.line, user=user, number=self.line.number ^ _AWAY)
 
+    def public_addresses(self) -> set[str]:
+        return {self.line.public_address, self.other_line().public_address}
+
+    def site_address(self) -> str:
+        return self.user.network and str(ip_network(self.user.network)[1])
+
     def destroy(self) -> None:
-        self.charon.kill()
-        shutil.rmtree(self.charon.directory)
+        os.kill(self._pid, signal.SIGKILL)
+        shutil.rmtree(self._directory)
         ip(ACCESS, f"link delete {self.name}", f"netns delete {self.name}")
 
 
+class StrongSwanDevice(Device, LabClient):
+    def __init__(self, user: User, number: int, **where: Path) -> None:
+        super().__init__(user, number, **where)
+        self._pid, self._directory = self.charon.pid, self.charon.directory
+
+    def request(self, verb: str) -> None:
+        command = {
+            "connect": ("initiate", {"ike": "vpn", "child": "net", "timeout": -1}),
+            "rekey": ("rekey", {"child": "net"}),
+            "rekey-ike": ("rekey", {"ike": "vpn"}),
+            "reauth": ("rekey", {"ike": "vpn", "reauth": "yes"}),
+        }[verb]
+        with contextlib.suppress(ViciError), self.vici() as vici:
+            vici.request(*command)
+
+    def _read_tunnel(self) -> Tunnel | None:
+        with self.vici() as vici:
+            sas = [sa for _, sa in vici.list_sas() if sa["state"] in ("ESTABLISHED", "REKEYING")]
+        if not sas:
+            return None
+        sa = max(sas, key=lambda each: int(each["uniqueid"]))
+        children = sa.get("child-sas", {}).values()
+        return Tunnel(
+            sa["remote-host"],
+            sa["local-host"],
+            self.site_address() or " ".join(sa.get("local-vips", ())),
+            sa["initiator-spi"],
+            frozenset(each["spi-in"] for each in children if each["state"] in ("INSTALLED", "REKEYING")),
+            is_busy="tasks-active" in sa or "tasks-queued" in sa,
+        )
+
+
+class LibreswanDevice(Device):
+    """A site's router."""
+
+    def __init__(self, user: User, number: int, *, scratch: Path) -> None:
+        super().__init__(user, number)
+        self.line.plug_in()
+        directory = self._directory = scratch / f"pluto-{self.name}"
+        pluto = OtherDaemon(self.line, directory)
+        for name in ("pluto", "nss"):
+            (directory / name).mkdir()
+        (directory / "pluto.log").touch()
+        (directory / "ipsec.conf").write_text(_LIBRESWAN.format(user=user, line=self.line))
+        (directory / "ipsec.secrets").write_text(f'@{user.name} @{SERVER_ID} : PSK "{user.secret}"\n')
+        pluto.run("certutil", "-N", "-d", "sql:/run/nss", "--empty-password")
+        pluto.start(
+            "/usr/libexec/ipsec/pluto",
+            *("--nofork", "--config", "/run/ipsec.conf", "--secretsfile", "/run/ipsec.secrets"),
+            *("--nssdir", "/run/nss", "--rundir", "/run/pluto", "--logfile", "/run/pluto.log"),
+        )
+        wait_until(lambda: "loading secrets" in self.log(), timeout_s=60, what="pluto", interval_s=0.3)
+        pids = map(int, shell(f"ip netns pids {self.name}").split())
+        self._pid = next(each for each in sorted(pids) if Path(f"/proc/{each}/comm").read_text() == "pluto\n")
+
+    def request(self, verb: str) -> None:
+        option = {"connect": "initiate", "rekey": "rekey-child", "rekey-ike": "rekey-ike"}[verb]
+        self._whack(f"--name vpn --asynchronous --{option} || true")
+
+    def disconnect(self) -> None:
+        # A DELETE that cannot leave would be retransmitted later.
+        self._whack(
+            "--name vpn --unroute || true" if self.is_cut_off else "--name vpn --asynchronous --down || true"
+        )
+
+    def log(self) -> str:
+        return (self._directory / "pluto.log").read_text()
+
+    def _read_tunnel(self) -> Tunnel | None:
+        states = self._whack("--showstates")
+        ike, children = (
+            re.findall(rf"(#\d+): .*ESTABLISHED_{each}_SA.*newest", states) for each in ("IKE", "CHILD")
+        )
+        if not ike:
+            return None
+        return Tunnel(self.user.server, self.line.address, self.site_address(), ike[0], frozenset(children))
+
+    def _whack(self, options: str) -> str:
+        return shell(f"unset LD_PRELOAD; chroot /proc/{self._pid}/root /usr/libexec/ipsec/whack {options}")
+
+
 class Twins(NamedTuple):
-    """A client of the pair, and the client of the control that does the same."""
+    """A client of the mesh, and the client of the control that does the same."""
 
     client: Device
     twin: Device
-
-
-def configure_router(devices: Iterable[Device], *, cut_off: Iterable[Device]) -> None:
-    """Replace all rules at once, so that a client and its twin see a change at the same time."""
-    nat = "".join(
-        f"-A POSTROUTING -s {line.subnet}.2 -p udp -j SNAT "
-        f"--to {line.public_address}:{each.first_port}-{each.first_port + _NAT_PORTS - 1}\n"
-        for each in devices
-        for line in (each.line, each.other_line())
-        if line.user.is_behind_nat
-    )
-    drops = "".join(f"-A FORWARD -{way} {each.name} -j DROP\n" for each in cut_off for way in "io")
-    shell(f"iptables-legacy-restore <<END\n*nat\n{nat}COMMIT\n*filter\n{drops}COMMIT\nEND", namespace=ACCESS)
-
-
-def forget_mapping(device: Device | None = None) -> None:
-    """Delete the router's conntrack entry for a device's tunnel, or all entries."""
-
-    def attribute(kind: int, value: bytes) -> bytes:
-        return struct.pack("=HH", 4 + len(value), kind) + value + bytes(-len(value) % 4)
-
-    def nest(kind: int, *values: bytes) -> bytes:
-        return attribute(kind | _NESTED, b"".join(attribute(*each) for each in enumerate(values, start=1)))
-
-    body = struct.pack("=B3x", socket.AF_INET)
-    if device:
-        # CTA_TUPLE_ORIG with CTA_TUPLE_IP and CTA_TUPLE_PROTO, of linux/netfilter/nfnetlink_conntrack.h.
-        ends = map(socket.inet_aton, (f"{device.line.subnet}.2", device.user.server))
-        port = struct.pack("!H", 4500)
-        body += attribute(1 | _NESTED, nest(1, *ends) + nest(2, bytes([socket.IPPROTO_UDP]), port, port))
-    with socket_in(
-        ACCESS, lambda: socket.socket(socket.AF_NETLINK, socket.SOCK_RAW, _NETLINK_NETFILTER)
-    ) as link:
-        link.send(struct.pack("=IHH8x", 16 + len(body), _CT_DELETE, _REQUEST_WITH_ACK) + body)
-        error = -struct.unpack_from("=i", link.recv(4096), 16)[0]
-    if error not in (0, errno.ENOENT):
-        raise OSError(error, "cannot delete the NAT mapping")

@@ -1,45 +1,143 @@
 """Writes histories: at random from a seed, or for one cell of the fault matrix."""
 
 import random
+from collections.abc import Collection, Sequence
 
-from tests.lab.acceptance.chaos.history import ACTIONS, PLAYABLE_CELLS, History
+from tests.lab.acceptance.chaos.history import (
+    ACTIONS,
+    BY_OPERATOR,
+    EXCHANGES,
+    MEETING,
+    History,
+    playable_cells,
+)
 from tests.lab.acceptance.matrix.faults import ALL, CELLS, NO_LOSS, STANDBY
 
+MESHES = {"pair": 4, "active": 2, "sites": 2, "mixed": 1, "mixed-sites": 1, "previous": 0}
+"""With their weights. A mixed one has the previous release on one gateway, and `previous` on both of a pair."""
 _KINDS = {
+    "laptop": "make-before-break",
     "phone": "initiator-only",
-    "laptop": "",
-    "desk": "public initiator-only",
+    "desk": "public",
     "tablet": "no-mobike initiator-only",
-    "router": "public dpd",
+    "branch": "site public no-mobike dpd",
+    "six": "ipv6",
+    "libre": "libreswan",
+    "android": "android",
+    "apple": "apple",
+    "windows": "windows",
+    "router": "public dpd make-before-break",
+    "shop": "site",
+    "kiosk": "public no-mobike",
 }
-_VERBS = (*ACTIONS, "sleep", "sleep", "wake", "roam", "new-port", "rekey-ike", "connect")
-_NOT_DRAWN = ("maintenance-night.owner", "partition.standby")
-"""The first takes minutes. The second is an expected failure of the matrix."""
+_VERBS = (*ACTIONS, *("sleep", "wake", "roam", "rekey-ike", "connect", "add-user") * 2, "connect", "talk")
+_NOT_DRAWN = ("maintenance-night",)
+"""It takes minutes."""
+_WHILE_MIXED = ("power-cut", "reboot", "drain", "charon-restart", "charon-kill", "gossipsa-kill")
+_VERBS_WHILE_MIXED = (
+    "talk",
+    "download",
+    "rekey",
+    "rekey-ike",
+    "reauth",
+    "connect",
+    "disconnect",
+    "terminate",
+)
+"""The previous release has known faults with the other actions: see docs/upgrade.md."""
 
 
-def draw(seed: int, *, clients: int, faults: int) -> History:
+def draw(seed: int, *, clients: int, faults: int, mesh: str = "") -> History:
     dice = random.Random(seed)
-    history = History(f"# Seed {seed}")
-    for index, (kind, traits) in enumerate(_KINDS.items()):
-        if count := len(range(index, clients, len(_KINDS))):
-            history.add(f"clients {count} {kind} {traits}".strip())
+    (drawn,) = dice.choices(list(MESHES), list(MESHES.values()))
+    author = _Author(dice, mesh or drawn, f"# Seed {seed}")
+    author.declare(clients)
+    for number in range(faults):
+        author.history.add("")
+        if author.is_mixed and number > faults // 2:
+            author.upgrade()
+        author.write_round()
+    return author.history
 
-    def act(times: int) -> None:
-        for _ in range(times):
-            verb = dice.choice([each for each in _VERBS if history.able_to(each)])
-            able = history.able_to(verb)
-            names = dice.sample(able, min(len(able), dice.randint(1, 1 + clients // 4)))
-            history.add(f"{verb} {' '.join(sorted(names))}")
 
-    cells = [name for name in PLAYABLE_CELLS if name not in _NOT_DRAWN]
-    for cell in dice.choices(cells, [_weight(name) for name in cells], k=faults):
-        history.add("")
-        act(dice.randint(2, 4))
-        history.add(f"fault {cell}")
-        history.add(f"wait {dice.choice((6, 6, 20))}")
-        act(dice.randint(0, 2))
+class _Author:
+    def __init__(self, dice: random.Random, mesh: str, title: str) -> None:
+        self._dice, self.is_mixed = dice, mesh.startswith("mixed")
+        layout = "pair" if mesh in ("mixed", "previous") else mesh.removeprefix("mixed-")
+        history = self.history = History(f"{title}\nlayout {layout}")
+        if mesh != layout:
+            history.add(
+                f"previous {dice.choice(history.gateways) if self.is_mixed else ' '.join(history.gateways)}"
+            )
+
+    def declare(self, clients: int) -> None:
+        kinds = [kind for kind, traits in _KINDS.items() if self.history.admits(traits.split())]
+        self._dice.shuffle(kinds)
+        for index in range(clients):
+            kind = kinds[index % len(kinds)]
+            second = " second" if self.history.layout != "pair" and self._dice.random() < 0.4 else ""
+            self.history.add(f"client {kind}{1 + index // len(kinds)} {_KINDS[kind]}{second}")
+
+    def upgrade(self) -> None:
+        self.history.add(f"upgrade {self.history.previous[0]}")
+        self.is_mixed = False
+
+    def write_round(self) -> None:
+        """Clients and the operator act, a fault strikes, clients act again, and the fault is repaired."""
+        dice, history = self._dice, self.history
+        verbs = _VERBS_WHILE_MIXED if self.is_mixed else _VERBS
+        in_fault = _without(verbs, BY_OPERATOR)
+        if history.layout == "sites":
+            # A redirect needs the client's response, and a client knows only its own gateway's address.
+            verbs = _without(verbs, ["vanish"])
+            in_fault = _without(in_fault, ("vanish", "sleep", "connect", "reauth"))
+        elif dice.random() < (0.5 if history.layout == "active" else 0.1):
+            history.add("failback")
+        if dice.random() < 0.15:
+            history.add("reload")
+        for _ in range(dice.randint(3, 6)):
+            history.add(self._action(verbs))
+        cell = self._cell()
+        meeting = [each for each in (*MEETING, *EXCHANGES) if each in in_fault]
+        # While gossipsa is stopped, it reports no client as protected.
+        if self.is_mixed or cell.startswith("leave-then-cut") or dice.random() < 0.4:
+            meeting = []
+        met = self._action(_without(meeting, ["roam"] if history.layout == "sites" else []))
+        history.add(f"fault {cell} while {met}" if met else f"fault {cell}")
+        history.add(f"wait {dice.choice((6, 6, 6, 20))}")
+        for _ in range(dice.randint(0, 2)):
+            history.add(self._action(in_fault))
+        if history.layout == "sites" and (sleepers := history.able_to("wake")):
+            history.add(f"wake {' '.join(sleepers)}")
         history.add("repair")
-    return history
+
+    def _cell(self) -> str:
+        faults = {name: CELLS[name].fault.name for name in playable_cells(self.history.layout)}
+        cells = [
+            name
+            for name, fault in faults.items()
+            if (fault in _WHILE_MIXED if self.is_mixed else fault not in _NOT_DRAWN)
+        ]
+        return self._dice.choices(cells, list(map(_weight, cells)))[0]
+
+    def _action(self, verbs: Sequence[str]) -> str:
+        """Return a line with one of the verbs, or an empty one if no client can do any."""
+        dice, history = self._dice, self.history
+        if not (verbs := [each for each in verbs if history.able_to(each)]):
+            return ""
+        verb = dice.choice(verbs)
+        able = history.able_to(verb)
+        dice.shuffle(able)
+        if verb == "connect":
+            able.sort(key=history.able_to("talk").__contains__)
+        is_end = verb in ("disconnect", "vanish", "terminate", "remove-user")
+        return (
+            f"{verb} {' '.join(able[: dice.randint(1, 1 + len(history.clients) // (10 if is_end else 3))])}"
+        )
+
+
+def _without(verbs: Sequence[str], left_out: Collection[str]) -> list[str]:
+    return [each for each in verbs if each not in left_out]
 
 
 def of_cell(cell: str) -> History:
@@ -57,6 +155,6 @@ def of_cell(cell: str) -> History:
 def _weight(name: str) -> int:
     """Prefer faults that are shared or move clients. Most cells of the matrix do neither."""
     cell = CELLS[name]
-    if cell.role == ALL:
-        return 12
+    if cell.role == ALL or name == "power-cut.owner" or name.startswith("drain-target"):
+        return 10
     return 1 if cell.role == STANDBY or cell.fault.outage_max_s == NO_LOSS else 4

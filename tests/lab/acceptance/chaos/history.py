@@ -1,32 +1,58 @@
-"""Reads a history: its clients, and its steps. docs/internals/lab.md describes the language."""
+"""Reads a history: its mesh, its clients, and its steps. docs/internals/chaos.md describes the language."""
 
 import dataclasses
 import fnmatch
 import re
+from collections.abc import Collection
 from pathlib import Path
 
+from tests.lab.acceptance.chaos.layouts import LAYOUTS
 from tests.lab.acceptance.matrix.faults import cells_of
 
 CLIENTS_MAX = 50
 SUFFIX = ".history"
 FIXED = {file.stem: file for file in sorted(Path(__file__).with_name("histories").glob(f"*{SUFFIX}"))}
-TRAITS = ("public", "no-mobike", "initiator-only", "dpd")
+TRAITS = (
+    *("public", "no-mobike", "initiator-only", "dpd", "make-before-break", "second"),
+    *("site", "ipv6", "libreswan", "windows", "apple", "android"),
+)
 HABITS = ("talk", "receive", "idle")
-PLAYABLE_CELLS = [
-    name for name in cells_of("pair") if name not in ("terminate.owner", "stop-without-standby.owner")
-]
-"""The first has a client without a twin, and the step `terminate` replaces it. The second ends sessions."""
+EXCHANGES = ("connect", "reauth", "rekey", "rekey-ike", "roam")
+"""The actions in which a client waits for its gateway."""
+MEETING = (*EXCHANGES, "wake", "sleep", "new-port", "disconnect", "vanish")
+"""The actions that a fault can meet."""
+BY_OPERATOR = ("terminate", "remove-user", "add-user")
 
-AWAKE, ASLEEP, OFFLINE = "awake", "asleep", "offline"
+AWAKE, ASLEEP, OFFLINE, VANISHED, REMOVED = "awake", "asleep", "offline", "vanished", "removed"
 ACTIONS = {
     **{verb: {AWAKE: AWAKE, ASLEEP: ASLEEP} for verb in (*HABITS, "new-port")},
-    **{verb: {AWAKE: AWAKE} for verb in ("roam", "rekey", "rekey-ike")},
-    **{verb: {AWAKE: OFFLINE} for verb in ("disconnect", "terminate")},
+    **{verb: {AWAKE: AWAKE} for verb in ("download", "roam", "rekey", "rekey-ike", "reauth")},
     "sleep": {AWAKE: ASLEEP},
     "wake": {ASLEEP: AWAKE},
-    "connect": {AWAKE: AWAKE, OFFLINE: AWAKE},
+    "connect": dict.fromkeys((AWAKE, OFFLINE, VANISHED), AWAKE),
+    "disconnect": {AWAKE: OFFLINE},
+    "vanish": dict.fromkeys((AWAKE, ASLEEP), VANISHED),
+    "terminate": dict.fromkeys((AWAKE, ASLEEP, VANISHED), OFFLINE),
+    "remove-user": dict.fromkeys((AWAKE, ASLEEP, VANISHED, OFFLINE), REMOVED),
+    "add-user": {REMOVED: OFFLINE},
 }
 """For each action, the states in which a client can take it, and the client's state afterwards."""
+_UNABLE = {
+    "roam": {"no-mobike", "libreswan"},
+    "reauth": {"libreswan"},
+    "new-port": {"ipv6"},
+    "remove-user": {"apple"},  # It has a certificate, and no account.
+    "terminate": {"libreswan"},  # It would reconnect at once.
+}
+_WITH_OWN_CLIENTS = ("terminate", "stop-without-standby", "cut-and-roam", "charon-kill-in-rekey")
+"""These faults of the matrix act on a client without its twin, or end sessions."""
+_OF_IDLE_STANDBY = ("outer-isolated", "outer-filtered")
+
+
+def playable_cells(layout: str) -> list[str]:
+    left_out = _WITH_OWN_CLIENTS + (_OF_IDLE_STANDBY if layout == "active" else ())
+    cells = cells_of("sites" if layout == "sites" else "pair")
+    return [name for name in cells if name.partition(".")[0] not in left_out]
 
 
 class HistoryError(ValueError):
@@ -35,95 +61,165 @@ class HistoryError(ValueError):
 
 @dataclasses.dataclass(frozen=True)
 class Step:
-    text: str
     verb: str
-    arguments: tuple[str, ...]
+    arguments: tuple[str, ...] = ()
+    meets: "Step | None" = None
+    """The action that begins with this fault."""
+
+    @property
+    def text(self) -> str:
+        return " ".join((self.verb, *self.arguments, *(("while", self.meets.text) if self.meets else ())))
+
+    def only_for(self, clients: Collection[str]) -> "Step | None":
+        if self.verb not in ACTIONS:
+            return Step(self.verb, self.arguments, self.meets and self.meets.only_for(clients))
+        names = tuple(each for each in self.arguments if each in clients)
+        return Step(self.verb, names) if names else None
 
 
 class History:
     def __init__(self, text: str = "") -> None:
+        self.layout = "pair"
+        self.previous: list[str] = []
+        """The gateways that start with the previous release."""
         self.clients: dict[str, frozenset[str]] = {}
         """The traits of each client."""
         self.states: dict[str, str] = {}
         """The state of each client after the last step."""
         self.steps: list[Step] = []
         self.text = ""
-        self._faults = 0
+        self.open_faults = 0
         for number, line in enumerate(text.splitlines(), start=1):
             try:
                 self.add(line)
             except HistoryError as error:
                 raise HistoryError(f"line {number}, `{line.strip()}`: {error}") from None
 
+    @property
+    def gateways(self) -> list[str]:
+        return [each.name for each in LAYOUTS[self.layout].gateways]
+
     def add(self, line: str) -> None:
-        match words := line.partition("#")[0].split():
+        match line.partition("#")[0].split():
             case []:
                 pass
+            case ["layout", name]:
+                _require(name in LAYOUTS, f"unknown layout; choose from {', '.join(LAYOUTS)}")
+                _require(not (self.previous or self.clients or self.steps), "make this the first line")
+                self.layout = name
+            case ["previous", *names]:
+                _require(self.layout != "active", "the previous release cannot set up this layout")
+                _require(
+                    bool(names) and set(names) <= set(self.gateways),
+                    f"choose from {', '.join(self.gateways)}",
+                )
+                _require(not self.clients, "put this line before the clients")
+                self.previous = names
             case ["client", name, *traits]:
                 self._add_client(name, traits)
             case ["clients", count, name, *traits] if count.isdecimal():
                 for number in range(1, int(count) + 1):
                     self._add_client(f"{name}{number}", traits)
             case [verb, *arguments]:
-                self.steps.append(Step(" ".join(words), verb, tuple(self._take(verb, arguments))))
+                self.steps.append(self._take(verb, arguments))
         self.text += f"{line}\n"
 
-    def add_ending(self) -> None:
-        """Repair everything, and make each client prove that its tunnel and its IKE_SA still work."""
-        while self._faults:
-            self.add("repair")
+    def excerpt(self, steps: int, clients: Collection[str] = ()) -> "History":
+        """Return its first steps, for some clients or else for all."""
+        kept = {name: traits for name, traits in self.clients.items() if name in clients or not clients}
+        lines = [f"layout {self.layout}", f"previous {' '.join(self.previous)}" if self.previous else ""]
+        lines += [" ".join(("client", name, *sorted(traits))) for name, traits in kept.items()]
+        lines += ["", *(step.text for each in self.steps[:steps] if (step := each.only_for(kept)))]
+        return History("\n".join(lines))
+
+    def ending(self) -> list[Step]:
+        """Return steps that repair everything, and prove that each client's tunnel and IKE_SA still work."""
+        ended = History(self.text + "repair\n" * self.open_faults)
         for verb in ("wake", "talk", "rekey"):
-            if names := self.able_to(verb):
-                self.add(f"{verb} {'*' if len(names) == len(self.clients) else ' '.join(names)}")
-                self.add("wait 4")
-        self.add("check")
+            if names := ended.able_to(verb):
+                ended.add(f"{verb} {' '.join(names)}")
+                ended.add("wait 4")
+        return [*ended.steps[len(self.steps) :], Step("check")]
 
     def able_to(self, verb: str) -> list[str]:
         return [
             name
             for name, state in self.states.items()
-            if state in ACTIONS[verb] and not (verb == "roam" and "no-mobike" in self.clients[name])
+            if state in ACTIONS[verb] and self.clients[name].isdisjoint(_UNABLE.get(verb, ()))
         ]
+
+    def admits(self, traits: Collection[str]) -> bool:
+        """Tell whether the mesh can protect such a client."""
+        if self.layout == "sites":
+            return "public" in traits and {
+                "initiator-only",
+                "ipv6",
+                "libreswan",
+                "windows",
+                "apple",
+                "android",
+            }.isdisjoint(traits)
+        return "ipv6" not in traits or not (self.previous or "site" in traits or "libreswan" in traits)
 
     def _add_client(self, name: str, traits: list[str]) -> None:
         # With a suffix, it becomes the name of an interface.
-        if not re.fullmatch(r"[a-z][a-z0-9]{0,9}", name) or name in self.clients:
-            raise HistoryError("choose an unused name of up to 10 lower-case letters and digits")
-        if not set(traits) <= set(TRAITS):
-            raise HistoryError(f"unknown trait; choose from {', '.join(TRAITS)}")
-        if self.steps or len(self.clients) == CLIENTS_MAX:
-            raise HistoryError(f"declare at most {CLIENTS_MAX} clients, before the first step")
+        is_free = bool(re.fullmatch(r"[a-z][a-z0-9]{0,9}", name)) and name not in self.clients
+        _require(is_free, "choose an unused name of up to 10 lower-case letters and digits")
+        _require(set(traits) <= set(TRAITS), f"unknown trait; choose from {', '.join(TRAITS)}")
+        _require(
+            self.admits(traits),
+            "the layout sites takes only plain strongSwan clients that are public, "
+            "and ipv6 is only for road warriors at a pair without the previous release",
+        )
+        _require(
+            not self.steps and len(self.clients) < CLIENTS_MAX,
+            f"declare at most {CLIENTS_MAX} clients, before the first step",
+        )
         self.clients[name], self.states[name] = frozenset(traits), AWAKE
 
-    def _take(self, verb: str, arguments: list[str]) -> list[str]:
-        """Check a step and note its effect. Returns its arguments, with patterns expanded."""
+    def _take(self, verb: str, arguments: list[str]) -> Step:
+        """Check a step and note its effect."""
+        if verb in (*BY_OPERATOR, "reload", "failback", "upgrade"):
+            _require(not self.open_faults, "the operator repairs the fault first")
         match verb, arguments:
             case "wait", [seconds] if re.fullmatch(r"\d+(\.\d+)?", seconds):
                 pass
-            case "check", []:
+            case "check" | "reload", []:
                 pass
+            case "failback", []:
+                _require(self.layout != "sites", "this layout has no service address to move back")
+            case "upgrade", [gateway]:
+                _require(gateway in self.previous, "name the gateway in a line `previous` first")
+            case "fault", [cell, "while", action, *names] if names:
+                _require(action in MEETING, f"a fault can meet {', '.join(MEETING)}")
+                return dataclasses.replace(self._take(verb, [cell]), meets=self._act(action, names))
             case "fault", [cell]:
-                if cell not in PLAYABLE_CELLS:
-                    raise HistoryError(f"unknown fault; choose from {', '.join(PLAYABLE_CELLS)}")
-                self._faults += 1
+                cells = playable_cells(self.layout)
+                _require(cell in cells, f"unknown fault; choose from {', '.join(cells)}")
+                self.open_faults += 1
             case "repair", []:
-                if not self._faults:
-                    raise HistoryError("there is no fault to repair")
-                self._faults -= 1
+                _require(self.open_faults > 0, "there is no fault to repair")
+                self.open_faults -= 1
             case _, [_, *_] if verb in ACTIONS:
                 return self._act(verb, arguments)
             case _:
                 raise HistoryError(
-                    f"write wait SECONDS, fault CELL, repair, check, or clients after {', '.join(ACTIONS)}"
+                    "write wait SECONDS, fault CELL [while ACTION CLIENTS], repair, check, reload, failback, "
+                    f"upgrade GATEWAY, or clients after {', '.join(ACTIONS)}"
                 )
-        return arguments
+        return Step(verb, tuple(arguments))
 
-    def _act(self, verb: str, patterns: list[str]) -> list[str]:
-        names = [name for each in patterns for name in fnmatch.filter(self.clients, each) or [each]]
-        names = list(dict.fromkeys(names))
+    def _act(self, verb: str, patterns: list[str]) -> Step:
+        names = dict.fromkeys(
+            name for each in patterns for name in fnmatch.filter(self.clients, each) or [each]
+        )
         for name in names:
-            if name not in self.able_to(verb):
-                what = [self.states.get(name, "not declared"), *sorted(self.clients.get(name, ()))]
-                raise HistoryError(f"{name} cannot {verb}: it is {', '.join(what)}")
+            what = [self.states.get(name, "not declared"), *sorted(self.clients.get(name, ()))]
+            _require(name in self.able_to(verb), f"{name} cannot {verb}: it is {', '.join(what)}")
             self.states[name] = ACTIONS[verb][self.states[name]]
-        return names
+        return Step(verb, tuple(names))
+
+
+def _require(condition: bool, otherwise: str) -> None:
+    if not condition:
+        raise HistoryError(otherwise)

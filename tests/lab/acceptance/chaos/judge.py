@@ -1,30 +1,55 @@
 """Compares a history's record with the promise: a client fares no worse than its twin at a plain gateway."""
 
+import dataclasses
 import time
 from collections import Counter, defaultdict
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 
-from tests.lab.acceptance.chaos.record import Check, Lag, Played, Record
-from tests.lab.acceptance.matrix.faults import CELLS, NO_LOSS, STANDBY
+from tests.lab.acceptance.chaos.allowances import allowance, limit_of_failure, limit_of_lag, outage_max_s
+from tests.lab.acceptance.chaos.record import Check, ClientView, Lag, Played, Record
+from tests.lab.acceptance.matrix.faults import CELLS
 from tests.lab.acceptance.matrix.mesh import HEALTHY, OFF
 
-ACTION_S = 2.0
-"""How far a client may be behind its twin after an action of its own, such as waking."""
-_BEFORE_S, _AFTER_S = 0.5, 2.0
-"""A step also explains an outage that begins with a probe in flight, or shortly after the step's end."""
+_LATE_S = 3.0
+"""An outage that exceeds its limit by more than this is not put down to a busy machine."""
 
 
-def violations(record: Record) -> list[str]:
-    return [text for _, text in _violations(record)]
+@dataclasses.dataclass(frozen=True)
+class Finding:
+    at_s: float
+    text: str
+    clients: Sequence[str] = ()
+    limit: str = ""
+    """The limit in the README that explains it. Without one, it is a violation."""
+    is_missed_time: bool = False
+
+
+def violations(record: Record) -> list[Finding]:
+    return [each for each in _findings(record) if not each.limit]
+
+
+def exceptions(record: Record) -> Counter[str]:
+    """Count the clients that met each of the README's limits."""
+    return Counter(
+        limit
+        for limit, _ in {
+            (each.limit, name) for each in _findings(record) if each.limit for name in each.clients
+        }
+    )
 
 
 def timeline(record: Record) -> str:
-    """Return the steps, changes of health and violations, with the times of day that the logs have."""
+    """Return the steps, changes of health and findings, with the times of day that the logs have."""
     lines = []
+    worst = {
+        id(allowance(each, record)[1]): each for each in sorted(record.lags, key=lambda each: each.behind_s)
+    }
     for played in record.steps:
-        lags = [each for each in record.lags if _cause(each, record) is played]
-        worst = max(lags, key=lambda each: each.behind_s, default=None)
-        note = f"  ({worst.client} is {worst.behind_s:.1f} s behind its twin)" if worst else ""
+        lag = worst.get(id(played))
+        note = f"  ({lag.client} is {lag.behind_s:.1f} s behind its twin)" if lag else ""
+        action = played.meets or played
+        if names := action.failed_for_twin + action.failed_for_both:
+            note += f"  (fails at the control for {', '.join(names)})"
         lines.append((played.began_s, f"  {played.step.text}{note}"))
     shown = ""
     for check in record.checks:
@@ -32,74 +57,86 @@ def timeline(record: Record) -> str:
         if health != shown:
             lines.append((check.at_s, f"      {health}"))
         shown = health
-    lines += [(at_s, f"! {text}") for at_s, text in _violations(record)]
+    for each in _findings(record):
+        lines.append(
+            (each.at_s, f"~ {each.text} (a known limit: {each.limit})" if each.limit else f"! {each.text}")
+        )
     lines.sort(key=lambda each: each[0])
     return "\n".join(f"{time.strftime('%T', time.gmtime(at_s))} {text}" for at_s, text in lines)
 
 
-def _violations(record: Record) -> Iterator[tuple[float, str]]:
-    late = [each for each in record.lags if each.behind_s > _limit_s(_cause(each, record))]
-    by_second = defaultdict(list)
-    for lag in late:
-        by_second[int(lag.began_s), lag.direction, _limit_s(_cause(lag, record))].append(lag)
-    for (_, direction, limit_s), lags in by_second.items():
+def _findings(record: Record) -> Iterator[Finding]:
+    late = defaultdict(list)
+    for lag in record.lags:
+        if lag.behind_s > (limit_s := allowance(lag, record)[0]):
+            late[int(lag.began_s), lag.direction, limit_s, limit_of_lag(lag, record)].append(lag)
+    down = []
+    for (_, direction, limit_s, limit), lags in late.items():
         behind = ", ".join(f"{each.client} {each.behind_s} s" for each in lags)
-        yield lags[0].began_s, f"traffic {direction} is more than {limit_s} s behind the twin's: {behind}"
+        text = f"traffic {direction} is more than {limit_s} s behind the twin's: {behind}"
+        is_missed_time = all(each.behind_s < limit_s + _LATE_S and each.has_ended for each in lags)
+        yield Finding(lags[0].began_s, text, [each.client for each in lags], limit, is_missed_time)
+        down += [] if limit or is_missed_time else lags
     for played in record.steps:
-        if played.failed:
-            yield (
-                played.ended_s,
-                f"{played.step.verb} worked only for the twins of {', '.join(played.failed)}",
-            )
-    first_seen_s: dict[str, float] = {}
+        yield from _of_step(played, record)
+    first_seen: dict[str, Finding] = {}
     for check in record.checks:
-        for text in (*_of_sessions(check), *_of_health(check, late)):
-            first_seen_s.setdefault(text, check.at_s)
-    yield from ((at_s, text) for text, at_s in first_seen_s.items())
-    yield from ((record.steps[-1].ended_s, text) for text in _of_whole_run(record))
+        for each in (*_of_sessions(check), *_of_health(check, down)):
+            first_seen.setdefault(each.text, each)
+    yield from first_seen.values()
+    for packet, times_s in record.clear_text.items():
+        yield Finding(times_s[0], f"clear text: {packet}, seen {len(times_s)} times")
+    yield from (Finding(record.steps[-1].ended_s, text) for text in _of_whole_run(record))
 
 
-def _cause(lag: Lag, record: Record) -> Played | None:
-    """Return the step that allows the longest outage at the time. Limits do not add up."""
-    causes = [
-        each
-        for each in record.steps
-        if each.began_s - _BEFORE_S <= lag.began_s <= each.ended_s + _AFTER_S
-        and (each.step.verb == "fault" or lag.client in each.step.arguments)
-    ]
-    # An action that was complete before a fault struck does not excuse that fault.
-    struck_s = max((each.began_s for each in causes if each.step.verb == "fault"), default=0.0)
-    causes = [each for each in causes if each.ended_s >= struck_s]
-    return max(reversed(causes), key=_limit_s, default=None)
+def _of_step(played: Played, record: Record) -> Iterator[Finding]:
+    action = played.meets or played
+    for name in action.failed:
+        text = f"{action.step.verb} worked only for the twin of {name}"
+        yield Finding(action.ended_s, text, [name], limit_of_failure(played, name))
+    for name in action.renumbered:
+        if not any(outage_max_s(each, name) for each in record.steps if each.began_s < action.ended_s):
+            yield Finding(action.ended_s, f"{name} has never moved, but lost its virtual IP", [name])
 
 
-def _limit_s(cause: Played | None) -> float:
-    if cause is None:
-        return NO_LOSS
-    if cause.step.verb != "fault":
-        return ACTION_S
-    cell = CELLS[cause.step.arguments[0]]
-    return NO_LOSS if cell.role == STANDBY else cell.fault.outage_max_s
-
-
-def _of_sessions(check: Check) -> Iterator[str]:
+def _of_sessions(check: Check) -> Iterator[Finding]:
     for name, view in check.clients.items():
-        if view.actual and view.actual != view.expected:
-            yield f"{name} has {view.actual} instead of {view.expected}"
-        elif not view.actual and view.twin_has_session:
-            yield f"{name} has lost its session"
-    leases = Counter(view.actual.virtual_ip for view in check.clients.values() if view.actual)
-    yield from (f"{count} clients have the virtual IP {ip}" for ip, count in leases.items() if count > 1)
+        if text := _of_client(view):
+            yield Finding(check.at_s, f"{name} {text}", [name])
+    leases = defaultdict(list)
+    for name, view in check.clients.items():
+        if view.actual:
+            leases[view.actual.virtual_ip].append(name)
+    for address, names in leases.items():
+        if len(names) > 1:
+            yield Finding(check.at_s, f"{len(names)} clients have the virtual IP {address}", names)
 
 
-def _of_health(check: Check, late: list[Lag]) -> Iterator[str]:
+def _of_client(view: ClientView) -> str:
+    if view.actual and view.actual != view.expected:
+        return f"has {view.actual} instead of {view.expected}"
+    if not view.actual and view.twin_has_session:
+        return "has lost its session"
+    if view.agrees:
+        return ""
+    own, twin = (
+        f"{each.ike_sas} IKE_SAs {'with' if each.has_esp else 'without'} ESP" for each in view.served
+    )
+    state = ("is protected" if view.is_protected else "is unprotected") if view.expected else "has left"
+    return f"{state}; the mesh has {own} for it, and the control {twin}"
+
+
+def _of_health(check: Check, down: list[Lag]) -> Iterator[Finding]:
     if not check.faults and not check.is_ready:
         said = "; ".join(f"{name}: {status.text or status.state}" for name, status in check.status.items())
-        yield f"an alarm or an unprotected client without a fault: {said}"
+        yield Finding(check.at_s, f"an alarm or a misplaced address without a fault: {said}")
     if {each.state for each in check.status.values()} - {OFF} == {HEALTHY}:
-        if down := sorted({each.client for each in late if each.began_s < check.at_s < each.ended_s}):
-            yield f"the gateways report health, but there is no traffic for {', '.join(down)}"
-        yield from (f"no status shows {cell}" for cell in check.faults if CELLS[cell].fault.is_lasting)
+        if names := sorted({each.client for each in down if each.began_s < check.at_s < each.ended_s}):
+            text = f"the gateways report health, but there is no traffic for {', '.join(names)}"
+            yield Finding(check.at_s, text, names)
+        for cell in check.faults:
+            if CELLS[cell].fault.is_lasting:
+                yield Finding(check.at_s, f"no status shows {cell}")
 
 
 def _of_whole_run(record: Record) -> Iterator[str]:
@@ -107,10 +144,10 @@ def _of_whole_run(record: Record) -> Iterator[str]:
         yield record.error
     if record.uncompared:
         yield f"not checked, because the twins have no traffic either: {', '.join(record.uncompared)}"
+    if record.broken_downloads:
+        yield f"a download broke, unlike the twin's: {', '.join(record.broken_downloads)}"
     if record.leftovers:
-        yield f"SAs are left on {', '.join(record.leftovers)} after all clients have disconnected"
-    if record.clear_text:
-        yield f"clear text: {record.clear_text}"
+        yield f"left after all clients have gone: {record.leftovers}"
     if record.repeated_sequence_numbers:
         yield f"{record.repeated_sequence_numbers} sequence numbers were used twice"
     if not record.esp_packets:

@@ -2,33 +2,36 @@
 
 import subprocess
 import time
-from collections import Counter
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from typing import NamedTuple
 
 from gossipsa.errors import GossipsaError
+from tests.lab.acceptance.chaos import inventory
 from tests.lab.acceptance.chaos.actions import Actions
-from tests.lab.acceptance.chaos.devices import Device
-from tests.lab.acceptance.chaos.history import History, Step
-from tests.lab.acceptance.chaos.pair import ControlledPair
+from tests.lab.acceptance.chaos.history import EXCHANGES, History, Step
+from tests.lab.acceptance.chaos.lab import Lab
 from tests.lab.acceptance.chaos.probes import Probes
-from tests.lab.acceptance.chaos.record import Check, ClientView, Played, Record, Session
+from tests.lab.acceptance.chaos.record import Check, ClientView, Played, Record, Served, Session
 from tests.lab.acceptance.clients import ACCESS
 from tests.lab.acceptance.console import say
-from tests.lab.acceptance.gateway import Gateway
 from tests.lab.acceptance.matrix.cell import victim_of
-from tests.lab.acceptance.matrix.faults import CELLS
+from tests.lab.acceptance.matrix.faults import ALL, CELLS
 from tests.lab.acceptance.matrix.mesh import PING_INTERVAL_S, RECOVERY_S, comes_true
-from tests.lab.acceptance.network import OUTSIDE, shell
-from tests.lab.capture import Capture, repeated_sequence_numbers
+from tests.lab.acceptance.network import OUTSIDE
+from tests.lab.capture import Capture, Exchange, Packets, repeated_sequence_numbers
 from tests.lab.clear_text import ClearTextWatch
+from tests.lab.vici_client import ViciError
 
-_INTERVAL_PER_CLIENT_S = 0.005
+_INTERVAL_PER_CLIENT_S = 0.01
 """Limits the probes' share of the lab's one processor."""
-_REPLICATION_S = 1.0
-"""The pause before a fault. Keys that reached no survivor are outside the promise."""
+_MEETING_S = 0.4
+"""The time between two clients whose actions meet a fault. The first one begins with the fault."""
+_SETTLE_S = 15.0
+"""How long the mesh may take to be healthy after actions without a fault."""
 _CLEAN_UP_S = 20.0
+_OF_TWO_GATEWAYS = ("rolling-reboot", "drain-target-cut", "drain-target-kill", "maintenance-night")
 
 
 class _OpenFault(NamedTuple):
@@ -38,101 +41,212 @@ class _OpenFault(NamedTuple):
 
 
 class Player:
-    def __init__(self, pair: ControlledPair, history: History) -> None:
-        self._pair, self._history = pair, history
-        self._clients = pair.add_clients(history.clients)
-        interval_s = max(PING_INTERVAL_S, _INTERVAL_PER_CLIENT_S * len(self._clients))
-        self._probes = Probes(self._clients, pair.layout.server, interval_s=interval_s)
-        self._actions = Actions(pair, self._clients, self._probes)
-        self._faults: list[_OpenFault] = []
-        self._record = Record()
-
-    def play(self, directory: Path) -> Record:
+    def __init__(self, lab: Lab, history: History, directory: Path) -> None:
         """The captures go to the directory."""
+        self._lab, self._history, self._directory = lab, history, directory
+        self._clients = lab.add_clients(history.clients)
+        interval_s = max(PING_INTERVAL_S, _INTERVAL_PER_CLIENT_S * len(self._clients))
+        self._probes = Probes(self._clients, lab.layout.server, interval_s=interval_s)
+        self._actions = Actions(lab, self._clients, self._probes)
+        self._faults: list[_OpenFault] = []
+        self._record = Record(is_redirected=not lab.layout.service_address)
+        self._position = 0
+        self._is_stuck = False
+
+    def play(self) -> Record:
         record = self._record
-        watch = ClearTextWatch(directory / "clear-text.pcap", namespace=OUTSIDE)
-        capture = Capture(ACCESS, "uplink", directory / "clients.pcap")
+        control = [each.address for each in self._lab.layout.control_entrances]
+        watch = ClearTextWatch(self._directory / "clear-text.pcap", namespace=OUTSIDE)
+        capture = Capture(ACCESS, "uplink", self._directory / "clients.pcap", without=control)
         try:
-            for step in (Step("connect *", "connect", tuple(self._clients)), *self._history.steps):
-                self._take(step)
-        except (RuntimeError, OSError, subprocess.SubprocessError, GossipsaError) as error:
-            record.error = str(error)
+            try:
+                self._take_all()
+            finally:
+                self._probes.stop()
+            record.uncompared = self._probes.uncompared()
+            self._leave()
+        except (RuntimeError, OSError, subprocess.SubprocessError, GossipsaError, ViciError) as error:
+            record.error = f"{type(error).__name__}: {error}"
             for played in (record.steps[-1], *(each.played for each in self._faults)):
                 played.ended_s = time.time()
-        self._probes.stop()
+            self._keep_state()
         record.lags = list(self._probes.lags())
-        if not record.error:
-            record.uncompared = self._probes.uncompared()
-            record.leftovers = self._leave()
-        record.clear_text = dict(Counter(map(str, watch.stop())))
-        packets = capture.stop().esp
-        record.esp_packets = len(packets)
-        record.repeated_sequence_numbers = len(repeated_sequence_numbers(packets))
+        record.broken_downloads = sorted(self._probes.broken_downloads)
+        for packet in watch.stop():
+            record.clear_text.setdefault(str(packet), []).append(packet.wall_ns / 1e9)
+        self._note_packets(capture.stop())
         return record
 
+    def _take_all(self) -> None:
+        """A fault strikes only a healthy mesh, so the history ends early if the mesh does not recover."""
+        self._take(Step("connect", tuple(self._clients)))
+        for step in self._history.steps:
+            if step.verb in ("fault", "failback", "upgrade") and not self._faults:
+                self._check(_SETTLE_S)
+            if self._is_stuck:
+                break
+            self._position += 1
+            self._take(step)
+        for step in self._history.excerpt(self._position).ending():
+            self._take(step)
+
     def _take(self, step: Step) -> None:
-        if step.verb == "fault" and not self._faults:
-            time.sleep(_REPLICATION_S)
-            self._check()
-        elif step.verb == "repair":
+        if step.verb == "repair":
             time.sleep(max(0.0, self._faults[-1].lasts_until_s - time.time()))
             self._check()
         say(step.text)
-        played = Played(step, time.time())
+        played = Played(step, time.time(), position=self._position)
         self._record.steps.append(played)
         match step.verb:
             case "wait":
                 time.sleep(float(step.arguments[0]))
             case "check":
+                self._check(_SETTLE_S)
+            case "reload":
+                self._lab.reload()
+            case "failback":
+                self._lab.fail_back()
+                self._check()
+            case "upgrade":
+                gateway = next(each for each in self._lab.gateways if each.name in step.arguments)
+                self._lab.install(gateway, is_previous=False)
                 self._check()
             case "fault":
-                cell = CELLS[step.arguments[0]]
-                injection = cell.fault.injection(self._pair, victim_of(self._pair, cell))
-                next(injection)
-                self._faults.append(_OpenFault(played, injection, time.time() + cell.fault.lasts_s))
+                self._strike(played)
             case "repair":
                 next(self._faults[-1].injection, None)
                 fault = self._faults.pop()
                 self._check()
                 fault.played.ended_s = time.time()
-            case verb:
-                played.failed = self._actions.take(verb, step.arguments)
+            case _:
+                self._actions.take(played)
         played.ended_s = time.time()
+        self._reconnect_failed(played.meets or played)
 
-    def _check(self) -> None:
-        # A mesh that has failed to recover once is not waited for again.
-        has_failed = any(not (each.faults or each.is_ready) for each in self._record.checks)
-        patience_s = 0 if self._faults or has_failed else RECOVERY_S
-        check = Check(
-            is_ready=comes_true(self._pair.is_ready, patience_s, interval_s=1),
-            at_s=time.time(),
-            faults=[each.played.step.arguments[0] for each in self._faults],
-            status=self._pair.statuses(),
-            clients={name: self._view(name) for name in self._clients},
+    def _strike(self, played: Played) -> None:
+        cell = CELLS[played.step.arguments[0]]
+        victim, owners = victim_of(self._lab, cell), self._lab.owners()
+        if not (cell.role == ALL or cell.fault.strikes_new_owner or cell.fault.name in _OF_TWO_GATEWAYS):
+            played.spared = [
+                name
+                for name, each in self._clients.items()
+                if owners.get(each.client.name, victim) is not victim
+            ]
+        if played.step.meets:
+            played.meets = Played(played.step.meets, time.time())
+            self._actions.prepare(played.meets)
+        injection = cell.fault.injection(self._lab, victim)
+        with ThreadPoolExecutor() as threads:
+            played.began_s = time.time()
+            meeting = threads.submit(self._meet, played.step.meets)
+            next(injection)
+            played.struck_s = time.time()
+            self._faults.append(_OpenFault(played, injection, time.time() + cell.fault.lasts_s))
+            meeting.result()
+        if played.meets:
+            self._actions.finish(played.meets)
+
+    def _meet(self, action: Step | None) -> None:
+        for name in action.arguments if action else ():
+            self._actions.begin(action.verb, [name])
+            time.sleep(_MEETING_S)
+
+    def _reconnect_failed(self, played: Played) -> None:
+        """A user whose client is stuck connects again, so that the history can go on."""
+        names = (*played.failed, *played.failed_for_twin, *played.failed_for_both)
+        if names and played.step.verb in EXCHANGES:
+            self._keep_state()
+            self._act("vanish", names)
+            self._act("connect", names)
+            if missing := set(names) - self._probes.connected:
+                raise RuntimeError(f"{', '.join(sorted(missing))} or their twins cannot connect")
+
+    def _act(self, verb: str, names: Sequence[str]) -> None:
+        played = Played(Step(verb, tuple(names)), time.time(), position=self._position)
+        say(played.step.text)
+        self._record.steps.append(played)
+        self._actions.take(played)
+
+    def _check(self, patience_s: float = RECOVERY_S) -> None:
+        """Outside a fault, wait until the mesh is healthy and agrees with the control."""
+        until_s = time.time() + (0 if self._faults or self._is_stuck else patience_s)
+        while True:
+            is_ready = not self._faults and comes_true(
+                self._lab.is_ready, until_s - time.time(), interval_s=1
+            )
+            views = self._views()
+            is_settled = is_ready and all(each.agrees for each in views.values())
+            if is_settled or time.time() > until_s:
+                break
+            time.sleep(1)
+        faults = [each.played.step.arguments[0] for each in self._faults]
+        self._record.checks.append(
+            Check(
+                is_ready=is_ready, at_s=time.time(), faults=faults, status=self._lab.statuses(), clients=views
+            )
         )
-        self._record.checks.append(check)
+        if not (faults or is_settled):
+            self._is_stuck = True
+            self._keep_state()
 
-    def _view(self, name: str) -> ClientView:
-        client, twin = self._clients[name]
-        return ClientView(
-            expected=Session(client.user.server, client.address) if name in self._probes.connected else None,
-            actual=_session(client),
-            twin_has_session=bool(twin.session()),
+    def _views(self) -> dict[str, ClientView]:
+        hosts = [] if self._faults else [*self._lab.gateways, self._lab.control]
+        ike_sas, peers, protected = (
+            inventory.ike_sas(hosts),
+            inventory.esp_peers(hosts),
+            inventory.protected(hosts),
         )
+        views = {}
+        for name, twins in self._clients.items():
+            client, tunnel = twins.client, twins.client.tunnel()
+            gateway = tunnel.gateway if tunnel and self._record.is_redirected else client.user.server
+            served = (
+                Served(len(ike_sas[each.name]), bool(peers & each.public_addresses())) for each in twins
+            )
+            views[name] = ClientView(
+                expected=Session(gateway, client.address) if name in self._probes.connected else None,
+                actual=tunnel and Session(tunnel.gateway, tunnel.inner_address),
+                twin_has_session=bool(twins.twin.tunnel()),
+                served=tuple(served) if hosts else None,
+                is_protected=client.name in protected,
+            )
+        return views
 
-    def _leave(self) -> list[str]:
-        """Disconnect all clients. Returns the gateways that keep SAs, unless the control does too."""
-        self._actions.take("disconnect", list(self._clients))
-        comes_true(lambda: not any(map(_has_sas, self._pair.gateways)), _CLEAN_UP_S, interval_s=1)
-        return [
-            each.name for each in self._pair.gateways if _has_sas(each) and not _has_sas(self._pair.control)
-        ]
+    def _leave(self) -> None:
+        """All clients disconnect, and the operator ends the sessions that the control still has."""
 
+        def is_clean() -> bool:
+            found = map(inventory.leftovers, self._lab.gateways)
+            self._record.leftovers = {what: count for each in found for what, count in each.items()}
+            return not self._record.leftovers
 
-def _session(device: Device) -> Session | None:
-    found = device.session()
-    return Session(found["remote-host"], " ".join(found.get("local-vips", ()))) if found else None
+        self._act("disconnect", list(self._clients))
+        time.sleep(1)
+        left = inventory.ike_sas([self._lab.control])
+        if names := [name for name, each in self._clients.items() if left[each.twin.name]]:
+            self._act("terminate", names)
+        if not comes_true(is_clean, _CLEAN_UP_S, interval_s=1):
+            self._keep_state()
 
+    def _keep_state(self) -> None:
+        running = [each for each in (*self._lab.gateways, self._lab.control) if each.is_up]
+        inventory.keep(running, self._directory / f"state-{time.strftime('%H%M%S')}.txt")
 
-def _has_sas(gateway: Gateway) -> bool:
-    return "100.64." in shell("ip xfrm state list nokeys", namespace=gateway.name)
+    def _note_packets(self, packets: Packets) -> None:
+        self._record.esp_packets = len(packets.esp)
+        self._record.repeated_sequence_numbers = len(repeated_sequence_numbers(packets.esp))
+        for action in filter(None, (each.meets for each in self._record.steps)):
+            for name in action.failed:
+                addresses = self._clients[name].client.public_addresses()
+                seen = [
+                    each
+                    for each in packets.ike
+                    if addresses & {each.source, each.destination}
+                    and action.began_s < each.wall_ns / 1e9 < action.ended_s
+                ]
+                action.responses_s[name] = [
+                    each.wall_ns / 1e9 for each in seen if each.is_response and each.destination in addresses
+                ]
+                handshake = [each for each in seen if each.exchange == Exchange.IKE_AUTH]
+                if handshake and not handshake[-1].is_response:
+                    action.unfinished.append(name)

@@ -1,6 +1,7 @@
 """One-way UDP probes through the tunnels. A ping would make a client that only receives send replies."""
 
 import contextlib
+import functools
 import itertools
 import os
 import socket
@@ -10,7 +11,9 @@ import time
 from collections import defaultdict
 from collections.abc import Iterator, Mapping, Sequence
 
-from tests.lab.acceptance.chaos.devices import Twins
+from tests.lab.acceptance.chaos.devices import Device, Twins
+from tests.lab.acceptance.chaos.downloads import Download
+from tests.lab.acceptance.chaos.layouts import SERVER_6
 from tests.lab.acceptance.chaos.record import Lag
 from tests.lab.namespaces import socket_in
 
@@ -30,15 +33,39 @@ class Probes:
         self.connected: set[str] = set()
         """The clients to probe."""
         self._clients, self._server, self._interval_s = clients, server, interval_s
-        names = ["server", *(device.name for twins in clients.values() for device in twins)]
-        self._sockets = {name: socket_in(name, _listen) for name in names}
+        sources = {
+            "server": "",
+            **{each.name: each.site_address() for twins in clients.values() for each in twins},
+        }
+        self._sockets = {name: socket_in(name, functools.partial(_listen, sources[name])) for name in sources}
+        self.broken_downloads: set[str] = set()
+        """The clients that lost a download which their twins kept."""
+        self._downloads: dict[Device, Download] = {}
+        self._lock = threading.Lock()
         self._rounds_s: list[float] = []
         self._arrived: dict[tuple[str, str], set[int]] = defaultdict(set)
         self._stopping = threading.Event()
         self._thread = threading.Thread(target=self._run, daemon=True)
         self._thread.start()
 
+    def start_download(self, device: Device) -> bool:
+        with contextlib.suppress(OSError):
+            self._downloads[device] = Download(device, self._server_of(device))
+        return device in self._downloads
+
+    def end_downloads(self, names: Sequence[str]) -> None:
+        with self._lock:
+            for name in names:
+                downloads = [
+                    self._downloads.pop(each) for each in self._clients[name] if each in self._downloads
+                ]
+                if [each.is_broken for each in downloads] == [True, False]:
+                    self.broken_downloads.add(name)
+                for each in downloads:
+                    each.close()
+
     def stop(self) -> None:
+        self.end_downloads(list(self._clients))
         self._stopping.set()
         self._thread.join()
         self._rounds_s.append(time.time())
@@ -51,7 +78,7 @@ class Probes:
         for (name, twins), direction in itertools.product(self._clients.items(), (UP, DOWN)):
             own, twin = (self._arrived[each.name, direction] for each in twins)
             for times in missed_spans(self._rounds_s, own, twin):
-                yield Lag(name, direction, *times)
+                yield Lag(name, direction, *times, has_ended=self._rounds_s[max(own, default=0)] >= times[1])
 
     def uncompared(self) -> list[str]:
         """Return the clients of which neither twin received one of the last probes in some direction."""
@@ -71,10 +98,16 @@ class Probes:
             self._rounds_s.append(time.time())
             for name in sorted(self.connected):
                 self._send(self._clients[name], number)
+            with self._lock:
+                for download in list(self._downloads.values()):
+                    download.advance()
             for name in ("server", *list(self._sockets)[number % _READ_EVERY :: _READ_EVERY]):
                 self._receive(name)
             if self._stopping.wait(max(0.0, self._rounds_s[-1] + self._interval_s - time.time())):
                 return
+
+    def _server_of(self, device: Device) -> str:
+        return SERVER_6 if device.user.is_ipv6 else self._server
 
     def _send(self, twins: Twins, number: int) -> None:
         habit, is_asleep = twins.client.habit, twins.client.is_asleep
@@ -82,9 +115,9 @@ class Probes:
             probe = f"{device.name} {number}".encode()
             if habit == "talk" and not is_asleep:
                 with contextlib.suppress(OSError):
-                    self._sockets[device.name].sendto(probe, (self._server, _PORT))
+                    self._sockets[device.name].sendto(probe, _endpoint(self._server_of(device)))
             if habit != "idle":
-                self._sockets["server"].sendto(probe, (device.address, _PORT))
+                self._sockets["server"].sendto(probe, _endpoint(device.address))
 
     def _receive(self, receiver: str) -> None:
         with contextlib.suppress(BlockingIOError):
@@ -114,10 +147,14 @@ def missed_spans(
             yield spans[0][0], spans[-1][1], round(sum(end - start for start, end in spans), 2)
 
 
-def _listen() -> socket.socket:
-    made = socket.socket(type=socket.SOCK_DGRAM)
+def _endpoint(address: str) -> tuple[str, int]:
+    return f"::ffff:{address}" if "." in address else address, _PORT
+
+
+def _listen(address: str) -> socket.socket:
+    made = socket.socket(socket.AF_INET6, socket.SOCK_DGRAM)
     made.setblocking(False)
     made.setsockopt(socket.SOL_SOCKET, _SO_RCVBUFFORCE, 4 << 20)
     made.setsockopt(socket.SOL_SOCKET, _SO_TIMESTAMPNS, 1)
-    made.bind(("", _PORT))
+    made.bind(_endpoint(address))
     return made

@@ -5,7 +5,7 @@ import dataclasses
 from tests.lab.acceptance.chaos.history import Step
 from tests.lab.acceptance.matrix.mesh import Status
 
-HISTORY_FILE = "played.history"
+HISTORY_FILE, SHORT_FILE = "played.history", "short.history"
 
 
 @dataclasses.dataclass
@@ -17,6 +17,22 @@ class Played:
     ended_s: float = 0.0
     failed: list[str] = dataclasses.field(default_factory=list)
     """The clients whose action failed, although that of their twins succeeded."""
+    failed_for_twin: list[str] = dataclasses.field(default_factory=list)
+    failed_for_both: list[str] = dataclasses.field(default_factory=list)
+    unfinished: list[str] = dataclasses.field(default_factory=list)
+    """The failed clients whose handshake a gateway began, and that still waited for an IKE_AUTH response."""
+    renumbered: list[str] = dataclasses.field(default_factory=list)
+    """The clients that got another virtual IP when they reauthenticated, unlike their twins."""
+    position: int = 0
+    """How many steps of the history had begun."""
+    struck_s: float = 0.0
+    """Of a fault: when it was in place."""
+    spared: list[str] = dataclasses.field(default_factory=list)
+    """Of a fault: the clients of the gateways that it does not strike."""
+    meets: "Played | None" = None
+    """Of a fault: the action that began with it."""
+    responses_s: dict[str, list[float]] = dataclasses.field(default_factory=dict)
+    """Of that action: when the capture shows an IKE response to each of its clients."""
 
 
 @dataclasses.dataclass(frozen=True)
@@ -28,6 +44,8 @@ class Lag:
     began_s: float
     ended_s: float
     behind_s: float
+    has_ended: bool = True
+    """Whether a later probe arrived."""
 
 
 @dataclasses.dataclass(frozen=True)
@@ -38,12 +56,31 @@ class Session:
     virtual_ip: str
 
 
+@dataclasses.dataclass(frozen=True)
+class Served:
+    ike_sas: int
+    has_esp: bool
+
+
 @dataclasses.dataclass(frozen=True, kw_only=True)
 class ClientView:
     expected: Session | None
     """The session as the client connected, unless the history has ended it."""
     actual: Session | None
     twin_has_session: bool
+    served: tuple[Served, Served] | None = None
+    """What the mesh has of the client, and the control of its twin. Not read during a fault."""
+    is_protected: bool = False
+
+    @property
+    def agrees(self) -> bool:
+        """Whether the mesh treats the client as the control treats its twin."""
+        if self.served is None:
+            return True
+        own, twin = self.served
+        if self.expected:
+            return 1 <= own.ike_sas <= max(1, twin.ike_sas) and own.has_esp and self.is_protected
+        return own.ike_sas <= twin.ike_sas and own.has_esp <= twin.has_esp
 
 
 @dataclasses.dataclass(frozen=True, kw_only=True)
@@ -58,6 +95,8 @@ class Check:
 
 @dataclasses.dataclass(kw_only=True)
 class Record:
+    is_redirected: bool = False
+    """Whether the mesh moves its clients by redirect."""
     steps: list[Played] = dataclasses.field(default_factory=list)
     checks: list[Check] = dataclasses.field(default_factory=list)
     lags: list[Lag] = dataclasses.field(default_factory=list)
@@ -65,8 +104,10 @@ class Record:
     """Why the history did not reach its end."""
     uncompared: list[str] = dataclasses.field(default_factory=list)
     """Clients that had no traffic in the end, and whose twins had none either."""
-    leftovers: list[str] = dataclasses.field(default_factory=list)
-    """Gateways that still had SAs after all clients had left, when the control had none."""
-    clear_text: dict[str, int] = dataclasses.field(default_factory=dict)
+    broken_downloads: list[str] = dataclasses.field(default_factory=list)
+    leftovers: dict[str, int] = dataclasses.field(default_factory=dict)
+    """What the gateways still had after all clients had left."""
+    clear_text: dict[str, list[float]] = dataclasses.field(default_factory=dict)
+    """When each kind of unencrypted packet was seen."""
     esp_packets: int = 0
     repeated_sequence_numbers: int = 0

@@ -6,6 +6,7 @@ Pings do not show a missing route or IKE_SA everywhere, so these also look at th
 import signal
 import time
 from collections.abc import Callable, Iterable, Iterator
+from ipaddress import ip_interface
 
 from tests.lab.acceptance.clients import Client
 from tests.lab.acceptance.gateway import Gateway
@@ -18,6 +19,11 @@ _REPAIR_S = 2.0
 _SESSIONS_S = 20.0
 _NETWORK_FILE = "/etc/systemd/network/outer.network"
 _NO_CLEAR_TEXT = "FORWARD -o eth0 -m policy --dir out --pol none -j DROP"
+
+
+def no_clear_text(option: str) -> str:
+    """Return the commands that add (-A) or delete (-D) the manual's firewall rule."""
+    return "; ".join(f"{each}-legacy {option} {_NO_CLEAR_TEXT}" for each in ("iptables", "ip6tables"))
 
 
 def after_a_move(injection: Injection) -> Injection:
@@ -41,7 +47,12 @@ def networkd_restart(mesh: Mesh, victim: Gateway) -> Iterator[None]:
     victim.write(
         _NETWORK_FILE,
         f"[Match]\nName={port.interface}\n[Address]\nAddress={port.address}\nBroadcast=no\n"
-        f"[Network]\nGateway={router}\nLinkLocalAddressing=no\nIPv6AcceptRA=no\n",
+        f"[Network]\nGateway={router}\nLinkLocalAddressing={'ipv6' if port.address_6 else 'no'}\nIPv6AcceptRA=no\n"
+        + (
+            f"Address={port.address_6}\nGateway={ip_interface(port.address_6).network[1]}\n"
+            if port.address_6
+            else ""
+        ),
     )
     # networkd cleans up only on a host with udev: /sys is writable, and udev's database has the link.
     entry = f"/run/udev/data/n$(cat /sys/class/net/{port.interface}/ifindex)"
@@ -62,10 +73,10 @@ def link_bounce(mesh: Mesh, victim: Gateway) -> Iterator[None]:
 
 def policy_flush(mesh: Mesh, victim: Gateway) -> Iterator[None]:
     """Until the policies are back, only the firewall can stop clear text."""
-    shell(f"iptables-legacy -A {_NO_CLEAR_TEXT}", namespace=victim.name)
+    shell(no_clear_text("-A"), namespace=victim.name)
     ip(victim.name, "xfrm policy flush")
     time.sleep(_REPAIR_S)
-    shell(f"iptables-legacy -D {_NO_CLEAR_TEXT}", namespace=victim.name)
+    shell(no_clear_text("-D"), namespace=victim.name)
     yield
 
 

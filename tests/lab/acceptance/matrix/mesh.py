@@ -91,9 +91,9 @@ class Mesh(Testbed):
     def others(self, gateway: Gateway) -> list[Gateway]:
         return [each for each in self.gateways if each is not gateway]
 
-    def holders(self) -> list[Gateway]:
-        """Return the running gateways whose kernel has the service address."""
-        address = f" {self.layout.service_address}/"
+    def holders(self, address: str = "") -> list[Gateway]:
+        """Return the running gateways whose kernel has an address, by default the service address."""
+        address = f" {address or self.layout.service_address}/"
         return [
             each
             for each in self.gateways
@@ -128,7 +128,7 @@ class Mesh(Testbed):
         return {gateway.name: _status(gateway) for gateway in self.gateways}
 
     def report(self, gateway: Gateway) -> GatewayStatus:
-        if (status := _ask(gateway)) is None:
+        if (status := ask_status(gateway)) is None:
             raise RuntimeError(f"{gateway.name} does not answer")
         return status
 
@@ -176,7 +176,7 @@ class Mesh(Testbed):
     def _tidy(self) -> None:
         for gateway in self.gateways:
             # A link that fails again soon is distrusted for twice as long. Cells must not add up like that.
-            if (status := _ask(gateway)) and status.counts.get("track-failed"):
+            if (status := ask_status(gateway)) and status.counts.get("track-failed"):
                 self.type(gateway, "gossipsa restart")
         self._wait_routed(self.gateways)
         for client in self.clients:
@@ -209,7 +209,7 @@ class Mesh(Testbed):
         return not silent
 
 
-def _ask(gateway: Gateway) -> GatewayStatus | None:
+def ask_status(gateway: Gateway) -> GatewayStatus | None:
     """Ask from this process: each start of the command would take the lab's processor for seconds."""
     try:
         answer = ask_daemon(gateway.running_path(str(ADMIN_SOCKET)), {"op": "status"}, within_s=2)
@@ -221,7 +221,7 @@ def _ask(gateway: Gateway) -> GatewayStatus | None:
 def _status(gateway: Gateway) -> Status:
     if not gateway.is_up:
         return Status(OFF)
-    if (status := _ask(gateway)) is None:
+    if (status := ask_status(gateway)) is None:
         return Status(SILENT)
     health = assess(status)
     reasons = (f"{', '.join(each.gateways)}: {each.cause}" for each in health.reasons)

@@ -1,0 +1,87 @@
+"""Turns a history's clients into users, and writes the gateways' connections for them."""
+
+import dataclasses
+from collections.abc import Iterable, Sequence
+
+from tests.lab.acceptance.chaos.layouts import Entrance
+from tests.lab.acceptance.clients import SERVER_ID, User
+from tests.lab.client_kind import Authentication
+from tests.lab.stand_ins import STAND_INS
+
+_CONNECTION = f"""
+connections {{{{
+    {{name}} {{{{
+        version = 2
+        # Windows offers no better group by default.
+        proposals = default, aes256-sha256-modp1024
+        {{options}}
+        local {{{{
+            {{local}}
+            id = {SERVER_ID}
+        }}}}
+        remote {{{{
+            {{remote}}
+        }}}}
+        children {{{{
+            net {{{{
+                local_ts = 10.0.0.0/16, fd00:8::/64
+                remote_ts = {{network}}
+            }}}}
+        }}}}
+    }}}}
+}}}}
+"""
+_CERTIFICATE = f"auth = pubkey\ncerts = {SERVER_ID}.pem"
+_ROAD_WARRIORS = {"staff": "auth = eap-mschapv2\neap_id = %any", "devices": "auth = pubkey"}
+
+
+def user_for(name: str, traits: frozenset[str], number: int, entrances: Sequence[Entrance]) -> User:
+    fitting = [each for each in entrances if (":" in each.address) == ("ipv6" in traits)]
+    entrance = fitting[("second" in traits) % len(fitting)]
+    user = User(
+        name=name,
+        server=entrance.address,
+        is_behind_nat=not traits & {"public", "ipv6"},
+        has_mobike="no-mobike" not in traits,
+        is_initiator_only="initiator-only" in traits,
+        dpd_delay_s=10 if "dpd" in traits else 0,
+        network=f"{entrance.sites}.{100 + number}.0/24" if traits & {"site", "libreswan"} else "",
+        settings=f"make_before_break = {'yes' if 'make-before-break' in traits else 'no'}",
+    )
+    if stand_in := next((each for each in STAND_INS if each.name in traits), None):
+        return dataclasses.replace(
+            user,
+            ike=stand_in.ike,
+            esp=stand_in.esp,
+            is_initiator_only=True,
+            has_certificate=stand_in.authentication is Authentication.CERTIFICATE,
+            settings=f"{user.settings}\nkeep_alive = {stand_in.keep_alive_s}s\nfollow_redirects = no",
+        )
+    return user
+
+
+def for_road_warriors(entrances: Sequence[Entrance], *, names_addresses: bool) -> str:
+    """Return a swanctl.conf in which each entrance has a pool, for users with passwords and certificates."""
+    text = ""
+    for number, entrance in enumerate(entrances):
+        options = f"pools = pool{number}\nlocal_addrs = {entrance.address if names_addresses else '%any'}"
+        for name, remote in _ROAD_WARRIORS.items():
+            text += _CONNECTION.format(
+                name=f"{name}{number}", options=options, local=_CERTIFICATE, remote=remote, network="dynamic"
+            )
+        text += f"pools {{\n    pool{number} {{\n        addrs = {entrance.pool}\n    }}\n}}\n"
+    return f"{text}include conf.d/*.conf\n"
+
+
+def for_sites(users: Iterable[User]) -> str:
+    return "".join(
+        _CONNECTION.format(
+            name=each.name,
+            options="",
+            local="auth = psk",
+            remote=f"auth = psk\nid = {each.name}",
+            network=each.network,
+        )
+        for each in users
+        if each.network
+    )

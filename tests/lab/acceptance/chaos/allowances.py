@@ -1,0 +1,78 @@
+"""How far a client may fall behind its twin, and when a limit that the README states applies."""
+
+from collections.abc import Iterator
+
+from tests.lab.acceptance.chaos.history import EXCHANGES
+from tests.lab.acceptance.chaos.record import Lag, Played, Record
+from tests.lab.acceptance.matrix.faults import CELLS, NO_LOSS, PLANNED_S
+
+ACTION_S = 2.0
+"""After an action of its own, such as waking."""
+RETRANSMISSIONS_S = 11.2
+"""A request that meets a fault gets through with one of the client's first two retransmissions."""
+_BEFORE_S, _AFTER_S = 0.5, 2.0
+"""A step also explains an outage that begins with a probe in flight, or shortly after the step's end."""
+_ROUND_TRIP_S = 0.15
+_ABRUPT = ("power-cut", "pause")
+
+UNREPLICATED = "A client that connected or rekeyed in the last round trip before the failure"
+HANDSHAKE = "A handshake that is under way"
+LIMITS = (UNREPLICATED, HANDSHAKE)
+"""As the README words them."""
+
+
+def allowance(lag: Lag, record: Record) -> tuple[float, Played | None]:
+    """Return the longest outage that any step allows at the time, and that step. Limits do not add up."""
+    steps = [each for each in record.steps if _covers(each, lag)]
+    # An action that was complete before a fault struck does not excuse that fault.
+    struck_s = max(
+        (each.began_s for each in steps if each.step.verb == "fault" and each.began_s < lag.ended_s),
+        default=0.0,
+    )
+    allowed = [
+        (limit_s, each) for each in steps if each.ended_s >= struck_s for limit_s in _limits_s(each, lag)
+    ]
+    return max(reversed(allowed), key=lambda each: each[0], default=(NO_LOSS, None))
+
+
+def outage_max_s(played: Played, client: str) -> float:
+    """Return what a step of the mesh may cost a client. Any step that costs something can move it."""
+    if played.step.verb == "failback":
+        return PLANNED_S
+    if played.step.verb != "fault" or client in played.spared:
+        return NO_LOSS
+    return CELLS[played.step.arguments[0]].fault.outage_max_s
+
+
+def limit_of_failure(fault: Played, client: str) -> str:
+    """Return the limit under which a client's action failed in a fault, if the capture proves one."""
+    if not (
+        fault.meets and outage_max_s(fault, client) and (responses_s := fault.meets.responses_s.get(client))
+    ):
+        return ""
+    if fault.meets.step.verb in ("connect", "reauth") and client in fault.meets.unfinished:
+        return HANDSHAKE
+    is_abrupt = CELLS[fault.step.arguments[0]].fault.name in _ABRUPT
+    return (
+        UNREPLICATED
+        if is_abrupt and any(abs(each - fault.struck_s) < _ROUND_TRIP_S for each in responses_s)
+        else ""
+    )
+
+
+def limit_of_lag(lag: Lag, record: Record) -> str:
+    faults = (each for each in record.steps if each.meets and _covers(each.meets, lag))
+    return next((limit_of_failure(each, lag.client) for each in faults), "")
+
+
+def _covers(played: Played, lag: Lag) -> bool:
+    return played.began_s - _BEFORE_S <= lag.began_s <= played.ended_s + _AFTER_S
+
+
+def _limits_s(played: Played, lag: Lag) -> Iterator[float]:
+    if lag.client in played.step.arguments:
+        yield ACTION_S
+    if limit_s := outage_max_s(played, lag.client):
+        yield limit_s
+    if (action := played.meets) and lag.client in action.step.arguments and _covers(action, lag):
+        yield limit_s + (RETRANSMISSIONS_S if limit_s and action.step.verb in EXCHANGES else ACTION_S)

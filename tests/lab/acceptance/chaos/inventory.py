@@ -1,0 +1,65 @@
+"""What a gateway has of clients, in its kernel, its charon and its daemon."""
+
+import re
+from collections import defaultdict
+from collections.abc import Iterable
+from pathlib import Path
+
+import msgspec
+
+from tests.lab.acceptance.gateway import Gateway
+from tests.lab.acceptance.matrix.mesh import ask_status
+from tests.lab.acceptance.network import shell
+from tests.lab.vici_client import Message, ViciClient
+
+_KERNEL = "ip -o xfrm state list nokeys; ip -o xfrm policy; ip route show table all proto 118"
+
+
+def vici_of(gateway: Gateway) -> ViciClient:
+    return ViciClient(gateway.running_path("/run/charon.vici"), timeout_s=10)
+
+
+def ike_sas(gateways: Iterable[Gateway]) -> dict[str, list[tuple[Gateway, Message]]]:
+    """Return the IKE_SAs in the gateways' charons by the peer's identity, without unfinished handshakes."""
+    found = defaultdict(list)
+    for gateway in gateways:
+        with vici_of(gateway) as vici:
+            for _, sa in vici.list_sas():
+                if sa["state"] != "CONNECTING":
+                    found[sa["remote-id"]].append((gateway, sa))
+    return found
+
+
+def esp_peers(gateways: Iterable[Gateway]) -> set[str]:
+    listed = "".join(shell(f"ip -n {each.name} xfrm state list nokeys") for each in gateways)
+    return set(re.findall(r"^src (\S+)", listed, re.MULTILINE))
+
+
+def protected(gateways: Iterable[Gateway]) -> set[str]:
+    """Return the identities that `gossipsa clients` shows as protected."""
+    statuses = filter(None, map(ask_status, gateways))
+    return {each.identity for status in statuses for each in status.clients if each.movable}
+
+
+def leftovers(gateway: Gateway) -> dict[str, int]:
+    """Count what must be gone once all clients are. Guards are meant to stay, and have no template."""
+    lines = shell(_KERNEL, namespace=gateway.name).splitlines()
+    status = ask_status(gateway)
+    counts = {
+        "SAs": sum("replay-window" in each for each in lines),
+        "policies": sum("tmpl" in each for each in lines),
+        "routes": sum(not each.startswith("src ") and "gossipsa-guard" not in each for each in lines),
+        "IKE_SAs": sum(map(len, ike_sas([gateway]).values())),
+        "records": len(status.clients) if status else 0,
+        "leases": sum(each.leases for each in status.pools) if status else 0,
+    }
+    return {f"{what} on {gateway.name}": count for what, count in counts.items() if count}
+
+
+def keep(gateways: Iterable[Gateway], file: Path) -> None:
+    """Write down the gateways' state, for whoever looks into a failure."""
+    with file.open("w") as out:
+        for gateway in gateways:
+            print(f"== {gateway.name}", file=out)
+            print(gateway.run(f"ip -br address; {_KERNEL}; timeout 5 swanctl --list-sas").stdout, file=out)
+            print(msgspec.json.encode(ask_status(gateway)).decode(), file=out)

@@ -1,0 +1,134 @@
+"""A mesh, the control (a plain strongSwan gateway), their clients, and what their operator does."""
+
+import shutil
+from collections import Counter
+from collections.abc import Collection, Mapping
+from pathlib import Path
+
+from tests.lab.acceptance import credentials
+from tests.lab.acceptance.chaos import accounts
+from tests.lab.acceptance.chaos.devices import Device, LibreswanDevice, StrongSwanDevice, Twins
+from tests.lab.acceptance.chaos.layouts import SWANCTL, ChaosLayout
+from tests.lab.acceptance.chaos.router import configure_router, forget_mapping, prepare_router
+from tests.lab.acceptance.clients import User
+from tests.lab.acceptance.gateway import Gateway
+from tests.lab.acceptance.manual import File
+from tests.lab.acceptance.matrix.damage import no_clear_text
+from tests.lab.acceptance.matrix.mesh import HEALTHY, Mesh
+from tests.lab.acceptance.network import ip, shell
+
+PREVIOUS = "previous"
+"""The directory beside the package that has the previous release's."""
+
+
+class Lab(Mesh):
+    """`clients` has those that are connected to the mesh."""
+
+    client_type = StrongSwanDevice
+    layout: ChaosLayout
+
+    def __init__(
+        self, layout: ChaosLayout, *, is_previous: bool, image: Path, package: Path, results: Path
+    ) -> None:
+        """With `is_previous`, the previous release sets the mesh up."""
+        self._packages = {False: package, True: next(package.parent.glob(f"{PREVIOUS}/gossipsa_*.deb"), None)}
+        self.removed_users: set[str] = set()
+        super().__init__(layout, image=image, package=self._packages[is_previous], results=results)
+        self.control = Gateway(layout.control, layers=[image], scratch=self._scratch)
+        self.switched_nodes.append(layout.control)
+        self.control.write(
+            SWANCTL, accounts.for_road_warriors(layout.control_entrances, names_addresses=True)
+        )
+        layout.equip(self.control, self._authority)
+        self.control.power_on()
+        self.control.wait_booted()
+        # Plain strongSwan forwards packets for a client that has left in the clear.
+        shell(no_clear_text("-A"), namespace=self.control.name)
+
+    def _set_up(self) -> None:
+        layout = self.layout
+        prepare_router()
+        for each in (*layout.entrances, *layout.control_entrances):
+            if each.sites:
+                ip("core", f"route add {each.sites}.0.0/16 via {each.next_hop}")
+            if layout.service_address or each in layout.control_entrances:
+                ip("core", f"route add {each.pool} via {each.next_hop}")
+        for index, gateway in enumerate(self.gateways):
+            entrances = layout.entrances if layout.service_address else [layout.entrances[index]]
+            text = accounts.for_road_warriors(entrances, names_addresses=bool(layout.service_address))
+            self._page["Starting point"].append(File(gateway.name, SWANCTL, text))
+        super()._set_up()
+
+    def add_clients(self, clients: Mapping[str, frozenset[str]]) -> dict[str, Twins]:
+        """Start each client and its twin, and give them accounts. They do not connect yet."""
+        sides = {"mesh": self.layout.entrances, "twin": self.layout.control_entrances}
+        added = {}
+        for number, (name, traits) in enumerate(clients.items()):
+            users = (accounts.user_for(f"{name}-{side}", traits, number, sides[side]) for side in sides)
+            added[name] = Twins(*(self._start_device(user, traits) for user in users))
+        self.configure_router()
+        forget_mapping()
+        self.reload()
+        return added
+
+    def _start_device(self, user: User, traits: Collection[str]) -> Device:
+        if "libreswan" in traits:
+            self._clients.append(LibreswanDevice(user, len(self._clients) + 1, scratch=self._scratch))
+        else:
+            self._start_client(user).roams_across_nat = bool(self.layout.service_address)
+        return self._clients[-1]
+
+    def remove_clients(self) -> None:
+        for device in self._clients:
+            device.destroy()
+        self.clients, self._clients, self._log_lengths, self.removed_users = [], [], {}, set()
+
+    def configure_router(self) -> None:
+        configure_router(self._clients)
+
+    def reload(self) -> None:
+        """Distribute the users, and load them."""
+        users = [each.user for each in self._clients if each.name not in self.removed_users]
+        for gateway in (*self.gateways, self.control):
+            own = [each for each in users if each.name.endswith("-twin") == (gateway is self.control)]
+            credentials.add_accounts(gateway, own)
+            gateway.write("/etc/swanctl/conf.d/sites.conf", accounts.for_sites(own))
+            gateway.run("swanctl --load-all --noprompt").check_returncode()
+
+    def install(self, gateway: Gateway, *, is_previous: bool) -> None:
+        """Upgrade or roll back, unless the gateway has that release."""
+        package, (installed,) = self._packages[is_previous], gateway.path("/root").glob("gossipsa_*.deb")
+        if installed.name != package.name:
+            installed.unlink()
+            shutil.copy(package, installed.parent)
+            self.type(gateway, "apt-get -qq install --allow-downgrades ./gossipsa_*.deb")
+
+    def fail_back(self) -> None:
+        for entrance, home in zip(self.layout.entrances, self.gateways, strict=False):
+            if ":" not in entrance.address and home not in self.holders(entrance.address):
+                self.type(
+                    self.others(home)[0], f"gossipsa addresses move {entrance.address} --to {home.name}"
+                )
+
+    def owners(self) -> dict[str, Gateway]:
+        """Return for each connected client the gateway that has the address to which it sends."""
+        addresses = {each.name: tunnel.gateway for each in self.clients if (tunnel := each.tunnel())}
+        holders = {each: self.holders(each) for each in set(addresses.values())}
+        return {name: holders[address][0] for name, address in addresses.items() if holders[address]}
+
+    def owner(self) -> Gateway:
+        """Return the holder of the first service address, or else the gateway with the most clients."""
+        if self.layout.service_address:
+            return super().owner()
+        return max(self.gateways, key=Counter(self.owners().values()).__getitem__)
+
+    def is_ready(self) -> bool:
+        return (
+            all(each.state == HEALTHY for each in self.statuses().values())
+            and all(map(self.layout.is_routed, self.gateways))
+            and all(len(self.holders(each.address)) == 1 for each in self.layout.entrances)
+        )
+
+    def keep_new_logs(self, directory: Path) -> None:
+        super().keep_new_logs(directory)
+        (directory / "control.log").write_text(self.control.journal(only_new=True))
