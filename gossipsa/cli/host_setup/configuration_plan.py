@@ -121,6 +121,8 @@ def plan_configuration(plan: Plan, survey: HostSurvey, options: SetupOptions) ->
     _service_addresses(plan, editor, before, options)
     for setting in late:
         editor.set(*setting, "")
+    if late:
+        _own_addresses(editor, survey, options)
     if before.charon is not None:
         _follow_charon(plan, editor, before.charon, survey, options)
     elif options.pools or options.vici:
@@ -218,13 +220,16 @@ def _service_addresses(plan: Plan, editor: _Editor, before: Configuration, optio
     if options.linked:
         linked = {str(key): list(map(str, each)) for key, each in before.address_means.linked.items()}
         groups = {each.address: each for each in before.address_means.group}
+        effects = []
         for service, address in options.linked:
             if service in groups:
                 groups[service] = with_member(groups[service], address)
                 editor.set("addresses", "group", group_tables(groups.values()), f"{address} joins the group.")
             elif address not in before.address_means.linked.get(service, ()):
                 linked[str(service)] = list(dict.fromkeys([*linked.get(str(service), []), str(address)]))
-                editor.set("addresses", "linked", linked, f"{address} moves together with {service}.")
+                effects.append(f"{address} moves together with {service}.")
+        if effects:
+            editor.set("addresses", "linked", linked, " ".join(effects))
     method = options.address_method or ("command" if options.address_command else None)
     if method is not None:
         editor.set("addresses", "by", method, _METHODS[method])

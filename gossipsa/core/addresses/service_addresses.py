@@ -475,6 +475,8 @@ class ServiceAddresses(AddressComponent):
     def _can_take(self, known: ServiceAddress) -> bool:
         # A drained gateway still takes back an address until a standby serves it and its clients.
         is_willing = not self._is_draining or known.is_cut_off or known.passed_to is not None
+        # A holder that died before it heard of the drain had counted its clients as protected.
+        is_willing |= not self._is_faulty and self._me.gateway in self._priority.takers_of(known)
         return (is_willing or self.failed_moves.has_group_departures(known.address)) and self._can_serve(
             known
         )

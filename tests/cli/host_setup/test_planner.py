@@ -211,6 +211,13 @@ def test_mesh_does_not_listen_at_an_alias_that_may_float(gateway: Gateway) -> No
     assert list(map(str, gateway.configuration.gateway.ike_addresses)) == ["192.0.2.10"]
 
 
+def test_linked_address_of_the_other_family_is_never_taken_for_the_gateways_own(gateway: Gateway) -> None:
+    """A gateway that joins gets `linked` as a setting."""
+    gateway.write("swanctl/swanctl.conf", SWANCTL)
+    gateway.init("""--standby-for 192.0.2.100 --set 'addresses.linked={"192.0.2.100"=["2001:db8::100"]}'""")
+    assert not gateway.configuration.finds_ike_addresses
+
+
 def test_pool_of_swanctl_moves_to_the_ha_plugin_with_its_attributes(gateway: Gateway) -> None:
     gateway.write("swanctl/swanctl.conf", SWANCTL)
     options = proposed(gateway.init(), "forgets the leases")

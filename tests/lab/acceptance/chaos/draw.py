@@ -14,7 +14,7 @@ from tests.lab.acceptance.chaos.history import (
 from tests.lab.acceptance.matrix.faults import ALL, CELLS, NO_LOSS, STANDBY
 
 MESHES = {"pair": 4, "active": 2, "sites": 2, "mixed": 1, "mixed-sites": 1, "previous": 0}
-"""With their weights. A mixed one has the previous release on one gateway, and `previous` on both of a pair."""
+"""With weights. A mixed one has the previous release on one gateway, and `previous` on both of a pair."""
 _KINDS = {
     "laptop": "make-before-break",
     "phone": "initiator-only",

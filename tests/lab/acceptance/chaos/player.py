@@ -1,5 +1,6 @@
 """Plays one history, and records what the clients and the operator see. It judges nothing."""
 
+import contextlib
 import subprocess
 import time
 from collections.abc import Iterator, Sequence
@@ -31,6 +32,7 @@ _MEETING_S = 0.4
 _SETTLE_S = 15.0
 """How long the mesh may take to be healthy after actions without a fault."""
 _CLEAN_UP_S = 20.0
+_ERRORS = (RuntimeError, OSError, subprocess.SubprocessError, GossipsaError, ViciError)
 _OF_TWO_GATEWAYS = ("rolling-reboot", "drain-target-cut", "drain-target-kill", "maintenance-night")
 
 
@@ -65,11 +67,14 @@ class Player:
                 self._probes.stop()
             record.uncompared = self._probes.uncompared()
             self._leave()
-        except (RuntimeError, OSError, subprocess.SubprocessError, GossipsaError, ViciError) as error:
+        except _ERRORS as error:
             record.error = f"{type(error).__name__}: {error}"
             for played in (record.steps[-1], *(each.played for each in self._faults)):
                 played.ended_s = time.time()
             self._keep_state()
+            for fault in reversed(self._faults):
+                with contextlib.suppress(*_ERRORS):
+                    next(fault.injection, None)
         record.lags = list(self._probes.lags())
         record.broken_downloads = sorted(self._probes.broken_downloads)
         for packet in watch.stop():

@@ -36,7 +36,8 @@ def configure_router(devices: Sequence[Device]) -> None:
     )
     ending = f"*filter\n{drops}COMMIT\nEND\n"
     shell(
-        f"iptables-legacy-restore -w <<END\n*nat\n{nat}COMMIT\n{ending}ip6tables-legacy-restore -w <<END\n{ending}",
+        f"iptables-legacy-restore -w <<END\n*nat\n{nat}COMMIT\n{ending}"
+        f"ip6tables-legacy-restore -w <<END\n{ending}",
         namespace=ACCESS,
     )
 

@@ -44,7 +44,7 @@ def play(lab: Lab, history: History, directory: Path, *, is_broken: bool) -> boo
 
 
 def shortened(history: History, record: Record) -> str:
-    """Return the history up to its first violation, with only the clients concerned. Missed times come last."""
+    """Return the history up to its first violation, for the clients concerned. Missed times come last."""
     first = min(violations(record), key=lambda each: (each.is_missed_time, each.at_s))
     position = max((each.position for each in record.steps if each.began_s <= first.at_s + 1), default=0)
     return f"# {first.text.splitlines()[0]}\n{history.excerpt(position, first.clients).text}"

@@ -47,7 +47,8 @@ def networkd_restart(mesh: Mesh, victim: Gateway) -> Iterator[None]:
     victim.write(
         _NETWORK_FILE,
         f"[Match]\nName={port.interface}\n[Address]\nAddress={port.address}\nBroadcast=no\n"
-        f"[Network]\nGateway={router}\nLinkLocalAddressing={'ipv6' if port.address_6 else 'no'}\nIPv6AcceptRA=no\n"
+        f"[Network]\nGateway={router}\n"
+        f"LinkLocalAddressing={'ipv6' if port.address_6 else 'no'}\nIPv6AcceptRA=no\n"
         + (
             f"Address={port.address_6}\nGateway={ip_interface(port.address_6).network[1]}\n"
             if port.address_6
