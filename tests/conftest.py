@@ -11,7 +11,7 @@ from pathlib import Path
 import pytest
 from hypothesis import HealthCheck, settings
 
-pytest_plugins = ["tests.resume"]
+pytest_plugins = ["tests.missed_times", "tests.resume"]
 
 # No test judges speed. `--hypothesis-profile explore` draws new examples on every run.
 settings.register_profile("explore", deadline=None, suppress_health_check=[HealthCheck.too_slow])

@@ -13,6 +13,7 @@ from tests.lab import kernel, systems
 from tests.lab.acceptance.drill import DEPLOYMENTS, FINDINGS_FILE, SWITCH_OVER
 from tests.lab.acceptance.job import run_drill
 from tests.lab.conftest import LAB_ENVIRONMENT_NAME
+from tests.missed_times import expect_in_time
 
 pytestmark = pytest.mark.lab
 
@@ -63,9 +64,11 @@ def test_installing_and_joining_disturbs_no_client(found):
 @pytest.mark.parametrize("phase", [*CUTS, "reboot", "end"])
 def test_every_flow_resumes_within_two_seconds(found, phase):
     limit_s = OUTAGE_MAX_S + (found["delay_s"] if phase in CUTS else 0)
-    outages = {name: flow["outage_s"] for name, flow in found["traffic"][phase].items()}
-    for name, outage_s in outages.items():
-        assert outage_s <= limit_s + (BGP_DELAY_S if name in found.get("bgp_flows", ()) else 0), outages
+    for name, flow in found["traffic"][phase].items():
+        extra_s = BGP_DELAY_S if name in found.get("bgp_flows", ()) else 0
+        expect_in_time(
+            flow["outage_s"] <= limit_s + extra_s, (name, flow), has_ended=flow.get("has_resumed", False)
+        )
 
 
 @pytest.mark.parametrize("phase", CUTS)

@@ -3,6 +3,7 @@
 import pytest
 
 from tests.lab.conftest import Findings, RunScenario
+from tests.missed_times import expect_in_time
 
 pytestmark = pytest.mark.lab
 
@@ -20,7 +21,8 @@ def findings(run_scenario: RunScenario) -> Findings:
 @pytest.mark.parametrize("kind", _KINDS)
 def test_it_goes_on_under_its_old_connection(findings: Findings, kind: str) -> None:
     assert kind in findings["carried"]
-    assert findings["silences_s"][kind] < _SILENCE_S
+    silence_s = findings["silences_s"][kind]
+    expect_in_time(silence_s < _SILENCE_S, silence_s, has_ended=kind in findings["carried"])
 
 
 def test_nobody_connects_anew(findings: Findings) -> None:

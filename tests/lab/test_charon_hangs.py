@@ -3,6 +3,7 @@
 import pytest
 
 from tests.lab.conftest import Findings, RunScenario
+from tests.missed_times import expect_in_time
 
 pytestmark = pytest.mark.lab
 
@@ -18,14 +19,15 @@ def findings(run_scenario: RunScenario) -> Findings:
 
 
 def test_it_is_noticed(findings: Findings) -> None:
-    assert findings["noticed_s"] < _NOTICED_S
+    expect_in_time(findings["noticed_s"] < _NOTICED_S, findings["noticed_s"], has_ended=True)
 
 
 def test_clients_go_where_charon_answers(findings: Findings) -> None:
     assert findings["clients"]
     assert findings["serving"] == dict.fromkeys(findings["clients"], "c")
     assert findings["serving_at_end"] == findings["serving"]
-    assert findings["silence_s"]["greatest"] < _SILENCE_S
+    silence_s = findings["silence_s"]["greatest"]
+    expect_in_time(silence_s < _SILENCE_S, silence_s, has_ended=findings["answered_at_end"])
 
 
 def test_nothing_of_them_is_in_the_hung_gateway_when_it_goes_on(findings: Findings) -> None:

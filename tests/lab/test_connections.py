@@ -3,6 +3,7 @@
 import pytest
 
 from tests.lab.conftest import Findings, RunScenario
+from tests.missed_times import expect_in_time
 
 pytestmark = pytest.mark.lab
 
@@ -24,7 +25,8 @@ class TestReconnections:
 
     @pytest.mark.parametrize("site", ["before", "during", "after"])
     def test_its_traffic_goes_on_while_its_old_record_is_there(self, findings: Findings, site: str) -> None:
-        assert findings["silence_s"][site] < _SILENCE_MAX_S
+        silence_s = findings["silence_s"][site]
+        expect_in_time(silence_s < _SILENCE_MAX_S, silence_s, has_ended=findings["answered_at_end"])
 
 
 class TestTwins:
@@ -38,5 +40,7 @@ class TestTwins:
         assert not [event for event in findings["events"] if "contested" in event]
 
     def test_traffic_goes_on(self, findings: Findings) -> None:
-        assert findings["twins"]["silence_s"] < _MOVE_MAX_S
-        assert findings["twins"]["silence_later_s"] < _SILENCE_MAX_S
+        silence_s = findings["twins"]["silence_s"]
+        expect_in_time(silence_s < _MOVE_MAX_S, silence_s, has_ended=findings["answered_at_end"])
+        later_s = findings["twins"]["silence_later_s"]
+        expect_in_time(later_s < _SILENCE_MAX_S, later_s, has_ended=findings["answered_at_end"])

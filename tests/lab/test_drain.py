@@ -4,6 +4,7 @@ import pytest
 
 from tests.lab import topology
 from tests.lab.conftest import Findings, RunScenario
+from tests.missed_times import expect_in_time
 
 pytestmark = pytest.mark.lab
 
@@ -50,7 +51,8 @@ def test_few_pings_are_lost_by_a_move(findings: Findings) -> None:
         move["client"]: _PINGS_LOST_MAX + (move["answer_s"] - move["redirect_s"]) / _PING_INTERVAL_S
         for move in findings["drain"]["moves"]
     }
-    assert {name: both for name, both in lost.items() if max(both) > allowed[name]} == {}
+    slow = {name: both for name, both in lost.items() if max(both) > allowed[name]}
+    expect_in_time(not slow, slow, has_ended=findings["answered_at_end"])
 
 
 def test_drained_gateway_holds_nothing_of_its_clients(findings: Findings) -> None:

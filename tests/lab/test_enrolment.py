@@ -3,6 +3,7 @@
 import pytest
 
 from tests.lab.conftest import Findings, RunScenario
+from tests.missed_times import expect_in_time
 
 pytestmark = pytest.mark.lab
 
@@ -22,8 +23,10 @@ def test_init_finds_charon_and_the_address_of_its_clients(findings: Findings) ->
 
 
 def test_each_gateway_is_a_member_within_a_minute(findings: Findings) -> None:
-    assert max(findings["seconds_by_gateway"].values()) < MINUTE_S
-    assert findings["seconds_together"] < len(findings["found"]) * MINUTE_S
+    slowest_s = max(findings["seconds_by_gateway"].values())
+    expect_in_time(slowest_s < MINUTE_S, slowest_s, has_ended=True)
+    together_s = findings["seconds_together"]
+    expect_in_time(together_s < len(findings["found"]) * MINUTE_S, together_s, has_ended=True)
 
 
 def test_clients_of_a_dead_gateway_go_on_elsewhere(findings: Findings) -> None:

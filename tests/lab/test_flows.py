@@ -5,6 +5,7 @@ import pytest
 from tests.lab.conftest import Findings, RunScenario
 from tests.lab.scenarios.flows import NAT_ADDRESSES
 from tests.lab.topology import server_address
+from tests.missed_times import expect_in_time
 
 pytestmark = pytest.mark.lab
 
@@ -28,8 +29,10 @@ def test_every_connection_survives_every_move(found: Findings) -> None:
 
 @pytest.mark.parametrize("found", _ALL, indirect=True)
 def test_a_connection_resumes_with_the_first_retransmission_after_the_tunnel(found: Findings) -> None:
+    has_ended = all(resumed == found["sessions"] for resumed in found["resumed"].values())
     for stalls in found["stalls_s"].values():
-        assert max(stalls.values()) <= 2 * stalls["tunnel"] + _FIRST_TIMEOUT_S
+        limit_s = 2 * stalls["tunnel"] + _FIRST_TIMEOUT_S
+        expect_in_time(max(stalls.values()) <= limit_s, stalls, has_ended=has_ended)
 
 
 @pytest.mark.parametrize("found", _WITH_NAT, indirect=True)

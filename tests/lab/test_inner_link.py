@@ -3,6 +3,7 @@
 import pytest
 
 from tests.lab.conftest import Findings, RunScenario
+from tests.missed_times import expect_in_time
 
 pytestmark = pytest.mark.lab
 
@@ -29,7 +30,8 @@ def test_a_fault_of_all_gateways_moves_no_client(findings: Findings) -> None:
 
 def test_clients_are_soon_served_by_a_standby(findings: Findings) -> None:
     assert findings["left_at_a"] == 0
-    assert max(findings["silences_s"].values()) <= _OUTAGE_MAX_S
+    silence_s = max(findings["silences_s"].values())
+    expect_in_time(silence_s <= _OUTAGE_MAX_S, silence_s, has_ended=findings["answered_at_end"])
 
 
 def test_no_client_reconnects_and_others_lose_nothing(findings: Findings) -> None:

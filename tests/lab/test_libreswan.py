@@ -3,6 +3,7 @@
 import pytest
 
 from tests.lab.conftest import Findings, RunScenario
+from tests.missed_times import expect_in_time
 
 pytestmark = pytest.mark.lab
 
@@ -24,7 +25,7 @@ def test_it_goes_on_under_its_old_connection(findings: Findings) -> None:
     assert mover["before"] == ["10.0.3.2"]
     assert mover["serving"] in (["a"], ["c"])
     assert mover["new_connections"] == 0
-    assert mover["silence_s"] < _SILENCE_MAX_S
+    expect_in_time(mover["silence_s"] < _SILENCE_MAX_S, mover, has_ended=mover["pings_lost_afterwards"] == 0)
 
 
 def test_rekeys_of_both_sides_interrupt_nothing(findings: Findings) -> None:

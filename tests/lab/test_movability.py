@@ -4,6 +4,7 @@ import pytest
 
 from gossipsa.core.model.ineligible_reasons import IneligibleReason
 from tests.lab.conftest import Findings, RunScenario
+from tests.missed_times import expect_in_time
 
 pytestmark = pytest.mark.lab
 
@@ -22,7 +23,8 @@ def test_clients_move_exactly_if_that_was_said_of_them(findings: Findings) -> No
     movable = {name for name, client in findings["before"].items() if client["movable"]}
     assert {name for name, gateway in findings["serving"].items() if gateway != "a"} == movable
     assert movable == {"plain", "child-b", "absent-b", "everywhere"}
-    assert {name for name in movable if findings["silence_s"][name] > _MOVED_WITHIN_S} == set()
+    slow = {name for name in movable if findings["silence_s"][name] > _MOVED_WITHIN_S}
+    expect_in_time(not slow, findings["silence_s"], has_ended=slow <= set(findings["answered"]))
 
 
 def test_clients_that_one_gateway_lacks_go_to_the_other(findings: Findings) -> None:

@@ -3,6 +3,7 @@
 import pytest
 
 from tests.lab.conftest import Findings, RunScenario
+from tests.missed_times import expect_in_time
 
 pytestmark = pytest.mark.lab
 
@@ -45,4 +46,5 @@ def test_faults_beside_the_ike_daemon_lose_no_ping(scenario: str, run_scenario: 
 def test_traffic_goes_on_while_charon_is_away(run_scenario: RunScenario) -> None:
     findings = run_scenario("charon_restarted", timeout_s=_TIMEOUT_S)
     away_s = findings["fault_s"]
-    assert {name: s for name, s in findings["silence_s"].items() if s > away_s / 2} == {}
+    slow = {name: s for name, s in findings["silence_s"].items() if s > away_s / 2}
+    expect_in_time(not slow, slow, has_ended=findings["answered_at_end"])

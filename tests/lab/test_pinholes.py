@@ -3,6 +3,7 @@
 import pytest
 
 from tests.lab.conftest import Findings, RunScenario
+from tests.missed_times import expect_in_time
 
 pytestmark = pytest.mark.lab
 
@@ -29,7 +30,8 @@ def test_every_client_goes_on_at_another_gateway(findings: Findings) -> None:
     assert findings["receiving"] == sorted(findings["clients"])
     assert "a" not in findings["serving"].values()
     assert findings["new_connections"] == 0
-    assert max(findings["silences_s"].values()) < _SILENCE_S
+    silence_s = max(findings["silences_s"].values())
+    expect_in_time(silence_s < _SILENCE_S, silence_s, has_ended=findings["answered_at_end"])
 
 
 def test_clients_can_rekey_afterwards(findings: Findings) -> None:

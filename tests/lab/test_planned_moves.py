@@ -3,6 +3,7 @@
 import pytest
 
 from tests.lab.conftest import Findings, RunScenario
+from tests.missed_times import expect_in_time
 
 pytestmark = pytest.mark.lab
 
@@ -38,7 +39,8 @@ def test_few_pings_are_lost_by_a_move(findings: Findings) -> None:
         for move in findings["moves"]
     }
     lost = findings["pings_lost"]
-    assert {name: both for name, both in lost.items() if max(both) > allowed[name]} == {}
+    slow = {name: both for name, both in lost.items() if max(both) > allowed[name]}
+    expect_in_time(not slow, slow, has_ended=findings["answered_at_end"])
     assert findings["bystander_pings_lost"] == 0
 
 

@@ -3,6 +3,7 @@
 import pytest
 
 from tests.lab.conftest import Findings, RunScenario
+from tests.missed_times import expect_in_time
 
 pytestmark = pytest.mark.lab
 
@@ -30,7 +31,9 @@ def test_each_stop_has_its_cause(moves: Findings) -> None:
 
 
 def test_session_timeout_ends_a_moved_session(moves: Findings) -> None:
-    assert 0 <= moves["rows"][1]["seconds"] - moves["timeout_s"] <= _LATE_S_MAX
+    late_s = moves["rows"][1]["seconds"] - moves["timeout_s"]
+    assert late_s >= 0
+    expect_in_time(late_s <= _LATE_S_MAX, late_s, has_ended=not moves["connected"])
     assert moves["connected"] == []
 
 

@@ -3,6 +3,7 @@
 import pytest
 
 from tests.lab.conftest import Findings, RunScenario
+from tests.missed_times import expect_in_time
 
 pytestmark = pytest.mark.lab
 
@@ -30,7 +31,8 @@ def test_clients_find_the_nats_at_the_taker_that_they_found_before(findings: Fin
 def test_a_few_pings_are_lost_at_most(findings: Findings) -> None:
     lost = findings["pings_lost_by_roaming"]
     assert set(lost) == set(findings["clients"])
-    assert max(map(max, lost.values())) <= _A_FEW
+    has_ended = findings["receiving"] == sorted(findings["clients"])
+    expect_in_time(max(map(max, lost.values())) <= _A_FEW, lost, has_ended=has_ended)
     assert max(map(max, findings["pings_lost_afterwards"].values())) == 0
 
 

@@ -3,6 +3,7 @@
 import pytest
 
 from tests.lab.conftest import Findings, RunScenario
+from tests.missed_times import expect_in_time
 
 pytestmark = pytest.mark.lab
 
@@ -27,7 +28,8 @@ def findings(request: pytest.FixtureRequest, run_scenario: RunScenario) -> Findi
 def test_every_tunnel_survives_as_predicted(findings: Findings, step: str) -> None:
     for name, fate in findings["steps"][step].items():
         assert {key: fate[key] for key in _UNHARMED} == _UNHARMED, name
-        assert fate["outage_s"] <= _OUTAGE_MAX_S + _EXTRA_S.get(name.split("-")[0], 0), name
+        limit_s = _OUTAGE_MAX_S + _EXTRA_S.get(name.split("-")[0], 0)
+        expect_in_time(fate["outage_s"] <= limit_s, (name, fate), has_ended=not fate["is_down"])
         assert fate["protected"] == "yes" or name == "at-standby", name
 
 

@@ -2,6 +2,8 @@
 
 import pytest
 
+from tests.missed_times import expect_in_time
+
 pytestmark = pytest.mark.lab
 
 
@@ -14,7 +16,8 @@ def test_sessions_survive_rekeys_and_the_death_of_gossipsa(run_scenario, scenari
     assert found["rekeyed_after_drain"] == found["clients"]
     assert found["was_frozen_when_killed"]
     assert found["rekeyed_after_kill"] == found["clients"]
-    assert max(found["silences_after_kill"].values()) < 1
+    silence_s = max(found["silences_after_kill"].values())
+    expect_in_time(silence_s < 1, silence_s, has_ended=found["answered_at_end"])
     assert found["new_connections"] == 0
     assert found["repeated_sequence_numbers"] == []
 

@@ -3,6 +3,7 @@
 import pytest
 
 from tests.lab.conftest import Findings, RunScenario
+from tests.missed_times import expect_in_time
 
 pytestmark = pytest.mark.lab
 
@@ -28,7 +29,8 @@ def test_every_client_goes_on_without_a_new_connection(findings: Findings) -> No
     assert findings["receiving"] == sorted(findings["clients"])
     assert not {"a", *findings["expelled"]}.intersection(findings["serving"].values())
     assert findings["new_connections"] == 0
-    assert max(findings["silences_s"].values()) < _SILENCE_S
+    silence_s = max(findings["silences_s"].values())
+    expect_in_time(silence_s < _SILENCE_S, silence_s, has_ended=findings["answered_at_end"])
 
 
 def test_clients_can_rekey_afterwards(findings: Findings) -> None:

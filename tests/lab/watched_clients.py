@@ -10,7 +10,7 @@ from tests.lab.capture import Capture, Packets, repeated_sequence_numbers
 from tests.lab.laboratory import PING_INTERVAL_MS, ClientStatus, Laboratory
 from tests.lab.leftovers import clients_in
 from tests.lab.takeover_report import add_to_timeline, moves, new_connections, pings_lost, summary
-from tests.lab.traffic.programs import PingLog
+from tests.lab.traffic.programs import PingLog, all_answered_at
 
 _COPIES = 2
 """A client is only moved to a gateway that has a copy."""
@@ -93,6 +93,7 @@ class WatchedClients:
         print(timeline.table())
         return {
             "clients": self.names,
+            "answered_at_end": all_answered_at([*self._logs.values(), *self._backward_logs.values()], end_ns),
             "bystander_pings_lost": sum(
                 log.lost_between(start_ns, end_ns) for log in self._bystander_logs.values()
             ),

@@ -9,7 +9,7 @@ from typing import Any
 from tests.lab import topology
 from tests.lab.laboratory import Laboratory
 from tests.lab.strongswan import ESP_PROPOSAL, GATEWAY_ID, IKE_PROPOSAL, Charon
-from tests.lab.traffic.programs import Pings
+from tests.lab.traffic.programs import Pings, all_answered_at
 from tests.lab.vici_client import ViciError
 from tests.lab.waiting import wait_until
 
@@ -79,6 +79,7 @@ def reconnections(results: Path) -> dict[str, Any]:
                 "silence_later_s": logs[twin].silence_s(moved_ns + 2 * 10**9, end_ns),
             },
             "events": _events(lab, cut_ns),
+            "answered_at_end": all_answered_at(logs.values(), end_ns),
         }
 
 

@@ -7,7 +7,7 @@ from typing import Any
 from tests.lab import topology
 from tests.lab.laboratory import Laboratory
 from tests.lab.strongswan import ESP_PROPOSAL, GATEWAY_ID, IKE_PROPOSAL, Charon
-from tests.lab.traffic.programs import Pings
+from tests.lab.traffic.programs import Pings, all_answered_at
 from tests.lab.waiting import wait_until
 
 _OWNER = "a"
@@ -74,6 +74,7 @@ def movability(results: Path) -> dict[str, Any]:
             "silence_s": {
                 name: logs[address].silence_s(cut_ns, end_ns) for name, address in addresses.items()
             },
+            "answered": [name for name, each in addresses.items() if all_answered_at([logs[each]], end_ns)],
             "summary": summary,
             "metrics": metrics,
             "immovable_events": _events(lab, _OWNER, "clients-immovable"),

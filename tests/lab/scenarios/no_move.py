@@ -10,6 +10,7 @@ from tests.lab import topology
 from tests.lab.capture import Capture, repeated_sequence_numbers
 from tests.lab.gossipsa_node import filter_mesh
 from tests.lab.laboratory import Laboratory
+from tests.lab.traffic.programs import all_answered_at
 
 _CLIENTS = 10
 _SETTLE_S = 2.0
@@ -84,6 +85,7 @@ def _watch(results: Path, what: str, fault: Callable[[Laboratory], None], **take
             "clients": names,
             "serving": serving,
             "fault_s": fault_s,
+            "answered_at_end": all_answered_at(logs.values(), end_ns),
             "exchanges": dict(packets.exchanges_between(fault_ns, end_ns)),
             "pings_lost": {
                 name: logs[status.virtual_address].lost_between(fault_ns, end_ns)

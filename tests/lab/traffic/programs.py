@@ -148,6 +148,11 @@ def sources_answered(namespace: str, sources: Sequence[str], server: str) -> lis
     return answered
 
 
+def all_answered_at(logs: Iterable[PingLog], end_ns: int) -> bool:
+    """Return whether every log has a reply in the last half second before `end_ns`, or later."""
+    return all(log.first_reply_from_ns(end_ns - 500_000_000) is not None for log in logs)
+
+
 def lost_in_total(logs: Iterable[PingLog]) -> int:
     return sum(log.lost for log in logs)
 

@@ -24,6 +24,7 @@ from gossipsa.backends.kernel.xfrm.uapi import (
 from gossipsa.ipsec.replay_window import ReplayWindow
 from tests.backends.kernel.rigs import XfrmRig, find, run
 from tests.backends.kernel.samples import CLIENT, CLIENT6, GATEWAY, GATEWAY6, cbc_sa, gcm_sa
+from tests.missed_times import expect_in_time
 
 ALGORITHMS = f"auth-trunc 'hmac(sha256)' 0x{'11' * 32} 128 enc 'cbc(aes)' 0x{'22' * 16}"
 LEGACY = SaId(0x4000, CLIENT)
@@ -187,7 +188,8 @@ async def test_few_sas_cost_the_same_among_many(real_rig: XfrmRig) -> None:
     many = [gcm_sa(0x30000 + number) for number in range(5000)]
     assert set(await kernel.add_sas(many)) == {None}
     # A listing of all takes ten times as long.
-    assert await seconds() < 4 * alone
+    among_many = await seconds()
+    expect_in_time(among_many < 4 * alone, (alone, among_many), has_ended=True)
 
 
 async def test_lost_events_lead_to_a_listing(real_rig: XfrmRig) -> None:
