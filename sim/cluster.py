@@ -25,6 +25,7 @@ from gossipsa.core.model.settings import (
 )
 from gossipsa.core.swim.settings import LAN, SwimSettings
 from gossipsa.identifiers import BootId, Endpoint, IpAddress
+from gossipsa.ipsec.security_association import ChildSa
 from gossipsa.status import ClientStatus, GatewayStatus
 from gossipsa.wire.keyring import Keyring
 from sim.client import Client
@@ -195,6 +196,7 @@ class Cluster:
         self._roams = 0
         self._sampled: dict[str, dict[str, ClientStatus]] | None = None
         """The cached result of `holders`, during one round of sampling."""
+        self.configured_children: dict[str, ChildSa] = {}
         self.started_at: dict[str, str] = {}
         """The gateway that each client connected to."""
 

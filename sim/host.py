@@ -27,7 +27,7 @@ from gossipsa.ikev2.header import HEADER_BYTES, decode_header
 from gossipsa.ikev2.liveness import is_sign_of_life
 from gossipsa.ikev2.registry import PayloadType
 from gossipsa.ipsec.esp import peek_esp
-from gossipsa.ipsec.security_association import SaCounters
+from gossipsa.ipsec.security_association import ChildSa, SaCounters
 from gossipsa.wire.trust import TrustList
 from sim.client import SERIAL_BYTES
 from sim.host_clock import HostClock
@@ -71,6 +71,7 @@ class HostWorld(Protocol):
     """The calls that a host makes to the cluster."""
 
     paths: TakeoverPaths
+    configured_children: dict[str, ChildSa]
 
     def send_mesh(self, host: Host, destination: Endpoint, data: bytes) -> None: ...
 
@@ -571,6 +572,10 @@ class Host:
         self._world.observe(ClientForgotten(client=daemon_session.name, gateway=self.name))
         if self.process is not None and daemon_session.follower == self.process.boot:
             self._feed_soon(inputs.ClientDeleted(client=daemon_session.client))
+
+    @property
+    def configured_children(self) -> dict[str, ChildSa]:
+        return self._world.configured_children
 
     def client_dismissed(self, daemon_session: DaemonSession) -> None:
         self._world.observe(ClientDismissed(client=daemon_session.name, gateway=self.name))

@@ -40,6 +40,10 @@ class DaemonWorld(Protocol):
 
     def send_ike_message(self, source: Endpoint, destination: Endpoint, data: bytes) -> None: ...
 
+    @property
+    def configured_children(self) -> dict[str, ChildSa]:
+        """By client: the template for new CHILD_SAs, which every charon has in its configuration."""
+
     def client_changed(self, daemon_session: DaemonSession) -> None:
         """Report a new or changed client to gossipsa, if that is running."""
 
@@ -195,6 +199,7 @@ class SimulatedIkeDaemon:
             habits=habits,
             random=self._random,
         )
+        self._world.configured_children[name] = state.children[0]
         added = self._add(self._new_id(state), state, is_passive=False)
         self._kernel.add_sas(list(reversed(self._sas(added.session, state.children[0]))))
         added.has_told_addresses = habits.virtual_address is None
@@ -359,6 +364,8 @@ class SimulatedIkeDaemon:
             is_passive=is_passive,
             waits_ns=self._waits_ns,
         )
+        if not state.children:
+            added.session.pattern = self._world.configured_children.get(added.name)
         self._sessions.append(added)
         self._keep_policies(added.session, state.children)
         return added

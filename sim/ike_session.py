@@ -143,7 +143,7 @@ class IkeSession:
         self._expired: set[int] = set()
         self._closing: set[int] = set()
         """The outbound SPIs of the CHILD_SAs that this side has begun to delete."""
-        self._pattern = state.children[-1] if state.children else None
+        self.pattern = state.children[-1] if state.children else None
         """A CHILD_SA that serves as the template for new ones."""
         self.rekeying_since_ns: int | None = None
         """When our CREATE_CHILD_SA request was first sent, if one is in flight."""
@@ -193,8 +193,8 @@ class IkeSession:
 
     def create_missing_child(self) -> None:
         """Request a CHILD_SA if there is none, unless another request is in flight."""
-        if not self.state.children and self._in_flight is None and self._pattern is not None:
-            self._ask_for_child(self._pattern, is_rekey=False)
+        if not self.state.children and self._in_flight is None and self.pattern is not None:
+            self._ask_for_child(self.pattern, is_rekey=False)
 
     def _ask_for_child(self, pattern: ChildSa, *, is_rekey: bool) -> None:
         """Request a CHILD_SA with the selectors of `pattern`, which it replaces if `is_rekey`."""
@@ -495,7 +495,7 @@ class IkeSession:
         return tuple(answer)
 
     def _answer_child(self, message: Message) -> tuple[Payload, ...]:
-        old = self._pattern
+        old = self.pattern
         is_rekey = False
         for payload in message.payloads:
             if isinstance(payload, Notify) and payload.type == NotifyType.REKEY_SA:

@@ -42,7 +42,6 @@ _IN_CI = {
 }
 """The faults that CI has time for, by method, gateways and client."""
 _KNOWN_LOSSES = {
-    "lan-2-phone-target-crash": "a new owner without a lane rekeys into Android's lost liveness check",
     "lan-2-phone-pause": "only the stalled former owner knows that the client has left its NAT",
 }
 

@@ -50,3 +50,8 @@ def test_restarted_new_owner_keeps_a_client_of_which_it_has_the_former_owners_co
 
 def test_client_with_a_ticket_that_refuses_the_rekey_soon_creates_a_child_sa() -> None:
     served("g3 c2; 0 tickets 0; 0 quirk c2 no-rekey; 0 crash g2 +2000", 7036)
+
+
+def test_client_that_was_restored_without_a_child_sa_can_create_one() -> None:
+    rekeys = "0 quirk c1 windows; 0 rekey c1 esp; 3927 rekey c1 esp"
+    served(f"g2 c1; 0 service lan; {rekeys}; 35 crash g1 +7380; 3615 charon g2 +3043", 71)

@@ -78,7 +78,10 @@ class LaneSharing(FailoverComponent):
         is_standby = client in self._store and not self._peers.is_draining(self._me.gateway)
         if client not in self._replicator and not is_standby:
             for key, heirs in keys.items():
-                self._hand_on(key, heirs if owner is None else (owner.gateway, *heirs))
+                # A drained gateway may be the only standby. Without a lane, its takeover would depend on a
+                # rekey. It may also be switched off with that lane, so it keeps none if lanes are scarce.
+                keep = int(client in self._store and self._count(key) >= _HELD_BACK_MAX)
+                self._hand_on(key, heirs if owner is None else (owner.gateway, *heirs), keep=keep)
 
     def share_with(self, replica: GatewayInstance, client: ClientId) -> None:
         """Give half of a released client's lanes to a replica that has none."""
@@ -229,11 +232,11 @@ class LaneSharing(FailoverComponent):
         peers = self._peers
         return name != self._me.gateway and peers.is_live(name) and peers.level(name) >= ShareLanes.NEW_AT
 
-    def _hand_on(self, key: KeyId, heirs: Iterable[GatewayName]) -> None:
+    def _hand_on(self, key: KeyId, heirs: Iterable[GatewayName], *, keep: int = 0) -> None:
         # A gateway may get the client before the end of its drain is known here.
         names = sorted(filter(self._may_get, heirs), key=self._peers.is_draining)
         heir = self._peers.holder(names[0]) if names else None
-        count = self._count(key)
+        count = self._count(key) - keep
         if (held_back := self._held_back.get(key[0])) is not None:
             count = 0 if key in held_back else count - min(_HELD_BACK_MAX, count // 2)
             held_back[key] = tuple(names)

@@ -23,7 +23,7 @@ from gossipsa.core.failover.client_contexts import REMEMBERED_MAX
 from gossipsa.core.failover.connections import Connections
 from gossipsa.core.failover.coordinator import Coordinator
 from gossipsa.core.failover.installing import Removals
-from gossipsa.core.failover.numbers import PacedRekeys
+from gossipsa.core.failover.numbers import PacedRekeys, ceilings_after_takeover
 from gossipsa.core.failover.own_clients import OwnClients
 from gossipsa.core.failover.part import FailoverComponent, FailoverDependencies
 from gossipsa.core.failover.redirect import with_endpoints
@@ -293,6 +293,10 @@ class Adoption(FailoverComponent):
         """
         context = self._contexts.ours(client)
         if context is not None and context.record.epoch == epoch:
+            if not context.installed.is_lost and _awaits_reclaim(context):
+                # The reclaim would have moved above the other gateway's numbers. Now the next owner has to.
+                # mark: released-during-reclaim
+                self._replicator.note_sent_by_others(client, ceilings_after_takeover(context.record))
             context.installed.is_lost = True
             self.release_if_lost(context)
             if is_here and not self._replicator.keeps_copies:
@@ -513,6 +517,11 @@ class Adoption(FailoverComponent):
         for name in dict.fromkeys(self._holders(record)):
             if name in self._keyring:
                 self._outbox.send(name, DropRecords(versions=(RecordVersion.of(record),)))
+
+
+def _awaits_reclaim(context: ClientContext) -> bool:
+    """True if the client has not answered us since another gateway may have served it."""
+    return context.ended_call is not None or (context.window is not None and context.window.is_reclaim)
 
 
 def _was_found(context: ClientContext) -> bool:

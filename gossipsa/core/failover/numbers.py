@@ -137,6 +137,11 @@ def _effective_ceiling(claims: OthersClaims, outbound_spi: int) -> int:
     return max(claims.known.get(outbound_spi, 0), *claimed, 0)
 
 
+def ceilings_after_takeover(record: ClientRecord) -> dict[int, int]:
+    """By outbound SPI, the highest number that a gateway may have sent in an unreported takeover."""
+    return {key.outbound_spi: max(key.ceiling, SHARED_FIRST) + ROUND_PACKETS for key in record.keys}
+
+
 def _replacement(record: ClientRecord, outbound_spi: int) -> RekeyChild:
     """Return the effect that replaces a key at once, by deletion if the client is known to refuse a rekey."""
     return RekeyChild(
@@ -191,12 +196,11 @@ class RaisedCeilings(FailoverComponent):
     def go_above_target(self, case: ClientContext, *, now_ns: int) -> None:
         """Move all keys above the numbers that a switchover's target may have used in its first range."""
         record = case.record
-        for key in record.keys:
-            above = max(key.ceiling, SHARED_FIRST) + ROUND_PACKETS
+        for outbound_spi, above in ceilings_after_takeover(record).items():
             # mark: lane-exhausted-on-return
-            if not self._go_above(case, key.outbound_spi, above, now_ns):
+            if not self._go_above(case, outbound_spi, above, now_ns):
                 # The client may drop lower numbers as replays now, so only a new key helps.
-                self._outbox.do(_replacement(record, key.outbound_spi))
+                self._outbox.do(_replacement(record, outbound_spi))
 
     def hear_last_numbers(
         self, message: CloseWindows, *, now_ns: int, sender: GatewayName | None = None

@@ -57,7 +57,9 @@ class RecoverySource(FailoverComponent):
         """
         records: list[ClientRecord] = []
         looked_at = 0
-        for each in sorted({*self._store.shards_of(owner.gateway), *self._replicator.shards()}):
+        dead = [name for name in self._store.owners() if self._is_dead(name) and name != owner.gateway]
+        stored = (each for name in (owner.gateway, *dead) for each in self._store.shards_of(name))
+        for each in sorted({*stored, *self._replicator.shards()}):
             if each < shard:
                 continue
             if len(records) >= _RETURNED_AT_ONCE or looked_at >= _SCAN_BATCH:
@@ -68,6 +70,11 @@ class RecoverySource(FailoverComponent):
             looked_at += _COST_OF_DEFERRED * sum(client in self._contexts.deferred for client in kept)
             records += self._kept_for(owner, kept)
             records += self._taken_from(owner.gateway, owned)
+            orphans = [client for name in dead for client in self._store.clients_of_shard(name, each)]
+            looked_at += _COST_OF_DEFERRED * len(orphans)
+            for record in self._orphans_from(owner.gateway, orphans):
+                # mark: orphan-returned-to-former-owner
+                records.append(self._as_served_by(owner.gateway, record))
         return records, SHARD_COUNT
 
     def _return(self, name: GatewayName, records: list[ClientRecord], *, following: int = 0) -> None:
@@ -98,6 +105,20 @@ class RecoverySource(FailoverComponent):
             context = self._contexts.ours(owned.record.client) if name in owned.record.former_owners else None
             if context is not None:
                 yield self._as_served_by(name, context.whereabouts.taken or context.record)
+
+    def _is_dead(self, name: GatewayName) -> bool:
+        return name != self._me.gateway and not self._peers.is_live(name)
+
+    def _orphans_from(self, name: GatewayName, clients: Iterable[ClientId]) -> Iterator[ClientRecord]:
+        """Our copies of dead owners' clients that once belonged to this gateway, at a service address.
+
+        Without a record, the gateway would at once rekey what its IKE daemon still has, with a message ID
+        that the dead owner has used. charon deletes the IKE_SA when it gets the client's cached response.
+        """
+        for kept in filter(None, map(self._store.peek, clients)):
+            is_at_address = self._advertised_addresses.is_service_address(kept.address)
+            if is_at_address and name in (record := kept.unpack()).former_owners:
+                yield record
 
     def _as_served_by(self, name: GatewayName, record: ClientRecord) -> ClientRecord:
         """The record as a former owner may still be serving it.

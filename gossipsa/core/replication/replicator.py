@@ -344,6 +344,11 @@ class Replicator:
         owned.in_use = {**owned.in_use, outbound_spi: numbers}
         self._bump(owned, owned.record.with_ceilings({outbound_spi: numbers.last}))
 
+    def note_sent_by_others(self, client: ClientId, ceilings: dict[int, int]) -> None:
+        """Tell the next owner that another gateway may have sent up to these numbers, by outbound SPI."""
+        owned = self._owned[client]
+        self._bump(owned, owned.record.with_ceilings(ceilings))
+
     def note_obeyed(self, client: ClientId, redirect: SentRequest) -> None:
         """Record that an owned client has confirmed one of our redirects."""
         owned = self._owned.get(client)

@@ -1,0 +1,27 @@
+"""Schedules of docs/internals/known-races.md. If one ends better than it says here, update that page."""
+
+import pytest
+
+from sim.fates import Fate
+from sim.play import play
+
+pytestmark = pytest.mark.slow
+
+
+def test_response_that_a_flapping_route_gives_to_the_other_holder_ends_the_session():
+    outcome = play("g2 c1; 0 service lan; 0 divide g1|g2 +4000; 148 waver g1 40 +3500")
+    assert outcome.violation.checker == "NoDismissal"
+
+
+def test_site_with_only_a_ticket_that_refuses_the_rekey_is_told_to_reconnect():
+    outcome = play("g3 c2; 0 tickets 0; 0 quirk c2 no-rekey; 5574 cutoff g3 all +3340", 62653041)
+    assert outcome.violation is None
+    assert outcome.fates == {"c1": Fate.SERVED, "c2": Fate.LOST_SESSION}
+
+
+def test_late_import_of_a_ticket_costs_no_session():
+    settings = "0 tickets 0; 0 defer off; 0 timers short; 0 steps 50 +12643"
+    outcome = play(f"g4 c4; {settings}; 421 interrupt any install 2 hang +1575; 860 pause g1 +3266", 62653024)
+    assert any(note.text == "late import" for note in outcome.cluster.trace.notes)
+    assert outcome.violation is None
+    assert set(outcome.fates.values()) == {Fate.SERVED}
