@@ -52,7 +52,7 @@ class RecordsSurvive(Checker):
       there are k again.
     - Nothing is required while another gateway's IKE daemon has a connection that the client abandoned,
       because only the client knows which connection is newer.
-    - The guarantee ends `hold_ns` after the owner has left the mesh.
+    - The guarantee ends `hold_ns` after the owner has left the mesh, or when the operator ends the session.
     """
 
     observes = (ClientConnected, ClientForgotten, FaultInjected, GatewayEmptied)
@@ -85,7 +85,7 @@ class RecordsSurvive(Checker):
                 if entry.role == "owner":
                     self._note(client, owner, holders, boots)
             safe = self._safe.get(client)
-            if safe is None:
+            if safe is None or self.cluster.clients[client].is_terminated:
                 continue
             if any(entry.role == "owner" for entry in holders.values()):
                 safe.owned_ns = self.now_ns

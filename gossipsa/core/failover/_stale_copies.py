@@ -4,6 +4,9 @@ A presumed ownership has a new epoch, but its keys are only as new as the versio
 with newer keys defends them in a conflict (conflict.py). This module covers the two other cases: a replica
 has a newer copy, or the session has ended. That gateway refuses the presumed record, and answers each
 retransmission with a correction.
+
+A former owner that was cut off can also miss both a takeover and the end of the session. It is told of that
+takeover, and resolves the conflict as if the session still existed.
 """
 
 from __future__ import annotations
@@ -17,7 +20,7 @@ from gossipsa.core.failover.conflict import Conflicts
 from gossipsa.core.failover.part import FailoverComponent, FailoverDependencies
 from gossipsa.core.failover.takeovers import Takeovers
 from gossipsa.core.model._presumption import Presumption
-from gossipsa.core.model.failover_messages import CorrectPresumption
+from gossipsa.core.model.failover_messages import AnnounceOwnership, CorrectPresumption, Ownership
 from gossipsa.core.model.record import ClientRecord
 from gossipsa.identifiers import ClientId, Epoch, GatewayInstance, GatewayName
 
@@ -29,15 +32,24 @@ class StaleCopies(FailoverComponent):
         super().__init__(shared)
         self._takeovers = takeovers
         self._conflicts = conflicts
-        self._ended: dict[ClientId, Epoch] = {}
-        """The last confirmed epoch of each session that has ended here, oldest first."""
+        self._ended: dict[ClientId, Ownership] = {}
+        """The last ownership of each session that has ended here, oldest first."""
 
     def session_ended(self, record: ClientRecord) -> None:
         """Remember a deleted client, unless it may have timed out because clients cannot reach this host."""
-        if self._advertised_addresses.is_proven(record.state.ike_sa.local.address):
-            self._ended[record.client] = record.confirmed_version[0]
+        addresses, address = self._advertised_addresses, record.state.ike_sa.local.address
+        if addresses.is_proven(address) or (record.former_owners and not addresses.binds_clients(address)):
+            self._ended[record.client] = Ownership.of(record)
             if len(self._ended) > REMEMBERED_MAX:
                 del self._ended[next(iter(self._ended))]
+
+    def refuse_ended(self, record: ClientRecord) -> bool:
+        """If a record is older than an ownership that has ended here, tell its owner and return True."""
+        last = self._ended.get(record.client)
+        if last is None or record.epoch >= last.epoch or record.client in self._replicator:
+            return False
+        self._outbox.send(record.owner, AnnounceOwnership(ownerships=(last,)))
+        return True
 
     def refuse(self, sender: GatewayName, client: ClientId, epoch: Epoch, source: Presumption | None) -> bool:
         """If a presumed ownership is stale, send its correction and return True."""
@@ -45,7 +57,8 @@ class StaleCopies(FailoverComponent):
             return False
         kept = self._store.get(client)
         if kept is None:
-            is_stale = client in self._ended and source.epoch <= self._ended[client]
+            last = self._ended.get(client)
+            is_stale = last is not None and source.epoch <= (last.presumed or last).epoch
         else:
             is_stale = kept.epoch < epoch and kept.has_newer_keys(source)
         if is_stale:

@@ -68,6 +68,8 @@ class KeptRecords(FailoverComponent):
                 continue
             if self.stale_copies.refuse(sender.gateway, record.client, record.epoch, record.presumed):
                 continue
+            if self.stale_copies.refuse_ended(record):
+                continue
             context = self._contexts.ours(record.client)
             if context is not None:
                 if record.epoch < context.record.epoch:
