@@ -419,7 +419,7 @@ class Host:
             self._backlog.append(arrival)
 
     def _receive_ike(self, data: bytes, source: Endpoint, destination: Endpoint) -> None:
-        if self.ike_filter.drops(data, destination.address):
+        if self.ike_filter.drops(data, destination.address, is_input=True):
             return
         spi = data[:8]
         if spi in self._signs_awaited and is_sign_of_life(data, spi_i=spi):

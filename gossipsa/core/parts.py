@@ -134,6 +134,7 @@ class Parts:
             peers=peers,
             places=self.service_addresses.places,
         )
+        self.freezes.own_addresses = lambda: told_addresses.local
         shared = FailoverDependencies(
             me=me,
             settings=settings,

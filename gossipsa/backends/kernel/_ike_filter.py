@@ -36,7 +36,7 @@ _NETWORK, _TRANSPORT = 1, 2
 _META_FAMILY, _META_PROTOCOL = 15, 16
 _REGISTER = 1
 _HAS_TIMEOUTS, _APPEND = 0x10, 0x800
-_SETS = {"ike_sas": (4, 16), "ipv4": (7, 4), "ipv6": (8, 16)}
+_SETS = {"ike_sas": (4, 16), "ipv4": (7, 4), "ipv6": (8, 16), "hidden4": (7, 4), "hidden6": (8, 16)}
 """The type of each set's key as the program nft numbers it, and its length."""
 _ELEMENTS_AT_ONCE = 1_024
 _RESPONSE_FLAG = 0x20
@@ -56,14 +56,16 @@ class IkeFilter:
             self._socket.close()
             self._socket = None
 
-    def replace(self, frozen: Sequence[tuple[IkeSpis | IpAddress, int]]) -> None:
-        """Freeze only these IKE_SAs and local addresses, each for so many nanoseconds. Raises KernelError."""
+    def replace(
+        self, frozen: Sequence[tuple[IkeSpis | IpAddress, int]], hidden: Sequence[tuple[IpAddress, int]] = ()
+    ) -> None:
+        """Write the lists of a `FreezeIke`. Raises KernelError."""
         elements: dict[str, list[_Value]] = {}
-        for subject, left_ns in frozen:
+        for index, (subject, left_ns) in enumerate((*frozen, *hidden)):
             if isinstance(subject, IkeSpis):
                 name, key = "ike_sas", subject.initiator + subject.responder
             else:
-                name, key = f"ipv{subject.version}", subject.packed
+                name, key = f"{'ipv' if index < len(frozen) else 'hidden'}{subject.version}", subject.packed
             # An element whose timeout rounds to no kernel tick would never expire.
             timeout_ms = max(left_ns // 1_000_000, 20)
             elements.setdefault(name, []).append({1: {1: key}, 4: timeout_ms.to_bytes(8, "big")})
@@ -123,18 +125,27 @@ def _rules(*, is_input: bool) -> Iterator[list[_Value]]:
     has_marker = [_load(_TRANSPORT, 8, 4), _equals(bytes(4))]
     for is_ike, at in ((on_500, 8), (has_marker, 12)):
         yield [*is_udp, *is_ike, _load(_TRANSPORT, at, 16), *_drop_if_in("ike_sas")]
-        starts_rekey = [
-            _load(_TRANSPORT, at + 17, 2),
-            _equals(bytes((0x20, ExchangeType.CREATE_CHILD_SA))),  # IKE version, exchange type
-            _load(_TRANSPORT, at + 19, 1),
-            _mask(_RESPONSE_FLAG),
-            _equals(b"\0"),
-        ]
-        for name, family, source in (("ipv4", socket.AF_INET, 12), ("ipv6", socket.AF_INET6, 8)):
-            length = _SETS[name][1]
-            is_family = [_meta(_META_FAMILY), _equals(bytes((family,)))]
-            local_address = _load(_NETWORK, source + length * is_input, length)
-            yield [*is_udp, *is_ike, *starts_rekey, *is_family, local_address, *_drop_if_in(name)]
+        for rule in _of_requests(ExchangeType.CREATE_CHILD_SA, at, "ipv", is_input=is_input):
+            yield [*is_udp, *is_ike, *rule]
+        if is_input:
+            for rule in _of_requests(ExchangeType.INFORMATIONAL, at, "hidden", is_input=True):
+                yield [*is_udp, *is_ike, *rule]
+
+
+def _of_requests(exchange: ExchangeType, at: int, sets: str, *, is_input: bool) -> Iterator[list[_Value]]:
+    """For each family, drop requests with the IKE header at an offset, if a set has their local address."""
+    is_request = [
+        _load(_TRANSPORT, at + 17, 2),
+        _equals(bytes((0x20, exchange))),  # IKE version, exchange type
+        _load(_TRANSPORT, at + 19, 1),
+        _mask(_RESPONSE_FLAG),
+        _equals(b"\0"),
+    ]
+    for name, family, source in ((f"{sets}4", socket.AF_INET, 12), (f"{sets}6", socket.AF_INET6, 8)):
+        length = _SETS[name][1]
+        is_family = [_meta(_META_FAMILY), _equals(bytes((family,)))]
+        local_address = _load(_NETWORK, source + length * is_input, length)
+        yield [*is_request, *is_family, local_address, *_drop_if_in(name)]
 
 
 def _meta(key: int) -> _Value:

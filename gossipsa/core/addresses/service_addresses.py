@@ -467,6 +467,11 @@ class ServiceAddresses(AddressComponent):
         are_idle = [self._freezes.address(each, now_ns=now_ns) for each in self.members(address)]
         return all(are_idle)
 
+    def _keep_roamers(self, known: ServiceAddress, now_ns: int) -> None:
+        """While an address is away from its clients, keep them from switching to this gateway's own."""
+        if self._freezes and known.state is not AddressState.HELD and self._clients.has_any(known.address):
+            self._freezes.hide_own_addresses(now_ns=now_ns)
+
     def _thaw(self, address: IpAddress) -> None:
         if self._freezes is not None:
             for each in self.members(address):
@@ -541,6 +546,7 @@ class ServiceAddresses(AddressComponent):
                 for each in self.members(known.address):
                     self.paths.address_left(each)
                 self._outbox.do(LeaveAddress(address=known.address))
+                self._keep_roamers(known, now_ns)
             case AddressState.YIELDED:
                 self._yield(known, event, now_ns)
 
@@ -734,6 +740,8 @@ class ServiceAddresses(AddressComponent):
         self._pending_releases.review(now_ns=now_ns)
         self._news.review()
         self._withdraw_if_cut_off(now_ns)
+        for known in self._known:
+            self._keep_roamers(known, now_ns)
         self._pass_due(now_ns)
         if self.has_host_addresses and self._has_heard_all(now_ns):
             self._vacancies.review(now_ns=now_ns)

@@ -9,10 +9,14 @@ and both sides retransmit what was dropped. So there is nothing to undo if gossi
 
 A hung IKE daemon answers a queued rekey when it resumes, before it learns that the client has moved. Such a
 client therefore stays frozen after its switchover, until the IKE daemon has worked off its queue.
+
+A roaming client probes all addresses that charon has advertised, and stays with the first that answers. While
+its service address is away, that would be the gateway's own, which is therefore hidden from such probes.
 """
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from enum import Enum, auto
 
 import msgspec
@@ -41,6 +45,7 @@ CLIENT_WAIT_NS = 6_000 * _MS
 """How long a switchover waits for an exchange to end. It allows for one retransmission."""
 _ADDRESS_WAIT_NS = 1_500 * _MS
 """The same for an address. It is shorter, because a retransmitted rekey would be dropped."""
+_HIDDEN_NS = 3_000 * _MS
 
 
 class Readiness(Enum):
@@ -81,6 +86,8 @@ class Freezes:
         self.is_urgent = False
         """True while this gateway cannot serve its clients. Moves then wait for no exchange."""
         self._frozen: dict[ClientContext | IpAddress, _Freeze] = {}
+        self.own_addresses: Callable[[], tuple[IpAddress, ...]] = tuple
+        self._hidden_until_ns = 0
         self._number = 0
         self._has_changed = False
         self._problem = ""
@@ -106,6 +113,7 @@ class Freezes:
         """Freeze a service address until `thaw`. Return True once it can move."""
         if FreezeIke in self._outbox.ignored or self.is_urgent:
             return True
+        self.hide_own_addresses(now_ns=now_ns)
         freeze = self._freeze(address, address, now_ns)
         if not self.exchanges.is_idle_at(address, asked_by_ns=freeze.reported_ns or now_ns, now_ns=now_ns):
             freeze.busy_ns = now_ns
@@ -118,6 +126,11 @@ class Freezes:
             if client and (owned := self._replicator.get(client)) and owned.record.first_untaken is None:
                 self._replicator.note_untaken(client, SentRequest(spis=spis, message_id=message_id))
         return True
+
+    def hide_own_addresses(self, *, now_ns: int) -> None:
+        """Hide those without clients. Repeat this once a second for as long as it is needed."""
+        if FreezeIke not in self._outbox.ignored and self._hidden_until_ns - now_ns < _HIDDEN_NS * 3 // 4:
+            self._hidden_until_ns, self._has_changed = now_ns + _HIDDEN_NS, True
 
     def ends_ns(self, context: ClientContext) -> int | None:
         """The earliest time at which the kernel thaws a client; None if it is not frozen."""
@@ -152,12 +165,19 @@ class Freezes:
                     freeze.began_ns, self._has_changed = now_ns, True
             elif not each.is_leaving:
                 self.thaw(each)
+        if 0 < self._hidden_until_ns <= now_ns:
+            self._hidden_until_ns, self._has_changed = 0, True
         if self._has_changed:
             self._has_changed = False
             self._number += 1
             left = {each.subject: each.began_ns + FREEZE_NS - now_ns for each in self._frozen.values()}
             frozen = tuple((subject, left_ns) for subject, left_ns in left.items() if left_ns > 0)
-            self._outbox.do(FreezeIke(number=self._number, frozen=frozen))
+            hidden = tuple(
+                (each, self._hidden_until_ns - now_ns)
+                for each in self.own_addresses()
+                if self._hidden_until_ns and not self._replicator.index.at(each)
+            )
+            self._outbox.do(FreezeIke(number=self._number, frozen=frozen, hidden=hidden))
 
     def _freeze(self, key: ClientContext | IpAddress, subject: IkeSpis | IpAddress, now_ns: int) -> _Freeze:
         freeze = self._frozen.get(key)

@@ -97,6 +97,8 @@ class FreezeIke(Effect, frozen=True):
     number: int
     frozen: tuple[tuple[IkeSpis | IpAddress, int], ...]
     """Each with its remaining time in nanoseconds."""
+    hidden: tuple[tuple[IpAddress, int], ...] = ()
+    """Likewise, local addresses at which incoming INFORMATIONAL requests are dropped."""
 
 
 class OutboundNumbers(msgspec.Struct, frozen=True, kw_only=True):

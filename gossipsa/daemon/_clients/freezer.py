@@ -33,14 +33,14 @@ class Freezer:
         """Run until cancelled. Freezes outlast that, because their targets may still complete the moves."""
         with closing(IkeFilter()) as kernel:
             while True:
-                if not self._changed.is_set() and not self._wanted.frozen:
+                if not self._changed.is_set() and not (self._wanted.frozen or self._wanted.hidden):
                     # A table that stays behind drops nothing once its elements have expired.
                     with suppress(KernelError):
                         await trio.to_thread.run_sync(kernel.delete)
                 await self._changed.wait()
                 self._changed, effect, problem = trio.Event(), self._wanted, ""
                 try:
-                    await trio.to_thread.run_sync(kernel.replace, effect.frozen)
+                    await trio.to_thread.run_sync(kernel.replace, effect.frozen, effect.hidden)
                 except KernelError as error:
                     problem = str(error)
                 await self._tell(IkeFrozen(number=effect.number, problem=problem))

@@ -12,12 +12,14 @@ RETRANSMISSIONS_S = 11.2
 """A request that meets a fault gets through with one of the client's first two retransmissions."""
 _BEFORE_S, _AFTER_S = 0.5, 2.0
 """A step also explains an outage that begins with a probe in flight, or shortly after the step's end."""
+_ADOPTION_S = 4.0
 _ROUND_TRIP_S = 0.15
 _ABRUPT = ("power-cut", "pause")
 
 UNREPLICATED = "A client that connected or rekeyed in the last round trip before the failure"
 HANDSHAKE = "A handshake that is under way"
-LIMITS = (UNREPLICATED, HANDSHAKE)
+RESTART = "If gossipsa crashes on the target of a move"
+LIMITS = (UNREPLICATED, HANDSHAKE, RESTART)
 """As the README words them."""
 
 
@@ -61,6 +63,8 @@ def limit_of_failure(fault: Played, client: str) -> str:
 
 
 def limit_of_lag(lag: Lag, record: Record) -> str:
+    if any(_covers(each, lag) and lag.ended_s < each.restarted_s + _ADOPTION_S for each in record.steps):
+        return RESTART
     faults = (each for each in record.steps if each.meets and _covers(each.meets, lag))
     return next((limit_of_failure(each, lag.client) for each in faults), "")
 

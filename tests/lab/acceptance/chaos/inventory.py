@@ -1,6 +1,7 @@
 """What a gateway has of clients, in its kernel, its charon and its daemon."""
 
 import re
+import time
 from collections import defaultdict
 from collections.abc import Iterable
 from pathlib import Path
@@ -54,6 +55,12 @@ def leftovers(gateway: Gateway) -> dict[str, int]:
         "leases": sum(each.leases for each in status.pools) if status else 0,
     }
     return {f"{what} on {gateway.name}": count for what, count in counts.items() if count}
+
+
+def started_s(gateway: Gateway) -> float:
+    """Return when its gossipsa last became ready, by the lab's wall clock."""
+    microseconds = gateway.run("systemctl show -P ActiveEnterTimestampMonotonic gossipsa").stdout
+    return time.time() - time.monotonic() + int(microseconds) / 1e6
 
 
 def keep(gateways: Iterable[Gateway], file: Path) -> None:

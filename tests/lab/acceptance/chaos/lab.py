@@ -1,7 +1,7 @@
 """A mesh, the control (a plain strongSwan gateway), their clients, and what their operator does."""
 
 import shutil
-from collections import Counter
+from collections import Counter, defaultdict
 from collections.abc import Collection, Mapping
 from pathlib import Path
 
@@ -105,16 +105,25 @@ class Lab(Mesh):
 
     def fail_back(self) -> None:
         for entrance, home in zip(self.layout.entrances, self.gateways, strict=False):
-            if ":" not in entrance.address and home not in self.holders(entrance.address):
+            if ":" not in entrance.address and home not in self._holders()[entrance.address]:
                 self.type(
                     self.others(home)[0], f"gossipsa addresses move {entrance.address} --to {home.name}"
                 )
 
     def owners(self) -> dict[str, Gateway]:
         """Return for each connected client the gateway that has the address to which it sends."""
-        addresses = {each.name: tunnel.gateway for each in self.clients if (tunnel := each.tunnel())}
-        holders = {each: self.holders(each) for each in set(addresses.values())}
+        holders = self._holders()
+        addresses = {each.name: each.user.server for each in self.clients}
+        if not self.layout.service_address:
+            addresses = {each.name: tunnel.gateway for each in self.clients if (tunnel := each.tunnel())}
         return {name: holders[address][0] for name, address in addresses.items() if holders[address]}
+
+    def _holders(self) -> dict[str, list[Gateway]]:
+        found = defaultdict(list)
+        for gateway in (each for each in self.gateways if each.is_up):
+            for word in shell(f"ip -n {gateway.name} -br address").split():
+                found[word.partition("/")[0]].append(gateway)
+        return found
 
     def owner(self) -> Gateway:
         """Return the holder of the first service address, or else the gateway with the most clients."""
@@ -123,11 +132,11 @@ class Lab(Mesh):
         return max(self.gateways, key=Counter(self.owners().values()).__getitem__)
 
     def is_ready(self) -> bool:
-        return (
-            all(each.state == HEALTHY for each in self.statuses().values())
-            and all(map(self.layout.is_routed, self.gateways))
-            and all(len(self.holders(each.address)) == 1 for each in self.layout.entrances)
-        )
+        if any(each.state != HEALTHY for each in self.statuses().values()):
+            return False
+        holders = self._holders()
+        is_routed = all(map(self.layout.is_routed, self.gateways))
+        return is_routed and all(len(holders[each.address]) == 1 for each in self.layout.entrances)
 
     def keep_new_logs(self, directory: Path) -> None:
         super().keep_new_logs(directory)

@@ -27,6 +27,8 @@ class Played:
     """How many steps of the history had begun."""
     struck_s: float = 0.0
     """Of a fault: when it was in place."""
+    restarted_s: float = 0.0
+    """Of a fault that kills gossipsa on the target of a move: when systemd had started it again."""
     spared: list[str] = dataclasses.field(default_factory=list)
     """Of a fault: the clients of the gateways that it does not strike."""
     meets: "Played | None" = None

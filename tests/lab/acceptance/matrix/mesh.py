@@ -91,9 +91,9 @@ class Mesh(Testbed):
     def others(self, gateway: Gateway) -> list[Gateway]:
         return [each for each in self.gateways if each is not gateway]
 
-    def holders(self, address: str = "") -> list[Gateway]:
-        """Return the running gateways whose kernel has an address, by default the service address."""
-        address = f" {address or self.layout.service_address}/"
+    def holders(self) -> list[Gateway]:
+        """Return the running gateways whose kernel has the service address."""
+        address = f" {self.layout.service_address}/"
         return [
             each
             for each in self.gateways

@@ -1,0 +1,30 @@
+"""Histories that the chaos lab drew, as schedules."""
+
+import struct
+
+import pytest
+
+from tests.sim.test_quiet_clients import QUIET, after, receives
+
+
+@pytest.mark.parametrize("after_ms", [0, 200])
+def test_a_drain_that_begins_as_the_holder_dies_does_not_strand_its_clients(after_ms):
+    faults = f"500 crash g1 +30000; {500 + after_ms} drain g2 +30000"
+    assert receives(after(4, f"g2 c1; 0 service lan; 0 share; {faults}"))
+
+
+@pytest.mark.parametrize("fault", ["unplug", "pause"])
+@pytest.mark.parametrize(
+    "mesh",
+    ["g2 c2; 0 service lan", "g3 c3; 0 service lan", "g2 c3; 0 service lan; 0 sleep c1 +40000", "g3 c3"],
+)
+def test_a_returning_owner_does_not_revive_a_session_that_has_ended_elsewhere(mesh, fault):
+    cluster = after(25, f"{mesh}; 0 share; {QUIET}; 500 {fault} g1 +12000; 9000 terminate c1; 30000 ask c2")
+    assert {len(each.clients) for each in cluster.statuses().values()} == {len(cluster.clients) - 1}
+
+
+@pytest.mark.parametrize(("seconds", "is_hidden"), [(0.2, False), (8.6, True), (15, False)])
+def test_a_roaming_client_cannot_switch_to_the_gateways_own_address_as_a_switch_returns(seconds, is_hidden):
+    host = after(seconds, "g2 c1; 0 service lan; 0 share; 500 switch +8000; 20000 ask c1").hosts["g1"]
+    probe = struct.pack("!8s8s4BII", b"i" * 8, b"r" * 8, 46, 0x20, 37, 0x08, 5, 28)
+    assert host.ike_filter.drops(probe, host.address, is_input=True) == is_hidden
