@@ -340,7 +340,13 @@ class Coordinator(FailoverComponent):
             record = self._store.get(client)
             assert record is not None
             context = self._contexts.detach(client) or self.takeovers.begin(record, now_ns=now_ns)
-            self.takeovers.released(context, now_ns=now_ns)
+            if context.in_takeover is not None:
+                self.takeovers.released(context, now_ns=now_ns)
+            else:
+                # The client's address is not here yet, so the new takeover has left it to the live owner.
+                until_ns = now_ns + self._settings.hold_ns
+                # mark: released-before-its-address-came
+                self.takeovers.join(record, is_released=True, until_ns=until_ns, now_ns=now_ns)
 
     def resume(self, record: ClientRecord, *, now_ns: int) -> bool:
         """Handle a record from a client's ticket, which is already in the store.
