@@ -45,6 +45,7 @@ def test_wheel_has_what_operators_need_and_nothing_else(wheel: Path) -> None:
         "docs/installation.md",
         "docs/monitoring.md",
         *(f"examples/gossipsa{kind}" for kind in (".toml", ".service", ".socket", ".nftables")),
+        "examples/gossipsa-guards.service",
         "examples/gossipsa-hold.service",
         "examples/gossipsa-ha-guard.service",
         "examples/monitoring/alerts.yml",

@@ -15,7 +15,7 @@ from tests.lab.acceptance.chaos import judge as chaos_judge
 from tests.lab.acceptance.chaos.draw import of_cell
 from tests.lab.acceptance.chaos.history import FIXED, PLAYABLE_CELLS, History
 from tests.lab.acceptance.chaos.job import run_histories
-from tests.lab.acceptance.matrix.faults import CELLS, LOST_S, cells_of
+from tests.lab.acceptance.matrix.faults import CELLS, cells_of
 from tests.lab.acceptance.matrix.job import run_cells
 from tests.lab.acceptance.matrix.judge import violations
 from tests.lab.acceptance.matrix.layouts import LAYOUTS
@@ -89,15 +89,7 @@ def run_layout(request, package_for, tmp_path_factory):
 def test_a_fault_and_its_repair_cost_no_session(run_layout, system, layout, cell):
     results, records = run_layout(system, layout)
     assert cell in records, f"the run ended before this cell; logs are in {results}"
-    found = list(violations(CELLS[cell], records[cell]))
-    if (
-        found
-        and cell.startswith("partition.")
-        and not any(violations(CELLS[cell], records[cell], others_max_s=LOST_S))
-    ):
-        pytest.xfail(f"a partition looks like a dead owner, so other gateways' clients move too: {found}")
-    if cell == "cut-and-roam.owner" and len(found) == len(records[cell].clear_text) == 1:
-        pytest.xfail(f"a booting gateway attracts its pool's traffic before gossipsa can guard it: {found}")
+    found = list(violations(CELLS[cell], records[cell], others_max_s=CELLS[cell].fault.others_max_s))
     assert not found, "\n".join((*found, f"logs are in {results / cell}"))
 
 
@@ -109,8 +101,8 @@ def test_no_client_fares_worse_than_its_twin_at_a_plain_gateway(run_layout, syst
     results, records = run_layout(system, layout)
     assert cell in records, f"the run ended before this history; logs are in {results}"
     record = records[cell]
-    found = chaos_judge.violations(record)
-    without_short_lags = replace(record, lags=[each for each in record.lags if each.behind_s > LOST_S])
-    if found and cell == "partition.standby" and not chaos_judge.violations(without_short_lags):
-        pytest.xfail(f"a partition looks like a dead owner, so the standby takes over: {found}")
+    lags = record.lags
+    if cell in CELLS and (allowed_s := CELLS[cell].fault.others_max_s):
+        lags = [each for each in lags if each.behind_s > allowed_s]
+    found = chaos_judge.violations(replace(record, lags=lags))
     assert not found, f"{chaos_judge.timeline(record)}\nlogs are in {results / cell}"

@@ -16,6 +16,7 @@ from gossipsa.identifiers import IpNetwork
 _FRA_SRC, _FRA_IIFNAME, _FRA_PRIORITY = 2, 3, 6
 _FRA_SUPPRESS_PREFIXLEN, _FRA_TABLE, _FRA_PROTOCOL = 14, 15, 21
 _FR_ACT_TO_TBL = 1
+_FIB_RULE_INVERT = 2
 _NOT_SUPPRESSED = 2**32 - 1
 
 
@@ -30,6 +31,8 @@ class Rule(NamedTuple):
     """Routes with at most this prefix length are ignored."""
     is_local: bool = False
     """Matches only packets that this host sends itself."""
+    is_inverted: bool = False
+    """Matches the packets that `source` and `is_local` together do not."""
 
 
 def any_source(version: int) -> IpNetwork:
@@ -56,6 +59,7 @@ def encode_rule(rule: Rule, *, present: bool) -> bytearray:
         family=FAMILIES[rule.source.version],
         src_len=rule.source.prefixlen,
         action=_FR_ACT_TO_TBL,
+        flags=_FIB_RULE_INVERT if rule.is_inverted else 0,
         FRA_PRIORITY=rule.priority,
         FRA_TABLE=rule.table,
         FRA_PROTOCOL=PROTOCOL_KERNEL,
@@ -67,7 +71,7 @@ def encode_rule(rule: Rule, *, present: bool) -> bytearray:
 
 def decode_rule(buffer: Buffer, start: int, end: int) -> Rule | None:
     """Decode a rule. None if its protocol is not `kernel`. Raises NetlinkFormatError."""
-    (family, _, source_bits, *_), attributes = split_payload(RTMSG, buffer, start, end)
+    (family, _, source_bits, *_, flags), attributes = split_payload(RTMSG, buffer, start, end)
     if attributes.get(_FRA_PROTOCOL) != bytes([PROTOCOL_KERNEL]) or family not in FAMILIES.values():
         return None
     suppressed = attributes.number(_FRA_SUPPRESS_PREFIXLEN, _NOT_SUPPRESSED)
@@ -77,4 +81,5 @@ def decode_rule(buffer: Buffer, start: int, end: int) -> Rule | None:
         source=attributes.network(_FRA_SRC, family, source_bits),
         suppress_length=None if suppressed == _NOT_SUPPRESSED else suppressed,
         is_local=attributes.text(_FRA_IIFNAME) == "lo",
+        is_inverted=bool(flags & _FIB_RULE_INVERT),
     )

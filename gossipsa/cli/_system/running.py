@@ -37,10 +37,26 @@ def add_run(parser: argparse.ArgumentParser) -> None:
         help="without systemd: share the HA socket with `gossipsa ha-guard keep DIRECTORY`, so that it stays "
         "open while the daemon restarts",
     )
+    parser.add_argument(
+        "--guards-only",
+        action="store_true",
+        help="only guard the client networks after a boot, and exit (used by gossipsa-guards.service)",
+    )
     parser.set_defaults(command=_run)
 
 
+def _guard(file: Path) -> None:
+    import trio  # noqa: PLC0415
+
+    from gossipsa.daemon._features.guards._boot import guard_before_network  # noqa: PLC0415
+
+    trio.run(guard_before_network, file)
+
+
 def _run(options: argparse.Namespace) -> None:
+    if options.guards_only:
+        _guard(options.config)
+        return
     # Free the argument parser.
     gc.collect()
     # Imported objects live for ever, so collect only the youngest generation while importing.

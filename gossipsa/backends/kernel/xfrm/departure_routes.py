@@ -31,6 +31,26 @@ _UNBOUND = IPv4Network("0.0.0.0/32")
 _LOOK_S = 10.0
 
 
+async def guard_forwarded(
+    tables: GuardTables, *, lasting: Iterable[Network], expiring: Iterable[Network]
+) -> None:
+    """Guard all forwarded traffic to these networks. `DepartureRoutes.adopt` takes the guards over.
+
+    The host's own packets pass: an operator may be logged in through another gateway and the default route.
+
+    Raises:
+        KernelError: a guard was refused.
+    """
+    metrics = dict.fromkeys(expiring, _EXPIRING_METRIC) | dict.fromkeys(lasting, _LASTING_METRIC)
+    for version in sorted({each.version for each in metrics}):
+        table = table_for(f"forwarded {version}", DEPARTURE_TABLES)
+        await tables.add_routes(
+            [TableRoute(table, each, metric=metrics[each]) for each in metrics if each.version == version]
+        )
+        rule = Rule(RULE_PRIORITY, table, any_source(version), is_local=True, is_inverted=True)
+        await tables.set_rules(table, version, [rule])
+
+
 class DepartureRoutes:
     """Uses one guard table for each distinct set of source networks."""
 

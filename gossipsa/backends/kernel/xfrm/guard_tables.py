@@ -51,6 +51,11 @@ def table_for(name: str, tables: range) -> int:
     return tables[zlib.crc32(name.encode()) % len(tables)]
 
 
+def has_device() -> bool:
+    """True if the guards' device exists."""
+    return _device_index() is not None
+
+
 class GuardTables:
     """Manages the device, the rules and the routes. All methods raise KernelError.
 

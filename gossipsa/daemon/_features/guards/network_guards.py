@@ -85,7 +85,7 @@ class NetworkGuards:
         self._report = report
         self._exchange = Exchange()
         self._boot_id = _read_boot_id(boot_id_file)
-        self._homes, self._served_in = _load(self._file)
+        self._homes, self._served_in = load_state(self._file)
         self._own = self._homes.setdefault(name, HomeNetworks())
         if self._own.published is None:
             self._own.publish(())
@@ -313,7 +313,8 @@ def _read_boot_id(file: Path) -> str:
         return ""
 
 
-def _load(file: Path) -> tuple[dict[GatewayName, HomeNetworks], str]:
+def load_state(file: Path) -> tuple[dict[GatewayName, HomeNetworks], str]:
+    """Read the state file. A missing or damaged file counts as empty."""
     try:
         return decode_saved(file_bytes(file, RECORDS_BYTES_MAX))
     except FileNotFoundError:

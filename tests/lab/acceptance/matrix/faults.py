@@ -22,7 +22,8 @@ class Fault:
     """One row.
 
     Attributes:
-        outage_max_s: applies when it strikes the owner. A fault of a standby may cost no packet.
+        outage_max_s: applies when it strikes the owner.
+        others_max_s: applies to clients whose owner was not struck, as in a fault of a standby.
         is_lasting: protection is impaired until the repair, so `status` must show that.
         lasts_s: the time between striking and observing, in which a late reaction can do harm.
         strikes_new_owner: that may be the bystander's gateway, so `outage_max_s` applies to all clients.
@@ -42,6 +43,7 @@ class Fault:
     network_down_s: float = 0.0
     predicted_as: str = ""
     is_unsafe: bool = False
+    others_max_s: float = NO_LOSS
 
 
 def _stopped(unit: str) -> Injection:
@@ -102,7 +104,8 @@ FAULTS = (
     _of_switch("stack-reboot", [OUTER, INNER], down_s=6, blocked_s=3),
     Fault("site-uplink", inject.isolated_site, LOST_S, is_lasting=True, layouts=["sites"]),
     Fault("mesh-port", inject.blocked_mesh_port, NO_LOSS, is_lasting=True),
-    Fault("partition", inject.partition, LOST_S, is_lasting=True),
+    # To each side, the other side has failed: see "Partitions" in docs/faults.md.
+    Fault("partition", inject.partition, LOST_S, is_lasting=True, others_max_s=LOST_S),
     Fault("firewall-reload", inject.firewall_reload, NO_LOSS, lasts_s=2),
     _of_new_owner("networkd-restart", damage.networkd_restart),
     _of_new_owner("route-flush", typed("ip route flush proto 118")),
