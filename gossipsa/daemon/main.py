@@ -41,7 +41,7 @@ from gossipsa.daemon._process.supervisor import (
 from gossipsa.daemon.clock import monotonic_ns
 from gossipsa.daemon.config import Configuration
 from gossipsa.daemon.service import Service, open_service
-from gossipsa.errors import AddressAbsentError, ConfigurationError, KernelError
+from gossipsa.errors import AddressAbsentError, ConfigurationError
 from gossipsa.identifiers import Endpoint, IpAddress
 from gossipsa.wire.keyring import Keyring
 from gossipsa.wire.levels import OLDEST_LEVEL
@@ -203,7 +203,6 @@ def import_parts(configuration: Configuration) -> None:
             "backends.kernel.xfrm.preload",
             "backends.addresses.backend",
             "backends.addresses.client_packets",
-            "daemon._features.guards._boot",
         )
     for part in parts:
         import_module(f"gossipsa.{part}")
@@ -234,15 +233,7 @@ async def open_kernel(configuration: Configuration) -> AsyncIterator[Kernel]:
             yield memory
         return
     from gossipsa.backends.kernel.xfrm.kernel import open_xfrm_kernel  # noqa: PLC0415
-    from gossipsa.daemon._features.guards._boot import guard_after_boot  # noqa: PLC0415
 
-    try:
-        # For hosts without gossipsa-guards.service.
-        await guard_after_boot(
-            identity_file=configuration.identity_file, directory=configuration.state_directory
-        )
-    except KernelError as error:
-        logger.warning("traffic to this gateway's former clients may leave unencrypted: %s", error)
     # Until setup has restarted charon, a new device makes it look for other paths to its clients.
     is_linked = configuration.charon is None or "charon.plugins.ha.remote" in read_settings()
     async with open_xfrm_kernel(configuration.xfrm, creates_device=is_linked) as xfrm:

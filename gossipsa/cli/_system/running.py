@@ -10,8 +10,10 @@ import os
 import sys
 from pathlib import Path
 
+from gossipsa.cli._common.advice import advise
 from gossipsa.cli._common.asking import add_config
 from gossipsa.cli.command_parser import describe
+from gossipsa.errors import GossipsaError
 
 
 def add_run(parser: argparse.ArgumentParser) -> None:
@@ -48,9 +50,9 @@ def add_run(parser: argparse.ArgumentParser) -> None:
 def _guard(file: Path) -> None:
     import trio  # noqa: PLC0415
 
-    from gossipsa.daemon._features.guards._boot import guard_before_network  # noqa: PLC0415
+    from gossipsa.daemon._features.guards._boot import guard_after_boot  # noqa: PLC0415
 
-    trio.run(guard_before_network, file)
+    trio.run(guard_after_boot, file)
 
 
 def _run(options: argparse.Namespace) -> None:
@@ -66,6 +68,12 @@ def _run(options: argparse.Namespace) -> None:
     from gossipsa.daemon.main import import_parts, run_daemon  # noqa: PLC0415
 
     configuration = load_configuration(options.config)
+    if configuration.xfrm is not None:
+        try:
+            # For hosts without gossipsa-guards.service.
+            _guard(options.config)
+        except GossipsaError as error:
+            advise(f"warning: traffic to this gateway's former clients may leave unencrypted: {error}")
     import_parts(configuration)
     gc.freeze()
     gc.set_threshold(*thresholds)

@@ -106,6 +106,7 @@ def decode_rule(data):
         ip_network((rule.get_attr("FRA_SRC", _UNSPECIFIED[rule["family"]]), rule["src_len"])),
         rule.get_attr("FRA_SUPPRESS_PREFIXLEN"),
         rule.get_attr("FRA_IIFNAME") == "lo",
+        bool(rule["flags"] & 2),  # FIB_RULE_INVERT
     )
 
 

@@ -20,16 +20,7 @@ from gossipsa.identifiers import IpNetwork
 from gossipsa.key_files import read_identity
 
 
-async def guard_before_network(file: Path) -> None:
-    """Read only two keys of a configuration. The others may be invalid, or need the host's addresses."""
-    gateway = ConfigTable(read_toml(file), file=file).take_table("gateway")
-    await guard_after_boot(
-        identity_file=gateway.take_path("identity_file", IDENTITY_FILE),
-        directory=gateway.take_path("state_directory", STATE_DIRECTORY),
-    )
-
-
-async def guard_after_boot(*, identity_file: Path, directory: Path) -> None:
+async def guard_after_boot(config: Path) -> None:
     """Do nothing if gossipsa has run since the boot, which its device shows.
 
     Only the guards of this gateway's virtual IPs last, because their clients may sleep for hours. The default
@@ -37,15 +28,17 @@ async def guard_after_boot(*, identity_file: Path, directory: Path) -> None:
 
     Raises:
         KernelError: a guard was refused.
-        ConfigurationError: the identity cannot be read.
+        ConfigurationError: the configuration or the identity cannot be read.
     """
     if has_device():
         return
-    homes, _ = load_state(directory / STATE_FILE)
+    # The other keys may be invalid, or need the host's addresses.
+    gateway = ConfigTable(read_toml(config), file=config).take_table("gateway")
+    homes, _ = load_state(gateway.take_path("state_directory", STATE_DIRECTORY) / STATE_FILE)
     if not homes:
         return
     lasting: set[IpNetwork] = set()
-    if own := homes.get(read_identity(identity_file).name):
+    if own := homes.get(read_identity(gateway.take_path("identity_file", IDENTITY_FILE)).name):
         hosts = (each.to_network() for each in own.seen if each.length == each.width)
         lasting.update(each for each in hosts if not each.is_global)
         lasting.update(each.to_network() for each in own.published or ())

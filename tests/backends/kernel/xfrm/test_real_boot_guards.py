@@ -12,7 +12,7 @@ from examples.demo.mesh_authority import MeshAuthority
 from gossipsa.backends.kernel.xfrm.departures import GUARDED_S
 from gossipsa.backends.kernel.xfrm.guard_tables import DEVICE
 from gossipsa.backends.kernel.xfrm.kernel import XfrmSettings, open_xfrm_kernel
-from gossipsa.daemon._features.guards._boot import guard_before_network
+from gossipsa.daemon._features.guards._boot import guard_after_boot
 from gossipsa.daemon._features.guards.network_guards import STATE_FILE
 from tests.backends.guards.kernel_state import REMOVE_GUARDS
 from tests.backends.kernel.rigs import XfrmRig, run
@@ -54,7 +54,7 @@ def discarded() -> set[str]:
 
 
 async def test_only_forwarded_traffic_without_a_specific_route_is_discarded(config: Path) -> None:
-    await guard_before_network(config)
+    await guard_after_boot(config)
     assert discarded() == GUARDED
     assert {device_to(each) for each in GUARDED} == {"under-test"}
     with having("route", f"10.99.1.1 via {CLIENT} proto bgp"):
@@ -62,7 +62,7 @@ async def test_only_forwarded_traffic_without_a_specific_route_is_discarded(conf
 
 
 async def test_daemon_ends_all_guards_but_those_of_its_virtual_ips(config: Path) -> None:
-    await guard_before_network(config)
+    await guard_after_boot(config)
     async with open_xfrm_kernel(XfrmSettings()) as kernel:
         await kernel.end_departures([SITE])
         assert discarded() == GUARDED - {str(SITE[1])}
@@ -71,7 +71,7 @@ async def test_daemon_ends_all_guards_but_those_of_its_virtual_ips(config: Path)
         # Without the first rule, the others are written again from what the kernel lists.
         run("ip rule delete priority 32765")
         await kernel.guard_networks("a", 4, sources=[], destinations=[])
-    await guard_before_network(config)
+    await guard_after_boot(config)
     assert discarded() == LASTING
 
 
@@ -85,5 +85,5 @@ async def test_command_needs_no_network(config: Path) -> None:
 async def test_gateway_that_never_had_clients_gets_no_device(config: Path) -> None:
     config.with_name(STATE_FILE).unlink()
     config.with_name("identity").unlink()
-    await guard_before_network(config)
+    await guard_after_boot(config)
     assert DEVICE not in run("ip link")
