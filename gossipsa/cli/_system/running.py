@@ -10,8 +10,10 @@ import os
 import sys
 from pathlib import Path
 
+from gossipsa.cli._common.advice import advise
 from gossipsa.cli._common.asking import add_config
 from gossipsa.cli.command_parser import describe
+from gossipsa.errors import GossipsaError
 
 
 def add_run(parser: argparse.ArgumentParser) -> None:
@@ -37,10 +39,26 @@ def add_run(parser: argparse.ArgumentParser) -> None:
         help="without systemd: share the HA socket with `gossipsa ha-guard keep DIRECTORY`, so that it stays "
         "open while the daemon restarts",
     )
+    parser.add_argument(
+        "--guards-only",
+        action="store_true",
+        help="only guard the client networks after a boot, and exit (used by gossipsa-guards.service)",
+    )
     parser.set_defaults(command=_run)
 
 
+def _guard(file: Path) -> None:
+    import trio  # noqa: PLC0415
+
+    from gossipsa.daemon._features.guards._boot import guard_after_boot  # noqa: PLC0415
+
+    trio.run(guard_after_boot, file)
+
+
 def _run(options: argparse.Namespace) -> None:
+    if options.guards_only:
+        _guard(options.config)
+        return
     # Free the argument parser.
     gc.collect()
     # Imported objects live for ever, so collect only the youngest generation while importing.
@@ -50,6 +68,12 @@ def _run(options: argparse.Namespace) -> None:
     from gossipsa.daemon.main import import_parts, run_daemon  # noqa: PLC0415
 
     configuration = load_configuration(options.config)
+    if configuration.xfrm is not None:
+        try:
+            # For hosts without gossipsa-guards.service.
+            _guard(options.config)
+        except GossipsaError as error:
+            advise(f"warning: traffic to this gateway's former clients may leave unencrypted: {error}")
     import_parts(configuration)
     gc.freeze()
     gc.set_threshold(*thresholds)
