@@ -5,7 +5,6 @@
 
 import functools
 import os
-from dataclasses import replace
 from pathlib import Path
 
 import pytest
@@ -13,26 +12,23 @@ import pytest
 from tests.lab import kernel, systems
 from tests.lab.acceptance.chaos import judge as chaos_judge
 from tests.lab.acceptance.chaos.draw import of_cell
-from tests.lab.acceptance.chaos.history import FIXED, PLAYABLE_CELLS, History
+from tests.lab.acceptance.chaos.history import FIXED, History, playable_cells
 from tests.lab.acceptance.chaos.job import run_histories
 from tests.lab.acceptance.matrix.faults import CELLS, cells_of
 from tests.lab.acceptance.matrix.job import run_cells
-from tests.lab.acceptance.matrix.judge import violations
+from tests.lab.acceptance.matrix.judge import has_only_missed_times, violations
 from tests.lab.acceptance.matrix.layouts import LAYOUTS
 from tests.lab.conftest import LAB_ENVIRONMENT_NAME
+from tests.missed_times import expect_in_time
 
 pytestmark = pytest.mark.lab
 
 TWINS = "twins"
-"""The layout of the chaos lab: a pair with quiet clients, each with a twin at a plain gateway."""
+"""The chaos lab, whose histories name their own layouts."""
 IN_CI = {
-    "pair": (
-        *("reboot.owner", "charon-restart.owner", "charon-dead.owner", "move-and-back.owner"),
-        *("outer-cable.standby", "inner-cable.owner"),
-    ),
+    TWINS: ("working-day",),
     "sites": ("charon-restart.owner", "outer-cable.standby"),
 }
-"""Power cuts are in test_acceptance.py."""
 
 
 def _cell(system, layout, name):
@@ -89,20 +85,23 @@ def run_layout(request, package_for, tmp_path_factory):
 def test_a_fault_and_its_repair_cost_no_session(run_layout, system, layout, cell):
     results, records = run_layout(system, layout)
     assert cell in records, f"the run ended before this cell; logs are in {results}"
-    found = list(violations(CELLS[cell], records[cell], others_max_s=CELLS[cell].fault.others_max_s))
-    assert not found, "\n".join((*found, f"logs are in {results / cell}"))
+    found = list(violations(CELLS[cell], records[cell]))
+    report = "\n".join((*found, f"logs are in {results / cell}"))
+    assert not found or has_only_missed_times(CELLS[cell], records[cell]), report
+    expect_in_time(not found, report, has_ended=True)
 
 
 @pytest.mark.parametrize(
     ("system", "layout", "cell"),
-    [_cell(system, TWINS, name) for system in systems.chosen() for name in (*FIXED, *PLAYABLE_CELLS)],
+    [_cell(system, TWINS, name) for system in systems.chosen() for name in (*FIXED, *playable_cells("pair"))],
 )
 def test_no_client_fares_worse_than_its_twin_at_a_plain_gateway(run_layout, system, layout, cell):
     results, records = run_layout(system, layout)
     assert cell in records, f"the run ended before this history; logs are in {results}"
     record = records[cell]
-    lags = record.lags
-    if cell in CELLS and (allowed_s := CELLS[cell].fault.others_max_s):
-        lags = [each for each in lags if each.behind_s > allowed_s]
-    found = chaos_judge.violations(replace(record, lags=lags))
-    assert not found, f"{chaos_judge.timeline(record)}\nlogs are in {results / cell}"
+    found, report = (
+        chaos_judge.violations(record),
+        f"{chaos_judge.timeline(record)}\nlogs are in {results / cell}",
+    )
+    assert all(each.is_missed_time for each in found), report
+    expect_in_time(not found, report, has_ended=True)

@@ -67,6 +67,7 @@ class Traffic:
                     "sent": len(log),
                     "lost": len(log) - len(replies),
                     "outage_s": round(max(gaps) / 1e6, 2),
+                    "has_resumed": bool(replies) and gaps[-1] < 1e6,
                 }
         return found
 

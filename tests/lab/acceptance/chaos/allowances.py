@@ -41,9 +41,10 @@ def outage_max_s(played: Played, client: str) -> float:
     """Return what a step of the mesh may cost a client. Any step that costs something can move it."""
     if played.step.verb == "failback":
         return PLANNED_S
-    if played.step.verb != "fault" or client in played.spared:
+    if played.step.verb != "fault":
         return NO_LOSS
-    return CELLS[played.step.arguments[0]].fault.outage_max_s
+    fault = CELLS[played.step.arguments[0]].fault
+    return fault.others_max_s if client in played.spared else fault.outage_max_s
 
 
 def limit_of_failure(fault: Played, client: str) -> str:

@@ -8,10 +8,8 @@ from collections.abc import Iterator, Sequence
 from tests.lab.acceptance.chaos.allowances import allowance, limit_of_failure, limit_of_lag, outage_max_s
 from tests.lab.acceptance.chaos.record import Check, ClientView, Lag, Played, Record
 from tests.lab.acceptance.matrix.faults import CELLS
+from tests.lab.acceptance.matrix.judge import LATE_S
 from tests.lab.acceptance.matrix.mesh import HEALTHY, OFF
-
-_LATE_S = 3.0
-"""An outage that exceeds its limit by more than this is not put down to a busy machine."""
 
 
 @dataclasses.dataclass(frozen=True)
@@ -74,7 +72,7 @@ def _findings(record: Record) -> Iterator[Finding]:
     for (_, direction, limit_s, limit), lags in late.items():
         behind = ", ".join(f"{each.client} {each.behind_s} s" for each in lags)
         text = f"traffic {direction} is more than {limit_s} s behind the twin's: {behind}"
-        is_missed_time = all(each.behind_s < limit_s + _LATE_S and each.has_ended for each in lags)
+        is_missed_time = all(each.behind_s < limit_s + LATE_S and each.has_ended for each in lags)
         yield Finding(lags[0].began_s, text, [each.client for each in lags], limit, is_missed_time)
         down += [] if limit or is_missed_time else lags
     for played in record.steps:

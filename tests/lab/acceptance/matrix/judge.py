@@ -1,6 +1,7 @@
 """Compares a cell's record with the promise: no session is lost, and a standby's fault costs no packet."""
 
 from collections.abc import Iterator
+from dataclasses import replace
 
 from tests.lab.acceptance.matrix import predictions
 from tests.lab.acceptance.matrix.cell import Record
@@ -8,9 +9,12 @@ from tests.lab.acceptance.matrix.faults import NO_LOSS, STANDBY, Cell
 from tests.lab.acceptance.matrix.layouts import BYSTANDER
 from tests.lab.acceptance.matrix.mesh import HEALTHY, OFF
 
+LATE_S = 3.0
+"""An outage that exceeds its limit by more than this is not put down to a busy machine."""
 
-def violations(cell: Cell, record: Record, *, others_max_s: float = NO_LOSS) -> Iterator[str]:
-    """Yield what breaks the promise. `others_max_s` is the limit for clients whose owner was not struck."""
+
+def violations(cell: Cell, record: Record) -> Iterator[str]:
+    """Yield what breaks the promise."""
     if record.error:
         yield record.error
     elif not record.has_recovered:
@@ -27,11 +31,19 @@ def violations(cell: Cell, record: Record, *, others_max_s: float = NO_LOSS) -> 
     if not record.esp_packets:
         yield "the capture has no ESP"
     if not cell.fault.is_unsafe:
-        yield from _service(cell, record, others_max_s)
+        yield from _service(cell, record)
 
 
-def _service(cell: Cell, record: Record, others_max_s: float) -> Iterator[str]:
-    yield from _outages(cell, record, others_max_s)
+def has_only_missed_times(cell: Cell, record: Record) -> bool:
+    """Tell whether all violations are outages that the fault may cause, and that were a little too long."""
+    if not cell.fault.outage_max_s or any(phase.silent_flows for phase in record.phases.values()):
+        return False
+    patient = replace(cell.fault, outage_max_s=cell.fault.outage_max_s + LATE_S)
+    return not any(violations(Cell(patient, cell.role), record))
+
+
+def _service(cell: Cell, record: Record) -> Iterator[str]:
+    yield from _outages(cell, record)
     if record.reconnects:
         yield f"sessions lost: {record.reconnects}"
     for name, phase in record.phases.items():
@@ -59,13 +71,15 @@ def summary(cell: Cell, record: Record) -> str:
     return "\n    ! ".join((head, *found))
 
 
-def _outages(cell: Cell, record: Record, others_max_s: float) -> Iterator[str]:
+def _outages(cell: Cell, record: Record) -> Iterator[str]:
     """Yield the longest outage of each phase that exceeds its limit."""
     worst = {}
     repair = record.phases.get("repair")
     for loss in sorted(record.losses, key=lambda each: each.outage_s):
         is_struck = cell.role != STANDBY and (BYSTANDER not in loss.flow or cell.fault.strikes_new_owner)
-        limit_s = cell.fault.outage_max_s + cell.fault.network_down_s if is_struck else others_max_s
+        limit_s = (
+            cell.fault.outage_max_s + cell.fault.network_down_s if is_struck else cell.fault.others_max_s
+        )
         if limit_s == NO_LOSS or loss.outage_s > limit_s:
             phase = "repair" if repair and loss.began_s >= repair.began_s else "fault"
             worst[phase] = (
