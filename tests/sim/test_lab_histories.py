@@ -27,4 +27,4 @@ def test_a_returning_owner_does_not_revive_a_session_that_has_ended_elsewhere(me
 def test_a_roaming_client_cannot_switch_to_the_gateways_own_address_as_a_switch_returns(seconds, is_hidden):
     host = after(seconds, "g2 c1; 0 service lan; 0 share; 500 switch +8000; 20000 ask c1").hosts["g1"]
     probe = struct.pack("!8s8s4BII", b"i" * 8, b"r" * 8, 46, 0x20, 37, 0x08, 5, 28)
-    assert host.ike_filter.drops(probe, host.address, is_input=True) == is_hidden
+    assert host.ike_filter.drops(probe, host.ike_address, is_input=True) == is_hidden

@@ -27,7 +27,13 @@ def shell(script: str, *, namespace: str | None = None) -> str:
 
 def ip(namespace: str, *commands: str) -> None:
     """Run commands of `ip` in one process: starting processes is slow in user-mode Linux."""
-    subprocess.run(["ip", "-n", namespace, "-batch", "-"], input="\n".join(commands), text=True, check=True)
+    # `ip -n` would also copy the mount table, which has an entry for each client.
+    subprocess.run(
+        ["nsenter", f"--net=/run/netns/{namespace}", "ip", "-batch", "-"],
+        input="\n".join(commands),
+        text=True,
+        check=True,
+    )
 
 
 @dataclasses.dataclass(frozen=True)

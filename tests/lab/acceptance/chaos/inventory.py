@@ -32,7 +32,7 @@ def ike_sas(gateways: Iterable[Gateway]) -> dict[str, list[tuple[Gateway, Messag
 
 
 def esp_peers(gateways: Iterable[Gateway]) -> set[str]:
-    listed = "".join(shell(f"ip -n {each.name} xfrm state list nokeys") for each in gateways)
+    listed = "".join(shell("ip xfrm state list nokeys", namespace=each.name) for each in gateways)
     return set(re.findall(r"^src (\S+)", listed, re.MULTILINE))
 
 

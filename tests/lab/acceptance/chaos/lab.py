@@ -121,7 +121,7 @@ class Lab(Mesh):
     def _holders(self) -> dict[str, list[Gateway]]:
         found = defaultdict(list)
         for gateway in (each for each in self.gateways if each.is_up):
-            for word in shell(f"ip -n {gateway.name} -br address").split():
+            for word in shell("ip -br address", namespace=gateway.name).split():
                 found[word.partition("/")[0]].append(gateway)
         return found
 

@@ -162,7 +162,7 @@ def _move_away(mesh: Mesh, gateway: Gateway) -> None:
 
 
 def _routes(*gateways: Gateway) -> set[str]:
-    listed = "".join(shell(f"ip -n {each.name} route show proto 118") for each in gateways)
+    listed = "".join(shell("ip route show proto 118", namespace=each.name) for each in gateways)
     return {line.split()[0] for line in listed.splitlines()}
 
 

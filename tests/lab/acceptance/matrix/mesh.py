@@ -97,7 +97,7 @@ class Mesh(Testbed):
         return [
             each
             for each in self.gateways
-            if each.is_up and address in shell(f"ip -n {each.name} -br address")
+            if each.is_up and address in shell("ip -br address", namespace=each.name)
         ]
 
     def owner(self) -> Gateway:
