@@ -1,0 +1,1 @@
+"""Finds conditions that no test depends on. See `python -m tools.mutate --help`."""
