@@ -26,17 +26,25 @@ def main() -> int:
     parser.add_argument("sources", nargs="+", type=Path, help="the files to mutate")
     parser.add_argument("--seconds", type=float, default=5, help="test time for each mutant (default: 5)")
     parser.add_argument(
-        "--record", type=Path, default=os.devnull, help="add caught mutants to this file, and skip those in it"
+        "--record",
+        type=Path,
+        default=os.devnull,
+        help="add caught mutants to this file, and skip those in it",
     )
     parser.add_argument(
-        "--tests", nargs=argparse.REMAINDER, required=True, help="pytest's arguments; use tests in virtual time"
+        "--tests",
+        nargs=argparse.REMAINDER,
+        required=True,
+        help="pytest's arguments; use tests in virtual time",
     )
     arguments = parser.parse_args()
     mutants = Mutants(arguments.sources)
     mutants.install()
     trials = Trials(mutants, seconds=arguments.seconds, record=arguments.record)
     status = pytest.main(["-qq", *arguments.tests], plugins=[trials])
-    print(", ".join(f"{count} {verdict}" for verdict, count in Counter(trials.verdicts.values()).most_common()))
+    print(
+        ", ".join(f"{count} {verdict}" for verdict, count in Counter(trials.verdicts.values()).most_common())
+    )
     return status
 
 

@@ -82,7 +82,9 @@ class _Rewriter(ast.NodeTransformer):
             self._function = node.name
         if isinstance(node, ast.Assert):
             return node
-        texts = {child: ast.unparse(child) for child in ast.iter_child_nodes(node) if isinstance(child, ast.expr)}
+        texts = {
+            child: ast.unparse(child) for child in ast.iter_child_nodes(node) if isinstance(child, ast.expr)
+        }
         self.generic_visit(node)
         if self._function:
             self._mutate(node, texts)

@@ -19,7 +19,6 @@ from tests.backends.reconciler.test_arming import arm_of, forward_of, patch_of
 from tests.backends.reconciler.test_scopes import BRANCH, OFFICE, POLICY_BASED, RED, Sites
 from tests.daemon.recorders import FIRST, LAST, activate_of, install_of, remove_of
 
-
 VIRTUAL_IP = "10.99.0.1/32"
 ROUTE_BASED = ChildPolicy(Scope(interface_id=7))
 
@@ -33,7 +32,9 @@ ROUTE_BASED = ChildPolicy(Scope(interface_id=7))
         pytest.param(VIRTUAL_IP, ROUTE_BASED, False, id="missing interface"),
     ],
 )
-async def test_client_whose_routes_depend_on_the_host_is_not_armed(bench, autojump_clock, remote, policy, is_armed):
+async def test_client_whose_routes_depend_on_the_host_is_not_armed(
+    bench, autojump_clock, remote, policy, is_armed
+):
     client, state = Sites(bench).add(1, OFFICE, remote, policy)
     await bench.start(arms=True)
     assert await bench.do(arm_of(client, state)) == (ClientsArmed(refused=() if is_armed else (client,)),)
@@ -129,7 +130,9 @@ async def test_ike_daemon_installs_a_client_that_shares_its_policies(bench, auto
 
 
 @pytest.mark.parametrize("kind", [NotInstalledError, UndoneError, KernelError])
-async def test_refused_direct_installation_spends_its_numbers_unless_no_key_was_sent(bench, autojump_clock, kind):
+async def test_refused_direct_installation_spends_its_numbers_unless_no_key_was_sent(
+    bench, autojump_clock, kind
+):
     await bench.start(is_direct=True)
     client, state = bench.client(1)
     bench.paths.refusal = kind("refused", errno=errno.EEXIST)

@@ -15,7 +15,6 @@ from tests.backends.reconciler.bench import with_same_traffic
 from tests.daemon.recorders import activate_of, install_of
 
 
-
 async def left_in_the_kernel(bench, *, is_confirmed=True):
     """Restart gossipsa before it has given a client to the IKE daemon. Return that client."""
     await bench.start(is_direct=True)
@@ -70,7 +69,9 @@ async def test_takeover_replaces_leftover_sas_with_older_keys_and_keeps_its_poli
 
 
 @pytest.mark.parametrize("has_keys", [True, False])
-async def test_adopted_client_with_decoy_keys_is_reported_if_its_record_shows_that(bench, autojump_clock, has_keys):
+async def test_adopted_client_with_decoy_keys_is_reported_if_its_record_shows_that(
+    bench, autojump_clock, has_keys
+):
     client, state = bench.client(1)
     await bench.ike.import_clients([ImportClient(client=client, state=state, with_decoy_keys=True)])
     await bench.do(AdoptClients(((client, state),), () if has_keys else (client,)))

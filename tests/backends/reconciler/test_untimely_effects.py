@@ -1,7 +1,6 @@
 """Effects and faults that meet a client in the middle of another procedure."""
 
 import dataclasses
-import errno
 
 import pytest
 import trio
@@ -11,7 +10,6 @@ from gossipsa.backends._reconciler.hand_over import SUSPENDED_MAX_S
 from gossipsa.backends._reconciler.orders import Changed
 from gossipsa.backends.ike_daemon import ImportClient
 from gossipsa.backends.install.client_parts import sa_ids
-from gossipsa.backends.kernel.memory_sad import Operation
 from gossipsa.core.model.effects import CloseWindow, ExpectRequest, MoveNumbers, UnblockClient
 from gossipsa.core.model.inputs import (
     ClientFailed,
@@ -28,7 +26,6 @@ from tests.backends.reconciler.bench import restore_of, route_of, with_same_traf
 from tests.backends.reconciler.test_replay_windows import BusyClient
 from tests.backends.reconciler.test_scopes import BRANCH, OFFICE, RED, Sites
 from tests.daemon.recorders import EPOCH, LAST, activate_of, install_of, numbers_of, remove_of
-
 
 NEXT = LAST + 2**23
 
@@ -183,7 +180,9 @@ async def test_fresh_numbers_revive_a_child_only_if_its_replay_window_is_known(b
 
 
 @pytest.mark.parametrize("has_child", [True, False])
-async def test_block_outlasts_failed_rekeys_only_if_no_policy_prevents_clear_text(bench, autojump_clock, has_child):
+async def test_block_outlasts_failed_rekeys_only_if_no_policy_prevents_clear_text(
+    bench, autojump_clock, has_child
+):
     client, state = await kernel_only(bench)
     bench.sad.delete_sas([bench.outbound(state).id])
     await bench.wait(1)

@@ -1,0 +1,156 @@
+"""An owner accepts each share of lanes once, and moves an SA only to a range that is free and announced."""
+
+from ipaddress import IPv4Address
+from random import Random
+
+import pytest
+from msgspec.structs import replace
+
+from gossipsa.core.failover import _lane_sharing
+from gossipsa.core.failover._lane_sharing import LaneSharing
+from gossipsa.core.failover.numbers import PacedRekeys, RaisedCeilings, TakerNumbers
+from gossipsa.core.model.effects import MoveNumbers, RekeyChild
+from gossipsa.core.model.inputs import ClientChanged, NumbersSpent, PacketLimitReached
+from gossipsa.core.model.replication_messages import LaneShare, ShareLanes
+from gossipsa.identifiers import GatewayInstance
+from gossipsa.ipsec.lanes import LANE_COUNT, ROUND_PACKETS, SHARED_FIRST
+from tests.client_states import after_a_rekey, make_client_state
+from tests.core.failover.armed_mesh import OWNER, ArmedMesh
+from tests.core.failover.shared import make_shared
+from tests.core.failover.test_arming_conditions import counters_of
+from tests.core.failover.test_conflict import AllLive
+from tests.core.failover.test_numbers import Taker
+
+ME, PEER, THIRD = (GatewayInstance(name, name.encode() * 16) for name in "abc")
+CLIENT, STATE = bytes(16), make_client_state(Random(1))
+SPI = STATE.children[0].outbound_spi
+KEY = (CLIENT, SPI, ME)
+SHARE = ShareLanes(to=ME.boot, number=5, shares=(LaneShare(*KEY, 0xF, 0, 0, False),))
+
+
+@pytest.fixture
+def owner():
+    shared = make_shared(ME, peers=AllLive())
+    shared.cases.create(CLIENT, STATE)
+    return shared
+
+
+def sharing_of(owner):
+    """Return the owner's `LaneSharing`, after it has given all lanes away."""
+    owner.ledger.share(KEY, LANE_COUNT)
+    return LaneSharing(owner, rekeys=PacedRekeys(owner))
+
+
+@pytest.mark.parametrize(
+    ("changes", "lanes"),
+    [({"number": 6}, 0xF), ({}, 0), ({"number": 4}, 0), ({"number": 6, "to": THIRD.boot}, 0)],
+    ids=["next", "duplicate", "overtaken", "for another instance"],
+)
+def test_only_a_new_share_for_this_instance_counts(owner, changes, lanes):
+    sharing = sharing_of(owner)
+    sharing.hear(PEER, SHARE, now_ns=0)
+    assert owner.ledger.share(KEY, LANE_COUNT) == 0xF
+    sharing.hear(PEER, replace(SHARE, **changes), now_ns=0)
+    assert owner.ledger.book(KEY).lanes == lanes
+
+
+def test_sender_that_cannot_be_remembered_is_ignored(owner, monkeypatch):
+    monkeypatch.setattr(_lane_sharing, "_SENDERS_MAX", 1)
+    sharing = sharing_of(owner)
+    for number, (sender, lanes) in enumerate([(PEER, 0xF), (THIRD, 0), (PEER, 0xF)], 1):
+        sharing.hear(sender, replace(SHARE, number=number), now_ns=0)
+        assert owner.ledger.share(KEY, LANE_COUNT) == lanes
+
+
+def test_share_of_another_key_with_the_same_spi_is_ignored(owner):
+    foreign = replace(SHARE.shares[0], creator=THIRD)
+    sharing_of(owner).hear(PEER, replace(SHARE, shares=(foreign,)), now_ns=0)
+    assert not owner.ledger.book((CLIENT, SPI, THIRD)).lanes
+
+
+@pytest.mark.parametrize(
+    ("changes", "moves"),
+    [
+        ({}, True),
+        ({"hard": True}, False),
+        ({"outbound_spi": SPI + 1}, False),
+        ({"destination": IPv4Address("192.0.2.77")}, False),
+    ],
+)
+def test_only_an_sa_in_a_lane_that_is_near_its_limit_moves_on(owner, changes, moves):
+    ceilings, context = RaisedCeilings(owner), owner.cases.ours(CLIENT)
+    near = PacketLimitReached(outbound_spi=SPI, destination=STATE.ike_sa.remote.address, hard=False)
+    ceilings.packet_limit_reached(near, now_ns=0)
+    assert context.record.ceiling_of(SPI) < SHARED_FIRST
+    ceilings.numbers_spent(context, SPI, now_ns=0)
+    ceilings.use_known(context, 0)
+    before = context.record.ceiling_of(SPI)
+    ceilings.packet_limit_reached(replace(near, **changes), now_ns=0)
+    assert (context.record.ceiling_of(SPI) > before) == moves
+
+
+def test_each_failed_switchover_skips_a_round_until_only_a_rekey_helps(owner):
+    ceilings, context = RaisedCeilings(owner), owner.cases.ours(CLIENT)
+    for _ in range(2):
+        before = context.record.ceiling_of(SPI)
+        ceilings.go_above_target(context, now_ns=0)
+        ceilings.use_known(context, 0)
+        assert owner.outbox.effects.pop().numbers.sent >= max(before, SHARED_FIRST) + ROUND_PACKETS
+    assert RekeyChild not in map(type, owner.outbox.effects)
+    owner.ledger.share(KEY, LANE_COUNT)
+    ceilings.go_above_target(context, now_ns=0)
+    assert RekeyChild in map(type, owner.outbox.effects)
+
+
+@pytest.mark.parametrize(("delay_s", "wait_s"), [(0.2, 0.4), (9, 1)], ids=["slow", "silent"])
+def test_new_range_is_used_once_the_replicas_know_it_or_stay_silent(delay_s, wait_s):
+    mesh = ArmedMesh("redirect", 1)
+    ((client, state),) = mesh.states.items()
+    mesh.frame_delay_ns = int(delay_s * 1e9)
+    mesh.give(OWNER, NumbersSpent(client, state.children[0].outbound_spi))
+    mesh.wait(wait_s - 0.1)
+    assert not mesh.named_in(MoveNumbers)
+    mesh.wait(0.2)
+    assert mesh.named_in(MoveNumbers) == [client]
+
+
+def test_range_of_a_replaced_key_is_not_given_to_its_successor():
+    mesh = ArmedMesh("redirect", 1)
+    ((client, state),) = mesh.states.items()
+    mesh.give(OWNER, NumbersSpent(client, state.children[0].outbound_spi))
+    mesh.give(OWNER, ClientChanged(client, after_a_rekey(state)))
+    mesh.wait(1.1)
+    assert not mesh.named_in(MoveNumbers)
+
+
+def test_released_client_is_taken_back_above_any_replicas_first_range(owner):
+    ranges = TakerNumbers(owner).free_ranges(owner.cases.ours(CLIENT).record)
+    assert ranges[SPI].first >= SHARED_FIRST + ROUND_PACKETS
+
+
+def test_takeover_continues_above_what_was_sent_beyond_the_ceiling():
+    taker, sent = Taker("b", 1, 0xFF), SHARED_FIRST + 5
+    record = replace(taker.record, counters=counters_of(taker.record.state, sent=sent))
+    assert taker.numbers.free_ranges(record)[taker.spi].first > sent
+
+
+@pytest.mark.parametrize("is_claimed_again", [False, True])
+def test_end_of_a_claim_does_not_lower_a_ceiling_that_the_owner_has_raised(is_claimed_again):
+    one, other, ceiling = Taker("b", 1, 0xFF), Taker("c", 2, 0xFF00), SHARED_FIRST + 3 * ROUND_PACKETS
+    one.grant(claim := other.claim())
+    one.record = one.record.with_ceilings({one.spi: ceiling})
+    if is_claimed_again:
+        one.grant(claim := replace(claim, ceilings=(replace(claim.ceilings[0], ceiling=ceiling + 1),)))
+    one.numbers.claim_ended(CLIENT, claim.epoch)
+    one.claim()
+    assert one.range.first > ceiling
+
+
+@pytest.mark.parametrize("is_switchover", [False, True])
+def test_new_key_without_lanes_stops_only_a_switchover(is_switchover):
+    taker = Taker("b", 1, 0xFF)
+    taker.claim()
+    taker.attempt.consented = is_switchover
+    rekeyed = replace(taker.record, keys=(replace(taker.record.keys[0], outbound_spi=taker.spi + 1),))
+    assert taker.numbers.suffice(taker.attempt, rekeyed) != is_switchover
+    assert not taker.numbers.choose(taker.attempt, rekeyed)
