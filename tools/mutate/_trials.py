@@ -18,6 +18,8 @@ import pytest
 
 from tools.mutate._conditions import Mutants
 
+_NEARBY = 10
+
 
 @dataclass(frozen=True, eq=False)
 class _Passed:
@@ -29,7 +31,8 @@ class _Passed:
 class Trials:
     def __init__(self, mutants: Mutants, *, seconds: float, record: Path) -> None:
         self._mutants, self._seconds, self._record = mutants, seconds, record
-        self._catches: Counter[tuple[Path, _Passed]] = Counter()
+        self._catchers: dict[int, _Passed] = {}
+        self._times_reached: Counter[int] = Counter()
         self.verdicts: dict[int, str] = {}
 
     def pytest_runtestloop(self, session: pytest.Session) -> bool:
@@ -39,6 +42,7 @@ class Trials:
         passed = self._run(None, [(item, 0) for item in session.items])
         if len(passed) < len(session.items):
             pytest.exit(f"{session.items[len(passed)].nodeid} fails without a mutant.")
+        self._times_reached.update(number for test in passed for number in test.reached)
         with self._record.open("a+", buffering=1) as record:
             record.seek(0)
             caught = {line.partition("\t")[0] for line in record}
@@ -61,18 +65,21 @@ class Trials:
 
     def _try(self, number: int, passed: Sequence[_Passed]) -> tuple[str, str]:
         """Return the verdict on a mutant, and the test that caught it."""
-        path = self._mutants.all[number].path
         if not (reaching := [test for test in passed if number in test.reached]):
             return "unreached", ""
-        # Quick tests come first, and those that have caught mutants in the same file.
-        reaching.sort(key=lambda test: test.seconds / (1 + 2 * self._catches[path, test]))
+        reaching.sort(key=lambda test: test.seconds / self._promise(number, test))
         starts = accumulate((test.seconds for test in reaching), initial=0.0)
         tests = [test for test, start in zip(reaching, starts, strict=False) if start < self._seconds]
         count = len(self._run(number, [(test.item, 1 + 5 * test.seconds) for test in tests]))
         if count == len(tests):
             return "survived" if count == len(reaching) else "undecided", ""
-        self._catches[path, tests[count]] += 1
+        self._catchers[number] = tests[count]
         return "caught", tests[count].item.nodeid
+
+    def _promise(self, number: int, test: _Passed) -> float:
+        """Higher for a test that has caught nearby mutants, or reaches some that few other tests do."""
+        nearby = test.reached.intersection(range(number - _NEARBY, number + _NEARBY))
+        return sum(1 / self._times_reached[each] + (self._catchers.get(each) is test) for each in nearby)
 
     def _run(self, mutant: int | None, tests: Sequence[tuple[pytest.Item, float]]) -> list[_Passed]:
         """Run tests in a forked process, until one fails or exceeds its processor time. 0 is no limit."""

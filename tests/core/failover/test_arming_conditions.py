@@ -9,7 +9,10 @@ from gossipsa.core.failover.planned_moves import MoveClient
 from gossipsa.core.failover.redirect import SendRedirect
 from gossipsa.core.model import inputs
 from gossipsa.core.model.effects import ArmClients, CheckClients, ForwardArmed, PatchWindows
+from gossipsa.core.model.record import BROUGHT
+from gossipsa.core.model.replication_messages import RecordCopy
 from gossipsa.core.replication.store import key_ids
+from gossipsa.identifiers import Epoch
 from gossipsa.ipsec.lanes import LANE_COUNT
 from gossipsa.ipsec.security_association import SaCounters
 from tests.client_states import after_a_rekey
@@ -145,3 +148,24 @@ def test_another_clients_packet_is_no_evidence_for_a_routed_address_or_a_site(me
     mesh.wait_for(ForwardArmed)
     mesh.wait(0.1)
     assert mesh.named_in(ForwardArmed) == [other]
+
+
+def test_armed_range_lies_above_a_raised_ceiling():
+    mesh, client, state = armed_client()
+    ceiling = mesh.armed["b"][client].numbers[0].packet_limit
+    parts_of(mesh, "b").store.raise_ceilings(client, {state.children[0].outbound_spi: ceiling})
+    assert not parts_of(mesh, "b").arming.is_armed(client)
+    notice(mesh, "b")
+    assert mesh.armed["b"][client].numbers[0].sent >= ceiling
+
+
+@pytest.mark.parametrize(
+    "changes", [{}, {"sequence": BROUGHT}, {"owner": "b"}], ids=["copy", "ticket", "own"]
+)
+def test_only_a_replicated_copy_of_another_gateways_client_is_armed(changes):
+    mesh, client, _ = armed_client()
+    store = parts_of(mesh, "b").store
+    record = store.get(client)
+    store.put(RecordCopy(replace(record, epoch=Epoch(9, record.epoch.boot), **changes), ()))
+    notice(mesh, "b")
+    assert bool(mesh.armed["b"]) == (not changes)

@@ -8,16 +8,24 @@ from msgspec.structs import replace
 
 from gossipsa.core.failover import _lane_sharing
 from gossipsa.core.failover._lane_sharing import LaneSharing
-from gossipsa.core.failover.numbers import PacedRekeys, RaisedCeilings, TakerNumbers
+from gossipsa.core.failover.numbers import (
+    REKEY_OVERDUE_NS,
+    REKEY_REQUESTS_MAX,
+    PacedRekeys,
+    RaisedCeilings,
+    TakerNumbers,
+)
 from gossipsa.core.model.effects import MoveNumbers, RekeyChild
 from gossipsa.core.model.inputs import ClientChanged, NumbersSpent, PacketLimitReached
 from gossipsa.core.model.replication_messages import LaneShare, ShareLanes
 from gossipsa.identifiers import GatewayInstance
+from gossipsa.ikev2.nat_detection import NatCondition
+from gossipsa.ikev2.rekey_support import _MS_WINDOWS
 from gossipsa.ipsec.lanes import LANE_COUNT, ROUND_PACKETS, SHARED_FIRST
 from tests.client_states import after_a_rekey, make_client_state
 from tests.core.failover.armed_mesh import OWNER, ArmedMesh
 from tests.core.failover.shared import make_shared
-from tests.core.failover.test_arming_conditions import counters_of
+from tests.core.failover.test_arming_conditions import counters_of, notice, parts_of
 from tests.core.failover.test_conflict import AllLive
 from tests.core.failover.test_numbers import Taker
 
@@ -154,3 +162,41 @@ def test_new_key_without_lanes_stops_only_a_switchover(is_switchover):
     rekeyed = replace(taker.record, keys=(replace(taker.record.keys[0], outbound_spi=taker.spi + 1),))
     assert taker.numbers.suffice(taker.attempt, rekeyed) != is_switchover
     assert not taker.numbers.choose(taker.attempt, rekeyed)
+
+
+def test_each_key_of_a_client_moves_by_itself():
+    shared, second = make_shared(ME, peers=AllLive()), after_a_rekey(STATE).children[0]
+    shared.cases.create(CLIENT, replace(STATE, children=(*STATE.children, second)))
+    ceilings, context = RaisedCeilings(shared), shared.cases.ours(CLIENT)
+    for _ in range(2):
+        ceilings.numbers_spent(context, second.outbound_spi, now_ns=0)
+    ceilings.use_known(context, 0)
+    moved = shared.outbox.effects.pop().numbers
+    assert (moved.inbound_spi, moved.sent + 1) == (second.inbound_spi, SHARED_FIRST)
+    assert shared.ledger.book((CLIENT, second.outbound_spi, ME)).floor_for_others == moved.packet_limit
+
+
+@pytest.mark.parametrize("hard", [False, True])
+def test_child_of_a_client_that_refuses_rekeys_is_deleted_only_at_its_hard_limit(hard):
+    shared = make_shared(ME, peers=AllLive())
+    windows = replace(STATE.ike_sa, extensions=_MS_WINDOWS, conditions=NatCondition.CLIENT_BEHIND_NAT)
+    shared.cases.create(CLIENT, replace(STATE, ike_sas=(windows,)))
+    RaisedCeilings(shared).packet_limit_reached(
+        PacketLimitReached(SPI, windows.remote.address, hard), now_ns=0
+    )
+    assert [each.by_deletion for each in shared.outbox.effects if isinstance(each, RekeyChild)] == [
+        True
+    ] * hard
+
+
+def test_takeover_is_followed_by_a_limited_number_of_rekeys_and_a_report():
+    mesh = ArmedMesh("redirect", 1)
+    mesh.kill(OWNER)
+    taker = mesh.wait_for(RekeyChild)
+    rekeys, (client,) = parts_of(mesh, taker).rekeys, mesh.states
+    for minute in range(1, REKEY_REQUESTS_MAX + 1):
+        rekeys.schedule(client, now_ns=mesh.now_ns)
+        rekeys.tick(now_ns=mesh.now_ns + minute * REKEY_OVERDUE_NS)
+    notice(mesh, taker)
+    assert mesh.named_in(RekeyChild) == [client] * REKEY_REQUESTS_MAX
+    assert mesh.events()["rekey-overdue"] == 1

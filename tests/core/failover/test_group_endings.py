@@ -1,0 +1,165 @@
+"""What a client takes along when it leaves its group: numbers, message IDs, and the news of its owner."""
+
+import pytest
+from msgspec.structs import replace
+
+from gossipsa.core.failover import _groups
+from gossipsa.core.failover.redirect import SendRedirect
+from gossipsa.core.model import inputs
+from gossipsa.core.model.effects import ActivateClient, ForwardArmed, RemoveClient, TakeAddress
+from gossipsa.core.model.failover_messages import OfferOutcome
+from gossipsa.core.model.replication_messages import RecordCopy
+from gossipsa.core.replication.store import key_ids
+from gossipsa.identifiers import Epoch, GatewayInstance
+from gossipsa.ikev2.message import Message, seal_message
+from gossipsa.ikev2.registry import ExchangeType
+from gossipsa.ikev2.sa_keys import ike_keys_of
+from tests.core.failover.armed_mesh import ADDRESS, OWNER, SECOND
+from tests.core.failover.test_arming_conditions import armed_client, notice, parts_of
+from tests.core.failover.test_group_conditions import LOWEST, Claiming, lanes_are_given_away
+
+
+def awaiting(kind, method="redirect"):
+    """Return a mesh whose group has emitted this effect, and gets the answer in 50 ms."""
+    mesh = Claiming(method)
+    mesh.delays_ns[kind] = SECOND // 10
+    mesh.answer()
+    mesh.wait(0.05)
+    assert mesh.named_in(kind) == [mesh.client]
+    return mesh
+
+
+def liveness_check(ike_sa):
+    keys = ike_keys_of(ike_sa)
+    request = Message(
+        spi_i=ike_sa.spis.initiator,
+        spi_r=ike_sa.spis.responder,
+        exchange=ExchangeType.INFORMATIONAL,
+        is_initiator=True,
+        is_response=False,
+        message_id=ike_sa.message_id_responder,
+        payloads=(),
+    )
+    return inputs.IkeReceived(
+        ike_sa.remote, ike_sa.local, seal_message(request, keys, iv=bytes(keys.suite.iv_bytes))
+    )
+
+
+@pytest.mark.parametrize("is_detached", [False, True])
+def test_lanes_that_are_given_away_during_the_redirect_contain_no_number_that_is_used(is_detached):
+    mesh = awaiting(SendRedirect)
+    if is_detached:
+        mesh.parts.cases.detach(mesh.client)
+    lanes_are_given_away(mesh)
+    floor = mesh.parts.store._ledger.book(key_ids(mesh.record)[0]).floor_for_others
+    notice(mesh, mesh.taker)
+    mesh.wait(0.3)
+    assert all(last <= floor for *_, first, last in mesh.ranges if first <= last)
+
+
+def test_response_counts_after_its_client_has_left_the_group():
+    mesh = awaiting(SendRedirect)
+    mesh.silent.add(mesh.client)
+    mesh.parts.cases.detach(mesh.client)
+    mesh.wait(0.1)
+    assert mesh.events()["client-moved"] == 1
+
+
+def test_client_that_another_gateway_has_committed_is_removed():
+    mesh = awaiting(ForwardArmed)
+    newer = replace(mesh.record, owner=mesh.replica.gateway, epoch=Epoch(9, mesh.replica.boot))
+    mesh.parts.store.put(RecordCopy(newer, ()))
+    mesh.wait(0.2)
+    assert (mesh.named_in(RemoveClient), mesh.named_in(ActivateClient)) == ([mesh.client], [])
+
+
+def test_client_is_activated_with_the_newest_message_ids():
+    mesh = awaiting(ForwardArmed)
+    state = mesh.record.state.with_message_ids(
+        initiator=mesh.record.state.ike_sa.message_id_initiator, responder=77
+    )
+    mesh.parts.store.put(RecordCopy(replace(mesh.record, sequence=mesh.record.sequence + 1, state=state), ()))
+    mesh.wait_for(ActivateClient)
+    (order,) = (each for _, each in mesh.effects if isinstance(each, ActivateClient))
+    assert order.state.ike_sa.message_id_responder == 77
+
+
+@pytest.mark.parametrize("kind", [SendRedirect, ForwardArmed])
+def test_owner_that_returns_learns_of_the_redirect(kind):
+    mesh, told = awaiting(kind), []
+    mesh.parts.groups._notices.tell_owner = lambda *notice: told.append(notice[:4])
+    mesh.parts.groups.gateway_alive(OWNER)
+    notice(mesh, mesh.taker)
+    mesh.wait(0.1)
+    assert (OWNER, mesh.client, mesh.record.epoch, OfferOutcome.CALLED) in told
+
+
+def test_stopped_group_sends_none_of_its_queued_redirects():
+    mesh = Claiming("redirect", 2)
+    mesh.parts.groups._burst._in_flight_max = 1
+    mesh.answer()
+    mesh.parts.groups.gateway_alive(OWNER)
+    mesh.wait(0.05)
+    assert len(mesh.named_in(SendRedirect)) == 1
+
+
+def test_group_leaves_out_a_client_whose_inbound_spi_is_taken_meanwhile():
+    mesh = Claiming("redirect", 2)
+    _, (_, other) = mesh.states.items()
+    child = replace(other.children[0], inbound_spi=mesh.record.state.children[0].inbound_spi)
+    mesh.parts.cases.create(bytes(16), replace(other, children=(child,)))
+    mesh.answer()
+    assert mesh.client not in mesh.forwarded()
+
+
+def test_request_takes_its_client_out_of_the_group():
+    mesh = Claiming("redirect")
+    mesh.give(mesh.taker, liveness_check(mesh.record.state.ike_sa))
+    assert not mesh.parts.groups
+
+
+def test_group_does_not_wait_for_its_address_for_ever(monkeypatch):
+    monkeypatch.setattr(_groups, "_PATIENCE_NS", SECOND // 2)
+    mesh, _, _ = armed_client("lan")
+    mesh.delays_ns[TakeAddress] = 9 * SECOND
+    mesh.kill(OWNER)
+    groups = parts_of(mesh, mesh.wait_for(TakeAddress)).groups
+    mesh.run_until(lambda: bool(groups), within_ns=SECOND)
+    mesh.run_until(lambda: not groups, within_ns=SECOND)
+
+
+@pytest.mark.parametrize("cause", [_groups.Cause.DIED, _groups.Cause.RELEASED])
+def test_detached_client_stays_with_a_live_owner_unless_released(cause):
+    mesh, client, _ = armed_client()
+    parts = parts_of(mesh, "b")
+    assert not parts.groups.take(OWNER, [client], cause, now_ns=mesh.now_ns)
+    parts.cases.detach(client)
+    assert (parts.coordinator.state_of(client) is None) == (cause is _groups.Cause.DIED)
+
+
+@pytest.mark.parametrize("is_released", [True, False])
+def test_client_of_a_passed_address_has_traffic_but_is_contacted_only_after_its_release(is_released):
+    mesh, client, _ = armed_client("lan")
+    parts = parts_of(mesh, "b")
+    parts.coordinator.hear_release = lambda *_, **__: None
+    mesh.give(OWNER, inputs.AddressRequested(ADDRESS, inputs.AddressAction.MOVE, "b"))
+    assert mesh.wait_for(ForwardArmed) == "b"
+    mesh.wait(0.3)
+    assert not mesh.events()["redirect-sent"]
+    if is_released:
+        assert parts.groups.released(client, now_ns=mesh.now_ns)
+        notice(mesh, "b")
+    mesh.wait(0.1 if is_released else 3)
+    assert mesh.status("b").roles == {"owner": 1}
+
+
+def test_address_brings_only_the_clients_of_the_instance_that_has_lost_it():
+    mesh, client, _ = armed_client("lan")
+    parts = parts_of(mesh, "b")
+    parts.coordinator.address_passed = parts.coordinator.hear_release = lambda *_, **__: None
+    mesh.give(OWNER, inputs.AddressRequested(ADDRESS, inputs.AddressAction.MOVE, "b"))
+    mesh.wait_for(TakeAddress)
+    parts.groups.take_at_addresses("c", {client}, mesh.now_ns)
+    parts.groups.address_passed(GatewayInstance(OWNER, LOWEST), ADDRESS, now_ns=mesh.now_ns)
+    assert not parts.groups
+    assert parts.groups.take_at_addresses(OWNER, {client}, mesh.now_ns) == [client]
