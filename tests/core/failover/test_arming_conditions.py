@@ -169,3 +169,12 @@ def test_only_a_replicated_copy_of_another_gateways_client_is_armed(changes):
     store.put(RecordCopy(replace(record, epoch=Epoch(9, record.epoch.boot), **changes), ()))
     notice(mesh, "b")
     assert bool(mesh.armed["b"]) == (not changes)
+
+
+def test_replay_window_in_a_new_copy_reaches_the_driver():
+    mesh, client, state = armed_client()
+    store, counters = parts_of(mesh, "b").store, counters_of(state, received=900)
+    store.put(RecordCopy(replace(store.get(client), sequence=99, counters=counters), ()))
+    for _ in range(2):
+        notice(mesh, "b")
+    assert ("b", PatchWindows(counters=((client, counters),))) in mesh.effects

@@ -76,6 +76,7 @@ def test_group_leaves_out_the_clients_that_a_replica_excepts(method):
     excepted, granted = mesh.states
     mesh.answer(excepted, bytes(16))
     assert mesh.forwarded() == [granted]
+    assert excepted not in mesh.named_in(SendRedirect)
 
 
 def test_group_leaves_out_the_clients_that_an_older_release_refuses():
@@ -145,10 +146,10 @@ def lanes_are_given_away(mesh):
 )
 def test_prepared_messages_are_not_sent_after(event, method):
     mesh = Claiming(method)
-    mesh.wait(0.01)
+    mesh.wait(0.06)  # a packet has reached the address by now
     event(mesh)
     mesh.answer()
-    assert not mesh.forwarded()
+    assert not mesh.forwarded() + mesh.named_in(SendRedirect)
 
 
 @pytest.mark.parametrize("method", ["lan", "redirect"])
@@ -340,3 +341,24 @@ def test_granted_ceiling_applies_to_a_copy_that_a_third_gateway_has_replaced():
     parts.store.put(RecordCopy(replace(record, epoch=Epoch(9, LOWEST)), ()))
     assert parts.cases.detach(record.client) is None
     assert parts.store.get(record.client).keys[0].ceiling == CEILING
+
+
+@pytest.mark.parametrize("event", ["claimant lost", "address came", "other gateway lost"])
+def test_replica_yields_only_while_the_claimant_can_serve_the_client(event):
+    mesh, record, claimant = replica_and_claimant()
+    parts = parts_of(mesh, "b")
+    answer_to(mesh, "b", claimant, claim_of(record, is_released=True))
+    parts.grants.released(record.client)
+    if event == "address came":
+        parts.grants.address_came(record.state.ike_sa.local.address)
+    else:
+        parts.grants.gateway_lost("c" if event == "claimant lost" else "d")
+    assert (parts.cases.detach(record.client).state is State.YIELDED) == (event == "other gateway lost")
+
+
+def test_grant_ends_with_the_clients_session():
+    mesh, record, claimant = replica_and_claimant()
+    parts = parts_of(mesh, "b")
+    answer_to(mesh, "b", claimant, claim_of(record, is_released=True))
+    parts.store.drop(record.client, record.epoch)
+    assert parts.cases.detach(record.client) is None

@@ -6,12 +6,12 @@ from msgspec.structs import replace
 from gossipsa.core.failover import _groups
 from gossipsa.core.failover.redirect import SendRedirect
 from gossipsa.core.model import inputs
-from gossipsa.core.model.effects import ActivateClient, ForwardArmed, RemoveClient, TakeAddress
+from gossipsa.core.model.effects import ActivateClient, ForwardArmed, RemoveClient, SendIke, TakeAddress
 from gossipsa.core.model.failover_messages import OfferOutcome
 from gossipsa.core.model.replication_messages import RecordCopy
 from gossipsa.core.replication.store import key_ids
 from gossipsa.identifiers import Epoch, GatewayInstance
-from gossipsa.ikev2.message import Message, seal_message
+from gossipsa.ikev2.message import Message, peek_header, seal_message
 from gossipsa.ikev2.registry import ExchangeType
 from gossipsa.ikev2.sa_keys import ike_keys_of
 from tests.core.failover.armed_mesh import ADDRESS, OWNER, SECOND
@@ -163,3 +163,55 @@ def test_address_brings_only_the_clients_of_the_instance_that_has_lost_it():
     parts.groups.address_passed(GatewayInstance(OWNER, LOWEST), ADDRESS, now_ns=mesh.now_ns)
     assert not parts.groups
     assert parts.groups.take_at_addresses(OWNER, {client}, mesh.now_ns) == [client]
+
+
+def test_review_of_a_sent_client_keeps_its_range_reserved():
+    mesh = awaiting(ForwardArmed)
+    mesh.parts.arming.review(mesh.client)
+    notice(mesh, mesh.taker)
+    lanes_are_given_away(mesh)
+    ((*_, last),) = mesh.ranges
+    assert mesh.parts.store._ledger.book(key_ids(mesh.record)[0]).floor_for_others >= last
+
+
+def test_client_is_withdrawn_if_its_address_leaves_before_the_commit():
+    mesh = awaiting(ForwardArmed, "lan")
+    mesh.parts.advertised_addresses.is_address_here = lambda _: False
+    mesh.wait(0.1)
+    assert (mesh.named_in(RemoveClient), mesh.named_in(ActivateClient)) == ([mesh.client], [])
+
+
+def test_routed_address_tests_the_path_before_it_uses_a_message_id():
+    mesh = Claiming("route")
+    mesh.silent.add(mesh.client)
+    mesh.answer()
+    mesh.wait(0.1)
+    sent = {peek_header(each.data).exchange for _, each in mesh.effects if isinstance(each, SendIke)}
+    assert sent == {ExchangeType.IKE_SA_INIT}
+
+
+def test_release_is_claimed_from_all_gateways_and_its_owner_is_noted_as_a_possible_rival():
+    mesh, client, _ = armed_client()
+    groups, noted = parts_of(mesh, "b").groups, []
+    groups._before_sending = noted.append
+    parts_of(mesh, OWNER).grants.hear = lambda *_, **__: None  # it has not really released the client
+    groups.take(OWNER, [client], _groups.Cause.RELEASED, now_ns=mesh.now_ns)
+    assert sorted(to for to, _ in groups._outbox.messages) == [OWNER, "c"]
+    groups.gateway_alive(OWNER)
+    notice(mesh, "b")
+    mesh.wait_for(SendRedirect)
+    assert [each.gateway for each in noted] == [OWNER]
+
+
+def test_passed_address_is_claimed_from_the_replica_and_a_request_does_not_cost_the_traffic():
+    mesh, client, state = armed_client("lan")
+    parts = parts_of(mesh, "b")
+    parts.coordinator.hear_release = lambda *_, **__: None
+    mesh.delays_ns[TakeAddress] = SECOND // 10
+    mesh.give(OWNER, inputs.AddressRequested(ADDRESS, inputs.AddressAction.MOVE, "b"))
+    mesh.wait_for(TakeAddress)
+    mesh.wait(0.05)
+    assert mesh.status("c").roles == {"yielded": 1}
+    mesh.give("b", liveness_check(state.ike_sa))
+    assert mesh.wait_for(ForwardArmed) == "b"
+    assert not parts.cases.detach(client).attempt.released

@@ -171,7 +171,7 @@ def test_each_key_of_a_client_moves_by_itself():
     for _ in range(2):
         ceilings.numbers_spent(context, second.outbound_spi, now_ns=0)
     ceilings.use_known(context, 0)
-    moved = shared.outbox.effects.pop().numbers
+    (moved,) = (each.numbers for each in shared.outbox.effects)
     assert (moved.inbound_spi, moved.sent + 1) == (second.inbound_spi, SHARED_FIRST)
     assert shared.ledger.book((CLIENT, second.outbound_spi, ME)).floor_for_others == moved.packet_limit
 
