@@ -6,12 +6,15 @@ import pytest
 from msgspec.structs import replace
 
 from gossipsa.backends._reconciler.adoption import RECORDS_WAIT_S
+from gossipsa.backends._reconciler.entry import Unknown
+from gossipsa.backends._reconciler.orders import Found
 from gossipsa.backends.ike_daemon import ImportClient
 from gossipsa.backends.install.client_parts import outbound_blocks, sa_ids, traffic_pairs
 from gossipsa.backends.kernel.data_paths import OwnPolicy, own_reqid
 from gossipsa.backends.kernel.memory_sad import Operation
 from gossipsa.core.model.effects import AdoptClients, DeleteUnusedRoutes
 from tests.backends.reconciler.bench import with_same_traffic
+from tests.backends.reconciler.test_scopes import BRANCH, EACH_ITS_OWN, OFFICE, Sites
 from tests.daemon.recorders import activate_of, install_of
 
 
@@ -99,3 +102,23 @@ async def test_only_unclaimed_blocks_are_lifted_and_a_refusal_is_retried(bench, 
     await bench.wait(3 * RECORDS_WAIT_S)
     assert len(bench.sad.blocked_traffic()) == 1
     assert not bench.has_traffic(state)
+
+
+async def test_interrupted_import_under_a_unique_mark_is_not_adopted(bench, autojump_clock):
+    sites = Sites(bench)
+    client, state = sites.add(1, OFFICE, BRANCH, EACH_ITS_OWN)
+
+    async def scoped_blocks():
+        return [(*pair, sites.scopes[state.children[0].outbound_spi]) for pair in traffic_pairs(state)]
+
+    bench.kernel.scoped_blocks = scoped_blocks
+    await bench.ike.import_clients([ImportClient(client=client, state=state)])
+    await bench.start()
+    (answer,) = await bench.do(AdoptClients(clients=((client, state),)))
+    assert answer.absent == (client,)
+
+
+async def test_late_finding_does_not_remove_a_client_that_is_being_installed(bench, autojump_clock):
+    client, state = bench.client(1)
+    await bench.do(install_of(client, state), Found(client, state, Unknown()), activate_of(client, state))
+    assert bench.has_traffic(state)

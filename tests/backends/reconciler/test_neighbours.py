@@ -6,15 +6,29 @@ import errno
 import pytest
 from msgspec.structs import replace
 
+from gossipsa.backends._reconciler.live_sas import CreatorLimits
 from gossipsa.backends._reconciler.orders import Changed
-from gossipsa.backends.install.client_parts import sa_pairs
+from gossipsa.backends.install.client_parts import outbound_blocks, sa_pairs
+from gossipsa.backends.install.packet_limits import CREATOR_LAST
+from gossipsa.backends.kernel.backend import SetNumbers
 from gossipsa.backends.kernel.memory_sad import Operation
 from gossipsa.core.model.effects import RekeyChild
 from gossipsa.core.model.inputs import ClientFailed, ClientInstalled
 from gossipsa.ikev2.nat_detection import NatCondition
 from gossipsa.ikev2.rekey_support import _MS_WINDOWS
-from tests.backends.reconciler.bench import route_of, with_same_traffic
-from tests.backends.reconciler.test_scopes import ANY, BLUE, BRANCH, OFFICE, POLICY_BASED, RED, SUMMARY, Sites
+from gossipsa.ipsec.lanes import CREATOR_REKEY
+from tests.backends.reconciler.bench import restore_of, route_of, with_same_traffic
+from tests.backends.reconciler.test_scopes import (
+    ANY,
+    BLUE,
+    BRANCH,
+    EACH_ITS_OWN,
+    OFFICE,
+    POLICY_BASED,
+    RED,
+    SUMMARY,
+    Sites,
+)
 from tests.client_states import after_a_rekey
 from tests.daemon.recorders import install_of, make_client, remove_of
 
@@ -175,3 +189,43 @@ async def test_sas_that_have_followed_a_roaming_client_need_no_repair(bench, aut
     bench.reconciler.suspect(None)
     await bench.wait(1)
     assert not requests
+
+
+@pytest.mark.parametrize("needed_by", ["no client", "an earlier instance", "a restore"])
+async def test_arriving_client_lifts_a_shared_block_only_if_it_is_not_needed(
+    bench, autojump_clock, needed_by
+):
+    sites = Sites(bench)
+    served, arriving = (sites.add(number, OFFICE, BRANCH, POLICY_BASED) for number in (1, 2))
+    if needed_by == "an earlier instance":
+        bench.sad.block_outbound(outbound_blocks(served[1]))
+    await bench.start()
+    bench.host.is_service_address = lambda _: True
+    await bench.connect(*served)
+    if needed_by == "a restore":
+        bench.restart_ike()
+        bench.sad.refuse_next(Operation.ADD_SAS, errno.EINVAL)
+        await bench.do(restore_of(*served))
+    assert [*map(type, await bench.do(install_of(*arriving)))] == [ClientInstalled]
+    assert bool(bench.sad.blocked_traffic()) == (needed_by != "no client")
+
+
+@pytest.mark.parametrize("policy", [RED, EACH_ITS_OWN])
+async def test_restore_spares_policies_whose_mark_may_be_another_clients_now(bench, autojump_clock, policy):
+    site = Sites(bench).add(1, OFFICE, BRANCH, policy)
+    await bench.start()
+    await bench.connect(*site)
+    bench.restart_ike()
+    await bench.do(restore_of(*site))
+    assert ("delete_policies" in bench.kernel.calls) == (policy is RED)
+
+
+async def test_creators_limit_is_not_given_to_an_sa_in_a_lane(bench, autojump_clock):
+    moved, own = await bench.taken_over(), bench.client(2)
+    await bench.connect(*own)
+    bench.sad.set_numbers([SetNumbers(id=bench.outbound(own[1]).id, sent=CREATOR_REKEY)])
+    limits, set_limits = [], bench.sad.set_packet_limits
+    bench.sad.set_packet_limits = lambda items: limits.extend(items) or set_limits(items)
+    await CreatorLimits(bench.host).fence_creators(dict([moved, own]), await bench.host.calls.sas())
+    assert [each.hard for each in limits] == [CREATOR_LAST]
+    assert not bench.events

@@ -10,7 +10,15 @@ from gossipsa.backends._reconciler.hand_over import SUSPENDED_MAX_S
 from gossipsa.backends._reconciler.orders import Changed
 from gossipsa.backends.ike_daemon import ImportClient
 from gossipsa.backends.install.client_parts import sa_ids
-from gossipsa.core.model.effects import CloseWindow, ExpectRequest, MoveNumbers, UnblockClient
+from gossipsa.backends.kernel.memory_sad import InboundDrop
+from gossipsa.core.model.effects import (
+    CloseWindow,
+    ExpectRequest,
+    MoveNumbers,
+    OwnedClientChanged,
+    OwnershipCause,
+    UnblockClient,
+)
 from gossipsa.core.model.inputs import (
     ClientFailed,
     ClientImported,
@@ -20,9 +28,11 @@ from gossipsa.core.model.inputs import (
     ClientRestored,
     NumbersSpent,
 )
+from gossipsa.core.model.record import ClientRecord
 from gossipsa.errors import IkeDaemonUnavailableError
 from gossipsa.ipsec.security_association import SaCounters
 from tests.backends.reconciler.bench import restore_of, route_of, with_same_traffic
+from tests.backends.reconciler.test_hand_over import _request
 from tests.backends.reconciler.test_replay_windows import BusyClient
 from tests.backends.reconciler.test_scopes import BRANCH, OFFICE, RED, Sites
 from tests.daemon.recorders import EPOCH, LAST, activate_of, install_of, numbers_of, remove_of
@@ -175,6 +185,7 @@ async def test_fresh_numbers_revive_a_child_only_if_its_replay_window_is_known(b
     bench.sad.delete_sas([getattr(bench, lost)(state).id])
     answers = await bench.wait(1)
     assert ClientImported(client) in answers
+    assert "unblock_inbound" in bench.kernel.calls
     await bench.do(move_of(client, state))
     assert (NumbersSpent in map(type, answers)) == bench.has_traffic(state) == (lost == "outbound")
 
@@ -255,3 +266,50 @@ async def test_restore_guards_the_routes_that_an_updown_script_will_remove(bench
     bench.restart_ike()
     await bench.do(restore_of(*site))
     assert bench.kernel.calls.index("guard_departing") < bench.kernel.calls.index("activate")
+
+
+@pytest.mark.parametrize("skipped", [0, 10])
+async def test_closing_a_window_behind_ours_forgets_no_packet(bench, autojump_clock, skipped):
+    client, state = bench.client(1)
+    await bench.connect(client, state)
+    busy = BusyClient(bench, state, arrivals=[2], between=0)
+    busy.sent = skipped
+    busy.send()
+    await bench.do(close_of(client, state, 1))
+    assert isinstance(busy.arrive(busy.sent), InboundDrop)
+
+
+async def test_keys_wait_for_an_import_whose_sas_appear_late(bench, autojump_clock, nursery):
+    import_clients = bench.ike.import_clients
+
+    async def install_later(clients):
+        await trio.sleep(0.5)
+        await import_clients(clients)
+
+    async def answer_early(clients):
+        nursery.start_soon(install_later, clients)
+        return (None,) * len(clients)
+
+    bench.ike.import_clients = answer_early
+    _, state = await bench.taken_over()
+    assert bench.has_traffic(state)
+
+
+async def test_request_for_an_unknown_or_active_client_is_left_to_the_ike_daemon(bench, autojump_clock):
+    (_, active), (_, unknown), passive = await bench.taken_over(), bench.client(2), bench.client(3)
+    await bench.do(install_of(*passive))
+    for state in (active, unknown, passive[1]):
+        bench.reconciler.hear(_request(state, 1))
+    assert await bench.wait(1) == ()
+
+
+async def test_sas_of_a_rekey_are_watched(bench, autojump_clock):
+    client, state = await bench.taken_over()
+    before = ClientRecord(
+        client=client, owner="a", epoch=EPOCH, sequence=1, state=state, keys=(), replicas=()
+    )
+    after = replace(before, state=with_same_traffic(state)[1])
+    bench.reconciler.follow(OwnedClientChanged(client, before, after, OwnershipCause.UPDATED))
+    bench.reconciler.suspect(sa_ids(after.state))
+    await bench.wait(10)
+    assert client in bench.reconciler.unrepaired()

@@ -165,13 +165,11 @@ def test_address_brings_only_the_clients_of_the_instance_that_has_lost_it():
     assert parts.groups.take_at_addresses(OWNER, {client}, mesh.now_ns) == [client]
 
 
-def test_review_of_a_sent_client_keeps_its_range_reserved():
-    mesh = awaiting(ForwardArmed)
+def test_client_that_is_reviewed_in_its_group_is_not_armed_a_second_time():
+    mesh = Claiming("redirect")
     mesh.parts.arming.review(mesh.client)
-    notice(mesh, mesh.taker)
-    lanes_are_given_away(mesh)
-    ((*_, last),) = mesh.ranges
-    assert mesh.parts.store._ledger.book(key_ids(mesh.record)[0]).floor_for_others >= last
+    mesh.parts.arming.finish(now_ns=mesh.now_ns)
+    assert not mesh.status(mesh.taker).armed
 
 
 def test_client_is_withdrawn_if_its_address_leaves_before_the_commit():
