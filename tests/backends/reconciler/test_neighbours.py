@@ -207,7 +207,7 @@ async def test_arriving_client_lifts_a_shared_block_only_if_it_is_not_needed(
         bench.sad.refuse_next(Operation.ADD_SAS, errno.EINVAL)
         await bench.do(restore_of(*served))
     assert [*map(type, await bench.do(install_of(*arriving)))] == [ClientInstalled]
-    assert bool(bench.sad.blocked_traffic()) == (needed_by != "no client")
+    assert ("unblock" in bench.kernel.calls) == (needed_by == "no client")
 
 
 @pytest.mark.parametrize("policy", [RED, EACH_ITS_OWN])

@@ -165,11 +165,13 @@ def test_address_brings_only_the_clients_of_the_instance_that_has_lost_it():
     assert parts.groups.take_at_addresses(OWNER, {client}, mesh.now_ns) == [client]
 
 
-def test_client_that_is_reviewed_in_its_group_is_not_armed_a_second_time():
+def test_client_that_is_reviewed_in_its_group_is_still_stopped_by_a_loss_of_lanes():
     mesh = Claiming("redirect")
     mesh.parts.arming.review(mesh.client)
     mesh.parts.arming.finish(now_ns=mesh.now_ns)
-    assert not mesh.status(mesh.taker).armed
+    lanes_are_given_away(mesh)
+    mesh.answer()
+    assert not mesh.forwarded()
 
 
 def test_client_is_withdrawn_if_its_address_leaves_before_the_commit():
