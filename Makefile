@@ -50,15 +50,14 @@ lab: $(STAMP)
 lab-sid: $(STAMP)
 	GOSSIPSA_LAB=required GOSSIPSA_LAB_SYSTEMS=sid $(BIN)/pytest -m lab tests/lab/test_takeover.py
 
-# A random history on a pair, compared with a plain strongSwan gateway. Needs root.
-# SEED, CLIENTS and FAULTS choose what is drawn. HISTORY names files or fixed histories instead.
-chaos: $(STAMP)
-	$(BIN)/python -m tests.lab.acceptance.chaos $(SEED) $(HISTORY) $(CLIENTS:%=--clients %) $(FAULTS:%=--faults %)
+# A random history on a mesh, compared with a plain strongSwan gateway. Needs root.
+# SEED, CLIENTS, FAULTS and MESH choose what is drawn. HISTORY names files or fixed histories instead.
+chaos endurance: $(STAMP)
+	$(BIN)/python -m tests.lab.acceptance.chaos $(SEED) $(HISTORY) $(CLIENTS:%=--clients %) $(FAULTS:%=--faults %) $(MESH:%=--mesh %)
 
-# Ten minutes of faults on this machine's own system. Needs root.
-endurance: $(STAMP)
-	GOSSIPSA_LAB=required GOSSIPSA_LAB_SYSTEMS=$$($(BIN)/python -c 'from tests.lab import systems; print(systems.own().name)') \
-		$(BIN)/pytest -m lab -p no:cacheprovider tests/lab/test_endurance.py
+# About an hour.
+endurance: CLIENTS = 25
+endurance: FAULTS = 60
 
 # The live page in a real Chromium: needs Debian's package chromium-driver.
 browser: $(STAMP)

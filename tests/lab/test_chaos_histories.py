@@ -2,8 +2,8 @@
 
 import pytest
 
-from tests.lab.acceptance.chaos.draw import draw, of_cell
-from tests.lab.acceptance.chaos.history import ACTIONS, FIXED, History, HistoryError
+from tests.lab.acceptance.chaos.draw import MESHES, draw, of_cell
+from tests.lab.acceptance.chaos.history import ACTIONS, FIXED, MEETING, History, HistoryError
 
 
 @pytest.mark.parametrize("name", FIXED)
@@ -11,22 +11,31 @@ def test_a_fixed_history_is_valid(name):
     assert History(FIXED[name].read_text()).steps
 
 
+@pytest.mark.parametrize("mesh", MESHES)
 @pytest.mark.parametrize("clients", [1, 8, 50])
-def test_a_drawn_history_is_reproduced_by_its_seed_and_by_its_text(clients):
-    history = draw(1, clients=clients, faults=40)
-    assert history.steps == draw(1, clients=clients, faults=40).steps == History(history.text).steps
+def test_a_drawn_history_is_reproduced_by_its_seed_and_by_its_text(clients, mesh):
+    history, again = (draw(1, clients=clients, faults=40, mesh=mesh) for _ in range(2))
+    assert history.steps == again.steps == History(history.text).steps
+    assert history.excerpt(len(history.steps)).steps == history.steps
     assert len(history.clients) == clients
 
 
 def test_every_action_is_drawn():
-    assert {step.verb for step in draw(1, clients=8, faults=100).steps} >= ACTIONS.keys()
+    steps = draw(1, clients=8, faults=400, mesh="mixed").steps
+    assert {each.verb for each in steps} >= {*ACTIONS, "reload", "failback", "upgrade"}
+    assert {each.meets.verb for each in steps if each.meets} == set(MEETING)
+
+
+def test_an_excerpt_keeps_the_faults_and_what_its_clients_did():
+    history = History(
+        "clients 2 pc\nroam pc*\nidle pc2\nfault pause.owner while rekey pc2\nrepair\nsleep pc1"
+    )
+    assert [each.text for each in history.excerpt(3, ["pc1"]).steps] == ["roam pc1", "fault pause.owner"]
 
 
 def test_the_ending_repairs_faults_and_tests_each_connected_client():
     history = History(f"{of_cell('reboot.owner').text}terminate laptop s*\nfault drain.owner")
-    before = len(history.steps)
-    history.add_ending()
-    added = [step.text for step in history.steps[before:] if step.verb != "wait"]
+    added = [step.text for step in history.ending() if step.verb != "wait"]
     assert added == ["repair", "wake phone", "talk tablet phone", "rekey tablet phone", "check"]
 
 
@@ -40,6 +49,10 @@ def test_the_ending_repairs_faults_and_tests_each_connected_client():
         ("roam phone", "no-mobike"),
         ("sleep tv*", "not declared"),
         ("fault power-cut", "unknown fault"),
+        ("layout sites", "first line"),
+        ("upgrade alpha", "previous"),
+        ("client tv site ipv6", "only for road warriors"),
+        ("fault pause.owner while idle phone", "can meet"),
         ("repair", "no fault"),
         ("wait -1", "wait SECONDS"),
     ],

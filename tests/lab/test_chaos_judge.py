@@ -4,18 +4,20 @@ from dataclasses import replace
 
 import pytest
 
+from tests.lab.acceptance.chaos.allowances import HANDSHAKE, LIMITS, RESTART, UNREPLICATED
 from tests.lab.acceptance.chaos.history import History
-from tests.lab.acceptance.chaos.judge import timeline, violations
+from tests.lab.acceptance.chaos.judge import exceptions, timeline, violations
 from tests.lab.acceptance.chaos.probes import UP, missed_spans
-from tests.lab.acceptance.chaos.record import Check, ClientView, Lag, Played, Record, Session
+from tests.lab.acceptance.chaos.record import Check, ClientView, Lag, Played, Record, Served, Session
 from tests.lab.acceptance.matrix.mesh import HEALTHY, OFF, Status
+from tests.lab.scenario_job import REPOSITORY
 
 STEPS = History("client phone\nfault switch-reboot.all\nroam phone\nfault power-cut.standby").steps
 SESSION = Session("192.0.2.100", "10.99.0.1")
 VIEW = ClientView(expected=SESSION, actual=SESSION, twin_has_session=True)
 CHECK = Check(at_s=90, faults=[], is_ready=True, status={"a": Status(HEALTHY)}, clients={"phone": VIEW})
 GOOD = Record(
-    steps=[Played(STEPS[0], 0, 40), Played(STEPS[1], 50, 51), Played(STEPS[2], 52, 70)],
+    steps=[Played(STEPS[0], 0, 40), Played(STEPS[1], 50, 51), Played(STEPS[2], 52, 70, spared=["phone"])],
     checks=[CHECK],
     lags=[Lag("phone", UP, 30, 33, 2.9), Lag("phone", UP, 50, 52, 1.9)],
     esp_packets=100,
@@ -65,11 +67,58 @@ def test_only_the_time_in_which_the_twin_had_traffic_counts():
         ({"steps": [*GOOD.steps, Played(STEPS[1], 80, 81, ["phone"])]}, "roam worked only"),
         ({"error": "timed out"}, "timed out"),
         ({"uncompared": ["phone"]}, "not checked"),
-        ({"leftovers": ["a"]}, "SAs are left"),
-        ({"clear_text": {"10.0.8.80 > 10.99.0.1 protocol 17": 1}}, "clear text"),
+        ({"leftovers": {"SAs on a": 2}}, "left after"),
+        ({"broken_downloads": ["phone"]}, "download broke"),
+        (_phone(served=(Served(1, True),) * 2), "is unprotected"),
+        (_phone(served=(Served(2, True), Served(1, True)), is_protected=True), "has 2 IKE_SAs"),
+        (
+            _phone(
+                expected=None, actual=None, twin_has_session=False, served=(Served(0, True), Served(0, False))
+            ),
+            "has left",
+        ),
+        ({"steps": [Played(STEPS[1], 0, 1, renumbered=["phone"])], "lags": []}, "never moved"),
+        ({"clear_text": {"10.0.8.80 > 10.99.0.1 protocol 17": [60]}}, "clear text"),
         ({"repeated_sequence_numbers": 1}, "used twice"),
         ({"esp_packets": 0}, "no ESP"),
     ],
 )
 def test_each_violation_is_found(change, text):
-    assert text in violations(replace(GOOD, **change))[-1]
+    assert text in violations(replace(GOOD, **change))[-1].text
+
+
+def test_only_a_slightly_long_outage_that_has_ended_is_a_missed_time():
+    (late,) = _lag("phone", 30, 3.5)["lags"]
+    lags = (late, replace(late, has_ended=False), replace(late, behind_s=7))
+    assert [violations(replace(GOOD, lags=[each]))[0].is_missed_time for each in lags] == [True, False, False]
+
+
+@pytest.mark.parametrize(
+    ("line", "evidence", "limit"),
+    [
+        ("power-cut.owner while rekey", {"responses_s": {"phone": [9.95]}}, UNREPLICATED),
+        ("power-cut.owner while rekey", {"responses_s": {"phone": [9.5, 14]}}, None),
+        ("drain.owner while rekey", {"responses_s": {"phone": [9.95]}}, None),
+        ("drain.owner while connect", {"responses_s": {"phone": [9]}, "unfinished": ["phone"]}, HANDSHAKE),
+        ("drain.owner while connect", {"responses_s": {"phone": [9]}}, None),
+        ("gossipsa-kill.owner while connect", {"responses_s": {"phone": [9]}, "unfinished": ["phone"]}, None),
+    ],
+)
+def test_a_failed_action_is_counted_as_a_limit_only_with_evidence(line, evidence, limit):
+    (step,) = History(f"client phone\nfault {line} phone").steps
+    fault = Played(step, 9, 60, struck_s=10, meets=Played(step.meets, 9, 40, ["phone"], **evidence))
+    record = replace(GOOD, steps=[fault], **_lag("phone", 10, 30))
+    assert exceptions(record) == ({limit: 1} if limit else {})
+    assert bool(violations(record)) == (not limit)
+
+
+def test_a_client_waits_for_a_crashed_target_only_until_its_restart():
+    (step,) = History("fault drain-target-kill.owner").steps
+    record = replace(GOOD, steps=[Played(step, 10, 60, restarted_s=16)])
+    assert exceptions(replace(record, **_lag("phone", 10, 8))) == {RESTART: 1}
+    assert violations(replace(record, **_lag("phone", 10, 12)))
+
+
+@pytest.mark.parametrize("limit", LIMITS)
+def test_the_readme_states_each_limit(limit):
+    assert limit in (REPOSITORY / "README.md").read_text()
