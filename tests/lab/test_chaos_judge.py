@@ -58,6 +58,7 @@ def test_only_the_time_in_which_the_twin_had_traffic_counts():
         (_lag("laptop", 50, 0.1), "more than 0.0 s"),
         (_lag("phone", 52.5, 0.1), "more than 0.0 s"),
         (_lag("phone", 80, 20), "report health"),
+        (_phone(lacks_virtual_ip=True), "not with its virtual IP"),
         (_phone(actual=None), "lost its session"),
         (_phone(expected=None, twin_has_session=False), "instead of None"),
         (_phone(actual=replace(SESSION, gateway="192.0.2.20")), "192.0.2.20"),

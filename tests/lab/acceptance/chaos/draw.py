@@ -5,9 +5,12 @@ from collections.abc import Collection, Sequence
 
 from tests.lab.acceptance.chaos.history import (
     ACTIONS,
+    ASLEEP,
+    AWAKE,
     BY_OPERATOR,
     EXCHANGES,
     MEETING,
+    VANISHED,
     History,
     playable_cells,
 )
@@ -107,9 +110,18 @@ class _Author:
         history.add(f"wait {dice.choice((6, 6, 6, 20))}")
         for _ in range(dice.randint(0, 2)):
             history.add(self._action(in_fault))
-        if history.layout == "sites" and (sleepers := history.able_to("wake")):
-            history.add(f"wake {' '.join(sleepers)}")
+        if cell == "gossipsa-restart.all":
+            # No replica is left, so a client is unprotected until it can answer a rekey.
+            self._all(VANISHED, "connect")
+            self._all(ASLEEP, "wake")
+            self._all(AWAKE, "talk")
+        elif history.layout == "sites":
+            self._all(ASLEEP, "wake")
         history.add("repair")
+
+    def _all(self, state: str, verb: str) -> None:
+        if names := [name for name, each in self.history.states.items() if each == state]:
+            self.history.add(f"{verb} {' '.join(names)}")
 
     def _cell(self) -> str:
         faults = {name: CELLS[name].fault.name for name in playable_cells(self.history.layout)}

@@ -36,10 +36,15 @@ def esp_peers(gateways: Iterable[Gateway]) -> set[str]:
     return set(re.findall(r"^src (\S+)", listed, re.MULTILINE))
 
 
-def protected(gateways: Iterable[Gateway]) -> set[str]:
-    """Return the identities that `gossipsa clients` shows as protected."""
+def protected(gateways: Iterable[Gateway]) -> dict[str, tuple[str, ...]]:
+    """Return the virtual IPs of the identities that `gossipsa clients` shows as protected."""
     statuses = filter(None, map(ask_status, gateways))
-    return {each.identity for status in statuses for each in status.clients if each.movable}
+    return {
+        each.identity: each.virtual_addresses
+        for status in statuses
+        for each in status.clients
+        if each.movable
+    }
 
 
 def leftovers(gateway: Gateway) -> dict[str, int]:

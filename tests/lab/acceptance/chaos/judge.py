@@ -115,6 +115,8 @@ def _of_client(view: ClientView) -> str:
         return f"has {view.actual} instead of {view.expected}"
     if not view.actual and view.twin_has_session:
         return "has lost its session"
+    if view.actual and view.lacks_virtual_ip:
+        return "is shown as protected, but not with its virtual IP"
     if view.agrees:
         return ""
     own, twin = (

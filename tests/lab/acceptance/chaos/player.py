@@ -216,6 +216,8 @@ class Player:
                 twin_has_session=bool(twins.twin.tunnel()),
                 served=tuple(served) if hosts else None,
                 is_protected=client.name in protected,
+                lacks_virtual_ip=not client.user.network
+                and client.address not in protected.get(client.name, [client.address]),
             )
         return views
 

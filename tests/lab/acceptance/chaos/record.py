@@ -73,6 +73,8 @@ class ClientView:
     served: tuple[Served, Served] | None = None
     """What the mesh has of the client, and the control of its twin. Not read during a fault."""
     is_protected: bool = False
+    lacks_virtual_ip: bool = False
+    """Whether it is shown as protected, but not with the virtual IP that it has."""
 
     @property
     def agrees(self) -> bool:
