@@ -16,7 +16,7 @@ from gossipsa.core.model.inputs import ArmedForwarded, ArmingPossible, ClientFai
 from gossipsa.errors import KernelError
 from tests.backends.reconciler.bench import with_same_traffic
 from tests.backends.reconciler.test_arming import arm_of, forward_of, patch_of
-from tests.backends.reconciler.test_scopes import BRANCH, OFFICE, POLICY_BASED, RED, Sites
+from tests.backends.reconciler.test_scopes import ANY, BRANCH, OFFICE, POLICY_BASED, RED, Sites
 from tests.daemon.recorders import FIRST, LAST, activate_of, install_of, remove_of
 
 VIRTUAL_IP = "10.99.0.1/32"
@@ -156,3 +156,12 @@ async def test_sas_are_deleted_after_a_refusal_unless_it_was_undone(bench, autoj
     bench.paths.refusal = kind("refused", errno=errno.EEXIST)
     await bench.do(forward_of(client) if is_armed else install_of(client, state))
     assert bool(bench.sad.sas()) == (kind is UndoneError)
+
+
+async def test_client_whose_selector_covers_more_than_its_virtual_ip_is_not_armed(bench, autojump_clock):
+    """Its only route is that of the virtual IP, but its policy also matches other clients' traffic."""
+    client, state = Sites(bench).add(1, OFFICE, ANY, POLICY_BASED)
+    ike_sa = replace(state.ike_sa, virtual_addresses=bench.client(1)[1].ike_sa.virtual_addresses)
+    await bench.start(arms=True)
+    answers = await bench.do(arm_of(client, replace(state, ike_sas=(ike_sa,))))
+    assert answers == (ClientsArmed(refused=(client,)),)

@@ -10,10 +10,13 @@ from gossipsa.backends._reconciler.entry import Unknown
 from gossipsa.backends._reconciler.orders import Found
 from gossipsa.backends.ike_daemon import ImportClient
 from gossipsa.backends.install.client_parts import outbound_blocks, sa_ids, traffic_pairs
+from gossipsa.backends.kernel.client_sas import client_sas
 from gossipsa.backends.kernel.data_paths import OwnPolicy, own_reqid
 from gossipsa.backends.kernel.memory_sad import Operation
+from gossipsa.backends.kernel.xfrm.tunnel_interfaces import TunnelInterface
 from gossipsa.core.model.effects import AdoptClients, DeleteUnusedRoutes
 from tests.backends.reconciler.bench import with_same_traffic
+from tests.backends.reconciler.test_bypass_conditions import ROUTE_BASED
 from tests.backends.reconciler.test_scopes import BRANCH, EACH_ITS_OWN, OFFICE, Sites
 from tests.daemon.recorders import activate_of, install_of
 
@@ -122,3 +125,26 @@ async def test_late_finding_does_not_remove_a_client_that_is_being_installed(ben
     client, state = bench.client(1)
     await bench.do(install_of(client, state), Found(client, state, Unknown()), activate_of(client, state))
     assert bench.has_traffic(state)
+
+
+@pytest.mark.parametrize(
+    ("interface_id", "is_configured", "is_spared"), [(7, True, False), (8, True, True), (8, False, False)]
+)
+async def test_takeover_spares_leftover_sas_only_if_they_are_known_to_use_another_interface(
+    bench, autojump_clock, interface_id, is_configured, is_spared
+):
+    sites = Sites(bench)
+    sites.interfaces.append(TunnelInterface("xfrm7", 9, True, 7))
+    (_, left), arriving = (sites.add(number, OFFICE, BRANCH, ROUTE_BASED) for number in (1, 2))
+    if not is_configured:
+        sites.policies.clear()
+    reqid = own_reqid(left.children[0].inbound_spi)
+
+    async def own_traffic():
+        return [OwnPolicy(*pair, reqid, interface_id) for pair in traffic_pairs(left)]
+
+    bench.paths.own_traffic = own_traffic
+    bench.sad.add_sas([replace(sa, reqid=reqid) for sa in client_sas(left)])
+    await bench.start(is_direct=True)
+    await bench.do(install_of(*arriving))
+    assert bool(bench.sad.sas_of(sa_ids(left))) == is_spared

@@ -2,16 +2,19 @@
 
 import dataclasses
 import errno
+from ipaddress import ip_network
 
 import pytest
 from msgspec.structs import replace
 
 from gossipsa.backends._reconciler.live_sas import CreatorLimits
 from gossipsa.backends._reconciler.orders import Changed
+from gossipsa.backends._reconciler.traffic import Traffic
 from gossipsa.backends.install.client_parts import outbound_blocks, sa_pairs
 from gossipsa.backends.install.packet_limits import CREATOR_LAST
 from gossipsa.backends.kernel.backend import SetNumbers
 from gossipsa.backends.kernel.memory_sad import Operation
+from gossipsa.backends.kernel.prefix import prefix_of
 from gossipsa.core.model.effects import RekeyChild
 from gossipsa.core.model.inputs import ClientFailed, ClientInstalled
 from gossipsa.ikev2.nat_detection import NatCondition
@@ -229,3 +232,59 @@ async def test_creators_limit_is_not_given_to_an_sa_in_a_lane(bench, autojump_cl
     await CreatorLimits(bench.host).fence_creators(dict([moved, own]), await bench.host.calls.sas())
     assert [each.hard for each in limits] == [CREATOR_LAST]
     assert not bench.events
+
+
+async def test_client_that_cannot_be_blocked_is_not_imported_again(bench, autojump_clock):
+    site = Sites(bench).add(1, ANY, ANY, POLICY_BASED)
+    await bench.start()
+    await bench.connect(*site)
+    bench.restart_ike()
+    await bench.do(restore_of(*site))
+    assert {"block", "import", "unblock"}.isdisjoint(bench.kernel.calls)
+
+
+async def test_restore_spares_the_policies_of_all_traffic_if_its_mark_is_unconfigured_meanwhile(
+    bench, autojump_clock
+):
+    sites = Sites(bench)
+    site = sites.add(1, ANY, ANY, RED)
+    await bench.start()
+    await bench.connect(*site)
+
+    async def remove_mark():
+        sites.add(1, ANY, ANY, POLICY_BASED)
+        await bench.host.refresh_scopes()
+
+    bench.before("block_inbound", remove_mark)
+    bench.restart_ike()
+    await bench.do(restore_of(*site))
+    assert "delete_policies" not in bench.kernel.calls
+
+
+HOST, FLOOR, DEPOT = "10.99.0.1/32", "10.0.1.0/24", "10.1.0.0/16"
+
+
+def traffic_of(local, remote, policy):
+    sources = prefix_of(ip_network(local)) if local else None
+    return Traffic(prefix_of(ip_network(remote)), sources, (policy or POLICY_BASED).scope, policy)
+
+
+@pytest.mark.parametrize(
+    ("arriving", "served", "is_displaced"),
+    [
+        pytest.param((OFFICE, BRANCH, RED), (OFFICE, BRANCH, RED), True, id="same policy"),
+        pytest.param((OFFICE, BRANCH, RED), (OFFICE, BRANCH, BLUE), False, id="other mark"),
+        pytest.param((ANY, ANY, EACH_ITS_OWN), (ANY, ANY, EACH_ITS_OWN), False, id="unique marks"),
+        pytest.param((OFFICE, SUMMARY, RED), (OFFICE, BRANCH, RED), False, id="wider network"),
+        pytest.param((OFFICE, BRANCH, RED), (FLOOR, BRANCH, RED), False, id="network, wider sources"),
+        pytest.param((OFFICE, HOST, RED), (FLOOR, HOST, RED), True, id="host, wider sources"),
+        pytest.param((OFFICE, HOST, RED), (DEPOT, HOST, RED), False, id="host, other sources"),
+        pytest.param((None, HOST, RED), (OFFICE, HOST, RED), True, id="arrives for any source"),
+        pytest.param((OFFICE, HOST, RED), (None, HOST, RED), True, id="served for any source"),
+        pytest.param((OFFICE, SUMMARY, None), (FLOOR, BRANCH, RED), True, id="unconfigured, wider"),
+        pytest.param((OFFICE, BRANCH, None), (OFFICE, SUMMARY, RED), False, id="unconfigured, narrower"),
+        pytest.param((OFFICE, BRANCH, None), (DEPOT, BRANCH, RED), False, id="unconfigured, other sources"),
+    ],
+)
+def test_policy_is_displaced_only_by_traffic_that_would_take_its_place(arriving, served, is_displaced):
+    assert traffic_of(*arriving).displaces(traffic_of(*served)) == is_displaced

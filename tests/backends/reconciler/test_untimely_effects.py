@@ -313,3 +313,29 @@ async def test_sas_of_a_rekey_are_watched(bench, autojump_clock):
     bench.reconciler.suspect(sa_ids(after.state))
     await bench.wait(10)
     assert client in bench.reconciler.unrepaired()
+
+
+async def test_closing_a_window_ahead_of_ours_forgets_no_packet(bench, autojump_clock):
+    client, state = bench.client(1)
+    await bench.connect(client, state)
+    busy = BusyClient(bench, state, arrivals=[2], between=0)
+    busy.sent = 10
+    await bench.do(close_of(client, state, 10))
+    assert isinstance(busy.arrive(12), InboundDrop)
+
+
+async def test_packet_that_follows_a_loss_during_the_write_is_covered_by_its_successor(bench, autojump_clock):
+    client, state = bench.client(1)
+    await bench.connect(client, state)
+    busy = BusyClient(bench, state, arrivals=[1], between=0)
+    busy.sent = 10
+
+    async def write_then_receive(changes):
+        bench.kernel.set_numbers = busy.set_numbers
+        answers = await busy.set_numbers(changes)
+        busy.send()
+        return answers
+
+    bench.kernel.set_numbers = write_then_receive
+    await bench.do(close_of(client, state, 1))
+    assert isinstance(busy.arrive(11), InboundDrop)

@@ -16,7 +16,7 @@ from gossipsa.identifiers import Epoch
 from gossipsa.ipsec.lanes import LANE_COUNT
 from gossipsa.ipsec.security_association import SaCounters
 from tests.client_states import after_a_rekey
-from tests.core.failover.armed_mesh import OWNER, SECOND, ArmedMesh
+from tests.core.failover.armed_mesh import ADDRESS, OWNER, SECOND, ArmedMesh
 
 
 def counters_of(state, *, sent=1, received=1):
@@ -178,3 +178,21 @@ def test_replay_window_in_a_new_copy_reaches_the_driver():
     for _ in range(2):
         notice(mesh, "b")
     assert ("b", PatchWindows(counters=((client, counters),))) in mesh.effects
+
+
+@pytest.mark.parametrize(
+    ("connected_to", "standbys", "needs_answer"),
+    [
+        pytest.param(ADDRESS, ADDRESS, False, id="stays at a service address"),
+        pytest.param(ADDRESS - 9, ADDRESS, True, id="moves to a service address"),
+        pytest.param(ADDRESS - 9, ADDRESS - 9, True, id="stays at another address"),
+    ],
+)
+def test_only_a_client_that_stays_at_a_service_address_need_not_answer(connected_to, standbys, needs_answer):
+    mesh, client, state = armed_client("lan")
+    mesh.give("b", inputs.AddressesFound((standbys,)))
+    parts = parts_of(mesh, "b")
+    ike_sa = replace(state.ike_sa, local=replace(state.ike_sa.local, address=connected_to))
+    record = replace(parts.store.get(client), state=replace(state, ike_sas=(ike_sa,)))
+    method = parts.arming.method_for(record)
+    assert (method.local, method.needs_answer) == (standbys, needs_answer)

@@ -5,18 +5,27 @@ from msgspec.structs import replace
 
 from gossipsa.core.failover import _groups
 from gossipsa.core.failover.redirect import SendRedirect
+from gossipsa.core.failover.states import State
 from gossipsa.core.model import inputs
 from gossipsa.core.model.effects import ActivateClient, ForwardArmed, RemoveClient, SendIke, TakeAddress
 from gossipsa.core.model.failover_messages import OfferOutcome
 from gossipsa.core.model.replication_messages import RecordCopy
 from gossipsa.core.replication.store import key_ids
 from gossipsa.identifiers import Epoch, GatewayInstance
-from gossipsa.ikev2.message import Message, peek_header, seal_message
-from gossipsa.ikev2.registry import ExchangeType
+from gossipsa.ikev2.message import Message, open_message, peek_header, seal_message
+from gossipsa.ikev2.notify import Notify
+from gossipsa.ikev2.registry import ExchangeType, NotifyType
 from gossipsa.ikev2.sa_keys import ike_keys_of
 from tests.core.failover.armed_mesh import ADDRESS, OWNER, SECOND
 from tests.core.failover.test_arming_conditions import armed_client, notice, parts_of
-from tests.core.failover.test_group_conditions import LOWEST, Claiming, lanes_are_given_away
+from tests.core.failover.test_group_conditions import (
+    HIGHEST,
+    LOWEST,
+    Claiming,
+    answer_to,
+    claim_of,
+    lanes_are_given_away,
+)
 
 
 def awaiting(kind, method="redirect"):
@@ -215,3 +224,82 @@ def test_passed_address_is_claimed_from_the_replica_and_a_request_does_not_cost_
     mesh.give("b", liveness_check(state.ike_sa))
     assert mesh.wait_for(ForwardArmed) == "b"
     assert not parts.cases.detach(client).attempt.released
+
+
+def test_client_that_has_come_to_need_an_answer_since_its_arming_joins_no_group():
+    mesh, client, _ = armed_client("lan")
+    parts = parts_of(mesh, "b")
+    parts.coordinator.address_passed = parts.coordinator.hear_release = lambda *_, **__: None
+    mesh.give(OWNER, inputs.AddressRequested(ADDRESS, inputs.AddressAction.MOVE, "b"))
+    mesh.wait_for(TakeAddress)
+    parts.advertised_addresses.translate_to((ADDRESS,))
+    assert parts.arming.is_armed(client)
+    assert not parts.groups.take_at_addresses(OWNER, {client}, mesh.now_ns)
+
+
+def test_stopped_group_does_not_grant_a_client_whose_sas_are_in_the_kernel():
+    mesh = awaiting(ForwardArmed)
+    mesh.parts.groups.gateway_alive(OWNER)
+    notice(mesh, mesh.taker)
+    assert answer_to(mesh, mesh.taker, mesh.replica, claim_of(mesh.record)).exceptions == (mesh.client,)
+
+
+def test_release_is_not_forgotten_when_its_group_is_outbid():
+    mesh, client, _ = armed_client()
+    parts = parts_of(mesh, "b")
+    parts.groups.take(OWNER, [client], _groups.Cause.RELEASED, now_ns=mesh.now_ns)
+    answer_to(mesh, "b", GatewayInstance("c", HIGHEST), claim_of(parts.store.get(client), is_released=True))
+    parts.cases.detach(client)
+    assert parts.coordinator.state_of(client) is State.YIELDED
+
+
+@pytest.mark.parametrize("has_left", [False, True])
+def test_replica_stops_yielding_a_waiting_client_only_if_its_address_has_left(has_left):
+    mesh, ended = Claiming("lan"), []
+    mesh.parts.groups._notices.end_claim = lambda to, client, _: ended.append((to, client))
+    mesh.parts.advertised_addresses.is_address_here = lambda _: not has_left
+    mesh.parts.cases.detach(mesh.client)
+    assert ((mesh.replica.gateway, mesh.client) in ended) == has_left
+
+
+@pytest.mark.parametrize("has_left", [False, True])
+def test_redirect_is_not_continued_from_an_address_that_has_left(has_left):
+    mesh = Claiming("route")
+    mesh.delays_ns[SendRedirect] = SECOND
+    mesh.answer()
+    mesh.wait_for(SendRedirect)
+    mesh.parts.advertised_addresses.is_address_here = lambda _: not has_left
+    assert (mesh.parts.cases.detach(mesh.client).state is State.REDIRECTING) != has_left
+
+
+def test_message_ids_of_a_new_ike_sa_are_not_given_to_the_installed_one():
+    mesh = awaiting(ForwardArmed)
+    old = mesh.record.state.ike_sa
+    new = replace(old, spis=replace(old.spis, responder=old.spis.initiator), message_id_responder=77)
+    state = replace(mesh.record.state, ike_sas=(new,))
+    mesh.parts.store.put(RecordCopy(replace(mesh.record, sequence=mesh.record.sequence + 1, state=state), ()))
+    installed = mesh.parts.cases.detach(mesh.client).installed.provisional.ike_sa
+    assert (installed.spis, installed.message_id_responder) == (old.spis, old.message_id_responder)
+
+
+@pytest.mark.parametrize("response", ["missing", "cached", "refusal", "from another port"])
+@pytest.mark.parametrize("is_overdue", [False, True])
+def test_redirect_continues_outside_the_group_only_while_its_outcome_is_open(response, is_overdue):
+    mesh = awaiting(SendRedirect)
+    groups, keys = mesh.parts.groups, ike_keys_of(mesh.record.state.ike_sa)
+    (usual,) = (mesh._respond(each) for _, each in mesh.effects if isinstance(each, SendRedirect))
+    message, source = open_message(usual.data, keys), usual.source
+    if response == "cached":
+        message = replace(message, payloads=())
+    elif response == "refusal":
+        error = Notify(type=NotifyType.UNACCEPTABLE_ADDRESSES)
+        message = replace(message, payloads=(*message.payloads, error))
+    elif response == "from another port":
+        source = replace(source, port=4501)
+    if response != "missing":
+        data = seal_message(message, keys, iv=bytes(keys.suite.iv_bytes))
+        assert groups.ike_received(peek_header(data), data, source, now_ns=mesh.now_ns)
+    if is_overdue:
+        groups._burst.send(mesh.now_ns + 9 * SECOND)
+    is_open = response == "cached" or (response == "missing" and not is_overdue)
+    assert mesh.parts.cases.detach(mesh.client).state is (State.REDIRECTING if is_open else State.WAITING)

@@ -15,13 +15,15 @@ from gossipsa.core.failover.numbers import (
     RaisedCeilings,
     TakerNumbers,
 )
-from gossipsa.core.model.effects import MoveNumbers, RekeyChild
+from gossipsa.core.model._presumption import Presumption
+from gossipsa.core.model.effects import ActivateClient, MoveNumbers, RekeyChild, RekeyIkeSa
 from gossipsa.core.model.inputs import ClientChanged, NumbersSpent, PacketLimitReached
+from gossipsa.core.model.record import BROUGHT
 from gossipsa.core.model.replication_messages import LaneShare, ShareLanes
 from gossipsa.identifiers import GatewayInstance
 from gossipsa.ikev2.nat_detection import NatCondition
 from gossipsa.ikev2.rekey_support import _MS_WINDOWS
-from gossipsa.ipsec.lanes import LANE_COUNT, ROUND_PACKETS, SHARED_FIRST
+from gossipsa.ipsec.lanes import LANE_COUNT, ROUND_PACKETS, SHARED_FIRST, LaneBook
 from tests.client_states import after_a_rekey, make_client_state
 from tests.core.failover.armed_mesh import OWNER, ArmedMesh
 from tests.core.failover.shared import make_shared
@@ -200,3 +202,84 @@ def test_takeover_is_followed_by_a_limited_number_of_rekeys_and_a_report():
     notice(mesh, taker)
     assert mesh.named_in(RekeyChild) == [client] * REKEY_REQUESTS_MAX
     assert mesh.events()["rekey-overdue"] == 1
+
+
+# Rekeys that have to wait
+
+MINUTE = 60 * 10**9
+
+
+def rekeys_after_takeover():
+    """Return the new owner's `PacedRekeys` and its client, which has not been asked for a rekey yet."""
+    mesh = ArmedMesh("redirect", 1)
+    mesh.kill(OWNER)
+    parts = parts_of(mesh, mesh.wait_for(ActivateClient))
+    mesh.wait(0.05)
+    assert not mesh.named_in(RekeyChild)
+    return parts.rekeys, parts.cases.ours(*mesh.states)
+
+
+@pytest.mark.parametrize("is_asleep", [False, True])
+def test_rekey_of_a_sleeping_client_is_put_off_but_not_forgotten(is_asleep):
+    rekeys, context = rekeys_after_takeover()
+    ids = context.watch_message_ids()
+    ids.want(ids.position + 1)
+    ids.is_waiting = is_asleep
+    rekeys.tick(now_ns=MINUTE)
+    assert (RekeyChild in map(type, rekeys._outbox.effects)) != is_asleep
+    assert ids.owes_rekey == is_asleep
+
+
+@pytest.mark.parametrize("lacks_numbers", ["no gateway", "owner", "replica"])
+@pytest.mark.parametrize("is_scheduled", [False, True])
+def test_presumed_client_gets_no_rekey_and_is_asked_only_if_numbers_are_short(is_scheduled, lacks_numbers):
+    (rekeys, context), asked = rekeys_after_takeover(), []
+    rekeys.ask_presumed = lambda each, _: asked.append(each)
+    owned, spi = context.owned, context.record.keys[0].outbound_spi
+    owned.record = replace(owned.record, presumed=Presumption(OWNER, owned.record.epoch, 1, b""))
+    if lacks_numbers == "owner":
+        context.installed.unusable = frozenset({spi})
+    elif lacks_numbers == "replica":
+        owned.note_lanes(*owned.acknowledged_by(), spi, LaneBook())
+    if is_scheduled:
+        rekeys.tick(now_ns=MINUTE)
+    else:
+        rekeys.replace_keys(context, now_ns=MINUTE)
+    assert not rekeys._outbox.effects
+    assert bool(asked) == (lacks_numbers != "no gateway")
+
+
+def schedule_new_ike_sa(owner, *, is_from_ticket=True, minutes=(1,)):
+    """Let the client's CHILD_SAs be due for a rekey at these times, and return its context."""
+    rekeys, context = PacedRekeys(owner), owner.cases.ours(CLIENT)
+    context.whereabouts.taken_over(replace(context.record, sequence=BROUGHT if is_from_ticket else 5), 0)
+    for minute in minutes:
+        rekeys.schedule(CLIENT, now_ns=0)
+        rekeys.tick(now_ns=int(minute * MINUTE))
+    return context
+
+
+def has_rekeyed_ike_sa(owner, *, minute):
+    owner.cases.deadlines.tick(now_ns=int(minute * MINUTE))
+    return RekeyIkeSa in map(type, owner.outbox.effects)
+
+
+@pytest.mark.parametrize("is_from_ticket", [False, True])
+def test_ike_sa_from_a_ticket_is_replaced_a_minute_after_the_first_rekey(owner, is_from_ticket):
+    schedule_new_ike_sa(owner, is_from_ticket=is_from_ticket, minutes=(1, 1.5))
+    assert not has_rekeyed_ike_sa(owner, minute=1.9)
+    assert has_rekeyed_ike_sa(owner, minute=2) == is_from_ticket
+
+
+def test_ike_sa_from_a_ticket_stays_until_the_clients_request_is_answered(owner):
+    ids = schedule_new_ike_sa(owner).watch_message_ids()
+    ids.ignored = 7
+    assert not has_rekeyed_ike_sa(owner, minute=2)
+    ids.ignored = None
+    assert has_rekeyed_ike_sa(owner, minute=3)
+
+
+def test_ike_sa_that_has_replaced_the_tickets_is_not_rekeyed(owner):
+    context = schedule_new_ike_sa(owner)
+    context.owned.record = replace(context.record, state=make_client_state(Random(2)))
+    assert not has_rekeyed_ike_sa(owner, minute=2)
