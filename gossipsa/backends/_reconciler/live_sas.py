@@ -118,8 +118,9 @@ async def _write_windows(host: Host, waiting: dict[SaId, SetNumbers]) -> dict[Sa
     """Return the reason for each SA that failed. Raises KernelError.
 
     A replay window can only be written as a whole, so a packet that arrives between reading and writing is
-    forgotten. If packets arrived, the write is therefore repeated with every number that they can have had,
-    once the SA is idle. If it never is, the forgotten numbers soon fall behind the window.
+    forgotten. If packets arrived, the write is therefore repeated with as many further numbers, once the SA
+    is idle. If it never is, or a packet was lost just then, a forgotten number can be replayed until it falls
+    behind the window.
     """
     calls, give_up_s = host.calls, host.runtime.now_s() + _GIVE_UP_S
     last: dict[SaId, KernelSa] = {}

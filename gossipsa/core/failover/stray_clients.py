@@ -16,7 +16,13 @@ from gossipsa.core.model.record import ClientRecord
 from gossipsa.identifiers import ClientId, Endpoint
 from gossipsa.ikev2.authenticity import is_recent_request
 from gossipsa.ikev2.header import Header
+from gossipsa.ikev2.message import open_message
+from gossipsa.ikev2.sa_keys import ike_keys_of
 from gossipsa.ipsec.security_association import IkeSpis
+
+_PROBES_UNANSWERED = 3
+"""An owner that has just taken the client over may answer only the second probe."""
+_PROBERS_MAX = 1_024
 
 
 class StrayClients(FailoverComponent):
@@ -38,6 +44,8 @@ class StrayClients(FailoverComponent):
         super().__init__(shared)
         self._is_being_taken = is_being_taken
         self._claim_if_served = claim_if_served
+        self._probes: dict[ClientId, tuple[int, int]] = {}
+        """The message ID of each roaming client's last path probe, and how often that has arrived."""
 
     def hear(self, header: Header, data: bytes, source: Endpoint) -> None:
         """Notify the owner if an IKE message is a recent authentic request from another gateway's client."""
@@ -51,6 +59,7 @@ class StrayClients(FailoverComponent):
             or self._awaits_release(record)
             or not is_recent_request(header, data, record.state.ike_sa)
             or self._claim_if_served(record)
+            or self._may_be_answered(record, data, source)
         ):
             return
         # mark: client-astray
@@ -63,6 +72,21 @@ class StrayClients(FailoverComponent):
             remote=source,
         )
         self._outbox.send(record.owner, AnswerOffers(answers=(answer,)))
+
+    def _may_be_answered(self, record: ClientRecord, data: bytes, source: Endpoint) -> bool:
+        """True for a roaming client's first path probes, which go to all gateways that it knows.
+
+        One behind a partition may be serving the client. A reclaim would bring it back to outdated keys.
+        """
+        ike_sa = record.state.ike_sa
+        if source == ike_sa.remote or (probe := open_message(data, ike_keys_of(ike_sa))).payloads:
+            return False
+        last, count = self._probes.pop(record.client, (0, 0))
+        count = count + 1 if last == probe.message_id else 1
+        self._probes[record.client] = probe.message_id, count
+        if len(self._probes) > _PROBERS_MAX:
+            del self._probes[next(iter(self._probes))]
+        return count < _PROBES_UNANSWERED
 
     def _awaits_release(self, record: ClientRecord) -> bool:
         """True if the client has only followed its address. Its owner could not reclaim it."""

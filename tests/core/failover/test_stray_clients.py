@@ -51,9 +51,10 @@ class Keeper:
         )
         self.store.put(RecordCopy(record=record))
 
-    def hear(self, message_id: int, *, is_response: bool = False) -> list[object]:
-        """What the owner is told after a message of the client."""
-        self.hear_data(request(self.state.ike_sa, message_id, is_response=is_response))
+    def hear(self, message_id: int, *, is_response: bool = False, times: int = 3) -> list[object]:
+        """What the owner is told after an empty message from the client's new address."""
+        for _ in range(times):
+            self.hear_data(request(self.state.ike_sa, message_id, is_response=is_response))
         assert all(to == OTHER for to, _ in self.outbox.messages)
         return [message for _, message in self.outbox.messages]
 
@@ -77,6 +78,11 @@ def test_owner_is_told_of_a_client_that_asks_somebody_else(keeper: Keeper, messa
         remote=ELSEWHERE,
     )
     assert keeper.hear(message_id) == [AnswerOffers(answers=(answer,))]
+
+
+def test_path_probes_that_another_gateway_answers_cause_no_reclaim(keeper: Keeper) -> None:
+    for message_id in (EXPECTED, EXPECTED + 2, EXPECTED + 4):
+        assert keeper.hear(message_id, times=2) == []
 
 
 def test_request_that_was_answered_long_ago_is_a_replay(keeper: Keeper) -> None:

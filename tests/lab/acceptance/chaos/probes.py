@@ -22,7 +22,8 @@ _PORT = 7000
 _SO_RCVBUFFORCE, _SO_TIMESTAMPNS = 33, 35
 _TIMESPEC = struct.Struct("=qq")
 _LATE_S = 0.5
-"""A probe that takes longer, for example in a router's ARP queue, counts as lost."""
+"""A probe that takes longer, for example in a router's ARP queue, counts as lost. A twin's probe gets half
+the time, so that a stall of the whole lab cannot separate the two."""
 _READ_EVERY = 50
 
 
@@ -127,7 +128,8 @@ class Probes:
                 )
                 seconds, nanoseconds = _TIMESPEC.unpack(ancillary[0][2])
                 name, number = probe.decode().split()
-                is_in_time = seconds + nanoseconds / 1e9 < self._rounds_s[int(number)] + _LATE_S
+                late_s = _LATE_S / 2 if name.endswith("-twin") else _LATE_S
+                is_in_time = seconds + nanoseconds / 1e9 < self._rounds_s[int(number)] + late_s
                 if is_in_time and receiver in (name, "server"):
                     self._arrived[name, DOWN if receiver == name else UP].add(int(number))
 
