@@ -28,3 +28,10 @@ def test_a_roaming_client_cannot_switch_to_the_gateways_own_address_as_a_switch_
     host = after(seconds, "g2 c1; 0 service lan; 0 share; 500 switch +8000; 20000 ask c1").hosts["g1"]
     probe = struct.pack("!8s8s4BII", b"i" * 8, b"r" * 8, 46, 0x20, 37, 0x08, 5, 28)
     assert host.ike_filter.drops(probe, host.ike_address, is_input=True) == is_hidden
+
+
+@pytest.mark.parametrize("wakes_s", [8, 22], ids=["during-the-reclaim", "after-it"])
+def test_a_sleeper_leaves_a_faulty_gateway_soon_after_it_wakes(wakes_s):
+    faults = f"0 sleep c1 +{wakes_s}000; 500 break g1 link +60000"
+    cluster = after(wakes_s + 7, f"g2 c1; 0 share; {QUIET}; {faults}")
+    assert cluster.gateway_of(cluster.clients["c1"]).name == "g2"

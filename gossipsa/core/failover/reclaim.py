@@ -322,7 +322,10 @@ class Reclaim(FailoverComponent):
             self._conflicts.give_up(context, rival, now_ns=now_ns)
             return
         is_repeat = rival is None and not handover.is_called
-        if cause is not Event.CANCELLED and not is_repeat:
+        # A client that ignored this gateway too was asleep, and has not declined the target.
+        sendings = handover.phase.sendings if isinstance(handover.phase, Reclaiming) else 0
+        was_asleep = cause is Event.ANSWERED and sendings > self._sendings_max(handover)
+        if cause is not Event.CANCELLED and not is_repeat and not was_asleep:
             context.whereabouts.stayed_ns = now_ns
         if redirect is not None:
             # mark: reclaim-after-failed-check
@@ -350,5 +353,6 @@ class Reclaim(FailoverComponent):
     def answered_late(self, case: ClientContext, *, now_ns: int) -> None:
         """Handle an answer that arrives after the reclaim timed out. The record proves it to any rival."""
         self._ceilings.go_above_target(case, now_ns=now_ns)
+        case.whereabouts.stayed_ns = None
         # mark: reclaim-answered-late
         self._outbox.report("client-kept", client=case.client, detail="the client confirmed the reclaim late")

@@ -296,8 +296,8 @@ FAILOVER = (
         "client-astray",
         "info",
         "sent IKE to a replica; its owner {gateway} was notified",
-        "A client sent an IKE message to a gateway that only holds its copy, as clients do after changing "
-        "networks. The owner is notified and reclaims the client. This is harmless.",
+        "A client sent an IKE message to a gateway that only holds its copy, for example after an "
+        "interrupted takeover. The owner is notified, and reclaims the client if it is silent there.",
     ),
     EventKind(
         "client-ahead",

@@ -12,14 +12,15 @@ RETRANSMISSIONS_S = 11.2
 """A request that meets a fault gets through with one of the client's first two retransmissions."""
 _BEFORE_S, _AFTER_S = 0.5, 2.0
 """A step also explains an outage that begins with a probe in flight, or shortly after the step's end."""
-_ADOPTION_S = 4.0
+_ADOPTION_S, _NEXT_REDIRECT_S = 4.0, 32.0
 _ROUND_TRIP_S = 0.15
 _ABRUPT = ("power-cut", "pause")
 
 UNREPLICATED = "A client that connected or rekeyed in the last round trip before the failure"
 HANDSHAKE = "A handshake that is under way"
 RESTART = "If gossipsa crashes on the target of a move"
-LIMITS = (UNREPLICATED, HANDSHAKE, RESTART)
+SLEEPER = "A client that sleeps through a redirect"
+LIMITS = (UNREPLICATED, HANDSHAKE, RESTART, SLEEPER)
 """As the README words them."""
 
 
@@ -66,6 +67,14 @@ def limit_of_failure(fault: Played, client: str) -> str:
 def limit_of_lag(lag: Lag, record: Record) -> str:
     if any(_covers(each, lag) and lag.ended_s < each.restarted_s + _ADOPTION_S for each in record.steps):
         return RESTART
+    steps = [each for each in record.steps if _covers(each, lag)]
+    actions = (each.meets or each for each in steps)
+    has_woken = any(
+        it.step.verb == "wake" and lag.client in it.step.arguments and _covers(it, lag) for it in actions
+    )
+    is_struck = any(outage_max_s(each, lag.client) for each in steps)
+    if record.is_redirected and has_woken and is_struck and lag.has_ended and lag.behind_s < _NEXT_REDIRECT_S:
+        return SLEEPER
     faults = (each for each in record.steps if each.meets and _covers(each.meets, lag))
     return next((limit_of_failure(each, lag.client) for each in faults), "")
 
