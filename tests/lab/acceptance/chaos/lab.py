@@ -81,6 +81,10 @@ class Lab(Mesh):
     def remove_clients(self) -> None:
         for device in self._clients:
             device.destroy()
+        # Otherwise charon would remember their leases in the next history.
+        for gateway in (*self.gateways, self.control):
+            if gateway.is_up and self._clients:
+                gateway.run("systemctl restart strongswan")
         self.clients, self._clients, self._log_lengths, self.removed_users = [], [], {}, set()
 
     def configure_router(self) -> None:

@@ -24,8 +24,6 @@ def play(lab: Lab, history: History, directory: Path, *, is_broken: bool) -> boo
     """Leave the record, timeline and logs in the directory. Returns whether the mesh is broken afterwards."""
     lab.remove_clients()
     try:
-        if is_broken:
-            lab.control.run("systemctl restart strongswan")
         lab.restore(is_broken=is_broken)
         for gateway in lab.gateways:
             lab.install(gateway, is_previous=gateway.name in history.previous)
