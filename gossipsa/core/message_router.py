@@ -52,6 +52,7 @@ def route_message(
             parts.lane_sharing.hear(sender, message, now_ns=now_ns)
         case replication.DropRecords():
             parts.kept_records.hear_drop(sender, message, now_ns=now_ns)
+            parts.departures.hear_drop(sender, message)
         case (
             replication.AuditShards()
             | replication.ShardDifference()

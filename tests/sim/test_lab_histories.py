@@ -4,7 +4,10 @@ import struct
 
 import pytest
 
-from tests.sim.test_quiet_clients import QUIET, after, receives
+from gossipsa.core.gateway import Gateway
+from sim.fates import Fate
+from tests.releases.earlier_cores import LatestCore
+from tests.sim.test_quiet_clients import QUIET, after, events_of, receives
 
 
 @pytest.mark.parametrize("after_ms", [0, 200])
@@ -35,3 +38,12 @@ def test_a_sleeper_leaves_a_faulty_gateway_soon_after_it_wakes(wakes_s):
     faults = f"0 sleep c1 +{wakes_s}000; 500 break g1 link +60000"
     cluster = after(wakes_s + 7, f"g2 c1; 0 share; {QUIET}; {faults}")
     assert cluster.gateway_of(cluster.clients["c1"]).name == "g2"
+
+
+@pytest.mark.slow
+def test_a_session_that_ended_at_an_earlier_release_stays_ended_when_that_gateway_dies():
+    def make_core(**arguments):
+        return (LatestCore if arguments["keyring"].name == "g2" else Gateway)(**arguments)
+
+    faults = "500 drain g1 +3000; 7000 terminate c1; 10000 crash g2 +9000"
+    events_of(f"g2 c1; 0 service lan; {QUIET}; {faults}", Fate.TERMINATED, make_core=make_core)

@@ -28,6 +28,7 @@ from gossipsa.core.model.failover_messages import AskImports, TellImports
 from gossipsa.core.model.record import ClientRecord
 from gossipsa.core.model.replication_messages import (
     AcknowledgeRecords,
+    DropRecords,
     PutRecords,
     RecordCopy,
     RecordVersion,
@@ -157,6 +158,13 @@ class Departures(FailoverComponent):
             elif departure.successor is None and sender not in departure.unaware:
                 self._note_unaware(departure, sender, now_ns)
                 self._progress_ns = now_ns
+
+    def hear_drop(self, sender: GatewayInstance, message: DropRecords) -> None:
+        """An older release reports no imports. If it drops our copy, the session has ended or has others."""
+        for version in message.versions if not self._reports(sender) else ():
+            departure = self._departures.get(version.client)
+            if departure and departure.successor == sender and version.epoch > departure.record.epoch:
+                self._end(version.client)
 
     def hear_acknowledgement(self, sender: GatewayInstance, message: AcknowledgeRecords) -> None:
         """Release the clients whose records the holder of their address has now stored."""

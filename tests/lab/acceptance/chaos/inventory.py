@@ -38,13 +38,12 @@ def esp_peers(gateways: Iterable[Gateway]) -> set[str]:
 
 def protected(gateways: Iterable[Gateway]) -> dict[str, tuple[str, ...]]:
     """Return the virtual IPs of the identities that `gossipsa clients` shows as protected."""
-    statuses = filter(None, map(ask_status, gateways))
-    return {
-        each.identity: each.virtual_addresses
-        for status in statuses
-        for each in status.clients
-        if each.movable
-    }
+    found: dict[str, tuple[str, ...]] = {}
+    for status in filter(None, map(ask_status, gateways)):
+        for each in status.clients:
+            if each.movable:
+                found[each.identity] = found.get(each.identity, ()) + each.virtual_addresses
+    return found
 
 
 def leftovers(gateway: Gateway) -> dict[str, int]:
