@@ -12,13 +12,14 @@ import msgspec
 from gossipsa.backends.kernel.backend import NewSa
 from gossipsa.backends.kernel.covering_network import covering_network
 from gossipsa.backends.kernel.direct_install import child_sas
+from gossipsa.backends.strongswan._comparison import UNKNOWN_KEYS
 from gossipsa.backends.strongswan.client_table import client_id_of
 from gossipsa.identifiers import BootId, ClientId, Endpoint
 from gossipsa.ikev2.errors import IkeMessageError
 from gossipsa.ikev2.header import Header, decode_header
 from gossipsa.ikev2.nat_detection import NatCondition
 from gossipsa.ikev2.registry import ExchangeType
-from gossipsa.ipsec.security_association import ChildSa, ClientState, IkeSpis
+from gossipsa.ipsec.security_association import ChildSa, ClientState, IkeSpis, Uncarried
 from gossipsa.ipsec.traffic_selector import Network
 from sim import negotiation
 from sim.habits import Habits
@@ -72,7 +73,9 @@ class DaemonSession:
     def state_told(self) -> ClientState:
         """The part of `state` that the follower can know."""
         children = tuple(child for child in self.state.children if child.inbound_spi not in self.untold_spis)
-        state = msgspec.structs.replace(self.state, children=children)
+        untold = (each.inbound_spi for each in self.state.children if each.inbound_spi in self.untold_spis)
+        uncarried = tuple(Uncarried(inbound_spi=spi, what=UNKNOWN_KEYS) for spi in untold)
+        state = msgspec.structs.replace(self.state, children=children, uncarried=uncarried)
         if self.has_told_addresses:
             return state
         ike_sas = tuple(

@@ -47,3 +47,9 @@ def test_a_session_that_ended_at_an_earlier_release_stays_ended_when_that_gatewa
 
     faults = "500 drain g1 +3000; 7000 terminate c1; 10000 crash g2 +9000"
     events_of(f"g2 c1; 0 service lan; {QUIET}; {faults}", Fate.TERMINATED, make_core=make_core)
+
+
+def test_a_client_that_only_receives_is_protected_again_after_gossipsa_has_restarted_everywhere():
+    client = f"{QUIET}; 0 quirk c1 no-path-test; 0 receive c1 +60000"
+    cluster = after(30, f"g2 c1; 0 service lan; {client}; 5000 kill g1 +2000; 5000 kill g2 +2000")
+    assert [each.children for each in cluster.statuses()["g2"].clients] == [1]

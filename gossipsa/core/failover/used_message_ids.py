@@ -337,11 +337,11 @@ class UsedMessageIds(FailoverComponent):
                 self._outbox.do(effect)
 
     def _needs_no_path_test(self, context: ClientContext) -> bool:
-        """True if waiting for the client's packet would cost its session or its traffic.
+        """True if waiting for the client's packet would cost its session, traffic or protection.
 
         Another client's packet is not enough: a LAN may have a second router that has missed the move.
         """
-        is_urgent = context.is_asked or bool(context.installed.unusable)
+        is_urgent = context.is_asked or bool(context.installed.unusable) or context.record.state.lacks_keys
         return is_urgent and self._advertised_addresses.may_serve_unheard(context.ike_sa.local.address)
 
     def _replicate(self, context: ClientContext) -> None:
