@@ -58,10 +58,16 @@ def main() -> int:
     options = parser.parse_args()
     if not 1 <= options.clients <= CLIENTS_MAX:
         parser.error(f"--clients is {options.clients}; choose 1 to {CLIENTS_MAX}")
+    if options.faults < 0:
+        parser.error(f"--faults is {options.faults}; choose 0 or more")
+    if options.mesh and not any(map(str.isdecimal, options.histories)):
+        parser.error("--mesh applies only to seeds; a history names its mesh with `layout` and `previous`")
     histories = {}
     for source in options.histories:
         try:
             name, history = _read(source, options)
+        except FileNotFoundError:
+            parser.error(f"{source} is no seed, file or cell, and none of {', '.join(FIXED)}")
         except (ValueError, OSError) as error:
             parser.error(f"{source}: {error}")
         if name in histories or not history.clients:

@@ -44,7 +44,9 @@ class Actions:
             time.sleep(_IN_FLIGHT_S)
         if verb == "connect":
             self._disconnect(self._devices(names))
-        self._before = {each: each.tunnel() for each in self._devices(names) if verb in EXCHANGES}
+        self._before = {
+            each: each.tunnel() for each in self._devices(names) if verb in EXCHANGES and not each.is_asleep
+        }
         self._failed = []
 
     def begin(self, verb: str, names: Sequence[str]) -> None:
@@ -106,11 +108,13 @@ class Actions:
         self._cut_off(devices, False)
 
     def _terminate(self, devices: list[Device]) -> None:
-        found = inventory.ike_sas([*self._lab.gateways, self._lab.control])
+        found = inventory.ike_sas(filter(inventory.has_charon, (*self._lab.gateways, self._lab.control)))
         for gateway, sa in (each for device in devices for each in found[device.name]):
             with contextlib.suppress(ViciError), inventory.vici_of(gateway) as vici:
                 vici.request("terminate", {"ike-id": sa["uniqueid"], "force": "yes", "timeout": -1})
-        self._failed = _failing(devices, lambda each: not each.tunnel(), _REFUSAL_S)
+        self._failed = _failing(
+            [each for each in devices if not each.is_asleep], lambda each: not each.tunnel(), _REFUSAL_S
+        )
         # The DELETE misses a client that sleeps, or whose new NAT port the gateway has not seen yet.
         self._vanish(devices)
 

@@ -7,7 +7,6 @@ from tests.lab.acceptance.chaos.history import (
     ACTIONS,
     ASLEEP,
     AWAKE,
-    BY_OPERATOR,
     EXCHANGES,
     MEETING,
     VANISHED,
@@ -89,7 +88,7 @@ class _Author:
         """Clients and the operator act, a fault strikes, clients act again, and the fault is repaired."""
         dice, history = self._dice, self.history
         verbs = _VERBS_WHILE_MIXED if self.is_mixed else _VERBS
-        in_fault = _without(verbs, BY_OPERATOR)
+        in_fault = _without(verbs, ("remove-user", "add-user"))
         if history.layout == "sites":
             # A redirect needs the client's response, and a client knows only its own gateway's address.
             verbs = _without(verbs, ["vanish"])
@@ -123,6 +122,12 @@ class _Author:
         if names := [name for name, each in self.history.states.items() if each == state]:
             self.history.add(f"{verb} {' '.join(names)}")
 
+    def _able_to(self, verb: str) -> list[str]:
+        """A redirect cannot find a client that has roamed in its sleep."""
+        history = self.history
+        must_be_awake = verb == "roam" and history.layout == "sites"
+        return [name for name in history.able_to(verb) if history.states[name] == AWAKE or not must_be_awake]
+
     def _cell(self) -> str:
         faults = {name: CELLS[name].fault.name for name in playable_cells(self.history.layout)}
         cells = [
@@ -135,10 +140,10 @@ class _Author:
     def _action(self, verbs: Sequence[str]) -> str:
         """Return a line with one of the verbs, or an empty one if no client can do any."""
         dice, history = self._dice, self.history
-        if not (verbs := [each for each in verbs if history.able_to(each)]):
+        if not (verbs := [each for each in verbs if self._able_to(each)]):
             return ""
         verb = dice.choice(verbs)
-        able = history.able_to(verb)
+        able = self._able_to(verb)
         dice.shuffle(able)
         if verb == "connect":
             able.sort(key=history.able_to("talk").__contains__)

@@ -21,12 +21,11 @@ EXCHANGES = ("connect", "reauth", "rekey", "rekey-ike", "roam")
 """The actions in which a client waits for its gateway."""
 MEETING = (*EXCHANGES, "wake", "sleep", "new-port", "disconnect", "vanish")
 """The actions that a fault can meet."""
-BY_OPERATOR = ("terminate", "remove-user", "add-user")
 
 AWAKE, ASLEEP, OFFLINE, VANISHED, REMOVED = "awake", "asleep", "offline", "vanished", "removed"
 ACTIONS = {
-    **{verb: {AWAKE: AWAKE, ASLEEP: ASLEEP} for verb in (*HABITS, "new-port")},
-    **{verb: {AWAKE: AWAKE} for verb in ("download", "roam", "rekey", "rekey-ike", "reauth")},
+    **{verb: {AWAKE: AWAKE, ASLEEP: ASLEEP} for verb in (*HABITS, "new-port", "roam")},
+    **{verb: {AWAKE: AWAKE} for verb in ("download", "rekey", "rekey-ike", "reauth")},
     "sleep": {AWAKE: ASLEEP},
     "wake": {ASLEEP: AWAKE},
     "connect": dict.fromkeys((AWAKE, OFFLINE, VANISHED), AWAKE),
@@ -166,6 +165,8 @@ class History:
         is_free = bool(re.fullmatch(r"[a-z][a-z0-9]{0,9}", name)) and name not in self.clients
         _require(is_free, "choose an unused name of up to 10 lower-case letters and digits")
         _require(set(traits) <= set(TRAITS), f"unknown trait; choose from {', '.join(TRAITS)}")
+        _require(len({"libreswan", "windows", "apple", "android"} & set(traits)) < 2, "choose one system")
+        _require("second" not in traits or self.layout != "pair", "`second` needs the layout active or sites")
         _require(
             self.admits(traits),
             "the layout sites takes only plain strongSwan clients that are public, "
@@ -179,8 +180,8 @@ class History:
 
     def _take(self, verb: str, arguments: list[str]) -> Step:
         """Check a step and note its effect."""
-        if verb in (*BY_OPERATOR, "reload", "failback", "upgrade"):
-            _require(not self.open_faults, "the operator repairs the fault first")
+        if verb in ("failback", "upgrade"):
+            _require(not self.open_faults, "this needs a healthy mesh; write `repair` first")
         match verb, arguments:
             case "wait", [seconds] if re.fullmatch(r"\d+(\.\d+)?", seconds):
                 pass
@@ -214,6 +215,7 @@ class History:
             name for each in patterns for name in fnmatch.filter(self.clients, each) or [each]
         )
         for name in names:
+            _require(not name.isdecimal(), "name clients here; to pause, write wait SECONDS")
             what = [self.states.get(name, "not declared"), *sorted(self.clients.get(name, ()))]
             _require(name in self.able_to(verb), f"{name} cannot {verb}: it is {', '.join(what)}")
             self.states[name] = ACTIONS[verb][self.states[name]]

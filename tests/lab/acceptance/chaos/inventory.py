@@ -1,5 +1,6 @@
 """What a gateway has of clients, in its kernel, its charon and its daemon."""
 
+import contextlib
 import re
 import time
 from collections import defaultdict
@@ -17,7 +18,15 @@ _KERNEL = "ip -o xfrm state list nokeys; ip -o xfrm policy; ip route show table 
 
 
 def vici_of(gateway: Gateway) -> ViciClient:
-    return ViciClient(gateway.running_path("/run/charon.vici"), timeout_s=10)
+    return ViciClient(gateway.running_path("/run/charon.vici"), timeout_s=5)
+
+
+def has_charon(gateway: Gateway) -> bool:
+    """Tell whether it is up, and its charon answers."""
+    if gateway.is_up:
+        with contextlib.suppress(OSError), vici_of(gateway) as vici:
+            return bool(vici.request("version"))
+    return False
 
 
 def ike_sas(gateways: Iterable[Gateway]) -> dict[str, list[tuple[Gateway, Message]]]:

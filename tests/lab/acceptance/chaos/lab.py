@@ -8,6 +8,7 @@ from pathlib import Path
 from tests.lab.acceptance import credentials
 from tests.lab.acceptance.chaos import accounts
 from tests.lab.acceptance.chaos.devices import Device, LibreswanDevice, StrongSwanDevice, Twins
+from tests.lab.acceptance.chaos.inventory import has_charon
 from tests.lab.acceptance.chaos.layouts import SWANCTL, ChaosLayout
 from tests.lab.acceptance.chaos.router import configure_router, forget_mapping, prepare_router
 from tests.lab.acceptance.clients import User
@@ -26,6 +27,8 @@ class Lab(Mesh):
 
     client_type = StrongSwanDevice
     layout: ChaosLayout
+    owes_reload = False
+    """Whether a gateway has missed the last reload because of a fault."""
 
     def __init__(
         self, layout: ChaosLayout, *, is_previous: bool, image: Path, package: Path, results: Path
@@ -92,12 +95,16 @@ class Lab(Mesh):
 
     def reload(self) -> None:
         """Distribute the users, and load them."""
+        self.owes_reload = False
         users = [each.user for each in self._clients if each.name not in self.removed_users]
         for gateway in (*self.gateways, self.control):
             own = [each for each in users if each.name.endswith("-twin") == (gateway is self.control)]
             credentials.add_accounts(gateway, own)
             gateway.write("/etc/swanctl/conf.d/sites.conf", accounts.for_sites(own))
-            gateway.run("swanctl --load-all --noprompt").check_returncode()
+            if has_charon(gateway):
+                gateway.run("swanctl --load-all --noprompt").check_returncode()
+            else:
+                self.owes_reload = True
 
     def install(self, gateway: Gateway, *, is_previous: bool) -> None:
         """Upgrade or roll back, unless the gateway has that release."""

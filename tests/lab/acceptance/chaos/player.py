@@ -121,6 +121,8 @@ class Player:
             case "repair":
                 next(self._faults[-1].injection, None)
                 fault = self._faults.pop()
+                if self._lab.owes_reload:
+                    self._lab.reload()
                 if fault.played.step.arguments == ("drain-target-kill.owner",):
                     fault.played.restarted_s = max(map(inventory.started_s, self._lab.gateways))
                 self._check()
