@@ -326,6 +326,11 @@ def _remove_nftables(scene: Scene, words: Words, _: int) -> None:
             scene.cluster.hosts[name].has_nftables = False
 
 
+def _omit_unknown_keys(scene: Scene, _: Words, __: int) -> None:
+    for host in scene.cluster.hosts.values():
+        host.reports_unknown_keys = False
+
+
 def _nothing_at_its_time(_: Scene, __: Words, ___: int) -> None:
     """Do nothing. Such an entry configures the cluster before it starts."""
 
@@ -655,6 +660,7 @@ KINDS: Mapping[str, FaultKind] = MappingProxyType(
         "defer": FaultKind(weight=0, lasts_ms=None, draw=_import_delay, inflict=_nothing_at_its_time),
         "share": FaultKind(weight=0, lasts_ms=None, draw=lambda *_: (), inflict=_nothing_at_its_time),
         "arm": FaultKind(weight=0, lasts_ms=None, draw=lambda *_: (), inflict=_nothing_at_its_time),
+        "noreport": FaultKind(weight=0, lasts_ms=None, draw=lambda *_: (), inflict=_omit_unknown_keys),
         "nofilter": FaultKind(weight=0, lasts_ms=None, draw=_gateway, inflict=_remove_nftables),
         "quirk": FaultKind(weight=0, lasts_ms=None, draw=_quirk, inflict=_nothing_at_its_time),
         "timers": FaultKind(

@@ -120,7 +120,7 @@ class Host:
         self.ike_daemon: SimulatedIkeDaemon | None = None
         self.process: Process | None = None
         self.ike_filter = SimulatedIkeFilter(clock)
-        self.has_nftables = True
+        self.has_nftables = self.reports_unknown_keys = True
         self.boots = 0
         self.enrolment: Enrolment | None = None
         self.trust: TrustList | None = None

@@ -38,6 +38,7 @@ class DaemonWorld(Protocol):
     """The calls that the IKE daemon makes to its host."""
 
     named_peers: frozenset[str]
+    reports_unknown_keys: bool
 
     def send_ike_message(self, source: Endpoint, destination: Endpoint, data: bytes) -> None: ...
 
@@ -57,8 +58,8 @@ class DaemonWorld(Protocol):
 class DaemonSession:
     """One client of the IKE daemon. `client` is the ID that gossipsa uses for it."""
 
-    def __init__(self, client: ClientId) -> None:
-        self.client = client
+    def __init__(self, client: ClientId, world: DaemonWorld) -> None:
+        self.client, self._world = client, world
         self.session: IkeSession
         self.told: ClientState | None = None
         """The state last reported to gossipsa; None before the first report."""
@@ -74,7 +75,11 @@ class DaemonSession:
         """The part of `state` that the follower can know."""
         children = tuple(child for child in self.state.children if child.inbound_spi not in self.untold_spis)
         untold = (each.inbound_spi for each in self.state.children if each.inbound_spi in self.untold_spis)
-        uncarried = tuple(Uncarried(inbound_spi=spi, what=UNKNOWN_KEYS) for spi in untold)
+        uncarried = tuple(
+            Uncarried(inbound_spi=spi, what=UNKNOWN_KEYS)
+            for spi in untold
+            if self._world.reports_unknown_keys
+        )
         state = msgspec.structs.replace(self.state, children=children, uncarried=uncarried)
         if self.has_told_addresses:
             return state
@@ -358,7 +363,7 @@ class SimulatedIkeDaemon:
         return client_id_of(state.ike_sa.spis)
 
     def _add(self, client: ClientId, state: ClientState, *, is_passive: bool) -> DaemonSession:
-        added = DaemonSession(client)
+        added = DaemonSession(client, self._world)
         added.session = IkeSession(
             state,
             owner=self,

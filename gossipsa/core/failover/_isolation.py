@@ -59,6 +59,11 @@ class Isolation:
         has_ended = self._end_ns is not None and now_ns >= self._end_ns
         return self._start_ns is not None and now_ns >= self._start_ns and not has_ended
 
+    @property
+    def last_failed(self) -> Collection[GatewayName]:
+        """The gateways that were lost in the latest fault. They may be back."""
+        return self._failed_ns.keys()
+
     def gateway_failed(self, name: GatewayName, *, live: Collection[GatewayName], now_ns: int) -> None:
         """`live` has the other gateways that remain."""
         is_presumed = self.is_presumed(now_ns=now_ns)

@@ -78,6 +78,8 @@ class StrayClients(FailoverComponent):
 
         One behind a partition may be serving the client. A reclaim would bring it back to outdated keys.
         """
+        if all(map(self._peers.is_live, self._isolation.last_failed)):
+            return False
         ike_sa = record.state.ike_sa
         if source == ike_sa.remote or (probe := open_message(data, ike_keys_of(ike_sa))).payloads:
             return False
