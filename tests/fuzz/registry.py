@@ -53,6 +53,7 @@ def all_targets() -> dict[str, Target]:
 
 
 NOT_DECODERS = {
+    "gossipsa.daemon._features.guards.network_guards:load_state": "calls `decode_saved`, which has a target",
     "gossipsa.daemon._features.history.ledger:read": "calls `decode`, which has a target",
     "gossipsa.backends.kernel.xfrm._notifications:Notifications.read": "passes on what only the kernel sends",
     "gossipsa.daemon._features.radius.session_file:read_state": "calls `decode_state`, which has a target",

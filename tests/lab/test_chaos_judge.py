@@ -4,7 +4,7 @@ from dataclasses import replace
 
 import pytest
 
-from tests.lab.acceptance.chaos.allowances import HANDSHAKE, LIMITS, RESTART, UNREPLICATED
+from tests.lab.acceptance.chaos.allowances import HANDSHAKE, LIMITS, RESTART, SLEEPER, UNREPLICATED
 from tests.lab.acceptance.chaos.history import History
 from tests.lab.acceptance.chaos.judge import exceptions, timeline, violations
 from tests.lab.acceptance.chaos.probes import UP, missed_spans
@@ -118,6 +118,14 @@ def test_a_client_waits_for_a_crashed_target_only_until_its_restart():
     record = replace(GOOD, steps=[Played(step, 10, 60, restarted_s=16)])
     assert exceptions(replace(record, **_lag("phone", 10, 8))) == {RESTART: 1}
     assert violations(replace(record, **_lag("phone", 10, 12)))
+
+
+@pytest.mark.parametrize("is_redirected", [True, False])
+def test_only_a_redirected_sleeper_may_wait_after_it_wakes(is_redirected):
+    _, fault, wake = History("client phone\nsleep phone\nfault power-cut.owner\nwake phone").steps
+    steps = [Played(fault, 0, 60), Played(wake, 20, 21)]
+    record = replace(GOOD, is_redirected=is_redirected, steps=steps, **_lag("phone", 20, 25))
+    assert exceptions(record) == ({SLEEPER: 1} if is_redirected else {})
 
 
 @pytest.mark.parametrize("limit", LIMITS)

@@ -8,7 +8,7 @@ import pytest
 from tests.lab.acceptance.manual import DOCS
 from tests.lab.acceptance.matrix.cell import Phase, Record
 from tests.lab.acceptance.matrix.faults import CELLS, FAULTS
-from tests.lab.acceptance.matrix.judge import violations
+from tests.lab.acceptance.matrix.judge import has_only_missed_times, violations
 from tests.lab.acceptance.matrix.mesh import HEALTHY, OFF, Status
 from tests.lab.acceptance.traffic import Loss
 
@@ -52,6 +52,8 @@ def test_a_short_outage_is_allowed_only_for_an_owner():
 def test_each_violation_is_found(change, text):
     (found,) = violations(CELLS["power-cut.owner"], replace(GOOD, **change))
     assert text in found
+    is_retried = has_only_missed_times(CELLS["power-cut.owner"], replace(GOOD, **change))
+    assert is_retried == (text == "repair: laptop")
 
 
 def test_the_manual_has_a_row_for_each_fault():
