@@ -28,7 +28,7 @@ RUNS = {
         "+4406; 384 refuse g2 limits EEXIST 3; 776 burst c1 40230; 5025 kill g3 +4714; 5388 stall g2 +62; "
         "8944 reconnect c2 g3; 8955 crash g2 +5203; 10514 oneway g3,g1 c4,g3,c1,g1,c3,c2 stream +6258; "
         "10980 charon g2 +3485; 11215 suspend g2 +3223; 11584 weather loss=1 double=5 late_ms=500 corrupt=5 "
-        "+5027",
+        "+5027; 0 noreport",
     ),
 }
 """By the mark that it must reach, a seed and a schedule."""
