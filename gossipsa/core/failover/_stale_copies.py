@@ -5,8 +5,8 @@ with newer keys defends them in a conflict (conflict.py). This module covers the
 has a newer copy, or the session has ended. That gateway refuses the presumed record, and answers each
 retransmission with a correction.
 
-A former owner that was cut off can also miss both a takeover and the end of the session. It is told of that
-takeover, and resolves the conflict as if the session still existed.
+A former owner that was cut off can also miss both a takeover and the end of the session. The new owner
+repeats its last announcement, and the former owner resolves the conflict as if the session still existed.
 """
 
 from __future__ import annotations

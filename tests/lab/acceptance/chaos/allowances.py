@@ -17,7 +17,7 @@ _ROUND_TRIP_S = 0.15
 _ABRUPT = ("power-cut", "pause")
 
 UNREPLICATED = "A client that connected or rekeyed in the last round trip before the failure"
-HANDSHAKE = "A handshake that is under way"
+HANDSHAKE = "An unfinished handshake"
 RESTART = "If gossipsa crashes on the target of a move"
 SLEEPER = "A client that sleeps through a redirect"
 LIMITS = (UNREPLICATED, HANDSHAKE, RESTART, SLEEPER)
