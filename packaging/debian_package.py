@@ -13,6 +13,7 @@ DEBFULLNAME and DEBEMAIL set the maintainer.
 from __future__ import annotations
 
 import argparse
+import fcntl
 import gzip
 import hashlib
 import itertools
@@ -117,7 +118,10 @@ def _leave_out_gateway(root: Path) -> None:
 
 def _build_wheel(directory: Path) -> Path:
     # The wheel is built from a source distribution, so leftovers of earlier builds cannot get into it.
-    _run(sys.executable, "-m", "build", "--outdir", str(directory), str(REPOSITORY))
+    with (REPOSITORY / "pyproject.toml").open() as lock:
+        # setuptools assembles it in the checkout, where two builds would delete each other's files.
+        fcntl.flock(lock, fcntl.LOCK_EX)
+        _run(sys.executable, "-m", "build", "--outdir", str(directory), str(REPOSITORY))
     (wheel,) = directory.glob("gossipsa-*.whl")
     return wheel
 
