@@ -37,6 +37,7 @@ from gossipsa.identifiers import Epoch, IpAddress
 _IFA_F_NODAD = 0x02
 _IFA_F_NOPREFIXROUTE = 0x200
 _RTM_SETLINK, _IFLA_AF_SPEC, _IFLA_INET_CONF, _PROMOTE_SECONDARIES = 19, 26, 1, 20
+_RT_TABLE_LOCAL, _RTN_LOCAL, _LOCAL_ROUTE_S = 255, 2, 5
 _DEPRECATED_FOREVER = {"ifa_preferred": 0, "ifa_valid": 0xFFFFFFFF}
 METRIC_FIRST = 10_000_000
 """The metric at epoch 0. It fits OSPF's 24 bits."""
@@ -107,6 +108,8 @@ class HostAddresses:
             IFA_RT_PRIORITY=metric_of(epoch),
         )
         await self.execute(request, f"cannot add {address}", done=errno.EEXIST)
+        if is_ipv6:
+            await self.requests.execute([_encode_local_route(address, interface, present=True)])
 
     @asynccontextmanager
     async def adding(self, address: IpAddress, interface: int, epoch: Epoch) -> AsyncIterator[None]:
@@ -140,6 +143,8 @@ class HostAddresses:
             "RTM_DELADDR", **_host_address(entry.address, entry.interface, entry.prefix_bits)
         )
         await self.execute(request, what, done=errno.EADDRNOTAVAIL)
+        if entry.address.version == 6:
+            await self.requests.execute([_encode_local_route(entry.address, entry.interface, present=False)])
 
     async def make_device(self, name: str) -> None:
         """Create a dummy device unless it exists, and bring it up. Raises KernelError."""
@@ -184,6 +189,26 @@ def interface_index(name: str) -> int:
         return socket.if_nametoindex(name)
     except OSError as error:
         raise KernelError(f'there is no interface "{name}"', errno=error.errno or 0) from None
+
+
+def _encode_local_route(address: IpAddress, interface: int, *, present: bool) -> bytearray:
+    """Encode a route that delivers a new IPv6 address's packets to this host, and soon expires.
+
+    Even with `nodad`, Linux adds its own from a work queue. During a takeover that can take over a second, in
+    which the host forwards the clients' packets back to the link. A refusal costs only that time.
+    """
+    return rtnl.request(
+        "RTM_NEWROUTE" if present else "RTM_DELROUTE",
+        NLM_F_CREATE if present else 0,
+        family=socket.AF_INET6,
+        dst_len=address.max_prefixlen,
+        table=_RT_TABLE_LOCAL,
+        type=_RTN_LOCAL,
+        RTA_DST=address,
+        RTA_OIF=interface,
+        RTA_PRIORITY=METRIC_FIRST,
+        RTA_EXPIRES=struct.pack("=I", _LOCAL_ROUTE_S),
+    )
 
 
 def _encode_promotion(interface: int) -> bytearray:

@@ -92,6 +92,23 @@ async def test_inside_a_takeover_looks_up_no_missing_device(link, host, monkeypa
 
 
 @inside
+async def test_inside_an_ipv6_address_receives_before_the_kernel_has_added_its_route(link, host):
+    def local_routes():
+        return ip("-6", "route", "list", "table", "local", str(SERVICE_6))
+
+    lan = LanBackend(host, interface="")
+    await lan.take(SERVICE_6, EPOCH)
+    with trio.fail_after(4):
+        while "proto kernel" not in local_routes():
+            await trio.lowlevel.checkpoint()
+    ip("-6", "route", "delete", "local", str(SERVICE_6), "proto", "kernel")
+    assert ip("route", "get", str(SERVICE_6), "from", "2001:db8::7", "iif", "near").startswith("local")
+    assert "expires" in local_routes()
+    await lan.leave(SERVICE_6)
+    assert not local_routes()
+
+
+@inside
 async def test_inside_neighbours_are_told_of_an_address(link, host):
     lan = LanBackend(host, interface="")
     await lan.take(SERVICE, EPOCH)
@@ -432,9 +449,8 @@ async def test_inside_an_address_is_refused_only_behind_a_new_filter(at_owner):
 @inside
 async def test_inside_groups_share_subnets_and_routes_and_leave_nothing_behind(link, host):
     def routes():
-        return [
-            each for each in ip("route", "show", "table", "all").splitlines() if "proto kernel" not in each
-        ]
+        listed = ip("route", "show", "table", "all").splitlines()
+        return [each for each in listed if "proto kernel" not in each and "expires" not in each]
 
     ip("route", "add", "default", "via", "192.0.2.1")
     before = routes()
