@@ -12,6 +12,21 @@ CONNECTION = "office"
 _PROGRAMS = "/usr/libexec/ipsec"
 
 
+def start_pluto(daemon: OtherDaemon, directory: Path, *, configuration: str, secrets: str) -> None:
+    """Start it with the directory that the daemon sees as /run. It logs to `pluto.log` there."""
+    for name in ("pluto", "nss"):
+        (directory / name).mkdir()
+    (directory / "pluto.log").touch()
+    (directory / "ipsec.conf").write_text(configuration)
+    (directory / "ipsec.secrets").write_text(f"{secrets}\n")
+    daemon.run("certutil", "-N", "-d", "sql:/run/nss", "--empty-password")
+    daemon.start(
+        f"{_PROGRAMS}/pluto",
+        *("--nofork", "--config", "/run/ipsec.conf", "--secretsfile", "/run/ipsec.secrets"),
+        *("--nssdir", "/run/nss", "--rundir", "/run/pluto", "--logfile", "/run/pluto.log"),
+    )
+
+
 class Pluto(OtherDaemon):
     """One pluto with one connection to a gateway, as its own manual has it for road warriors.
 
@@ -31,10 +46,8 @@ class Pluto(OtherDaemon):
     ) -> None:
         run_directory = scratch / f"pluto-{host.name}"
         super().__init__(host, run_directory)
-        (run_directory / "pluto").mkdir()
-        (run_directory / "nss").mkdir()
         self.log = run_directory / "pluto.log"
-        (run_directory / "ipsec.conf").write_text(f"""
+        self._configuration = f"""
 config setup
     logfile=/run/pluto.log
     nssdir=/run/nss
@@ -56,19 +69,12 @@ conn {CONNECTION}
     mobike={"yes" if is_mobile else "no"}
     accept-redirect=yes
     auto=add
-""")
-        (run_directory / "ipsec.secrets").write_text(
-            f'{client.identity} @{GATEWAY_ID} : PSK "{client.key}"\n'
-        )
+"""
+        self._secrets = f'{client.identity} @{GATEWAY_ID} : PSK "{client.key}"'
 
     def connect(self, timeout_s: float = 30.0) -> None:
         """Start it and its connection; wait until the CHILD_SA stands, and it has its address."""
-        self.run("certutil", "-N", "-d", "sql:/run/nss", "--empty-password")
-        self.start(
-            f"{_PROGRAMS}/pluto",
-            *("--nofork", "--config", "/run/ipsec.conf", "--secretsfile", "/run/ipsec.secrets"),
-            *("--nssdir", "/run/nss", "--rundir", "/run/pluto", "--logfile", "/run/pluto.log"),
-        )
+        start_pluto(self, self.log.parent, configuration=self._configuration, secrets=self._secrets)
         wait_until(self._has_connection, timeout_s=timeout_s, what="pluto to load its connection")
         self._whack("--name", CONNECTION, "--asynchronous", "--initiate")
         wait_until(

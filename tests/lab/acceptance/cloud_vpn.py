@@ -12,6 +12,7 @@ from tests.lab.acceptance.one_lan import SERVICE_ADDRESS, GatewayPair, OneLan
 from tests.lab.acceptance.testbed import PATIENCE_S
 from tests.lab.acceptance.traffic import Flow
 from tests.lab.bird import Bird
+from tests.lab.libreswan import start_pluto
 from tests.lab.strongswan import PLUGINS, Charon, charon_settings
 from tests.lab.waiting import wait_until
 
@@ -149,21 +150,13 @@ class CloudVpn(GatewayPair):
         AccessLine(_BRANCH.name, user=_BRANCH, number=21).plug_in()
         pluto = other_daemons.OtherDaemon(SimpleNamespace(name=_BRANCH.name), directory)
         self._pluto_log = directory / "pluto.log"
-        for name in ("pluto", "nss"):
-            (directory / name).mkdir()
-        (directory / "ipsec.conf").write_text(_LIBRESWAN)
-        (directory / "ipsec.secrets").write_text(f'@{_BRANCH.name} @{SERVER_ID} : PSK "{_BRANCH.secret}"\n')
-        pluto.run("certutil", "-N", "-d", "sql:/run/nss", "--empty-password")
-        pluto.start(
-            "/usr/libexec/ipsec/pluto",
-            *("--nofork", "--config", "/run/ipsec.conf", "--secretsfile", "/run/ipsec.secrets"),
-            *("--nssdir", "/run/nss", "--rundir", "/run/pluto", "--logfile", "/run/pluto.log"),
-        )
+        secrets = f'@{_BRANCH.name} @{SERVER_ID} : PSK "{_BRANCH.secret}"'
+        start_pluto(pluto, directory, configuration=_LIBRESWAN, secrets=secrets)
         self._wait_for_pluto("added IKEv2 connection")
 
     def _wait_for_pluto(self, text):
         wait_until(
-            lambda: self._pluto_log.exists() and text in self._pluto_log.read_text(),
+            lambda: text in self._pluto_log.read_text(),
             timeout_s=PATIENCE_S,
             what=f"Libreswan to log {text!r}",
             interval_s=1,

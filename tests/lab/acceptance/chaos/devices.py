@@ -12,6 +12,7 @@ from typing import NamedTuple
 
 from tests.lab.acceptance.clients import ACCESS, SERVER_ID, AccessLine, Client, LabClient, User
 from tests.lab.acceptance.network import ip, shell
+from tests.lab.libreswan import start_pluto
 from tests.lab.other_daemons import OtherDaemon
 from tests.lab.vici_client import ViciError
 from tests.lab.waiting import wait_until
@@ -141,17 +142,11 @@ class LibreswanDevice(Device):
         super().__init__(user, number)
         self.line.plug_in()
         directory = self._directory = scratch / f"pluto-{self.name}"
-        pluto = OtherDaemon(self.line, directory)
-        for name in ("pluto", "nss"):
-            (directory / name).mkdir()
-        (directory / "pluto.log").touch()
-        (directory / "ipsec.conf").write_text(_LIBRESWAN.format(user=user, line=self.line))
-        (directory / "ipsec.secrets").write_text(f'@{user.name} @{SERVER_ID} : PSK "{user.secret}"\n')
-        pluto.run("certutil", "-N", "-d", "sql:/run/nss", "--empty-password")
-        pluto.start(
-            "/usr/libexec/ipsec/pluto",
-            *("--nofork", "--config", "/run/ipsec.conf", "--secretsfile", "/run/ipsec.secrets"),
-            *("--nssdir", "/run/nss", "--rundir", "/run/pluto", "--logfile", "/run/pluto.log"),
+        start_pluto(
+            OtherDaemon(self.line, directory),
+            directory,
+            configuration=_LIBRESWAN.format(user=user, line=self.line),
+            secrets=f'@{user.name} @{SERVER_ID} : PSK "{user.secret}"',
         )
         wait_until(lambda: "loading secrets" in self.log(), timeout_s=60, what="pluto", interval_s=0.3)
         pids = map(int, shell(f"ip netns pids {self.name}").split())

@@ -64,6 +64,7 @@ def leftovers(gateway: Gateway) -> dict[str, int]:
         "policies": sum("tmpl" in each for each in lines),
         "routes": sum(not each.startswith("src ") and "gossipsa-guard" not in each for each in lines),
         "IKE_SAs": sum(map(len, ike_sas([gateway]).values())),
+        "unanswered status requests": int(status is None),
         "records": len(status.clients) if status else 0,
         "leases": sum(each.leases for each in status.pools) if status else 0,
     }
