@@ -255,6 +255,11 @@ async def test_a_killed_charon_takes_its_clients_back_and_they_rekey(
         await follower.until(lambda: len(follower.state.ike_sas) == 2)
         await follower.until(lambda: follower.state.ike_sa.virtual_addresses != ())
 
+        async def has_rekeyed() -> bool:
+            return [each.spis for each in await client.ike_sas()] == [follower.state.ike_sa.spis]
+
+        # charon reports the new IKE_SA before it responds to the client.
+        await eventually(has_rekeyed)
         await gateway.kill()
         await follower.until(lambda: isinstance(follower.daemon_events[-1], IkeDaemonStopped))
         state = follower.states[name]
