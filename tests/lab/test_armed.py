@@ -18,7 +18,7 @@ def test_arming_changes_neither_the_kernel_nor_charon(armed: Findings) -> None:
 
 def test_derived_sas_and_policies_equal_those_of_charon(armed: Findings) -> None:
     assert armed["imported_early"] == 0
-    assert len(armed["of_charon"]) == 35
+    assert len(armed["of_charon"]) == 40
     assert armed["of_gossipsa"] == armed["of_charon"]
 
 

@@ -14,9 +14,11 @@ from gossipsa.backends._reconciler.host import Host
 from gossipsa.backends._reconciler.numbers import KeyHistory
 from gossipsa.backends._reconciler.obstacles import Needs, needs_of, why_unfit
 from gossipsa.backends._reconciler.runtime import Signal
-from gossipsa.backends.install.client_parts import client_routes, sa_ids
+from gossipsa.backends.install.client_parts import client_networks, client_routes, sa_ids
 from gossipsa.backends.kernel._buffers import Blueprint, Buffer
+from gossipsa.backends.kernel._scope import PLAIN
 from gossipsa.backends.kernel.backend import ClientRoute, SaId
+from gossipsa.backends.kernel.prefix import Prefix
 from gossipsa.core.model.effects import ArmClients, ArmedClient, DisarmClients, PatchWindows
 from gossipsa.core.model.inputs import ArmingPossible, ClientsArmed, Input
 from gossipsa.errors import KernelError
@@ -41,6 +43,7 @@ class Armed:
     policies: tuple[ChildPolicy | None, ...]
     """The configuration that the messages follow."""
     sas: frozenset[SaId]
+    networks: tuple[Prefix, ...]
     routes: tuple[ClientRoute, ...]
     history: KeyHistory
     """As it will be once the messages are sent, for a client that has never been here."""
@@ -123,15 +126,11 @@ class Arming:
             state, history = offer.state, KeyHistory()
             needs, routes = needs_of(host, offer.client, state), client_routes(state)
             settings = host.scopes.settings_of(state)
-            if _can_arm(host, offer, needs, routes) and host.paths.covers(state, settings):
+            if _can_arm(host, offer, needs) and host.paths.covers(state, settings):
                 ranked = tuple(replace(each, generation=offer.route_generation or None) for each in routes)
                 blueprints.append(Blueprint(history.take(state, offer.numbers), settings, ranked))
-                drafts.append(
-                    (
-                        offer,
-                        (needs, host.scopes.policies_of(state), frozenset(sa_ids(state)), routes, history),
-                    )
-                )
+                parts = frozenset(sa_ids(state)), client_networks(state), routes
+                drafts.append((offer, (needs, host.scopes.policies_of(state), *parts, history)))
         try:
             buffers = await host.calls.in_time(host.paths.encode(blueprints))
         except KernelError:
@@ -144,14 +143,13 @@ class Arming:
                 self._armed[offer.client] = Armed(offer, buffer, entry, *facts)
 
 
-def _can_arm(host: Host, offer: ArmedClient, needs: Needs, routes: Sequence[ClientRoute]) -> bool:
-    """False for a site, among others: its routes depend on the host's state at the takeover."""
+def _can_arm(host: Host, offer: ArmedClient, needs: Needs) -> bool:
     state = offer.state
     usable = {each.outbound_spi for each in offer.numbers if each.sent < each.packet_limit}
     return (
         all(child.outbound_spi in usable for child in state.children)
-        and all(route.is_leased for route in routes)
-        and all(each.remote.length == each.remote.width for each in needs.traffic)
+        # A policy for all destinations also matches other clients' traffic, unless it has its own scope.
+        and all(each.remote.length or each.scope != PLAIN for each in needs.traffic)
         and not any(policy and policy.has_trap for policy in host.scopes.policies_of(state))
         and not host.scopes.has_scripted_interface(state)
         and why_unfit(host, needs) is None

@@ -59,8 +59,10 @@ class Routes:
         self._clients[client] = _Routed(True, generation, routes)
         self._destinations.take(client, [route.destination for route in routes])
 
-    def has_inherited_later(self, routes: tuple[ClientRoute, ...], generation: int) -> bool:
-        """Tell whether an earlier instance left one of these routes with a higher generation."""
+    def is_taken(self, routes: tuple[ClientRoute, ...], generation: int) -> bool:
+        """Tell whether another site has one of the routes, or an earlier instance left a later generation."""
+        if any(not each.is_leased and each.destination in self._destinations for each in routes):
+            return True
         inherited = self.inherited
         return bool(inherited) and any(inherited.get(each.destination, 0) > generation for each in routes)
 

@@ -62,9 +62,7 @@ class Sending:
     async def _send(self, host: Host, batch: Batch) -> None:
         assert host.paths is not None
         armed = {entry: self._messages.pop(entry) for entry in batch}
-        unguarded = await host.safeguards.guard_arriving(
-            {e.client: armed[e].needs.virtual_ips for e in batch}
-        )
+        unguarded = await host.safeguards.guard_arriving({e.client: armed[e].networks for e in batch})
         await host.safeguards.flows_written([entry.client for entry in batch])
         for entry, each in armed.items():
             if entry.client in unguarded or not _is_free(host, entry, each):
@@ -91,7 +89,7 @@ class Sending:
 
 
 def _is_free(host: Host, entry: Entry, armed: Armed) -> bool:
-    """Tell whether nothing on the host has the client's numbers, SPIs or traffic now."""
+    """Tell whether nothing on the host has the client's numbers, SPIs, traffic or routes now."""
     offer = armed.offer
     return not (
         entry.history.has_unconfirmed_import
@@ -101,7 +99,7 @@ def _is_free(host: Host, entry: Entry, armed: Armed) -> bool:
         or host.blocks.holds_any(armed.needs.traffic)
         or host.blocks.inherited_by(offer.state)
         or host.leftovers.of(offer.state)
-        or host.routes.has_inherited_later(armed.routes, offer.route_generation)
+        or host.routes.is_taken(armed.routes, offer.route_generation)
     )
 
 

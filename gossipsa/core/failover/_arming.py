@@ -23,6 +23,7 @@ from gossipsa.errors import CallerError
 from gossipsa.identifiers import ClientId, Epoch, GatewayInstance, GatewayName, IpAddress
 from gossipsa.ipsec.lanes import NumberRange
 from gossipsa.ipsec.security_association import ClientState, SaCounters
+from gossipsa.wire._capabilities import Capability
 
 _REVIEWED_AT_ONCE = 32
 """About 5 ms of work."""
@@ -254,13 +255,18 @@ class Arming(FailoverComponent):
     # Decisions
 
     def method_for(self, record: ClientRecord) -> Method | None:
-        """A record without a virtual IP may be stale although it has no rival, so it needs its own answer."""
+        """Choose the address, and the evidence that the client's traffic waits for.
+
+        A record without a virtual IP may be stale although it has no rival. So it needs its own answer,
+        unless it would be presumed without one.
+        """
         addresses = self._advertised_addresses
         if (local := addresses.could_serve(record)) is None:
             return None
         is_shared = addresses.is_in_one_place and addresses.is_service_address(local)
         stays = is_shared and addresses.is_unmoved(record, local)
-        return Method(local, needs_answer=not (stays and record.virtual_addresses))
+        is_trusted = record.virtual_addresses or self._peers.can(record.owner, Capability.PRESUMPTION)
+        return Method(local, needs_answer=not (stays and is_trusted))
 
     def _prepare(self, client: ClientId) -> Armed | None:
         kept = self._store.peek(client)

@@ -27,7 +27,7 @@ ROUTE_BASED = ChildPolicy(Scope(interface_id=7))
     ("remote", "policy", "is_armed"),
     [
         pytest.param(VIRTUAL_IP, POLICY_BASED, True, id="road warrior"),
-        pytest.param(BRANCH, POLICY_BASED, False, id="site"),
+        pytest.param(BRANCH, POLICY_BASED, True, id="site"),
         pytest.param(VIRTUAL_IP, RED._replace(has_script=True), False, id="scripted interface"),
         pytest.param(VIRTUAL_IP, ROUTE_BASED, False, id="missing interface"),
     ],
@@ -40,12 +40,10 @@ async def test_client_whose_routes_depend_on_the_host_is_not_armed(
     assert await bench.do(arm_of(client, state)) == (ClientsArmed(refused=() if is_armed else (client,)),)
 
 
-@pytest.mark.parametrize("lacks", ["numbers", "virtual IP", "kernel support"])
+@pytest.mark.parametrize("lacks", ["numbers", "kernel support"])
 async def test_client_is_not_armed_if_it_lacks(bench, autojump_clock, lacks):
     await bench.start(arms=True)
     client, state = bench.client(1)
-    if lacks == "virtual IP":
-        state = replace(state, ike_sas=(replace(state.ike_sa, virtual_addresses=()),))
     bench.paths.covers = lambda *_: lacks != "kernel support"
     order = arm_of(client, state, sent=LAST if lacks == "numbers" else FIRST)
     assert await bench.do(order, patch_of(client, state, 900)) == (ClientsArmed(refused=(client,)),)

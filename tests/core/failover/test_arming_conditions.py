@@ -135,11 +135,12 @@ def test_armed_replay_window_follows_the_owners(is_being_armed):
     assert dict(patches[-1])[client][0].received == 900
 
 
-@pytest.mark.parametrize(("method", "has_virtual_ip"), [("route", True), ("lan", False)])
-def test_another_clients_packet_is_no_evidence_for_a_routed_address_or_a_site(method, has_virtual_ip):
+@pytest.mark.parametrize("is_site", [False, True])
+@pytest.mark.parametrize("method", ["route", "lan"])
+def test_another_clients_packet_is_evidence_unless_the_address_is_routed(method, is_site):
     mesh = ArmedMesh(method, 2)
     (silent, state), (other, _) = mesh.states.items()
-    if not has_virtual_ip:
+    if is_site:
         site = replace(state, ike_sas=(replace(state.ike_sa, virtual_addresses=()),))
         mesh.give(OWNER, inputs.ClientChanged(silent, site))
         mesh.wait(0.5)
@@ -147,7 +148,7 @@ def test_another_clients_packet_is_no_evidence_for_a_routed_address_or_a_site(me
     mesh.kill(OWNER)
     mesh.wait_for(ForwardArmed)
     mesh.wait(0.1)
-    assert mesh.named_in(ForwardArmed) == [other]
+    assert set(mesh.named_in(ForwardArmed)) == ({other, silent} if method == "lan" else {other})
 
 
 def test_armed_range_lies_above_a_raised_ceiling():

@@ -22,10 +22,12 @@ _CLIENTS = 2
 _TIMEOUT_S = 60.0
 _NEVER_MS = 3_600_000
 _GCM = "esp_proposals = aes128gcm16"
+_SITE = "172.20.5.0/24"
 _VARIANTS = {
     "cbc": ("encap = yes", "esp_proposals = aes128-sha256", "priority = 77; copy_ecn = no; copy_dscp = in"),
     "esn": ("", f"{_GCM}-esn", "replay_window = 96; set_mark_in = 5/7; set_mark_out = 9; copy_df = no"),
     "interface": ("", _GCM, "if_id_in = 7; if_id_out = 7; copy_dscp = yes"),
+    "site": ("", _GCM, f"remote_ts = {_SITE}"),
     "transport": ("", f"{_GCM}; mode = transport", "local_ts = dynamic[udp/1701]"),
 }
 """The settings of the connection, those of the child at both ends, and those at the gateway."""
@@ -131,6 +133,8 @@ def _add_variants(lab: Laboratory) -> None:
         here, there = f"local_ts = {inner}", f"remote_ts = {inner}"
         if name == "transport":
             lease = request = here = there = ""
+        elif name == "site":
+            lease, request, there = "", "", f"{there}; local_ts = {_SITE}"
         served += _connection(name, ("gateway", name), f"{ike}; {lease}", f"{child}; {own}; {here}")
         asked += _connection(
             name,

@@ -37,10 +37,11 @@ _POLICY_BASED = Way(Lead.TOWARDS_PEER)
 
 
 class GuardedRoute(NamedTuple):
-    """The route to a virtual IP, ready to be sent."""
+    """An armed client's route, ready to be sent."""
 
     route: ClientRoute
-    encoded: EncodedRoute
+    encoded: EncodedRoute | None
+    """None for a site's route, which depends on the addresses that the host has at the takeover."""
     guard: EncodedGuard | None
     """None if the route leads into a tunnel interface."""
 
@@ -99,16 +100,16 @@ class ClientRoutes:
     ) -> list[GuardedRoute | None]:
         """Encode the routes of future SAs. None if only `add` can decide. Raises KernelError."""
         ways = await self._ways(routes, carriers)
+        await self._spare_own_networks(routes, ways)
         into: dict[int, int | None] = {}
-        for at, way in enumerate(ways):
-            if (
-                routes[at].is_leased
-                and isinstance(way, Way)
-                and way.is_final
-                and way.lead is not Lead.NOWHERE
-            ):
-                into[at] = way.lead.number if isinstance(way.lead, TunnelInterface) else None
         results: list[GuardedRoute | None] = [None] * len(routes)
+        for at, way in enumerate(ways):
+            if not isinstance(way, Way) or not way.is_final:
+                continue
+            if not routes[at].is_leased:
+                results[at] = GuardedRoute(routes[at], None, None)
+            elif way.lead is not Lead.NOWHERE:
+                into[at] = way.lead.number if isinstance(way.lead, TunnelInterface) else None
         encoded = await self._routes.encode([routes[at] for at in into], [*into.values()])
         for at, each in zip(into, encoded, strict=True):
             if isinstance(each, EncodedRoute):
@@ -120,11 +121,13 @@ class ClientRoutes:
         """Add routes that were encoded earlier. Raises KernelError."""
         async with self._changing:
             is_guarded = not any(await self._guards.send([each.guard for each in routes if each.guard]))
-            if not is_guarded or any(await self._routes.send([each.encoded for each in routes])):
+            if not is_guarded or any(await self._routes.send([e.encoded for e in routes if e.encoded])):
                 # A next hop or an interface may have changed since.
                 return await self._add([each.route for each in routes])
-            self._wanted.update({each.route.destination: each.route for each in routes})
-        return (None,) * len(routes)
+            self._wanted.update({each.route.destination: each.route for each in routes if each.encoded})
+            of_sites = [each.route for each in routes if not each.encoded]
+            answers = iter(await self._add(of_sites) if of_sites else ())
+        return [None if each.encoded else next(answers) for each in routes]
 
     async def repair(self) -> Repaired:
         """Add the routes that the kernel has lost, with their present next hops. Raises KernelError."""

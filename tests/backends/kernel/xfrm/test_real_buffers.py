@@ -28,6 +28,7 @@ def client_at(address):
 
 
 STATE = client_at(INNER)
+SITE = replace(STATE, ike_sas=(replace(STATE.ike_sa, virtual_addresses=()),))
 OUTBOUND, INBOUND = sa_ids(STATE)
 
 
@@ -47,7 +48,8 @@ async def rig(real_rig: XfrmRig):
     run("ip route flush proto 118")
 
 
-async def test_host_is_safe_after_each_write(rig: XfrmRig, monkeypatch) -> None:
+@pytest.mark.parametrize("state", [STATE, SITE], ids=["road warrior", "site"])
+async def test_host_is_safe_after_each_write(rig: XfrmRig, monkeypatch, state) -> None:
     execute, kernel, numbers = RequestSocket.execute, rig.kernel, []
 
     async def watched(socket, messages):
@@ -63,7 +65,7 @@ async def test_host_is_safe_after_each_write(rig: XfrmRig, monkeypatch) -> None:
         return refusals
 
     before = host_state()
-    buffer = await encoded(rig)
+    buffer = await encoded(rig, state)
     assert host_state() == before
     with monkeypatch.context() as patch:
         patch.setattr(RequestSocket, "execute", watched)
@@ -112,3 +114,15 @@ async def test_route_is_encoded_again_if_its_next_hop_is_gone(rig: XfrmRig) -> N
     assert await rig.kernel.buffers.send([buffer]) == (None,)
     assert await rig.kernel.routes() == (INNER,)
     assert await rig.send() == FIRST
+
+
+async def test_site_gets_no_route_to_a_network_that_the_host_has_joined_since(rig: XfrmRig) -> None:
+    buffer = await encoded(rig, SITE)
+    run(f"ip link add joined up type veth; ip address add {INNER + 1}/24 dev joined")
+    try:
+        before = host_state()
+        assert list(map(type, await rig.kernel.buffers.send([buffer]))) == [UndoneError]
+        assert host_state() == before
+        assert await encoded(rig, SITE) is None
+    finally:
+        run("ip link delete joined")
