@@ -37,7 +37,7 @@ from gossipsa.identifiers import Epoch, IpAddress
 _IFA_F_NODAD = 0x02
 _IFA_F_NOPREFIXROUTE = 0x200
 _RTM_SETLINK, _IFLA_AF_SPEC, _IFLA_INET_CONF, _PROMOTE_SECONDARIES = 19, 26, 1, 20
-_RT_TABLE_LOCAL, _RTN_LOCAL, _LOCAL_ROUTE_S = 255, 2, 5
+_RT_TABLE_LOCAL, _RTN_LOCAL, _LOCAL_ROUTE_S = 255, 2, 30
 _DEPRECATED_FOREVER = {"ifa_preferred": 0, "ifa_valid": 0xFFFFFFFF}
 METRIC_FIRST = 10_000_000
 """The metric at epoch 0. It fits OSPF's 24 bits."""
@@ -194,7 +194,7 @@ def interface_index(name: str) -> int:
 def _encode_local_route(address: IpAddress, interface: int, *, present: bool) -> bytearray:
     """Encode a route that delivers a new IPv6 address's packets to this host, and soon expires.
 
-    Even with `nodad`, Linux adds its own from a work queue. During a takeover that can take over a second, in
+    Even with `nodad`, Linux adds its own from a work queue. During a takeover that can take several seconds, in
     which the host forwards the clients' packets back to the link. A refusal costs only that time.
     """
     return rtnl.request(
