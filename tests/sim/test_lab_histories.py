@@ -53,3 +53,9 @@ def test_a_client_that_only_receives_is_protected_again_after_gossipsa_has_resta
     client = f"{QUIET}; 0 quirk c1 no-path-test; 0 receive c1 +60000"
     cluster = after(30, f"g2 c1; 0 service lan; {client}; 5000 kill g1 +2000; 5000 kill g2 +2000")
     assert [each.children for each in cluster.statuses()["g2"].clients] == [1]
+
+
+@pytest.mark.parametrize("fault", ["kill", "leave"])
+def test_a_drain_does_not_pass_the_address_to_a_gateway_that_is_still_starting(fault):
+    faults = f"500 {fault} g2 +3000; 2000 drain g1 +12000; 3000 charon g2 +2000"
+    assert events_of(f"g2 c1; 0 service lan; {faults}")["address-left"] == 1

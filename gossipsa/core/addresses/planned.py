@@ -14,6 +14,8 @@ _ARRIVING_NS = 120_000_000_000
 """How long after its arrival an address waits for pending takeovers before it may move without them."""
 _INCOMPLETE_NS = 5_000_000_000
 """How long a standby must be the better holder. Gateways notice a shared fault at different times."""
+_JOINING_NS = 1_000_000_000
+"""A gateway that joins has by then checked its first copies, or reported that it cannot."""
 
 
 class PlannedPasses(AddressComponent):
@@ -22,14 +24,17 @@ class PlannedPasses(AddressComponent):
     def __init__(self, shared: AddressDependencies) -> None:
         super().__init__(shared)
         self._alive_since_ns: dict[GatewayName, int] = {}
+        self._joined_ns: dict[GatewayName, int] = {}
         self._better: dict[IpAddress, tuple[GatewayName, int]] = {}
         """By group: the standby that is the better place, and since when."""
 
     def gateway_alive(self, name: GatewayName, *, now_ns: int) -> None:
         self._alive_since_ns[name] = now_ns
+        self._joined_ns.setdefault(name, now_ns + _JOINING_NS)
 
     def gateway_lost(self, name: GatewayName) -> None:
         self._alive_since_ns.pop(name, None)
+        self._joined_ns.pop(name, None)
 
     def heir(
         self, known: ServiceAddress, now_ns: int, *, but: GatewayName | None = None
@@ -81,6 +86,8 @@ class PlannedPasses(AddressComponent):
 
     def _could_serve_all(self, known: ServiceAddress, name: GatewayName, now_ns: int) -> bool:
         """True if the gateway has copies of all the address's clients, which only the holder can reach."""
+        if now_ns < self._joined_ns.get(name, 0):
+            return False
         if not self._clients.has_copies(known.address, name) or self._clients.has_unchecked(
             known.address, name
         ):
