@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from gossipsa.core.addresses.address import ServiceAddress
 from gossipsa.core.addresses.part import AddressComponent, AddressDependencies
-from gossipsa.identifiers import GatewayName, IpAddress
+from gossipsa.identifiers import GatewayInstance, GatewayName, IpAddress
 
 _RETURNS_COUNTED_MAX = 6
 """Each failback doubles the time for which the home gateway must be healthy, up to this many times."""
@@ -24,17 +24,19 @@ class PlannedPasses(AddressComponent):
     def __init__(self, shared: AddressDependencies) -> None:
         super().__init__(shared)
         self._alive_since_ns: dict[GatewayName, int] = {}
-        self._joined_ns: dict[GatewayName, int] = {}
+        self._joined: dict[GatewayName, tuple[GatewayInstance | None, int]] = {}
+        """Each live instance, and from when it may be a target."""
         self._better: dict[IpAddress, tuple[GatewayName, int]] = {}
         """By group: the standby that is the better place, and since when."""
 
     def gateway_alive(self, name: GatewayName, *, now_ns: int) -> None:
         self._alive_since_ns[name] = now_ns
-        self._joined_ns.setdefault(name, now_ns + _JOINING_NS)
+        if (instance := self._peers.holder(name)) != self._joined.get(name, (None, 0))[0]:
+            self._joined[name] = instance, now_ns + _JOINING_NS
 
     def gateway_lost(self, name: GatewayName) -> None:
         self._alive_since_ns.pop(name, None)
-        self._joined_ns.pop(name, None)
+        self._joined.pop(name, None)
 
     def heir(
         self, known: ServiceAddress, now_ns: int, *, but: GatewayName | None = None
@@ -86,7 +88,7 @@ class PlannedPasses(AddressComponent):
 
     def _could_serve_all(self, known: ServiceAddress, name: GatewayName, now_ns: int) -> bool:
         """True if the gateway has copies of all the address's clients, which only the holder can reach."""
-        if now_ns < self._joined_ns.get(name, 0):
+        if name in self._joined and now_ns < self._joined[name][1]:
             return False
         if not self._clients.has_copies(known.address, name) or self._clients.has_unchecked(
             known.address, name
