@@ -164,6 +164,10 @@ class Clients:
         self._parts.planned_moves.prepare_stop(is_stopping=is_stopping, now_ns=now_ns)
         self._parts.service_addresses.review_now(now_ns=now_ns)
 
+    def release_silent(self, *, now_ns: int) -> None:
+        """End the drain before a stop: see `PlannedMoves.release_silent`."""
+        self._parts.planned_moves.release_silent(self._parts.adoption.release, now_ns=now_ns)
+
     def evacuate(self, *, is_faulty: bool) -> None:
         """Note whether the gateway is unable to serve. Its drain then waits for nothing."""
         self._parts.service_addresses.evacuate(is_faulty=is_faulty)

@@ -15,6 +15,8 @@ class StopDrainRequested(Input, frozen=True):
     """The IKE daemon is about to be stopped. With `draining` false, that drain has ended."""
 
     draining: bool
+    is_final: bool = False
+    """The stop cannot wait for further switchovers."""
 
 
 class DrainReason(Enum):

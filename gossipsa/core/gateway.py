@@ -382,6 +382,8 @@ class Gateway:
                 if event.reconnect or not draining:
                     self._clients.reconnect_unmovable(is_wanted=draining)
                 self._apply_drain_state(now_ns)
+            case StopDrainRequested(is_final=True):
+                self._clients.release_silent(now_ns=now_ns)
             case StopDrainRequested(draining=draining):
                 self._drain_state.drain_for_stop(draining=draining)
                 self._apply_drain_state(now_ns)

@@ -4,8 +4,12 @@ import struct
 
 import pytest
 
+from gossipsa.core.drain import StopDrainRequested
 from gossipsa.core.gateway import Gateway
 from sim.fates import Fate
+from sim.schedule import parse_schedule
+from sim.standard import prepare_schedule
+from sim.virtual_clock import SECOND_NS
 from tests.releases.earlier_cores import LatestCore
 from tests.sim.test_quiet_clients import QUIET, after, events_of, receives
 
@@ -59,3 +63,29 @@ def test_a_client_that_only_receives_is_protected_again_after_gossipsa_has_resta
 def test_a_drain_does_not_pass_the_address_to_a_gateway_that_is_still_starting(fault):
     faults = f"500 {fault} g2 +3000; 2000 drain g1 +12000; 3000 charon g2 +2000"
     assert events_of(f"g2 c1; 0 service lan; {faults}")["address-left"] == 1
+
+
+def stopping(text):
+    """Run the drain before a stop of g1, which gives up after 10 s without progress."""
+    run = prepare_schedule(parse_schedule(text), 2)
+    for at_s, is_final in ((1, False), (11, True)):
+        run.advance(at_s * SECOND_NS)
+        run.stage.cluster.hosts["g1"].process.feed(StopDrainRequested(draining=True, is_final=is_final))
+    run.advance(12 * SECOND_NS)
+    return run, run.stage.cluster
+
+
+@pytest.mark.parametrize("stop", ["charon g1 +2000", "crash g1 +9000"])
+@pytest.mark.parametrize("mesh", ["g2 c1", "g3 c1"])
+def test_a_sleeper_is_left_to_the_standbys_before_charon_stops(mesh, stop):
+    run, cluster = stopping(f"{mesh}; {QUIET}; 500 sleep c1 +30000; 12500 {stop}; 70000 ask c1")
+    assert not cluster.statuses()["g1"].owned
+    run.advance(65 * SECOND_NS)
+    assert run.violation is None
+    assert receives(cluster)
+
+
+@pytest.mark.parametrize("habit", ["", "0 idle c1 +30000;"], ids=["talking", "idle"])
+def test_a_client_that_no_redirect_reaches_is_left_to_charons_delete(habit):
+    _, cluster = stopping(f"g2 c1; {QUIET}; 0 quirk c1 nat; {habit} 30000 ask c1")
+    assert cluster.statuses()["g1"].owned

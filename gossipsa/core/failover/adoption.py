@@ -309,11 +309,11 @@ class Adoption(FailoverComponent):
             # mark: lost-client-released
             self.release(case)
 
-    def release(self, case: ClientContext) -> None:
+    def release(self, case: ClientContext, why: str = "") -> None:
         """Give up an owned client. This gateway becomes its last standby."""
         addresses, address = self._advertised_addresses, case.ike_sa.local.address
         has_moved = addresses.is_service_address(address) and not addresses.is_address_here(address)
-        why = ADDRESS_MOVED if has_moved else NOT_IN_CHARON
+        why = why or (ADDRESS_MOVED if has_moved else NOT_IN_CHARON)
         self._release([self._contexts.disown(case, is_released=True)], why)
 
     def take_released_at(self) -> dict[IpAddress, tuple[GatewayInstance, ...]]:

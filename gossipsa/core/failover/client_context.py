@@ -68,6 +68,8 @@ class OwnershipEvidence(msgspec.Struct, gc=False):
     """The client's last CREATE_CHILD_SA request to this gateway."""
     heard_before_ns: int = 0
     """The previous `heard_ns`. A reading of the counters shows only that packets arrived since then."""
+    reclaimed_ns: int = 0
+    """When the client last answered a reclaim."""
 
     def hear(self, now_ns: int) -> None:
         self.heard_before_ns, self.heard_ns = self.heard_ns or 0, now_ns

@@ -10,12 +10,14 @@ from collections import deque
 from collections.abc import Callable
 from itertools import islice
 
+from gossipsa.core.failover._contact import RECENT_NS
 from gossipsa.core.failover._last_resort import LastResort
 from gossipsa.core.failover._targets import is_target
 from gossipsa.core.failover.client_context import ClientContext
 from gossipsa.core.failover.handovers import Handovers
 from gossipsa.core.failover.part import FailoverComponent, FailoverDependencies
 from gossipsa.core.failover.states import State
+from gossipsa.core.model._release_reasons import SILENT_AT_STOP
 from gossipsa.core.model.inputs import Input
 from gossipsa.core.model.record import ClientRecord
 from gossipsa.core.replication.owned_record import OwnedRecord
@@ -73,6 +75,7 @@ class PlannedMoves(FailoverComponent):
         """The drain's position in the list of our clients."""
         self._stop_retry_ns: int | None = None
         """When the drain before a stop tries its remaining clients again; None without a stop."""
+        self._stop_began_ns = 0
         self._patient_until_ns = 0
         """Until when the drain waits for a standby to check its copy."""
         self._back_since_ns: dict[GatewayName, int] = {}
@@ -96,8 +99,28 @@ class PlannedMoves(FailoverComponent):
 
     def prepare_stop(self, *, is_stopping: bool, now_ns: int) -> None:
         """Note whether the IKE daemon is about to be stopped."""
+        self._stop_began_ns = now_ns
         self._stop_retry_ns = now_ns + _STOP_RETRY_NS if is_stopping else None
         self._patient_until_ns = min(self._patient_until_ns, now_ns + _STOP_RETRY_NS)
+
+    def release_silent(self, release: Callable[[ClientContext, str], None], *, now_ns: int) -> None:
+        """Leave the clients that may be asleep to their standbys, which keep trying as after a failure.
+
+        The stopping IKE daemon would end their sessions. The others hear its DELETE, and reconnect.
+        """
+
+        def release_one(client: ClientId, _: int) -> None:
+            context = self._contexts.ours(client)
+            if context is None:
+                return
+            seen = context.whereabouts
+            is_awake = seen.is_heard_since(now_ns - RECENT_NS) or seen.reclaimed_ns > self._stop_began_ns
+            standbys = context.owned.copies.keys() - context.owned.refusals
+            is_tied = self._advertised_addresses.binds_clients(context.ike_sa.local.address)
+            if not (is_awake or is_tied) and any(self._peers.is_live(each.gateway) for each in standbys):
+                release(context, SILENT_AT_STOP)
+
+        self._backlog.begin(release_one, self._replicator.clients(), now_ns=now_ns)
 
     @property
     def is_stopping(self) -> bool:

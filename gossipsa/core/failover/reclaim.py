@@ -333,6 +333,7 @@ class Reclaim(FailoverComponent):
                 # Otherwise we have not tried the message IDs that follow another gateway's redirect.
                 context.whereabouts.called_ns = now_ns
             if cause is Event.ANSWERED:
+                context.whereabouts.reclaimed_ns = now_ns
                 # The target may have taken the client over without reporting it.
                 target = handover.target
                 other = rival or Rival(target.gateway, Epoch(context.record.epoch.counter + 1, target.boot))

@@ -10,7 +10,7 @@ from ipaddress import ip_address
 
 from gossipsa.core.drain import DrainReason
 from gossipsa.core.inspection import Inspection
-from gossipsa.core.model._release_reasons import ADDRESS_MOVED, NOT_IN_CHARON
+from gossipsa.core.model._release_reasons import ADDRESS_MOVED, NOT_IN_CHARON, SILENT_AT_STOP
 from gossipsa.core.model.effects import Report
 from gossipsa.daemon._features.history.entries import ADDRESSES_MAX, TEXT_MAX, Account
 from gossipsa.identifiers import GatewayName, IpAddress
@@ -212,6 +212,8 @@ class Recorder:
     def _client_released(self, report: Report) -> None:
         if report.detail == NOT_IN_CHARON:
             self._departure("", fault=_UNSERVED).expected += 1
+        elif report.detail == SILENT_AT_STOP:
+            self._departure("").expected += 1
         elif report.detail == ADDRESS_MOVED:
             if self._own in self._open:
                 self._extend(self._own).expected += 1

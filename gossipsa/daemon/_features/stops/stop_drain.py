@@ -41,6 +41,8 @@ _STALLED_S = 10.0
 """How long to wait without progress: for a turn, for copies, or for clients to move."""
 _COPYING_S = 3.0
 """How long an address waits without progress for the copies of its remaining clients."""
+_REMOVAL_S, _REMOVAL_A_CLIENT_S, _REMOVAL_MAX_S = 1.0, 0.005, 5.0
+"""The time to release the silent clients, and to guard their traffic before charon deletes its policies."""
 _SAME_STOP_S = 5.0
 """Requests this soon after the end belong to the same stop. At shutdown, two units ask."""
 _KEPT_S = 90.0
@@ -133,6 +135,9 @@ class StopDrain:
         obstacle = f"the time limit of {self._limit_s():g} s has passed (`[gateway] drain_on_stop_ms`)"
         with trio.move_on_after(self._limit_s()):
             obstacle = await self._switch_over()
+        if self._is_draining and (owned := self._status().owned):
+            await self._tell(StopDrainRequested(draining=True, is_final=True))
+            await trio.sleep(min(_REMOVAL_S + owned * _REMOVAL_A_CLIENT_S, _REMOVAL_MAX_S))
         if self._has_charon and not self._charon_obstacle:
             # Take nothing more. The restart that first loads charon's plugins leaves the addresses here.
             await self._drain(draining=True)
