@@ -16,6 +16,7 @@ from gossipsa.identifiers import ClientId
 
 _SHARERS_MAX = 4
 """Enough to show that a route has several interfaces. Hundreds of tenants may have the same network."""
+_MOVED_SITES_MAX = 65_536
 
 
 @dataclass(slots=True)
@@ -45,6 +46,8 @@ class Routes:
         self._announces_own = announces_own
         self._clients: dict[ClientId, _Routed] = {}
         self._destinations: SharedUse[Destination] = SharedUse()
+        self._moved_sites: dict[Destination, None] = {}
+        """The networks of sites that have left after a move. They reauthenticate at their new gateway."""
         self.inherited: dict[Destination, int] = {}
 
     def want(self, entry: Entry, generation: int, *, has_moved: bool) -> None:
@@ -106,6 +109,7 @@ class Routes:
             if route.destination in self.inherited:
                 # The record may have been lost in the restart. A former owner's route must not win again.
                 self.want(entry, self.inherited[route.destination], has_moved=True)
+        routed.is_ours = routed.is_ours or any(route.destination in self._moved_sites for route in routes)
         routed.routes = routes if routed.is_ours else ()
         return released if routed.is_ours else ()
 
@@ -125,7 +129,10 @@ class Routes:
 
     def _release(self, entry: Entry) -> tuple[Destination, ...]:
         client, generation = entry.client, self.generation_of(entry.client)
-        self._clients.pop(client, None)
+        if (routed := self._clients.pop(client, None)) is not None:
+            self._moved_sites |= {each.destination: None for each in routed.routes if not each.is_leased}
+            while len(self._moved_sites) > _MOVED_SITES_MAX:
+                del self._moved_sites[next(iter(self._moved_sites))]
         # An earlier instance may have added routes that this one did not record.
         self._destinations.take(client, (route.destination for route in client_routes(entry.state)))
         destinations, unused = self._destinations.of(client), self._destinations.release(client)

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from ipaddress import ip_address, ip_network
+from itertools import pairwise
 
 import pytest
 from msgspec.structs import replace
@@ -176,3 +177,21 @@ async def test_two_route_based_tunnels_of_one_peer_do_not_replace_each_other(
     (_, first), (_, second) = sites.add(1, ANY, ANY, RED), sites.add(2, ANY, ANY, BLUE, peer=1)
     assert not may_be_one(first, second)
     assert may_be_one(first, first)
+
+
+@pytest.mark.parametrize("has_moved", [True, False])
+@pytest.mark.parametrize("order", [1, -1], ids=["break-before-make", "make-before-break"])
+async def test_moved_site_keeps_its_route_when_it_reauthenticates(bench, autojump_clock, has_moved, order):
+    sites = Sites(bench)
+    sessions = [sites.add(number, OFFICE, BRANCH, POLICY_BASED, peer=1) for number in (1, 2, 3)]
+    await bench.start()
+    first = sessions[0]
+    await bench.do(
+        *(install_of(*first), activate_of(*first)) if has_moved else [route_of(*first, present=True)]
+    )
+    for old, new in pairwise(sessions):
+        for effect in (route_of(*old, present=False), route_of(*new, present=True))[::order]:
+            await bench.do(effect)
+        assert bench.sad.routes() == (ip_network(BRANCH),) * has_moved
+    await bench.do(route_of(*sessions[-1], present=False))
+    assert not bench.sad.routes()
