@@ -103,9 +103,12 @@ async def activate(host: Host, batch: Batch) -> None:
     """
     asked = Batch(batch)
     await host.calls.ike(asked, host.ike.activate_clients, _activation)
+    missed = []
     for entry in batch:
         assert isinstance(entry.phase, Passive)
         client, hand_over, error = entry.client, entry.phase.hand_over, asked.errors.get(entry)
+        if error is None:
+            missed += (hand_over or entry.phase).requests
         entry.phase = Active(entry.phase.imported_by)
         if hand_over is None:
             if error is not None:
@@ -118,11 +121,11 @@ async def activate(host: Host, batch: Batch) -> None:
         if error is not None:
             host.report(Report(event="activation-failed", client=client, detail=str(error)))
             host.answers.append(ClientLeftPassive(client=client))
-        elif host.paths is not None:
+    if host.paths is not None:
+        for request in missed:
             # If this fails, the client retransmits.
             with suppress(KernelError):
-                for request in hand_over.requests:
-                    await host.paths.redeliver(request)
+                await host.paths.redeliver(request)
 
 
 def _activation(entry: Entry) -> ActivateIkeSa:

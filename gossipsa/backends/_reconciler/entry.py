@@ -90,6 +90,8 @@ class Passive:
     imported_by: int
     """Which process of the IKE daemon, counted in restarts."""
     hand_over: HandOver | None = None
+    requests: list[IkeDatagram] = field(default_factory=list, compare=False)
+    """Without a hand-over, the IKE requests that have arrived between the commit and the activation."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -9,7 +9,7 @@ from functools import partial
 
 from gossipsa.backends._reconciler import adoption, repair
 from gossipsa.backends._reconciler.arming import Arming, ArmingEffect
-from gossipsa.backends._reconciler.entry import KernelOnly, Passive, Step, Suspended
+from gossipsa.backends._reconciler.entry import KernelOnly, Passive, Serving, Step, Suspended
 from gossipsa.backends._reconciler.loop import Loop
 from gossipsa.backends._reconciler.obstacles import Forecast
 from gossipsa.backends._reconciler.orders import Changed, ClientEffect
@@ -151,12 +151,18 @@ class Reconciler:
             if header.is_response
             else self._host.table.by_ike_sa.get(IkeSpis(header.spi_i, header.spi_r))
         )
-        if entry and isinstance(entry.phase, KernelOnly | Suspended | Passive) and entry.phase.hand_over:
+        if entry is None or not isinstance(entry.phase, KernelOnly | Suspended | Passive):
+            return
+        if entry.phase.hand_over:
             requests = entry.phase.hand_over.requests
-            size = sum(len(each.data) for each in (datagram, *requests))
-            if datagram not in requests and len(requests) < REQUESTS_MAX and size <= REQUEST_BYTES_MAX:
-                requests.append(datagram)
-                self._loop.replan(entry)
+        elif isinstance(entry.phase, Passive) and isinstance(entry.goal, Serving):
+            requests = entry.phase.requests
+        else:
+            return
+        size = sum(len(each.data) for each in (datagram, *requests))
+        if datagram not in requests and len(requests) < REQUESTS_MAX and size <= REQUEST_BYTES_MAX:
+            requests.append(datagram)
+            self._loop.replan(entry)
 
     def suspect(self, ids: Iterable[SaId] | None) -> None:
         """Have the clients of these SAs inspected, because the kernel may have lost them. None means all."""

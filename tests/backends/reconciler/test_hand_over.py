@@ -88,6 +88,23 @@ async def test_a_bounded_number_of_requests_is_delivered_again_after_the_activat
     assert bench.kernel.calls.index("activate") < bench.kernel.calls.index("redeliver")
 
 
+async def test_request_between_commit_and_activation_is_delivered_again(bench: Bench, autojump_clock) -> None:
+    await bench.start(is_direct=True)
+    bench.paths.covers = lambda *_: False
+    client, state = bench.client(1)
+    await bench.do(install_of(client, state))
+    bench.reconciler.hear(_request(state, 1))
+    activate, request = bench.ike.activate_clients, _request(state, 2)
+
+    async def activate_late(clients):
+        bench.reconciler.hear(request)
+        return await activate(clients)
+
+    bench.ike.activate_clients = activate_late
+    await bench.do(activate_of(client, state))
+    assert bench.paths.redelivered == [request]
+
+
 async def test_failed_import_keeps_the_client_blocked_until_one_succeeds(
     bench: Bench, autojump_clock
 ) -> None:
