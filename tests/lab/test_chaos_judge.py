@@ -4,7 +4,15 @@ from dataclasses import replace
 
 import pytest
 
-from tests.lab.acceptance.chaos.allowances import HANDSHAKE, LIMITS, RESTART, SLEEPER, UNREPLICATED
+from tests.lab.acceptance.chaos.allowances import (
+    HANDSHAKE,
+    LIBRESWAN,
+    LIMITS,
+    RESTART,
+    RETRANSMITTED,
+    SLEEPER,
+    UNREPLICATED,
+)
 from tests.lab.acceptance.chaos.history import History
 from tests.lab.acceptance.chaos.judge import exceptions, timeline, violations
 from tests.lab.acceptance.chaos.probes import UP, missed_spans
@@ -111,6 +119,25 @@ def test_a_failed_action_is_counted_as_a_limit_only_with_evidence(line, evidence
     record = replace(GOOD, steps=[fault], **_lag("phone", 10, 30))
     assert exceptions(record) == ({limit: 1} if limit else {})
     assert bool(violations(record)) == (not limit)
+
+
+@pytest.mark.parametrize(
+    ("repeats_s", "behind_s", "is_limit"),
+    [([16.5], 7, True), ([], 7, False), ([12], 7, False), ([29.5], 20, False)],
+)
+def test_a_request_that_meets_a_move_may_wait_only_for_its_retransmission(repeats_s, behind_s, is_limit):
+    (step,) = History("client phone\nfault drain.owner while roam phone").steps
+    steps = [Played(step, 9, 60, meets=Played(step.meets, 9, 40))]
+    record = replace(GOOD, steps=steps, retransmissions_s={"phone": repeats_s}, **_lag("phone", 10, behind_s))
+    assert exceptions(record) == ({RETRANSMITTED: 1} if is_limit else {})
+    assert bool(violations(record)) != is_limit
+
+
+def test_libreswan_may_lose_only_the_probe_that_meets_a_gateways_rekey():
+    record = replace(GOOD, libreswan_rekeys_s={"phone": [80.02]})
+    assert exceptions(replace(record, **_lag("phone", 80, 0.2))) == {LIBRESWAN: 1}
+    assert violations(replace(record, **_lag("phone", 80, 1)))
+    assert violations(replace(record, **_lag("phone", 81, 0.2)))
 
 
 def test_a_client_waits_for_a_crashed_target_only_until_its_restart():

@@ -43,7 +43,8 @@ class Actions:
             self._set_connected(self._probes.connected - set(names))
             time.sleep(_IN_FLIGHT_S)
         if verb == "connect":
-            self._disconnect(self._devices(names))
+            for device in self._devices(names):
+                device.disconnect()
         self._before = {
             each: each.tunnel() for each in self._devices(names) if verb in EXCHANGES and not each.is_asleep
         }
@@ -98,7 +99,7 @@ class Actions:
 
     def _disconnect(self, devices: list[Device]) -> None:
         for device in devices:
-            device.disconnect()
+            device.request("disconnect")
 
     def _vanish(self, devices: list[Device]) -> None:
         self._cut_off(devices, True)

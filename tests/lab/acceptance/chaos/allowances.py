@@ -3,6 +3,7 @@
 from collections.abc import Iterator
 
 from tests.lab.acceptance.chaos.history import EXCHANGES
+from tests.lab.acceptance.chaos.probes import UP
 from tests.lab.acceptance.chaos.record import Lag, Played, Record
 from tests.lab.acceptance.matrix.faults import CELLS, NO_LOSS, PLANNED_S
 
@@ -20,7 +21,9 @@ UNREPLICATED = "A client that connected or rekeyed in the last round trip before
 HANDSHAKE = "An unfinished handshake"
 RESTART = "If gossipsa crashes on the target of a move"
 SLEEPER = "A client that sleeps through a redirect"
-LIMITS = (UNREPLICATED, HANDSHAKE, RESTART, SLEEPER)
+RETRANSMITTED = "An IKE request that meets a move"
+LIBRESWAN = "Libreswan can lose a packet"
+LIMITS = (UNREPLICATED, HANDSHAKE, RESTART, SLEEPER, RETRANSMITTED, LIBRESWAN)
 """As the README words them."""
 
 
@@ -67,14 +70,20 @@ def limit_of_failure(fault: Played, client: str) -> str:
 def limit_of_lag(lag: Lag, record: Record) -> str:
     if any(_covers(each, lag) and lag.ended_s < each.restarted_s + _ADOPTION_S for each in record.steps):
         return RESTART
+    rekeys_s = record.libreswan_rekeys_s.get(lag.client, ()) if lag.direction == UP else ()
+    if lag.behind_s <= _BEFORE_S and any(abs(each - lag.began_s) < _ROUND_TRIP_S for each in rekeys_s):
+        return LIBRESWAN
     steps = [each for each in record.steps if _covers(each, lag)]
     actions = (each.meets or each for each in steps)
-    has_woken = any(
-        it.step.verb == "wake" and lag.client in it.step.arguments and _covers(it, lag) for it in actions
-    )
-    is_struck = any(outage_max_s(each, lag.client) for each in steps)
-    if record.is_redirected and has_woken and is_struck and lag.has_ended and lag.behind_s < _NEXT_REDIRECT_S:
-        return SLEEPER
+    verbs = {each.step.verb for each in actions if lag.client in each.step.arguments and _covers(each, lag)}
+    outage_s = max((outage_max_s(each, lag.client) for each in steps), default=NO_LOSS)
+    if outage_s and lag.has_ended:
+        if record.is_redirected and "wake" in verbs and lag.behind_s < _NEXT_REDIRECT_S:
+            return SLEEPER
+        repeats_s = record.retransmissions_s.get(lag.client, ())
+        is_ended_by_one = any(-_BEFORE_S < lag.ended_s - each < ACTION_S for each in repeats_s)
+        if verbs & {*EXCHANGES, "wake"} and is_ended_by_one and lag.behind_s < outage_s + RETRANSMISSIONS_S:
+            return RETRANSMITTED
     faults = (each for each in record.steps if each.meets and _covers(each.meets, lag))
     return next((limit_of_failure(each, lag.client) for each in faults), "")
 
@@ -89,4 +98,4 @@ def _limits_s(played: Played, lag: Lag) -> Iterator[float]:
     if limit_s := outage_max_s(played, lag.client):
         yield limit_s
     if (action := played.meets) and lag.client in action.step.arguments and _covers(action, lag):
-        yield limit_s + (RETRANSMISSIONS_S if limit_s and action.step.verb in EXCHANGES else ACTION_S)
+        yield limit_s + ACTION_S

@@ -61,7 +61,7 @@ class Device(Client):
     _directory: Path
 
     def request(self, verb: str) -> None:
-        """Start to connect, rekey, rekey-ike or reauth."""
+        """Start to connect, rekey, rekey-ike, reauth or disconnect."""
         raise NotImplementedError
 
     def _read_tunnel(self) -> Tunnel | None:
@@ -114,6 +114,7 @@ class StrongSwanDevice(Device, LabClient):
             "rekey": ("rekey", {"child": "net"}),
             "rekey-ike": ("rekey", {"ike": "vpn"}),
             "reauth": ("rekey", {"ike": "vpn", "reauth": "yes"}),
+            "disconnect": ("terminate", {"ike": "vpn", "timeout": -1}),
         }[verb]
         with contextlib.suppress(ViciError), self.vici() as vici:
             vici.request(*command)
@@ -153,7 +154,7 @@ class LibreswanDevice(Device):
         self._pid = next(each for each in sorted(pids) if Path(f"/proc/{each}/comm").read_text() == "pluto\n")
 
     def request(self, verb: str) -> None:
-        option = {"connect": "initiate", "rekey": "rekey-child", "rekey-ike": "rekey-ike"}[verb]
+        option = {"connect": "initiate", "rekey": "rekey-child", "disconnect": "down"}.get(verb, verb)
         self._whack(f"--name vpn --asynchronous --{option} || true")
 
     def disconnect(self) -> None:

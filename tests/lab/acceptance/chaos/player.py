@@ -11,6 +11,7 @@ from typing import NamedTuple
 from gossipsa.errors import GossipsaError
 from tests.lab.acceptance.chaos import inventory
 from tests.lab.acceptance.chaos.actions import Actions
+from tests.lab.acceptance.chaos.evidence import note_packets
 from tests.lab.acceptance.chaos.history import EXCHANGES, History, Step
 from tests.lab.acceptance.chaos.lab import Lab
 from tests.lab.acceptance.chaos.probes import Probes
@@ -21,7 +22,7 @@ from tests.lab.acceptance.matrix.cell import victim_of
 from tests.lab.acceptance.matrix.faults import ALL, CELLS
 from tests.lab.acceptance.matrix.mesh import PING_INTERVAL_S, RECOVERY_S, comes_true
 from tests.lab.acceptance.network import OUTSIDE
-from tests.lab.capture import Capture, Exchange, Packets, repeated_sequence_numbers
+from tests.lab.capture import Capture
 from tests.lab.clear_text import ClearTextWatch
 from tests.lab.vici_client import ViciError
 
@@ -79,7 +80,7 @@ class Player:
         record.broken_downloads = sorted(self._probes.broken_downloads)
         for packet in watch.stop():
             record.clear_text.setdefault(str(packet), []).append(packet.wall_ns / 1e9)
-        self._note_packets(capture.stop())
+        note_packets(record, capture.stop(), {name: each.client for name, each in self._clients.items()})
         return record
 
     def _take_all(self) -> None:
@@ -242,22 +243,3 @@ class Player:
     def _keep_state(self) -> None:
         running = [each for each in (*self._lab.gateways, self._lab.control) if each.is_up]
         inventory.keep(running, self._directory / f"state-{time.strftime('%H%M%S')}.txt")
-
-    def _note_packets(self, packets: Packets) -> None:
-        self._record.esp_packets = len(packets.esp)
-        self._record.repeated_sequence_numbers = len(repeated_sequence_numbers(packets.esp))
-        for action in filter(None, (each.meets for each in self._record.steps)):
-            for name in action.failed:
-                addresses = self._clients[name].client.public_addresses()
-                seen = [
-                    each
-                    for each in packets.ike
-                    if addresses & {each.source, each.destination}
-                    and action.began_s < each.wall_ns / 1e9 < action.ended_s
-                ]
-                action.responses_s[name] = [
-                    each.wall_ns / 1e9 for each in seen if each.is_response and each.destination in addresses
-                ]
-                handshake = [each for each in seen if each.exchange == Exchange.IKE_AUTH]
-                if handshake and not handshake[-1].is_response:
-                    action.unfinished.append(name)

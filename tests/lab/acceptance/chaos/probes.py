@@ -3,6 +3,7 @@
 import contextlib
 import functools
 import itertools
+import math
 import os
 import socket
 import struct
@@ -22,8 +23,8 @@ _PORT = 7000
 _SO_RCVBUFFORCE, _SO_TIMESTAMPNS = 33, 35
 _TIMESPEC = struct.Struct("=qq")
 _LATE_S = 0.5
-"""A probe that takes longer, for example in a router's ARP queue, counts as lost. A twin's probe gets half
-the time, so that a stall of the whole lab cannot separate the two."""
+"""A probe that takes longer, for example in a router's ARP queue, counts as lost. The time is measured in
+rounds, because a stall of the whole lab would otherwise separate a client's probe from its twin's."""
 _READ_EVERY = 50
 
 
@@ -128,8 +129,8 @@ class Probes:
                 )
                 seconds, nanoseconds = _TIMESPEC.unpack(ancillary[0][2])
                 name, number = probe.decode().split()
-                late_s = _LATE_S / 2 if name.endswith("-twin") else _LATE_S
-                is_in_time = seconds + nanoseconds / 1e9 < self._rounds_s[int(number)] + late_s
+                due = int(number) + math.ceil(_LATE_S / self._interval_s)
+                is_in_time = due >= len(self._rounds_s) or seconds + nanoseconds / 1e9 < self._rounds_s[due]
                 if is_in_time and receiver in (name, "server"):
                     self._arrived[name, DOWN if receiver == name else UP].add(int(number))
 

@@ -113,5 +113,9 @@ class Record:
     """What the gateways still had after all clients had left."""
     clear_text: dict[str, list[float]] = dataclasses.field(default_factory=dict)
     """When each kind of unencrypted packet was seen."""
+    retransmissions_s: dict[str, list[float]] = dataclasses.field(default_factory=dict)
+    """When the capture shows that each client repeated an IKE request."""
+    libreswan_rekeys_s: dict[str, list[float]] = dataclasses.field(default_factory=dict)
+    """When it shows that each Libreswan client answered a gateway's rekey."""
     esp_packets: int = 0
     repeated_sequence_numbers: int = 0

@@ -1,0 +1,42 @@
+"""Takes what the judge needs from the capture of the clients' traffic."""
+
+from collections.abc import Mapping, Sequence
+
+from tests.lab.acceptance.chaos.devices import Device, LibreswanDevice
+from tests.lab.acceptance.chaos.record import Played, Record
+from tests.lab.capture import Exchange, IkePacket, Packets, repeated_sequence_numbers
+
+_RETRANSMISSION_S = 0.4
+"""Copies of a request that follow sooner are its fragments, or probes of further paths."""
+
+
+def note_packets(record: Record, packets: Packets, clients: Mapping[str, Device]) -> None:
+    record.esp_packets = len(packets.esp)
+    record.repeated_sequence_numbers = len(repeated_sequence_numbers(packets.esp))
+    senders = {address: name for name, each in clients.items() for address in each.public_addresses()}
+    first_s: dict[tuple[str, int], float] = {}
+    for packet in (each for each in packets.ike if each.source in senders):
+        name, sent_s = senders[packet.source], packet.wall_ns / 1e9
+        if not packet.is_response:
+            if sent_s > first_s.setdefault((packet.spi_i, packet.message_id), sent_s) + _RETRANSMISSION_S:
+                record.retransmissions_s.setdefault(name, []).append(sent_s)
+        elif packet.exchange == Exchange.CREATE_CHILD_SA and isinstance(clients[name], LibreswanDevice):
+            record.libreswan_rekeys_s.setdefault(name, []).append(sent_s)
+    for action in filter(None, (each.meets for each in record.steps)):
+        for name in action.failed:
+            _note_failure(action, name, clients[name].public_addresses(), packets.ike)
+
+
+def _note_failure(action: Played, name: str, addresses: set[str], packets: Sequence[IkePacket]) -> None:
+    seen = [
+        each
+        for each in packets
+        if addresses & {each.source, each.destination}
+        and action.began_s < each.wall_ns / 1e9 < action.ended_s
+    ]
+    action.responses_s[name] = [
+        each.wall_ns / 1e9 for each in seen if each.is_response and each.destination in addresses
+    ]
+    handshake = [each for each in seen if each.exchange == Exchange.IKE_AUTH]
+    if handshake and not handshake[-1].is_response:
+        action.unfinished.append(name)
