@@ -23,7 +23,8 @@ RESTART = "If gossipsa crashes on the target of a move"
 SLEEPER = "A client that sleeps through a redirect"
 RETRANSMITTED = "An IKE request that meets a move"
 LIBRESWAN = "Libreswan can lose a packet"
-LIMITS = (UNREPLICATED, HANDSHAKE, RESTART, SLEEPER, RETRANSMITTED, LIBRESWAN)
+HA_POOLS = "With the pools that version 0.4.0 has set up"
+LIMITS = (UNREPLICATED, HANDSHAKE, RESTART, SLEEPER, RETRANSMITTED, LIBRESWAN, HA_POOLS)
 """As the README words them."""
 
 

@@ -29,6 +29,10 @@ def has_charon(gateway: Gateway) -> bool:
     return False
 
 
+def has_ha_pools(gateway: Gateway) -> bool:
+    return "pools {" in gateway.path("/etc/strongswan.d/gossipsa.conf").read_text()
+
+
 def ike_sas(gateways: Iterable[Gateway]) -> dict[str, list[tuple[Gateway, Message]]]:
     """Return the IKE_SAs in the gateways' charons by the peer's identity, without unfinished handshakes."""
     found = defaultdict(list)
@@ -80,6 +84,7 @@ def started_s(gateway: Gateway) -> float:
 def keep(gateways: Iterable[Gateway], file: Path) -> None:
     """Write down the gateways' state, for whoever looks into a failure."""
     with file.open("w") as out:
+        print("== core", shell("ip route", namespace="core"), sep="\n", file=out)
         for gateway in gateways:
             print(f"== {gateway.name}", file=out)
             print(gateway.run(f"ip -br address; {_KERNEL}; timeout 5 swanctl --list-sas").stdout, file=out)

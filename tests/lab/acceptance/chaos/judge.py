@@ -5,7 +5,13 @@ import time
 from collections import Counter, defaultdict
 from collections.abc import Iterator, Sequence
 
-from tests.lab.acceptance.chaos.allowances import allowance, limit_of_failure, limit_of_lag, outage_max_s
+from tests.lab.acceptance.chaos.allowances import (
+    HA_POOLS,
+    allowance,
+    limit_of_failure,
+    limit_of_lag,
+    outage_max_s,
+)
 from tests.lab.acceptance.chaos.record import Check, ClientView, Lag, Played, Record
 from tests.lab.acceptance.matrix.faults import CELLS
 from tests.lab.acceptance.matrix.judge import LATE_S
@@ -94,7 +100,8 @@ def _of_step(played: Played, record: Record) -> Iterator[Finding]:
         yield Finding(action.ended_s, text, [name], limit_of_failure(played, name))
     for name in action.renumbered:
         if not any(outage_max_s(each, name) for each in record.steps if each.began_s < action.ended_s):
-            yield Finding(action.ended_s, f"{name} has never moved, but lost its virtual IP", [name])
+            text = f"{name} has never moved, but lost its virtual IP"
+            yield Finding(action.ended_s, text, [name], HA_POOLS if record.has_ha_pools else "")
 
 
 def _of_sessions(check: Check) -> Iterator[Finding]:

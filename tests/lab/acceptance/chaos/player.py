@@ -52,7 +52,9 @@ class Player:
         self._probes = Probes(self._clients, lab.layout.server, interval_s=interval_s)
         self._actions = Actions(lab, self._clients, self._probes)
         self._faults: list[_OpenFault] = []
-        self._record = Record(is_redirected=not lab.layout.service_address)
+        self._record = Record(
+            is_redirected=not lab.layout.service_address, has_ha_pools=inventory.has_ha_pools(lab.gateways[0])
+        )
         self._position = 0
         self._is_stuck = False
 
@@ -106,6 +108,8 @@ class Player:
         match step.verb:
             case "wait":
                 time.sleep(float(step.arguments[0]))
+                if self._probes.is_any_behind():
+                    self._keep_state()
             case "check":
                 self._check(_SETTLE_S)
             case "reload":

@@ -25,7 +25,7 @@ _TIMESPEC = struct.Struct("=qq")
 _LATE_S = 0.5
 """A probe that takes longer, for example in a router's ARP queue, counts as lost. The time is measured in
 rounds, because a stall of the whole lab would otherwise separate a client's probe from its twin's."""
-_READ_EVERY = 50
+_READ_EVERY, _LAST_ROUNDS = 50, 10
 
 
 class Probes:
@@ -82,9 +82,19 @@ class Probes:
             for times in missed_spans(self._rounds_s, own, twin):
                 yield Lag(name, direction, *times, has_ended=self._rounds_s[max(own, default=0)] >= times[1])
 
+    def is_any_behind(self) -> bool:
+        """Tell whether a client has lost all of the last probes in a direction, unlike its twin."""
+        last = range(len(self._rounds_s))[-_LAST_ROUNDS:]
+        for name in self._sockets:
+            self._receive(name)
+        return any(
+            [self._arrived[each.name, direction].isdisjoint(last) for each in twins] == [True, False]
+            for twins, direction in itertools.product(self._clients.values(), (UP, DOWN))
+        )
+
     def uncompared(self) -> list[str]:
         """Return the clients of which neither twin received one of the last probes in some direction."""
-        last = range(len(self._rounds_s))[-10:]
+        last = range(len(self._rounds_s))[-_LAST_ROUNDS:]
         return sorted(
             {
                 name

@@ -101,6 +101,8 @@ class Check:
 class Record:
     is_redirected: bool = False
     """Whether the mesh moves its clients by redirect."""
+    has_ha_pools: bool = False
+    """Whether the first gateway's pools are in charon's `ha` plugin."""
     steps: list[Played] = dataclasses.field(default_factory=list)
     checks: list[Check] = dataclasses.field(default_factory=list)
     lags: list[Lag] = dataclasses.field(default_factory=list)
