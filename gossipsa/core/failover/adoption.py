@@ -30,7 +30,7 @@ from gossipsa.core.failover.redirect import with_endpoints
 from gossipsa.core.failover.route_generations import route_of
 from gossipsa.core.failover.states import INSTALLED
 from gossipsa.core.failover.used_message_ids import UsedMessageIds
-from gossipsa.core.model._release_reasons import ADDRESS_MOVED, GONE_AT_START, NOT_IN_CHARON
+from gossipsa.core.model._release_reasons import ADDRESS_MOVED, GONE_AT_START, MOVED_EARLIER, NOT_IN_CHARON
 from gossipsa.core.model.effects import AdoptClients, RemoveClient
 from gossipsa.core.model.failover_messages import (
     AnnounceOwnership,
@@ -382,7 +382,7 @@ class Adoption(FailoverComponent):
                 continue
             self._unsettled[record.client] = record
             self._unasked.append((record.client, record.state))
-        self._release(taken)
+        self._release(taken, MOVED_EARLIER)
         if self._returned or (self._has_asked and not self._unasked):
             return
         # Send one request for all clients, because the IKE daemon queries any client that we do not name.
