@@ -9,7 +9,7 @@ pytestmark = pytest.mark.slow
 
 
 def test_response_that_a_flapping_route_gives_to_the_other_holder_ends_the_session():
-    outcome = play("g2 c1; 0 service lan; 0 divide g1|g2 +4000; 148 waver g1 40 +3500")
+    outcome = play("g2 c1; 0 service lan; 0 divide g1|g2 +4000; 148 waver g1 40 +3500", 2)
     assert outcome.violation.checker == "NoDismissal"
 
 

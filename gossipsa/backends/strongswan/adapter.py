@@ -14,6 +14,7 @@ from contextlib import suppress
 from functools import partial
 
 import trio
+from msgspec.structs import replace
 
 from gossipsa.backends._child_policies import ChildPolicies
 from gossipsa.backends.batches import in_turns
@@ -58,6 +59,7 @@ from gossipsa.plain_text import plural
 
 logger = logging.getLogger(__name__)
 
+_FORGOTTEN_MAX = 16_384
 _IMPORTING = ("CONNECTING", PASSIVE)
 """The states of an imported IKE_SA after its first and its second HA message."""
 _CONNECTIONS_POLL_S = 0.05
@@ -89,6 +91,9 @@ class Charon:
         self._passive = self._follower.passive
         self._sent: set[ClientId] = set()
         """Clients whose import may have been sent, even if it failed, until they are active or forgotten."""
+        self._forgotten: dict[IkeSpis, tuple[IpAddress, ...]] = {}
+        """The last IKE_SAs that `forget_clients` has deleted, with their virtual IPs."""
+        self._follower.forget_successor = self._forget_successor
         self._pools = AddressPools(
             self._follower, settings.address_pools, connections_wait_s=settings.connections_wait_ns / 1e9
         )
@@ -348,14 +353,7 @@ class Charon:
             self._passive.difference_update(clients)
             self._sent.difference_update(clients)
             for client, state in held.items():
-                self._table.forget(client)
-                self.leases.leaving(client, state)
-            messages = [
-                message
-                for state in held.values()
-                for message in (*self._pools.leave_marked(state), *self._deletion(state))
-            ]
-            self._follower.owe(messages)
+                self._forget(client, state)
             try:
                 await self._follower.send_owed(self._follower.session.wire_formats)
             except CharonUnavailableError as error:
@@ -366,6 +364,22 @@ class Charon:
             None if client in held else ClientNotHeldError("charon does not have the client")
             for client in clients
         )
+
+    def _forget(self, client: ClientId, state: ClientState) -> None:
+        self._table.forget(client)
+        self.leases.leaving(client, state)
+        self._follower.owe((*self._pools.leave_marked(state), *self._deletion(state)))
+        self._forgotten[state.ike_sa.spis] = state.ike_sa.virtual_addresses
+        if len(self._forgotten) > _FORGOTTEN_MAX:
+            del self._forgotten[next(iter(self._forgotten))]
+
+    def _forget_successor(self, client: ClientId, replaced: IkeSpis) -> bool:
+        """A hung charon may carry out a queued rekey first. The deletion then misses the new IKE_SA."""
+        state, addresses = self._table.state(client), self._forgotten.pop(replaced, None)
+        if state is None or addresses is None:
+            return False
+        self._forget(client, replace(state, ike_sas=(replace(state.ike_sa, virtual_addresses=addresses),)))
+        return True
 
     def is_imported_last(self, state: ClientState) -> bool:
         """True for the clients of one HA segment, which a large import keeps free for its activations.

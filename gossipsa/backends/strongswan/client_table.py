@@ -194,6 +194,11 @@ class ClientTable:
         found = self._by_spis.get(spis)
         return None if found is None else found.id
 
+    def unknown_predecessor(self, spis: IkeSpis | None) -> IkeSpis | None:
+        """Return the IKE_SA that a half-open one is about to replace, unless that belongs to a client."""
+        half_open = self._half_open.get(spis) if spis else None
+        return None if half_open is None or half_open.replaces in self._by_spis else half_open.replaces
+
     def has_changed(self, client: ClientId, *, since: int) -> bool:
         """True if a listing that began at the revision `since` may be older than this client's entry."""
         return self._clients[client].revision > since

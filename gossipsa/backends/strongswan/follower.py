@@ -9,7 +9,7 @@ from __future__ import annotations
 import logging
 import math
 from collections import Counter
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field, replace
 from typing import Literal
@@ -193,6 +193,8 @@ class CharonFollower:
         self._session: CharonSession | None = None
         self._last_process: CharonProcess | str | None = None
         self._from_dead_charon: tuple[ClientId, ...] = ()
+        self.forget_successor: Callable[[ClientId, IkeSpis], bool] = lambda client, replaced: False
+        """Gets a new client that has come from a rekey. Returns True if it is not to be reported."""
         self._owed: list[HaMessage] = []
         self._may_read = trio.Event()
         self._has_session = trio.Event()
@@ -374,7 +376,11 @@ class CharonFollower:
         return len(batch)
 
     def _take_reported(self, message: HaMessage) -> None:
+        is_update = message.type is MessageType.IKE_UPDATE
+        replaced = self.table.unknown_predecessor(spis_of(message)) if is_update else None
         events = self.table.handle(message, now_ns=_now_ns())
+        if replaced is not None and events and self.forget_successor(events[0].client, replaced):
+            return
         self._emit(events)
         for event in events:
             if message.type in _MESSAGE_IDS:

@@ -779,6 +779,26 @@ async def test_a_charon_that_hangs_counts_as_absent_until_it_answers(
         assert list(await sa_states(gateway)) == [spis]
 
 
+async def test_a_rekey_that_overtakes_a_deletion_leaves_no_ike_sa(
+    gateway: RealCharon, client: RealCharon
+) -> None:
+    await gateway.start()
+    async with beside(gateway) as follower:
+        await connect(client, 0)
+        name, _ = await follower.only_client()
+        gateway.process.send_signal(signal.SIGSTOP)
+        await client.request("rekey", {"ike": "c0"})
+        await follower.until(lambda: follower.daemon_events[-1] == IkeDaemonStopped(is_hung=True))
+        await follower.charon.forget_clients([name])
+        gateway.process.send_signal(signal.SIGCONT)
+
+        async def is_empty() -> bool:
+            return not await gateway.ike_sas()
+
+        await eventually(is_empty)
+        assert list(follower.states) == [name]
+
+
 async def test_deletion_is_completed_after_its_caller_has_given_up(
     gateway: RealCharon, client: RealCharon
 ) -> None:

@@ -30,7 +30,7 @@ def has_charon(gateway: Gateway) -> bool:
 
 
 def has_ha_pools(gateway: Gateway) -> bool:
-    return "pools {" in gateway.path("/etc/strongswan.d/gossipsa.conf").read_text()
+    return "pools" in gateway.path("/etc/strongswan.d/gossipsa.conf").read_text()
 
 
 def ike_sas(gateways: Iterable[Gateway]) -> dict[str, list[tuple[Gateway, Message]]]:
