@@ -194,7 +194,7 @@ def interface_index(name: str) -> int:
 def _encode_local_route(address: IpAddress, interface: int, *, present: bool) -> bytearray:
     """Encode a route that delivers a new IPv6 address's packets to this host, and soon expires.
 
-    Even with `nodad`, Linux adds its own from a work queue. During a takeover that can take several seconds, in
+    Even with `nodad`, Linux adds its own from a work queue. During a takeover that can take seconds, in
     which the host forwards the clients' packets back to the link. A refusal costs only that time.
     """
     return rtnl.request(
