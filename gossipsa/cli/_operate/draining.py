@@ -219,7 +219,7 @@ def _say_who_remains(status: GatewayStatus, timeout_s: float) -> str:
         f"the drain is incomplete: no client has moved for {timeout_s:g} s. {status.name} still serves "
         f"{plural(status.owned, 'client')} ({', '.join(remotes[:_REMAINING_NAMED_MAX])}{more}).\n"
         "gossipsa keeps trying until you run `gossipsa undrain`. If you stop charon now, the remaining "
-        "clients have to reconnect; `gossipsa drain --reconnect` sends those that support it to another "
+        "clients may have to reconnect; `gossipsa drain --reconnect` sends those that support it to another "
         f"gateway. `gossipsa explain ADDRESS` shows why a client stays.{immovable}"
     )
 

@@ -79,12 +79,16 @@ class Device(Client):
         old, new = self.line, self.other_line()
         self.line = new
         ip(ACCESS, f"address replace {new.on_link(new.router)} dev {self.name}")
+        # A daemon that saw both addresses would send an update from the old one, and miss the response.
+        os.kill(self._pid, signal.SIGSTOP)
         ip(
             self.name,
             f"address add {new.on_link(new.address)} dev eth0",
             f"route replace default via {new.router}",
             f"address delete {old.on_link(old.address)} dev eth0",
         )
+        if not self.is_asleep:
+            os.kill(self._pid, signal.SIGCONT)
 
     def other_line(self) -> AccessLine:
         has_nat = self.roams_across_nat and not (self.line.user.is_behind_nat or self.user.is_ipv6)

@@ -100,6 +100,9 @@ class _Author:
         for _ in range(dice.randint(3, 6)):
             history.add(self._action(verbs))
         cell = self._cell()
+        if history.layout == "sites" and (cell.startswith("drain") or CELLS[cell].fault.strikes_new_owner):
+            # `drain --wait` waits for every client's response.
+            self._all(ASLEEP, "wake")
         meeting = [each for each in (*MEETING, *EXCHANGES) if each in in_fault]
         # While gossipsa is stopped, it reports no client as protected.
         if self.is_mixed or cell.startswith("leave-then-cut") or dice.random() < 0.4:
