@@ -46,6 +46,7 @@ class InputRouter:
                 parts.own_clients.changed(client, state, home=home, now_ns=now_ns)
                 if is_new:
                     parts.newcomers.connected(client, now_ns=now_ns)
+                    parts.freezes.exchanges.connected(state.ike_sa, now_ns=now_ns)
                 if (ours := parts.cases.ours(client)) is not None:
                     if is_new:
                         parts.message_id_sync.found(ours, now_ns=now_ns)

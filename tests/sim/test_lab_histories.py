@@ -89,3 +89,16 @@ def test_a_sleeper_is_left_to_the_standbys_before_charon_stops(mesh, stop):
 def test_a_client_that_no_redirect_reaches_is_left_to_charons_delete(habit):
     _, cluster = stopping(f"g2 c1; {QUIET}; 0 quirk c1 nat; {habit} 30000 ask c1")
     assert cluster.statuses()["g1"].owned
+
+
+def test_a_draining_gateway_does_not_freeze_a_client_before_its_last_ike_auth_response():
+    cluster = after(5, "g2 c1; 0 drain g1 +20000")
+    host = cluster.hosts["g1"]
+    cluster.connect("c2", 2, host)
+    spis = cluster.clients["c2"].session.state.ike_sa.spis
+    response = struct.pack("!8s8s4BII", spis.initiator, spis.responder, 46, 0x20, 35, 0x20, 1, 28)
+    for _ in range(80):
+        cluster.run_for(SECOND_NS // 100)
+        assert not host.ike_filter.drops(response, host.ike_address, is_input=False)
+    cluster.run_for(2 * SECOND_NS)
+    assert cluster.gateway_of(cluster.clients["c2"]).name == "g2"

@@ -19,6 +19,8 @@ from gossipsa.ipsec.security_association import ClientState, IkeSa, IkeSpis
 
 _OPEN_NS = 5_000_000_000
 """How long an unfinished exchange counts. strongSwan retransmits a lost message after 4 s."""
+_HANDSHAKE_NS = 1_000_000_000
+"""charon reports a new client before it installs the CHILD_SA and sends its last IKE_AUTH response."""
 
 
 class _Recent(msgspec.Struct, gc=False):
@@ -34,6 +36,7 @@ class _Recent(msgspec.Struct, gc=False):
     client_rekeys_until_ns: int = 0
     """A refused rekey and an additional CHILD_SA end without an INFORMATIONAL exchange."""
     gateway_rekeys: bool = False
+    connects_until_ns: int = 0
 
     def is_open(self, asked_by_ns: int, now_ns: int) -> bool:
         is_unanswered = self.answered < self.asked and self.asked_ns <= asked_by_ns
@@ -47,6 +50,9 @@ class Exchanges:
 
     def __init__(self) -> None:
         self._recent: dict[IkeSpis, _Recent] = {}
+
+    def connected(self, ike_sa: IkeSa, *, now_ns: int) -> None:
+        self._touch(ike_sa.spis, ike_sa.local.address, now_ns).connects_until_ns = now_ns + _HANDSHAKE_NS
 
     def reported(self, before: IkeSa, after: IkeSa, *, now_ns: int) -> None:
         """Note the request, if any, that the IKE daemon has sent between two of its reports."""
@@ -67,12 +73,14 @@ class Exchanges:
             recent.client_rekeys_until_ns = recent.until_ns if is_rekey else 0
 
     def is_idle(self, state: ClientState, *, now_ns: int) -> bool:
-        """True if no rekey of a client can be in flight."""
+        """True if no handshake or rekey of a client can be in flight."""
         found = (self._recent.get(ike_sa.spis) for ike_sa in state.ike_sas)
-        return not any(each and each.is_open(now_ns, now_ns) for each in found)
+        return not any(
+            each and (now_ns < each.connects_until_ns or each.is_open(now_ns, now_ns)) for each in found
+        )
 
     def is_idle_at(self, local: IpAddress, *, asked_by_ns: int, now_ns: int) -> bool:
-        """The same for all clients of an address, not counting the IKE daemon's later requests."""
+        """The same for the rekeys at an address, not counting the IKE daemon's later requests."""
         return not any(
             each.is_open(asked_by_ns, now_ns) and each.local == local for each in self._recent.values()
         )

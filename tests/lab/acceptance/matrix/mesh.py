@@ -178,6 +178,8 @@ class Mesh(Testbed):
             # A link that fails again soon is distrusted for twice as long. Cells must not add up like that.
             if (status := ask_status(gateway)) and status.counts.get("track-failed"):
                 self.type(gateway, "gossipsa restart")
+            if status and status.draining_because:
+                self.type(gateway, "gossipsa undrain")
         self._wait_routed(self.gateways)
         for client in self.clients:
             is_at_home = client.session().get("remote-host") == client.user.server
