@@ -1,5 +1,7 @@
 """A mesh, the control (a plain strongSwan gateway), their clients, and what their operator does."""
 
+import contextlib
+import os
 import shutil
 from collections import Counter, defaultdict
 from collections.abc import Collection, Mapping
@@ -51,6 +53,12 @@ class Lab(Mesh):
     def _set_up(self) -> None:
         layout = self.layout
         prepare_router()
+        # In the lab's own kernel, this thread forwards for all routers, and busy daemons would starve it.
+        # On the host's kernel, the lab's PID namespace has no such thread.
+        with contextlib.suppress(OSError):
+            for name in sorted(Path("/proc").glob("[0-9]*/comm"), key=lambda each: int(each.parent.name)):
+                if name.read_text().startswith("ksoftirqd"):
+                    os.setpriority(os.PRIO_PROCESS, int(name.parent.name), -20)
         for each in (*layout.entrances, *layout.control_entrances):
             if each.sites:
                 ip("core", f"route add {each.sites}.0.0/16 via {each.next_hop}")

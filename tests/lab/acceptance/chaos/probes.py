@@ -23,8 +23,8 @@ _PORT = 7000
 _SO_RCVBUFFORCE, _SO_TIMESTAMPNS = 33, 35
 _TIMESPEC = struct.Struct("=qq")
 _LATE_S = 0.5
-"""A probe that takes longer, for example in a router's ARP queue, counts as lost. The time is measured in
-rounds, because a stall of the whole lab would otherwise separate a client's probe from its twin's."""
+"""A probe that takes longer, for example in a router's ARP queue, counts as lost. So that a stall of the
+lab cannot separate a client from its twin, a client's time is counted in rounds, and a twin gets half."""
 _READ_EVERY, _LAST_ROUNDS = 50, 10
 
 
@@ -131,6 +131,12 @@ class Probes:
             if habit != "idle":
                 self._sockets["server"].sendto(probe, _endpoint(device.address))
 
+    def _deadline_s(self, name: str, number: int) -> float:
+        if name.endswith("-twin"):
+            return self._rounds_s[number] + _LATE_S / 2
+        due = number + math.ceil(_LATE_S / self._interval_s)
+        return self._rounds_s[due] if due < len(self._rounds_s) else math.inf
+
     def _receive(self, receiver: str) -> None:
         with contextlib.suppress(BlockingIOError):
             while True:
@@ -139,8 +145,7 @@ class Probes:
                 )
                 seconds, nanoseconds = _TIMESPEC.unpack(ancillary[0][2])
                 name, number = probe.decode().split()
-                due = int(number) + math.ceil(_LATE_S / self._interval_s)
-                is_in_time = due >= len(self._rounds_s) or seconds + nanoseconds / 1e9 < self._rounds_s[due]
+                is_in_time = seconds + nanoseconds / 1e9 < self._deadline_s(name, int(number))
                 if is_in_time and receiver in (name, "server"):
                     self._arrived[name, DOWN if receiver == name else UP].add(int(number))
 
