@@ -47,7 +47,7 @@ class Routes:
         self._clients: dict[ClientId, _Routed] = {}
         self._destinations: SharedUse[Destination] = SharedUse()
         self._moved_sites: dict[Destination, None] = {}
-        """The networks of sites that have left after a move. They reauthenticate at their new gateway."""
+        """The networks of moved sites whose session here has ended. Their next one needs the route too."""
         self.inherited: dict[Destination, int] = {}
 
     def want(self, entry: Entry, generation: int, *, has_moved: bool) -> None:

@@ -1,6 +1,7 @@
 """A host takes service addresses and gives them up, in a network namespace of the test's own."""
 
 import os
+import re
 import socket
 import subprocess
 import sys
@@ -449,8 +450,8 @@ async def test_inside_an_address_is_refused_only_behind_a_new_filter(at_owner):
 @inside
 async def test_inside_groups_share_subnets_and_routes_and_leave_nothing_behind(link, host):
     def routes():
-        listed = ip("route", "show", "table", "all").splitlines()
-        return [each for each in listed if "proto kernel" not in each and "expires" not in each]
+        listed = re.sub(r"expires \d+sec", "expires", ip("route", "show", "table", "all"))
+        return [each for each in listed.splitlines() if "proto kernel" not in each]
 
     ip("route", "add", "default", "via", "192.0.2.1")
     before = routes()

@@ -7,6 +7,7 @@ from msgspec.structs import replace
 
 from gossipsa.core.failover.planned_moves import MoveClient
 from gossipsa.core.failover.redirect import SendRedirect
+from gossipsa.core.mesh.mesh_view import MeshView
 from gossipsa.core.model import inputs
 from gossipsa.core.model.effects import ArmClients, CheckClients, ForwardArmed, PatchWindows
 from gossipsa.core.model.record import BROUGHT
@@ -15,6 +16,7 @@ from gossipsa.core.replication.store import key_ids
 from gossipsa.identifiers import Epoch
 from gossipsa.ipsec.lanes import LANE_COUNT
 from gossipsa.ipsec.security_association import SaCounters
+from gossipsa.wire._capabilities import Capability
 from tests.client_states import after_a_rekey
 from tests.core.failover.armed_mesh import ADDRESS, OWNER, SECOND, ArmedMesh
 
@@ -135,9 +137,24 @@ def test_armed_replay_window_follows_the_owners(is_being_armed):
     assert dict(patches[-1])[client][0].received == 900
 
 
-@pytest.mark.parametrize("is_site", [False, True])
-@pytest.mark.parametrize("method", ["route", "lan"])
-def test_another_clients_packet_is_evidence_unless_the_address_is_routed(method, is_site):
+@pytest.mark.parametrize(
+    ("method", "is_site", "can_presume", "is_evidence"),
+    [
+        ("route", False, True, False),
+        ("route", True, True, False),
+        ("lan", False, False, True),
+        ("lan", True, True, True),
+        ("lan", True, False, False),
+    ],
+)
+def test_when_another_clients_packet_is_evidence(monkeypatch, method, is_site, can_presume, is_evidence):
+    if not can_presume:
+        can = MeshView.can
+        monkeypatch.setattr(
+            MeshView,
+            "can",
+            lambda view, name, what: what is not Capability.PRESUMPTION and can(view, name, what),
+        )
     mesh = ArmedMesh(method, 2)
     (silent, state), (other, _) = mesh.states.items()
     if is_site:
@@ -148,7 +165,7 @@ def test_another_clients_packet_is_evidence_unless_the_address_is_routed(method,
     mesh.kill(OWNER)
     mesh.wait_for(ForwardArmed)
     mesh.wait(0.1)
-    assert set(mesh.named_in(ForwardArmed)) == ({other, silent} if method == "lan" else {other})
+    assert sorted(mesh.named_in(ForwardArmed)) == sorted([other, silent] if is_evidence else [other])
 
 
 def test_armed_range_lies_above_a_raised_ceiling():

@@ -120,7 +120,7 @@ def test_silent_crowd_is_served_but_proves_nothing():
     fail_over(mesh, 4)
     assert len(mesh.named_in(ForwardArmed)) == mesh.events()["client-presumed"] == 300
     assert ProveAddress(ADDRESS) not in [effect for _, effect in mesh.effects]
-    mesh.silent.clear()
+    mesh.silent.remove(next(iter(mesh.states)))
     assert mesh.wait_for(ProveAddress) in STANDBYS
 
 

@@ -13,7 +13,7 @@ RETRANSMISSIONS_S = 11.2
 """A request that meets a fault gets through with one of the client's first two retransmissions."""
 _BEFORE_S, _AFTER_S = 0.5, 2.0
 """A step also explains an outage that begins with a probe in flight, or shortly after the step's end."""
-_ADOPTION_S, _NEXT_REDIRECT_S = 4.0, 37.0
+_ADOPTION_S, _NEXT_REDIRECT_S = 4.0, 32.0
 _ROUND_TRIP_S = 0.15
 _ABRUPT = ("power-cut", "pause")
 
