@@ -62,10 +62,12 @@ from tests.bench.takeover import measure as takeover
 from tests.bench.takeover.table import takeover_table
 from tests.bench.tunnels import tunnels_table
 from tests.bench.upkeep import upkeep_table
+from tests.lab.clock import use_real_clock
 
 
 def main() -> int:
     options = _parser().parse_args()
+    use_real_clock()
     console = Console(width=None if sys.stdout.isatty() else 140)
     for name in options.tables or _TABLES:
         for table in _TABLES[name](options):

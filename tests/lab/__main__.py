@@ -3,9 +3,9 @@
     python -m tests.lab SCENARIO [--system debian13] [--qemu] [--results DIRECTORY]
 
 Needs root. The findings go to DIRECTORY (default out/lab/SCENARIO, on another system than this machine's
-out/lab/SCENARIO-SYSTEM). On a busy machine GOSSIPSA_LAB_SLOWDOWN=4 lets a quarter of a processor do: the
-clock inside runs that much slower. With GOSSIPSA_LAB_PROFILE=1 the logs have a profile of each gossipsa that
-reached the end, for `python -m pstats`.
+out/lab/SCENARIO-SYSTEM). To measure times, set GOSSIPSA_LAB_CLOCK=real.
+With GOSSIPSA_LAB_PROFILE=1 the logs have a profile of each gossipsa that reached the end, for
+ `python -m pstats`.
 """
 
 import argparse

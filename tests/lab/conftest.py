@@ -1,5 +1,6 @@
 """How the lab's tests get their findings: a scenario runs when a test first asks for it."""
 
+import functools
 import inspect
 import json
 import os
@@ -13,7 +14,6 @@ import pytest
 
 from tests.lab import kernel, systems
 from tests.lab.acceptance.job import build_package
-from tests.lab.debian_root import cache, locked
 from tests.lab.run import SCENARIOS
 from tests.lab.shared_kernel import SharedKernel
 
@@ -95,20 +95,8 @@ def run_scenario(
 
 @pytest.fixture(scope="session")
 def package_for(tmp_path_factory):
-    """Return a function that builds the Debian package for a system, once for all workers."""
-    base = tmp_path_factory.getbasetemp()
-    common = base.parent if "PYTEST_XDIST_WORKER" in os.environ else base
-
-    def package_for(system):
-        link = common / f"{system.name}.deb"
-        cache().mkdir(parents=True, exist_ok=True)
-        # Two builds at once would disturb each other in the checkout.
-        with locked(cache() / "package.lock"):
-            if not link.exists():
-                link.symlink_to(build_package(system, tmp_path_factory.mktemp("package")))
-        return link.resolve()
-
-    return package_for
+    """Return a function that gives the Debian package for a system."""
+    return functools.cache(lambda system: build_package(system, tmp_path_factory.mktemp("package")))
 
 
 class ScenarioFailedError(Exception):

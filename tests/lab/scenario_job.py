@@ -32,7 +32,7 @@ def run_scenario(
     its function, a tuple of `DebianRoot`: they are made before, and have the same paths inside. One that
     makes XFRM interfaces has an attribute `has_interfaces`. It runs under QEMU if user-mode Linux cannot get
     them, as does one with an attribute `needs_full_kernel`.
-    One that changes cgroups has `needs_own_kernel`, and one that freezes clients has `has_nftables`.
+    One that changes cgroups has `needs_own_kernel`.
 
     Raises:
         KernelUnavailableError: it cannot run on this machine.
@@ -56,7 +56,6 @@ def run_scenario(
         system=system,
         shared=roots,
         has_interfaces=getattr(SCENARIOS[name], "has_interfaces", False),
-        has_nftables=getattr(SCENARIOS[name], "has_nftables", False),
         uses_qemu=uses_qemu,
         needs_own_kernel=getattr(SCENARIOS[name], "needs_own_kernel", False),
         show=show,

@@ -17,7 +17,7 @@ from tests.lab.acceptance.drill import FINDINGS_FILE
 from tests.lab.acceptance.images import CHARON_SYSTEMD, gateway_image
 from tests.lab.acceptance.job import build_package
 from tests.lab.conftest import LAB_ENVIRONMENT_NAME
-from tests.lab.debian_root import DebianRoot, cache, locked
+from tests.lab.debian_root import DebianRoot
 from tests.lab.scenario_job import REPOSITORY, compile_sources
 
 pytestmark = [pytest.mark.lab, pytest.mark.long, pytest.mark.xdist_group("fleet")]
@@ -60,10 +60,8 @@ def found(tmp_path_factory):
         pytest.skip(f"the lab cannot run on {system.name}: {reason}")
     kept = os.environ.get("GOSSIPSA_LAB_RESULTS")
     results = Path(kept).resolve() / "fleet" if kept else tmp_path_factory.mktemp("fleet")
-    for directory in (results, cache()):
-        directory.mkdir(parents=True, exist_ok=True)
-    with locked(cache() / "package.lock"):
-        package = build_package(system, tmp_path_factory.mktemp("package"))
+    results.mkdir(parents=True, exist_ok=True)
+    package = build_package(system, tmp_path_factory.mktemp("package"))
     image = fleet_image(system)
     image.make()
     compile_sources(system)

@@ -5,7 +5,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.lab import kernel, systems
+from tests.lab import clock, kernel, systems
 from tests.lab.conftest import SYSTEMS
 from tests.lab.scenario_job import REPOSITORY, compile_sources
 
@@ -17,7 +17,12 @@ def test_lab_runs_on_a_kernel_with_esp(system: str, tmp_path: Path) -> None:
     compile_sources(systems.system(system))
     lab = [sys.executable, "-m", "tests.lab", "equipment", "--results", str(tmp_path)]
     done = kernel.run_job(
-        lab, results=tmp_path, directory=REPOSITORY, timeout_s=150, system=systems.system(system)
+        lab,
+        results=tmp_path,
+        directory=REPOSITORY,
+        timeout_s=150,
+        environment={clock.CLOCK_VARIABLE: "real"},
+        system=systems.system(system),
     )
     assert done.exit_status == 0, done.console
     assert f"({system}, host)" in done.console
