@@ -62,7 +62,7 @@ _SLOW_NAMES = {
 _QUICK = ("core/failover/", "core/mesh/", "core/test_", "ikev2/", "ipsec/", "wire/")
 """Paths that `make check` runs."""
 _LAB_PARTS = {
-    "lab_matrix": "run_layout",
+    "lab_matrix": "history",
     "lab_acceptance": "package_for",
     "lab_other": None,
     "lab_scenarios": "run_scenario",

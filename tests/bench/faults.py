@@ -2,17 +2,16 @@
 
 from __future__ import annotations
 
+import json
+import shutil
 import tempfile
 from pathlib import Path
 
 from rich.table import Table
 
+from tests.bench.fault_pairs import PAIRS, Pair
 from tests.lab import systems
-from tests.lab.acceptance.job import build_package
-from tests.lab.acceptance.matrix import keepalived, run
-from tests.lab.acceptance.matrix.cell import Record
-from tests.lab.acceptance.matrix.job import run_cells
-from tests.lab.acceptance.matrix.layouts import Pair
+from tests.lab.acceptance.job import build_package, run_on_testbed
 
 _ROWS = {
     "power-cut.owner": "power cut",
@@ -23,11 +22,11 @@ _ROWS = {
     "outer-cable.standby": "the standby's outer cable",
     "inner-cable.standby": "the standby's inner cable",
 }
-_PROGRAMS = {"keepalived": keepalived.__name__, "gossipsa": run.__name__}
+_TIMEOUT_S = 2400
 
 
 def faults_table(results: Path) -> Table:
-    """Runs the cells; their records and logs stay in `results`.
+    """Runs the cells; their figures and logs stay in `results`.
 
     Raises:
         KernelUnavailableError: no lab on this machine.
@@ -39,20 +38,25 @@ def faults_table(results: Path) -> Table:
     measured = []
     with tempfile.TemporaryDirectory() as directory:
         package = build_package(system, Path(directory))
-        for name, program in _PROGRAMS.items():
+        for name in PAIRS:
             table.add_column(f"{name}: outage, s", justify="right")
             table.add_column("reconnects", justify="right")
             kept = results / f"faults-{name}"
-            measured.append(
-                run_cells("pair", list(_ROWS), system=system, package=package, results=kept, program=program)
+            shutil.rmtree(kept, ignore_errors=True)
+            run_on_testbed(
+                [Pair.__module__, name, *_ROWS],
+                Pair,
+                system=system,
+                package=package,
+                results=kept,
+                show=lambda text: None,
+                timeout_s=_TIMEOUT_S,
             )
+            measured.append(kept)
     for cell, text in _ROWS.items():
-        table.add_row(text, *(figure for records in measured for figure in _figures(records.get(cell))))
+        table.add_row(text, *(figure for kept in measured for figure in _figures(kept / f"{cell}.json")))
     return table
 
 
-def _figures(record: Record | None) -> tuple[str, str]:
-    if record is None or record.error:
-        return "not measured", ""
-    has_ended = not any(phase.silent_flows for phase in record.phases.values())
-    return f"{record.outage_s:.1f}" if has_ended else "no failover", str(len(record.reconnects))
+def _figures(file: Path) -> list[str]:
+    return json.loads(file.read_text()) if file.exists() else ["not measured", ""]

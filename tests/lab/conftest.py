@@ -22,11 +22,11 @@ pytest.register_assert_rewrite("tests.lab.takeover_tests")
 LAB_ENVIRONMENT_NAME = "GOSSIPSA_LAB"
 
 _SYSTEMS_IN_CI = {"takeover_one": ("debian12", "debian13"), "test_key_exchanges.py": ("debian13",)}
-"""By scenario or file. To save time, `.ci/run` runs the rest only on the machine's own system."""
+"""By scenario or file. `make lab` runs these on both systems, and the rest only on one."""
 
 SYSTEMS = [
     pytest.param(name, marks=() if name == systems.own().name else pytest.mark.long)
-    for name in systems.chosen()
+    for name in systems.chosen(on_both=True)
 ]
 """The parameters of a test that boots its own kernel, and that CI runs only on the machine's own system."""
 
@@ -42,28 +42,39 @@ def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item
     """
     asked_for = "lab" in str(config.getoption("markexpr")) or os.environ.get(LAB_ENVIRONMENT_NAME)
     skip = pytest.mark.skip(reason=f"the lab runs with -m lab or {LAB_ENVIRONMENT_NAME}=1")
+    items[:] = filter(_is_on_its_system, items)
     for item in items:
         if item.get_closest_marker("lab"):
-            system = getattr(item, "callspec", None) and item.callspec.params.get("run_scenario")
+            system = _system_of(item)
             if not item.get_closest_marker("xdist_group"):
                 item.add_marker(pytest.mark.xdist_group(f"{item.path.name}-{system}"))
-            if system:
-                scenario = item.callspec.params.get("findings")
-                named = (on for key, on in _SYSTEMS_IN_CI.items() if key in (scenario, item.path.name))
-                if system not in next(named, (systems.own().name,)):
-                    item.add_marker(pytest.mark.long)
+            if system and system not in (_systems_in_ci(item) or (systems.own().name,)):
+                item.add_marker(pytest.mark.long)
             if not asked_for:
                 item.add_marker(skip)
 
 
-@pytest.fixture(scope="session", params=systems.chosen())
+def _system_of(item: pytest.Item) -> str | None:
+    return getattr(item, "callspec", None) and item.callspec.params.get("run_scenario")
+
+
+def _systems_in_ci(item: pytest.Item) -> tuple[str, ...]:
+    keys = (item.callspec.params.get("findings"), item.path.name)
+    return next((on for key, on in _SYSTEMS_IN_CI.items() if key in keys), ())
+
+
+def _is_on_its_system(item: pytest.Item) -> bool:
+    return not (system := _system_of(item)) or system in systems.chosen(on_both=bool(_systems_in_ci(item)))
+
+
+@pytest.fixture(scope="session", params=systems.chosen(on_both=True))
 def run_scenario(
     request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactory
 ) -> Iterator[RunScenario]:
     """Return a function that runs a scenario and returns its findings.
 
-    All tests that use it run on each system. A scenario runs once a session and system, however many tests
-    ask for it. GOSSIPSA_LAB_RESULTS names a directory that keeps findings and logs.
+    A scenario runs once a session and system, however many tests ask for it.
+    GOSSIPSA_LAB_RESULTS names a directory that keeps findings and logs.
     """
     system = systems.system(request.param)
     kept: dict[str, Findings | Exception] = {}

@@ -13,7 +13,7 @@ from tests.lab.run import SCENARIOS
 
 def main() -> None:
     own = systems.own()
-    for name in systems.chosen():
+    for name in systems.chosen(on_both=True):
         kernel.prepare(systems.system(name))
     for ike_daemon in sorted({deployment.ike_daemon for deployment in DEPLOYMENTS.values()}):
         gateway_image(own, ike_daemon).make()

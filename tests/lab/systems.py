@@ -44,7 +44,7 @@ class System:
 _SUITES = {"debian12": "bookworm", "debian13": "trixie", "sid": "sid"}
 NAMES = tuple(_SUITES)
 _RELEASED = ("debian12", "debian13")
-"""The default. Debian unstable changes daily, so the lab runs there only on request."""
+"""Debian unstable changes daily, so the lab runs there only on request."""
 
 
 @functools.cache
@@ -59,14 +59,23 @@ def own() -> System:
     return next((system(name) for name in NAMES if system(name).root is None), system(NAMES[0]))
 
 
-def chosen() -> tuple[str, ...]:
-    """Return the systems that GOSSIPSA_LAB_SYSTEMS names, parted by commas; without it the released ones.
+def chosen(*, on_both: bool = False) -> tuple[str, ...]:
+    """Return the systems for a test: those that GOSSIPSA_LAB_SYSTEMS lists, or else the machine's own.
+
+    Args:
+        on_both: the test depends on the versions of Linux, strongSwan or Debian, so both releases run it.
 
     Raises:
         ValueError: there is no such system.
     """
     wanted = os.environ.get(SYSTEMS_ENVIRONMENT_NAME)
-    names = tuple(name.strip() for name in wanted.split(",")) if wanted else _RELEASED
+    names = (
+        tuple(name.strip() for name in wanted.split(","))
+        if wanted
+        else _RELEASED
+        if on_both
+        else (own().name,)
+    )
     unknown = [name for name in names if name not in NAMES]
     if unknown:
         raise ValueError(

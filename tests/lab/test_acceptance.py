@@ -1,6 +1,6 @@
 """The installed package on gateways that were set up by the manual, through two power cuts.
 
-`.ci/run` runs the deployments that are not `LONG` on the machine's own system, and `make lab` all on both.
+`.ci/run` runs the deployments that are not `LONG`, and `make lab` all.
 """
 
 import json
@@ -33,7 +33,10 @@ def _drill(deployment, system):
 
 
 @pytest.fixture(
-    scope="module", params=[_drill(each, system) for system in systems.chosen() for each in DEPLOYMENTS]
+    scope="module",
+    params=[
+        _drill(each, system) for each in DEPLOYMENTS for system in systems.chosen(on_both=each == "tutorial")
+    ],
 )
 def found(request, package_for, tmp_path_factory):
     deployment, system = request.param[0], systems.system(request.param[1])

@@ -15,7 +15,9 @@ _TESTS = ("tests/backends/strongswan/test_real_charon.py", "tests/backends/stron
 _TIMEOUT_S = 300
 
 
-@pytest.mark.parametrize("name", [name for name in systems.chosen() if systems.system(name).root is not None])
+@pytest.mark.parametrize(
+    "name", [name for name in systems.chosen(on_both=True) if systems.system(name).root is not None]
+)
 def test_the_adapter_works_beside_this_charon(name: str) -> None:
     system = systems.system(name)
     assert system.root is not None

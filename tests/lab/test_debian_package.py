@@ -74,7 +74,7 @@ END
 
 @pytest.mark.lab
 @pytest.mark.long
-@pytest.mark.parametrize("name", systems.chosen())
+@pytest.mark.parametrize("name", systems.chosen(on_both=True))
 def test_package_is_installed_upgraded_and_purged(name: str, tmp_path: Path) -> None:
     system = systems.system(name)
     kernel.prepare(system)

@@ -12,7 +12,7 @@ from tests.lab.scenario_job import REPOSITORY, compile_sources
 
 @pytest.mark.lab
 @pytest.mark.long
-@pytest.mark.parametrize("name", [name for name in systems.chosen() if name == "debian12"])
+@pytest.mark.parametrize("name", [name for name in systems.chosen(on_both=True) if name == "debian12"])
 def test_the_router_follows_the_address(name, tmp_path):
     system = systems.system(name)
     kernel.prepare(system)

@@ -6,12 +6,11 @@ from pathlib import Path
 import pytest
 
 from tests.lab import clock, kernel, systems
-from tests.lab.conftest import SYSTEMS
 from tests.lab.scenario_job import REPOSITORY, compile_sources
 
 
 @pytest.mark.lab
-@pytest.mark.parametrize("system", SYSTEMS)
+@pytest.mark.parametrize("system", systems.chosen())
 def test_lab_runs_on_a_kernel_with_esp(system: str, tmp_path: Path) -> None:
     kernel.prepare(systems.system(system))
     compile_sources(systems.system(system))

@@ -29,7 +29,7 @@ apt-get $options --simulate --install-recommends install ./gossipsa.deb
 @pytest.mark.lab
 @pytest.mark.long
 @pytest.mark.parametrize("daemon", ["charon-systemd", "strongswan-charon", ""])
-@pytest.mark.parametrize("name", systems.chosen())
+@pytest.mark.parametrize("name", systems.chosen(on_both=True))
 def test_installation_adds_strongswan_only_where_it_is_missing(
     name: str, daemon: str, tmp_path: Path
 ) -> None:

@@ -17,7 +17,7 @@ from tests.lab.acceptance.job import run_on_testbed
 pytestmark = [
     pytest.mark.lab,
     pytest.mark.long,
-    pytest.mark.skipif("debian12" not in systems.chosen(), reason="starts from Debian 12"),
+    pytest.mark.skipif("debian12" not in systems.chosen(on_both=True), reason="starts from Debian 12"),
 ]
 
 FULL_UPGRADE = f"""

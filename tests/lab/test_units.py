@@ -53,7 +53,7 @@ def under_systemd(check: str, configuration: str, name: str, tmp_path: Path) -> 
 
 @pytest.mark.lab
 @pytest.mark.long
-@pytest.mark.parametrize("name", systems.chosen())
+@pytest.mark.parametrize("name", systems.chosen(on_both=True))
 def test_units_do_what_operators_expect(name: str, tmp_path: Path) -> None:
     FIRST.source()
     findings = under_systemd("check.sh", CONFIGURATION, name, tmp_path)

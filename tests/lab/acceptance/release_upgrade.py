@@ -77,7 +77,7 @@ def main() -> None:
     alpha, beta = mesh.gateways
     found: dict[str, Any] = {}
     try:
-        mesh.restore(is_broken=False)
+        mesh.connect_clients()
         found["session"] = mesh.clients[0].session()["responder-spi"]
         found["idle"] = _idle_log(mesh)
         for gateway in mesh.gateways:

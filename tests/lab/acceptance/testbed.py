@@ -8,7 +8,7 @@ from pathlib import Path
 from tests.lab.acceptance.clients import ACCESS, Client, LabClient, PageClient, User
 from tests.lab.acceptance.console import Operator, say
 from tests.lab.acceptance.deployment import INTERNET, Deployment
-from tests.lab.acceptance.gateway import Gateway
+from tests.lab.acceptance.gateway import Gateway, require_no_incidents
 from tests.lab.acceptance.network import shell
 from tests.lab.certificates import CertificateAuthority
 from tests.lab.kernel import SCRATCH_ENVIRONMENT_NAME
@@ -46,10 +46,12 @@ class Testbed:
         self._connected: dict[str, Client] = {}
 
     def keep_logs(self) -> None:
+        """Raises RuntimeError if they show a crash."""
         for client in self._clients:
             (self._results / f"{client.name}.log").write_text(client.log())
         for gateway in self._gateways:
             (self._results / f"{gateway.name}.log").write_text(gateway.journal())
+        require_no_incidents([*self._gateways, *(client.host for client in self._page_clients)])
 
     def _build_network(self) -> None:
         self._deployment.build_network(self._scratch)

@@ -17,7 +17,7 @@ from tests.lab.acceptance.clients import SERVER_ID, LabClient, User
 from tests.lab.acceptance.console import Operator, say
 from tests.lab.acceptance.deployment import INTERNET
 from tests.lab.acceptance.drill import FINDINGS_FILE
-from tests.lab.acceptance.gateway import Gateway
+from tests.lab.acceptance.gateway import Gateway, require_no_incidents
 from tests.lab.acceptance.network import shell
 from tests.lab.acceptance.one_lan import SERVICE_ADDRESS, GatewayPair, _gateway
 from tests.lab.acceptance.testbed import BYTECODE
@@ -251,6 +251,7 @@ def main() -> None:
         (options.results / FINDINGS_FILE).write_text(json.dumps(rollout.findings, indent=1))
         for host in rollout.hosts:
             (options.results / f"{host.name}.log").write_text(host.journal())
+    require_no_incidents(rollout.hosts)
 
 
 if __name__ == "__main__":

@@ -71,6 +71,7 @@ def main() -> None:
         say(f"{heading}: {findings[heading]}")
         (options.results / FINDINGS_FILE).write_text(json.dumps(findings, indent=1))
     pair.operator.type("alpha", "gossipsa history")
+    pair.keep_logs()
 
 
 if __name__ == "__main__":

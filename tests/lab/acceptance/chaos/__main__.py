@@ -2,20 +2,15 @@
 
 import argparse
 import random
-import signal
 import sys
-import tempfile
-from collections import Counter
 from pathlib import Path
 
 from tests.lab import systems
-from tests.lab.acceptance.chaos.draw import MESHES, draw, of_cell
+from tests.lab.acceptance.chaos.cells import of_cells
+from tests.lab.acceptance.chaos.draw import MESHES, draw
 from tests.lab.acceptance.chaos.history import CLIENTS_MAX, FIXED, History, playable_cells
-from tests.lab.acceptance.chaos.job import run_histories
-from tests.lab.acceptance.chaos.judge import exceptions, violations
 from tests.lab.acceptance.chaos.record import HISTORY_FILE, SHORT_FILE
-from tests.lab.acceptance.job import build_package
-from tests.lab.kernel import JobTimeoutError, KernelUnavailableError
+from tests.lab.acceptance.chaos.series import play_all
 from tests.lab.scenario_job import REPOSITORY
 
 
@@ -46,7 +41,7 @@ def _read(source: str, options: argparse.Namespace) -> tuple[str, History]:
             int(source), clients=options.clients, faults=options.faults, mesh=options.mesh
         )
     if source in playable_cells("pair"):
-        return source, of_cell(source)
+        return source, of_cells("pair", [source])
     file = FIXED.get(source, Path(source)).resolve()
     return f"{file.parent.name}-again" if file.name in (HISTORY_FILE, SHORT_FILE) else file.stem, History(
         file.read_text("utf-8-sig")
@@ -76,31 +71,7 @@ def main() -> int:
         print(history.text, flush=True)
     if options.print:
         return 0
-    # As an exception, the signal also ends the kernel.
-    signal.signal(signal.SIGTERM, lambda *_: sys.exit("ended by SIGTERM"))
-    system, results = systems.system(options.system), options.results.resolve()
-    with tempfile.TemporaryDirectory() as directory:
-        try:
-            records = run_histories(
-                histories,
-                system=system,
-                package=build_package(system, Path(directory)),
-                results=results,
-                show=lambda text: print(text, end="", flush=True),
-            )
-        except (KernelUnavailableError, JobTimeoutError) as error:
-            sys.exit(f"the lab failed on {system.name}: {error}")
-    failed = [name for name in histories if name not in records or violations(records[name])]
-    print(
-        f"{len(histories) - len(failed)} of {len(histories)} histories passed; timelines and logs: {results}"
-    )
-    for limit, count in sum(map(exceptions, records.values()), Counter()).items():
-        print(f"{count} clients met a known limit: {limit}")
-    for name in failed:
-        print(f"failed or not run; to replay it: make chaos HISTORY={results / name / HISTORY_FILE}")
-        if name in records:
-            print(f"  or only its first violation: make chaos HISTORY={results / name / SHORT_FILE}")
-    return 1 if failed else 0
+    return play_all(histories, systems.system(options.system), options.results.resolve())
 
 
 if __name__ == "__main__":

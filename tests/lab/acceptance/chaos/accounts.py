@@ -37,7 +37,7 @@ _ROAD_WARRIORS = {"staff": "auth = eap-mschapv2\neap_id = %any", "devices": "aut
 
 def user_for(name: str, traits: frozenset[str], number: int, entrances: Sequence[Entrance]) -> User:
     fitting = [each for each in entrances if (":" in each.address) == ("ipv6" in traits)]
-    entrance = fitting[("second" in traits) % len(fitting)]
+    entrance = fitting[(2 if "third" in traits else "second" in traits) % len(fitting)]
     user = User(
         name=name,
         server=entrance.address,
@@ -48,6 +48,9 @@ def user_for(name: str, traits: frozenset[str], number: int, entrances: Sequence
         network=f"{entrance.sites}.{100 + number}.0/24" if traits & {"site", "libreswan"} else "",
         settings=f"make_before_break = {'yes' if 'make-before-break' in traits else 'no'}",
     )
+    if "refuses-rekeys" in traits:
+        # It insists on a PFS group that the gateways do not propose.
+        return dataclasses.replace(user, esp="aes256gcm16-modp3072")
     if stand_in := next((each for each in STAND_INS if each.name in traits), None):
         return dataclasses.replace(
             user,

@@ -37,11 +37,10 @@ class Actions:
 
     def prepare(self, played: Played) -> None:
         verb, names = played.step.verb, played.step.arguments
-        if verb in (*_ENDS, *HABITS, "sleep", "download"):
+        if verb in (*HABITS, "sleep", "download"):
             self._probes.end_downloads(names)
         if verb in _ENDS:
-            self._set_connected(self._probes.connected - set(names))
-            time.sleep(_IN_FLIGHT_S)
+            self.stop_probing(names)
         if verb == "connect":
             for device in self._devices(names):
                 device.disconnect()
@@ -49,6 +48,12 @@ class Actions:
             each: each.tunnel() for each in self._devices(names) if verb in EXCHANGES and not each.is_asleep
         }
         self._failed = []
+
+    def stop_probing(self, names: Sequence[str]) -> None:
+        """End the traffic of clients whose sessions are about to end."""
+        self._probes.end_downloads(names)
+        self._set_connected(self._probes.connected - set(names))
+        time.sleep(_IN_FLIGHT_S)
 
     def begin(self, verb: str, names: Sequence[str]) -> None:
         if verb not in (*HABITS, *EXCHANGES):

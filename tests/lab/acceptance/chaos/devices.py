@@ -4,7 +4,6 @@ import contextlib
 import dataclasses
 import os
 import re
-import shutil
 import signal
 from ipaddress import ip_network
 from pathlib import Path
@@ -58,7 +57,6 @@ class Device(Client):
     first_port = 41000
     """The start of the range from which its NAT chooses ports."""
     _pid: int
-    _directory: Path
 
     def request(self, verb: str) -> None:
         """Start to connect, rekey, rekey-ike, reauth or disconnect."""
@@ -101,16 +99,11 @@ class Device(Client):
     def site_address(self) -> str:
         return self.user.network and str(ip_network(self.user.network)[1])
 
-    def destroy(self) -> None:
-        os.kill(self._pid, signal.SIGKILL)
-        shutil.rmtree(self._directory)
-        ip(ACCESS, f"link delete {self.name}", f"netns delete {self.name}")
-
 
 class StrongSwanDevice(Device, LabClient):
     def __init__(self, user: User, number: int, **where: Path) -> None:
         super().__init__(user, number, **where)
-        self._pid, self._directory = self.charon.pid, self.charon.directory
+        self._pid = self.charon.pid
 
     def request(self, verb: str) -> None:
         command = {

@@ -1,4 +1,4 @@
-"""Writes histories: at random from a seed, or for one cell of the fault matrix."""
+"""Writes a random history for a seed."""
 
 import random
 from collections.abc import Collection, Sequence
@@ -33,26 +33,24 @@ _KINDS = {
     "kiosk": "public no-mobike",
 }
 _VERBS = (*ACTIONS, *("sleep", "wake", "roam", "rekey-ike", "connect", "add-user") * 2, "connect", "talk")
-_NOT_DRAWN = ("maintenance-night",)
-"""It takes minutes."""
-_WHILE_MIXED = ("power-cut", "reboot", "drain", "charon-restart", "charon-kill", "gossipsa-kill")
-_VERBS_WHILE_MIXED = (
-    "talk",
-    "download",
-    "rekey",
-    "rekey-ike",
-    "reauth",
-    "connect",
-    "disconnect",
+_NOT_DRAWN = (
+    "maintenance-night",
     "terminate",
+    "stop-without-standby",
+    "cut-and-roam",
+    "charon-kill-in-rekey",
 )
-"""The previous release has known faults with the other actions: see docs/upgrade.md."""
+"""The first takes minutes. The others act on a client without its twin, or end sessions."""
+_UNTIMED_EVERY = 4
+"""A faster guest narrows races, so seeds that are multiples of this run without the slowdown."""
 
 
 def draw(seed: int, *, clients: int, faults: int, mesh: str = "") -> History:
     dice = random.Random(seed)
     (drawn,) = dice.choices(list(MESHES), list(MESHES.values()))
     author = _Author(dice, mesh or drawn, f"# Seed {seed}")
+    if seed % _UNTIMED_EVERY == 0:
+        author.history.add("no-slowdown")
     author.declare(clients)
     for number in range(faults):
         author.history.add("")
@@ -87,7 +85,7 @@ class _Author:
     def write_round(self) -> None:
         """Clients and the operator act, a fault strikes, clients act again, and the fault is repaired."""
         dice, history = self._dice, self.history
-        verbs = _VERBS_WHILE_MIXED if self.is_mixed else _VERBS
+        verbs = _VERBS
         in_fault = _without(verbs, ("remove-user", "add-user"))
         if history.layout == "sites":
             # A redirect needs the client's response, and a client knows only its own gateway's address.
@@ -105,7 +103,7 @@ class _Author:
             self._all(ASLEEP, "wake")
         meeting = [each for each in (*MEETING, *EXCHANGES) if each in in_fault]
         # While gossipsa is stopped, it reports no client as protected.
-        if self.is_mixed or cell.startswith("leave-then-cut") or dice.random() < 0.4:
+        if cell.startswith("leave-then-cut") or dice.random() < 0.4:
             meeting = []
         met = self._action(_without(meeting, ["roam"] if history.layout == "sites" else []))
         history.add(f"fault {cell} while {met}" if met else f"fault {cell}")
@@ -132,11 +130,8 @@ class _Author:
         return [name for name in history.able_to(verb) if history.states[name] == AWAKE or not must_be_awake]
 
     def _cell(self) -> str:
-        faults = {name: CELLS[name].fault.name for name in playable_cells(self.history.layout)}
         cells = [
-            name
-            for name, fault in faults.items()
-            if (fault in _WHILE_MIXED if self.is_mixed else fault not in _NOT_DRAWN)
+            name for name in playable_cells(self.history.layout) if CELLS[name].fault.name not in _NOT_DRAWN
         ]
         return self._dice.choices(cells, list(map(_weight, cells)))[0]
 
@@ -158,18 +153,6 @@ class _Author:
 
 def _without(verbs: Sequence[str], left_out: Collection[str]) -> list[str]:
     return [each for each in verbs if each not in left_out]
-
-
-def of_cell(cell: str) -> History:
-    """Return the history in which one fault meets each kind of quiet client."""
-    lines = (
-        "client laptop",
-        "client screen public initiator-only",
-        "client tablet no-mobike initiator-only",
-        "client phone initiator-only",
-        *("receive screen", "idle tablet", "sleep phone", f"fault {cell}", "repair", "new-port phone"),
-    )
-    return History("\n".join(lines))
 
 
 def _weight(name: str) -> int:

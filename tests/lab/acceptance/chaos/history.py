@@ -7,13 +7,22 @@ from collections.abc import Collection
 from pathlib import Path
 
 from tests.lab.acceptance.chaos.layouts import LAYOUTS
-from tests.lab.acceptance.matrix.faults import cells_of
+from tests.lab.acceptance.matrix.faults import CELLS, cells_of
 
 CLIENTS_MAX = 50
 SUFFIX = ".history"
 FIXED = {file.stem: file for file in sorted(Path(__file__).with_name("histories").glob(f"*{SUFFIX}"))}
 TRAITS = (
-    *("public", "no-mobike", "initiator-only", "dpd", "make-before-break", "second"),
+    *(
+        "public",
+        "no-mobike",
+        "initiator-only",
+        "dpd",
+        "make-before-break",
+        "refuses-rekeys",
+        "second",
+        "third",
+    ),
     *("site", "ipv6", "libreswan", "windows", "apple", "android"),
 )
 HABITS = ("talk", "receive", "idle")
@@ -39,17 +48,16 @@ ACTIONS = {
 _UNABLE = {
     "roam": {"no-mobike", "libreswan"},
     "reauth": {"libreswan"},
+    "rekey": {"refuses-rekeys"},
     "new-port": {"ipv6"},
     "remove-user": {"apple"},  # It has a certificate, and no account.
     "terminate": {"libreswan"},  # It would reconnect at once.
 }
-_WITH_OWN_CLIENTS = ("terminate", "stop-without-standby", "cut-and-roam", "charon-kill-in-rekey")
-"""These faults of the matrix act on a client without its twin, or end sessions."""
 _OF_IDLE_STANDBY = ("outer-isolated", "outer-filtered")
 
 
 def playable_cells(layout: str) -> list[str]:
-    left_out = _WITH_OWN_CLIENTS + (_OF_IDLE_STANDBY if layout == "active" else ())
+    left_out = _OF_IDLE_STANDBY if layout == "active" else ()
     cells = cells_of("sites" if layout == "sites" else "pair")
     return [name for name in cells if name.partition(".")[0] not in left_out]
 
@@ -79,6 +87,8 @@ class Step:
 class History:
     def __init__(self, text: str = "") -> None:
         self.layout = "pair"
+        self.is_timed = True
+        """Otherwise it runs without the slowdown, and is judged on everything but time."""
         self.previous: list[str] = []
         """The gateways that start with the previous release."""
         self.clients: dict[str, frozenset[str]] = {}
@@ -114,6 +124,8 @@ class History:
                 )
                 _require(not self.clients, "put this line before the clients")
                 self.previous = names
+            case ["no-slowdown"]:
+                self.is_timed = False
             case ["client", name, *traits]:
                 self._add_client(name, traits)
             case ["clients", count, name, *traits] if count.isdecimal():
@@ -127,9 +139,10 @@ class History:
         """Return its first steps, for some clients or else for all."""
         kept = {name: traits for name, traits in self.clients.items() if name in clients or not clients}
         lines = [f"layout {self.layout}", f"previous {' '.join(self.previous)}" if self.previous else ""]
+        lines += [] if self.is_timed else ["no-slowdown"]
         lines += [" ".join(("client", name, *sorted(traits))) for name, traits in kept.items()]
         lines += ["", *(step.text for each in self.steps[:steps] if (step := each.only_for(kept)))]
-        return History("\n".join(lines))
+        return History("\n".join(lines).removesuffix("\npredict"))
 
     def ending(self) -> list[Step]:
         """Return steps that repair everything, and prove that each client's tunnel and IKE_SA still work."""
@@ -165,8 +178,15 @@ class History:
         is_free = bool(re.fullmatch(r"[a-z][a-z0-9]{0,9}", name)) and name not in self.clients
         _require(is_free, "choose an unused name of up to 10 lower-case letters and digits")
         _require(set(traits) <= set(TRAITS), f"unknown trait; choose from {', '.join(TRAITS)}")
-        _require(len({"libreswan", "windows", "apple", "android"} & set(traits)) < 2, "choose one system")
+        _require(
+            len({"libreswan", "windows", "apple", "android", "refuses-rekeys"} & set(traits)) < 2,
+            "choose one system",
+        )
         _require("second" not in traits or self.layout != "pair", "`second` needs the layout active or sites")
+        _require(
+            "third" not in traits or (self.layout == "sites" and "site" not in traits),
+            "`third` is for road warriors in the layout sites",
+        )
         _require(
             self.admits(traits),
             "the layout sites takes only plain strongSwan clients that are public, "
@@ -180,12 +200,18 @@ class History:
 
     def _take(self, verb: str, arguments: list[str]) -> Step:
         """Check a step and note its effect."""
-        if verb in ("failback", "upgrade"):
+        if self.steps[-1:] == [Step("predict")]:
+            cell = CELLS.get(" ".join(arguments))
+            _require(
+                bool(cell and cell.fault.predicted_as),
+                "after `predict`, write a stop or power cut without `while`",
+            )
+        if verb in ("failback", "upgrade", "predict"):
             _require(not self.open_faults, "this needs a healthy mesh; write `repair` first")
         match verb, arguments:
             case "wait", [seconds] if re.fullmatch(r"\d+(\.\d+)?", seconds):
                 pass
-            case "check" | "reload", []:
+            case "check" | "reload" | "predict" | "newcomer", []:
                 pass
             case "failback", []:
                 _require(self.layout != "sites", "this layout has no service address to move back")
@@ -198,6 +224,10 @@ class History:
                 cells = playable_cells(self.layout)
                 _require(cell in cells, f"unknown fault; choose from {', '.join(cells)}")
                 self.open_faults += 1
+                if CELLS[cell].fault.is_unsafe:
+                    self.states = {
+                        name: REMOVED if state == REMOVED else OFFLINE for name, state in self.states.items()
+                    }
             case "repair", []:
                 _require(self.open_faults > 0, "there is no fault to repair")
                 self.open_faults -= 1
@@ -206,7 +236,7 @@ class History:
             case _:
                 raise HistoryError(
                     "write wait SECONDS, fault CELL [while ACTION CLIENTS], repair, check, reload, failback, "
-                    f"upgrade GATEWAY, or clients after {', '.join(ACTIONS)}"
+                    f"predict, newcomer, upgrade GATEWAY, or clients after {', '.join(ACTIONS)}"
                 )
         return Step(verb, tuple(arguments))
 

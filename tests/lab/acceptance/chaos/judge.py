@@ -5,6 +5,7 @@ import time
 from collections import Counter, defaultdict
 from collections.abc import Iterator, Sequence
 
+from tests.lab.acceptance.chaos import predictions
 from tests.lab.acceptance.chaos.allowances import (
     HA_POOLS,
     allowance,
@@ -14,8 +15,11 @@ from tests.lab.acceptance.chaos.allowances import (
 )
 from tests.lab.acceptance.chaos.record import Check, ClientView, Lag, Played, Record
 from tests.lab.acceptance.matrix.faults import CELLS
-from tests.lab.acceptance.matrix.judge import LATE_S
 from tests.lab.acceptance.matrix.mesh import HEALTHY, OFF
+
+_LATE_S, _UNTIMED_S = 3.0, 15.0
+"""An outage that ends so long after its limit has only missed a time: with the slowdown, and without it."""
+UNTIMED = "Times are not judged without the slowdown"
 
 
 @dataclasses.dataclass(frozen=True)
@@ -75,10 +79,12 @@ def _findings(record: Record) -> Iterator[Finding]:
         if lag.behind_s > (limit_s := allowance(lag, record)[0]):
             late[int(lag.began_s), lag.direction, limit_s, limit_of_lag(lag, record)].append(lag)
     down = []
-    for (_, direction, limit_s, limit), lags in late.items():
+    for (_, direction, limit_s, known), lags in late.items():
         behind = ", ".join(f"{each.client} {each.behind_s} s" for each in lags)
         text = f"traffic {direction} is more than {limit_s} s behind the twin's: {behind}"
-        is_missed_time = all(each.behind_s < limit_s + LATE_S and each.has_ended for each in lags)
+        late_s = _LATE_S if record.is_timed else _UNTIMED_S
+        is_missed_time = all(each.behind_s < limit_s + late_s and each.has_ended for each in lags)
+        limit = known or (UNTIMED if is_missed_time and not record.is_timed else "")
         yield Finding(lags[0].began_s, text, [each.client for each in lags], limit, is_missed_time)
         down += [] if limit or is_missed_time else lags
     for played in record.steps:
@@ -88,6 +94,7 @@ def _findings(record: Record) -> Iterator[Finding]:
         for each in (*_of_sessions(check), *_of_health(check, down)):
             first_seen.setdefault(each.text, each)
     yield from first_seen.values()
+    yield from (Finding(*each) for each in record.incidents)
     for packet, times_s in record.clear_text.items():
         yield Finding(times_s[0], f"clear text: {packet}, seen {len(times_s)} times")
     yield from (Finding(record.steps[-1].ended_s, text) for text in _of_whole_run(record))
@@ -95,6 +102,12 @@ def _findings(record: Record) -> Iterator[Finding]:
 
 def _of_step(played: Played, record: Record) -> Iterator[Finding]:
     action = played.meets or played
+    if played.is_turned_away:
+        yield Finding(played.ended_s, "a new client has no service")
+    if played.prediction and played.result:
+        kind = CELLS[played.step.arguments[0]].fault.predicted_as
+        for text in predictions.violations(kind, played.prediction, played.result):
+            yield Finding(played.struck_s, text)
     for name in action.failed:
         text = f"{action.step.verb} worked only for the twin of {name}"
         yield Finding(action.ended_s, text, [name], limit_of_failure(played, name))

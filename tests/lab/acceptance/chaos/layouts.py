@@ -156,3 +156,7 @@ class Sites(ChaosLayout, SitesWithBird):
 
 
 LAYOUTS: dict[str, type[ChaosLayout]] = {"pair": Pair, "active": TwoActive, "sites": Sites}
+
+
+def layout_for(name: str, *, is_previous: bool) -> type[ChaosLayout]:
+    return Ipv4Pair if is_previous and name == "pair" else LAYOUTS[name]

@@ -14,11 +14,12 @@ from tests.lab.acceptance.chaos.actions import Actions
 from tests.lab.acceptance.chaos.evidence import note_packets
 from tests.lab.acceptance.chaos.history import EXCHANGES, History, Step
 from tests.lab.acceptance.chaos.lab import Lab
+from tests.lab.acceptance.chaos.predictions import Forecast
 from tests.lab.acceptance.chaos.probes import Probes
 from tests.lab.acceptance.chaos.record import Check, ClientView, Played, Record, Served, Session
 from tests.lab.acceptance.clients import ACCESS
 from tests.lab.acceptance.console import say
-from tests.lab.acceptance.matrix.cell import victim_of
+from tests.lab.acceptance.gateway import Gateway
 from tests.lab.acceptance.matrix.faults import ALL, CELLS
 from tests.lab.acceptance.matrix.mesh import PING_INTERVAL_S, RECOVERY_S, comes_true
 from tests.lab.acceptance.network import OUTSIDE
@@ -33,6 +34,8 @@ _MEETING_S = 0.4
 _SETTLE_S = 15.0
 """How long the mesh may take to be healthy after actions without a fault."""
 _CLEAN_UP_S = 20.0
+_HISTORY_S = 2.0
+"""How long a healthy mesh may take to complete its failover history."""
 _ERRORS = (RuntimeError, OSError, subprocess.SubprocessError, GossipsaError, ViciError)
 _OF_TWO_GATEWAYS = ("rolling-reboot", "drain-target-cut", "drain-target-kill", "maintenance-night")
 
@@ -41,6 +44,8 @@ class _OpenFault(NamedTuple):
     played: Played
     injection: Iterator[None]
     lasts_until_s: float
+    victim: Gateway
+    forecast: Forecast | None
 
 
 class Player:
@@ -53,8 +58,11 @@ class Player:
         self._actions = Actions(lab, self._clients, self._probes)
         self._faults: list[_OpenFault] = []
         self._record = Record(
-            is_redirected=not lab.layout.service_address, has_ha_pools=inventory.has_ha_pools(lab.gateways[0])
+            is_timed=history.is_timed,
+            is_redirected=not lab.layout.service_address,
+            has_ha_pools=inventory.has_ha_pools(lab.gateways[0]),
         )
+        self._last_victim = lab.gateways[0]
         self._position = 0
         self._is_stuck = False
 
@@ -78,6 +86,7 @@ class Player:
             for fault in reversed(self._faults):
                 with contextlib.suppress(*_ERRORS):
                     next(fault.injection, None)
+        record.incidents = [each for gateway in self._lab.gateways for each in gateway.incidents()]
         record.lags = list(self._probes.lags())
         record.broken_downloads = sorted(self._probes.broken_downloads)
         for packet in watch.stop():
@@ -99,6 +108,8 @@ class Player:
             self._take(step)
 
     def _take(self, step: Step) -> None:
+        if step.verb != "wait":
+            self._note_result()
         if step.verb == "repair":
             time.sleep(max(0.0, self._faults[-1].lasts_until_s - time.time()))
             self._check()
@@ -112,6 +123,12 @@ class Player:
                     self._keep_state()
             case "check":
                 self._check(_SETTLE_S)
+            case "predict":
+                pass
+            case "newcomer":
+                struck = [each.victim for each in self._faults]
+                entrance = min((self._last_victim, *self._lab.gateways), key=struck.count)
+                played.is_turned_away = not self._lab.admits_newcomer(entrance)
             case "reload":
                 self._lab.reload()
             case "failback":
@@ -119,19 +136,12 @@ class Player:
                 self._check()
             case "upgrade":
                 gateway = next(each for each in self._lab.gateways if each.name in step.arguments)
-                self._lab.install(gateway, is_previous=False)
+                self._lab.upgrade(gateway)
                 self._check()
             case "fault":
                 self._strike(played)
             case "repair":
-                next(self._faults[-1].injection, None)
-                fault = self._faults.pop()
-                if self._lab.owes_reload:
-                    self._lab.reload()
-                if fault.played.step.arguments == ("drain-target-kill.owner",):
-                    fault.played.restarted_s = max(map(inventory.started_s, self._lab.gateways))
-                self._check()
-                fault.played.ended_s = time.time()
+                self._repair()
             case _:
                 self._actions.take(played)
         played.ended_s = time.time()
@@ -139,13 +149,25 @@ class Player:
 
     def _strike(self, played: Played) -> None:
         cell = CELLS[played.step.arguments[0]]
-        victim, owners = victim_of(self._lab, cell), self._lab.owners()
-        if not (cell.role == ALL or cell.fault.strikes_new_owner or cell.fault.name in _OF_TWO_GATEWAYS):
+        lab, owners = self._lab, self._lab.owners()
+        victim = self._last_victim = cell.victim(lab)
+        if not (cell.role == ALL or cell.fault.strikes_new_owner):
+            struck = [victim, lab.others(victim)[0]] if cell.fault.name in _OF_TWO_GATEWAYS else [victim]
             played.spared = [
                 name
                 for name, each in self._clients.items()
-                if owners.get(each.client.name, victim) is not victim
+                if owners.get(each.client.name, victim) not in struck
             ]
+        if cell.fault.is_unsafe:
+            for gateway in lab.others(victim):
+                lab.type(gateway, "gossipsa drain")
+            comes_true(lambda: all(each.draining for each in lab.report(victim).members), 5)
+        forecast = None
+        if self._record.steps[-2].step.verb == "predict":
+            forecast = Forecast(lab, victim, cell.fault.predicted_as)
+            played.prediction = forecast.prediction
+        if cell.fault.is_unsafe:
+            self._actions.stop_probing(list(self._clients))
         if played.step.meets:
             played.meets = Played(played.step.meets, time.time())
             self._actions.prepare(played.meets)
@@ -155,10 +177,41 @@ class Player:
             meeting = threads.submit(self._meet, played.step.meets)
             next(injection)
             played.struck_s = time.time()
-            self._faults.append(_OpenFault(played, injection, time.time() + cell.fault.lasts_s))
+            self._faults.append(
+                _OpenFault(played, injection, time.time() + cell.fault.lasts_s, victim, forecast)
+            )
             meeting.result()
         if played.meets:
             self._actions.finish(played.meets)
+        if cell.fault.is_unsafe:
+            self._note_result()
+            self._act("terminate", list(self._clients))
+
+    def _note_result(self) -> None:
+        """Read what a predicted fault has cost, once it has lasted its time and before clients act."""
+        for fault in self._faults:
+            if fault.forecast and not fault.played.result:
+                time.sleep(max(0.0, fault.lasts_until_s - time.time()))
+                lost = sum(
+                    bool(twin.tunnel()) for client, twin in self._clients.values() if not client.tunnel()
+                )
+                fault.played.result = fault.forecast.result(lost=lost)
+
+    def _repair(self) -> None:
+        next(self._faults[-1].injection, None)
+        lab, fault = self._lab, self._faults.pop()
+        cell = CELLS[fault.played.step.arguments[0]]
+        for gateway in lab.others(fault.victim) if cell.fault.is_unsafe else ():
+            lab.type(gateway, "gossipsa undrain")
+        if lab.owes_reload:
+            lab.reload()
+        if cell.name == "drain-target-kill.owner":
+            fault.played.restarted_s = max(map(inventory.started_s, lab.gateways))
+        self._check()
+        fault.played.ended_s = time.time()
+        if fault.forecast:
+            time.sleep(_HISTORY_S)
+            fault.played.result.history = fault.forecast.history_entry(fault.played.began_s)
 
     def _meet(self, action: Step | None) -> None:
         for name in action.arguments if action else ():

@@ -3,9 +3,10 @@
 import dataclasses
 
 from tests.lab.acceptance.chaos.history import Step
+from tests.lab.acceptance.chaos.predictions import Prediction, Result
 from tests.lab.acceptance.matrix.mesh import Status
 
-HISTORY_FILE, SHORT_FILE = "played.history", "short.history"
+HISTORY_FILE, SHORT_FILE, RECORD_FILE = "played.history", "short.history", "record.json"
 
 
 @dataclasses.dataclass
@@ -35,6 +36,11 @@ class Played:
     """Of a fault: the action that began with it."""
     responses_s: dict[str, list[float]] = dataclasses.field(default_factory=dict)
     """Of that action: when the capture shows an IKE response to each of its clients."""
+    prediction: Prediction | None = None
+    result: Result | None = None
+    """Of a fault after `predict`."""
+    is_turned_away: bool = False
+    """Of a newcomer: whether it got no session, or no traffic."""
 
 
 @dataclasses.dataclass(frozen=True)
@@ -99,6 +105,7 @@ class Check:
 
 @dataclasses.dataclass(kw_only=True)
 class Record:
+    is_timed: bool = True
     is_redirected: bool = False
     """Whether the mesh moves its clients by redirect."""
     has_ha_pools: bool = False
@@ -119,5 +126,7 @@ class Record:
     """When the capture shows that each client repeated an IKE request."""
     libreswan_rekeys_s: dict[str, list[float]] = dataclasses.field(default_factory=dict)
     """When it shows that each Libreswan client answered a gateway's rekey."""
+    incidents: list[tuple[float, str]] = dataclasses.field(default_factory=list)
+    """The crashes in the gateways' journals that the history did not cause."""
     esp_packets: int = 0
     repeated_sequence_numbers: int = 0

@@ -42,8 +42,8 @@ def configure_router(devices: Sequence[Device]) -> None:
     )
 
 
-def forget_mapping(device: Device | None = None) -> None:
-    """Delete the router's conntrack entry for a device's tunnel, or all entries."""
+def forget_mapping(device: Device) -> None:
+    """Delete the router's conntrack entry for a device's tunnel."""
 
     def attribute(kind: int, value: bytes) -> bytes:
         return struct.pack("=HH", 4 + len(value), kind) + value + bytes(-len(value) % 4)
@@ -52,11 +52,10 @@ def forget_mapping(device: Device | None = None) -> None:
         return attribute(kind | _NESTED, b"".join(attribute(*each) for each in enumerate(values, start=1)))
 
     body = struct.pack("=B3x", socket.AF_INET)
-    if device:
-        # CTA_TUPLE_ORIG with CTA_TUPLE_IP and CTA_TUPLE_PROTO, of linux/netfilter/nfnetlink_conntrack.h.
-        ends = map(socket.inet_aton, (device.line.address, device.user.server))
-        port = struct.pack("!H", 4500)
-        body += attribute(1 | _NESTED, nest(1, *ends) + nest(2, bytes([socket.IPPROTO_UDP]), port, port))
+    # CTA_TUPLE_ORIG with CTA_TUPLE_IP and CTA_TUPLE_PROTO, of linux/netfilter/nfnetlink_conntrack.h.
+    ends = map(socket.inet_aton, (device.line.address, device.user.server))
+    port = struct.pack("!H", 4500)
+    body += attribute(1 | _NESTED, nest(1, *ends) + nest(2, bytes([socket.IPPROTO_UDP]), port, port))
     with socket_in(
         ACCESS, lambda: socket.socket(socket.AF_NETLINK, socket.SOCK_RAW, _NETLINK_NETFILTER)
     ) as link:

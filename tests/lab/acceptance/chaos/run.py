@@ -1,4 +1,4 @@
-"""Sets up one mesh and plays histories on it, one after the other. `job.py` starts it in the lab's kernel."""
+"""Boots a mesh, and plays the history in the results directory. `job.py` starts it in the lab's kernel."""
 
 import argparse
 from pathlib import Path
@@ -8,25 +8,18 @@ import msgspec
 from tests.lab.acceptance.chaos.history import History
 from tests.lab.acceptance.chaos.judge import timeline, violations
 from tests.lab.acceptance.chaos.lab import Lab
-from tests.lab.acceptance.chaos.layouts import LAYOUTS, Ipv4Pair
+from tests.lab.acceptance.chaos.layouts import layout_for
 from tests.lab.acceptance.chaos.player import Player
-from tests.lab.acceptance.chaos.record import HISTORY_FILE, SHORT_FILE, Record
+from tests.lab.acceptance.chaos.record import HISTORY_FILE, RECORD_FILE, SHORT_FILE, Record
 from tests.lab.acceptance.console import say
-from tests.lab.acceptance.matrix.cell import RECORD_FILE
 
 
-def lab_for(history: History, **where: Path) -> Lab:
-    layout = Ipv4Pair if history.previous and history.layout == "pair" else LAYOUTS[history.layout]
-    return Lab(layout(), is_previous=bool(history.previous), **where)
-
-
-def play(lab: Lab, history: History, directory: Path, *, is_broken: bool) -> bool:
-    """Leave the record, timeline and logs in the directory. Returns whether the mesh is broken afterwards."""
-    lab.remove_clients()
+def play(lab: Lab, history: History, directory: Path) -> None:
+    """Leave the record, timeline and logs in the directory."""
     try:
-        lab.restore(is_broken=is_broken)
         for gateway in lab.gateways:
-            lab.install(gateway, is_previous=gateway.name in history.previous)
+            if gateway.name not in history.previous:
+                lab.upgrade(gateway)
         lab.wait_ready()
         lab.fail_back()
         say(f"{directory.name}: starting {len(history.clients)} clients and their twins")
@@ -38,7 +31,6 @@ def play(lab: Lab, history: History, directory: Path, *, is_broken: bool) -> boo
     if violations(record):
         (directory / SHORT_FILE).write_text(shortened(history, record))
     say(f"{'FAIL' if violations(record) else 'PASS'} {directory.name}\n{timeline(record)}")
-    return bool(record.error or record.leftovers) or not record.checks[-1].is_ready
 
 
 def shortened(history: History, record: Record) -> str:
@@ -50,17 +42,12 @@ def shortened(history: History, record: Record) -> str:
 
 def main() -> None:
     parser = argparse.ArgumentParser()
-    parser.add_argument("names", nargs="+", help="directories in the results, each with a history")
     for option in ("--image", "--package", "--results"):
         parser.add_argument(option, type=Path, required=True)
     options = parser.parse_args()
-    histories = {name: History((options.results / name / HISTORY_FILE).read_text()) for name in options.names}
-    lab = lab_for(
-        histories[options.names[0]], image=options.image, package=options.package, results=options.results
-    )
-    is_broken = False
-    for name, history in histories.items():
-        is_broken = play(lab, history, options.results / name, is_broken=is_broken)
+    history = History((options.results / HISTORY_FILE).read_text())
+    layout = layout_for(history.layout, is_previous=bool(history.previous))
+    play(Lab(layout(), is_previous=bool(history.previous), **vars(options)), history, options.results)
 
 
 if __name__ == "__main__":

@@ -81,18 +81,6 @@ def policy_flush(mesh: Mesh, victim: Gateway) -> Iterator[None]:
     yield
 
 
-def unsafe_stop(mesh: Mesh, victim: Gateway) -> Iterator[None]:
-    """The sessions end. As without gossipsa, only a firewall at each end then stops clear text."""
-    of_client = f"OUTPUT -d {mesh.layout.server} -m policy --dir out --pol none -j DROP"
-    for hosts, rule in ((mesh.gateways, _NO_CLEAR_TEXT), (mesh.clients, of_client)):
-        for host in hosts:
-            shell(f"iptables-legacy -A {rule}", namespace=host.name)
-            mesh.after_cell.callback(shell, f"iptables-legacy -D {rule}", namespace=host.name)
-    mesh.type(victim, f"systemctl stop {mesh.layout.ike_unit}")
-    yield
-    mesh.type(victim, f"systemctl start {mesh.layout.ike_unit}")
-
-
 def terminated_session(mesh: Mesh, victim: Gateway) -> Iterator[None]:
     client = mesh.connect_newcomer(victim)
     mesh.wait_ready()
@@ -141,19 +129,13 @@ def charon_killed_in_rekey(mesh: Mesh, victim: Gateway) -> Iterator[None]:
 def roam_in_power_cut(mesh: Mesh, victim: Gateway) -> Iterator[None]:
     """The client sends its new address only to its dead gateway, which passes it on once it is back."""
     client = mesh.clients[0]
-    home, away = client.public_address, f"{client.public_address}0"
     victim.cut_power()
-    _roam(client, home, away)
+    client.roam()
     time.sleep(2)
     mesh.boot(victim)
     _require_sessions(mesh)
     yield
-    _roam(client, away, home)
-
-
-def _roam(client: Client, old: str, new: str) -> None:
-    shell("echo 1 > /proc/sys/net/ipv4/conf/eth0/promote_secondaries", namespace=client.name)
-    ip(client.name, f"address add {new}/24 dev eth0", f"address delete {old}/24 dev eth0")
+    client.roam()
 
 
 def _move_away(mesh: Mesh, gateway: Gateway) -> None:

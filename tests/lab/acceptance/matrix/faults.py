@@ -3,12 +3,14 @@
 import dataclasses
 from collections.abc import Sequence
 
+from tests.lab.acceptance.gateway import Gateway
 from tests.lab.acceptance.matrix import damage, switches
 from tests.lab.acceptance.matrix import injections as inject
 from tests.lab.acceptance.matrix.injections import CHARON, INNER, OUTER, UPGRADE, Injection, typed
-from tests.lab.acceptance.matrix.predictions import FAILURE, STOP
+from tests.lab.acceptance.matrix.mesh import Mesh
 
 OWNER, STANDBY, ALL = "owner", "standby", "all"
+STOP, FAILURE = "stop", "failure"
 NO_LOSS, PLANNED_S, LOST_S, CHARON_S = 0.0, 1.0, 2.0, 5.0
 """The longest outages allowed: none; for a planned action; a lost host or link; a dead or hung charon."""
 SHARED_S = 3.0
@@ -27,7 +29,6 @@ class Fault:
         is_lasting: protection is impaired until the repair, so `status` must show that.
         lasts_s: the time between striking and observing, in which a late reaction can do harm.
         strikes_new_owner: that may be the bystander's gateway, so `outage_max_s` applies to all clients.
-        network_down_s: how long a plain gateway would be unreachable too. `outage_max_s` comes on top.
         predicted_as: the prediction that must come true, if the fault is a stop or failure of one gateway.
         is_unsafe: the standbys are drained first. The sessions end, which the prediction must say.
     """
@@ -40,7 +41,6 @@ class Fault:
     roles: Sequence[str] = (OWNER, STANDBY)
     layouts: Sequence[str] = ("pair", "sites")
     strikes_new_owner: bool = False
-    network_down_s: float = 0.0
     predicted_as: str = ""
     is_unsafe: bool = False
     others_max_s: float = NO_LOSS
@@ -61,7 +61,7 @@ def _of_pair(name: str, injection: Injection, outage_max_s: float, role: str, **
 
 def _of_switch(name: str, ports: Sequence[int], *, down_s: float, blocked_s: float = 0.0) -> Fault:
     injection = switches.outage(ports, down_s=down_s, blocked_s=blocked_s)
-    return _of_pair(name, injection, SHARED_S, ALL, network_down_s=down_s + blocked_s)
+    return _of_pair(name, injection, SHARED_S, ALL)
 
 
 FAULTS = (
@@ -73,7 +73,7 @@ FAULTS = (
     Fault("pause", inject.pause, LOST_S, is_lasting=True),
     Fault("charon-restart", typed(f"systemctl restart {CHARON}"), PLANNED_S, predicted_as=STOP, lasts_s=1),
     Fault("charon-stop", _stopped(CHARON), PLANNED_S, is_lasting=True, predicted_as=STOP),
-    _of_pair("stop-without-standby", damage.unsafe_stop, BOOT_S, OWNER, predicted_as=STOP, is_unsafe=True),
+    _of_pair("stop-without-standby", _stopped(CHARON), BOOT_S, OWNER, predicted_as=STOP, is_unsafe=True),
     Fault(
         "charon-upgrade",
         typed(f"{UPGRADE} {{layout.ike_daemon}} libcharon-extra-plugins"),
@@ -134,6 +134,9 @@ class Cell:
     @property
     def name(self) -> str:
         return f"{self.fault.name}.{self.role}"
+
+    def victim(self, mesh: Mesh) -> Gateway:
+        return mesh.others(mesh.owner())[0] if self.role == STANDBY else mesh.owner()
 
 
 CELLS = {cell.name: cell for cell in (Cell(fault, role) for fault in FAULTS for role in fault.roles)}

@@ -1,4 +1,4 @@
-"""A running deployment that can be observed, and restored between two cells."""
+"""A running deployment that can be struck by faults, and observed."""
 
 import contextlib
 import dataclasses
@@ -14,11 +14,10 @@ from gossipsa.daemon.health.summary import assess
 from gossipsa.errors import GossipsaError
 from gossipsa.status import Failover, GatewayStatus
 from tests.lab.acceptance.clients import Client
-from tests.lab.acceptance.console import say
 from tests.lab.acceptance.deployment import CHECK
 from tests.lab.acceptance.gateway import Gateway
 from tests.lab.acceptance.manual import Command
-from tests.lab.acceptance.matrix.layouts import REFUSER, Layout
+from tests.lab.acceptance.matrix.layouts import Layout
 from tests.lab.acceptance.network import shell
 from tests.lab.acceptance.testbed import Testbed
 from tests.lab.acceptance.traffic import Flow, Traffic
@@ -54,23 +53,16 @@ def wait_for_replies(traffic: Traffic, timeout_s: float) -> list[str]:
 
 
 class Mesh(Testbed):
-    has_predictions = True
-    outage_patience_s = 8.0
-    """How long to wait for traffic after a fault has lasted its time."""
-
     def __init__(self, layout: Layout, *, image: Path, package: Path, results: Path) -> None:
         super().__init__(layout, image=image, package=package, results=results)
         self.layout = layout
         self.gateways = self._gateways
         self.switched_nodes = list(layout.gateways)
         """The hosts that a fault of the gateways' switches strikes."""
-        self.after_cell = contextlib.ExitStack()
-        """Closed once a cell's traffic has ended."""
         self._log_lengths: dict[str, int] = {}
         self._build_network()
         self._set_up()
         self.clients = [self._start_client(user) for user in layout.users]
-        self._newcomers = [self._start_client(user) for user in layout.newcomers]
 
     def _set_up(self) -> None:
         self._start_without_gossipsa()
@@ -149,20 +141,10 @@ class Mesh(Testbed):
     def wait_ready(self, timeout_s: float = RECOVERY_S) -> None:
         wait_until(self.is_ready, timeout_s=timeout_s, what="a healthy mesh", interval_s=1)
 
-    def restore(self, *, is_broken: bool) -> None:
-        """Establish a cell's starting point, if necessary by cutting the power of all gateways."""
-        if not is_broken:
-            try:
-                return self._tidy()
-            except (TimeoutError, RuntimeError) as error:
-                say(f"{error}: {self.statuses()}")
-        say("restarting all gateways")
+    def connect_clients(self) -> None:
         for client in self.clients:
-            client.disconnect()
-        for gateway in self.gateways:
-            gateway.cut_power()
-        self._boot(self.gateways)
-        return self._tidy()
+            self._connect(client)
+        self.wait_ready()
 
     def keep_new_logs(self, directory: Path) -> None:
         directory.mkdir(parents=True, exist_ok=True)
@@ -173,30 +155,9 @@ class Mesh(Testbed):
             (directory / f"{client.name}.log").write_text(log[self._log_lengths.get(client.name, 0) :])
             self._log_lengths[client.name] = len(log)
 
-    def _tidy(self) -> None:
-        for gateway in self.gateways:
-            # A link that fails again soon is distrusted for twice as long. Cells must not add up like that.
-            if (status := ask_status(gateway)) and status.counts.get("track-failed"):
-                self.type(gateway, "gossipsa restart")
-            if status and status.draining_because:
-                self.type(gateway, "gossipsa undrain")
-        self._wait_routed(self.gateways)
-        for client in self.clients:
-            is_at_home = client.session().get("remote-host") == client.user.server
-            # The refuser gets a new key: one key does not last for all the moves of the matrix.
-            if client.name == REFUSER or not is_at_home:
-                self._connect(client)
-        traffic = self.start_traffic()
-        silent = wait_for_replies(traffic, 3)
-        traffic.stop()
-        for client in self.clients:
-            is_silent = any(client.name in flow for flow in silent)
-            if is_silent and not (self._reconnects(client) and self._has_traffic(client)):
-                raise RuntimeError(f"{client.name} has no traffic")
-        self.wait_ready()
-
     def _newcomer(self, gateway: Gateway) -> Client:
-        return self._newcomers[0 if self.layout.service_address else self.gateways.index(gateway)]
+        """Return a client that is not connected, and whose server is the service address or the gateway."""
+        raise NotImplementedError
 
     def _flow(self, client: Client) -> Flow:
         return Flow(f"{client.name} > server", client.name, client.address, self.layout.server)
