@@ -313,7 +313,3 @@ def dhcp_pool(results: Path) -> dict[str, Any]:
             }
         finally:
             server.kill()
-
-
-pool_edges.has_nftables = renamed_pool.has_nftables = True
-shared_pool.has_nftables = partitioned_pool.has_nftables = converted_pool.has_nftables = True

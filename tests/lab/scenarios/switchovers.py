@@ -29,9 +29,6 @@ def address_among_rekeys(results: Path) -> dict[str, Any]:
     return _among_rekeys(results, ClientKind(service="lan"))
 
 
-redirects_among_rekeys.has_nftables = address_among_rekeys.has_nftables = True
-
-
 def last_resort(results: Path) -> dict[str, Any]:
     """No standby has the clients' connection. They are told to reconnect after a reboot, and by a drain."""
     with Laboratory(results, clients=2, bystanders=0) as lab:
