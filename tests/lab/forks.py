@@ -82,6 +82,11 @@ def import_daemon() -> None:
         importlib.import_module(name)
 
 
+def is_other_release(module: str) -> bool:
+    """Tell whether the working directory has another release of a module than this process has imported."""
+    return Path(module).is_dir() and not Path.cwd().samefile(Path(__file__).parents[2])
+
+
 def fork_module(
     namespace: str,
     module: str,
@@ -118,8 +123,7 @@ def fork_module(
             os.environ.update(environment)
         if passed is not None:
             os.environ.update(LISTEN_FDS="1", LISTEN_PID=str(os.getpid()))
-        if Path(module).is_dir() and not Path.cwd().samefile(Path(__file__).parents[2]):
-            # The working directory has another release than the one that this process has imported.
+        if is_other_release(module):
             os.execv(sys.executable, [sys.executable, "-m", module, *arguments])
         if passed is not None:
             _map_all_pages()

@@ -23,7 +23,7 @@ from gossipsa.cli._common.asking import admin_socket
 from gossipsa.daemon._admin.admin_client import ask_daemon
 from gossipsa.errors import GossipsaError
 from tests.lab import topology
-from tests.lab.forks import Fork, fork_module
+from tests.lab.forks import Fork, fork_module, is_other_release
 from tests.lab.namespaces import socket_in
 
 HA_PORT = 4510
@@ -77,9 +77,15 @@ class GossipsaNode:
     def pid(self) -> int | None:
         return self._process.pid if self._process else None
 
+    @property
+    def earlier_log(self) -> Path:
+        """The log of earlier releases. It is separate because their tracebacks do not fail a scenario."""
+        return self.log.with_name(f"earlier-{self.log.name}")
+
     def start(self, *options: str) -> None:
         """Start the daemon, for the first time or again, and return at once."""
         words = ["run", "--config", str(self.configuration), *options]
+        log = self.earlier_log if is_other_release("gossipsa") else self.log
         if PROFILE_ENVIRONMENT_NAME not in os.environ:
             module, *arguments = (
                 (*self.python, "-m", "gossipsa", *words) if self.python else ("gossipsa", *words)
@@ -89,7 +95,7 @@ class GossipsaNode:
                 module,
                 arguments,
                 environment=self._environment,
-                output=self.log,
+                output=log,
                 passed=self._ha_socket.fileno(),
             )
             return
@@ -103,7 +109,7 @@ class GossipsaNode:
             env=self._environment,
             pass_fds=(descriptor,),
             stdin=subprocess.DEVNULL,
-            stdout=self.log.open("ab"),
+            stdout=log.open("ab"),
             stderr=subprocess.STDOUT,
         )
 
@@ -184,14 +190,12 @@ class GossipsaNode:
 
     def count_logged(self, event: str) -> int:
         """Count the lines of an event, at next to no cost to the processor that the daemons need."""
-        return self.log.read_bytes().count(f'"event":"{event}"'.encode())
+        return self._logged().count(f'"event":"{event}"'.encode())
 
     def reports(self, event: str = "") -> list[Report]:
         """Return what it logged so far, all its starts together; by default, every event."""
-        if not self.log.exists():
-            return []
         found = []
-        for line in self.log.read_text(errors="replace").splitlines():
+        for line in self._logged().decode(errors="replace").splitlines():
             if event and f'"event":"{event}"' not in line:
                 continue
             with contextlib.suppress(ValueError, KeyError, TypeError):
@@ -206,7 +210,10 @@ class GossipsaNode:
                         count=entry.get("count", 1),
                     )
                 )
-        return found
+        return sorted(found, key=lambda report: report.wall_ns)
+
+    def _logged(self) -> bytes:
+        return b"\n".join(log.read_bytes() for log in (self.earlier_log, self.log) if log.exists())
 
     def close(self) -> None:
         if PROFILE_ENVIRONMENT_NAME in os.environ and self.running():

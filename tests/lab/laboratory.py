@@ -545,6 +545,8 @@ class Laboratory:
             for kept in (node.log, node.profile):
                 if kept.exists():
                     shutil.copyfile(kept, logs / f"gossipsa-{name}{kept.suffix}")
+            if node.earlier_log.exists():
+                shutil.copyfile(node.earlier_log, logs / f"earlier-gossipsa-{name}.log")
 
 
 def statuses(host: Charon) -> dict[str, ClientStatus]:

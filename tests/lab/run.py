@@ -4,6 +4,7 @@
 
 It prints a timeline and writes DIRECTORY/SCENARIO.json and the daemons' logs to DIRECTORY/logs. It fails if
 anything passed a public link in the clear, unless the scenario's findings say that it leaks on purpose.
+It also fails if a daemon or client agent of the current code logged a traceback or an internal error.
 """
 
 import argparse
@@ -19,6 +20,7 @@ from typing import Any
 
 from tests.lab import scenarios
 from tests.lab.laboratory import CLEAR_TEXT_FILE
+from tests.lab.tracebacks import checked_logs, tracebacks
 
 _SHOWN_MAX = 40
 
@@ -40,12 +42,23 @@ SCENARIOS = _found()
 
 
 def run(name: str, results: Path) -> None:
-    findings = SCENARIOS[name](results)
+    # The directory may have the logs of an earlier run, and some programs append to theirs.
+    for log in checked_logs(results):
+        log.unlink()
+    try:
+        findings = SCENARIOS[name](results)
+    except Exception as error:
+        for report in tracebacks(results):
+            error.add_note(report)
+        raise
     findings["clear_text"] = json.loads((results / CLEAR_TEXT_FILE).read_text())
     (results / f"{name}.json").write_text(json.dumps(findings, indent=1))
+    failures = tracebacks(results)
     if findings["clear_text"] and not findings.get("leaks_on_purpose"):
         seen = findings["clear_text"]
-        sys.exit("\n".join([f"{len(seen)} packets in the clear on public links:", *seen[:_SHOWN_MAX]]))
+        failures += [f"{len(seen)} packets in the clear on public links:", *seen[:_SHOWN_MAX]]
+    if failures:
+        sys.exit("\n".join(failures))
 
 
 def main() -> None:
