@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from gossipsa.core.model.effects import RecheckLinks
+from gossipsa.core.model.effects import RecheckLinks, Report
 from gossipsa.core.model.inputs import TrackResult, TrackResults
 from gossipsa.core.model.outbox import Outbox
 from gossipsa.core.tracking import Tracker
@@ -49,3 +49,15 @@ def test_a_new_fault_of_another_gateway_has_the_links_queried() -> None:
     for faults in (0, 1, 1, 0):
         tracker.note_others(faults)
     assert outbox.effects == [RecheckLinks()]
+
+
+def test_a_fault_without_a_healthier_gateway_is_reported_once_and_drains_nothing() -> None:
+    outbox = Outbox()
+    tracker = Tracker(outbox)
+    for at_s in range(10):
+        report(tracker, "down" if at_s < 5 else "", at_s)
+        tracker.tick(now_ns=at_s * S)
+        tracker.decide([], can_compare=True)
+        assert not tracker.must_drain
+    events = [each.event for each in outbox.effects if isinstance(each, Report)]
+    assert events == ["track-failed", "track-held-back", "track-recovered"]

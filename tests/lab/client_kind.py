@@ -32,7 +32,6 @@ class ClientKind:
         has_ipv4: gateways have IPv4 outside, also where clients do not need it.
         has_mobike: all of them follow their gateway to another address; else every second one does not.
         installs_routes: the gateways' charons make routes to clients, as they do by default.
-        has_roam_events: the gateways' charons follow their hosts' addresses, though service addresses move.
     """
 
     outside: int = 4
@@ -45,7 +44,6 @@ class ClientKind:
     has_ipv4: bool = True
     has_mobike: bool = True
     installs_routes: bool = True
-    has_roam_events: bool = False
 
     @property
     def has_ipv6(self) -> bool:

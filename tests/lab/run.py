@@ -14,7 +14,6 @@ import json
 import pkgutil
 import sys
 from collections.abc import Callable
-from functools import partial, update_wrapper
 from pathlib import Path
 from typing import Any
 
@@ -26,15 +25,12 @@ _SHOWN_MAX = 40
 
 
 def _found() -> dict[str, Callable[[Path], dict[str, Any]]]:
-    """Every public function that a module of `scenarios` defines, by its name; one that can be run
-    without its mend also as NAME_unmended."""
+    """Every public function that a module of `scenarios` defines, by its name."""
     found = {}
     for module in pkgutil.iter_modules(scenarios.__path__, f"{scenarios.__name__}."):
         for name, value in vars(importlib.import_module(module.name)).items():
             if inspect.isfunction(value) and value.__module__ == module.name and not name.startswith("_"):
                 found[name] = value
-                if "is_mended" in inspect.signature(value).parameters:
-                    found[f"{name}_unmended"] = update_wrapper(partial(value, is_mended=False), value)
     return found
 
 

@@ -207,7 +207,7 @@ def gateway_charon(
         }}
         kernel-netlink {{
 {POLICY_HASHING}
-            roam_events = {"yes" if kind.service is None or kind.has_roam_events else "no"}
+            roam_events = {"yes" if kind.service is None else "no"}
         }}""",
         # Gateways forward; what leads to clients are the routes that gossipsa adds.
         daemon=f"""install_routes = {"yes" if kind.installs_routes else "no"}""",

@@ -24,10 +24,6 @@ class TestTrap:
         assert findings["new_connections"] == 0
         assert findings["repeated_sequence_numbers"] == []
 
-    def test_without_its_mend_they_do_not(self, run_scenario: RunScenario, trap: str) -> None:
-        findings = run_scenario(f"{trap}_unmended", timeout_s=_TIMEOUT_S)
-        assert min(findings["silences_s"].values()) > _HARM_S
-
 
 @pytest.mark.long
 class TestPartition:

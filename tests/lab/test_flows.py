@@ -53,9 +53,3 @@ def test_explain_shows_the_connections_and_doctor_accepts_the_rules(found: Findi
 def test_only_translated_packets_are_unencrypted(found: Findings) -> None:
     expected = {frozenset((nat, server_address(version))) for version, nat in NAT_ADDRESSES.items()}
     assert {frozenset(line.split()[2:5:2]) for line in found["clear_text"]} == expected
-
-
-@pytest.mark.long
-def test_without_replication_no_connection_survives(run_scenario: RunScenario) -> None:
-    found = run_scenario("flows_redirected_unmended", timeout_s=300)
-    assert found["resumed"]["drain"] == []

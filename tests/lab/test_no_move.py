@@ -3,26 +3,26 @@
 import pytest
 
 from tests.lab.conftest import Findings, RunScenario
+from tests.lab.scenarios.no_move import CHARON_RESTART_S, FAULTS
 from tests.missed_times import expect_in_time
 
 pytestmark = pytest.mark.lab
 
-_TIMEOUT_S = 150
-_SCENARIOS = ("gossipsa_killed", "mesh_filtered", "charon_restarted")
+
+@pytest.fixture(scope="module")
+def findings(run_scenario: RunScenario) -> Findings:
+    return run_scenario("no_move", timeout_s=240)
 
 
-@pytest.fixture(scope="module", params=_SCENARIOS)
-def findings(request: pytest.FixtureRequest, run_scenario: RunScenario) -> Findings:
-    return run_scenario(request.param, timeout_s=_TIMEOUT_S)
-
-
-def test_no_client_moves(findings: Findings) -> None:
+@pytest.mark.parametrize("fault", FAULTS)
+def test_no_client_moves(findings: Findings, fault: str) -> None:
     assert findings["clients"]
-    assert findings["serving"] == dict.fromkeys(findings["clients"], "a")
+    assert findings["faults"][fault]["serving"] == dict.fromkeys(findings["clients"], "a")
 
 
-def test_no_ike_message_is_exchanged(findings: Findings) -> None:
-    assert findings["exchanges"] == {}
+@pytest.mark.parametrize("fault", FAULTS)
+def test_no_ike_message_is_exchanged(findings: Findings, fault: str) -> None:
+    assert findings["faults"][fault]["exchanges"] == {}
 
 
 def test_clients_can_rekey_afterwards(findings: Findings) -> None:
@@ -37,14 +37,12 @@ def test_bystanders_lose_no_ping(findings: Findings) -> None:
     assert findings["bystander_pings_lost"] == 0
 
 
-@pytest.mark.parametrize("scenario", ["gossipsa_killed", "mesh_filtered"])
-def test_faults_beside_the_ike_daemon_lose_no_ping(scenario: str, run_scenario: RunScenario) -> None:
-    findings = run_scenario(scenario, timeout_s=_TIMEOUT_S)
-    assert set(findings["pings_lost"].values()) == {0}
+@pytest.mark.parametrize("fault", ["gossipsa_killed", "mesh_filtered"])
+def test_faults_beside_the_ike_daemon_lose_no_ping(findings: Findings, fault: str) -> None:
+    assert set(map(max, findings["faults"][fault]["pings_lost"].values())) == {0}
 
 
-def test_traffic_goes_on_while_charon_is_away(run_scenario: RunScenario) -> None:
-    findings = run_scenario("charon_restarted", timeout_s=_TIMEOUT_S)
-    away_s = findings["fault_s"]
-    slow = {name: s for name, s in findings["silence_s"].items() if s > away_s / 2}
+def test_traffic_goes_on_while_charon_is_away(findings: Findings) -> None:
+    silences_s = findings["faults"]["charon_killed"]["silences_s"]
+    slow = {name: s for name, s in silences_s.items() if s > CHARON_RESTART_S / 2}
     expect_in_time(not slow, slow, has_ended=findings["answered_at_end"])

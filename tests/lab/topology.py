@@ -322,12 +322,6 @@ def lead_to(address: str, gateway: Gateway) -> None:
     _ip(ROUTER, [f"route replace {address} via {gateway.address}"])
 
 
-def announce_address(gateway: Gateway, address: str) -> None:
-    """Give a gateway of the LAN an address as its network manager would: the link is told."""
-    _ip(gateway.name, [f"address add {address}/32 dev {gateway.wan}"])
-    in_namespace(gateway.name, ["busybox", "arping", "-U", "-c", "1", "-I", gateway.wan, address])
-
-
 def remove_address(gateway: Gateway, address: str) -> None:
     """Take a service address off whatever interface of a gateway has it: it does not outlast a power cut."""
     _ip(gateway.name, [f"address flush to {address}"])
@@ -407,7 +401,7 @@ def _join_router(name: str, interface: str, address: str, router_address: str) -
     )
 
 
-def server_routes(gateway: Gateway) -> list[str]:
+def _server_routes(gateway: Gateway) -> list[str]:
     """The `ip` commands that add the server's routes to a gateway and its pools."""
     leg = towards(gateway.name)
     return [
@@ -432,7 +426,7 @@ def _join_server(gateway: Gateway) -> None:
         gateway.name,
         [f"address add {gateway.inner_address}/24 dev {gateway.lan}", f"link set {gateway.lan} up"],
     )
-    _ip(SERVER, [f"link set {leg} up", *server_routes(gateway)])
+    _ip(SERVER, [f"link set {leg} up", *_server_routes(gateway)])
 
 
 def _add_ipv6() -> None:

@@ -1,19 +1,10 @@
-"""The ways in which a service address can cost a living gateway its clients.
+"""The ways in which a service address can cost a living gateway its clients."""
 
-Each scenario also runs without what mends it, as NAME_unmended: then it has to do harm, or it shows nothing.
-The daemons are forks of this process, and have what is patched here.
-"""
-
-import contextlib
 import time
 from collections.abc import Callable
 from pathlib import Path
 from typing import Any
-from unittest import mock
 
-from gossipsa.backends.addresses import host
-from gossipsa.core.addresses.paths import PathProbes
-from gossipsa.core.failover.reclaim import Reclaim
 from tests.lab import topology
 from tests.lab.client_kind import ClientKind
 from tests.lab.laboratory import Laboratory
@@ -36,10 +27,10 @@ _ON_A_LAN = ClientKind(service="lan", is_masqueraded=True, has_mobike=False)
 _ROUTED = ClientKind(service="route", is_masqueraded=True)
 
 
-def trap_untested_path(results: Path, *, is_mended: bool = True) -> dict[str, Any]:
+def trap_untested_path(results: Path) -> dict[str, Any]:
     """Another gateway takes the address of one that it cannot see, to which the router goes on sending.
 
-    Unmended it calls the clients at once, and their answers end their IKE_SAs at the living gateway.
+    Without the path test, the clients' responses to the standby would end their IKE_SAs at the owner.
     """
 
     def spring(lab: Laboratory) -> int:
@@ -51,16 +42,13 @@ def trap_untested_path(results: Path, *, is_mended: bool = True) -> dict[str, An
         topology.join(_A)
         return since_ns
 
-    with (
-        contextlib.nullcontext() if is_mended else mock.patch.object(PathProbes, "is_open", return_value=True)
-    ):
-        return _watch(results, _ON_A_LAN, spring, is_mended=is_mended)
+    return _watch(results, _ON_A_LAN, spring)
 
 
-def trap_roam_events(results: Path, *, is_mended: bool = True) -> dict[str, Any]:
+def trap_roam_events(results: Path) -> dict[str, Any]:
     """The address of another gateway comes to the one that has the clients.
 
-    Unmended its charon follows the host's addresses, and speaks from one that the clients' NAT keeps out.
+    With `roam_events`, its charon would then send from an address that the clients' NAT keeps out.
     With `install_routes = no` it asks the kernel in another way, and only tells them of the new address.
     """
 
@@ -72,17 +60,15 @@ def trap_roam_events(results: Path, *, is_mended: bool = True) -> dict[str, Any]
         time.sleep(_PROBING_S)
         return since_ns
 
-    kind = ClientKind(
-        service="route", is_masqueraded=True, installs_routes=True, has_roam_events=not is_mended
-    )
-    return _watch(results, kind, spring, is_mended=is_mended)
+    kind = ClientKind(service="route", is_masqueraded=True, installs_routes=True)
+    return _watch(results, kind, spring)
 
 
-def trap_path_returns(results: Path, *, is_mended: bool = True) -> dict[str, Any]:
+def trap_path_returns(results: Path) -> dict[str, Any]:
     """The router sends to the taker of a living gateway, and back to that gateway when the taker dies.
 
     The clients have seen higher numbers by then, and drop what their gateway sends. It learns of that when
-    the taker is back. Unmended it does not call them, and does not go above those numbers.
+    the taker is back. It must then reclaim the clients, and continue above those numbers.
     """
 
     def spring(lab: Laboratory) -> int:
@@ -102,24 +88,21 @@ def trap_path_returns(results: Path, *, is_mended: bool = True) -> dict[str, Any
         lab.power_on("b", without_power=("c",))
         return lab.timeline.set_origin("b", "is back")
 
-    with contextlib.nullcontext() if is_mended else mock.patch.object(Reclaim, "left_to_us"):
-        return _watch(results, _ON_A_LAN, spring, is_mended=is_mended)
+    return _watch(results, _ON_A_LAN, spring)
 
 
-def trap_route_lingers(results: Path, *, is_mended: bool = True) -> dict[str, Any]:
+def trap_route_lingers(results: Path) -> dict[str, Any]:
     """The router knows two routes to the address: that of a dead gateway until the hold time of BGP ends.
 
-    Unmended they have the same metric.
+    The new owner's route must have the better metric.
     """
-    alike = mock.patch.object(host, "_METRIC_LAST", host.METRIC_FIRST)
-    with contextlib.nullcontext() if is_mended else alike:
-        return _watch(results, _ROUTED, lambda lab: lab.power_cut("a"), is_mended=is_mended)
+    return _watch(results, _ROUTED, lambda lab: lab.power_cut("a"))
 
 
-def trap_boot(results: Path, *, is_mended: bool = True) -> dict[str, Any]:
+def trap_boot(results: Path) -> dict[str, Any]:
     """A gateway boots whose address another one has taken, and its gossipsa does not start.
 
-    Unmended the address stands in the configuration of its network; else `gossipsa addresses boot` is run.
+    `gossipsa addresses boot` must leave the address with its new holder.
     """
 
     def spring(lab: Laboratory) -> int:
@@ -131,18 +114,13 @@ def trap_boot(results: Path, *, is_mended: bool = True) -> dict[str, Any]:
         topology.empty_kernel(_A)
         topology.drop_unsealed(_A)
         topology.mend(_A)
-        if is_mended:
-            lab.nodes["a"].command("addresses", "boot", timeout_s=_TIMEOUT_S)
-        else:
-            topology.announce_address(_A, _ADDRESS)
+        lab.nodes["a"].command("addresses", "boot", timeout_s=_TIMEOUT_S)
         return since_ns
 
-    return _watch(results, _ON_A_LAN, spring, is_mended=is_mended)
+    return _watch(results, _ON_A_LAN, spring)
 
 
-def _watch(
-    results: Path, kind: ClientKind, spring: Callable[[Laboratory], int], *, is_mended: bool
-) -> dict[str, Any]:
+def _watch(results: Path, kind: ClientKind, spring: Callable[[Laboratory], int]) -> dict[str, Any]:
     """`spring` sets the trap off, and returns from when on the clients' silence counts."""
     with Laboratory(results, clients=_CLIENTS, bystanders=1, kind=kind) as lab:
         lab.start_gateways()
@@ -159,8 +137,6 @@ def _watch(
         return {
             "figures": figures,
             "silences_s": silences,
-            # A charon that has given a client up sends what is for it by the default route.
-            "leaks_on_purpose": not is_mended,
             "rekeyed_ike": sorted(rekeyed),
             **watched.findings(since_ns, end_ns),
         }

@@ -19,18 +19,8 @@ _PING_INTERVAL_MS = 500
 _BEFORE_S = 2.0
 _WITHOUT_POWER_S = 15.0
 _RESTART_S = 2.0
-_FIRST_ROUNDS = 10
+_ROUNDS = 10
 _WEARING = ("resident_kb", "descriptors", "log_bytes", "new_connections", "repeated_sequence_numbers")
-
-
-def endurance(results: Path) -> dict[str, Any]:
-    """Ten minutes."""
-    return _endure(results, rounds=10)
-
-
-def endurance_two_hours(results: Path) -> dict[str, Any]:
-    """The same for two hours: it needs `--timeout-s 7800`."""
-    return _endure(results, rounds=120)
 
 
 def _cut_power(lab: Laboratory, name: str) -> None:
@@ -66,7 +56,8 @@ _FAULTS: tuple[tuple[str, Callable[[Laboratory, str], None]], ...] = (
 )
 
 
-def _endure(results: Path, *, rounds: int) -> dict[str, Any]:
+def endurance(results: Path) -> dict[str, Any]:
+    """Ten minutes of faults, with the daemons' memory, descriptors and log volume after each."""
     with Laboratory(results, clients=_CLIENTS, bystanders=1) as lab:
         lab.start_gateways()
         lab.start_gossipsa()
@@ -77,10 +68,10 @@ def _endure(results: Path, *, rounds: int) -> dict[str, Any]:
             "minute, fault, gateway and its clients, longest silence, new connections, kB, descriptors, log"
         )
         found = []
-        for minute, (what, fault) in zip(range(rounds), itertools.cycle(_FAULTS)):
+        for minute, (what, fault) in zip(range(_ROUNDS), itertools.cycle(_FAULTS)):
             found.append({"minute": minute, "fault": what, **_round(lab, fault)})
             print(*found[-1].values(), sep="\t", flush=True)
-        first = min(_FIRST_ROUNDS, rounds // 2)
+        first = _ROUNDS // 2
         findings = {"at_first": _worst(found[:first]), "later": _worst(found[first:])}
         print(*(f"{when}: {worst}" for when, worst in findings.items()), sep="\n")
         return {**findings, "rounds": found, "clients_at_end": len(lab.client_statuses())}

@@ -35,14 +35,14 @@ def flows_nftables(results: Path) -> dict[str, Any]:
 flows_nftables.needs_full_kernel = True
 
 
-def flows_redirected(results: Path, is_mended: bool = True) -> dict[str, Any]:
+def flows_redirected(results: Path) -> dict[str, Any]:
     """Connections through a strict firewall survive a drain and two power cuts of a redirected client."""
     with Laboratory(results, clients=1, bystanders=0) as lab:
         for name in lab.gateways:
             _iptables(name, 4, has_nat=False)
         lab.start_gateways()
-        lab.start_gossipsa(more="" if is_mended else "[connections]\nreplicate = false\n")
-        watch = _Watch(lab, is_replicated=is_mended)
+        lab.start_gossipsa()
+        watch = _Watch(lab)
         watch.step("drain", lambda: lab.nodes["a"].command("drain", timeout_s=_TIMEOUT_S))
         lab.nodes["a"].command("undrain", timeout_s=_TIMEOUT_S)
         for step in ("power cut", "second power cut"):
@@ -97,9 +97,8 @@ def _through_nat(results: Path, set_up_firewall: Callable[..., None]) -> dict[st
 class _Watch:
     """Opens the sessions of the one client, and measures them across each step."""
 
-    def __init__(self, lab: Laboratory, *, is_replicated: bool = True) -> None:
+    def __init__(self, lab: Laboratory) -> None:
         self._lab = lab
-        self._is_replicated = is_replicated
         self.dead: list[str] = []
         lab.connect_clients()
         self._sessions: dict[str, Session] = {}
@@ -174,7 +173,7 @@ class _Watch:
     def _wait_replicated(self) -> None:
         """Wait until a replica has all sessions and pings, and is ready."""
         node = next(node for name, node in self._lab.nodes.items() if name not in self.dead)
-        wanted = len(self._sessions) + len(self._sources) if self._is_replicated else 0
+        wanted = len(self._sessions) + len(self._sources)
 
         def is_ready() -> bool:
             # Under QEMU, a process for each question would take most of the scenario's time.

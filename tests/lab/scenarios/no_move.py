@@ -1,109 +1,75 @@
 """Faults after which no client may move: the gateway still serves, whatever the mesh believes."""
 
 import time
-from collections import Counter
-from collections.abc import Callable
 from pathlib import Path
 from typing import Any
 
 from tests.lab import topology
-from tests.lab.capture import Capture, repeated_sequence_numbers
 from tests.lab.gossipsa_node import filter_mesh
 from tests.lab.laboratory import Laboratory
-from tests.lab.traffic.programs import all_answered_at
+from tests.lab.waiting import wait_until
+from tests.lab.watched_clients import WatchedClients
 
 _CLIENTS = 10
-_SETTLE_S = 2.0
 # Several times what the mesh needs to find a gateway dead.
 _WATCH_S = 8.0
 _GOSSIPSA_RESTART_S = 5.0
-_CHARON_RESTART_S = 3.0
+CHARON_RESTART_S = 3.0
 
 
-def gossipsa_killed(results: Path) -> dict[str, Any]:
-    """The daemon of gateway a is killed, and started again by its supervisor after some seconds."""
-
-    def fault(lab: Laboratory) -> None:
-        lab.nodes["a"].kill()
-        time.sleep(_GOSSIPSA_RESTART_S)
-        lab.nodes["a"].start()
-        lab.timeline.note("a", "gossipsa started again")
-
-    return _watch(results, "gossipsa killed", fault)
-
-
-def mesh_filtered(results: Path) -> dict[str, Any]:
-    """The mesh port of gateway a is filtered; its IKE daemon answers."""
-
-    def fault(lab: Laboratory) -> None:
-        filter_mesh(topology.GATEWAY["a"])
-
-    return _watch(results, "mesh port filtered", fault)
-
-
-def charon_restarted(results: Path) -> dict[str, Any]:
-    """The IKE daemon of gateway a is killed, and started again by its supervisor."""
-
-    def fault(lab: Laboratory) -> None:
-        charon = lab.gateways["a"]
-        charon.kill()
-        time.sleep(_CHARON_RESTART_S)
-        charon.start()
-        charon.wait_ready()
-        lab.timeline.note("a", "charon started again, configuration loaded")
-
-    # This restart takes longer than the default delay of a switchover.
-    return _watch(results, "charon killed", fault, ike_daemon_absence_ms=10_000)
-
-
-def _watch(results: Path, what: str, fault: Callable[[Laboratory], None], **takeover: int) -> dict[str, Any]:
+def no_move(results: Path) -> dict[str, Any]:
+    """On gateway a, gossipsa is killed, then the mesh port is filtered, and then charon is killed."""
     with Laboratory(results, clients=_CLIENTS) as lab:
         lab.start_gateways()
-        lab.start_gossipsa(**takeover)
-        lab.connect_bystanders()
-        lab.connect_clients()
-        lab.wait_replicated(copies=1)
-        capture = Capture(topology.CLIENT.name, topology.CLIENT.wan, lab.scratch / "client.pcap")
-        before = lab.client_statuses()
-        pings, bystander_pings = lab.ping_clients(), lab.ping_bystanders()
-        time.sleep(_SETTLE_S)
-        fault_ns = lab.timeline.set_origin("a", what)
-        fault(lab)
-        fault_s = (time.time_ns() - fault_ns) / 10**9
-        time.sleep(_WATCH_S)
+        # charon's restart takes longer than the default delay of a switchover.
+        lab.start_gossipsa(ike_daemon_absence_ms=10_000)
+        clients = WatchedClients(lab)
+        began_ns, periods, serving = time.time_ns(), {}, {}
+        for name, fault in FAULTS.items():
+            lab.wait_replicated(copies=2)
+            fault_ns = lab.timeline.set_origin("a", name)
+            fault(lab)
+            time.sleep(_WATCH_S)
+            periods[name], serving[name] = (fault_ns, time.time_ns()), lab.gateways_serving()
         end_ns = time.time_ns()
-        serving = lab.gateways_serving()
-        names = list(before)
-        # IKE still works at the gateway that serves them.
-        rekeyed_children = lab.rekey_children(names)
-        rekeyed_ike = lab.rekey_ike(names)
-        logs, bystander_logs = pings.stop(), bystander_pings.stop()
-        packets = capture.stop()
-        lab.add_daemon_events(lab.timeline, fault_ns, end_ns)
-        print(lab.timeline.table())
+        rekeyed_children = lab.rekey_children(clients.names)
+        rekeyed_ike = lab.rekey_ike(clients.names)
+        clients.stop()
         return {
-            "clients": names,
-            "serving": serving,
-            "fault_s": fault_s,
-            "answered_at_end": all_answered_at(logs.values(), end_ns),
-            "exchanges": dict(packets.exchanges_between(fault_ns, end_ns)),
-            "pings_lost": {
-                name: logs[status.virtual_address].lost_between(fault_ns, end_ns)
-                for name, status in before.items()
+            "faults": {
+                name: {
+                    "serving": serving[name],
+                    "exchanges": dict(clients.packets.exchanges_between(*period)),
+                    "pings_lost": clients.pings_lost(*period),
+                    "silences_s": clients.silences(*period),
+                }
+                for name, period in periods.items()
             },
-            "silence_s": {
-                name: logs[status.virtual_address].silence_s(fault_ns, end_ns)
-                for name, status in before.items()
-            },
-            "bystander_pings_lost": sum(
-                log.lost_between(fault_ns, end_ns) for log in bystander_logs.values()
-            ),
             "rekeyed_children": rekeyed_children,
             "rekeyed_ike": rekeyed_ike,
-            "repeated_sequence_numbers": repeated_sequence_numbers(packets.esp),
-            "reported": {
-                name: dict(Counter(report.event for report in node.reports()))
-                for name, node in lab.nodes.items()
-            },
-            "timeline": lab.timeline.rows(),
+            **clients.findings(began_ns, end_ns),
         }
+
+
+def _kill_gossipsa(lab: Laboratory) -> None:
+    lab.nodes["a"].kill()
+    time.sleep(_GOSSIPSA_RESTART_S)
+    lab.nodes["a"].start()
+
+
+def _filter_mesh(lab: Laboratory) -> None:
+    filter_mesh(topology.GATEWAY["a"])
+    time.sleep(_WATCH_S)
+    topology.in_namespace("a", ["iptables-legacy", "-w", "-F"])
+    wait_until(lab.nodes["a"].sees_all_members, timeout_s=60, what="gossipsa of a to see the mesh")
+
+
+def _kill_charon(lab: Laboratory) -> None:
+    charon = lab.gateways["a"]
+    charon.kill()
+    time.sleep(CHARON_RESTART_S)
+    charon.start()
+    charon.wait_ready()
+
+
+FAULTS = {"gossipsa_killed": _kill_gossipsa, "mesh_filtered": _filter_mesh, "charon_killed": _kill_charon}
