@@ -9,7 +9,7 @@ DEMO_STAMP := $(VENV)/.installed-demo
 # Container images often set this. Every pytest process would then compile all tests again.
 unexport PYTHONDONTWRITEBYTECODE
 
-.PHONY: demo playground check collect test test-all test-long pins lab lab-sid chaos endurance browser bench package deb lint reference sim campaign fuzz model clean
+.PHONY: demo playground check collect test test-all test-full test-release test-long pins lab lab-sid chaos endurance browser bench package deb lint reference sim campaign fuzz model clean
 
 demo: $(DEMO_STAMP)
 	$(BIN)/gossipsa demo --out out/demo --format png
@@ -34,17 +34,20 @@ test: $(STAMP)
 test-all: $(STAMP)
 	GOSSIPSA_SLOW=1 tests/run
 
-# test-all, test-long and lab together run every test. The last two record their results in out/results,
-# and with RESUME=1 they run only what failed or is missing there.
+# All suites, without or with the few tests that are left to a release. Needs root.
+# These targets, test-long and lab record each result in out/results. RESUME=1 runs only what failed or is missing there.
+test-full test-release: collect
+	RESUME=$(RESUME) tests/run $(@:test-%=%)
+
 RECORD = --record=out/results/$@$(PART:%=-%) $(if $(RESUME),--resume)
 
 test-long: $(STAMP)
 	$(BIN)/pytest -m 'long and not lab' -n auto --dist worksteal $(RECORD)
 
-# Real kernels, on Debian 12 and 13. Needs root. GOSSIPSA_LAB_SYSTEMS=debian13 selects one system,
-# and PART=scenarios, acceptance, matrix or other one part.
+# Real kernels. Needs root. GOSSIPSA_LAB_SYSTEMS=debian13 runs every test on that system,
+# and PART=scenarios, acceptance, matrix or other selects one part.
 lab: $(STAMP)
-	GOSSIPSA_LAB=required $(BIN)/pytest -m lab$(PART:%=_%) -n auto --dist loadgroup --no-loadscope-reorder $(RECORD)
+	GOSSIPSA_LAB=required $(BIN)/pytest -m 'lab$(PART:%=_%) and not release' -n auto --dist loadgroup --no-loadscope-reorder $(RECORD)
 
 # Takeovers on Debian unstable, which changes daily and is therefore not part of CI. Needs root.
 lab-sid: $(STAMP)
@@ -55,7 +58,6 @@ lab-sid: $(STAMP)
 chaos endurance: $(STAMP)
 	$(BIN)/python -m tests.lab.acceptance.chaos $(SEED) $(HISTORY) $(CLIENTS:%=--clients %) $(FAULTS:%=--faults %) $(MESH:%=--mesh %)
 
-# About an hour.
 endurance: CLIENTS = 25
 endurance: FAULTS = 60
 

@@ -5,13 +5,14 @@ from __future__ import annotations
 import contextlib
 import functools
 import gc
+import re
 from collections.abc import Generator, Iterator
 from pathlib import Path
 
 import pytest
 from hypothesis import HealthCheck, settings
 
-pytest_plugins = ["tests.missed_times", "tests.resume"]
+pytest_plugins = ["tests.resume", "tests.missed_times"]
 
 # No test judges speed. `--hypothesis-profile explore` draws new examples on every run.
 settings.register_profile("explore", deadline=None, suppress_health_check=[HealthCheck.too_slow])
@@ -61,6 +62,12 @@ _SLOW_NAMES = {
 """Further slow files, by their name in any directory."""
 _QUICK = ("core/failover/", "core/mesh/", "core/test_", "ikev2/", "ipsec/", "wire/")
 """Paths that `make check` runs."""
+_FOR_RELEASES = (
+    *("tests/lab/test_fleet.py", "tests/lab/test_release_upgrade.py", "tests/lab/test_kubernetes.py"),
+    *("tests/lab/test_endurance.py", "tests/lab/test_interruptions.py::test_no_interruption_repeats"),
+    "tests/lab/test_flows.py::.*nftables",  # QEMU
+)
+"""Patterns for the IDs of the tests that `make test-full` leaves to `make test-release`."""
 _LAB_PARTS = {
     "lab_matrix": "history",
     "lab_acceptance": "package_for",
@@ -73,6 +80,7 @@ _LAB_PARTS = {
 def pytest_configure(config: pytest.Config) -> None:
     config.addinivalue_line("markers", "virtual_time: deterministic; runs at low priority, is never retried")
     config.addinivalue_line("markers", "slow: `make test-all` and CI run it, and `make test` does not")
+    config.addinivalue_line("markers", "release: `make test-release` runs it, and `make test-full` does not")
     config.addinivalue_line("markers", "quick: `make check` runs it")
     config.addinivalue_line("markers", "installs_singly: its takeovers may bypass an armed standby")
     for part in _LAB_PARTS:
@@ -109,6 +117,8 @@ def pytest_collection_modifyitems(items: list[pytest.Item]) -> Generator[None, N
     for item in items:
         for marker in filter(None, (*_markers_of(item.path), _lab_part(item))):
             item.add_marker(marker)
+        if re.match("|".join(_FOR_RELEASES), item.nodeid):
+            item.add_marker("release")
     yield
     items.sort(key=lambda item: ("", *_LAB_PARTS).index(_lab_part(item)))
 

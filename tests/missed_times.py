@@ -4,15 +4,15 @@ A missed time does not end its test, so it cannot hide a later assertion. A wait
 time, because what it waits for might never happen.
 """
 
-import re
 from collections.abc import Generator
 from pathlib import Path
 
 import pytest
 
+from tests.resume import without_group
+
 _missed: list[list[str]] = []
 """While a test runs, its one element has the times that the test has missed."""
-_XDIST_GROUP = re.compile(r"@[^\]]*$")
 
 
 class _MissedTimeError(AssertionError):
@@ -80,7 +80,7 @@ class _Retryable:
 
     def pytest_runtest_logreport(self, report: pytest.TestReport) -> None:
         if report.failed and getattr(report, "missed_time", False):
-            self._tests.append(_XDIST_GROUP.sub("", report.nodeid))
+            self._tests.append(without_group(report.nodeid))
 
     def pytest_sessionfinish(self, session: pytest.Session, exitstatus: int) -> None:
         # pytest's count includes collection errors and crashed workers.

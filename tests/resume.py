@@ -1,12 +1,41 @@
-"""A pytest plugin that records each result at once, so that a run can be watched, stopped and resumed."""
+"""A pytest plugin that records each result at once, so that a run can be watched, stopped and resumed.
 
+`python -m tests.resume FILE...` sums up such records, also while they grow.
+"""
+
+import re
+import subprocess
+import sys
+from collections import Counter
 from pathlib import Path
+from typing import NamedTuple
 
 import pytest
 
+_LINE = re.compile(r"^(passed|failed|skipped) ([\d.]+) (\S+) (.+)\n", re.MULTILINE)
+
+
+class Result(NamedTuple):
+    outcome: str
+    seconds: float
+    commit: str
+
+
+def read(file: Path) -> dict[str, Result]:
+    """Return the latest result of each test."""
+    lines = _LINE.findall(file.read_text())
+    return {test: Result(outcome, float(seconds), commit) for outcome, seconds, commit, test in lines}
+
+
+def without_group(test: str) -> str:
+    """Remove what pytest-xdist appends to the ID of a test in a group."""
+    return re.sub(r"@[^\]]*$", "", test)
+
 
 def pytest_addoption(parser: pytest.Parser) -> None:
-    parser.addoption("--record", type=Path, metavar="FILE", help="write a line per test: result, seconds, ID")
+    parser.addoption(
+        "--record", type=Path, metavar="FILE", help="list each test's result, seconds, commit, ID"
+    )
     parser.addoption("--resume", action="store_true", help="run only what failed or is missing in --record")
 
 
@@ -20,19 +49,23 @@ def pytest_configure(config: pytest.Config) -> None:
         config.pluginmanager.register(_Recorder(file))
 
 
+@pytest.hookimpl(trylast=True)
 def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> None:
     if config.getoption("resume"):
-        lines = (line.split(" ", 2) for line in config.getoption("record").read_text().splitlines())
         # Some lab tests run their scenario before they skip, so those are not repeated either.
-        done = {test for result, _, test in lines if result != "failed"}
-        config.hook.pytest_deselected(items=[item for item in items if item.nodeid in done])
-        items[:] = [item for item in items if item.nodeid not in done]
+        done = {
+            test for test, result in read(config.getoption("record")).items() if result.outcome != "failed"
+        }
+        config.hook.pytest_deselected(items=[item for item in items if without_group(item.nodeid) in done])
+        items[:] = [item for item in items if without_group(item.nodeid) not in done]
 
 
 class _Recorder:
     def __init__(self, file: Path) -> None:
         self._file = file
         self._was_empty = not file.read_text()
+        describe = "git describe --always --dirty --abbrev=8 2>/dev/null || echo unknown"
+        self._commit = subprocess.getoutput(describe)
         self._failures = file.with_name(f"{file.name}.failures")
         """pytest itself explains failures only at the end, which may be hours away."""
         if self._was_empty:
@@ -44,12 +77,36 @@ class _Recorder:
         if report.failed:
             with self._failures.open("a") as text:
                 print(f"== {report.nodeid}", report.longreprtext, report.capstdout, sep="\n", file=text)
-        if report.when == "teardown":
+        # The report about a crashed worker belongs to no phase.
+        if report.when not in ("setup", "call"):
             reports = self._reports.pop(report.nodeid)
             result = min((each.outcome for each in reports), key=("failed", "skipped", "passed").index)
             with self._file.open("a") as lines:
-                print(result, f"{sum(each.duration for each in reports):.1f}", report.nodeid, file=lines)
+                print(
+                    result,
+                    f"{sum(each.duration for each in reports):.1f}",
+                    self._commit,
+                    without_group(report.nodeid),
+                    file=lines,
+                )
 
     def pytest_sessionfinish(self, session: pytest.Session) -> None:
         if session.exitstatus == pytest.ExitCode.NO_TESTS_COLLECTED and not self._was_empty:
             session.exitstatus = pytest.ExitCode.OK
+
+
+def summary(file: Path) -> str:
+    results = read(file)
+    counts = Counter(each.outcome for each in results.values())
+    outcomes = ", ".join(f"{counts[each]} {each}" for each in ("passed", "failed", "skipped"))
+    minutes = sum(each.seconds for each in results.values()) / 60
+    commits = ", ".join(dict.fromkeys(each.commit for each in results.values()))
+    failed = (f"  FAILED {test}" for test, each in results.items() if each.outcome == "failed")
+    return "\n".join((f"{file}: {outcomes}; {minutes:.0f} min in all workers; commits: {commits}", *failed))
+
+
+if __name__ == "__main__":
+    try:
+        print(*(summary(Path(name)) for name in sys.argv[1:]), sep="\n")
+    except OSError as error:
+        sys.exit(f"cannot read {error.filename}: {error.strerror}; name the .results files of a run")

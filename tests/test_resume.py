@@ -4,6 +4,8 @@ import subprocess
 import sys
 from pathlib import Path
 
+from tests.resume import summary
+
 TESTS = """
 import pathlib, pytest
 
@@ -12,6 +14,7 @@ def cleanup():
     yield
     assert pathlib.Path(__file__).with_name("fixed").exists()
 
+@pytest.mark.xdist_group("group")
 def test_first(): pass
 def test_second(cleanup): pass
 def test_third(): pass
@@ -30,6 +33,7 @@ def test_resuming_runs_only_the_rest(tmp_path):
             "--disable-plugin-autoload",
             "-p",
             "tests.resume",
+            *("-p", "xdist.plugin"),
             tmp_path,
         ]
         done = subprocess.run(
@@ -41,7 +45,9 @@ def test_resuming_runs_only_the_rest(tmp_path):
     before, after = ["first passed", "second failed"], ["second passed", "third passed"]
     assert run("--exitfirst") == (1, before)
     assert 'with_name("fixed")' in (tmp_path / "results.failures").read_text()
+    assert "1 passed, 1 failed" in summary(record)
     (tmp_path / "fixed").touch()
-    assert run("--resume") == run("--resume") == (0, before + after)
+    assert run("--resume", "-n1", "--dist=loadgroup") == run("--resume") == (0, before + after)
+    assert "3 passed, 0 failed" in summary(record)
     assert run() == (0, ["first passed", *after])
     assert not (tmp_path / "results.failures").exists()

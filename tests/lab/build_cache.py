@@ -3,6 +3,7 @@
 import hashlib
 import os
 import shutil
+import time
 from collections.abc import Callable, Collection, Iterable, Iterator
 from pathlib import Path
 
@@ -43,7 +44,7 @@ def copy_built(kind: str, key: Callable[[], str], build: Callable[[Path], None],
             build(partial)
             # A source that was edited during the build may or may not be in the result.
             kept = partial.rename(kept) if key() == kept.name else partial
-        os.utime(kept)
+        os.utime(kept, ns=(time.time_ns(),) * 2)
         shutil.copytree(kept, target, dirs_exist_ok=True)
         shutil.rmtree(partial, ignore_errors=True)
         for old in sorted(shelf.iterdir(), key=lambda each: each.stat().st_mtime_ns)[:-KEPT_MAX]:

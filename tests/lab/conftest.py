@@ -91,9 +91,7 @@ def run_scenario(
         found = kept[name]
         if isinstance(found, kernel.KernelUnavailableError):
             reason = f"the lab cannot run on {system.name}: {found}"
-            # Debian keeps the sources of the last release alone, and makes this kernel seldom anew.
-            is_optional = isinstance(found, kernel.InterfacesUnavailableError)
-            if is_optional or os.environ.get(LAB_ENVIRONMENT_NAME) != "required":
+            if os.environ.get(LAB_ENVIRONMENT_NAME) != "required":
                 pytest.skip(reason)
             pytest.fail(f"it is required, and {reason}", pytrace=False)
         if isinstance(found, Exception):

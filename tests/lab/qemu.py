@@ -1,4 +1,4 @@
-"""Debian's ordinary kernel, emulated by QEMU, for what user-mode Linux lacks: nftables and XFRM interfaces.
+"""Debian's ordinary kernel, emulated by QEMU, for what user-mode Linux lacks: NAT with nftables.
 
 The guest has no network device. Its root is the system's directory, shared read-only by 9p. While the guest
 is busy, its clock follows the instructions that it executes, so a slow machine makes a job take longer

@@ -30,8 +30,7 @@ def run_scenario(
 
     A scenario that runs daemons of other releases or packages names their roots in an attribute `roots` of
     its function, a tuple of `DebianRoot`: they are made before, and have the same paths inside. One that
-    makes XFRM interfaces has an attribute `has_interfaces`. It runs under QEMU if user-mode Linux cannot get
-    them, as does one with an attribute `needs_full_kernel`.
+    makes XFRM interfaces has an attribute `has_interfaces`. One with `needs_full_kernel` runs under QEMU.
     One that changes cgroups has `needs_own_kernel`.
 
     Raises:
@@ -39,7 +38,7 @@ def run_scenario(
         JobTimeoutError: it did not end in time.
     """
     kernel.prepare(system)
-    if uses_qemu := uses_qemu or _needs_qemu(name, system):
+    if uses_qemu := uses_qemu or getattr(SCENARIOS[name], "needs_full_kernel", False):
         system = qemu.with_qemu(system)
         kernel.prepare(system)
     roots = make_roots(name)
@@ -81,18 +80,6 @@ def inherited_environment() -> dict[str, str]:
         CACHE_ENVIRONMENT_NAME: str(cache()),
         **{name: os.environ[name] for name in (PROFILE_ENVIRONMENT_NAME,) if name in os.environ},
     }
-
-
-def _needs_qemu(name: str, system: System) -> bool:
-    if getattr(SCENARIOS[name], "needs_full_kernel", False):
-        return True
-    # CI, which runs the lab on the machine's own system, has no time for QEMU.
-    if getattr(SCENARIOS[name], "has_interfaces", False) and system.root is not None:
-        try:
-            kernel.xfrm_interface_module(system)
-        except kernel.InterfacesUnavailableError:
-            return True
-    return False
 
 
 def compile_sources(system: System) -> None:

@@ -1,9 +1,14 @@
 """The chaos lab's language and its random histories. Needs no kernel."""
 
+import re
+
 import pytest
 
-from tests.lab.acceptance.chaos.draw import MESHES, draw, of_cell
+from tests.lab.acceptance.chaos.cells import LAYOUTS, chains
+from tests.lab.acceptance.chaos.draw import MESHES, draw
 from tests.lab.acceptance.chaos.history import ACTIONS, FIXED, MEETING, History, HistoryError
+from tests.lab.acceptance.manual import DOCS
+from tests.lab.acceptance.matrix.faults import FAULTS, cells_of
 
 
 @pytest.mark.parametrize("name", FIXED)
@@ -26,6 +31,31 @@ def test_every_action_is_drawn():
     assert {each.meets.verb for each in steps if each.meets} == set(MEETING)
 
 
+def test_some_seeds_run_without_the_slowdown_and_so_do_their_excerpts():
+    assert [draw(seed, clients=1, faults=1).excerpt(1).is_timed for seed in range(4)] == [
+        False,
+        True,
+        True,
+        True,
+    ]
+
+
+@pytest.mark.parametrize("layout", LAYOUTS)
+def test_the_chains_play_each_cell_once(layout):
+    steps = [step for history in chains(layout, cells_of(layout)).values() for step in history.steps]
+    assert sorted(each.arguments[0] for each in steps if each.verb == "fault") == sorted(cells_of(layout))
+
+
+def test_the_manual_has_a_row_for_each_fault():
+    names = re.findall(r"\| `([a-z-]+)` \|$", (DOCS / "faults.md").read_text(), re.MULTILINE)
+    assert names == [fault.name for fault in FAULTS]
+
+
+def test_the_manual_has_the_limit_of_each_fault():
+    limits = re.findall(r"\| (\d+|none) \| (?:both|pair|sites) \|", (DOCS / "faults.md").read_text())
+    assert limits == ["none" if fault.is_unsafe else f"{fault.outage_max_s:g}" for fault in FAULTS]
+
+
 def test_an_excerpt_keeps_the_faults_and_what_its_clients_did():
     history = History(
         "clients 2 pc\nroam pc*\nidle pc2\nfault pause.owner while rekey pc2\nrepair\nsleep pc1"
@@ -34,7 +64,9 @@ def test_an_excerpt_keeps_the_faults_and_what_its_clients_did():
 
 
 def test_the_ending_repairs_faults_and_tests_each_connected_client():
-    history = History(f"{of_cell('reboot.owner').text}terminate laptop s*\nfault drain.owner")
+    history = History(
+        "client laptop\nclient tablet\nclient phone\nsleep phone\nterminate l*\nfault drain.owner"
+    )
     added = [step.text for step in history.ending() if step.verb != "wait"]
     assert added == ["repair", "wake phone", "talk tablet phone", "rekey tablet phone", "check"]
 

@@ -14,7 +14,8 @@ from tests.lab.acceptance.chaos.allowances import (
     UNREPLICATED,
 )
 from tests.lab.acceptance.chaos.history import History
-from tests.lab.acceptance.chaos.judge import exceptions, timeline, violations
+from tests.lab.acceptance.chaos.judge import UNTIMED, exceptions, timeline, violations
+from tests.lab.acceptance.chaos.predictions import Prediction, Result
 from tests.lab.acceptance.chaos.probes import UP, missed_spans
 from tests.lab.acceptance.chaos.record import Check, ClientView, Lag, Played, Record, Served, Session
 from tests.lab.acceptance.matrix.mesh import HEALTHY, OFF, Status
@@ -34,6 +35,10 @@ GOOD = Record(
 
 def _lag(client, began_s, behind_s):
     return {"lags": [Lag(client, UP, began_s, began_s + behind_s, behind_s)]}
+
+
+def _step(**seen):
+    return {"steps": [*GOOD.steps, Played(STEPS[2], 80, 81, **seen)]}
 
 
 def _check(**change):
@@ -89,11 +94,25 @@ def test_only_the_time_in_which_the_twin_had_traffic_counts():
         ({"steps": [Played(STEPS[1], 0, 1, renumbered=["phone"])], "lags": []}, "never moved"),
         ({"clear_text": {"10.0.8.80 > 10.99.0.1 protocol 17": [60]}}, "clear text"),
         ({"repeated_sequence_numbers": 1}, "used twice"),
+        ({"incidents": [(60, "alpha: Traceback")]}, "Traceback"),
+        (_step(is_turned_away=True), "new client"),
+        (_step(prediction=Prediction({"b": 1}, 0, 0, []), result=Result({"b": 0}, [], 0)), "was wrong"),
+        (
+            _step(prediction=Prediction({"b": 1}, 0, 0, []), result=Result({"b": 1}, [], 0)),
+            "history is wrong",
+        ),
         ({"esp_packets": 0}, "no ESP"),
     ],
 )
 def test_each_violation_is_found(change, text):
     assert text in violations(replace(GOOD, **change))[-1].text
+    untimed = replace(GOOD, **change, is_timed=False)
+    is_only_late = text.startswith("more than")
+    assert (UNTIMED in exceptions(untimed), bool(violations(untimed))) == (is_only_late, not is_only_late)
+
+
+def test_an_outage_without_an_end_fails_without_the_slowdown_too():
+    assert violations(replace(GOOD, is_timed=False, lags=[Lag("phone", UP, 80, 81, 1, has_ended=False)]))
 
 
 def test_only_a_slightly_long_outage_that_has_ended_is_a_missed_time():

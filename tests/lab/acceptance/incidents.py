@@ -5,16 +5,10 @@ import math
 import re
 from collections.abc import Iterator, Sequence
 
-PATTERN = "|".join(
-    (
-        r"Traceback \(most recent call last\)",
-        r"\brequest-failed\b",
-        "Failed with result",
-        "with signal SIGKILL",
-        "Sending SIGKILL to PID",
-        "status=9/KILL",
-        "code=dumped",
-    )
+from tests.lab.tracebacks import first_traceback
+
+_OF_SYSTEMD = re.compile(
+    "Failed with result|with signal SIGKILL|Sending SIGKILL to PID|status=9/KILL|code=dumped"
 )
 _LINE = re.compile(r"^\[ *([\d.]+)\] (.*(?:\n +.*)*)", re.MULTILINE)
 
@@ -38,5 +32,6 @@ class Expected:
 def unexpected(journal: str, expected: Sequence[Expected]) -> Iterator[tuple[float, str]]:
     """Yield the time and text of each incident in the output of `journalctl -o short-monotonic`."""
     for seconds, text in _LINE.findall(journal):
-        if re.search(PATTERN, text) and not any(each.explains(float(seconds), text) for each in expected):
+        is_crash = _OF_SYSTEMD.search(text) or first_traceback(text)
+        if is_crash and not any(each.explains(float(seconds), text) for each in expected):
             yield float(seconds), text
