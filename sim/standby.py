@@ -15,7 +15,7 @@ class TakeoverPaths:
     """What the drivers of a run have done under rule R12."""
 
     can_arm: bool = False
-    """A driver has offered to arm clients. Sites and clients with only a ticket are never armed."""
+    """A driver has offered to arm clients. Clients with only a ticket are never armed."""
     forwarded: int = 0
     """How often prepared messages have given a client traffic."""
 

@@ -19,9 +19,6 @@ def standby(request: pytest.FixtureRequest, monkeypatch: pytest.MonkeyPatch) -> 
     def build_variant(cluster: Cluster, settings: ClusterSettings, **parts: object) -> None:
         if request.param == "unarmed":
             settings = replace(settings, import_delay_max_ns=0)
-        elif 0 < settings.sites < 1:
-            # Sites are never armed, so the seed must not make the client one.
-            settings = replace(settings, sites=0, connections_a_peer=1)
         build(cluster, settings, **parts)
         clusters.append(cluster)
 

@@ -37,15 +37,29 @@ _CASES = [
 ]
 
 
-@pytest.mark.parametrize(("procedure", "step", "fault"), _CASES)
-def test_fault_before_a_step_breaks_no_invariant(procedure: str, step: int, fault: str) -> None:
+def _interrupt(procedure: str, step: int, fault: str, *, is_site: bool) -> None:
     schedule = (
         f"g3 c1; 0 steps 500 +4000; 0 interrupt any {procedure} {step} {fault} +300; {_CAUSES[procedure]}"
     )
-    # With seed 1, the client is a site, which gets no traffic before its response.
-    outcome = run_schedule(parse_schedule(schedule), 2 if procedure == "forward" else 1)
+    # With seed 1, the client is a site. With seed 2, it has a virtual IP.
+    outcome = run_schedule(parse_schedule(schedule), 1 if is_site else 2)
     assert outcome.violation is None, f"{outcome.violation}\n{outcome.reproduction}"
     assert outcome.cluster.trace.counts["interrupted"] == 1, "the procedure did not reach this step"
+
+
+@pytest.mark.parametrize(("procedure", "step", "fault"), _CASES)
+def test_fault_before_a_step_breaks_no_invariant(procedure: str, step: int, fault: str) -> None:
+    _interrupt(procedure, step, fault, is_site=procedure != "forward")
+
+
+@pytest.mark.long
+@pytest.mark.parametrize(
+    ("procedure", "step", "fault"), [each for each in _CASES if "forward" in each.values]
+)
+def test_fault_while_an_armed_site_is_installed_breaks_no_invariant(
+    procedure: str, step: int, fault: str
+) -> None:
+    _interrupt(procedure, step, fault, is_site=True)
 
 
 @pytest.mark.parametrize(

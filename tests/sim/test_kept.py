@@ -18,7 +18,12 @@ SHORT = parse_schedule("g2 c1; 400 oneway c1 g2 ike +2000; 500 divide g1|g2,c1 +
 """The client speaks to a gateway that has no more than a copy."""
 
 
-@pytest.mark.parametrize("kept", [pytest.param(kept, id=kept.path.stem) for kept in SCHEDULES])
+def _case(kept: Kept, *, runs_armed: bool) -> object:
+    """CI replays each schedule once, with armed standbys, as the daemon has them by default."""
+    return pytest.param(kept, id=kept.path.stem, marks=() if runs_armed else pytest.mark.long)
+
+
+@pytest.mark.parametrize("kept", [_case(each, runs_armed=is_armed(each.schedule)) for each in SCHEDULES])
 def test_schedule_comes_to_its_marks_and_breaks_no_promise(kept: Kept) -> None:
     assert kept.marks, "list the marks that the schedule is kept for below it"
     run = run_kept(kept)
@@ -27,8 +32,7 @@ def test_schedule_comes_to_its_marks_and_breaks_no_promise(kept: Kept) -> None:
     assert run.paths.can_arm == is_armed(kept.schedule)
 
 
-@pytest.mark.long
-@pytest.mark.parametrize("kept", [pytest.param(kept, id=kept.path.stem) for kept in SCHEDULES])
+@pytest.mark.parametrize("kept", [_case(each, runs_armed=not is_armed(each.schedule)) for each in SCHEDULES])
 def test_schedule_breaks_no_promise_with_the_other_kind_of_standby(kept: Kept) -> None:
     other = with_standby(kept.schedule, armed=not is_armed(kept.schedule))
     outcome = run_schedule(other, kept.seed)

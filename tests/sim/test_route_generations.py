@@ -36,7 +36,6 @@ def _crash_owner(cluster: Cluster, faults: Faults) -> None:
     assert _generation(cluster) > before
 
 
-@pytest.mark.installs_singly
 def test_generation_rises_with_each_failover() -> None:
     cluster, faults = _start()
     _crash_owner(cluster, faults)
@@ -44,7 +43,6 @@ def test_generation_rises_with_each_failover() -> None:
 
 
 @pytest.mark.parametrize("at_owner", [True, False], ids=["at its owner", "at another gateway"])
-@pytest.mark.installs_singly
 def test_site_that_reconnects_wins_over_its_dead_gateway(at_owner: bool) -> None:
     cluster, faults = _start()
     dead = _generation(cluster)
