@@ -7,7 +7,7 @@ from rich.table import Table
 
 from tests.bench.failover import run_once
 from tests.lab.scenarios.mass import FAULTS, Findings
-from tests.releases.earlier_release import LATEST
+from tests.releases.earlier_release import FOURTH
 
 SIZES = (1_000, 10_000)
 
@@ -22,7 +22,7 @@ def mass_table(results: Path, clients: int) -> Iterator[Table]:
             harm[name] = faults
         return found
 
-    LATEST.source()
+    FOURTH.source()
     table = Table(
         "", "gossipsa", "compared with", "", "ratio", title=f"{clients:,} clients on one emulated processor"
     )
@@ -54,8 +54,8 @@ def _rows(run: Callable[[str], Findings], clients: int) -> Iterator[tuple]:
         now, then = (
             100 * it["steady"][f"gossipsa of {name}"] / it["steady"]["elapsed"] for it in (own, before)
         )
-        yield f"{role}: CPU, %", now, "latest release", then
-        yield "  memory a client, kB", own["bytes"][name] / 1e3, "latest release", before["bytes"][name] / 1e3
+        yield f"{role}: CPU, %", now, "version 0.4.0", then
+        yield "  memory a client, kB", own["bytes"][name] / 1e3, "version 0.4.0", before["bytes"][name] / 1e3
     now, then = (clients / it["connecting"]["elapsed"] for it in (own, plain))
     yield "new connections a second", now, "plain strongSwan", then
     yield "ESP, Mbit/s", own["throughput_bits"] / 1e6, "plain strongSwan", plain["throughput_bits"] / 1e6

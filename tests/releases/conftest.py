@@ -4,10 +4,12 @@ from collections.abc import Generator
 
 import pytest
 
-from tests.releases.earlier_release import RELEASES, THIRD, NoHistoryError
+from tests.releases.earlier_release import FOURTH, RELEASES, THIRD, NoHistoryError
 
-FOR_SLOW_TESTS = [pytest.param(each, marks=[pytest.mark.long] if each is THIRD else []) for each in RELEASES]
-"""All releases as parameters, of which `make test` runs three."""
+FOR_SLOW_TESTS = [
+    pytest.param(each, marks=[pytest.mark.long] if each in (THIRD, FOURTH) else []) for each in RELEASES
+]
+"""All releases as parameters, of which CI runs three."""
 
 
 @pytest.hookimpl(wrapper=True)

@@ -25,7 +25,7 @@ from gossipsa.core.model.inputs import Input
 from gossipsa.identifiers import Secret
 from gossipsa.status import ClientStatus, GatewayStatus
 from gossipsa.wire.keyring import Keyring
-from tests.releases.earlier_release import BEFORE, FIRST, LATEST, THIRD, Release, made_once
+from tests.releases.earlier_release import BEFORE, FIRST, FOURTH, LATEST, THIRD, Release, made_once
 
 _OURS = "gossipsa"
 _IMPORT = re.compile(r"^(\s*(?:from|import) )gossipsa\b", re.MULTILINE)
@@ -94,6 +94,12 @@ class ThirdCore(EarlierCore):
     """The core of version 0.3.0."""
 
     release, package = THIRD, "gossipsa_third"
+
+
+class FourthCore(EarlierCore):
+    """The core of version 0.4.0."""
+
+    release, package = FOURTH, "gossipsa_fourth"
 
 
 class LatestCore(EarlierCore):

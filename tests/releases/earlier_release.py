@@ -96,5 +96,8 @@ BEFORE = Release("2c40652")
 """Version 0.2.0."""
 THIRD = Release("26c5081e")
 """Version 0.3.0."""
-LATEST = Release("f5ff3339")
-RELEASES = (FIRST, BEFORE, THIRD, LATEST)
+FOURTH = Release("f5ff3339")
+"""Version 0.4.0."""
+LATEST = Release("a51fcafb")
+"""Version 0.5.0."""
+RELEASES = (FIRST, BEFORE, THIRD, FOURTH, LATEST)

@@ -1,4 +1,4 @@
-"""Writes the files that version 0.3.0 introduced. Run it in that release's source, after `record.py`."""
+"""Writes the files that version 0.3.0 introduced. Run it in its source or a later one, after `record.py`."""
 
 import sys
 from ipaddress import ip_address

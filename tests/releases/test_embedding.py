@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 
 from tests.releases.conftest import FOR_SLOW_TESTS
-from tests.releases.earlier_release import BEFORE, FIRST, LATEST, ROOT, THIRD, Release
+from tests.releases.earlier_release import BEFORE, FIRST, FOURTH, LATEST, ROOT, THIRD, Release
 
 _IMPORT_ALL = """
 import importlib, pathlib
@@ -96,6 +96,12 @@ def test_the_released_demo_runs_the_current_daemon(release, tmp_path):
         pytest.param(THIRD, "test_second_implementation.py", marks=pytest.mark.long),
         pytest.param(
             THIRD, "test_applications.py::test_the_example_counts_a_failover", marks=pytest.mark.long
+        ),
+        pytest.param(FOURTH, "test_second_implementation.py", marks=pytest.mark.long),
+        pytest.param(
+            FOURTH,
+            "features/applications/test_applications.py::test_the_example_counts_a_failover",
+            marks=pytest.mark.long,
         ),
         (LATEST, "test_second_implementation.py"),
         (LATEST, "features/applications/test_applications.py::test_the_example_counts_a_failover"),

@@ -3,7 +3,7 @@
 import pytest
 
 from gossipsa.core.gateway import Gateway
-from tests.releases.earlier_cores import LatestCore
+from tests.releases.earlier_cores import FourthCore
 from tests.sim.test_failed_moves import drained, long
 
 
@@ -17,6 +17,6 @@ from tests.sim.test_failed_moves import drained, long
 )
 def test_former_owner_keeps_its_record_for_an_earlier_release(fault, gateway):
     def make_core(**arguments):
-        return (LatestCore if arguments["keyring"].name == "g2" else Gateway)(**arguments)
+        return (FourthCore if arguments["keyring"].name == "g2" else Gateway)(**arguments)
 
     assert drained(f"g2 c1; 0 service lan; {fault}", make_core=make_core)[0] == gateway

@@ -1,4 +1,4 @@
-"""`gossipsa restart --program` with the first release, which can take nobody's place by itself."""
+"""`gossipsa restart --program` with the latest release, and with the first, which cannot restart in place."""
 
 from __future__ import annotations
 
@@ -13,13 +13,14 @@ from examples.demo.mesh_files import GatewayFiles, LoopbackAddresses, write_mesh
 from gossipsa.daemon._admin.admin_client import ask_daemon
 from gossipsa.daemon._process.graceful_restart import GracefulRestartError, Successor, listening_process
 from tests.daemon.process.test_process import Supervisor, running
-from tests.releases.earlier_release import FIRST, NoHistoryError
+from tests.releases.earlier_release import FIRST, LATEST, NoHistoryError
 
 
 @pytest.fixture(autouse=True, scope="module")
 def _history() -> None:
     try:
         FIRST.source()
+        LATEST.source()
     except NoHistoryError as error:
         pytest.skip(str(error))
 
@@ -47,6 +48,22 @@ def test_first_release_is_the_service_from_then_on(files: GatewayFiles, tmp_path
         try:
             # It feeds no watchdog.
             assert supervisor.wait_for("MAINPID") == f"MAINPID={next_one}\nWATCHDOG_USEC=0"
+            supervisor.wait_for("READY=1")
+            assert "counts" in ask_daemon(files.admin_socket, {"op": "status"})
+        finally:
+            os.kill(next_one, 9)
+
+
+def test_latest_release_is_the_service_from_then_on(files: GatewayFiles, tmp_path: Path) -> None:
+    supervisor = Supervisor(tmp_path / "notify")
+    with running(files, supervisor) as daemon:
+        assert restart(files, LATEST.program).returncode == 0
+        assert daemon.wait() == 0
+        next_one = listening_process(files.admin_socket)
+        assert next_one
+        try:
+            assert str(LATEST.program) in Path(f"/proc/{next_one}/cmdline").read_text()
+            assert supervisor.wait_for("MAINPID") == f"MAINPID={next_one}"
             supervisor.wait_for("READY=1")
             assert "counts" in ask_daemon(files.admin_socket, {"op": "status"})
         finally:

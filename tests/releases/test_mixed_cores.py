@@ -13,10 +13,16 @@ from sim.checkers import Checker, Patience
 from sim.process import Core
 from sim.schedule import parse_schedule
 from sim.standard import draw_schedule, run_schedule
-from tests.releases.earlier_cores import CoreBefore, EarlierCore, FirstCore, LatestCore, ThirdCore
+from tests.releases.earlier_cores import CoreBefore, EarlierCore, FirstCore, FourthCore, LatestCore, ThirdCore
 from tests.releases.simulated_upgrade import upgrade
 
-EARLIER = [FirstCore, CoreBefore, pytest.param(ThirdCore, marks=pytest.mark.long), LatestCore]
+EARLIER = [
+    FirstCore,
+    CoreBefore,
+    pytest.param(ThirdCore, marks=pytest.mark.long),
+    pytest.param(FourthCore, marks=pytest.mark.long),
+    LatestCore,
+]
 
 
 @pytest.mark.parametrize("earlier", EARLIER)
@@ -32,8 +38,10 @@ def test_nobody_moves_while_gateways_are_upgraded_and_taken_back(earlier: type[E
         (100, {"g1": FirstCore}),
         (101, {"g2": FirstCore, "g3": FirstCore}),
         (102, {"g1": CoreBefore, "g3": CoreBefore}),
-        (103, {"g1": LatestCore, "g3": LatestCore}),
+        pytest.param(103, {"g1": FourthCore, "g3": FourthCore}, marks=pytest.mark.long),
         (104, {"g1": FirstCore, "g2": CoreBefore, "g3": ThirdCore}),
+        (105, {"g1": LatestCore, "g3": LatestCore}),
+        pytest.param(106, {"g1": FourthCore, "g2": LatestCore}, marks=pytest.mark.long),
     ],
 )
 def test_no_promise_is_broken_by_faults_while_releases_are_mixed(seed: int, cores: dict[str, type]) -> None:
@@ -83,7 +91,7 @@ def test_an_earlier_release_answers_the_claims_of_an_armed_standby(earlier: type
     assert not counts["claim-unanswered"]
 
 
-@pytest.mark.parametrize("earlier", [ThirdCore, LatestCore])
+@pytest.mark.parametrize("earlier", [ThirdCore, pytest.param(FourthCore, marks=pytest.mark.long), LatestCore])
 def test_an_earlier_release_takes_over_a_lan_address(earlier: type[EarlierCore]) -> None:
     def make_core(**arguments: object) -> Core:
         core: Core = (earlier if arguments["keyring"].name == "g2" else Gateway)(**arguments)
@@ -103,7 +111,7 @@ def test_a_group_moves_to_and_from_a_release_without_groups(old: str, action: st
         groups = tuple((each, ip_address(f"2001:db8::{each}")) for each in own["g1"])
         assert groups
         settings = replace(settings, addresses=replace(settings.addresses, groups=groups))
-        core: Core = (LatestCore if arguments["keyring"].name == old else Gateway)(
+        core: Core = (FourthCore if arguments["keyring"].name == old else Gateway)(
             settings=settings, **arguments
         )
         return core

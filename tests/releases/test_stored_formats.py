@@ -7,6 +7,7 @@ import subprocess
 import sys
 import time
 from collections.abc import Callable
+from functools import partial
 from ipaddress import ip_address
 from pathlib import Path
 
@@ -45,7 +46,7 @@ from gossipsa.wire.keyring import Keyring
 from gossipsa.wire.levels import OLDEST_LEVEL
 from gossipsa.wire.signing import SigningKey
 from gossipsa.wire.text_form import TextKind, from_text, to_text
-from tests.releases.earlier_release import BEFORE, THIRD
+from tests.releases.earlier_release import BEFORE, LATEST, THIRD, Release
 
 RECORDED = Path(__file__).parents[1] / "vectors" / "format_1"
 RECORDED_BEFORE = RECORDED.with_name("stored_before")
@@ -136,15 +137,16 @@ def _record_with_release_before(directory: Path) -> None:
     subprocess.run([sys.executable, "-P", RECORDED_BEFORE / "record.py", directory], cwd=source, check=True)
 
 
-def _record_with_third_release(directory: Path) -> None:
+def _record_with(release: Release, directory: Path) -> None:
     directory.mkdir()
     for script in (RECORDED_BEFORE / "record.py", Path(__file__).with_name("store_third.py")):
-        subprocess.run([sys.executable, "-P", script, directory], cwd=THIRD.source(), check=True)
+        subprocess.run([sys.executable, "-P", script, directory], cwd=release.source(), check=True)
 
 
-def test_enrolment_keys_pins_and_radius_sessions_of_the_third_release_open(tmp_path: Path) -> None:
+@pytest.mark.parametrize("release", [THIRD, LATEST], ids=str)
+def test_enrolment_keys_pins_and_radius_sessions_open(release: Release, tmp_path: Path) -> None:
     stored = tmp_path / "stored"
-    _record_with_third_release(stored)
+    _record_with(release, stored)
     key = decode_enrolment_key(from_text(TextKind.ENROLMENT_KEY, (stored / "enrolment.key").read_text()))
     assert recorded_grants(stored / "trust", read_trust_list(stored / "trust")) == [key.grant]
     assert read_pins(stored / "state") == (ip_address("192.0.2.1"),)
@@ -154,7 +156,14 @@ def test_enrolment_keys_pins_and_radius_sessions_of_the_third_release_open(tmp_p
     assert (request.status.name, request.session.timeout_s) == ("STOP", 60)
 
 
-@pytest.mark.parametrize("store", [_copy_recording, _record_with_release_before, _record_with_third_release])
+@pytest.mark.parametrize(
+    "store",
+    [
+        _copy_recording,
+        _record_with_release_before,
+        *(pytest.param(partial(_record_with, each), id=str(each)) for each in (THIRD, LATEST)),
+    ],
+)
 def test_files_introduced_by_the_second_release_open(store: Callable[[Path], None], tmp_path: Path) -> None:
     stored = tmp_path / "stored"
     store(stored)

@@ -10,7 +10,7 @@ from sim.fates import Fate
 from sim.schedule import parse_schedule
 from sim.standard import prepare_schedule
 from sim.virtual_clock import SECOND_NS
-from tests.releases.earlier_cores import LatestCore
+from tests.releases.earlier_cores import FourthCore
 from tests.sim.test_quiet_clients import QUIET, after, events_of, receives
 
 
@@ -47,7 +47,7 @@ def test_a_sleeper_leaves_a_faulty_gateway_soon_after_it_wakes(wakes_s):
 @pytest.mark.slow
 def test_a_session_that_ended_at_an_earlier_release_stays_ended_when_that_gateway_dies():
     def make_core(**arguments):
-        return (LatestCore if arguments["keyring"].name == "g2" else Gateway)(**arguments)
+        return (FourthCore if arguments["keyring"].name == "g2" else Gateway)(**arguments)
 
     faults = "500 drain g1 +3000; 7000 terminate c1; 10000 crash g2 +9000"
     events_of(f"g2 c1; 0 service lan; {QUIET}; {faults}", Fate.TERMINATED, make_core=make_core)

@@ -12,7 +12,7 @@ from sim.scenarios.scenario import with_fates
 from sim.schedule import parse_schedule
 from sim.standard import prepare_schedule
 from sim.virtual_clock import SECOND_NS
-from tests.releases.earlier_cores import LatestCore
+from tests.releases.earlier_cores import FourthCore
 
 QUIET = "0 quirk c1 host; 0 quirk c1 no-dpd"
 PHONE = "0 quirk c1 host; 0 quirk c1 android; 0 quirk c1 nat"
@@ -142,7 +142,7 @@ def test_presumption_loses_to_a_replica_with_newer_keys(lan):
 @pytest.mark.slow
 def test_owner_of_an_earlier_release_is_not_presumed_dead():
     def make_core(**arguments):
-        return (LatestCore if arguments["keyring"].name == "g1" else Gateway)(**arguments)
+        return (FourthCore if arguments["keyring"].name == "g1" else Gateway)(**arguments)
 
     text = f"g2 c1; 0 service lan; {QUIET}; {SPLIT}; {REKEYS}; 5000 sleep c1 +9000"
     assert not events_of(text, make_core=make_core)["client-presumed"]

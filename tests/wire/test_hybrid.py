@@ -14,7 +14,7 @@ from gossipsa.wire.sessions import Channel, SealError, Sessions
 from sim.schedule import parse_schedule
 from sim.standard import draw_schedule, run_schedule
 from tests.hostile.rig import Rig
-from tests.releases.earlier_cores import CoreBefore, FirstCore, LatestCore
+from tests.releases.earlier_cores import CoreBefore, FirstCore, FourthCore
 from tests.releases.earlier_release import NoHistoryError
 from tests.wire.test_sessions import A, B, make_keyring, make_sessions, over_streams
 from tests.wire.test_versions import SECOND, carry, deliver_all
@@ -116,7 +116,7 @@ def test_random_faults(seed):
 
 
 @pytest.mark.parametrize(
-    "earlier", [LatestCore, *(pytest.param(each, marks=pytest.mark.long) for each in (FirstCore, CoreBefore))]
+    "earlier", [FourthCore, *(pytest.param(each, marks=pytest.mark.long) for each in (FirstCore, CoreBefore))]
 )
 def test_earlier_release_joins_and_doctor_names_it(earlier):
     def make_core(**arguments):

@@ -16,7 +16,7 @@ from tests.lab.mass.pair import REAL_CLIENTS, Pair
 from tests.lab.mass.population import Population
 from tests.lab.mass.yardsticks import import_loop_s, throughput_bits
 from tests.lab.scenarios.race import CLIENTS_VARIABLE
-from tests.releases.earlier_release import LATEST, ROOT
+from tests.releases.earlier_release import FOURTH, ROOT
 
 Findings = dict[str, Any]
 FAULTS = (
@@ -61,9 +61,9 @@ def mass_day(results: Path) -> Findings:
 
 
 def mass_day_before(results: Path) -> Findings:
-    """The same with the latest release, which the caller has checked out."""
+    """The same with version 0.4.0, which the caller has checked out."""
     expect_earlier_release(results)
-    return _day(results, LATEST.source())
+    return _day(results, FOURTH.source())
 
 
 def mass_day_plain(results: Path) -> Findings:
