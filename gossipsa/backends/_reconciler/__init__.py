@@ -5,7 +5,7 @@ names the next safe step, and `loop` runs the steps in batches. `reconciler` is 
 
 - Steps: `arrival`, `hand_over`, `removal`, `requests` and `repair`.
 - The hot standby: `arming`, and the step `sending`.
-- What the steps share: `host`, `calls`, `blocks`, `routes` and `numbers`.
+- What the steps share: `host`, `calls`, `blocks`, `routes`, `lingering` and `numbers`.
 - After a restart of gossipsa: `leftovers` and `adoption`.
 
 The daemon and the simulator both run this package, so it uses the event loop only through `runtime`.

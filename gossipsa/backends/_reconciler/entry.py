@@ -10,7 +10,7 @@ from typing import NamedTuple
 from gossipsa.backends._reconciler.numbers import KeyHistory
 from gossipsa.backends.kernel.backend import IkeDatagram, KernelSa, SaId
 from gossipsa.core.model.effects import Effect, OutboundNumbers
-from gossipsa.identifiers import ClientId, Epoch
+from gossipsa.identifiers import ClientId, Epoch, IpAddress
 from gossipsa.ipsec.security_association import ClientState, SaCounters
 
 # Goals
@@ -174,6 +174,8 @@ class Entry:
     """When a step last requested a rekey that the core did not order."""
     former_sas: tuple[SaId, ...] = ()
     """SAs that `state` no longer lists, and that must be deleted with the others."""
+    lingering: tuple[tuple[SaId, IpAddress], ...] = ()
+    """Inbound SAs that `state` no longer lists, and that the IKE daemon should delete, with their sources."""
 
     order: Order | None = None
     backlog: list[Effect] = field(default_factory=list)

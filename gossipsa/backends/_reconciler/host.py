@@ -11,6 +11,7 @@ from gossipsa.backends._reconciler.calls import Batch, Calls, known_keys
 from gossipsa.backends._reconciler.earlier_backends import completed
 from gossipsa.backends._reconciler.entry import Absent, Entry, Phase, Step
 from gossipsa.backends._reconciler.leftovers import Leftovers
+from gossipsa.backends._reconciler.lingering import still_lingering
 from gossipsa.backends._reconciler.routes import Routes
 from gossipsa.backends._reconciler.runtime import TaskRuntime
 from gossipsa.backends._reconciler.scopes import Scopes, scope_sources
@@ -159,7 +160,24 @@ class Host:
         for entry in batch:
             self.leftovers.forget(self.leftovers.of(entry.state))
             entry.former_sas = ()
+        await self._delete_lingering(batch.where(lambda entry: entry.lingering))
         return final
+
+    async def _delete_lingering(self, batch: Batch) -> None:
+        try:
+            sas = await self.calls.sas([sa_id for entry in batch for sa_id, _ in entry.lingering])
+        except KernelError as error:
+            batch.fail_all(error)
+            return
+
+        def unused(entry: Entry) -> list[SaId]:
+            return [
+                key for key, _ in still_lingering(entry, sas) if self.table.by_sa.get(key, entry) is entry
+            ]
+
+        await self.calls.kernel(batch, self.kernel.delete_sas, unused, retry=True)
+        for entry in batch:
+            entry.lingering = ()
 
     async def import_decoys(self, batch: Batch) -> None:
         """Let the IKE daemon install blocked clients with random keys, and wait for their SAs."""

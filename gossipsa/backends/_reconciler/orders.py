@@ -23,6 +23,7 @@ from gossipsa.backends._reconciler.entry import (
     Unknown,
 )
 from gossipsa.backends._reconciler.host import Host
+from gossipsa.backends._reconciler.lingering import set_state
 from gossipsa.backends._reconciler.repair import note_rekeys
 from gossipsa.backends.install.client_parts import sa_ids
 from gossipsa.core.model import effects, inputs
@@ -156,7 +157,7 @@ def answer(host: Host, entry: Entry, order: Order) -> inputs.Input | None:
 def _start_over(host: Host, entry: Entry, state: ClientState, phase: Empty | Unknown) -> None:
     if not isinstance(entry.phase, Empty | Active):
         entry.former_sas = tuple(dict.fromkeys((*entry.former_sas, *sa_ids(entry.state))))
-    entry.state = state
+    set_state(entry, state)
     host.abandon(entry, phase)
 
 
@@ -189,13 +190,14 @@ def _restore(host: Host, entry: Entry, effect: effects.RestoreClient) -> None:
         case _, Passive(imported_by) | Active(imported_by) if imported_by == host.ike_restarts:
             pass
         case _:
-            entry.state, entry.phase = effect.state, KernelOnly(HandOver(restores=effect.epoch))
+            set_state(entry, effect.state)
+            entry.phase = KernelOnly(HandOver(restores=effect.epoch))
 
 
 def _follow(host: Host, entry: Entry, state: ClientState) -> None:
     """Take the core's newer state of a client. It can have changed only in the IKE daemon."""
     if isinstance(entry.phase, Active):
-        entry.state = state
+        set_state(entry, state)
         host.served.take(entry.client, state)
         # The traffic of a client that was found without a record is known only after its rekey.
         host.blocks.claim_inherited(entry)

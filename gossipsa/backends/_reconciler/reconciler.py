@@ -10,6 +10,7 @@ from functools import partial
 from gossipsa.backends._reconciler import adoption, repair
 from gossipsa.backends._reconciler.arming import Arming, ArmingEffect
 from gossipsa.backends._reconciler.entry import KernelOnly, Passive, Serving, Step, Suspended
+from gossipsa.backends._reconciler.lingering import still_lingering
 from gossipsa.backends._reconciler.loop import Loop
 from gossipsa.backends._reconciler.obstacles import Forecast
 from gossipsa.backends._reconciler.orders import Changed, ClientEffect
@@ -182,6 +183,9 @@ class Reconciler:
         if host.runtime.now_s() - self._swept_s >= max(SWEEP_S, len(sas) * _SWEEP_AN_SA_S):
             self._swept_s = host.runtime.now_s()
             self.suspect([sa_id for sa_id in host.table.by_sa if sa_id not in sas])
+            for entry in host.table.entries.values():
+                if entry.lingering:
+                    entry.lingering = still_lingering(entry, sas)
         return sas
 
     async def kernel_sas_of(self, ids: Sequence[SaId]) -> dict[SaId, KernelSa]:
