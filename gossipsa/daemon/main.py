@@ -31,6 +31,7 @@ from gossipsa.daemon._metrics.counts import Counts
 from gossipsa.daemon._process.collector import freeze_survivors
 from gossipsa.daemon._process.graceful_restart import Successor, addressee, end_running
 from gossipsa.daemon._process.hardening import harden_process
+from gossipsa.daemon._process.main_pid import renew_main_pid
 from gossipsa.daemon._process.shared_ha_socket import DAEMON, share_ha_socket
 from gossipsa.daemon._process.supervisor import (
     HA_SOCKET_NAME,
@@ -94,6 +95,7 @@ def run_daemon(
             trio.run(_preload_kernel)
         if replaces:
             end_running(configuration.admin_socket)
+            renew_main_pid(os.environ)
         trio.run(partial(_run, sockets=sockets), configuration, keyring, inherited, log, counts)
     finally:
         root.removeHandler(handler)

@@ -32,12 +32,18 @@ def inherited_sockets(environment: MutableMapping[str, str], *, pid: int) -> dic
     return taken
 
 
-def notify_supervisor(environment: Mapping[str, str], state: str) -> bool:
-    """Send a state such as `READY=1` to the supervisor. Returns False if it could not be sent."""
+def notify_address(environment: Mapping[str, str]) -> str | None:
+    """The address of the supervisor's notification socket; None if there is none."""
     path = environment.get("NOTIFY_SOCKET", "")
     if not path.startswith(("/", "@")):
+        return None
+    return "\0" + path[1:] if path.startswith("@") else path
+
+
+def notify_supervisor(environment: Mapping[str, str], state: str) -> bool:
+    """Send a state such as `READY=1` to the supervisor. Returns False if it could not be sent."""
+    if (address := notify_address(environment)) is None:
         return False
-    address = "\0" + path[1:] if path.startswith("@") else path
     try:
         with socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM | socket.SOCK_CLOEXEC) as notify:
             notify.setblocking(False)
