@@ -4,6 +4,7 @@
 
 It prints a timeline and writes DIRECTORY/SCENARIO.json and the daemons' logs to DIRECTORY/logs. It fails if
 anything passed a public link in the clear, unless the scenario's findings say that it leaks on purpose.
+It also fails if a daemon or client agent of the current code logged a traceback or an internal error.
 """
 
 import argparse
@@ -13,26 +14,23 @@ import json
 import pkgutil
 import sys
 from collections.abc import Callable
-from functools import partial, update_wrapper
 from pathlib import Path
 from typing import Any
 
 from tests.lab import scenarios
 from tests.lab.laboratory import CLEAR_TEXT_FILE
+from tests.lab.tracebacks import checked_logs, tracebacks
 
 _SHOWN_MAX = 40
 
 
 def _found() -> dict[str, Callable[[Path], dict[str, Any]]]:
-    """Every public function that a module of `scenarios` defines, by its name; one that can be run
-    without its mend also as NAME_unmended."""
+    """Every public function that a module of `scenarios` defines, by its name."""
     found = {}
     for module in pkgutil.iter_modules(scenarios.__path__, f"{scenarios.__name__}."):
         for name, value in vars(importlib.import_module(module.name)).items():
             if inspect.isfunction(value) and value.__module__ == module.name and not name.startswith("_"):
                 found[name] = value
-                if "is_mended" in inspect.signature(value).parameters:
-                    found[f"{name}_unmended"] = update_wrapper(partial(value, is_mended=False), value)
     return found
 
 
@@ -40,12 +38,23 @@ SCENARIOS = _found()
 
 
 def run(name: str, results: Path) -> None:
-    findings = SCENARIOS[name](results)
+    # The directory may have the logs of an earlier run, and some programs append to theirs.
+    for log in checked_logs(results):
+        log.unlink()
+    try:
+        findings = SCENARIOS[name](results)
+    except Exception as error:
+        for report in tracebacks(results):
+            error.add_note(report)
+        raise
     findings["clear_text"] = json.loads((results / CLEAR_TEXT_FILE).read_text())
     (results / f"{name}.json").write_text(json.dumps(findings, indent=1))
+    failures = tracebacks(results)
     if findings["clear_text"] and not findings.get("leaks_on_purpose"):
         seen = findings["clear_text"]
-        sys.exit("\n".join([f"{len(seen)} packets in the clear on public links:", *seen[:_SHOWN_MAX]]))
+        failures += [f"{len(seen)} packets in the clear on public links:", *seen[:_SHOWN_MAX]]
+    if failures:
+        sys.exit("\n".join(failures))
 
 
 def main() -> None:
