@@ -39,7 +39,7 @@ class Forecast:
     def result(self, *, lost: int) -> Result:
         new = {name: counts - self._before[name] for name, counts in self._event_counts().items()}
         return Result(
-            moved={name: counts["client-moved"] + counts["client-presumed"] for name, counts in new.items()},
+            moved={name: counts["client-moved"] for name, counts in new.items()},
             holders=[name for name, counts in new.items() if counts["address-held"]],
             lost=lost,
         )
