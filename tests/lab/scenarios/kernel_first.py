@@ -116,11 +116,17 @@ def _drain(lab: Laboratory, watched: WatchedClients) -> dict[str, Any]:
     return {"drained_s": round(time.monotonic() - began_s, 2), "left_at_b": watched.held_by("b")}
 
 
-def _first_with(lab: Laboratory, event: str, count: int) -> str:
-    def having() -> list[str]:
-        return [name for name in "bc" if lab.nodes[name].count_logged(event) >= count]
+def _importing(lab: Laboratory) -> str:
+    """Wait until a charon has some of the clients. `client-imported` comes only after a whole round."""
 
-    wait_until(lambda: bool(having()), timeout_s=_TIMEOUT_S, what=event, interval_s=0.01)
+    def ike_sas(name: str) -> int:
+        with lab.gateways[name].vici() as vici:
+            return int(vici.request("stats")["ikesas"]["total"])
+
+    def having() -> list[str]:
+        return [name for name in "bc" if ike_sas(name) > _CLIENTS // 4]
+
+    wait_until(lambda: bool(having()), timeout_s=_TIMEOUT_S, what="imports", interval_s=0.01)
     return having()[0]
 
 
@@ -138,7 +144,7 @@ def _rekey_early(lab: Laboratory) -> dict[str, Any]:
 
 
 def _restart_gossipsa(lab: Laboratory) -> dict[str, Any]:
-    node = lab.nodes[_first_with(lab, "client-imported", 1)]
+    node = lab.nodes[_importing(lab)]
     node.kill()
     imported = node.count_logged("client-imported")
     node.start()
@@ -146,7 +152,7 @@ def _restart_gossipsa(lab: Laboratory) -> dict[str, Any]:
 
 
 def _restart_charon(lab: Laboratory) -> dict[str, Any]:
-    name = _first_with(lab, "client-imported", 1)
+    name = _importing(lab)
     lab.gateways[name].kill()
     imported = lab.nodes[name].count_logged("client-imported")
     lab.gateways[name].start()
