@@ -5,9 +5,12 @@ and keeps its routes and ARP entries until its own timers expire.
 """
 
 import dataclasses
+import functools
 import subprocess
 import zlib
 from collections.abc import Sequence
+
+from tests.lab.namespaces import socket_in
 
 OUTSIDE = "outside"
 """The namespace of all switches that carry untrusted links."""
@@ -16,24 +19,21 @@ INSIDE = "inside"
 
 def shell(script: str, *, namespace: str | None = None) -> str:
     """Run shell commands, optionally in a network namespace. Raises RuntimeError if one fails."""
-    enter = ["nsenter", f"--net=/run/netns/{namespace}"] if namespace else []
-    done = subprocess.run(
-        [*enter, "sh", "-ec", script], stdin=subprocess.DEVNULL, capture_output=True, text=True, check=False
-    )
-    if done.returncode:
-        raise RuntimeError(f"{script}\n{done.stdout}{done.stderr}")
-    return done.stdout
+    return _run(["sh", "-ec", script], namespace)
 
 
-def ip(namespace: str, *commands: str) -> None:
+def ip(namespace: str, *commands: str) -> str:
     """Run commands of `ip` in one process: starting processes is slow in user-mode Linux."""
-    # `ip -n` would also copy the mount table, which has an entry for each client.
-    subprocess.run(
-        ["nsenter", f"--net=/run/netns/{namespace}", "ip", "-batch", "-"],
-        input="\n".join(commands),
-        text=True,
-        check=True,
-    )
+    return _run(["ip", "-batch", "-"], namespace, "\n".join(commands))
+
+
+def _run(argv: Sequence[str], namespace: str | None, typed: str = "") -> str:
+    """A process inherits the namespace of the thread that starts it, which saves starting `nsenter`."""
+    run = functools.partial(subprocess.run, argv, input=typed, capture_output=True, text=True, check=False)
+    done = socket_in(namespace, run) if namespace else run()
+    if done.returncode:
+        raise RuntimeError(f"{typed or argv[-1]}\n{done.stdout}{done.stderr}")
+    return done.stdout
 
 
 @dataclasses.dataclass(frozen=True)

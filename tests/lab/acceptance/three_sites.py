@@ -11,7 +11,7 @@ from tests.lab.acceptance.deployment import ACCESS_ROUTER, CHECK, UPLINK, Deploy
 from tests.lab.acceptance.gateway import Gateway
 from tests.lab.acceptance.images import CHARON_SYSTEMD
 from tests.lab.acceptance.manual import Command, Step, read_page
-from tests.lab.acceptance.network import INSIDE, Node, Port, Switch, build, shell
+from tests.lab.acceptance.network import INSIDE, Node, Port, Switch, build, ip, shell
 from tests.lab.acceptance.traffic import ANY_SOURCE, Flow
 from tests.lab.certificates import CertificateAuthority
 
@@ -91,7 +91,7 @@ class SitesWithBird(Deployment):
 
     def is_routed(self, gateway: Gateway) -> bool:
         announced = shell(f"birdc -s {self._control} show route protocol {gateway.name}")
-        learned = shell("ip route show root 10.99.0.0/16", namespace=gateway.name)
+        learned = ip(gateway.name, "route show root 10.99.0.0/16")
         others = [number for name, number in _NUMBER.items() if name != gateway.name]
         return "10.99." in announced and all(f"10.99.{number}.0/24" in learned for number in others)
 

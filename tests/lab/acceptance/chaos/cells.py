@@ -48,7 +48,13 @@ def _lines(layout: str, cell: Cell) -> Iterator[str]:
         yield from ("idle tablet", "sleep phone")
     if fault.predicted_as:
         yield "predict"
-    yield from (f"fault {cell.name}", f"wait {fault.lasts_s:g}", "newcomer", "repair", "newcomer")
+    yield from (f"fault {cell.name}", f"wait {fault.lasts_s:g}", "newcomer")
+    if fault.name == "gossipsa-restart":
+        # No replica is left, so a client is unprotected until it has new keys: see docs/limits.md.
+        yield from ("wake phone", "wait 3", "connect refuser", "repair", "sleep phone")
+    else:
+        yield "repair"
+    yield "newcomer"
     if layout == "pair":
         # The refuser reconnects, because one key does not last for all the moves.
         yield from ("new-port phone", "wake phone", "talk screen tablet", "wait 3")

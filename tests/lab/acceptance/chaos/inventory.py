@@ -11,7 +11,7 @@ import msgspec
 
 from tests.lab.acceptance.gateway import Gateway
 from tests.lab.acceptance.matrix.mesh import ask_status
-from tests.lab.acceptance.network import shell
+from tests.lab.acceptance.network import ip, shell
 from tests.lab.vici_client import Message, ViciClient
 
 _KERNEL = "ip -o xfrm state list nokeys; ip -o xfrm policy; ip route show table all proto 118"
@@ -45,7 +45,7 @@ def ike_sas(gateways: Iterable[Gateway]) -> dict[str, list[tuple[Gateway, Messag
 
 
 def esp_peers(gateways: Iterable[Gateway]) -> set[str]:
-    listed = "".join(shell("ip xfrm state list nokeys", namespace=each.name) for each in gateways)
+    listed = "".join(ip(each.name, "xfrm state list nokeys") for each in gateways)
     return set(re.findall(r"^src (\S+)", listed, re.MULTILINE))
 
 

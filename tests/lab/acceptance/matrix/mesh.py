@@ -18,7 +18,7 @@ from tests.lab.acceptance.deployment import CHECK
 from tests.lab.acceptance.gateway import Gateway
 from tests.lab.acceptance.manual import Command
 from tests.lab.acceptance.matrix.layouts import Layout
-from tests.lab.acceptance.network import shell
+from tests.lab.acceptance.network import ip
 from tests.lab.acceptance.testbed import Testbed
 from tests.lab.acceptance.traffic import Flow, Traffic
 from tests.lab.waiting import wait_until
@@ -86,11 +86,7 @@ class Mesh(Testbed):
     def holders(self) -> list[Gateway]:
         """Return the running gateways whose kernel has the service address."""
         address = f" {self.layout.service_address}/"
-        return [
-            each
-            for each in self.gateways
-            if each.is_up and address in shell("ip -br address", namespace=each.name)
-        ]
+        return [each for each in self.gateways if each.is_up and address in ip(each.name, "address")]
 
     def owner(self) -> Gateway:
         return (
