@@ -228,6 +228,16 @@ class Laboratory:
             for name in self.nodes:
                 self.wait_until_held(name, by=name, timeout_s=_START_TIMEOUT_S)
 
+    def wait_for_ha_pools(self) -> None:
+        """A client that connects before gossipsa has opened the pools gets no virtual IP."""
+        wait_until(
+            lambda: all(
+                "HA segment 16 activated" in self.gateways[name].log.read_text() for name in self.nodes
+            ),
+            timeout_s=60,
+            what="all pools to open",
+        )
+
     def address_holders(self, name: str) -> list[str]:
         """Return the gateways that have the service address of one of them."""
         address = topology.GATEWAY[name].service(self.kind.outside)

@@ -6,7 +6,6 @@ from typing import Any
 
 from tests.lab import topology
 from tests.lab.laboratory import Laboratory
-from tests.lab.waiting import wait_until
 
 _CLIENTS = 3
 _NEWCOMERS = 3
@@ -22,11 +21,7 @@ def forgotten_leases(results: Path) -> dict[str, Any]:
     with Laboratory(results, clients=_CLIENTS, newcomers=_NEWCOMERS, has_ha_pools=True) as lab:
         lab.start_gateways()
         lab.start_gossipsa()
-        wait_until(
-            lambda: all(_OPEN in charon.log.read_text() for charon in lab.gateways.values()),
-            timeout_s=_OPEN_TIMEOUT_S,
-            what="all pools to open",
-        )
+        lab.wait_for_ha_pools()
         lab.connect_bystanders()
         lab.connect_clients()
         lab.wait_replicated(copies=2)

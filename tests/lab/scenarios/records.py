@@ -34,6 +34,7 @@ def records_agree(results: Path) -> dict[str, Any]:
         _prepare(lab)
         lab.start_gateways()
         lab.start_gossipsa(replicas=1, without=("c",))
+        lab.wait_for_ha_pools()
         lab.connect_clients()
         names = sorted(lab.client_statuses())
         lab.rekey_ike(names)

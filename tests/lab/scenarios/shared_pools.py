@@ -193,11 +193,7 @@ def converted_pool(results: Path) -> dict[str, Any]:
     with Laboratory(results, clients=3, bystanders=0, newcomers=6, has_ha_pools=True, kind=kind) as lab:
         pair = _Pair(lab)
         pair.start(ike="")
-        wait_until(
-            lambda: "HA segment 16 activated" in lab.gateways["a"].log.read_text(),
-            timeout_s=60,
-            what="the pool",
-        )
+        lab.wait_for_ha_pools()
         lab.connect_clients()
         lab.wait_replicated(copies=1)
         pair.step("start")
