@@ -227,6 +227,12 @@ class Laboratory:
         if self.kind.service is not None:
             for name in self.nodes:
                 self.wait_until_held(name, by=name, timeout_s=_START_TIMEOUT_S)
+            # An address is on its interface before its command has ended.
+            wait_until(
+                lambda: all(node.count_logged("address-held") for node in self.nodes.values()),
+                timeout_s=_START_TIMEOUT_S,
+                what="the gateways to report their service addresses",
+            )
 
     def wait_for_ha_pools(self) -> None:
         """A client that connects before gossipsa has opened the pools gets no virtual IP."""

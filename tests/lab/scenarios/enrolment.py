@@ -15,11 +15,8 @@ from unittest import mock
 from gossipsa.cli.commands import main
 from tests.lab import laboratory, topology
 from tests.lab.laboratory import Laboratory
-from tests.lab.waiting import wait_until
 
 _CLIENTS = 2
-_POOLS_OPEN = "HA segment 16 activated"
-_OPEN_TIMEOUT_S = 60.0
 _MOVE_TIMEOUT_S = 30.0
 
 
@@ -34,11 +31,7 @@ def mesh_enrolled(results: Path) -> dict[str, Any]:
         started_s = time.monotonic()
         lab.start_gossipsa()
         together_s = time.monotonic() - started_s
-        wait_until(
-            lambda: all(_POOLS_OPEN in charon.log.read_text() for charon in lab.gateways.values()),
-            timeout_s=_OPEN_TIMEOUT_S,
-            what="all pools to open",
-        )
+        lab.wait_for_ha_pools()
         lab.connect_bystanders()
         lab.connect_clients()
         lab.wait_replicated(copies=2)

@@ -10,8 +10,6 @@ from tests.lab.laboratory import Laboratory
 _CLIENTS = 3
 _NEWCOMERS = 3
 _MOVE_TIMEOUT_S = 20.0
-_OPEN = "HA segment 16 activated"
-_OPEN_TIMEOUT_S = 60.0
 _TRIES_MAX = 30
 _TRY_PAUSE_S = 0.25
 
