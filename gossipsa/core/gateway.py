@@ -362,8 +362,8 @@ class Gateway:
             case inputs.FrameReceived():
                 self._hear(event.data, None, now_ns)
                 return
-            case UplinkChecked(works=works):
-                self._clients.uplink.checked(works=works, now_ns=now_ns)
+            case UplinkChecked(works=works, has_bounced=has_bounced):
+                self._clients.uplink.checked(works=works, has_bounced=has_bounced, now_ns=now_ns)
                 self._is_probe_only = True
                 return
         self._is_about_clients = True

@@ -8,7 +8,7 @@ from socket import AF_INET
 
 from gossipsa.backends._netlink.addresses import decode_address
 from gossipsa.backends._netlink.framing import NetlinkFormatError, split_payload
-from gossipsa.backends._netlink.links import decode_link_flags
+from gossipsa.backends._netlink.links import decode_link_state
 from gossipsa.backends._netlink.neighbours import decode_neighbour
 from gossipsa.backends._netlink.routes import decode_next_hop, decode_route
 from gossipsa.backends._netlink.rules import decode_rule
@@ -23,7 +23,7 @@ _ATTRIBUTES = bytes.fromhex(
 _SEEDS = {
     **dict.fromkeys((decode_route, decode_next_hop, decode_rule, decode_neighbour), _HEADER + _ATTRIBUTES),
     decode_address: _HEADER[:8] + _ATTRIBUTES,
-    decode_link_flags: bytes(16),
+    decode_link_state: bytes(16) + bytes.fromhex("08002300 02000000"),
 }
 
 

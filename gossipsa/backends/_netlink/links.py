@@ -3,13 +3,22 @@
 from __future__ import annotations
 
 import struct
+from typing import NamedTuple
 
 from gossipsa.backends._netlink import rtnl
-from gossipsa.backends._netlink.framing import NLM_F_CREATE, NLM_F_EXCL, Buffer
+from gossipsa.backends._netlink.framing import NLM_F_CREATE, NLM_F_EXCL, Buffer, split_payload
 
 IFF_UP, IFF_RUNNING, IFF_NOARP, IFF_LOWER_UP = 0x1, 0x40, 0x80, 0x10000
 IFINFOMSG = struct.Struct("=BxHiII")
 """Family, device type, index, flags, and the mask of the flags to change."""
+_IFLA_CARRIER_CHANGES = 35
+
+
+class LinkState(NamedTuple):
+    """A device's IFF_ flags, and how often its carrier has come or gone."""
+
+    flags: int
+    carrier_changes: int
 
 
 def encode_device(name: str, kind: str, *, mtu: int, is_new: bool) -> bytearray:
@@ -31,7 +40,7 @@ def encode_link_query(name: str) -> bytearray:
     return rtnl.request("RTM_GETLINK", IFLA_IFNAME=name.encode())
 
 
-def decode_link_flags(buffer: Buffer, start: int, end: int) -> int:
-    """Decode the IFF_ flags of a device, and skip its attributes. Raises NetlinkFormatError."""
-    with rtnl.decoded("RTM_NEWLINK", buffer[start:end][: IFINFOMSG.size]) as link:
-        return int(link["flags"])
+def decode_link_state(buffer: Buffer, start: int, end: int) -> LinkState:
+    """Decode the response to a link query. Raises NetlinkFormatError."""
+    (_, _, _, flags, _), attributes = split_payload(IFINFOMSG, buffer, start, end)
+    return LinkState(flags, attributes.number(_IFLA_CARRIER_CHANGES))

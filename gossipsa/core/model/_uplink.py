@@ -18,6 +18,8 @@ class UplinkChecked(Input, frozen=True):
     """The result of one check of the uplink. A driver sends this several times a second, or never."""
 
     works: bool
+    has_bounced: bool = False
+    """The carrier has changed since the last check. Even the shortest loss empties the kernel's ARP cache."""
 
 
 class Uplink:
@@ -27,7 +29,7 @@ class Uplink:
         self._failures = 0
         self._passed_ns: int | None = None
         self._steady_ns: int | None = None
-        """The start of the current period without a failure; None if no check has ever failed."""
+        """The start of the current period without a failure; None if the link has never failed."""
         self._returned_ns: int | None = None
 
     @property
@@ -37,7 +39,9 @@ class Uplink:
     def was_down(self, *, since_ns: int) -> bool:
         return self.is_down or (self._returned_ns is not None and self._returned_ns > since_ns)
 
-    def checked(self, *, works: bool, now_ns: int) -> None:
+    def checked(self, *, works: bool, now_ns: int, has_bounced: bool = False) -> None:
+        if has_bounced:
+            self._steady_ns = now_ns + _SETTLING_NS
         if not works:
             self._failures += 1
             return

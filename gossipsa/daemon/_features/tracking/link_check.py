@@ -6,11 +6,12 @@ from contextlib import suppress
 
 import trio
 
+from gossipsa.backends._netlink.links import LinkState, decode_link_state, encode_link_query
 from gossipsa.backends._netlink.sockets import RequestSocket
 from gossipsa.backends._packets.link import has_neighbour_discovery
 from gossipsa.backends._packets.router_probe import Router, RouterProbe
 from gossipsa.core.model._uplink import FAILURES_FOR_DOWN
-from gossipsa.daemon._features.tracking.links import _problems
+from gossipsa.daemon._features.tracking.links import link_problem
 from gossipsa.daemon._features.tracking.service_links import works_without_answers
 from gossipsa.errors import KernelError
 
@@ -24,11 +25,14 @@ class LinkCheck:
     Attributes:
         failures: how many checks in a row have failed.
         problem: why the link is down; empty if it is not. A single lost answer is no problem.
+        has_bounced: the carrier has changed between the last two checks, even if both found it up.
     """
 
     def __init__(self, interface: str) -> None:
         self.failures = 0
         self.problem = ""
+        self.has_bounced = False
+        self._carrier_changes: int | None = None
         self._interface = interface
         self._probes: list[RouterProbe] = []
         self._answering: RouterProbe | None = None
@@ -53,9 +57,14 @@ class LinkCheck:
 
     async def run(self, kernel: RequestSocket) -> None:
         """Check the link once, in at most `INTERVAL_S`."""
+        self.has_bounced = False
         # A query that fails says nothing about the link, so the previous result stays.
         with suppress(KernelError):
-            (problem,) = await _problems(kernel, (self._interface,), ())
+            (link,) = await kernel.ask([encode_link_query(self._interface)], decode_link_state)
+            if isinstance(link, LinkState):
+                self.has_bounced = self._carrier_changes not in (None, link.carrier_changes)
+                self._carrier_changes = link.carrier_changes
+            problem = link_problem(link)
             self.failures = 0 if not problem and await self._passes_frames(kernel) else self.failures + 1
             if not problem and self.failures >= FAILURES_FOR_DOWN:
                 problem = f"no answer from router {' or '.join(str(each.address) for each in self._routers)}"

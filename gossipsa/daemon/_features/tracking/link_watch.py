@@ -78,8 +78,10 @@ class LinkWatch:
                 nursery.start_soon(self._check, self._checks.keys() - self._outer)
                 if self._outer:
                     await self._check(self._outer)
+                    checks = [self._checks[name] for name in self._outer]
+                    works = not any(each.failures for each in checks)
                     await tell(
-                        UplinkChecked(works=not any(self._checks[name].failures for name in self._outer))
+                        UplinkChecked(works=works, has_bounced=any(each.has_bounced for each in checks))
                     )
             await note(self.problems)
             if any(self.problems.values()):

@@ -15,7 +15,8 @@ from gossipsa.backends._netlink.links import (
     IFF_LOWER_UP,
     IFF_RUNNING,
     IFF_UP,
-    decode_link_flags,
+    LinkState,
+    decode_link_state,
     encode_link_query,
 )
 from gossipsa.backends._netlink.routes import TableRoute, decode_route, encode_lookup
@@ -80,19 +81,20 @@ async def _wait_for_either(*waits: Callable[[], Awaitable[object]]) -> None:
 async def _problems(
     kernel: RequestSocket, interfaces: Sequence[str], routes: Sequence[IpAddress]
 ) -> list[str]:
-    links = await kernel.ask([encode_link_query(name) for name in interfaces], decode_link_flags)
+    links = await kernel.ask([encode_link_query(name) for name in interfaces], decode_link_state)
     matches = await kernel.ask([encode_lookup(address, tells_route=True) for address in routes], decode_route)
-    return [*map(_link_problem, links), *map(_route_problem, matches)]
+    return [*map(link_problem, links), *map(_route_problem, matches)]
 
 
-def _link_problem(flags: int | NetlinkRefusal) -> str:
-    if not isinstance(flags, int):
-        return "does not exist" if flags.errno == errno.ENODEV else _refused(flags)
-    if not flags & IFF_UP:
+def link_problem(link: LinkState | NetlinkRefusal) -> str:
+    """Why a link passes no frames, or an empty string."""
+    if not isinstance(link, LinkState):
+        return "does not exist" if link.errno == errno.ENODEV else _refused(link)
+    if not link.flags & IFF_UP:
         return "is administratively down"
-    if not flags & IFF_LOWER_UP:
+    if not link.flags & IFF_LOWER_UP:
         return "has no carrier"
-    return "" if flags & IFF_RUNNING else "is not operational"
+    return "" if link.flags & IFF_RUNNING else "is not operational"
 
 
 def _route_problem(route: TableRoute | NetlinkRefusal) -> str:

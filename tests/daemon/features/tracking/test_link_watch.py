@@ -90,6 +90,26 @@ async def test_inside_a_link_fails_with_and_without_its_carrier(router, tmp_path
 
 
 @inside
+async def test_inside_a_lost_carrier_between_two_checks_is_reported_once(router, tmp_path):
+    configuration, bounces = configured(tmp_path), []
+
+    async def tell(checked):
+        bounces.append(checked.has_bounced)
+        if len(bounces) == 1:
+            router("link set outer down", "link set outer up")
+        if len(bounces) == 3:
+            scope.cancel()
+
+    async def note(problems):
+        pass
+
+    with closing(LinkWatch(lambda: configuration)) as watch, trio.CancelScope() as scope:
+        await watch.check_first()
+        await watch.run(tell, note)
+    assert bounces == [False, True, False]
+
+
+@inside
 @pytest.mark.parametrize("is_static", [True, False])
 async def test_inside_a_router_need_not_answer_with_a_static_entry_or_the_setting(
     router, tmp_path, is_static
