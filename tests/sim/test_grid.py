@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
+import datetime
 import subprocess
 import sys
+import zlib
 from pathlib import Path
 
 import pytest
@@ -41,6 +43,8 @@ _IN_CI = {
     ("tickets", 2, "busy"): "crash drain pause",
 }
 """The faults that CI has time for, by method, gateways and client."""
+_WEEKS = 4
+"""`make test-full` runs each of the other rows once in this many weeks."""
 _KNOWN_LOSSES = {
     "lan-2-phone-pause": "only the stalled former owner knows that the client has left its NAT",
 }
@@ -50,6 +54,8 @@ def _case(row: Row) -> object:
     is_in_ci = row.fault in _IN_CI.get((row.method, row.gateways, row.client), "").split()
     name = f"{row.method}-{row.gateways}-{row.client}-{row.fault}"
     marks = [] if is_in_ci else [pytest.mark.long]
+    if not is_in_ci and (zlib.crc32(name.encode()) + datetime.date.today().toordinal() // 7) % _WEEKS:
+        marks.append(pytest.mark.release)
     if name in _KNOWN_LOSSES:
         marks.append(pytest.mark.xfail(strict=True, reason=_KNOWN_LOSSES[name]))
     return pytest.param(row, id=name, marks=marks)
