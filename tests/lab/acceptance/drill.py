@@ -113,7 +113,7 @@ class Drill(Testbed):
         for user in self._deployment.users:
             self._add_client(user)
         sessions = self._sessions()
-        with self._traffic("installation", self._gateways, interval_s=1.0):
+        with self._traffic("installation", self._gateways, interval_s=0.25):
             for section in self._sections_before(SWITCH_OVER):
                 self._operator.follow(self._page.pop(section))
                 self._try_ha_port(section, self._gateways[0])
