@@ -42,6 +42,7 @@ _LOOK_INTERVAL_S = 0.5
 _LOOK_INTERVAL_A_CLIENT_S = 0.06
 """Between two looks at all clients. For fifty their IKE daemon asks the kernel hundreds of times, on the one
 processor that moves them: they are left alone for as long as that should take."""
+_DAD_S = 2.5
 _START_TIMEOUT_S = 120.0
 """Three daemons start on one emulated CPU, of which a busy machine may leave a tenth."""
 CLEAR_TEXT_FILE = "clear-text.json"
@@ -168,6 +169,8 @@ class Laboratory:
 
     def start_gateways(self) -> None:
         """Start every charon, and wait until the gateways accept clients."""
+        # The end of IPv6 duplicate address detection would make each charon send MOBIKE updates.
+        time.sleep(_DAD_S)
         for charon in self.charons:
             charon.start()
         if self._routing is not None:
@@ -227,12 +230,6 @@ class Laboratory:
         if self.kind.service is not None:
             for name in self.nodes:
                 self.wait_until_held(name, by=name, timeout_s=_START_TIMEOUT_S)
-            # An address is on its interface before its command has ended.
-            wait_until(
-                lambda: all(node.count_logged("address-held") for node in self.nodes.values()),
-                timeout_s=_START_TIMEOUT_S,
-                what="the gateways to report their service addresses",
-            )
 
     def wait_for_ha_pools(self) -> None:
         """A client that connects before gossipsa has opened the pools gets no virtual IP."""

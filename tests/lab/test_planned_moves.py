@@ -32,6 +32,10 @@ def test_few_pings_are_lost_by_a_move(findings: Findings, step: Findings) -> Non
         move["client"]: _PINGS_LOST_MAX + (move["answer_s"] - move["redirect_s"]) / _PING_INTERVAL_S
         for move in step["moves"]
     }
+    if step is findings["away"]:
+        # The kernel decapsulates ESP in UDP only while charon has its socket open.
+        for name in step["encapsulated"]:
+            allowed[name] += max(move["redirect_s"] for move in step["moves"]) / _PING_INTERVAL_S
     slow = {name: both for name, both in step["pings_lost"].items() if max(both) > allowed[name]}
     expect_in_time(not slow, slow, has_ended=findings["answered_at_end"])
 

@@ -18,7 +18,7 @@ CHARON_RESTART_S = 3.0
 
 
 def no_move(results: Path) -> dict[str, Any]:
-    """On gateway a, gossipsa is killed, then the mesh port is filtered, and then charon is killed."""
+    """On gateway a, charon is killed, then gossipsa, and then the mesh port is filtered."""
     with Laboratory(results, clients=_CLIENTS) as lab:
         lab.start_gateways()
         # charon's restart takes longer than the default delay of a switchover.
@@ -72,4 +72,5 @@ def _kill_charon(lab: Laboratory) -> None:
     charon.wait_ready()
 
 
-FAULTS = {"gossipsa_killed": _kill_gossipsa, "mesh_filtered": _filter_mesh, "charon_killed": _kill_charon}
+FAULTS = {"charon_killed": _kill_charon, "gossipsa_killed": _kill_gossipsa, "mesh_filtered": _filter_mesh}
+"""charon comes first: a gossipsa that has restarted rekeys the clients that it restores."""

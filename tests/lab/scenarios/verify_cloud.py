@@ -8,6 +8,7 @@ from tests.lab import topology
 from tests.lab.client_kind import ClientKind
 from tests.lab.inner_routes import InnerRoutes
 from tests.lab.laboratory import Laboratory
+from tests.lab.waiting import wait_until
 
 _TIMEOUT_S = 70.0
 
@@ -20,6 +21,10 @@ def verify_cloud(results: Path) -> dict[str, Any]:
         lab.inner_routes = InnerRoutes(())
         lab.start_gateways()
         lab.start_gossipsa()
+        # The address is on its interface before its command has ended.
+        wait_until(
+            lambda: lab.nodes["a"].count_logged("address-held"), timeout_s=_TIMEOUT_S, what="the command"
+        )
 
         def verify() -> Any:
             options = ("--json", "--owner", "a", topology.SERVER_ADDRESS, topology.SERVER_ADDRESS_6)
