@@ -134,6 +134,8 @@ class RealCharon:
         async with self.vici() as vici:
             for command, arguments in self.loads:
                 await vici.request(command, arguments)
+        # 100 ms after its TUN device appears, each charon sends a MOBIKE update on all its IKE_SAs.
+        await trio.sleep(0.25)
 
     async def kill(self) -> None:
         """Kill it outright."""
