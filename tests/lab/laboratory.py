@@ -42,7 +42,7 @@ _LOOK_INTERVAL_S = 0.5
 _LOOK_INTERVAL_A_CLIENT_S = 0.06
 """Between two looks at all clients. For fifty their IKE daemon asks the kernel hundreds of times, on the one
 processor that moves them: they are left alone for as long as that should take."""
-_DAD_S = 2.5
+_DAD_S = 3.5
 _START_TIMEOUT_S = 120.0
 """Three daemons start on one emulated CPU, of which a busy machine may leave a tenth."""
 CLEAR_TEXT_FILE = "clear-text.json"

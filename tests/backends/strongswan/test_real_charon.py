@@ -86,6 +86,8 @@ class Follower:
         await self.until(
             lambda: self.state.ike_sa.we_initiated or self.state.ike_sa.message_id_responder >= 2
         )
+        # The virtual IP follows in a message of its own.
+        await self.until(lambda: self.state.ike_sa.we_initiated or bool(self.state.ike_sa.virtual_addresses))
         return next(iter(self.states.items()))
 
     @property
