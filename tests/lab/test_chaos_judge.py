@@ -111,6 +111,11 @@ def test_each_violation_is_found(change, text):
     assert (UNTIMED in exceptions(untimed), bool(violations(untimed))) == (is_only_late, not is_only_late)
 
 
+def test_false_health_fails_even_if_its_outage_is_not_timed():
+    (found,) = violations(replace(GOOD, is_timed=False, **_lag("phone", 85, 10)))
+    assert "report health" in found.text
+
+
 def test_an_outage_without_an_end_fails_without_the_slowdown_too():
     assert violations(replace(GOOD, is_timed=False, lags=[Lag("phone", UP, 80, 81, 1, has_ended=False)]))
 

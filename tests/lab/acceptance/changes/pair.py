@@ -7,7 +7,7 @@ from pathlib import Path
 from tests.lab.acceptance import credentials
 from tests.lab.acceptance.clients import LabClient, User
 from tests.lab.acceptance.console import Operator
-from tests.lab.acceptance.gateway import Gateway
+from tests.lab.acceptance.gateway import Gateway, require_no_incidents
 from tests.lab.acceptance.images import CHARON_SYSTEMD, gateway_image
 from tests.lab.acceptance.manual import Step
 from tests.lab.acceptance.matrix.layouts import Layout
@@ -130,6 +130,7 @@ class ManagedPair(Mesh):
         old, other = self.gateways
         old.shut_down()
         (self._results / f"former-{old.name}.log").write_text(old.journal())
+        require_no_incidents([old])
         old.erase_disk()
         shutil.copy(self._package, old.path("/root"))
         shutil.copy(other.path("/etc/iptables/rules.v4"), old.path("/etc/iptables"))

@@ -1,6 +1,7 @@
 """Compares a history's record with the promise: a client fares no worse than its twin at a plain gateway."""
 
 import dataclasses
+import math
 import time
 from collections import Counter, defaultdict
 from collections.abc import Iterator, Sequence
@@ -82,11 +83,11 @@ def _findings(record: Record) -> Iterator[Finding]:
     for (_, direction, limit_s, known), lags in late.items():
         behind = ", ".join(f"{each.client} {each.behind_s} s" for each in lags)
         text = f"traffic {direction} is more than {limit_s} s behind the twin's: {behind}"
-        late_s = _LATE_S if record.is_timed else _UNTIMED_S
-        is_missed_time = all(each.behind_s < limit_s + late_s and each.has_ended for each in lags)
-        limit = known or (UNTIMED if is_missed_time and not record.is_timed else "")
+        late_s = max(each.behind_s - limit_s if each.has_ended else math.inf for each in lags)
+        is_missed_time = late_s < _LATE_S
+        limit = known or (UNTIMED if late_s < _UNTIMED_S and not record.is_timed else "")
         yield Finding(lags[0].began_s, text, [each.client for each in lags], limit, is_missed_time)
-        down += [] if limit or is_missed_time else lags
+        down += [] if known or is_missed_time else lags
     for played in record.steps:
         yield from _of_step(played, record)
     first_seen: dict[str, Finding] = {}
