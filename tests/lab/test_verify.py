@@ -49,13 +49,21 @@ def test_the_latest_result_decides_health_and_protection(findings: Findings) -> 
     assert 'gossipsa_drill_passed{gateway="b"} 0' in findings["metrics"]["text"]
 
 
+def test_absent_target_fails_the_drills(findings: Findings) -> None:
+    """The scenario itself fails if the ICMP errors about this target leave in the clear."""
+    steps = _steps(findings["absent target"])
+    assert steps["b", POOL] == steps["c", POOL] == ("failed", "routing")
+
+
 def test_real_clients_lose_nothing(findings: Findings) -> None:
     assert set(findings["pings_lost"]) == {0}
 
 
 def test_nothing_is_left_even_by_a_killed_standby(findings: Findings) -> None:
     kernels = findings["kernels"]
-    assert kernels == dict.fromkeys(("before", "healthy", "faulty", "killed"), kernels["before"])
+    assert kernels == dict.fromkeys(
+        ("before", "healthy", "faulty", "absent target", "killed"), kernels["before"]
+    )
     assert _steps(findings["killed"])["b", POOL] == ("not-checked", "")
 
 

@@ -16,6 +16,7 @@ from tests.lab.waiting import wait_until
 
 _TARGETS = [topology.SERVER_ADDRESS, topology.SERVER_ADDRESS_6, f"{topology.SERVER_ADDRESS}:7"]
 _VERIFY = f"[verify]\ntargets = {json.dumps(_TARGETS)}\ninterval_ms = 0\n"
+_ABSENT = "192.168.7.99"
 _TIMEOUT_S = 70.0
 _POOL, _POOL_6 = topology.GATEWAY["a"].pool, topology.GATEWAY["a"].pool_6
 _FAULTS = (
@@ -45,7 +46,7 @@ def verify_drills(results: Path) -> dict[str, Any]:
 
         _set_faults("A")
         found["faulty"] = _verify(lab, "--owner", "a")
-        found["kernels"]["faulty"] = _kernels()
+        found["kernels"]["faulty"] = _kernels_after_expiry(found["kernels"]["before"])
         found["faulty status"] = _status(lab)
         for command in ("status", "rehearse", "doctor", "metrics"):
             done = lab.nodes["a"].command(command, timeout_s=_TIMEOUT_S)
@@ -58,6 +59,9 @@ def verify_drills(results: Path) -> dict[str, Any]:
         time.sleep(0.5)
         logs = [log for each in pings for log in each.stop().values()]
         found["pings_lost"] = [log.lost_between(start_ns, end_ns) for log in logs]
+        # The standbys' ARP requests for this target fail after the drill, and cause ICMP errors.
+        found["absent target"] = _verify(lab, "--owner", "a", _ABSENT)
+        found["kernels"]["absent target"] = _kernels_after_expiry(found["kernels"]["before"])
         found["killed"] = _kill_standby(lab, found["kernels"])
         listener.close()
         return found
@@ -89,18 +93,22 @@ def _kernels() -> dict[str, str]:
     return {name: topology.in_namespace(name, ["sh", "-c", script]) for name in topology.GATEWAY}
 
 
+def _kernels_after_expiry(expected: dict[str, str]) -> dict[str, str]:
+    """Wait for the end of the policies that block late replies to an unanswered drill."""
+    with contextlib.suppress(TimeoutError):
+        wait_until(lambda: _kernels() == expected, timeout_s=20, what="expiry", interval_s=2)
+    return _kernels()
+
+
 def _kill_standby(lab: Laboratory, kernels: dict[str, Any]) -> dict[str, Any]:
     """Kill b's daemon in the middle of a drill to a silent target, and do not restart it."""
     found: dict[str, Any] = {}
-    drill = threading.Thread(target=lambda: found.update(_verify(lab, "--owner", "a", "192.168.7.99")))
+    drill = threading.Thread(target=lambda: found.update(_verify(lab, "--owner", "a", _ABSENT)))
     drill.start()
     routes = ["ip", "route", "show", "proto", str(topology.ROUTE_PROTOCOL)]
     wait_until(lambda: bool(topology.in_namespace("b", routes)), timeout_s=30, what="the drill's route")
     lab.nodes["b"].kill()
     wait_until(lambda: not topology.in_namespace("b", routes), timeout_s=5, what="the route to be deleted")
     drill.join()
-    # The policy that blocked the replies of c's drill ends with its lifetime.
-    with contextlib.suppress(TimeoutError):
-        wait_until(lambda: _kernels() == kernels["before"], timeout_s=20, what="expiry", interval_s=2)
-    kernels["killed"] = _kernels()
+    kernels["killed"] = _kernels_after_expiry(kernels["before"])
     return found

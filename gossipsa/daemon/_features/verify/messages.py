@@ -90,9 +90,11 @@ class Relay(Value, frozen=True, tag=4):
 
 
 class Finish(Value, frozen=True, tag=3):
-    """Ends a `Carry` or a `Watch`. The answer, `Seen`, comes once the kernel objects are gone."""
+    """Ends a `Carry` or a `Watch`. The answer, `Seen`, comes once the SAs and the route are gone."""
 
     token: Token
+    is_answered: bool = False
+    """Every target has answered, or nothing was sent. Otherwise an ICMP error may follow seconds later."""
 
 
 class Stage(IntEnum):

@@ -78,6 +78,8 @@ class _Session:
     sightings: dict[tuple[Stage, Probe], Sighting] = field(default_factory=dict)
     inlet: Tap | None = None
     """Set while this gateway is the standby and accepts relayed replies."""
+    is_answered: bool = False
+    """As in `Finish`."""
     begun: trio.Event = field(default_factory=trio.Event)
     watching: trio.CancelScope = field(default_factory=trio.CancelScope)
     ended: trio.Event = field(default_factory=trio.Event)
@@ -145,6 +147,7 @@ class Participant:
         if isinstance(request, Finish):
             for session in self._sessions.values():
                 if (session.owner, session.request.token) == (owner, request.token):
+                    session.is_answered = request.is_answered
                     session.watching.cancel()
                     await session.ended.wait()
                     return session.answer
@@ -186,7 +189,11 @@ class Participant:
                 )
             async with (
                 aclosing(Tap(request.token, request.address)) as tap,
-                kernel.blocking(request.address, lifetime_s=request.lifetime_s),
+                kernel.blocking(
+                    request.address,
+                    lifetime_s=request.lifetime_s,
+                    is_answered=lambda: session.is_answered or not session.begun.is_set(),
+                ),
             ):
                 if isinstance(request, Carry):
                     answer = await self._carry(session, request, kernel, route, tap)

@@ -8,7 +8,7 @@ next daemon deletes because no client needs it.
 from __future__ import annotations
 
 import errno
-from collections.abc import AsyncIterator, Sequence
+from collections.abc import AsyncIterator, Callable, Sequence
 from contextlib import asynccontextmanager
 from dataclasses import dataclass
 from ipaddress import ip_network
@@ -63,8 +63,9 @@ _DRILL_USER, _DRILL_BLOCK_USER = 0x67737076, 0x67737077
 """The `user` values that keep these policies apart from all others: see `policies.py`."""
 _CHARON_PRIORITY = 400_000
 """charon subtracts 256 from this for each bit of a policy's prefixes."""
-_LINGER_S = 3
-"""How long the block outlives a killed daemon's tunnel, for replies that are still in flight."""
+_LINGER_S = 6
+"""How long the block outlives a drill that may still get replies. If a target does not answer ARP, its router
+sends an ICMP error after 3 s, which quotes the request."""
 _CLEAN_UP_S = 5.0
 
 
@@ -125,14 +126,20 @@ class DrillKernel:
         self._route = route
 
     @asynccontextmanager
-    async def blocking(self, address: IpAddress, *, lifetime_s: int) -> AsyncIterator[None]:
-        """Drop the packets to an address that no other policy covers, so that none leaves unencrypted."""
+    async def blocking(
+        self, address: IpAddress, *, lifetime_s: int, is_answered: Callable[[], bool]
+    ) -> AsyncIterator[None]:
+        """Drop the packets to an address that no other policy covers, so that none leaves unencrypted.
+
+        Args:
+            is_answered: tells at the end whether the block can go at once. Otherwise it expires soon after.
+        """
         try:
             await self._execute([_block(address, lifetime_s)], f"cannot block traffic to {address}")
             yield
         finally:
             with trio.move_on_after(_CLEAN_UP_S, shield=True):
-                await self._xfrm.execute([_unblock(address)])
+                await self._xfrm.execute([_unblock(address) if is_answered() else _block(address, _LINGER_S)])
 
     @asynccontextmanager
     async def carrying(self, tunnel: Tunnel) -> AsyncIterator[None]:
