@@ -6,16 +6,15 @@ from collections import Counter
 
 import pytest
 
-from sim.schedule import parse_schedule
-from sim.standard import run_schedule
+from sim.play import play
 
 _AN_HOUR = "0 defer 3600000"
 """No import happens in the background."""
 
 
 def _events(schedule: str, seed: int = 2) -> Counter[str]:
-    outcome = run_schedule(parse_schedule(schedule), seed)
-    assert outcome.violation is None, f"{outcome.violation}\n{outcome.reproduction}"
+    outcome = play(schedule, seed)
+    assert not outcome.problem
     return Counter(outcome.cluster.trace.counts)
 
 
@@ -34,4 +33,6 @@ def test_restarted_gossipsa_adopts_a_client_that_only_the_kernel_carries() -> No
 def test_client_of_a_service_address_is_taken_back_after_an_interrupted_import() -> None:
     fault = "0 interrupt any import 5 kill +300"
     events = _events(f"g3 c9; 0 service lan; 0 defer 4000; {fault}; 100 crash g1 +9000", seed=4)
-    assert events["interrupted"] == events["no-lane"] == 1
+    assert events["interrupted"] == 1
+    # Each client of the interrupted batch has lost its SAs, and needs a new key.
+    assert events["no-lane"] > 0

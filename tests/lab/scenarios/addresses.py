@@ -1,5 +1,6 @@
 """A gateway dies, and the address to which its clients speak goes on answering at another one."""
 
+import contextlib
 import time
 from pathlib import Path
 from typing import Any
@@ -11,6 +12,7 @@ from tests.lab.watched_clients import WatchedClients
 
 _MOVE_TIMEOUT_S = 20.0
 _SETTLE_S = 3.0
+_HEARING_S = 1.5
 _REKEY_TIMEOUT_S = 20.0
 _CLIENTS = 4
 _COPIES = 2
@@ -55,6 +57,9 @@ def address_there_and_back(results: Path) -> dict[str, Any]:
         receiving = lab.wait_until_receiving(watched.names, timeout_s=_MOVE_TIMEOUT_S)
         (taker,) = lab.address_holders("a")
         lab.power_on("a")
+        # It sees the other gateways a moment before it hears which addresses they hold.
+        with contextlib.suppress(TimeoutError):
+            lab.wait_until_held("a", by=taker, timeout_s=_HEARING_S)
         holders_when_back = lab.address_holders("a")
         rekeyed_by_taker = lab.wait_rekeyed(watched.before, timeout_s=_REKEY_TIMEOUT_S)
         lab.wait_replicated(copies=_COPIES)

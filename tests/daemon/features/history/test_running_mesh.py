@@ -19,7 +19,7 @@ async def run(host, *words):
     return await trio.to_thread.run_sync(main, [*words, "--config", str(host.files.configuration)])
 
 
-async def await_history(host, *expected):
+async def await_history(host, *expected, within_s=30):
     found = []
 
     async def matches():
@@ -28,7 +28,7 @@ async def await_history(host, *expected):
         return found == list(expected)
 
     try:
-        await until(matches, within_s=30)
+        await until(matches, within_s=within_s)
     except trio.TooSlowError:
         pytest.fail(f"{host.files.name} has {found}")
 
@@ -108,7 +108,8 @@ async def test_client_that_does_not_answer_is_lost(tmp_path, monkeypatch):
     async with running_mesh(tmp_path) as mesh:
         monkeypatch.setattr(mesh.clients[0], "_receive_ike", lambda *_: None)
         await mesh.cut_power(0)
-        await await_history(mesh.hosts[1], ("stopped answering", CLIENTS - 1, 1))
+        # The client counts as lost once both standbys have tried it, for 15 s each.
+        await await_history(mesh.hosts[1], ("stopped answering", CLIENTS - 1, 1), within_s=44)
 
 
 @pytest.mark.long
