@@ -144,3 +144,10 @@ def test_survivor_takes_a_client_over_again_whose_import_has_cost_it_its_sas():
     assert cluster.trace.counts["client-not-imported"] == 1
     cluster.hosts["g2"].refusals.clear()
     assert find_fates(cluster) == {"c1": Fate.SERVED}
+
+
+def test_rekey_that_is_due_while_charon_hangs_follows_when_it_resumes():
+    outcome = play("g2 c1; 500 drain g1 +9000; 700 hang g2 +6000", seed=966)
+    assert not outcome.problem
+    assert outcome.cluster.trace.counts["client-rekeyed"]
+    assert not outcome.cluster.trace.counts["rekey-refused"]

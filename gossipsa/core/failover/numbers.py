@@ -347,13 +347,17 @@ class PacedRekeys(FailoverComponent):
         self._waiting.pop(client, None)
         self._hurried.pop(client, None)
 
+    def _open_queues(self) -> list[dict[ClientId, int]]:
+        """A hung IKE daemon accepts no request, and keeps its keys when it resumes. So the rekeys wait."""
+        return [] if self._ike_daemon.is_hung else [each for each in (self._hurried, self._waiting) if each]
+
     def _due_ns(self, queue: dict[ClientId, int]) -> int:
         return max(self._next_ns, next(iter(queue.values())))
 
     def tick(self, *, now_ns: int) -> None:
         """Report overdue rekeys, and request the rekeys of at most one client."""
         self._report_overdue(now_ns)
-        for queue in (self._hurried, self._waiting):
+        for queue in self._open_queues():
             if queue and now_ns >= self._due_ns(queue):
                 client = next(iter(queue))
                 self.cancel(client)
@@ -374,11 +378,8 @@ class PacedRekeys(FailoverComponent):
             self._deadlines.set(Due.NEW_IKE_SA, context, now_ns + _IKE_REKEY_DELAY_NS)
 
     def next_deadline_ns(self) -> int | None:
-        return earliest(
-            self._due_ns(self._waiting) if self._waiting else None,
-            self._due_ns(self._hurried) if self._hurried else None,
-            self._requested[0][0] if self._requested else None,
-        )
+        overdue_ns = self._requested[0][0] if self._requested else None
+        return earliest(*map(self._due_ns, self._open_queues()), overdue_ns)
 
     def _request(self, context: ClientContext, now_ns: int) -> None:
         before = context.installed.rekeys_asked or {}
