@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Collection
 from dataclasses import replace
 from random import Random
 from typing import IO, Any
@@ -144,8 +144,12 @@ def run_schedule(
     return replace(outcome, reproduction=f"python -m sim replay '{schedule}' --seed {seed}")
 
 
-def prepare_schedule(schedule: Schedule, seed: int, **planted: Any) -> Run:
-    """Build the cluster that a schedule describes, without running it yet."""
+def prepare_schedule(schedule: Schedule, seed: int, *, later: Collection[str] = (), **planted: Any) -> Run:
+    """Build the cluster that a schedule describes, without running it yet.
+
+    Args:
+        later: the kinds of faults that the caller may add. It must then heal the cluster itself.
+    """
     schedule = as_shipped(schedule)
     base = _SHORT_TIMERS if has_short_timers(schedule) else _CLUSTER
     later_ns = base.takeover.hold_retry_ns - _SHORT_TIMERS.takeover.hold_retry_ns
@@ -180,7 +184,7 @@ def prepare_schedule(schedule: Schedule, seed: int, **planted: Any) -> Run:
     scenario = Scenario(
         name="standard",
         summary=str(schedule),
-        script=_script(schedule),
+        script=_script(schedule, later),
         duration_s=schedule.healed_ms / 1_000 + _REST_S + later_ns / SECOND_NS,
         healed_s=schedule.healed_ms / 1_000 if seed % _RUN_ON_EVERY else None,
         cluster=cluster,
@@ -209,11 +213,11 @@ def _at_the_worst_moment(random: Random, death: Fault, gateways: list[str], clie
     return draw_fault(random, random.choice(_WORST), at_ms, gateways, clients)
 
 
-def _script(schedule: Schedule) -> Callable[[Stage], None]:
+def _script(schedule: Schedule, later: Collection[str]) -> Callable[[Stage], None]:
     def arrange(stage: Stage) -> None:
         scene = Scene(cluster=stage.cluster, faults=stage.faults, schedule=schedule)
-        for host in stage.cluster.hosts.values():
-            if any(fault.kind in ("unplug", "switch") for fault in schedule.faults):
+        if {"unplug", "switch"} & {*later, *(fault.kind for fault in schedule.faults)}:
+            for host in stage.cluster.hosts.values():
                 check_uplink(stage.cluster, host)
         if has_tracking(schedule):
             for host in stage.cluster.hosts.values():
@@ -224,6 +228,7 @@ def _script(schedule: Schedule) -> Callable[[Stage], None]:
 
         for fault in schedule.faults:
             stage.after(fault.at_ms / 1_000, inflicting(fault))
-        stage.after(schedule.healed_ms / 1_000, stage.faults.heal)
+        if not later:
+            stage.after(schedule.healed_ms / 1_000, stage.faults.heal)
 
     return arrange

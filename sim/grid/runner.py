@@ -44,7 +44,9 @@ class Cell:
 def run_row(row: Row, *, seed: int = 0, is_fine: bool = False) -> list[Cell]:
     """Run the row's fault alone, and with each action at each time."""
     reach, schedule = Reach(), row.schedule
-    run = prepare_schedule(schedule, row.seed(seed))
+    run = prepare_schedule(
+        schedule, row.seed(seed), later={each.kind for each in row.actions(None, is_fine=False)}
+    )
     run.scenario = replace(run.scenario, healed_s=schedule.healed_ms / 1_000, rest_s=_REST_S)
     with reach.tapped():
         run.advance(0)
@@ -84,6 +86,7 @@ def _finish(run: Run, reach: Reach, schedule: Schedule, action: Fault | None = N
         run.scenario = replace(
             run.scenario, healed_s=schedule.healed_ms / 1_000, duration_s=run.scenario.duration_s + longer_s
         )
+    run.stage.after(schedule.healed_ms / 1_000, run.stage.faults.heal)
     outcome = with_fates(run.finish())
     fate = outcome.fates.get(CLIENT)
     is_lost = fate not in (None, Fate.SERVED)

@@ -47,6 +47,7 @@ _WEEKS = 4
 """`make test-full` runs each of the other rows once in this many weeks."""
 _KNOWN_LOSSES = {
     "lan-2-phone-pause": "only the stalled former owner knows that the client has left its NAT",
+    "lan-3-phone-long-unplug": "only the unplugged former owner knows that the client has left its NAT",
 }
 
 
