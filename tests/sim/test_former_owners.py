@@ -8,6 +8,7 @@ from sim.checkers.servability import has_another_ike_sa
 from sim.client import Client
 from sim.cluster import Cluster, ClusterSettings
 from sim.faults import Faults
+from sim.play import play
 from sim.schedule import parse_schedule
 from sim.standard import run_schedule
 from sim.virtual_clock import SECOND_NS
@@ -62,3 +63,11 @@ def test_resumed_gateway_does_not_yield_before_its_ike_daemon_reports_a_rekey() 
     client = outcome.cluster.clients["c1"]
     assert outcome.violation is None
     assert not has_another_ike_sa(outcome.cluster.gateway_of(client), client)
+
+
+@pytest.mark.parametrize("cut_ms", [915, 1100])
+def test_requests_of_an_owner_that_was_cut_off_during_a_repair_end_no_session(cut_ms):
+    """The phone wakes, and g2 begins to fill its message IDs. g2 is back before it learns of the move."""
+    phone = "0 quirk c1 android; 0 quirk c1 nat; 0 sleep c1 +9000"
+    schedule = f"g2 c1; 0 service lan; 500 drain g1 +9000; {phone}; 9085 divide g2|g1,c1 +{cut_ms}"
+    assert not play(schedule, seed=347).problem

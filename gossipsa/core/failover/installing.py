@@ -192,7 +192,7 @@ class Installs(FailoverComponent):
         )
         # The IKE daemon continues above every message ID that the redirect used: see used_message_ids.py.
         if redirect.answered is not None:
-            message_id = redirect.end_message_id
+            message_id = max(redirect.end_message_id, _end_of_repair(newest, attempt))
             ours = msgspec.structs.replace(
                 record, last_redirect=redirect.answered, first_untaken=None, presumed=None
             )
@@ -292,6 +292,18 @@ class Installs(FailoverComponent):
                 imports_first=attempt.consented,
             )
         )
+
+
+def _end_of_repair(record: ClientRecord, attempt: TakeoverAttempt) -> int:
+    """Return the message ID above all that an owner may still use if it was only cut off during a repair.
+
+    These are the IDs of the gap, and that of its IKE daemon's next request. At a service address, the
+    responses arrive here, and charon deletes the IKE_SA if one has the ID of its own next request.
+    """
+    first, ike_sa = record.first_untaken, record.state.ike_sa
+    if first is None or attempt.with_address is None or attempt.released or attempt.redirect is None:
+        return 0
+    return ike_sa.message_id_initiator + 1 if first.spis == ike_sa.spis == attempt.redirect.spis else 0
 
 
 def _as_presumed(
