@@ -52,12 +52,24 @@ def pytest_configure(config: pytest.Config) -> None:
 @pytest.hookimpl(trylast=True)
 def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> None:
     if config.getoption("resume"):
-        # Some lab tests run their scenario before they skip, so those are not repeated either.
-        done = {
-            test for test, result in read(config.getoption("record")).items() if result.outcome != "failed"
-        }
-        config.hook.pytest_deselected(items=[item for item in items if without_group(item.nodeid) in done])
-        items[:] = [item for item in items if without_group(item.nodeid) not in done]
+        results = read(config.getoption("record"))
+        passed = {test for test, result in results.items() if result.outcome == "passed"}
+        files = set(map(_file_of, passed))
+
+        def is_done(item: pytest.Item) -> bool:
+            test = without_group(item.nodeid)
+            # A skipped test may have lacked a program. But in a lab file that could run, a skip means
+            # that the test does not apply, and finding that out again would cost a whole scenario.
+            is_skipped = test in results and results[test].outcome == "skipped"
+            is_lab = item.get_closest_marker("lab") is not None
+            return test in passed or (is_skipped and is_lab and _file_of(test) in files)
+
+        config.hook.pytest_deselected(items=list(filter(is_done, items)))
+        items[:] = [item for item in items if not is_done(item)]
+
+
+def _file_of(test: str) -> str:
+    return test.partition("::")[0]
 
 
 class _Recorder:

@@ -18,6 +18,9 @@ def cleanup():
 def test_first(): pass
 def test_second(cleanup): pass
 def test_third(): pass
+def test_fourth():
+    if not pathlib.Path(__file__).with_name("installed").exists():
+        pytest.skip()
 """
 
 
@@ -47,7 +50,9 @@ def test_resuming_runs_only_the_rest(tmp_path):
     assert 'with_name("fixed")' in (tmp_path / "results.failures").read_text()
     assert "1 passed, 1 failed" in summary(record)
     (tmp_path / "fixed").touch()
-    assert run("--resume", "-n1", "--dist=loadgroup") == run("--resume") == (0, before + after)
-    assert "3 passed, 0 failed" in summary(record)
-    assert run() == (0, ["first passed", *after])
+    assert run("--resume", "-n1", "--dist=loadgroup") == (0, [*before, *after, "fourth skipped"])
+    (tmp_path / "installed").touch()
+    assert run("--resume") == run("--resume") == (0, [*before, *after, "fourth skipped", "fourth passed"])
+    assert "4 passed, 0 failed" in summary(record)
+    assert run() == (0, ["first passed", *after, "fourth passed"])
     assert not (tmp_path / "results.failures").exists()

@@ -21,3 +21,7 @@ JOURNAL = """\
 )
 def test_only_what_the_run_caused_is_excused(expected, found_s):
     assert [at_s for at_s, _ in unexpected(JOURNAL, expected)] == found_s
+
+
+def test_empty_journal_is_not_free_of_crashes():
+    assert list(unexpected("-- No entries --\n", []))

@@ -31,7 +31,10 @@ class Expected:
 
 def unexpected(journal: str, expected: Sequence[Expected]) -> Iterator[tuple[float, str]]:
     """Yield the time and text of each incident in the output of `journalctl -o short-monotonic`."""
-    for seconds, text in _LINE.findall(journal):
+    lines = _LINE.findall(journal)
+    if not lines:
+        yield 0.0, "the journal is empty, so crashes were not checked"
+    for seconds, text in lines:
         is_crash = _OF_SYSTEMD.search(text) or first_traceback(text)
         if is_crash and not any(each.explains(float(seconds), text) for each in expected):
             yield float(seconds), text

@@ -40,7 +40,7 @@ class Actions:
         if verb in (*HABITS, "sleep", "download"):
             self._probes.end_downloads(names)
         if verb in _ENDS:
-            self.stop_probing(names)
+            self._stop_probing(names)
         if verb == "connect":
             for device in self._devices(names):
                 device.disconnect()
@@ -49,7 +49,7 @@ class Actions:
         }
         self._failed = []
 
-    def stop_probing(self, names: Sequence[str]) -> None:
+    def _stop_probing(self, names: Sequence[str]) -> None:
         """End the traffic of clients whose sessions are about to end."""
         self._probes.end_downloads(names)
         self._set_connected(self._probes.connected - set(names))

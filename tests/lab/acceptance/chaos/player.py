@@ -166,8 +166,6 @@ class Player:
         if self._record.steps[-2].step.verb == "predict":
             forecast = Forecast(lab, victim, cell.fault.predicted_as)
             played.prediction = forecast.prediction
-        if cell.fault.is_unsafe:
-            self._actions.stop_probing(list(self._clients))
         if played.step.meets:
             played.meets = Played(played.step.meets, time.time())
             self._actions.prepare(played.meets)

@@ -81,6 +81,19 @@ def policy_flush(mesh: Mesh, victim: Gateway) -> Iterator[None]:
     yield
 
 
+def unsafe_stop(mesh: Mesh, victim: Gateway) -> Iterator[None]:
+    """The sessions end. As without gossipsa, only a firewall at each end then stops clear text."""
+    of_client = f"OUTPUT -d {mesh.layout.server} -m policy --dir out --pol none -j DROP"
+    rules = {**dict.fromkeys(mesh.gateways, _NO_CLEAR_TEXT), **dict.fromkeys(mesh.clients, of_client)}
+    for host, rule in rules.items():
+        shell(f"iptables-legacy -A {rule}", namespace=host.name)
+    mesh.type(victim, f"systemctl stop {mesh.layout.ike_unit}")
+    yield
+    mesh.type(victim, f"systemctl start {mesh.layout.ike_unit}")
+    for host, rule in rules.items():
+        shell(f"iptables-legacy -D {rule}", namespace=host.name)
+
+
 def terminated_session(mesh: Mesh, victim: Gateway) -> Iterator[None]:
     client = mesh.connect_newcomer(victim)
     mesh.wait_ready()

@@ -73,7 +73,7 @@ FAULTS = (
     Fault("pause", inject.pause, LOST_S, is_lasting=True),
     Fault("charon-restart", typed(f"systemctl restart {CHARON}"), PLANNED_S, predicted_as=STOP, lasts_s=1),
     Fault("charon-stop", _stopped(CHARON), PLANNED_S, is_lasting=True, predicted_as=STOP),
-    _of_pair("stop-without-standby", _stopped(CHARON), BOOT_S, OWNER, predicted_as=STOP, is_unsafe=True),
+    _of_pair("stop-without-standby", damage.unsafe_stop, BOOT_S, OWNER, predicted_as=STOP, is_unsafe=True),
     Fault(
         "charon-upgrade",
         typed(f"{UPGRADE} {{layout.ike_daemon}} libcharon-extra-plugins"),
