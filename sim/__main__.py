@@ -17,7 +17,7 @@ import argparse
 import sys
 import time
 
-from sim.addresses.campaign import draw_service_schedule
+from sim.addresses.campaign import draw_service_schedule, draw_sites_schedule
 from sim.campaign import campaign, shrink_seed
 from sim.grid.runner import run_grid
 from sim.grid.schedules import CLIENTS, FAULTS, METHODS, ROWS
@@ -82,6 +82,7 @@ def _add_campaign(parser: argparse.ArgumentParser) -> None:
     parser.add_argument(
         "--service-addresses", action="store_true", help="clients connect to service addresses"
     )
+    parser.add_argument("--sites", action="store_true", help="two data centres share a routed address")
     parser.add_argument(
         "--tickets", action="store_true", help="clients store tickets, and gateways keep few copies or none"
     )
@@ -146,6 +147,8 @@ def _run_campaign(options: argparse.Namespace) -> int:
     draw = draw_ticket_schedule if options.tickets else draw_schedule
     if options.service_addresses:
         draw = draw_service_schedule
+    if options.sites:
+        draw = draw_sites_schedule
     if options.tracking:
         draw = draw_tracking_schedule
     failed = campaign(

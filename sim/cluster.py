@@ -207,16 +207,18 @@ class Cluster:
         for host in self.hosts.values():
             delay_ns = host.random_stream("power on").randrange(200 * MILLISECOND_NS)
             self.clock.after(delay_ns, host.power_on)
-        names = list(self.hosts)
         for number in range(1, self.settings.clients + 1):
-            name = f"c{number}"
-            peer = (number - 1) // self.settings.connections_a_peer
-            gateway = self.hosts[names[peer % len(names)]]
+            name, gateway = f"c{number}", self.first_gateway(number)
             random = self.streams.stream(name, "connect")
             delay_ns = self.settings.connect_after_ns + random.randrange(700 * MILLISECOND_NS)
             self.clock.after(delay_ns, self._connecting(name, number, gateway))
         if self.settings.is_watched:
             self.clock.every(SAMPLE_INTERVAL_NS, self._sample)
+
+    def first_gateway(self, number: int) -> Host:
+        """Return the gateway to which the client with this number connects."""
+        peer = (number - 1) // self.settings.connections_a_peer
+        return self.hosts[f"g{peer % len(self.hosts) + 1}"]
 
     def run_for(self, duration_ns: int) -> None:
         """Advance the virtual time. Raises Violation."""

@@ -14,6 +14,7 @@ from types import MappingProxyType
 
 from gossipsa.backends.kernel.memory_sad import Operation
 from sim.addresses.service_cluster import ServiceCluster
+from sim.addresses.sites import SitesCluster
 from sim.cluster import Cluster
 from sim.faults import Faults
 from sim.habits import Lull, Quirk
@@ -175,6 +176,10 @@ def _wavering(random: Random, gateways: Sequence[str], _: Sequence[str]) -> Word
 
 def _return(random: Random, _: Sequence[str], __: Sequence[str]) -> Words:
     return (str(random.choice((1_000, 2_500, 6_000))),)
+
+
+def _convergence(random: Random, _: Sequence[str], __: Sequence[str]) -> Words:
+    return (str(random.choice((300, 3_000, 12_000))),)
 
 
 def _import_delay(random: Random, _: Sequence[str], __: Sequence[str]) -> Words:
@@ -436,10 +441,26 @@ def has_service_addresses(schedule: Schedule) -> bool:
 
 def forwards_early(schedule: Schedule) -> bool:
     """Return whether the `service` entry names a method to which rule R10 applies. Raises ScheduleError."""
+    return _service(schedule) == "lan"
+
+
+def has_sites(schedule: Schedule) -> bool:
+    """Return whether the `service` entry asks for two data centres. Raises ScheduleError."""
+    return _service(schedule) == "sites"
+
+
+def _service(schedule: Schedule) -> str:
     text = next((" ".join(fault.arguments) for fault in schedule.faults if fault.kind == "service"), "route")
-    if text not in ("lan", "route"):
-        raise ScheduleError(f"service takes 'lan' or 'route', not {text!r}")
-    return text == "lan"
+    if text not in ("lan", "route", "sites"):
+        raise ScheduleError(f"service takes 'lan', 'route' or 'sites', not {text!r}")
+    return text
+
+
+def _slow_routers(scene: Scene, words: Words, _: int) -> None:
+    (delay_ms,) = words
+    if not isinstance(scene.cluster, SitesCluster):
+        raise ValueError("it needs the entry `0 service sites`")
+    scene.cluster.convergence_ns = int(delay_ms) * MILLISECOND_NS
 
 
 def copies_beside_tickets(schedule: Schedule) -> int | None:
@@ -700,6 +721,7 @@ KINDS: Mapping[str, FaultKind] = MappingProxyType(
         "tickets": FaultKind(weight=0, lasts_ms=None, draw=lambda *_: ("0",), inflict=_nothing_at_its_time),
         # Drawn only by sim/addresses/campaign.py.
         "service": FaultKind(weight=0, lasts_ms=None, draw=lambda *_: ("lan",), inflict=_nothing_at_its_time),
+        "converge": FaultKind(weight=0, lasts_ms=None, draw=_convergence, inflict=_slow_routers),
         "forward": FaultKind(weight=0, lasts_ms=None, draw=_slots, inflict=_nothing_at_its_time),
         "linger": FaultKind(
             weight=0,

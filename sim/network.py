@@ -160,6 +160,11 @@ class Network:
             return True
         return not self.is_cut(one, other, traffic) and not self.is_cut(other, one, traffic)
 
+    def set_latency(self, source: str, destination: str, latency_ns: int) -> None:
+        """Replace the random latency of one direction."""
+        random = self.streams.stream("link", source, destination)
+        self._links[source, destination] = _Link(latency_ns, latency_ns // 8, random)
+
     def latency_ns(self, source: str, destination: str) -> int:
         """One way, without jitter."""
         return self._link(source, destination).latency_ns

@@ -12,6 +12,7 @@ import msgspec
 from gossipsa.core.model.settings import ReplicationSettings
 from gossipsa.core.swim.settings import LAN
 from sim.addresses.service_cluster import ServiceCluster
+from sim.addresses.sites import RepliesArrive, SitesCluster
 from sim.checkers import Patience
 from sim.cluster import ClusterSettings
 from sim.fault_kinds import (
@@ -26,6 +27,7 @@ from sim.fault_kinds import (
     forwards_early,
     has_service_addresses,
     has_short_timers,
+    has_sites,
     has_tracking,
     import_delay_max_ns,
     inflict,
@@ -159,20 +161,23 @@ def prepare_schedule(schedule: Schedule, seed: int, *, later: Collection[str] = 
         return_interval_ns=0 if import_delay_max_ns(schedule) else _PACED_RETURN_NS,
         installs_at_once_max=forwarding_slots(schedule) or _CLUSTER.takeover.installs_at_once_max,
     )
-    has_sites = RandomStreams(seed).stream("peers").random() < _SITES_WITH_SEVERAL
+    has_pairs = RandomStreams(seed).stream("peers").random() < _SITES_WITH_SEVERAL
     cluster = replace(
         base,
         gateways=schedule.gateways,
         clients=schedule.clients,
         takeover=takeover,
-        connections_a_peer=2 if has_sites else 1,
+        connections_a_peer=2 if has_pairs else 1,
         quirks=quirks_of(schedule),
         shares_lanes=shares_lanes(schedule),
         import_delay_max_ns=import_delay_max_ns(schedule),
         arms=arms(schedule),
         forwards_early=forwards_early(schedule),
     )
-    if has_service_addresses(schedule):
+    if has_sites(schedule):
+        watchers = (*planted.get("make_watchers", ()), RepliesArrive)
+        planted = {"make_cluster": SitesCluster, **planted, "make_watchers": watchers}
+    elif has_service_addresses(schedule):
         planted = {"make_cluster": ServiceCluster, **planted}
     copies = copies_beside_tickets(schedule)
     if copies is not None:

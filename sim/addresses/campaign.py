@@ -18,6 +18,10 @@ _CROWDED = 0.5
 """The share of those seeds with three clients for each address, so that some wait in the state `ready`."""
 _BEHIND_NAT = 0.4
 """The share of clients that are behind a NAT at some time."""
+_OF_SITES = ("site", "site", "wan", "wan", "crash", "drain", "kill", "charon", "pause")
+_SLOW_ROUTERS = 0.3
+_BETWEEN_MS = 5_000
+"""The least time from the repair of one fault of the sites to the next."""
 
 
 def _draw_nats(random: Random, drawn: Schedule) -> Iterator[Fault]:
@@ -56,3 +60,30 @@ def draw_service_schedule(seed: int) -> Schedule:
         if random.random() < _CROWDED:
             clients = 3 * drawn.gateways
     return Schedule(drawn.gateways, clients, tuple(sorted(faults, key=lambda fault: fault.at_ms)))
+
+
+def draw_sites_schedule(seed: int) -> Schedule:
+    """Draw one or two faults of two data centres, and what their clients do meanwhile."""
+    random = RandomStreams(seed).stream("sites schedule")
+    count, clients = random.choice((2, 4, 4, 6)), [f"c{number}" for number in range(1, 5)]
+    gateways = [f"g{number}" for number in range(1, count + 1)]
+    sites = gateways[: count // 2], gateways[count // 2 :]
+    faults = [Fault(0, "service", ("sites",))]
+    if random.random() < _SLOW_ROUTERS:
+        faults.append(draw_fault(random, "converge", 0, gateways, clients))
+    at_ms = random.randrange(1_000, 3_000)
+    for client in clients:
+        quirks = random.choice(((), ("nat",), ("nat", "android"), ("nat", "android"), ("nat", "windows")))
+        faults += (Fault(0, "quirk", (client, each)) for each in quirks)
+        kind = random.choice(("sleep", "sleep", "idle", "receive", "rekey", "rekey", "rebind"))
+        faults.append(draw_fault(random, kind, random.randrange(FAULTS_MS), gateways, [client]))
+    for _ in range(random.randint(1, 2)):
+        lasts_ms, kind = random.randrange(1_000, 20_000), random.choice(_OF_SITES)
+        if kind == "site":
+            faults += (Fault(at_ms, "crash", (each,), lasts_ms) for each in random.choice(sites))
+        elif kind == "wan":
+            faults.append(Fault(at_ms, "divide", ("|".join(map(",".join, sites)),), lasts_ms))
+        else:
+            faults.append(Fault(at_ms, kind, (random.choice((gateways[0], *gateways)),), lasts_ms))
+        at_ms += lasts_ms + random.randrange(_BETWEEN_MS, 2 * _BETWEEN_MS)
+    return Schedule(count, len(clients), tuple(sorted(faults, key=lambda fault: fault.at_ms)))
