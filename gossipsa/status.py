@@ -291,7 +291,7 @@ class Failover(msgspec.Struct, frozen=True, kw_only=True):
     lost: int
     """How many clients no gateway took over."""
     unconfirmed: int
-    """How many clients are still moving, or went to a gateway that has not reported."""
+    """How many clients are still moving or asleep, or went to a gateway that has not reported."""
 
 
 class Rehearsal(msgspec.Struct, frozen=True, kw_only=True):
@@ -320,6 +320,10 @@ class Rehearsal(msgspec.Struct, frozen=True, kw_only=True):
     """How many clients in `carried` need a redirect that they are not known to follow."""
     stop: StopCost | None = None
     """What a planned stop would cost; None unless the gateway itself made the prediction."""
+    site: str = ""
+    """The gateway's site; empty if it has none, or another gateway made the prediction."""
+    lost_with_site: int = 0
+    """How many of its clients would have to reconnect if all gateways of `site` failed together."""
 
 
 class TakeoverProgress(msgspec.Struct, frozen=True, kw_only=True):
@@ -508,6 +512,9 @@ class GatewayStatus(msgspec.Struct, frozen=True, kw_only=True):
     """True while the link over which clients arrive is down."""
     unserved: int = 0
     """Clients that this gateway could not take over, and keeps trying to."""
+    asleep: int = 0
+    """Clients of a routed address that have sent nothing since their gateway failed. Each is taken over on
+    its first packet. `roles` counts them as replicas."""
     refusals: tuple[RefusalStatus, ...] = ()
     """The refusals of mesh identities in the last 30 seconds; at most 16."""
     last_move: Failover | None = None

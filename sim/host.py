@@ -177,8 +177,8 @@ class Host:
         """True for an address to which clients send."""
         return address == self.ike_address
 
-    def may_forward_early(self, address: IpAddress) -> bool:
-        """Return whether rule R10 lets this host send to the clients of an address before they answer."""
+    def may_forward_early(self, address: IpAddress, client: str) -> bool:
+        """Return whether rule R10 or R14 lets this host send to a client before it answers."""
         return False
 
     def change_address(self, effect: AddressEffect, process: Process) -> None:

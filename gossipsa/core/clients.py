@@ -117,6 +117,10 @@ class Clients:
         takeovers = self._parts.cases.takeovers()
         return [context.client for context in takeovers if context.attempt.has_failed]
 
+    def sleepers(self) -> dict[ClientId, State]:
+        """Return the clients of routed addresses whose takeovers only wait for them to send."""
+        return self._parts.coordinator.sleepers()
+
     def count_armed(self) -> dict[str, int]:
         """Count the armed copies by owner."""
         return self._parts.arming.counts()

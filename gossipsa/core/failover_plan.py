@@ -15,7 +15,7 @@ from gossipsa.core.replication.owned_record import OwnedRecord
 from gossipsa.core.replication.packed_record import PackedRecord
 from gossipsa.core.replication.replicator import Replicator
 from gossipsa.core.replication.store import RecordStore
-from gossipsa.identifiers import ClientId, GatewayInstance, GatewayName, IpNetwork
+from gossipsa.identifiers import ClientId, GatewayInstance, GatewayName, IpAddress, IpNetwork
 from gossipsa.ipsec.security_association import ClientState
 from gossipsa.status import CopyStatus, DrillResult, Rehearsal
 
@@ -32,7 +32,11 @@ _NO_LANE = IneligibleReason.NO_LANE.because(
 
 
 class FailoverPlan:
-    """Applies the takeover order to the current copies, for `rehearse`, `explain` and the status."""
+    """Applies the takeover order to the current copies, for `rehearse`, `explain` and the status.
+
+    Args:
+        can_hold: False if a gateway could not take a service address.
+    """
 
     def __init__(
         self,
@@ -43,7 +47,9 @@ class FailoverPlan:
         store: RecordStore,
         protection: OwnerChecks | None = None,
         is_checked: Callable[[ClientId], bool] = lambda _: True,
+        can_hold: Callable[[GatewayName, IpAddress], bool] = lambda _name, _address: True,
     ) -> None:
+        self._can_hold = can_hold
         self._protection = protection
         self._is_checked = is_checked
         self._own = own
@@ -119,7 +125,7 @@ class FailoverPlan:
             return
         carried: Counter[str] = Counter()
         left: Counter[str] = Counter()
-        unproven = 0
+        unproven = lost_with_site = 0
         for client in self._replicator.clients():
             owned = self._replicator.get(client)
             if owned is not None:
@@ -131,12 +137,19 @@ class FailoverPlan:
                     carried[able[0].gateway] += 1
                     is_unproven = bool(self._protection and self._protection.is_redirect_unproven(owned))
                     unproven += is_unproven
+                address = owned.record.state.ike_sa.local.address
+                outside = (each.gateway for each in able if self._mesh.separation(each.gateway))
+                lost_with_site += bool(reason) or not any(self._can_hold(each, address) for each in outside)
                 if stop is not None:
-                    address = owned.record.state.ike_sa.local.address
                     stop.add(address, able, reason=reason, is_unproven=is_unproven)
             yield None
         obstacle = self._protection.ike_daemon_obstacle if self._protection is not None else ""
-        yield replace(_rehearsal(gateway, carried, left, by=self._own, obstacle=obstacle), unproven=unproven)
+        yield replace(
+            _rehearsal(gateway, carried, left, by=self._own, obstacle=obstacle),
+            unproven=unproven,
+            site=self._mesh.site,
+            lost_with_site=lost_with_site if self._mesh.site else 0,
+        )
 
     def _rehearse_by_copies(self, gateway: GatewayName) -> Iterator[Rehearsal | None]:
         carried: Counter[str] = Counter()

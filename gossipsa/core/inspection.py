@@ -118,6 +118,7 @@ class Inspection:
             store=store,
             protection=clients.protection,
             is_checked=clients.fitness.is_checked,
+            can_hold=clients.service_addresses.places.can_hold,
         )
 
     @property
@@ -151,8 +152,8 @@ class Inspection:
         return self._swim.live_count
 
     def count_unserved(self) -> int:
-        """Count the clients whose takeover has failed, and is being retried."""
-        return len(self._clients.failed_takeovers())
+        """Count the clients whose takeover has failed, and is being retried. Sleepers are no failures."""
+        return len(self._clients.failed_takeovers() - self._clients.sleepers().keys())
 
     def addresses_without_live_holder(self) -> list[IpAddress]:
         """Return the service addresses that neither this gateway nor a live member holds."""
@@ -302,9 +303,9 @@ class Inspection:
 
     def unserved(self) -> Iterator[Unserved | None]:
         """Find the clients of dead gateways that have no new owner yet: see `find_unserved`."""
-        return find_unserved(
-            self._clients.takeover_states(), own=self._me.gateway, mesh=self._mesh, store=self._store
-        )
+        sleepers = self._clients.sleepers()
+        awake = (each for each in self._clients.takeover_states() if each[0] not in sleepers)
+        return find_unserved(awake, own=self._me.gateway, mesh=self._mesh, store=self._store)
 
     def rehearse(self, gateway: GatewayName) -> Iterator[Rehearsal | None]:
         """Predict what would happen to a gateway's clients if it failed now: see `FailoverPlan`."""
@@ -331,7 +332,9 @@ class Inspection:
         addresses = self._clients.service_addresses.statuses(now_ns=self._replicator.lack.now_ns)
         stop = StopPlan(self.move_targets(), addresses, obstacle=unseen or self.stop_obstacle())
         stop.lost[IneligibleReason.IKEV1.value] = len(self._ikev1())
-        stop.at_risk[ARRIVING] = self.count_arriving()
+        # Other gateways have the sleepers' records too, but one of them must get the address.
+        asleep = 0 if self.move_targets() else self.count_asleep().total()
+        stop.at_risk[ARRIVING] = self.count_arriving() + asleep
         for each in self._plan.rehearse(self.name, stop):
             yield each and replace(self._with_ikev1(each), stop=stop.cost(sees_all=not unseen))
 
@@ -340,8 +343,14 @@ class Inspection:
         return {name for name in targets(self._mesh) if self.serves_clients(GatewayName(name))} - {self.name}
 
     def count_arriving(self) -> int:
-        """Count the clients whose takeover is in progress, and has not failed before."""
-        return max(0, self._clients.count_takeovers().total() - self.count_unserved())
+        """Count the clients whose takeover is in progress, has not failed before, and awaits no sleeper."""
+        waiting = {*self._clients.failed_takeovers(), *self._clients.sleepers()}
+        return max(0, self._clients.count_takeovers().total() - len(waiting))
+
+    def count_asleep(self) -> Counter[str]:
+        """Count, by former owner, the clients that this gateway will take over when they send."""
+        ours = (client for client, state in self._clients.sleepers().items() if state is not State.WAITING)
+        return Counter(kept.owner for kept in map(self._store.peek, ours) if kept is not None)
 
     def count_first_copies(self, owner: GatewayName) -> int:
         """Count a gateway's clients whose first live replica is this one. All gateways' counts add up."""
@@ -380,7 +389,8 @@ class Inspection:
         if not (count := len(self._ikev1())):
             return rehearsal
         left = {**rehearsal.left, IneligibleReason.IKEV1.value: count}
-        return replace(rehearsal, clients=rehearsal.clients + count, left=left)
+        lost = rehearsal.lost_with_site + count if rehearsal.site else 0
+        return replace(rehearsal, clients=rehearsal.clients + count, left=left, lost_with_site=lost)
 
     def explain(self, text: str, *, now_ns: int) -> Iterator[ClientExplanation | None]:
         """Explain each client that matches a `ClientSearch`: own clients, then copies, then past clients.
@@ -448,6 +458,7 @@ class Inspection:
             address_clashes=self._clients.address_clashes,
             addresses=self._addresses(now_ns),
             unserved=self.count_unserved(),
+            asleep=self.count_asleep().total(),
             refusals=self._port.refusals(now_ns=now_ns),
             address=str(self._swim.endpoint),
             tracked=self._tracker.statuses() if self._tracker else (),
@@ -553,7 +564,8 @@ class Inspection:
 
     def roles(self) -> Counter[str]:
         """Count the clients by role, as in the status."""
-        roles = Counter({state.value: count for state, count in self._clients.count_takeovers().items()})
+        states = self._clients.count_takeovers() - Counter(self._clients.sleepers().values())
+        roles = Counter({state.value: count for state, count in states.items()})
         roles[_REPLICA_ROLE] += len(self._store) - roles.total()
         roles[_OWNER_ROLE] += len(self._replicator) + len(self._ikev1())
         return +roles

@@ -59,8 +59,10 @@ class JointRules(FailoverComponent):
             if (ours := self._contexts.ours(client)) is not None:
                 self._connections.look_at_peer(ours, now_ns=now_ns)  # J4
         for case in self._contexts.take_changed():
-            if case.state is State.RECALLING and self._is_address_elsewhere(case):  # J7
-                # The client's response would not arrive here.
+            is_stranded = case.state is State.RECALLING and self._is_address_elsewhere(case)
+            # The client's response would not arrive here. But a rekey during a partition may be known only
+            # here, so the address's holder needs the record first. `PendingReleases` limits that wait.
+            if is_stranded and self._advertised_addresses.is_copied_to_holder(case.owned):  # J7
                 # mark: reclaimed-client-follows-address
                 self._adoption.lost(case.client, case.record.epoch)
             self._adoption.release_if_lost(case)  # J1

@@ -102,6 +102,9 @@ class Host:
     def round_trip_ns(self, name: GatewayName) -> int:
         return _ROUND_TRIP_NS
 
+    def separation(self, name: GatewayName) -> int:
+        return 0
+
     def ike_addresses(self, name: GatewayName) -> tuple[IpAddress, ...]:
         return (self.lan.hosts[name].fixed,)
 

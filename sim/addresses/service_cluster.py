@@ -59,6 +59,7 @@ class ServiceHost(Host):
         self._queued: dict[IpAddress, deque[AddressEffect]] = {}
         self._awaited: dict[IpAddress, frozenset[IpAddress]] = {}
         self._left_ns: dict[IpAddress, int] = {}
+        self._held_at_power_off: set[IpAddress] = set()
 
     def is_own(self, address: IpAddress) -> bool:
         return super().is_own(address) or address in SERVICE_NETWORK
@@ -72,10 +73,12 @@ class ServiceHost(Host):
         holder = self._lan.gateway_at(self.home, self)
         if holder is None or not self._lan.network.passes(self.name, holder.name, Traffic.IKE):
             self._take(self.home, 0)
+        self._held_at_power_off.clear()
         super().power_on()
 
     def power_off(self) -> None:
         super().power_off()
+        self._held_at_power_off.update(self.has)
         self.has.clear()
         self._awaited.clear()
 
@@ -91,9 +94,10 @@ class ServiceHost(Host):
                 AddressesThere(addresses=addresses, counters=counters, is_in_one_place=self.forwards_early)
             )
 
-    def may_forward_early(self, address: IpAddress) -> bool:
+    def may_forward_early(self, address: IpAddress, client: str) -> bool:
         is_held = address in self.has or self.clock.now_ns < self._left_ns.get(address, 0) + _REMOVED_NS
-        return self.forwards_early and is_held
+        last = self._lan.last_gateway(client)
+        return is_held and (self.forwards_early or address not in {*last.has, *last._held_at_power_off})
 
     def change_address(self, effect: AddressEffect, process: Process) -> None:
         address = effect.address
@@ -196,6 +200,10 @@ class ServiceCluster(Cluster):
     def holders_of(self, address: IpAddress) -> list[str]:
         """Return the running hosts that have the address."""
         return [host.name for host in self.hosts.values() if host.is_up and address in host.has]
+
+    def last_gateway(self, client: str) -> ServiceHost:
+        """Return the gateway that the client has answered last."""
+        return self.hosts[self._served_by[client]]
 
     def address_holders(self) -> dict[str, list[str]]:
         return {str(host.home): self.holders_of(host.home) for host in self.hosts.values()}

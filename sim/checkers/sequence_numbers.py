@@ -75,8 +75,9 @@ class VectorsAreUsedOnce(Checker):
 class NoSendingBeforeAnswer(Checker):
     """A gateway sends ESP to a client only after the client connected to it, or answered its redirect.
 
-    Under rule R10, it is enough that the gateway holds the client's service address. A late import may
-    send under its decoy keys, which no client accepts.
+    Under rules R10 and R14, it is enough that the gateway holds the client's service address. A routed one
+    must have left the client's last gateway. A late import may send under its decoy keys, which no client
+    accepts.
     """
 
     observes = (ClientConnected, ClientMoved, EspSent)
@@ -93,7 +94,7 @@ class NoSendingBeforeAnswer(Checker):
         elif isinstance(observation, EspSent):
             client = self.cluster.clients[observation.client]
             known = self._known(observation.client, self.cluster.gateway_of(client).name)
-            if self.cluster.hosts[observation.gateway].may_forward_early(observation.source):
+            if self.cluster.hosts[observation.gateway].may_forward_early(observation.source, client.name):
                 known.add(observation.gateway)
             is_decoy = observation.key in self.cluster.hosts[observation.gateway].kernel.decoy_keys
             if observation.gateway not in known and not is_decoy:

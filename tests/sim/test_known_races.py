@@ -25,3 +25,10 @@ def test_late_import_of_a_ticket_costs_no_session():
     assert any(note.text == "late import" for note in outcome.cluster.trace.notes)
     assert outcome.violation is None
     assert set(outcome.fates.values()) == {Fate.SERVED}
+
+
+def test_client_whose_route_visits_the_other_site_in_a_partition_gets_no_replies():
+    outcome = play(
+        "g2 c1; 0 service sites; 0 converge 12000; 2391 crash g1 +2000; 15730 divide g1|g2 +7800", 38
+    )
+    assert outcome.violation.checker == "RepliesArrive"

@@ -174,9 +174,23 @@ def test_traffic_returns_with_the_switch(lan, seconds):
     events_of(text)
 
 
-@pytest.mark.parametrize("method", ["0 service route", "0 share"], ids=["route", "redirect"])
-def test_record_of_a_silent_client_stays_replicated(method):
-    assert not events_of(f"g2 c1; {method}; {QUIET}; 0 sleep c1 +34000; {THREE_CRASHES}")["client-presumed"]
+@pytest.mark.parametrize(
+    "faults",
+    [
+        # An owner that came back would release the client, and the holder would then presume it.
+        "g4 c1; 0 service route; 500 crash g1 +37000; 12000 crash g2 +25000; 24000 crash g3 +13000",
+        f"g2 c1; 0 share; {THREE_CRASHES}",
+    ],
+    ids=["route", "redirect"],
+)
+def test_record_of_a_silent_client_stays_replicated(faults):
+    assert not events_of(f"{faults}; {QUIET}; 0 sleep c1 +34000")["client-presumed"]
+
+
+def test_silent_client_of_a_routed_address_survives_reboots_in_turn():
+    assert events_of(f"g2 c1; 0 service route; {QUIET}; 0 sleep c1 +34000; {THREE_CRASHES}")[
+        "client-presumed"
+    ]
 
 
 @pytest.mark.parametrize("seconds", [8, 22], ids=["redirecting", "held"])

@@ -66,6 +66,8 @@ def test_seed_draws_the_same_schedule_again_and_it_is_one_line(seed: int) -> Non
 def test_every_kind_of_fault_can_be_drawn_and_done(kind: str) -> None:
     random = Random(kind)
     faults = tuple(draw_fault(random, kind, 500 * index, GATEWAYS, CLIENTS) for index in range(3))
+    if kind == "converge":
+        faults = (*parse_schedule("g2 c2; 0 service sites").faults, *faults)
     # Two gateways and two clients: whoever is named beyond these is not there.
     outcome = run_schedule(Schedule(2, 2, faults), 1)
     assert outcome.violation is None, outcome.violation

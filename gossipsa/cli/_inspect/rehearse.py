@@ -85,6 +85,12 @@ def _rehearse(options: argparse.Namespace) -> None:
         )
     elif not rehearsal.obstacle:
         print(f"{name} has no clients, so there is nothing to fail over.")
+    if rehearsal.site and rehearsal.clients:
+        lost = rehearsal.lost_with_site
+        print(
+            f"If its whole site {plain(rehearsal.site)} failed, {rehearsal.clients - lost} would fail over"
+            + (f" and {lost} would have to reconnect." if lost else ".")
+        )
     _print_stop(rehearsal)
     if rehearsal.by != rehearsal.gateway:
         print(

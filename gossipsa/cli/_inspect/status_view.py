@@ -80,6 +80,8 @@ def _this_gateway(status: GatewayStatus) -> Iterator[str]:
     }
     if status.armed:
         rows["Armed for"] = f"{plural(sum(status.armed.values()), 'client')} of other gateways"
+    if status.asleep:
+        rows["Asleep"] = f"{plural(status.asleep, 'client')} of a failed gateway, taken over on waking"
     if status.kernel_only:
         rows["Importing"] = f"{plural(status.kernel_only, 'client')} with traffic, but not in charon yet"
     if status.rehearsal is not None and status.rehearsal.carried:

@@ -64,11 +64,11 @@ class AddressPlaces(AddressComponent):
     def has_left(self, address: IpAddress) -> bool:
         """True if our clients of an address are to be released.
 
-        On a LAN or in a cloud, a successor must have advertised it. It may never learn that it was passed on.
+        A successor must have advertised it, because that may never learn that the address was passed on.
         """
         known = self._known.get(address)
-        if known is None or not self.is_in_one_place:
-            return not self.is_here(address)
+        if known is None:
+            return True
         is_passed = known.state is AddressState.YIELDED and known.passed_to and not known.is_cut_off
         if is_passed and any(map(self.has_traps, self._settings.members(address))):
             # The successor waits for the release before it adds the address.
@@ -78,6 +78,10 @@ class AddressPlaces(AddressComponent):
     def is_proven(self, address: IpAddress) -> bool:
         """True if we hold the address, and know that clients' packets for it arrive here."""
         return self.is_here(address) and self._known[address].is_proven and not self._uplink.is_down
+
+    def is_used(self, address: IpAddress) -> bool:
+        """True if a client of the address has connected to us, or has confirmed us."""
+        return self._clients.is_used(address)
 
     def has_proof(self, address: IpAddress) -> bool:
         """True if a client's packet has just arrived at a held address, or no other gateway can have it."""
@@ -96,6 +100,12 @@ class AddressPlaces(AddressComponent):
         if not self.is_in_one_place or not self.is_held_alone(address):
             return False
         return self._known[address].is_proven or not self.are_routes_exported
+
+    def has_missing_standby(self, address: IpAddress) -> bool:
+        """True if a gateway that can hold the address is suspected or dead, and may just be cut off."""
+        peers = self._peers
+        known = (name for name in self._standbys.able(address) if peers.holder(name) is not None)
+        return not all(peers.is_alive(name) or peers.has_left(name) for name in known)
 
     def is_reached(self, address: IpAddress) -> bool:
         """True if only this gateway holds the address, and a client's packet has just arrived there."""
@@ -170,14 +180,14 @@ class AddressPlaces(AddressComponent):
         and our clients are queued for their release.
         """
         known = self._known.get(address)
-        if known is not None and self.is_in_one_place and known.state is not AddressState.HELD:
-            # A client that followed a redirect would be parted from the linked addresses for good.
+        if known is not None and known.state is not AddressState.HELD:
+            # A client that followed a redirect would be parted from its address for good.
             return bool(self._standbys.able(address))
-        if known is not None and known.state in (AddressState.LEAVING, AddressState.YIELDED):
-            return known.passed_to is not None
-        if known is not None and known.state is AddressState.ELSEWHERE:
-            return any(map(self._peers.is_live, known.claims))
         return self.is_here(address) and bool(self._standbys.order(address))
+
+    def can_hold(self, name: GatewayName, address: IpAddress) -> bool:
+        """False for a service address that another gateway could not take. True for any other address."""
+        return address not in self._known or name in self._standbys.able(address)
 
     def first_standby(self, address: IpAddress) -> GatewayName | None:
         """The gateway that would get a service address if this one died; None if it would not move."""

@@ -674,7 +674,7 @@ class ServiceAddresses(AddressComponent):
         known.heard_ns[name] = now_ns
         known.left_ns = None
         is_new = before is None or before.epoch.boot != claim.epoch.boot
-        if known.state not in OURS and (is_new or self._has_kept_clients(known)):
+        if known.state not in OURS and (is_new or self._clients.has_any(known.address)):
             # Clients that we kept or adopted until this advertisement now send to the other gateway.
             self._pending_releases.begin(known.address, now_ns=now_ns)
         if before is not None and before.epoch > claim.epoch and not self._is_held_besides(known, name):
@@ -701,9 +701,6 @@ class ServiceAddresses(AddressComponent):
             self._outbox.do(TakeAddress(address=known.address, epoch=known.epoch))
         elif known.state in OURS or known.doubted != name or before is None or before.epoch != claim.epoch:
             self._fire(known, AddressEvent.CLAIMED, now_ns)
-
-    def _has_kept_clients(self, known: ServiceAddress) -> bool:
-        return self.places.is_in_one_place and self._clients.has_any(known.address)
 
     def _is_held_besides(self, known: ServiceAddress, name: GatewayName) -> bool:
         """True if we, or any gateway other than `name`, have taken the address meanwhile."""

@@ -4,12 +4,15 @@ The holder computes the order and advertises it, and all other gateways follow i
 comes first, then the nearest. Among equally near gateways, each address has its own pseudo-random order, so
 that a dead gateway's addresses go to different standbys. A gateway that could place only part of the
 address's group comes last.
+
+The first standbys get the clients' copies. If all of those would share the holder's site or zone, a standby
+from outside takes the last of their places.
 """
 
 from __future__ import annotations
 
 import hashlib
-from collections.abc import Iterable
+from collections.abc import Callable, Iterable
 from ipaddress import ip_network
 
 from gossipsa.core.addresses._group_reports import GroupReports
@@ -29,6 +32,9 @@ class Standbys:
         self._addresses = addresses or AddressSettings()
         self.groups = GroupReports(self._addresses)
         self._peers = peers
+        self._copies = min(settings.replicas, TAKERS_MAX)
+        # The membership of a released driver has no labels.
+        self._separation: Callable[[GatewayName], int] = getattr(peers, "separation", lambda _: 0)
         self._distances = Distances(hysteresis_percent=settings.hysteresis_percent)
         self._homes: dict[GatewayName, frozenset[IpAddress]] = {}
         self._takes: dict[GatewayName, tuple[IpNetwork, ...]] = {}
@@ -71,6 +77,12 @@ class Standbys:
                 _draw(address, name),
             )
         )
+        if 0 < self._copies < len(able):
+            farthest = max(able, key=self._separation)
+            if able.index(farthest) >= self._copies:
+                # mark: copy-outside-site
+                able.remove(farthest)
+                able.insert(self._copies - 1, farthest)
         return tuple(able[:TAKERS_MAX])
 
     def tell(self, address: IpAddress) -> tuple[GatewayName, ...]:

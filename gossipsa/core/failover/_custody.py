@@ -13,6 +13,7 @@ from collections.abc import Callable
 import msgspec
 
 from gossipsa.core.failover._lane_sharing import LaneSharing
+from gossipsa.core.failover._sleepers import Sleepers
 from gossipsa.core.failover.announcer import Announcer
 from gossipsa.core.failover.client_context import ClientContext
 from gossipsa.core.failover.part import FailoverComponent, FailoverDependencies
@@ -51,6 +52,7 @@ class Custody(FailoverComponent):
         self._takeovers = takeovers
         self._announcer = announcer
         self._lanes = lanes
+        self._sleepers = Sleepers(shared)
         self._holder_of = holder_of
         self._other_copies = max(1, shared.settings.replication.replicas - 1)
         self._round: list[ClientId] = []
@@ -82,7 +84,8 @@ class Custody(FailoverComponent):
         # mark: record-entrusted
         self._store.put(RecordCopy(record=record))
         self._received[client] = record.version
-        until_ns = now_ns + min(message.remaining_s * _S, self._settings.hold_ns)
+        hold_ns = self._sleepers.hold_ns(record.state.ike_sa.local.address)
+        until_ns = now_ns + min(message.remaining_s * _S, hold_ns)
         self._takeovers.join(record, is_released=message.is_released, until_ns=until_ns, now_ns=now_ns)
 
     def review(self, *, now_ns: int) -> None:
@@ -128,7 +131,7 @@ class Custody(FailoverComponent):
             self._without_lanes.append((added, context.client))
         for keeper in [each for each in keepers if attempt.entrusted.get(each, now_ns + 1) <= now_ns]:
             attempt.entrusted[keeper] = now_ns + self._settings.hold_retry_ns
-            remaining_ns = attempt.hold(until_ns=now_ns + self._settings.hold_ns) - now_ns
+            remaining_ns = attempt.hold(until_ns=now_ns + self._sleepers.hold_ns(kept.address)) - now_ns
             record = msgspec.structs.replace(kept.unpack(), replicas=(self._me, *keepers))
             self._outbox.send(
                 keeper.gateway, EntrustRecord(record, attempt.released, max(0, remaining_ns) // _S)

@@ -2,6 +2,7 @@
 
 A group is claimed as a whole. Its prepared messages go to the kernel once there is evidence of a path: any
 client's packet at the service address (rule R10), or else each client's response to its redirect (rule R7).
+Clients that their owner has released with their address need neither (rule R14).
 
 Until then the clients have no context. Each is **detached** from its group afterwards, or as soon as another
 component has to act on it. A client with traffic continues in `ready`, one in the middle of its exchange
@@ -85,6 +86,8 @@ class _Group(msgspec.Struct, eq=False):
     cause: Cause
     address: IpAddress | None
     """The service address at which the clients stay."""
+    needs_answer: bool
+    """Whether each client's traffic waits for its own response."""
     waiting: _Waiting | None
     unreleased: set[ClientId]
     """Contacting these would start a conflict with their owner, so that waits until `releasing_ns`."""
@@ -144,7 +147,7 @@ class GroupTakeovers(FailoverComponent):
     def deferred(self) -> Iterator[tuple[GatewayName, State, Mapping[ClientId, object]]]:
         """Yield the clients without a context, in groups, with their owner and state."""
         for group in self._groups:
-            started = State.REDIRECTING if group.cohort.method.needs_answer else State.READY
+            started = State.REDIRECTING if group.needs_answer else State.READY
             yield group.cohort.owner, State.CLAIMING if group.waiting else started, group.clients
 
     def outbids(self, client: ClientId, claimed: Epoch) -> Epoch | None:
@@ -221,12 +224,23 @@ class GroupTakeovers(FailoverComponent):
             numbers=self._claim_numbers,
             now_ns=now_ns,
         )
+        addresses = self._advertised_addresses
+        address = cohort.address if addresses.is_address_here(cohort.address) else None
+        # At a routed address, only the owner's release shows that no other site serves the clients.
+        is_vacated = (
+            cause is not Cause.DIED
+            and address == cohort.method.local
+            and addresses.has_one_side(cohort.address)
+        )
+        for each in clients.values() if is_vacated else ():
+            each.exchange = None
         group = _Group(
             cohort,
             clients,
             claim,
             cause,
-            address=cohort.address if self._advertised_addresses.is_address_here(cohort.address) else None,
+            address=address,
+            needs_answer=cohort.method.needs_answer and not is_vacated,
             waiting=_Waiting(list(clients.values()), now_ns + _PATIENCE_NS),
             unreleased=set(clients if cause is Cause.PASSED else ()),
             releasing_ns=now_ns + _RELEASING_NS,
@@ -381,7 +395,7 @@ class GroupTakeovers(FailoverComponent):
     def _has_path(self, group: _Group) -> bool:
         if group.address is None:
             return True
-        if group.cohort.method.needs_answer:
+        if group.needs_answer:
             return self._advertised_addresses.is_held_alone(group.address)
         return self._advertised_addresses.is_reached(group.address) or self._needs_no_packet(group)
 
@@ -389,7 +403,7 @@ class GroupTakeovers(FailoverComponent):
         """True if the owner has stopped serving, or no client has answered several path tests (rule R14)."""
         cohort = group.cohort
         if group.cause is not Cause.DIED:
-            return self._advertised_addresses.may_serve_unheard(cohort.address)
+            return self._advertised_addresses.may_serve_released(cohort.address)
         is_quiet = group.waiting is not None and group.waiting.rounds >= len(_PROBED)
         return is_quiet and self._presuming.is_allowed(cohort.address, cohort.owner, cohort.replicas)
 
@@ -415,7 +429,7 @@ class GroupTakeovers(FailoverComponent):
             return
         if group.cause is Cause.DIED or group.address is None:
             self._before_sending(GatewayInstance(cohort.owner, cohort.base.boot))
-        if cohort.method.needs_answer:
+        if group.needs_answer:
             self._burst.add(waiting.unsent)
             waiting.unsent.clear()
         else:

@@ -1,7 +1,8 @@
-"""Decides when the holder of a `lan` or `command` address owns a client that does not answer (rule R14).
+"""Decides when the holder of a service address owns a client that does not answer (rule R14).
 
 No other gateway can serve such a client, and a plain gateway would keep it. The ownership is **presumed**
 until the client confirms it (_quiet_clients.py), and loses to any newer state (_stale_copies.py).
+At a routed address, that needs the former owner's release: see _sleepers.py.
 """
 
 from __future__ import annotations
@@ -31,7 +32,7 @@ class Presuming(FailoverComponent):
             phase.held_ns = None
         elif phase.held_ns is None:
             phase.held_ns = now_ns
-            if context.attempt.redirect is not None and self._advertised_addresses.is_in_one_place:
+            if context.attempt.redirect is not None:
                 context.attempt.redirect.begin_again()
 
     def is_due(self, context: ClientContext, now_ns: int) -> bool:
@@ -44,7 +45,7 @@ class Presuming(FailoverComponent):
         if since_ns is None or now_ns - since_ns < (_UNANSWERED_NS if is_asked else _UNHEARD_NS):
             return False
         if attempt.released:
-            is_allowed = self._advertised_addresses.may_serve_unheard(address)
+            is_allowed = self._advertised_addresses.may_serve_released(address)
         else:
             owner = GatewayInstance(attempt.owner, attempt.base.boot)
             is_back = self._peers.is_live(owner.gateway) and self._peers.holder(owner.gateway) == owner

@@ -38,7 +38,8 @@ class StaleCopies(FailoverComponent):
     def session_ended(self, record: ClientRecord) -> None:
         """Remember a deleted client, unless it may have timed out because clients cannot reach this host."""
         addresses, address = self._advertised_addresses, record.state.ike_sa.local.address
-        if addresses.is_proven(address) or (record.former_owners and not addresses.binds_clients(address)):
+        needs_proof = addresses.binds_clients(address) and not addresses.is_routed(address)
+        if addresses.is_proven(address) or (record.former_owners and not needs_proof):
             self._ended[record.client] = Ownership.of(record)
             if len(self._ended) > REMEMBERED_MAX:
                 del self._ended[next(iter(self._ended))]

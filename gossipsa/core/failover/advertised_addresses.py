@@ -21,7 +21,7 @@ from gossipsa.core.model.ineligible_reasons import IneligibleReason
 from gossipsa.core.model.members import Members
 from gossipsa.core.model.record import ClientRecord
 from gossipsa.core.replication.owned_record import OwnedRecord
-from gossipsa.identifiers import Endpoint, GatewayName, IpAddress
+from gossipsa.identifiers import Endpoint, GatewayInstance, GatewayName, IpAddress
 from gossipsa.ikev2.nat_detection import is_encapsulated
 
 _ADDRESSES_MAX = 8
@@ -51,6 +51,18 @@ class Places(Protocol):
     def may_serve_unheard(self, address: IpAddress) -> bool:
         """True if the address's clients may be served before any of them has sent a packet."""
         return False
+
+    def is_used(self, address: IpAddress) -> bool:
+        """True if a client of the address has connected to this gateway, or has confirmed it."""
+        return False
+
+    def has_missing_standby(self, address: IpAddress) -> bool:
+        """True if a gateway that can hold the address is suspected or dead."""
+        return True
+
+    def other_holder(self, address: IpAddress) -> GatewayInstance | None:
+        """The live instance that advertises an address which this gateway does not hold."""
+        return None
 
     def has_left(self, address: IpAddress) -> bool:
         """True if this gateway's clients of the address are to be released."""
@@ -196,8 +208,38 @@ class AdvertisedAddresses:
         return places is not None and self.is_address_here(address) is False and places.has_left(address)
 
     def binds_clients(self, address: IpAddress) -> bool:
-        """True for a `lan` or `command` address that we can hold. Only its holder serves its clients."""
-        return self._places is not None and self.is_in_one_place and self._places.could_be_here(address)
+        """True for a service address that we can hold. Only its holder serves its clients."""
+        return self._places is not None and self._places.could_be_here(address)
+
+    def is_routed(self, address: IpAddress) -> bool:
+        """True for such an address if, in a partition, each of two holders may get some of its clients."""
+        return not self.is_in_one_place and self.binds_clients(address)
+
+    def has_one_side(self, address: IpAddress) -> bool:
+        """True for a routed address if no gateway beyond a partition can have taken any of its clients."""
+        places = self._places
+        return places is not None and self.is_routed(address) and not places.has_missing_standby(address)
+
+    def may_serve_released(self, address: IpAddress) -> bool:
+        """True if silent clients that their owner has released may be served at the address."""
+        if self.is_routed(address):
+            return self.has_one_side(address) and self.is_held_alone(address)
+        return self.may_serve_unheard(address)
+
+    def is_used(self, address: IpAddress) -> bool:
+        """See `Places`."""
+        return self._places is not None and self._places.is_used(address)
+
+    def has_other_holder(self, address: IpAddress) -> bool:
+        """True if another live gateway advertises a service address that we do not hold."""
+        return self._places is not None and self._places.other_holder(address) is not None
+
+    def is_copied_to_holder(self, owned: OwnedRecord) -> bool:
+        """True if another gateway holds a client's service address, and has the client's current record."""
+        if self._places is None:
+            return False
+        holder = self._places.other_holder(owned.record.state.ike_sa.local.address)
+        return holder is not None and owned.could_be_taken_by(holder)
 
     def is_address_here(self, address: IpAddress) -> bool | None:
         """True if a service address is or will be here, False if at another gateway.

@@ -14,6 +14,7 @@ from gossipsa.core.failover._arming import Arming
 from gossipsa.core.failover._attempt import Exposure
 from gossipsa.core.failover._group_claims import GroupGrants
 from gossipsa.core.failover._groups import Cause, GroupTakeovers
+from gossipsa.core.failover._sleepers import Sleepers
 from gossipsa.core.failover.announcer import Announcer
 from gossipsa.core.failover.claims import Claims
 from gossipsa.core.failover.client_context import ClientContext
@@ -62,6 +63,7 @@ class Coordinator(FailoverComponent):
         super().__init__(shared)
         self._announcer = announcer
         self._is_leaving = False
+        self._sleepers = Sleepers(shared)
         turns, numbers = TakeoverPriority(shared), TakerNumbers(shared)
         self._numbers = numbers
         self._priority = turns
@@ -110,6 +112,12 @@ class Coordinator(FailoverComponent):
         for client in self._dead_gateways:
             if not self._contexts.is_being_taken(client):
                 yield client, State.WAITING
+
+    def sleepers(self) -> dict[ClientId, State]:
+        """Return the clients whose takeovers only wait for them to send, with their states."""
+        return {
+            each.client: each.state for each in filter(self._sleepers.is_asleep, self._contexts.takeovers())
+        }
 
     def awaited(self) -> Iterator[tuple[IpAddress, tuple[GatewayInstance, ...], int]]:
         """Yield the clients that await a takeover, in groups: gateway address, replicas, number of clients.
@@ -344,7 +352,7 @@ class Coordinator(FailoverComponent):
                 self.takeovers.released(context, now_ns=now_ns)
             else:
                 # The client's address is not here yet, so the new takeover has left it to the live owner.
-                until_ns = now_ns + self._settings.hold_ns
+                until_ns = now_ns + self._sleepers.hold_ns(record.state.ike_sa.local.address)
                 # mark: released-before-its-address-came
                 self.takeovers.join(record, is_released=True, until_ns=until_ns, now_ns=now_ns)
 

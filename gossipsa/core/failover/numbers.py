@@ -292,8 +292,9 @@ its former gateway, and that can be answered only on the old IKE_SA."""
 REKEY_REQUESTS_MAX = 3
 """Rekey requests for one key. A request can be lost, so one is not enough."""
 REKEY_OVERDUE_NS = 60_000_000_000
-_WAKING_NS = 1_000_000_000
-"""Android checks liveness when it wakes up, and a rekey during that exchange costs the IKE_SA."""
+_WAKING_NS = 5_000_000_000
+"""Android checks liveness when it wakes up, and a rekey during that exchange costs the IKE_SA. If the request
+was lost in a move, Android repeats it within 4 s."""
 
 
 class PacedRekeys(FailoverComponent):

@@ -244,10 +244,14 @@ class Redirect:
         """True if responses are known to arrive here."""
         return self._paths is None or self._paths.is_open(self.local, self.remote)
 
+    @property
+    def lacks_path(self) -> bool:
+        """True if the exchange has ended because no packet of the client has arrived."""
+        return self._tests > len(self._settings.redirect_retransmit_ns)
+
     def await_path(self) -> bool:
         """If the exchange has ended for want of a path, keep listening for it. True if it is open now."""
-        has_ended = self._tests > len(self._settings.redirect_retransmit_ns)
-        return has_ended and self._paths is not None and self.way_tests() is None
+        return self.lacks_path and self._paths is not None and self.way_tests() is None
 
     def begin_again(self) -> None:
         """Restart the retransmission schedule, because the client may have just become reachable."""

@@ -7,6 +7,7 @@ An unanswered takeover runs `_remove`, then `_hold`, then `retry_or_give_up`. Th
 from __future__ import annotations
 
 from gossipsa.core.failover._attempt import TakeoverAttempt
+from gossipsa.core.failover._sleepers import Sleepers
 from gossipsa.core.failover.client_context import ClientContext
 from gossipsa.core.failover.installing import Installs
 from gossipsa.core.failover.part import FailoverComponent, FailoverDependencies
@@ -28,13 +29,14 @@ class TakeoverRetries(FailoverComponent):
         super().__init__(shared)
         self._priority = priority
         self._installs = installs
+        self._sleepers = Sleepers(shared)
 
         self._contexts.when_entered(State.YIELDED, self._yield)
         self._contexts.when_waited(State.YIELDED, self._yield_timed_out)
         self._contexts.when_entered(State.REMOVING, self._remove)
         self._contexts.when_entered(State.REMOVING, self._disown_and_remove, since=(State.ACTIVATING,))
         self._contexts.when_entered(State.HELD, self._hold)
-        self._contexts.when_waited(State.HELD, self.retry_or_give_up)
+        self._contexts.when_waited(State.HELD, self._hold_timed_out)
 
     def _yield(self, context: ClientContext, now_ns: int) -> None:
         """Enter `yielded`: wait for the other replica, and retry if it reports no outcome."""
@@ -58,7 +60,7 @@ class TakeoverRetries(FailoverComponent):
     def _remove(self, context: ClientContext, now_ns: int) -> None:
         """Enter `removing`: report why, and delete whatever the takeover has installed."""
         attempt, provisional = context.attempt, context.installed.provisional
-        if context.cause in (Event.UNANSWERED, Event.FAILED):
+        if context.cause in (Event.UNANSWERED, Event.FAILED) and not self._sleepers.is_asleep(context):
             self._outbox.report("client-silent", client=context.client, gateway=attempt.owner)
         elif context.cause is Event.REFUSED:
             refusal = _refusal_of(attempt)
@@ -92,13 +94,14 @@ class TakeoverRetries(FailoverComponent):
             self._give_up(context, now_ns)
             return
         attempt.has_failed = True
-        held_until_ns = attempt.hold(until_ns=now_ns + self._settings.hold_ns)
+        hold_ns = self._hold_ns(context)
+        held_until_ns = attempt.hold(until_ns=now_ns + hold_ns)
         wait_ns = self._settings.hold_retry_ns
         # mark: refused-address-client-retried
         if attempt.failure and attempt.with_address:
             # Only the address's holder can serve the client, and the failure may be brief. Retry soon, with
             # exponential backoff.
-            held_ns = now_ns - (held_until_ns - self._settings.hold_ns)
+            held_ns = now_ns - (held_until_ns - hold_ns)
             wait_ns = min(wait_ns, max(held_ns, _REFUSED_NS))
         # mark: outdated-redirect-retried
         if context.cause is Event.REMOVED and self.is_outdated(context):
@@ -116,7 +119,7 @@ class TakeoverRetries(FailoverComponent):
         for name in self._peers.live() if attempt.is_brought else others:
             if name != self._me.gateway and self._peers.is_live(name):
                 self._notices.end_claim(name, context.client, attempt.ended_claim)
-        if not self.leave_to_owner(context, now_ns):
+        if not self.leave_to_owner(context, now_ns) and not self._sleepers.is_asleep(context):
             detail = attempt.failure or _refusal_of(attempt)
             self._outbox.report("client-held", client=context.client, gateway=attempt.owner, detail=detail)
 
@@ -136,8 +139,26 @@ class TakeoverRetries(FailoverComponent):
         if not self.leave_to_owner(context, now_ns):
             self._contexts.fire(context, Event.RETRY_DUE, now_ns=now_ns)
 
+    def _hold_timed_out(self, context: ClientContext, now_ns: int) -> None:
+        """Timeout of `held`. An unheard client only gets a path test: each retry would use up an epoch."""
+        attempt, redirect = context.attempt, context.attempt.redirect
+        until_ns = min(now_ns + self._settings.hold_retry_ns, attempt.held_until_ns or 0)
+        has_no_owner = attempt.released or not self._peers.is_alive(attempt.owner)
+        is_waiting = has_no_owner and self._sleepers.is_unheard(context)
+        if redirect and is_waiting and now_ns < until_ns and (tests := redirect.way_tests()) is not None:
+            # mark: sleeper-tested
+            for effect in redirect.as_effects(tests):
+                self._outbox.do(effect)
+            self._contexts.wait(context, until_ns=until_ns)
+        else:
+            self.retry_or_give_up(context, now_ns)
+
+    def _hold_ns(self, context: ClientContext) -> int:
+        kept = self._store.peek(context.client)
+        return self._settings.hold_ns if kept is None else self._sleepers.hold_ns(kept.address)
+
     def retry_or_give_up(self, context: ClientContext, now_ns: int) -> None:
-        """Timeout of `held`: retry, or drop the copy once `hold_ns` has passed."""
+        """Retry a held client, or drop the copy once `hold_ns` has passed."""
         attempt = context.attempt
         if attempt.held_until_ns is None or now_ns < attempt.held_until_ns:
             self.retry(context, now_ns)
@@ -146,7 +167,7 @@ class TakeoverRetries(FailoverComponent):
 
     def await_address(self, context: ClientContext, now_ns: int) -> None:
         """Keep a client waiting until its service address comes here, for at most `hold_ns`."""
-        until_ns = context.attempt.hold(until_ns=now_ns + self._settings.hold_ns)
+        until_ns = context.attempt.hold(until_ns=now_ns + self._hold_ns(context))
         if now_ns >= until_ns:
             self._give_up(context, now_ns)
         elif not self.leave_to_owner(context, now_ns):

@@ -89,6 +89,20 @@ class MeshView:
         metadata = self.metadata(name)
         return metadata.ike_addresses if metadata else ()
 
+    @property
+    def site(self) -> str:
+        """This gateway's site; empty if it has none."""
+        return self._keyring.own.site
+
+    def separation(self, name: GatewayName) -> int:
+        """Return 2 for a gateway in another zone, 1 at another site, and else 0. Both need the label."""
+        ours, theirs = self._keyring.own, self._keyring.identity_of(name)
+        if theirs is None:
+            return 0
+        if ours.zone and theirs.zone and ours.zone != theirs.zone:
+            return 2
+        return int(bool(ours.site and theirs.site and ours.site != theirs.site))
+
     def holder(self, name: GatewayName) -> GatewayInstance | None:
         place = self._swim.place(name)
         return None if place is None else GatewayInstance(name, place[0])

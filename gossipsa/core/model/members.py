@@ -51,5 +51,9 @@ class Members(Protocol):
         """True if a gateway, dead or alive, announced a capability in its last handshake."""
         return False
 
+    def separation(self, name: GatewayName) -> int:
+        """Return 2 for a gateway in another zone than this one, 1 at another site, and otherwise 0."""
+        return 0
+
     def holder(self, name: GatewayName) -> GatewayInstance | None:
         """Return a gateway's current instance; None if the gateway is unknown."""

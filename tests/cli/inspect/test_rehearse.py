@@ -25,3 +25,13 @@ def test_only_a_standby_that_says_so_is_shown_as_armed(monkeypatch, capsys):
     assert "CLIENTS ARMED b 50 40 c 10 -" in " ".join(capsys.readouterr().out.split())
     assert main(["rehearse", "--json"]) == 0
     assert json.loads(capsys.readouterr().out)["armed"] == {"b": 40}
+
+
+def test_the_loss_of_the_site_is_rehearsed_too(monkeypatch, capsys):
+    rehearsal = Rehearsal(
+        gateway="a", by="a", clients=6, carried={"b": 6}, left={}, site="ams", lost_with_site=2
+    )
+    answers = {"rehearse": rehearsal, "members": {"answers": {}, "silent": []}}
+    monkeypatch.setattr(rehearse, "ask", lambda _, op: msgspec.to_builtins(answers[op]))
+    main(["rehearse"])
+    assert "site ams failed, 4 would fail over and 2 would have to reconnect" in capsys.readouterr().out

@@ -42,6 +42,8 @@ class Account(msgspec.Struct, kw_only=True, omit_defaults=True):
     """The origin counts the clients that it gave up, and a standby its share of a dead origin's clients."""
     moved: _Count = 0
     """The clients that the author took over."""
+    asleep: _Count = 0
+    """The clients of a dead origin that the author will take over when they send."""
     stayed: _Count = 0
     """Of the origin: the clients that were left when strongSwan stopped."""
     target: _Text = ""
@@ -79,7 +81,7 @@ def _entry(group: Sequence[Account]) -> Failover:
     is_known = bool(standbys) and all(each.settled for each in standbys)
     if own and own.target and all(each.author != own.target for each in standbys):
         to, is_known = {**to, own.target: 0}, False
-    lost = missing if is_known else min(missing, stayed)
+    lost = max(0, missing - sum(each.asleep for each in standbys)) if is_known else min(missing, stayed)
     best_informed = min(group, key=lambda each: (each.planned, each is not own))
     return Failover(
         time=first.time,

@@ -10,7 +10,7 @@ from ipaddress import ip_address
 
 from gossipsa.core.drain import DrainReason
 from gossipsa.core.inspection import Inspection
-from gossipsa.core.model._release_reasons import ADDRESS_MOVED, NOT_IN_CHARON, SILENT_AT_STOP
+from gossipsa.core.model._release_reasons import ADDRESS_MOVED, MOVED_EARLIER, NOT_IN_CHARON, SILENT_AT_STOP
 from gossipsa.core.model.effects import Report
 from gossipsa.daemon._features.history.entries import ADDRESSES_MAX, TEXT_MAX, Account
 from gossipsa.identifiers import GatewayName, IpAddress
@@ -94,6 +94,11 @@ class Recorder:
     def take_changes(self) -> list[Account]:
         """Return copies of the accounts that have changed. Call this about once a second."""
         self._holders |= self._inspection.address_holders()
+        failures = {name: each.account for name, each in self._absent.items() if each.account is not None}
+        asleep = self._inspection.count_asleep() if failures else {}
+        for name, account in failures.items():
+            if account.asleep != asleep.get(name, 0):
+                self._amend(account).asleep = asleep.get(name, 0)
         for origin, each in tuple(self._open.items()):
             quiet_s = self._now_s() - each.active_s
             if quiet_s < _SETTLING_S or (not each.account.settled and self._inspection.count_arriving()):
@@ -126,6 +131,11 @@ class Recorder:
             self._restarted_s[name] = self._now_s()
         if absence is not None and (account := absence.account) is not None:
             self._close(name)
+            was_asleep, account.asleep = account.asleep, 0
+            if not is_same and (was_asleep or self._inspection.count_arriving()):
+                # It releases the clients that have been silent, and their takeovers belong to this failover.
+                self._open[name] = _Open(account, self._now_s() - (self._unix_s() - account.time), 0.0)
+                self._extend(name)
             if is_same:
                 # It was only cut off, and still has the clients that were not taken over.
                 account.expected = max(0, account.expected - self._inspection.count_first_copies(name))
@@ -217,7 +227,7 @@ class Recorder:
         elif report.detail == ADDRESS_MOVED:
             if self._own in self._open:
                 self._extend(self._own).expected += 1
-        elif report.client is not None and self._inspection.is_released(report.client):
+        elif report.detail != MOVED_EARLIER and report.client and self._inspection.is_released(report.client):
             self._departure("", fault="restarted without its clients").expected += 1
 
     def _stop_incomplete(self, report: Report) -> None:

@@ -1,0 +1,158 @@
+"""A service address that moves between two data centres by routing, with replies that are routed too."""
+
+import pytest
+
+from gossipsa.core.model.effects import Report
+from gossipsa.daemon._features.history.entries import join
+from gossipsa.daemon._features.history.recorder import Recorder
+from sim.addresses.campaign import draw_sites_schedule
+from sim.checkers.checker import Checker, Patience
+from sim.fates import Fate
+from sim.play import play
+from sim.schedule import parse_schedule
+from sim.standard import prepare_schedule
+from sim.virtual_clock import SECOND_NS
+
+SITES = "0 service sites"
+SPLIT = "2000 divide g1,g2|g3,g4 +20000"
+
+
+def phone(name):
+    return f"0 quirk {name} nat; 0 quirk {name} android"
+
+
+def site_lost(gateways, lasts_ms):
+    return "; ".join(f"500 crash g{number} +{lasts_ms}" for number in range(1, gateways + 1))
+
+
+def outages_s(text, seed=1):
+    """Play a schedule that must end no session, and return each client's longest time without service."""
+    longest, served_ns = {}, {}
+
+    class Outages(Checker):
+        def __init__(self, cluster):
+            super().__init__(cluster, Patience())
+
+        def sample(self):
+            for name, client in self.cluster.clients.items():
+                served_ns[name] = max(served_ns.get(name, 0), client.served_ns)
+                if served_ns[name]:
+                    longest[name] = max(longest.get(name, 0), (self.now_ns - served_ns[name]) / SECOND_NS)
+
+    outcome = play(text, seed, make_watchers=(Outages,))
+    assert not outcome.problem
+    assert set(outcome.fates.values()) == {Fate.SERVED}
+    return longest
+
+
+def after(seconds, text):
+    run = prepare_schedule(parse_schedule(text), 1)
+    run.advance(int(seconds * SECOND_NS))
+    assert run.violation is None
+    return run.stage.cluster
+
+
+def test_clients_survive_a_site_with_more_gateways_than_copies():
+    assert max(outages_s(f"g6 c2; {SITES}; {phone('c1')}; {site_lost(3, 6000)}").values()) < 3
+
+
+def test_one_gateway_fails_over_within_its_site():
+    cluster = after(3, f"g6 c1; {SITES}; {phone('c1')}; 500 crash g1 +9000")
+    assert cluster.site_of(cluster.gateway_of(cluster.clients["c1"]).name) == cluster.site_of("g1")
+
+
+def test_phone_that_sleeps_through_the_loss_of_a_site_has_traffic_when_it_wakes():
+    text = f"g4 c2; {SITES}; {phone('c2')}; 0 sleep c2 rebind +31000; {site_lost(2, 35000)}"
+    assert outages_s(text)["c2"] < 1
+
+
+def test_sleeper_raises_no_alarm_and_does_not_hold_up_a_stop():
+    cluster = after(40, f"g4 c2; {SITES}; {phone('c2')}; 0 sleep c2 +60000; {site_lost(2, 60000)}")
+    holder = cluster.gateway_of(cluster.clients["c1"]).name
+    statuses = {name: cluster.hosts[name].process.status() for name in ("g3", "g4")}
+    assert {name: (each.asleep, each.unserved) for name, each in statuses.items()} == {
+        name: (int(name == holder), 0) for name in statuses
+    }
+    assert not any(cluster.hosts[name].process.core.inspection.count_arriving() for name in statuses)
+    assert not cluster.trace.counts["client-held"]
+
+
+def test_history_counts_a_sleeper_as_unconfirmed_and_later_as_moved(monkeypatch):
+    text = f"g2 c2; {SITES}; {phone('c2')}; 0 sleep c2 +60000; 500 crash g1 +30000"
+    run = prepare_schedule(parse_schedule(text), 1)
+    run.advance(0)
+    cluster, accounts = run.stage.cluster, {}
+    inspection = cluster.hosts["g2"].process.core.inspection
+
+    def now_s():
+        return cluster.clock.now_ns / SECOND_NS
+
+    recorder = Recorder(
+        inspection, now_s=now_s, unix_s=now_s, fails_back=False, last_holder=str, changed=list
+    )
+    note = inspection.note
+
+    def record(report, *, now_ns):
+        note(report, now_ns=now_ns)
+        if isinstance(report, Report) and report.event in recorder.handlers:
+            recorder.handlers[report.event](report)
+
+    monkeypatch.setattr(inspection, "note", record)
+    cluster.clock.every(
+        SECOND_NS, lambda: accounts.update({each.time: each for each in recorder.take_changes()})
+    )
+    for seconds, expected in ((28, (1, 0, 1)), (40, (2, 0, 0))):
+        run.advance(seconds * SECOND_NS)
+        assert [(each.moved, each.lost, each.unconfirmed) for each in join(accounts.values())] == [expected]
+
+
+@pytest.mark.long
+def test_phone_sleeps_for_eight_hours_after_a_failure():
+    hours_ms = 8 * 3_600_000
+    text = f"g2 c1; {SITES}; {phone('c1')}; 0 quirk c1 host; 0 sleep c1 rebind +{hours_ms}"
+    cluster = after(hours_ms / 1000 + 2, f"{text}; 500 crash g1 +{hours_ms + 9000}")
+    assert cluster.clock.now_ns - cluster.clients["c1"].received_ns < SECOND_NS
+
+
+def test_receivers_with_and_without_nat_do_not_wait_after_a_planned_move():
+    clients = f"{phone('c1')}; 0 quirk c2 android; 0 receive c1 +15000; 0 receive c2 +15000"
+    assert max(outages_s(f"g4 c2; {SITES}; {clients}; 1000 drain g1 +9000").values()) < 1
+
+
+def test_each_site_keeps_its_clients_in_a_partition():
+    assert max(outages_s(f"g4 c4; {SITES}; 0 quirk c1 nat; {phone('c3')}; {SPLIT}").values()) < 3
+
+
+def test_drain_in_a_partition_leaves_the_other_sites_clients_alone():
+    assert max(outages_s(f"g4 c4; {SITES}; {phone('c3')}; {SPLIT}; 8000 drain g1 +6000").values()) < 3
+
+
+def test_treating_a_routed_address_as_one_on_a_lan_breaks_the_clients_that_stayed(monkeypatch):
+    monkeypatch.setattr("sim.standard.forwards_early", lambda _: True)
+    outcome = play(f"g4 c4; {SITES}; 0 quirk c1 nat; {phone('c3')}; {SPLIT}", 1)
+    assert outcome.violation.checker == "RepliesArrive"
+
+
+@pytest.mark.parametrize("seed", [1, 2])
+def test_healing_keeps_clients_that_rekeyed_in_the_partition(seed):
+    rekeys = "6000 rekey c1 ike; 6000 rekey c3 ike"
+    text = f"g4 c3; {SITES}; 0 quirk c1 nat; {phone('c3')}; {SPLIT}; {rekeys}"
+    assert max(outages_s(text, seed).values()) < 3
+
+
+@pytest.mark.parametrize("fault", ["drain", "crash"])
+def test_slow_routers_add_only_their_own_delay(fault):
+    text = f"g4 c1; {SITES}; {phone('c1')}; 0 converge 12000; 2000 {fault} g1 +20000"
+    assert outages_s(text)["c1"] < 12 + 2
+
+
+@pytest.mark.parametrize("seed", [0, *(pytest.param(each, marks=pytest.mark.long) for each in range(1, 20))])
+def test_drawn_faults_of_two_sites_break_no_promise(seed):
+    assert play(str(draw_sites_schedule(seed)), seed).violation is None
+
+
+@pytest.mark.parametrize(("fault", "lost"), [("", 0), ("; 500 crash g3 +9000; 500 crash g4 +9000", 2)])
+def test_rehearsal_counts_the_clients_without_a_copy_outside_the_site(fault, lost):
+    cluster = after(5, f"g4 c2; {SITES}; {phone('c1')}{fault}")
+    *_, rehearsal = cluster.hosts["g1"].process.core.inspection.rehearse("g1")
+    assert (rehearsal.site, rehearsal.carried, rehearsal.lost_with_site) == ("a", {"g2": 2}, lost)
