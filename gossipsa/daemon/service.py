@@ -295,7 +295,9 @@ class Service:
         )
 
     def _build_installer(self, configuration: Configuration) -> None:
-        announces_own = configuration.xfrm is not None and configuration.xfrm.announce_own_clients
+        announces_own = configuration.xfrm is not None and (
+            configuration.xfrm.announce_own_clients or configuration.address_means.announce_pools
+        )
         # Only the Linux kernel backend has `buffers`. Without an IKE daemon there is nothing to defer.
         paths = None if isinstance(self._ike, DirectInstall) else getattr(self._kernel, "buffers", None)
         guards = self._features.guards

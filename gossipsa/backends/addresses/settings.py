@@ -56,6 +56,9 @@ class AddressBackendSettings:
     each group, with up to 64 `addresses`, such as `["192.0.2.100/24 dev eth0", "10.0.0.100/24 dev eth1"]`,
     and optional `routes`, such as `["default via 192.0.2.1"]`. Clients may connect to any of the addresses.
     The home gateway lists the first address in `own`, and every other gateway with the table is a standby."""
+    announce_pools: bool = False
+    """For `by = "route"`: whether the holder of an address also adds a route for each pool of its clients,
+    with the address's metric, and one for each client that connects. `setup` turns this on."""
 
     def __post_init__(self) -> None:
         if self.by not in KINDS:
@@ -72,6 +75,8 @@ class AddressBackendSettings:
             raise SettingError(
                 "command", f'is not used with by = "{self.by}"; remove it, or set by = "command"'
             )
+        if self.announce_pools and self.by != "route":
+            raise SettingError("announce_pools", f'needs by = "route", not by = "{self.by}"; remove it')
         if self.linked and self.by != "lan":
             raise SettingError("linked", f'linked addresses need by = "lan", not by = "{self.by}"')
         linked = {address for each in self.linked.values() for address in each}

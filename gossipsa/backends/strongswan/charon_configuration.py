@@ -70,6 +70,8 @@ class ConfiguredConnection:
     """All keywords, if the source is ipsec.conf."""
     local_side: str = "left"
     """Which side of the `conn` is this gateway."""
+    local_addresses: tuple[str, ...] = ()
+    """The entries of `local_addrs`, or of the local side's `left` or `right`."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -172,6 +174,7 @@ def _swanctl_connections(swanctl: SettingsFile) -> Iterator[ConfiguredConnection
             file=file,
             pools=split_list(swanctl.values.get(("connections", name, "pools"), "")),
             pools_file=swanctl.origins.get(("connections", name, "pools")),
+            local_addresses=split_list(swanctl.values.get(("connections", name, "local_addrs"), "")),
             children={
                 child: ConfiguredChild(
                     updown=keys.get("updown", ""),
@@ -207,6 +210,7 @@ def _ipsec_connection(conn: IpsecConnection) -> ConfiguredConnection:
         children={conn.name: child},
         conn=conn,
         local_side=local,
+        local_addresses=split_list(settings.get(local, "")),
     )
 
 

@@ -57,6 +57,7 @@ from gossipsa.cli.host_setup.planner import make_plan
 from gossipsa.cli.host_setup.pool_plan import ha_pools
 from gossipsa.cli.host_setup.restart import restart_cost, why_restart
 from gossipsa.cli.host_setup.survey import HostSurvey, survey_host
+from gossipsa.daemon._features.routed.checks import check_routing, is_routed
 from gossipsa.daemon._state.state_files import read_gateways
 from gossipsa.daemon.config import Configuration, load_configuration
 from gossipsa.daemon.doctor.charon_checks import check_known_crash
@@ -212,8 +213,14 @@ class GatewaySetup:
         if self._why_ha and self._pools:
             yield f"the pools move to charon's ha plugin, because {self._why_ha}. See docs/pools.md."
         yield from self._addresses.warnings
+        yield from (f"{each.cause}; {each.remedy}." for each in check_routing(planned))
         if self._identity is not None:
             return
+        if is_routed(planned) and not self._labels.site:
+            yield (
+                "this gateway has no site, so all copies of a client could be in the same data centre. Add "
+                "--site NAME now: changing it later means joining again."
+            )
         for finding in check_known_crash(survey.charon) if survey.charon else ():
             yield f"{finding.cause}; {finding.remedy}."
         former = self._backup.last_undone(self._config)

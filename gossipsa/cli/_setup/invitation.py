@@ -17,6 +17,7 @@ from gossipsa.cli._setup.strongswan_edits import ATTR
 from gossipsa.cli._setup.terminal import say
 from gossipsa.cli.host_setup._group_tables import group_tables
 from gossipsa.cli.host_setup.charon_plan import own_file
+from gossipsa.daemon._features.routed.checks import is_routed
 from gossipsa.daemon.config import Configuration
 from gossipsa.identifiers import IpNetwork
 from gossipsa.wire.enrolment_key import make_enrolment_key
@@ -84,6 +85,8 @@ def invite(
         "\nRun this on each other gateway, one at a time. It is secret, and valid for one hour:\n",
         f"  echo '{secret.text()}' | {sudo}gossipsa setup --join\n",
     )
+    if keyring.own.site:
+        say("Add --site and the name of that gateway's site.\n")
 
 
 def issue_time_s(trust: TrustList) -> int:
@@ -97,6 +100,9 @@ def _shared_settings(configuration: Configuration) -> Iterator[Setting]:
         yield "addresses", "takes", list(map(str, takes))
     if groups := configuration.address_means.group:
         yield "addresses", "group", group_tables(groups)
+    if is_routed(configuration) and configuration.track.routes:
+        # They show that a gateway can announce the addresses. One without them would always look healthy.
+        yield "track", "routes", list(map(str, configuration.track.routes))
     written = read_toml(configuration.file)
     for table in _SHARED_TABLES:
         for key, value in written.get(table, {}).items():

@@ -45,6 +45,8 @@ def propose(survey: HostSurvey, options: SetupOptions, secret: SetupSecret | Non
         options = replace(options, service_addresses=_unassigned(survey, lans))
     managed = [ip_network(each.address) for each in survey.keepalived.addresses]
     proposed = [*(proposed_settings(survey) if has_vrrp else ()), *_inherited(secret, [*lans, *managed])]
+    if options.address_method == "route" and not secret:
+        proposed += [("addresses", "by", "route"), ("addresses", "announce_pools", True)]
     settings = {each[:2]: each for each in proposed if each[:2] not in decided}
     # Drills need targets on all gateways, so the first one decides.
     if not secret and ("verify", "targets") not in decided and (targets := _drill_targets(survey, lans)):

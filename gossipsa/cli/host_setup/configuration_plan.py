@@ -235,6 +235,8 @@ def _service_addresses(plan: Plan, editor: _Editor, before: Configuration, optio
         editor.set("addresses", "by", method, _METHODS[method])
         if method != "command":
             editor.set("addresses", "command", None, "")
+        if method != "route":
+            editor.set("addresses", "announce_pools", None, "")
     if options.address_command:
         program, *arguments = options.address_command
         # The daemon has another working directory and PATH.

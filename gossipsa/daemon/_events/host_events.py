@@ -108,8 +108,8 @@ HOST = (
         "route-refused",
         "warning",
         "could not add or delete a client route",
-        "The kernel refused to add or delete the route for a client's virtual IP. Traffic to the client "
-        "may go to the wrong gateway.",
+        "The kernel refused to add or delete the route for a client's virtual IP or for a pool. Traffic to "
+        "clients may go to the wrong gateway.",
         action="Check the error in the detail, `[kernel] routing_table`, and `ip route show proto 118`.",
     ),
     EventKind(

@@ -16,6 +16,7 @@ from gossipsa.daemon._features.leases.feature import LeasesFeature
 from gossipsa.daemon._features.notify.feature import NotifyFeature
 from gossipsa.daemon._features.radius.feature import RadiusFeature
 from gossipsa.daemon._features.reauthentication.feature import ReauthenticationFeature
+from gossipsa.daemon._features.routed.feature import RoutedFeature
 from gossipsa.daemon._features.stops.feature import StopsFeature
 from gossipsa.daemon._features.tracking.feature import TrackingFeature
 from gossipsa.daemon._features.verify.feature import VerifyFeature
@@ -26,6 +27,7 @@ FEATURES: tuple[Feature, ...] = (
     ArrivalsFeature(),
     ConnectionsFeature(),
     GuardsFeature(),
+    RoutedFeature(),
     LeasesFeature(),
     InitiationFeature(),
     AddressRequestsFeature(),

@@ -289,3 +289,23 @@ def test_the_advised_command_gives_a_range_its_drill(gateway):
     run(gateway, options.replace("UNUSED", "10.99.0.201"))
     assert gateway.configuration.verify.targets
     assert "UNUSED" not in "".join(drill_advice(gateway.configuration))
+
+
+def test_routed_address_warns_of_what_is_missing_and_passes_its_settings_on(gateway):
+    routed = "--yes --address-method route --service-address 198.51.100.1"
+    printed = " ".join(run(gateway, f"{routed} --dry-run", status=0).split())
+    assert "Add --site NAME now" in printed
+    assert "`[track] routes`" in printed
+    printed = run(gateway, f"""{routed} --site ams --set 'track.routes=["198.18.0.1"]'""")
+    assert "`[track] routes`" not in printed
+    assert "Add --site and the name" in printed
+    assert "no site" in run(gateway, become_second_host(gateway, printed))
+    joined = gateway.configuration
+    assert (joined.address_means.by, joined.address_means.announce_pools) == ("route", True)
+    assert list(map(str, joined.track.routes)) == ["198.18.0.1"]
+
+
+def test_a_gateway_that_had_a_routed_address_can_change_its_method(gateway):
+    run(gateway, "--yes --address-method route --service-address 192.0.2.100")
+    run(gateway, "--yes --address-method lan")
+    assert not gateway.configuration.address_means.announce_pools

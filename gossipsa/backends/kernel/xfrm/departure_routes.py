@@ -19,7 +19,13 @@ from gossipsa.backends._netlink.rules import Rule, any_source
 from gossipsa.backends.kernel.backend import Answer, ClientRoute, Destination
 from gossipsa.backends.kernel.covering_network import network_of
 from gossipsa.backends.kernel.xfrm.departures import GUARDED_S
-from gossipsa.backends.kernel.xfrm.guard_tables import DEPARTURE_TABLES, RULE_PRIORITY, GuardTables, table_for
+from gossipsa.backends.kernel.xfrm.guard_tables import (
+    DEPARTURE_TABLES,
+    RULE_PRIORITY,
+    GuardTables,
+    forwarded_rule,
+    table_for,
+)
 from gossipsa.backends.kernel.xfrm.ike_routes import IkeRoutes
 from gossipsa.errors import KernelError
 from gossipsa.identifiers import IpAddress
@@ -47,8 +53,7 @@ async def guard_forwarded(
         await tables.add_routes(
             [TableRoute(table, each, metric=metrics[each]) for each in metrics if each.version == version]
         )
-        rule = Rule(RULE_PRIORITY, table, any_source(version), is_local=True, is_inverted=True)
-        await tables.set_rules(table, version, [rule])
+        await tables.set_rules(table, version, [forwarded_rule(table, version)])
 
 
 class DepartureRoutes:

@@ -51,6 +51,11 @@ def table_for(name: str, tables: range) -> int:
     return tables[zlib.crc32(name.encode()) % len(tables)]
 
 
+def forwarded_rule(table: int, version: int) -> Rule:
+    """Return the rule that leads all packets to a table, except the host's own."""
+    return Rule(RULE_PRIORITY, table, any_source(version), is_local=True, is_inverted=True)
+
+
 def has_device() -> bool:
     """True if the guards' device exists."""
     return _device_index() is not None
@@ -99,11 +104,24 @@ class GuardTables:
         self, table: int, version: int, *, sources: Collection[Network], destinations: Collection[Network]
     ) -> None:
         """Guard exactly this traffic of one address family. New entries are added before old ones go."""
+        await self._replace(
+            table, version, [Rule(RULE_PRIORITY, table, each) for each in sources], destinations
+        )
+
+    async def replace_forwarded(self, table: int, version: int, *, destinations: Collection[Network]) -> None:
+        """Like `replace`, for all sources but this host."""
+        await self._replace(
+            table, version, [forwarded_rule(table, version)] if destinations else [], destinations
+        )
+
+    async def _replace(
+        self, table: int, version: int, rules: Collection[Rule], destinations: Collection[Network]
+    ) -> None:
         present = await self.routes(version, table=table)
         wanted = set(destinations)
         missing = wanted.difference(route.destination for route in present)
         await self.add_routes([TableRoute(table, each) for each in missing])
-        await self.set_rules(table, version, [Rule(RULE_PRIORITY, table, each) for each in sources])
+        await self.set_rules(table, version, rules)
         known = [each for each in self._routes.values() if each.table == table]
         old = {_key(each): each for each in (*known, *present) if each.destination.version == version}
         await self.delete_routes([route for route in old.values() if route.destination not in wanted])

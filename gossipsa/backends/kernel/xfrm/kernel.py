@@ -293,6 +293,13 @@ class XfrmKernel:
         table = table_for(name, NETWORK_TABLES)
         await self._guard_tables.replace(table, version, sources=sources, destinations=destinations)
 
+    async def guard_pools(self, pools: Sequence[Network]) -> None:
+        """Keep forwarded traffic to exactly these networks off the default route. Raises KernelError."""
+        for version in (4, 6):
+            own = [each for each in pools if each.version == version]
+            table = table_for(f"routed pools {version}", NETWORK_TABLES)
+            await self._guard_tables.replace_forwarded(table, version, destinations=own)
+
     async def guard_departing(
         self, routes: Sequence[ClientRoute], *, lasting: bool = False
     ) -> tuple[Answer, ...]:

@@ -1,0 +1,1 @@
+"""What service addresses with `by = "route"` need beside the address: routes and guards for their pools."""

@@ -1,0 +1,40 @@
+"""The checks of `doctor` and `setup` for a gateway whose service addresses move by routing. No IO."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from typing import TYPE_CHECKING
+
+from gossipsa.examination import Check, Finding, warning
+
+if TYPE_CHECKING:
+    from gossipsa.daemon.config import Configuration
+
+_SEE = "(docs/deployments/two-data-centres.md)"
+
+
+def is_routed(configuration: Configuration) -> bool:
+    """True if this gateway can hold a service address that its routing daemon announces."""
+    has_method = configuration.xfrm is not None and configuration.address_means.by == "route"
+    return has_method and configuration.gateway.addresses.has_any
+
+
+def check_routing(configuration: Configuration) -> Iterator[Finding]:
+    """Report what would leave clients without traffic while every gateway looks healthy."""
+    if not is_routed(configuration):
+        return
+    assert configuration.xfrm is not None
+    if not (configuration.track.routes or configuration.track.command):
+        yield warning(
+            Check.ADDRESSES,
+            "nothing checks that this gateway can announce a service address, so it would keep the address "
+            "and its clients after the loss of its BGP session",
+            f"import a prefix from each BGP neighbour, and add its address to `[track] routes` {_SEE}",
+        )
+    if not (configuration.address_means.announce_pools or configuration.xfrm.announce_own_clients):
+        yield warning(
+            Check.ADDRESSES,
+            "no route follows the service address for clients that connect after a move, so their replies "
+            "go to the former holder, unless you use source NAT",
+            f"set `[addresses] announce_pools = true` on all gateways, and run `gossipsa restart` {_SEE}",
+        )

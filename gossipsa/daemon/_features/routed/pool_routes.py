@@ -1,0 +1,79 @@
+"""Keeps a route for each pool on the gateway that holds the pool's service address.
+
+A route has the protocol, the device and the metric of its address, so the routing daemon announces both
+alike, and both stay while gossipsa is stopped. The device discards what no IPsec policy encrypts.
+"""
+
+from __future__ import annotations
+
+import errno
+from collections.abc import Iterable, Mapping, Sequence
+from contextlib import suppress
+from ipaddress import ip_address, ip_network
+
+from gossipsa.backends._netlink.routes import TableRoute, encode_route, list_routes
+from gossipsa.backends.addresses.host import HostAddresses, PlacedAddress, is_floating
+from gossipsa.backends.strongswan.charon_configuration import CharonConfiguration
+from gossipsa.backends.strongswan.pool_listing import list_pools
+from gossipsa.identifiers import IpAddress, IpNetwork
+
+Pools = Mapping[IpNetwork, frozenset[IpAddress] | None]
+"""Each pool's networks, with the gateway addresses at which clients lease from it; None for any."""
+
+
+def pools_in(files: CharonConfiguration) -> Pools:
+    """Return the pools from which some connection leases."""
+    pools: dict[IpNetwork, frozenset[IpAddress] | None] = {}
+    for pool in list_pools(files):
+        if pool.connections:
+            named = (files.connections[name].local_addresses or ("%any",) for name in pool.connections)
+            pools |= dict.fromkeys(pool.networks, _addresses(text for each in named for text in each))
+    return pools
+
+
+def _addresses(texts: Iterable[str]) -> frozenset[IpAddress] | None:
+    """A name, a range or a network may include any service address."""
+    with suppress(ValueError):
+        addresses = frozenset(map(ip_address, texts))
+        return None if any(each.is_unspecified for each in addresses) else addresses
+    return None
+
+
+def wanted_routes(pools: Pools, held: Sequence[PlacedAddress], template: TableRoute) -> set[TableRoute]:
+    """Return a route for each pool of a held address. The address that has moved most often counts."""
+    routes = set()
+    for network, addresses in pools.items():
+        if own := [each for each in held if addresses is None or each.address in addresses]:
+            newest = min(own, key=lambda each: each.metric)
+            routes.add(
+                template._replace(destination=network, interface=newest.interface, metric=newest.metric)
+            )
+    return routes
+
+
+async def route_pools(
+    host: HostAddresses,
+    pools: Pools,
+    held: Sequence[PlacedAddress],
+    *,
+    table: int,
+    protocol: int,
+    device: int,
+) -> None:
+    """Make the kernel's pool routes match the held addresses. New ones come first. Raises KernelError."""
+    template = TableRoute(table, ip_network("0.0.0.0/0"), device, protocol=protocol)
+    wanted = wanted_routes(pools, held, template)
+    of_addresses = {ip_network(each.address) for each in await host.listed()}
+    present = {
+        template._replace(destination=each.destination, metric=each.metric)
+        for version in (4, 6)
+        for each in await list_routes(
+            host.requests, version, table=table, protocol=protocol, interface=device
+        )
+        if is_floating(each.metric) and each.destination not in of_addresses
+    }
+    for route in wanted - present:
+        await host.execute(encode_route(route, present=True), f"cannot add a route to {route.destination}")
+    for route in present - wanted:
+        what = f"cannot delete the route to {route.destination}"
+        await host.execute(encode_route(route, present=False), what, done=errno.ESRCH)

@@ -1,0 +1,70 @@
+"""The routes for the pools of routed service addresses, and what `doctor` says about them."""
+
+from ipaddress import ip_address, ip_network
+from pathlib import Path
+from types import SimpleNamespace
+
+import pytest
+
+from gossipsa.backends._netlink.routes import TableRoute
+from gossipsa.backends.strongswan.charon_configuration import read_charon_configuration
+from gossipsa.daemon._features.routed.checks import check_routing
+from gossipsa.daemon._features.routed.pool_routes import pools_in, wanted_routes
+from gossipsa.daemon.config import load_configuration
+
+ONE, TWO = map(ip_address, ("198.51.100.1", "198.51.100.2"))
+POOL = ip_network("10.99.1.0/24")
+ROUTED = '[addresses]\nby = "route"\ntakes = ["198.51.100.0/24"]\n'
+
+
+def routes_for(pools, **metrics):
+    held = [
+        SimpleNamespace(address={"ONE": ONE, "TWO": TWO}[name], interface=7, metric=each)
+        for name, each in metrics.items()
+    ]
+    return {(each.destination, each.metric) for each in wanted_routes(pools, held, TableRoute(254, POOL, 7))}
+
+
+def test_a_pool_has_the_metric_of_its_own_address_and_no_route_without_it():
+    assert routes_for({POOL: frozenset([ONE])}, ONE=900, TWO=800) == {(POOL, 900)}
+    assert routes_for({POOL: frozenset([ONE])}, TWO=800) == set()
+
+
+def test_a_pool_of_any_address_follows_the_one_that_has_moved_most():
+    assert routes_for({POOL: None}, ONE=900, TWO=800) == {(POOL, 800)}
+    assert routes_for({POOL: None}) == set()
+
+
+@pytest.mark.parametrize(
+    ("line", "addresses"),
+    [
+        ("local_addrs = 198.51.100.1, 198.51.100.2", {ONE, TWO}),
+        ("local_addrs = 198.51.100.0/24", None),
+        ("local_addrs = 0.0.0.0", None),
+        ("local_addrs = vpn.example.net", None),
+        ("", None),
+    ],
+)
+def test_pools_are_read_with_the_addresses_of_their_connections(tmp_path: Path, monkeypatch, line, addresses):
+    pools = f"pools {{\nused {{\naddrs = {POOL}\n}}\nspare {{\naddrs = 10.99.2.0/24\n}}\n}}\n"
+    (tmp_path / "swanctl.conf").write_text(f"connections {{\nstaff {{\npools = used\n{line}\n}}\n}}\n{pools}")
+    (tmp_path / "strongswan.conf").write_text("")
+    monkeypatch.setenv("STRONGSWAN_CONF", str(tmp_path / "strongswan.conf"))
+    monkeypatch.setenv("SWANCTL_DIR", str(tmp_path))
+    assert pools_in(read_charon_configuration()) == {POOL: addresses}
+
+
+@pytest.mark.parametrize(
+    ("text", "named"),
+    [
+        (ROUTED, ["[track] routes", "announce_pools"]),
+        (f'{ROUTED}[track]\nroutes = ["198.18.0.1"]', ["announce_pools"]),
+        (f'{ROUTED}announce_pools = true\n[track]\nroutes = ["198.18.0.1"]', []),
+        ('[addresses]\ntakes = ["192.0.2.100"]', []),
+    ],
+)
+def test_doctor_names_the_settings_that_an_upgraded_gateway_lacks(tmp_path, text, named):
+    (tmp_path / "gossipsa.toml").write_text(f'[gateway]\nlisten = "192.0.2.10"\n{text}')
+    remedies = [each.remedy for each in check_routing(load_configuration(tmp_path / "gossipsa.toml"))]
+    assert len(remedies) == len(named)
+    assert all(setting in remedy for setting, remedy in zip(named, remedies, strict=True))
