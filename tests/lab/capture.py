@@ -116,6 +116,8 @@ class Packets:
 
     ike: tuple[IkePacket, ...]
     esp: tuple[EspPacket, ...]
+    keepalives: tuple[tuple[int, str], ...] = ()
+    """The time and source of each NAT keepalive."""
 
     def exchanges_between(self, start_ns: int, end_ns: int) -> Counter[str]:
         """Count the requests by exchange type and by who sent them, as `NAME from ADDRESS`."""
@@ -147,6 +149,7 @@ def read_packets(pcap: bytes) -> Packets:
     """
     ike: list[IkePacket] = []
     esp: list[EspPacket] = []
+    keepalives: list[tuple[int, str]] = []
     for wall_ns, frame in read_frames(pcap, link_type=_LINK_TYPE_ETHERNET):
         kind, packet = struct.unpack_from("!H", frame, 12)[0], frame[_ETHERNET_BYTES:]
         if kind == _ETHERTYPE_IPV4:
@@ -166,11 +169,13 @@ def read_packets(pcap: bytes) -> Packets:
                     # RFC 3948: ESP in UDP; a single byte is a NAT keepalive.
                     if len(datagram) >= 8:
                         esp.append(_esp_packet(datagram, wall_ns, source, destination))
+                    else:
+                        keepalives.append((wall_ns, source))
                     continue
                 datagram = datagram[4:]
             if len(datagram) >= _IKE_HEADER_BYTES:
                 ike.append(_ike_packet(datagram, wall_ns, source, destination))
-    return Packets(ike=tuple(ike), esp=tuple(esp))
+    return Packets(ike=tuple(ike), esp=tuple(esp), keepalives=tuple(keepalives))
 
 
 def read_frames(pcap: bytes, *, link_type: int) -> Iterator[tuple[int, bytes]]:

@@ -52,7 +52,9 @@ def test_the_manual_has_a_row_for_each_fault():
 
 
 def test_the_manual_has_the_limit_of_each_fault():
-    limits = re.findall(r"\| (\d+|none) \| (?:both|pair|sites) \|", (DOCS / "faults.md").read_text())
+    limits = re.findall(
+        r"\| (\d+|none) \| (?:all|both|pair|sites|routed|pair, routed) \|", (DOCS / "faults.md").read_text()
+    )
     assert limits == ["none" if fault.is_unsafe else f"{fault.outage_max_s:g}" for fault in FAULTS]
 
 

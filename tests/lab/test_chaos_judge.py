@@ -16,7 +16,7 @@ from tests.lab.acceptance.chaos.allowances import (
 from tests.lab.acceptance.chaos.history import History
 from tests.lab.acceptance.chaos.judge import UNTIMED, exceptions, timeline, violations
 from tests.lab.acceptance.chaos.predictions import Prediction, Result
-from tests.lab.acceptance.chaos.probes import UP, missed_spans
+from tests.lab.acceptance.chaos.probes import DOWN, UP, missed_spans
 from tests.lab.acceptance.chaos.record import Check, ClientView, Lag, Played, Record, Served, Session
 from tests.lab.acceptance.matrix.mesh import HEALTHY, OFF, Status
 from tests.lab.scenario_job import REPOSITORY
@@ -177,6 +177,26 @@ def test_only_a_redirected_sleeper_may_wait_after_it_wakes(is_redirected):
     steps = [Played(fault, 0, 60), Played(wake, 20, 21)]
     record = replace(GOOD, is_redirected=is_redirected, steps=steps, **_lag("phone", 20, 25))
     assert exceptions(record) == ({SLEEPER: 1} if is_redirected else {})
+
+
+@pytest.mark.parametrize(
+    ("fault", "is_routed", "sent_s", "is_excused"),
+    [
+        ("power-cut", True, 19, True),
+        ("power-cut", True, 15, False),
+        ("power-cut", False, 19, False),
+        ("drain", True, 19, False),
+    ],
+)
+def test_a_receiver_may_wait_only_for_its_next_packet_after_a_failure(fault, is_routed, sent_s, is_excused):
+    record = replace(
+        GOOD,
+        steps=[Played(History(f"fault {fault}.owner").steps[0], 10, 30)],
+        lags=[Lag("phone", DOWN, 10, 20, 10)],
+        is_routed=is_routed,
+        silences_s={"phone": [(5, sent_s)]},
+    )
+    assert bool(violations(record)) != is_excused
 
 
 @pytest.mark.parametrize("limit", LIMITS)

@@ -20,6 +20,7 @@ CELLS_IN_CI = ("charon-restart.owner", "outer-cable.standby")
 HISTORIES = {
     **cells.chains("pair", cells_of("pair")),
     **cells.chains("sites", [name for name in cells_of("sites") if name not in CELLS_IN_CI]),
+    **cells.chains("routed", cells_of("routed")),
     "sites-cells-in-ci": cells.of_cells("sites", CELLS_IN_CI),
     **{name: History(file.read_text()) for name, file in FIXED.items()},
     "seed-without-slowdown": draw(4, clients=8, faults=4, mesh="pair"),

@@ -27,6 +27,7 @@ class User:
         server: the address it connects to before gossipsa is installed.
         later_server: the address it connects to afterwards, if the manual changes that.
         network: the network of a branch office.
+        is_transport: it is a host with a pre-shared key, which talks to the gateway itself in transport mode.
         ike, esp: its proposals.
         is_initiator_only: it ignores an IKE_SA_INIT, as built-in clients do.
         dpd_delay_s: the interval of its liveness checks, or 0 for none.
@@ -43,6 +44,7 @@ class User:
     dpd_delay_s: int = 0
     settings: str = ""
     network: str = ""
+    is_transport: bool = False
     ike: str = "aes256gcm16-prfsha384-ecp384"
     esp: str = "aes256gcm16"
 
@@ -50,6 +52,11 @@ class User:
     def is_ipv6(self) -> bool:
         """Whether it has only IPv6, both outside and inside its tunnel."""
         return ":" in self.server
+
+    @property
+    def has_virtual_ip(self) -> bool:
+        """All others have a pre-shared key, and a connection of their own on the gateways."""
+        return not (self.network or self.is_transport)
 
     @property
     def secret(self) -> str:
@@ -197,9 +204,9 @@ class LabClient(Client):
     def _swanctl(self, server: str) -> str:
         user = self.user
         anywhere = "::" if user.is_ipv6 else "0.0.0.0"
-        if user.network:
+        if not user.has_virtual_ip:
             own, other, kind = "psk", "psk", "ike"
-            address, selectors = "", f"local_ts = {user.network}"
+            address, selectors = "", f"local_ts = {user.network}" if user.network else "mode = transport"
         else:
             own, other, kind = "pubkey" if user.has_certificate else "eap-mschapv2", "pubkey", "eap"
             address, selectors = f"vips = {anywhere}", ""
@@ -222,7 +229,7 @@ connections {{
         children {{
             net {{
                 {selectors}
-                remote_ts = {anywhere}/0
+                remote_ts = {"dynamic" if user.is_transport else f"{anywhere}/0"}
                 esp_proposals = {user.esp}
             }}
         }}

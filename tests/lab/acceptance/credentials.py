@@ -15,7 +15,7 @@ def for_swanctl(gateway: Gateway, authority: CertificateAuthority, users: Iterab
 
 def add_accounts(gateway: Gateway, users: Iterable[User]) -> None:
     secrets = "".join(
-        f"    {'ike' if user.network else 'eap'}-{user.name} {{\n"
+        f"    {'eap' if user.has_virtual_ip else 'ike'}-{user.name} {{\n"
         f"        id = {user.name}\n        secret = {user.secret}\n    }}\n"
         for user in users
     )

@@ -15,7 +15,7 @@ from pathlib import Path
 DOCS = Path(__file__).parents[3] / "docs"
 
 _PART = re.compile(r"^(#{2,3}) (?:\d+\. )?([^\n]+)$|^```(\w*)\n(.*?)^```$", re.MULTILINE | re.DOTALL)
-_COMMAND = re.compile(r"^([a-z]+)[$#] ((?:.*\\\n)*.+)$", re.MULTILINE)
+_COMMAND = re.compile(r"^([a-z]+\d?)[$#] ((?:.*\\\n)*.+)$", re.MULTILINE)
 _FILE = re.compile(r"(?:#!.*\n)?(?:#|!|---) (\S*/\S+) on (.+)\n")
 
 

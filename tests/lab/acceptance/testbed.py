@@ -19,6 +19,12 @@ BYTECODE = "bytecode"
 PATIENCE_S = 90
 
 
+def delay_clients(netem: str = "") -> None:
+    """Give the link to the clients its delay, and further impairments."""
+    for router in (ACCESS, INTERNET):
+        shell(f"tc qdisc replace dev uplink root netem delay 20ms {netem}", namespace=router)
+
+
 class Testbed:
     """The steps that the drill and the fault matrix share."""
 
@@ -55,8 +61,7 @@ class Testbed:
 
     def _build_network(self) -> None:
         self._deployment.build_network(self._scratch)
-        for router in (ACCESS, INTERNET):
-            shell("tc qdisc add dev uplink root netem delay 20ms", namespace=router)
+        delay_clients()
 
     def _start_without_gossipsa(self) -> None:
         self._operator.follow(self._page.pop("Starting point", []))

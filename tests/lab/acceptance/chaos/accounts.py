@@ -24,13 +24,13 @@ connections {{{{
         }}}}
         children {{{{
             net {{{{
-                local_ts = 10.0.0.0/16, fd00:8::/64
-                remote_ts = {{network}}
+                {{child}}
             }}}}
         }}}}
     }}}}
 }}}}
 """
+_TUNNEL = "local_ts = 10.0.0.0/16, fd00:8::/64\nremote_ts = {}"
 _CERTIFICATE = f"auth = pubkey\ncerts = {SERVER_ID}.pem"
 _ROAD_WARRIORS = {"staff": "auth = eap-mschapv2\neap_id = %any", "devices": "auth = pubkey"}
 
@@ -41,8 +41,9 @@ def user_for(name: str, traits: frozenset[str], number: int, entrances: Sequence
     user = User(
         name=name,
         server=entrance.address,
-        is_behind_nat=not traits & {"public", "ipv6"},
-        has_mobike="no-mobike" not in traits,
+        is_behind_nat=not traits & {"public", "ipv6", "transport"},
+        has_mobike=not traits & {"no-mobike", "transport"},
+        is_transport="transport" in traits,
         is_initiator_only="initiator-only" in traits,
         dpd_delay_s=10 if "dpd" in traits else 0,
         network=f"{entrance.sites}.{100 + number}.0/24" if traits & {"site", "libreswan"} else "",
@@ -70,7 +71,11 @@ def for_road_warriors(entrances: Sequence[Entrance], *, names_addresses: bool) -
         options = f"pools = pool{number}\nlocal_addrs = {entrance.address if names_addresses else '%any'}"
         for name, remote in _ROAD_WARRIORS.items():
             text += _CONNECTION.format(
-                name=f"{name}{number}", options=options, local=_CERTIFICATE, remote=remote, network="dynamic"
+                name=f"{name}{number}",
+                options=options,
+                local=_CERTIFICATE,
+                remote=remote,
+                child=_TUNNEL.format("dynamic"),
             )
         text += f"pools {{\n    pool{number} {{\n        addrs = {entrance.pool}\n    }}\n}}\n"
     return f"{text}include conf.d/*.conf\n"
@@ -83,8 +88,8 @@ def for_sites(users: Iterable[User]) -> str:
             options="",
             local="auth = psk",
             remote=f"auth = psk\nid = {each.name}",
-            network=each.network,
+            child=_TUNNEL.format(each.network) if each.network else "mode = transport",
         )
         for each in users
-        if each.network
+        if not each.has_virtual_ip
     )

@@ -24,7 +24,8 @@ SLEEPER = "A client that sleeps through a redirect"
 RETRANSMITTED = "An IKE request that meets a move"
 LIBRESWAN = "Libreswan can lose a packet"
 HA_POOLS = "With the pools that version 0.4.0 has set up"
-LIMITS = (UNREPLICATED, HANDSHAKE, RESTART, SLEEPER, RETRANSMITTED, LIBRESWAN, HA_POOLS)
+RECEIVER = "After a failure at a routed address, a client that only receives"
+LIMITS = (UNREPLICATED, HANDSHAKE, RESTART, SLEEPER, RECEIVER, RETRANSMITTED, LIBRESWAN, HA_POOLS)
 """As the README words them."""
 
 
@@ -81,6 +82,12 @@ def limit_of_lag(lag: Lag, record: Record) -> str:
     if outage_s and lag.has_ended:
         if record.is_redirected and "wake" in verbs and lag.behind_s < _NEXT_REDIRECT_S:
             return SLEEPER
+        is_failure = record.is_routed and outage_s > PLANNED_S and lag.direction != UP
+        if is_failure and any(
+            from_s < lag.began_s + outage_s and lag.ended_s < until_s + ACTION_S
+            for from_s, until_s in record.silences_s.get(lag.client, ())
+        ):
+            return RECEIVER
         repeats_s = record.retransmissions_s.get(lag.client, ())
         is_ended_by_one = any(-_BEFORE_S < lag.ended_s - each < ACTION_S for each in repeats_s)
         if verbs & {*EXCHANGES, "wake"} and is_ended_by_one and lag.behind_s < outage_s + RETRANSMISSIONS_S:

@@ -18,6 +18,15 @@ _CLIENTS = {
     ),
     # The owner is the first site. The second has no clients, and no single fault strikes the third.
     "sites": ("laptop public", "office site public", "screen public", "witness public third"),
+    "routed": (
+        "laptop",
+        "refuser no-mobike refuses-rekeys",
+        "screen public initiator-only",
+        "tablet no-mobike initiator-only",
+        "phone android",
+        "witness second",
+        "host transport",
+    ),
 }
 LAYOUTS = tuple(_CLIENTS)
 
@@ -44,7 +53,7 @@ def _lines(layout: str, cell: Cell) -> Iterator[str]:
         yield from ("predict", f"fault {cell.name}", "repair", "connect *")
         return
     yield "receive screen"
-    if layout == "pair":
+    if layout != "sites":
         yield from ("idle tablet", "sleep phone")
     if fault.predicted_as:
         yield "predict"
@@ -55,7 +64,9 @@ def _lines(layout: str, cell: Cell) -> Iterator[str]:
     else:
         yield "repair"
     yield "newcomer"
-    if layout == "pair":
+    if layout == "routed":
+        yield "failback"
+    if layout != "sites":
         # The refuser reconnects, because one key does not last for all the moves.
         yield from ("new-port phone", "wake phone", "talk screen tablet", "wait 3")
         yield from ("rekey laptop screen tablet phone", "connect refuser", "wait 2")

@@ -97,6 +97,9 @@ class Device(Client):
         return {self.line.public_address, self.other_line().public_address}
 
     def site_address(self) -> str:
+        """Return its address inside the tunnel, unless that is a virtual IP."""
+        if self.user.is_transport:
+            return self.line.address
         return self.user.network and str(ip_network(self.user.network)[1])
 
 

@@ -15,7 +15,7 @@ from tests.lab.acceptance.chaos.history import (
 )
 from tests.lab.acceptance.matrix.faults import ALL, CELLS, NO_LOSS, STANDBY
 
-MESHES = {"pair": 4, "active": 2, "sites": 2, "mixed": 1, "mixed-sites": 1, "previous": 0}
+MESHES = {"pair": 4, "active": 2, "sites": 2, "routed": 3, "mixed": 1, "mixed-sites": 1, "previous": 0}
 """With weights. A mixed one has the previous release on one gateway, and `previous` on both of a pair."""
 _KINDS = {
     "laptop": "make-before-break",
@@ -31,6 +31,8 @@ _KINDS = {
     "router": "public dpd make-before-break",
     "shop": "site",
     "kiosk": "public no-mobike",
+    "host": "transport",
+    "refuser": "no-mobike refuses-rekeys",
 }
 _VERBS = (*ACTIONS, *("sleep", "wake", "roam", "rekey-ike", "connect", "add-user") * 2, "connect", "talk")
 _NOT_DRAWN = (
@@ -91,7 +93,7 @@ class _Author:
             # A redirect needs the client's response, and a client knows only its own gateway's address.
             verbs = _without(verbs, ["vanish"])
             in_fault = _without(in_fault, ("vanish", "sleep", "connect", "reauth"))
-        elif dice.random() < (0.5 if history.layout == "active" else 0.1):
+        elif dice.random() < (0.1 if history.layout == "pair" else 0.5):
             history.add("failback")
         if dice.random() < 0.15:
             history.add("reload")
@@ -118,6 +120,11 @@ class _Author:
         elif history.layout == "sites":
             self._all(ASLEEP, "wake")
         history.add("repair")
+        # They refuse the rekey after a move, and get new keys only by their own exchange.
+        if refusers := [
+            each for each in history.able_to("reauth") if "refuses-rekeys" in history.clients[each]
+        ]:
+            history.add(f"reauth {' '.join(refusers)}")
 
     def _all(self, state: str, verb: str) -> None:
         if names := [name for name, each in self.history.states.items() if each == state]:
@@ -158,6 +165,7 @@ def _without(verbs: Sequence[str], left_out: Collection[str]) -> list[str]:
 def _weight(name: str) -> int:
     """Prefer faults that are shared or move clients. Most cells of the matrix do neither."""
     cell = CELLS[name]
-    if cell.role == ALL or name == "power-cut.owner" or name.startswith("drain-target"):
+    is_routing = "pair" not in cell.fault.layouts and "routed" in cell.fault.layouts and cell.role != STANDBY
+    if cell.role == ALL or name == "power-cut.owner" or name.startswith("drain-target") or is_routing:
         return 10
     return 1 if cell.role == STANDBY or cell.fault.outage_max_s == NO_LOSS else 4

@@ -6,6 +6,7 @@ from tests.lab.acceptance.chaos.devices import Device, LibreswanDevice
 from tests.lab.acceptance.chaos.record import Played, Record
 from tests.lab.capture import Exchange, IkePacket, Packets, repeated_sequence_numbers
 
+_SILENCE_S = 1.0
 _RETRANSMISSION_S = 0.4
 """Copies of a request that follow sooner are its fragments, or probes of further paths."""
 
@@ -14,6 +15,12 @@ def note_packets(record: Record, packets: Packets, clients: Mapping[str, Device]
     record.esp_packets = len(packets.esp)
     record.repeated_sequence_numbers = len(repeated_sequence_numbers(packets.esp))
     senders = {address: name for name, each in clients.items() for address in each.public_addresses()}
+    last_s: dict[str, float] = {}
+    sent = [*((each.wall_ns, each.source) for each in (*packets.esp, *packets.ike)), *packets.keepalives]
+    for sent_s, name in sorted((wall_ns / 1e9, senders[each]) for wall_ns, each in sent if each in senders):
+        if sent_s - last_s.get(name, sent_s) > _SILENCE_S:
+            record.silences_s.setdefault(name, []).append((last_s[name], sent_s))
+        last_s[name] = sent_s
     first_s: dict[tuple[str, int], float] = {}
     for packet in (each for each in packets.ike if each.source in senders):
         name, sent_s = senders[packet.source], packet.wall_ns / 1e9

@@ -23,7 +23,7 @@ TRAITS = (
         "second",
         "third",
     ),
-    *("site", "ipv6", "libreswan", "windows", "apple", "android"),
+    *("site", "transport", "ipv6", "libreswan", "windows", "apple", "android"),
 )
 HABITS = ("talk", "receive", "idle")
 EXCHANGES = ("connect", "reauth", "rekey", "rekey-ike", "roam")
@@ -46,7 +46,8 @@ ACTIONS = {
 }
 """For each action, the states in which a client can take it, and the client's state afterwards."""
 _UNABLE = {
-    "roam": {"no-mobike", "libreswan"},
+    "roam": {"no-mobike", "libreswan", "transport"},
+    "download": {"transport"},
     "reauth": {"libreswan"},
     "rekey": {"refuses-rekeys"},
     "new-port": {"ipv6"},
@@ -57,6 +58,9 @@ _OF_IDLE_STANDBY = ("outer-isolated", "outer-filtered")
 
 
 def playable_cells(layout: str) -> list[str]:
+    if layout == "routed":
+        general = set(cells_of("pair")) & set(cells_of("sites"))
+        return [name for name, cell in CELLS.items() if name in general or layout in cell.fault.layouts]
     left_out = _OF_IDLE_STANDBY if layout == "active" else ()
     cells = cells_of("sites" if layout == "sites" else "pair")
     return [name for name in cells if name.partition(".")[0] not in left_out]
@@ -117,7 +121,7 @@ class History:
                 _require(not (self.previous or self.clients or self.steps), "make this the first line")
                 self.layout = name
             case ["previous", *names]:
-                _require(self.layout != "active", "the previous release cannot set up this layout")
+                _require(self.layout in ("pair", "sites"), "the previous release cannot set up this layout")
                 _require(
                     bool(names) and set(names) <= set(self.gateways),
                     f"choose from {', '.join(self.gateways)}",
@@ -165,13 +169,15 @@ class History:
         if self.layout == "sites":
             return "public" in traits and {
                 "initiator-only",
+                "transport",
                 "ipv6",
                 "libreswan",
                 "windows",
                 "apple",
                 "android",
             }.isdisjoint(traits)
-        return "ipv6" not in traits or not (self.previous or "site" in traits or "libreswan" in traits)
+        has_ipv6 = not self.previous and self.layout != "routed"
+        return "ipv6" not in traits or (has_ipv6 and {"site", "libreswan"}.isdisjoint(traits))
 
     def _add_client(self, name: str, traits: list[str]) -> None:
         # With a suffix, it becomes the name of an interface.
@@ -182,7 +188,11 @@ class History:
             len({"libreswan", "windows", "apple", "android", "refuses-rekeys"} & set(traits)) < 2,
             "choose one system",
         )
-        _require("second" not in traits or self.layout != "pair", "`second` needs the layout active or sites")
+        _require(
+            "transport" not in traits or set(traits) <= {"transport", "public", "dpd", "second"},
+            "`transport` goes only with dpd and second",
+        )
+        _require("second" not in traits or self.layout != "pair", "a pair has no second address")
         _require(
             "third" not in traits or (self.layout == "sites" and "site" not in traits),
             "`third` is for road warriors in the layout sites",

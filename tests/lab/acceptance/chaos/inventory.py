@@ -9,6 +9,7 @@ from pathlib import Path
 
 import msgspec
 
+from tests.lab.acceptance.deployment import INTERNET
 from tests.lab.acceptance.gateway import Gateway
 from tests.lab.acceptance.matrix.mesh import ask_status
 from tests.lab.acceptance.network import ip, shell
@@ -60,13 +61,16 @@ def protected(gateways: Iterable[Gateway]) -> dict[str, tuple[str, ...]]:
 
 
 def leftovers(gateway: Gateway) -> dict[str, int]:
-    """Count what must be gone once all clients are. Guards are meant to stay, and have no template."""
+    """Count what must be gone once all clients are.
+
+    Guards, which have no template, and the routes of service addresses and their pools are meant to stay.
+    """
     lines = shell(_KERNEL, namespace=gateway.name).splitlines()
     status = ask_status(gateway)
     counts = {
         "SAs": sum("replay-window" in each for each in lines),
         "policies": sum("tmpl" in each for each in lines),
-        "routes": sum(not each.startswith("src ") and "gossipsa-guard" not in each for each in lines),
+        "routes": sum(not each.startswith("src ") and " dev gossipsa" not in each for each in lines),
         "IKE_SAs": sum(map(len, ike_sas([gateway]).values())),
         "unanswered status requests": int(status is None),
         "records": len(status.clients) if status else 0,
@@ -84,7 +88,8 @@ def started_s(gateway: Gateway) -> float:
 def keep(gateways: Iterable[Gateway], file: Path) -> None:
     """Write down the gateways' state, for whoever looks into a failure."""
     with file.open("w") as out:
-        print("== core", shell("ip route", namespace="core"), sep="\n", file=out)
+        for router in ("core", INTERNET):
+            print(f"== {router}", shell("ip route", namespace=router), sep="\n", file=out)
         for gateway in gateways:
             print(f"== {gateway.name}", file=out)
             print(gateway.run(f"ip -br address; {_KERNEL}; timeout 5 swanctl --list-sas").stdout, file=out)

@@ -6,13 +6,14 @@ from pathlib import Path
 
 from tests.lab.acceptance import credentials
 from tests.lab.acceptance.clients import ACCESS
-from tests.lab.acceptance.deployment import INTERNET, UPLINK
+from tests.lab.acceptance.deployment import CHECK, INTERNET, UPLINK
 from tests.lab.acceptance.gateway import Gateway
 from tests.lab.acceptance.manual import Step
 from tests.lab.acceptance.matrix.layouts import Layout
 from tests.lab.acceptance.network import INSIDE, Node, Port, Switch, ip, shell
 from tests.lab.acceptance.one_lan import SERVICE_ADDRESS, GatewayPair, OneLan, gateway_node
 from tests.lab.acceptance.three_sites import SitesWithBird
+from tests.lab.acceptance.two_data_centres import TwoDataCentres
 from tests.lab.certificates import CertificateAuthority
 from tests.lab.other_daemons import ROOT
 
@@ -26,7 +27,7 @@ class Entrance:
     """An address to which clients connect.
 
     Attributes:
-        next_hop: where the inner router sends their traffic.
+        next_hop: where the inner router sends their traffic; empty if it learns that by BGP.
         sites: the first two bytes of its sites' networks.
     """
 
@@ -53,7 +54,9 @@ class ChaosLayout(Layout):
     users = newcomers = ()
     roots = (ROOT,)
     entrances: Sequence[Entrance]
-    """The first gateways are their homes, in this order. One for IPv6 comes last."""
+    """One for IPv6 comes last."""
+    homes: Sequence[int] = (0, 1, 2)
+    """The positions of the entrances' home gateways."""
     control: Node
     control_entrances: Sequence[Entrance]
 
@@ -155,7 +158,31 @@ class Sites(ChaosLayout, SitesWithBird):
             bird.write_text(bird.read_text().replace(session, f"{session}    error wait time 1, 2;\n"))
 
 
-LAYOUTS: dict[str, type[ChaosLayout]] = {"pair": Pair, "active": TwoActive, "sites": Sites}
+class Routed(ChaosLayout, TwoDataCentres):
+    """The whole page, with an address for each site. The control is a third site, with static routes."""
+
+    service_address = "198.51.100.1"
+    entrances = (
+        Entrance(service_address, "", "10.99.1.0/24", "172.20"),
+        Entrance("198.51.100.2", "", "10.99.2.0/24", "172.21"),
+    )
+    homes = (0, 2)
+    control, control_entrances = Sites.control, Sites.control_entrances
+
+    @classmethod
+    def sections(cls) -> dict[str, list[Step]]:
+        """No drill follows this page, so its checks end the set-up."""
+        sections = super().sections()
+        checks = sections.pop(CHECK)
+        return {**sections, "Checks": checks, CHECK: []}
+
+    def equip(self, gateway: Gateway, authority: CertificateAuthority) -> None:
+        super().equip(gateway, authority)
+        if gateway.node is not self.control:
+            gateway.enable("bird")
+
+
+LAYOUTS: dict[str, type[ChaosLayout]] = {"pair": Pair, "active": TwoActive, "sites": Sites, "routed": Routed}
 
 
 def layout_for(name: str, *, is_previous: bool) -> type[ChaosLayout]:

@@ -20,7 +20,8 @@ from tests.lab.acceptance.chaos.record import Check, ClientView, Played, Record,
 from tests.lab.acceptance.clients import ACCESS
 from tests.lab.acceptance.console import say
 from tests.lab.acceptance.gateway import Gateway
-from tests.lab.acceptance.matrix.faults import ALL, CELLS
+from tests.lab.acceptance.matrix.between_sites import gateways_beside
+from tests.lab.acceptance.matrix.faults import ALL, CELLS, FAILURE
 from tests.lab.acceptance.matrix.mesh import PING_INTERVAL_S, RECOVERY_S, comes_true
 from tests.lab.acceptance.network import OUTSIDE
 from tests.lab.capture import Capture
@@ -54,12 +55,14 @@ class Player:
         self._lab, self._history, self._directory = lab, history, directory
         self._clients = lab.add_clients(history.clients)
         interval_s = max(PING_INTERVAL_S, _INTERVAL_PER_CLIENT_S * len(self._clients))
-        self._probes = Probes(self._clients, lab.layout.server, interval_s=interval_s)
+        hosts = (*lab.gateways, lab.control)
+        self._probes = Probes(self._clients, lab.layout.server, hosts, interval_s=interval_s)
         self._actions = Actions(lab, self._clients, self._probes)
         self._faults: list[_OpenFault] = []
         self._record = Record(
             is_timed=history.is_timed,
             is_redirected=not lab.layout.service_address,
+            is_routed=history.layout == "routed",
             has_ha_pools=inventory.has_ha_pools(lab.gateways[0]),
         )
         self._last_victim = lab.gateways[0]
@@ -153,6 +156,8 @@ class Player:
         victim = self._last_victim = cell.victim(lab)
         if not (cell.role == ALL or cell.fault.strikes_new_owner):
             struck = [victim, lab.others(victim)[0]] if cell.fault.name in _OF_TWO_GATEWAYS else [victim]
+            if cell.fault.strikes_site:
+                struck = gateways_beside(lab, victim)
             played.spared = [
                 name
                 for name, each in self._clients.items()
@@ -193,7 +198,15 @@ class Player:
                 lost = sum(
                     bool(twin.tunnel()) for client, twin in self._clients.values() if not client.tunnel()
                 )
-                fault.played.result = fault.forecast.result(lost=lost)
+                silent = sum(
+                    self._may_wait(fault.played) and (client.is_asleep or client.habit != "talk")
+                    for name, (client, _) in self._clients.items()
+                    if name not in fault.played.spared
+                )
+                fault.played.result = fault.forecast.result(lost=lost, silent=silent)
+
+    def _may_wait(self, fault: Played) -> bool:
+        return self._record.is_routed and CELLS[fault.step.arguments[0]].fault.predicted_as == FAILURE
 
     def _repair(self) -> None:
         next(self._faults[-1].injection, None)
@@ -274,7 +287,7 @@ class Player:
                 twin_has_session=bool(twins.twin.tunnel()),
                 served=tuple(served) if hosts else None,
                 is_protected=client.name in protected,
-                lacks_virtual_ip=not client.user.network
+                lacks_virtual_ip=client.user.has_virtual_ip
                 and client.address not in protected.get(client.name, [client.address]),
             )
         return views

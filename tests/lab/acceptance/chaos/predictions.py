@@ -24,6 +24,8 @@ class Result:
     moved: dict[str, int]
     holders: list[str]
     lost: int
+    silent: int = 0
+    """The clients that a routed address's new holder takes over only when they send."""
     history: Failover | None = None
     """The first new entry about the struck gateway, as another gateway has it after the repair."""
 
@@ -36,10 +38,13 @@ class Forecast:
         self.prediction = _predicted(kind, mesh.report(victim))
         self._before = self._event_counts()
 
-    def result(self, *, lost: int) -> Result:
+    def result(self, *, lost: int, silent: int) -> Result:
+        """`silent` counts the victim's clients that have sent nothing since the fault."""
         new = {name: counts - self._before[name] for name, counts in self._event_counts().items()}
+        moved = {name: counts["client-moved"] for name, counts in new.items()}
         return Result(
-            moved={name: counts["client-moved"] for name, counts in new.items()},
+            moved=moved,
+            silent=min(silent, max(0, sum(self.prediction.moved.values()) - sum(moved.values()))),
             holders=[name for name, counts in new.items() if counts["address-held"]],
             lost=lost,
         )
@@ -67,7 +72,8 @@ def violations(kind: str, prediction: Prediction, result: Result) -> Iterator[st
     moved, lost = sum(result.moved.values()), result.lost
     is_true = (
         0 <= lost - prediction.lost <= prediction.at_risk
-        and moved + lost == sum(prediction.moved.values()) + prediction.lost + prediction.at_risk
+        and moved + result.silent + lost
+        == sum(prediction.moved.values()) + prediction.lost + prediction.at_risk
         and result.holders == prediction.holders
         # After a failure, equally near standbys share the clients.
         and (kind == FAILURE or all(result.moved[name] >= count for name, count in prediction.moved.items()))

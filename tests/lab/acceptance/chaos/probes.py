@@ -16,6 +16,7 @@ from tests.lab.acceptance.chaos.devices import Device, Twins
 from tests.lab.acceptance.chaos.downloads import Download
 from tests.lab.acceptance.chaos.layouts import SERVER_6
 from tests.lab.acceptance.chaos.record import Lag
+from tests.lab.acceptance.gateway import Gateway
 from tests.lab.namespaces import socket_in
 
 UP, DOWN = "to the server", "from the server"
@@ -29,9 +30,17 @@ _READ_EVERY, _LAST_ROUNDS = 50, 10
 
 
 class Probes:
-    """In each round, a client and its twin get the same probes. Runs from its construction until `stop`."""
+    """In each round, a client and its twin get the same probes. Runs from its construction until `stop`.
 
-    def __init__(self, clients: Mapping[str, Twins], server: str, *, interval_s: float) -> None:
+    In transport mode, the server is an application that runs on each of the `gateways`.
+    """
+
+    def __init__(
+        self, clients: Mapping[str, Twins], server: str, gateways: Sequence[Gateway], *, interval_s: float
+    ) -> None:
+        self._gateways = gateways if any(each.client.user.is_transport for each in clients.values()) else ()
+        self._applications: dict[Gateway, tuple[int, socket.socket]] = {}
+        """Each with the inode of its namespace, which a reboot replaces."""
         self.connected: set[str] = set()
         """The clients to probe."""
         self._clients, self._server, self._interval_s = clients, server, interval_s
@@ -75,6 +84,9 @@ class Probes:
         for name, each in self._sockets.items():
             self._receive(name)
             each.close()
+        for _, each in self._applications.values():
+            self._receive("server", each)
+            each.close()
 
     def lags(self) -> Iterator[Lag]:
         for (name, twins), direction in itertools.product(self._clients.items(), (UP, DOWN)):
@@ -108,6 +120,7 @@ class Probes:
         os.nice(-15)
         for number in itertools.count():
             self._rounds_s.append(time.time())
+            self._run_applications()
             for name in sorted(self.connected):
                 self._send(self._clients[name], number)
             with self._lock:
@@ -118,7 +131,19 @@ class Probes:
             if self._stopping.wait(max(0.0, self._rounds_s[-1] + self._interval_s - time.time())):
                 return
 
+    def _run_applications(self) -> None:
+        for gateway in (each for each in self._gateways if each.is_up):
+            known, application = self._applications.get(gateway, (0, None))
+            if application:
+                self._receive("server", application)
+            if (inode := os.stat(f"/run/netns/{gateway.name}").st_ino) != known:
+                self._applications[gateway] = inode, socket_in(gateway.name, functools.partial(_listen, ""))
+                if application:
+                    application.close()
+
     def _server_of(self, device: Device) -> str:
+        if device.user.is_transport:
+            return device.user.server
         return SERVER_6 if device.user.is_ipv6 else self._server
 
     def _send(self, twins: Twins, number: int) -> None:
@@ -128,8 +153,19 @@ class Probes:
             if habit == "talk" and not is_asleep:
                 with contextlib.suppress(OSError):
                     self._sockets[device.name].sendto(probe, _endpoint(self._server_of(device)))
-            if habit != "idle":
+            if habit != "idle" and device.user.is_transport:
+                self._send_from_holders(probe, device)
+            elif habit != "idle":
                 self._sockets["server"].sendto(probe, _endpoint(device.address))
+
+    def _send_from_holders(self, probe: bytes, device: Device) -> None:
+        """The kernel refuses a source address that the gateway does not have."""
+        source = socket.inet_pton(socket.AF_INET6, _endpoint(device.user.server)[0]) + bytes(4)
+        for gateway, (_, application) in self._applications.items():
+            if gateway.is_up:
+                with contextlib.suppress(OSError):
+                    ancillary = [(socket.IPPROTO_IPV6, socket.IPV6_PKTINFO, source)]
+                    application.sendmsg([probe], ancillary, 0, _endpoint(device.address))
 
     def _deadline_s(self, name: str, number: int) -> float:
         if name.endswith("-twin"):
@@ -137,10 +173,10 @@ class Probes:
         due = number + math.ceil(_LATE_S / self._interval_s)
         return self._rounds_s[due] if due < len(self._rounds_s) else math.inf
 
-    def _receive(self, receiver: str) -> None:
+    def _receive(self, receiver: str, application: socket.socket | None = None) -> None:
         with contextlib.suppress(BlockingIOError):
             while True:
-                probe, ancillary, _, _ = self._sockets[receiver].recvmsg(
+                probe, ancillary, _, _ = (application or self._sockets[receiver]).recvmsg(
                     64, socket.CMSG_SPACE(_TIMESPEC.size)
                 )
                 seconds, nanoseconds = _TIMESPEC.unpack(ancillary[0][2])

@@ -108,6 +108,8 @@ class Record:
     is_timed: bool = True
     is_redirected: bool = False
     """Whether the mesh moves its clients by redirect."""
+    is_routed: bool = False
+    """Whether its service addresses move by routing."""
     has_ha_pools: bool = False
     """Whether the first gateway's pools are in charon's `ha` plugin."""
     steps: list[Played] = dataclasses.field(default_factory=list)
@@ -124,6 +126,8 @@ class Record:
     """When each kind of unencrypted packet was seen."""
     retransmissions_s: dict[str, list[float]] = dataclasses.field(default_factory=dict)
     """When the capture shows that each client repeated an IKE request."""
+    silences_s: dict[str, list[tuple[float, float]]] = dataclasses.field(default_factory=dict)
+    """When it shows that each client sent nothing for more than a second, not even a NAT keepalive."""
     libreswan_rekeys_s: dict[str, list[float]] = dataclasses.field(default_factory=dict)
     """When it shows that each Libreswan client answered a gateway's rekey."""
     incidents: list[tuple[float, str]] = dataclasses.field(default_factory=list)

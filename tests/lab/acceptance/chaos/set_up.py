@@ -25,6 +25,8 @@ class RoutedMesh(Mesh):
         prepare_router()
         layout, routes = self.layout, []
         for each in (*layout.entrances, *layout.control_entrances):
+            if not each.next_hop:
+                continue
             if each.sites:
                 routes.append(f"route add {each.sites}.0.0/16 via {each.next_hop}")
             if layout.service_address or each in layout.control_entrances:

@@ -4,7 +4,7 @@ import dataclasses
 from collections.abc import Sequence
 
 from tests.lab.acceptance.gateway import Gateway
-from tests.lab.acceptance.matrix import damage, switches
+from tests.lab.acceptance.matrix import between_sites, damage, switches
 from tests.lab.acceptance.matrix import injections as inject
 from tests.lab.acceptance.matrix.injections import CHARON, INNER, OUTER, UPGRADE, Injection, typed
 from tests.lab.acceptance.matrix.mesh import Mesh
@@ -17,6 +17,10 @@ SHARED_S = 3.0
 """How much later than the network itself traffic may return after a fault that all gateways share."""
 BOOT_S = 60.0
 """The longest outage of a client that has to wait for its gateway's boot."""
+SITE_S = 3.0
+LOSSY_S = 15.0
+"""With random loss, only sessions and recovery count. A client's second retransmission comes after 11.2 s."""
+_EVERYWHERE = ("pair", "sites", "routed")
 
 
 @dataclasses.dataclass(frozen=True)
@@ -29,6 +33,7 @@ class Fault:
         is_lasting: protection is impaired until the repair, so `status` must show that.
         lasts_s: the time between striking and observing, in which a late reaction can do harm.
         strikes_new_owner: that may be the bystander's gateway, so `outage_max_s` applies to all clients.
+        strikes_site: it strikes all gateways of the victim's site.
         predicted_as: the prediction that must come true, if the fault is a stop or failure of one gateway.
         is_unsafe: the standbys are drained first. The sessions end, which the prediction must say.
     """
@@ -41,6 +46,7 @@ class Fault:
     roles: Sequence[str] = (OWNER, STANDBY)
     layouts: Sequence[str] = ("pair", "sites")
     strikes_new_owner: bool = False
+    strikes_site: bool = False
     predicted_as: str = ""
     is_unsafe: bool = False
     others_max_s: float = NO_LOSS
@@ -64,8 +70,21 @@ def _of_switch(name: str, ports: Sequence[int], *, down_s: float, blocked_s: flo
     return _of_pair(name, injection, SHARED_S, ALL)
 
 
+def _of_routing(name: str, injection: Injection, outage_max_s: float, *roles: str, **options) -> Fault:
+    return Fault(name, injection, outage_max_s, roles=roles, layouts=["routed"], **options)
+
+
+def _of_site(name: str, injection: Injection, outage_max_s: float, *, is_lasting: bool = True) -> Fault:
+    return _of_routing(name, injection, outage_max_s, OWNER, strikes_site=True, is_lasting=is_lasting)
+
+
+def _without_session(name: str, protocol: str) -> Fault:
+    injection = typed(f"birdc disable {protocol}", f"birdc enable {protocol}")
+    return _of_routing(name, injection, LOST_S, OWNER, STANDBY, is_lasting=True)
+
+
 FAULTS = (
-    Fault("power-cut", inject.power_cut, LOST_S, predicted_as=FAILURE, is_lasting=True),
+    Fault("power-cut", inject.power_cut, LOST_S, predicted_as=FAILURE, is_lasting=True, layouts=_EVERYWHERE),
     Fault("cut-and-roam", damage.roam_in_power_cut, BOOT_S, roles=[OWNER], layouts=["sites"]),
     Fault("poweroff", inject.poweroff, PLANNED_S, predicted_as=STOP, is_lasting=True),
     Fault("reboot", inject.reboot, PLANNED_S, predicted_as=STOP, lasts_s=0),
@@ -86,7 +105,7 @@ FAULTS = (
     Fault("charon-hang", inject.hung(CHARON), CHARON_S, is_lasting=True, lasts_s=8),
     Fault("charon-late", damage.late_configuration, CHARON_S, lasts_s=1, roles=[OWNER]),
     Fault("charon-kill-in-rekey", damage.charon_killed_in_rekey, CHARON_S, roles=[OWNER], layouts=["sites"]),
-    Fault("gossipsa-stop", _stopped("gossipsa"), NO_LOSS, is_lasting=True),
+    Fault("gossipsa-stop", _stopped("gossipsa"), NO_LOSS, is_lasting=True, layouts=_EVERYWHERE),
     Fault("gossipsa-upgrade", typed(f"{UPGRADE} ./gossipsa_*.deb"), NO_LOSS, lasts_s=1),
     Fault("gossipsa-kill", inject.killed("gossipsa"), NO_LOSS),
     Fault("gossipsa-hang", inject.hung("gossipsa"), NO_LOSS, is_lasting=True),
@@ -123,6 +142,32 @@ FAULTS = (
     _of_pair("drain-target-kill", inject.drain_to_crashing_target, CHARON_S, OWNER, lasts_s=8),
     _of_pair("move-and-back", inject.move_and_back, PLANNED_S, OWNER),
     _of_pair("maintenance-night", inject.maintenance_night, PLANNED_S, OWNER),
+    Fault(
+        "lossy-power-cut",
+        inject.power_cut_under_loss,
+        LOSSY_S,
+        is_lasting=True,
+        roles=[OWNER],
+        layouts=["pair", "routed"],
+        others_max_s=LOSSY_S,
+    ),
+    _of_site("site-cut", between_sites.site_cut, SITE_S),
+    _of_site("site-offline", between_sites.site_offline, SITE_S),
+    _of_site("site-drain", between_sites.site_drain, PLANNED_S, is_lasting=False),
+    _of_routing("wan-cut", between_sites.wan(between_sites.CUT), NO_LOSS, ALL, is_lasting=True),
+    _of_routing("wan-blip", between_sites.wan(between_sites.CUT, for_s=2), NO_LOSS, ALL),
+    _of_routing("wan-loss", between_sites.wan("delay 20ms 15ms loss 5%"), NO_LOSS, ALL),
+    _of_routing("sites-split", between_sites.sites_split, SITE_S, ALL, is_lasting=True, lasts_s=6),
+    _without_session("provider-bgp-down", "provider"),
+    _without_session("inner-bgp-down", "core"),
+    _of_routing("bird-stop", _stopped("bird"), LOST_S, OWNER, STANDBY, is_lasting=True),
+    _of_routing(
+        "late-routes",
+        between_sites.power_cut_with_late_routes,
+        between_sites.LATE_S + LOST_S,
+        OWNER,
+        is_lasting=True,
+    ),
 )
 
 

@@ -9,6 +9,7 @@ from tests.lab.acceptance.deployment import INTERNET
 from tests.lab.acceptance.gateway import Gateway
 from tests.lab.acceptance.matrix.mesh import Mesh
 from tests.lab.acceptance.network import shell
+from tests.lab.acceptance.testbed import delay_clients
 from tests.lab.gossipsa_configuration import MESH_PORT
 
 Injection = Callable[[Mesh, Gateway], Iterator[None]]
@@ -20,6 +21,7 @@ CHARON = "{layout.ike_unit}"
 UPGRADE = "apt-get -qq install --reinstall"
 """dpkg runs the same maintainer scripts for a reinstallation as for an upgrade."""
 
+_LOSSY_S = 8.0
 _FIREWALL = f"""*filter
 :INPUT DROP
 :FORWARD DROP
@@ -50,6 +52,16 @@ def power_cut(mesh: Mesh, victim: Gateway) -> Iterator[None]:
     victim.cut_power()
     yield
     mesh.boot(victim)
+
+
+def power_cut_under_loss(mesh: Mesh, victim: Gateway) -> Iterator[None]:
+    """The link to the clients loses packets both ways, from just before the cut until after the failover."""
+    delay_clients("loss 10%")
+    time.sleep(1)
+    for _ in power_cut(mesh, victim):
+        time.sleep(_LOSSY_S)
+        delay_clients()
+        yield
 
 
 def power_cut_after_leaving(mesh: Mesh, victim: Gateway) -> Iterator[None]:

@@ -77,8 +77,8 @@ class Mesh(Testbed):
         """Return as the drain begins. The command's own start and end would take longer than the drain."""
         ask_daemon(gateway.running_path(str(ADMIN_SOCKET)), {"op": "drain"})
 
-    def boot(self, gateway: Gateway) -> None:
-        self._boot([gateway])
+    def boot(self, *gateways: Gateway) -> None:
+        self._boot(gateways)
 
     def others(self, gateway: Gateway) -> list[Gateway]:
         return [each for each in self.gateways if each is not gateway]

@@ -1,0 +1,87 @@
+"""Faults of a whole data centre, of the WAN, and of the provider's routing."""
+
+import signal
+import time
+from collections.abc import Iterator
+
+from tests.lab.acceptance.deployment import INTERNET
+from tests.lab.acceptance.gateway import Gateway
+from tests.lab.acceptance.matrix.injections import Injection, power_cut
+from tests.lab.acceptance.matrix.mesh import Mesh
+from tests.lab.acceptance.network import ip, shell
+from tests.lab.acceptance.two_data_centres import SERVICE_PREFIX, SITE_TABLES, set_wan, site_of
+
+LATE_S = 5.0
+CUT = "loss 100%"
+
+
+def gateways_beside(mesh: Mesh, victim: Gateway) -> list[Gateway]:
+    """Return the gateways of a site, with the victim last."""
+    return [*(each for each in mesh.others(victim) if site_of(each.name) == site_of(victim.name)), victim]
+
+
+def site_cut(mesh: Mesh, victim: Gateway) -> Iterator[None]:
+    site = gateways_beside(mesh, victim)
+    for each in site:
+        each.cut_power()
+    yield
+    mesh.boot(*site)
+
+
+def site_offline(mesh: Mesh, victim: Gateway) -> Iterator[None]:
+    """The site loses the provider and the WAN. Its router still answers, and the inner network works."""
+    site = site_of(victim.name)
+    yield from _cut_off(f"FORWARD -i {site}", f"FORWARD -o {site}", f"INPUT -i {site} -p tcp")
+
+
+def site_drain(mesh: Mesh, victim: Gateway) -> Iterator[None]:
+    site = gateways_beside(mesh, victim)
+    try:
+        for each in site:
+            mesh.type(each, "gossipsa drain --wait")
+        yield
+    finally:
+        for each in site:
+            mesh.type(each, "gossipsa undrain")
+
+
+def sites_split(mesh: Mesh, victim: Gateway) -> Iterator[None]:
+    """No packet passes between the sites. Each client prefers one site's routes, as with anycast."""
+    tables = list(SITE_TABLES.values())
+    rules = [
+        f"from {address} to {SERVICE_PREFIX} table {tables[number % len(tables)]}"
+        for number, client in enumerate(mesh.clients)
+        for address in client.public_addresses()
+    ]
+    ip(INTERNET, *(f"rule add {each}" for each in rules))
+    one, other = SITE_TABLES
+    yield from _cut_off(f"FORWARD -i {one} -o {other}", f"FORWARD -i {other} -o {one}")
+    ip(INTERNET, *(f"rule delete {each}" for each in rules))
+
+
+def wan(netem: str, *, for_s: float = 0.0) -> Injection:
+    def inject(mesh: Mesh, victim: Gateway) -> Iterator[None]:
+        set_wan(netem)
+        if for_s:
+            time.sleep(for_s)
+            set_wan()
+        yield
+        set_wan()
+
+    return inject
+
+
+def power_cut_with_late_routes(mesh: Mesh, victim: Gateway) -> Iterator[None]:
+    mesh.layout.provider.send_signal(signal.SIGSTOP)
+    for _ in power_cut(mesh, victim):
+        time.sleep(LATE_S)
+        mesh.layout.provider.send_signal(signal.SIGCONT)
+        yield
+
+
+def _cut_off(*matches: str) -> Iterator[None]:
+    shell("; ".join(f"iptables-legacy -A {each} -j DROP" for each in matches), namespace=INTERNET)
+    set_wan(CUT)
+    yield
+    set_wan()
+    shell("iptables-legacy -F", namespace=INTERNET)
