@@ -39,7 +39,7 @@ test-all: $(STAMP)
 test-full test-release: collect
 	RESUME=$(RESUME) tests/run $(@:test-%=%)
 
-RECORD = --record=out/results/$@$(PART:%=-%) $(if $(RESUME),--resume)
+RECORD = --record=out/results/$@$(PART:%=-%) $(if $(filter-out 0,$(RESUME)),--resume)
 
 test-long: $(STAMP)
 	$(BIN)/pytest -m 'long and not lab' -n auto --dist worksteal $(RECORD)
@@ -47,6 +47,7 @@ test-long: $(STAMP)
 # Real kernels. Needs root. GOSSIPSA_LAB_SYSTEMS=debian13 runs every test on that system,
 # and PART=scenarios, acceptance, matrix or other selects one part.
 lab: $(STAMP)
+	$(if $(filter-out scenarios acceptance matrix other,$(PART)),$(error PART must be scenarios, acceptance, matrix or other))
 	GOSSIPSA_LAB=required $(BIN)/pytest -m 'lab$(PART:%=_%) and not release' -n auto --dist loadgroup --no-loadscope-reorder $(RECORD)
 
 # Takeovers on Debian unstable, which changes daily and is therefore not part of CI. Needs root.

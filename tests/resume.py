@@ -7,12 +7,13 @@ import re
 import subprocess
 import sys
 from collections import Counter
+from collections.abc import Iterator
 from pathlib import Path
 from typing import NamedTuple
 
 import pytest
 
-_LINE = re.compile(r"^(passed|failed|skipped) ([\d.]+) (\S+) (.+)\n", re.MULTILINE)
+_LINE = re.compile(r"^(passed|failed|skipped|removed) ([\d.]+) (\S+) (.+)\n", re.MULTILINE)
 
 
 class Result(NamedTuple):
@@ -24,7 +25,8 @@ class Result(NamedTuple):
 def read(file: Path) -> dict[str, Result]:
     """Return the latest result of each test."""
     lines = _LINE.findall(file.read_text())
-    return {test: Result(outcome, float(seconds), commit) for outcome, seconds, commit, test in lines}
+    latest = {test: Result(outcome, float(seconds), commit) for outcome, seconds, commit, test in lines}
+    return {test: result for test, result in latest.items() if result.outcome != "removed"}
 
 
 def without_group(test: str) -> str:
@@ -45,12 +47,29 @@ def pytest_configure(config: pytest.Config) -> None:
         raise pytest.UsageError("--resume needs the earlier run's file: add --record=FILE")
     if file is not None and not hasattr(config, "workerinput"):
         file.parent.mkdir(parents=True, exist_ok=True)
-        file.open("a" if config.getoption("resume") else "w").close()
-        config.pluginmanager.register(_Recorder(file))
+        file.touch()
+        config.pluginmanager.register(_Recorder(file, resumes=config.getoption("resume")))
 
 
-@pytest.hookimpl(trylast=True)
-def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> None:
+def _forget_removed(config: pytest.Config, items: list[pytest.Item]) -> None:
+    """A failed test that has been renamed or deleted would otherwise stay failed."""
+    if any("::" in each for each in config.args):
+        return
+    present = {without_group(item.nodeid) for item in items}
+    files = set(map(_file_of, present))
+    record = config.getoption("record")
+    for test, result in read(record).items():
+        is_known = _file_of(test) in files or not (config.rootpath / _file_of(test)).exists()
+        if result.outcome == "failed" and is_known and test not in present:
+            with record.open("a") as lines:
+                print("removed 0", result.commit, test, file=lines)
+
+
+@pytest.hookimpl(wrapper=True, tryfirst=True)
+def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> Iterator[None]:
+    if config.getoption("resume"):
+        _forget_removed(config, items)
+    yield
     if config.getoption("resume"):
         results = read(config.getoption("record"))
         passed = {test for test, result in results.items() if result.outcome == "passed"}
@@ -73,18 +92,21 @@ def _file_of(test: str) -> str:
 
 
 class _Recorder:
-    def __init__(self, file: Path) -> None:
+    def __init__(self, file: Path, *, resumes: bool) -> None:
         self._file = file
-        self._was_empty = not file.read_text()
+        self._is_resumed = self._keeps_files = resumes and bool(file.read_text())
         describe = "git describe --always --dirty --abbrev=8 2>/dev/null || echo unknown"
         self._commit = subprocess.getoutput(describe)
         self._failures = file.with_name(f"{file.name}.failures")
         """pytest itself explains failures only at the end, which may be hours away."""
-        if self._was_empty:
-            self._failures.unlink(missing_ok=True)
         self._reports: dict[str, list[pytest.TestReport]] = {}
 
     def pytest_runtest_logreport(self, report: pytest.TestReport) -> None:
+        if not self._keeps_files:
+            # Only now, so that a mistyped command erases nothing.
+            self._file.write_text("")
+            self._failures.unlink(missing_ok=True)
+            self._keeps_files = True
         self._reports.setdefault(report.nodeid, []).append(report)
         if report.failed:
             with self._failures.open("a") as text:
@@ -103,7 +125,7 @@ class _Recorder:
                 )
 
     def pytest_sessionfinish(self, session: pytest.Session) -> None:
-        if session.exitstatus == pytest.ExitCode.NO_TESTS_COLLECTED and not self._was_empty:
+        if session.exitstatus == pytest.ExitCode.NO_TESTS_COLLECTED and self._is_resumed:
             session.exitstatus = pytest.ExitCode.OK
 
 
@@ -118,7 +140,11 @@ def summary(file: Path) -> str:
 
 
 if __name__ == "__main__":
+    if len(sys.argv) < 2 or sys.argv[1].startswith("-"):
+        sys.exit("usage: python -m tests.resume FILE..., with the records in out/results or out/test")
     try:
         print(*(summary(Path(name)) for name in sys.argv[1:]), sep="\n")
     except OSError as error:
-        sys.exit(f"cannot read {error.filename}: {error.strerror}; name the .results files of a run")
+        sys.exit(
+            f"cannot read {error.filename}: {error.strerror}; name a run's records, which are in out/results"
+        )

@@ -56,3 +56,11 @@ def test_resuming_runs_only_the_rest(tmp_path):
     assert "4 passed, 0 failed" in summary(record)
     assert run() == (0, ["first passed", *after, "fourth passed"])
     assert not (tmp_path / "results.failures").exists()
+    assert run("mistyped.py") == (4, ["first passed", *after, "fourth passed"])
+    (tmp_path / "fixed").unlink()
+    assert run()[0] == 1
+    assert run("--resume", "-k", "first")[0] == 0
+    assert "3 passed, 1 failed" in summary(record)
+    (tmp_path / "test_sample.py").write_text(TESTS.replace("second(cleanup)", "renamed()"))
+    assert run("--resume")[0] == 0
+    assert "4 passed, 0 failed" in summary(record)

@@ -10,7 +10,7 @@ MARK = "released-before-its-address-came"
 
 
 def test_replica_keeps_the_released_client_until_the_holder_takes_it(monkeypatch):
-    # A replica that knows of no holder and no nearer replica. Unpatched, that takes a reboot within two partitions.
+    # The replica knows of no holder and no nearer replica. Unpatched, that takes a reboot in two partitions.
     monkeypatch.setattr(AddressPlaces, "is_served_elsewhere", lambda *_: False)
     monkeypatch.setattr(TakeoverPriority, "_nearer", lambda *_: ())
     with watched([MARK]) as reached:
