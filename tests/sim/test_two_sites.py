@@ -2,6 +2,8 @@
 
 import pytest
 
+from gossipsa.core.failover.coordinator import Coordinator
+from gossipsa.core.failover.retries import TakeoverRetries
 from gossipsa.core.model.effects import Report
 from gossipsa.daemon._features.history.entries import join
 from gossipsa.daemon._features.history.recorder import Recorder
@@ -50,6 +52,10 @@ def after(seconds, text):
     run.advance(int(seconds * SECOND_NS))
     assert run.violation is None
     return run.stage.cluster
+
+
+def receives(cluster, name):
+    return cluster.clock.now_ns - cluster.clients[name].received_ns < SECOND_NS
 
 
 def test_clients_survive_a_site_with_more_gateways_than_copies():
@@ -111,12 +117,25 @@ def test_phone_sleeps_for_eight_hours_after_a_failure():
     hours_ms = 8 * 3_600_000
     text = f"g2 c1; {SITES}; {phone('c1')}; 0 quirk c1 host; 0 sleep c1 rebind +{hours_ms}"
     cluster = after(hours_ms / 1000 + 2, f"{text}; 500 crash g1 +{hours_ms + 9000}")
-    assert cluster.clock.now_ns - cluster.clients["c1"].received_ns < SECOND_NS
+    assert receives(cluster, "c1")
 
 
 def test_receivers_with_and_without_nat_do_not_wait_after_a_planned_move():
     clients = f"{phone('c1')}; 0 quirk c2 android; 0 receive c1 +15000; 0 receive c2 +15000"
     assert max(outages_s(f"g4 c2; {SITES}; {clients}; 1000 drain g1 +9000").values()) < 1
+
+
+def test_release_that_arrives_while_an_unanswered_attempt_is_removed_counts_at_once(monkeypatch):
+    hear_release, remove, delayed = Coordinator.hear_release, TakeoverRetries._remove, []
+
+    def remove_and_hear(self, context, now_ns):
+        remove(self, context, now_ns)
+        hear_release(*delayed[0], now_ns=now_ns)
+
+    monkeypatch.setattr(Coordinator, "hear_release", lambda *arguments, now_ns: delayed.append(arguments))
+    monkeypatch.setattr(TakeoverRetries, "_remove", remove_and_hear)
+    text = f"g2 c1; {SITES}; 0 arm off; {phone('c1')}; 0 sleep c1 +40000; 500 crash g1 +5000"
+    assert after(26, text).trace.counts["client-presumed"] == 1
 
 
 def test_each_site_keeps_its_clients_in_a_partition():

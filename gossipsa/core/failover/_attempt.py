@@ -70,6 +70,8 @@ class TakeoverAttempt:
     """True in a switchover."""
     released: bool = False
     """True if the owner is alive but no longer has the client's SAs."""
+    is_release_unused: bool = False
+    """True if that became known while an attempt was being removed."""
     with_address: IpAddress | None = None
     """The client's service address, if this gateway held it or was about to when it made the claim."""
     claimed_ns: int = 0

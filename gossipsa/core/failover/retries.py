@@ -110,6 +110,8 @@ class TakeoverRetries(FailoverComponent):
         if is_unanswered and attempt.redirect and attempt.redirect.await_path():
             # The path opened while the SAs were being removed.
             wait_ns = 0
+        if attempt.is_release_unused:
+            attempt.is_release_unused, wait_ns = False, 0
         self._contexts.wait(context, until_ns=min(now_ns + wait_ns, held_until_ns))
         self._contexts.listen(context, record.state.ike_sa.spis)
         if context.cause is Event.UNFIT:

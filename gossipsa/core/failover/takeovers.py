@@ -546,6 +546,8 @@ class Takeovers(FailoverComponent):
         # mark: held-client-retried
         elif is_new and case.state is State.HELD:
             self._retries.retry(case, now_ns)
+        elif is_new and case.state is State.REMOVING:
+            attempt.is_release_unused = True
 
     def call_now(self, spis: IkeSpis, *, now_ns: int) -> None:
         """Redirect or retry at once, because the path to this IKE_SA's client has just become usable."""

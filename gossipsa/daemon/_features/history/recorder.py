@@ -74,6 +74,8 @@ class Recorder:
         self._open: dict[str, _Open] = {}
         self._changed: dict[int, Account] = {}
         self._absent: dict[str, _Absence] = {}
+        self._failures: dict[str, Account] = {}
+        """By origin, the account of its last failure, while its clients may still be asleep."""
         self._restarted_s: dict[str, float] = {}
         self._holders: dict[IpAddress, GatewayName] = {}
         self._hints: dict[str, tuple[float, str]] = {}
@@ -94,11 +96,7 @@ class Recorder:
     def take_changes(self) -> list[Account]:
         """Return copies of the accounts that have changed. Call this about once a second."""
         self._holders |= self._inspection.address_holders()
-        failures = {name: each.account for name, each in self._absent.items() if each.account is not None}
-        asleep = self._inspection.count_asleep() if failures else {}
-        for name, account in failures.items():
-            if account.asleep != asleep.get(name, 0):
-                self._amend(account).asleep = asleep.get(name, 0)
+        self._note_sleepers()
         for origin, each in tuple(self._open.items()):
             quiet_s = self._now_s() - each.active_s
             if quiet_s < _SETTLING_S or (not each.account.settled and self._inspection.count_arriving()):
@@ -108,6 +106,14 @@ class Recorder:
                 del self._open[origin]
         changed, self._changed = self._changed, {}
         return [copy(each) for each in changed.values()]
+
+    def _note_sleepers(self) -> None:
+        asleep = self._inspection.count_asleep() if self._failures else {}
+        for name, account in tuple(self._failures.items()):
+            if account.asleep != asleep.get(name, 0):
+                self._amend(account).asleep = asleep.get(name, 0)
+            if not (account.asleep or name in self._absent or name in self._open):
+                del self._failures[name]
 
     # Clients and addresses that arrive
 
@@ -131,8 +137,7 @@ class Recorder:
             self._restarted_s[name] = self._now_s()
         if absence is not None and (account := absence.account) is not None:
             self._close(name)
-            was_asleep, account.asleep = account.asleep, 0
-            if not is_same and (was_asleep or self._inspection.count_arriving()):
+            if not is_same and (account.asleep or self._inspection.count_arriving()):
                 # It releases the clients that have been silent, and their takeovers belong to this failover.
                 self._open[name] = _Open(account, self._now_s() - (self._unix_s() - account.time), 0.0)
                 self._extend(name)
@@ -146,7 +151,11 @@ class Recorder:
             self._arrival(report.gateway)
 
     def _client_arrived(self, report: Report) -> None:
-        if report.gateway is not None and report.gateway != self._own:
+        failure = self._failures.get(report.gateway or "")
+        if failure is not None and failure.asleep and report.gateway not in self._open:
+            # A sleeper's late takeover does not prolong the failover.
+            self._amend(failure).moved += 1
+        elif report.gateway is not None and report.gateway != self._own:
             self._arrival(report.gateway).moved += 1
         elif self._own in self._open:
             self._extend(self._own).moved += 1
@@ -191,6 +200,7 @@ class Recorder:
                 ago_s = self._now_s() - absence.since_s
                 absence.account = self._begin(origin, absence.cause, ago_s=ago_s if ago_s < _QUIET_S else 0)
                 absence.account.expected = absence.clients
+                self._failures[origin] = absence.account
             else:
                 # The origin's account has the cause, unless it runs an older version.
                 self._begin(origin, "handed over", planned=True)
