@@ -127,7 +127,7 @@ class DrillKernel:
 
     @asynccontextmanager
     async def blocking(
-        self, address: IpAddress, *, lifetime_s: int, is_answered: Callable[[], bool]
+        self, address: IpAddress, *, lifetime_s: int, is_answered: Callable[[], bool] = lambda: True
     ) -> AsyncIterator[None]:
         """Drop the packets to an address that no other policy covers, so that none leaves unencrypted.
 
