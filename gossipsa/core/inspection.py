@@ -347,10 +347,17 @@ class Inspection:
         waiting = {*self._clients.failed_takeovers(), *self._clients.sleepers()}
         return max(0, self._clients.count_takeovers().total() - len(waiting))
 
-    def count_asleep(self) -> Counter[str]:
-        """Count, by former owner, the clients that this gateway will take over when they send."""
-        ours = (client for client, state in self._clients.sleepers().items() if state is not State.WAITING)
-        return Counter(kept.owner for kept in map(self._store.peek, ours) if kept is not None)
+    def count_asleep(self, *, also_unreachable: bool = False) -> Counter[str]:
+        """Count, by former owner, the clients that this gateway will take over when they send.
+
+        `also_unreachable` adds those whose address another gateway serves beyond the mesh's reach.
+        """
+        places = self._clients.service_addresses.places
+        answering = places.answering() if also_unreachable else set()
+        copies = filter(None, map(self._store.peek, self._clients.sleepers()))
+        return Counter(
+            kept.owner for kept in copies if places.is_here(kept.address) or kept.address in answering
+        )
 
     def count_first_copies(self, owner: GatewayName) -> int:
         """Count a gateway's clients whose first live replica is this one. All gateways' counts add up."""

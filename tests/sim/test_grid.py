@@ -48,6 +48,10 @@ _WEEKS = 4
 _KNOWN_LOSSES = {
     "lan-2-phone-pause": "only the stalled former owner knows that the client has left its NAT",
     "lan-3-phone-long-unplug": "only the unplugged former owner knows that the client has left its NAT",
+    **dict.fromkeys(
+        ("tickets-2-phone-long-crash", "tickets-3-phone-crash"),
+        "nobody asks for the ticket of a client that sleeps until its gateway has rebooted",
+    ),
 }
 
 

@@ -8,7 +8,9 @@ from gossipsa.core.model.effects import Report
 from gossipsa.daemon._features.history.entries import join
 from gossipsa.daemon._features.history.recorder import Recorder
 from sim.addresses.campaign import draw_sites_schedule
+from sim.addresses.service_cluster import SERVICE_NETWORK
 from sim.checkers.checker import Checker, Patience
+from sim.driver import Driver
 from sim.fates import Fate
 from sim.play import play
 from sim.schedule import parse_schedule
@@ -140,6 +142,31 @@ def test_release_that_arrives_while_an_unanswered_attempt_is_removed_counts_at_o
 
 def test_each_site_keeps_its_clients_in_a_partition():
     assert max(outages_s(f"g4 c4; {SITES}; 0 quirk c1 nat; {phone('c3')}; {SPLIT}").values()) < 3
+
+
+def test_cut_wan_moves_nobody_and_raises_no_alarm_while_the_address_answers(monkeypatch):
+    probe = Driver.probe_ike
+    monkeypatch.setattr(
+        Driver, "probe_ike", lambda self, it: it.address in SERVICE_NETWORK and probe(self, it)
+    )
+    ways = (f"{way} {traffic}" for way in ("g1,g2 g3,g4", "g3,g4 g1,g2") for traffic in ("mesh", "stream"))
+    cuts = "; ".join(f"500 oneway {each} +45000" for each in ways)
+    for seconds in (5, 40):
+        cluster = after(seconds, f"g4 c2; {SITES}; {phone('c1')}; {cuts}")
+        assert cluster.holders_of(cluster.address) == ["g1"]
+        assert receives(cluster, "c1")
+        assert not cluster.trace.counts["client-held"]
+        counts = (
+            each.process.core.inspection.count_asleep(also_unreachable=True)
+            for each in cluster.hosts.values()
+        )
+        assert sum(each["g1"] for each in counts) == 2, "the failover history would count them as lost"
+        for far in (cluster.hosts[name].process for name in ("g3", "g4")):
+            assert (far.status().unserved, far.status().asleep, far.core.inspection.count_arriving()) == (
+                0,
+                0,
+                0,
+            )
 
 
 def test_drain_in_a_partition_leaves_the_other_sites_clients_alone():

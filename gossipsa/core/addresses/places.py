@@ -9,6 +9,7 @@ from gossipsa.core.addresses.part import AddressComponent, AddressDependencies
 from gossipsa.core.addresses.paths import PathProbes
 from gossipsa.core.addresses.priority import AddressPriority
 from gossipsa.core.addresses.states import OURS, AddressState
+from gossipsa.core.failover.dead_gateways import IkeVerdict
 from gossipsa.core.model.address_messages import HoldReason
 from gossipsa.identifiers import GatewayInstance, GatewayName, IpAddress
 
@@ -100,6 +101,16 @@ class AddressPlaces(AddressComponent):
         if not self.is_in_one_place or not self.is_held_alone(address):
             return False
         return self._known[address].is_proven or not self.are_routes_exported
+
+    def answering(self) -> set[IpAddress]:
+        """Return the addresses whose holder is out of the mesh's reach, but answers our liveness probes."""
+        return {
+            each.address
+            for each in self._known
+            if each.state not in OURS
+            and each.liveness is not None
+            and each.liveness.verdict(round_trip_ns=0, now_ns=self._now_ns) is IkeVerdict.ANSWERS
+        }
 
     def has_missing_standby(self, address: IpAddress) -> bool:
         """True if a gateway that can hold the address is suspected or dead, and may just be cut off."""

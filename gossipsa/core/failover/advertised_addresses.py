@@ -56,6 +56,10 @@ class Places(Protocol):
         """True if a client of the address has connected to this gateway, or has confirmed it."""
         return False
 
+    def answering(self) -> set[IpAddress]:
+        """The addresses whose holder is out of the mesh's reach, but answers liveness probes."""
+        return set()
+
     def has_missing_standby(self, address: IpAddress) -> bool:
         """True if a gateway that can hold the address is suspected or dead."""
         return True
@@ -214,6 +218,11 @@ class AdvertisedAddresses:
     def is_routed(self, address: IpAddress) -> bool:
         """True for such an address if, in a partition, each of two holders may get some of its clients."""
         return not self.is_in_one_place and self.binds_clients(address)
+
+    def answering(self) -> set[IpAddress]:
+        """Return the routed addresses that another gateway still serves, as when only the WAN has failed."""
+        places = self._places
+        return set() if places is None or places.is_in_one_place else places.answering()
 
     def has_one_side(self, address: IpAddress) -> bool:
         """True for a routed address if no gateway beyond a partition can have taken any of its clients."""

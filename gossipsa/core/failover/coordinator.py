@@ -114,10 +114,14 @@ class Coordinator(FailoverComponent):
                 yield client, State.WAITING
 
     def sleepers(self) -> dict[ClientId, State]:
-        """Return the clients whose takeovers only wait for them to send, with their states."""
-        return {
+        """Return the clients whose takeovers wait only for their packets or for another holder, by state."""
+        found = {
             each.client: each.state for each in filter(self._sleepers.is_asleep, self._contexts.takeovers())
         }
+        if answering := self._advertised_addresses.answering():
+            copies = ((client, state, self._store.peek(client)) for client, state in self.states())
+            found |= {client: state for client, state, kept in copies if kept and kept.address in answering}
+        return found
 
     def awaited(self) -> Iterator[tuple[IpAddress, tuple[GatewayInstance, ...], int]]:
         """Yield the clients that await a takeover, in groups: gateway address, replicas, number of clients.

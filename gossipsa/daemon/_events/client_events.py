@@ -217,7 +217,7 @@ FAILOVER = (
         "client-presumed",
         "info",
         "is quiet, and has followed its service address from {gateway}",
-        "The holder of a `lan` or `command` address serves a client that has not answered it. The client "
+        "The holder of a service address serves a client that has not answered it. The client "
         "keeps its keys until it sends a packet.",
     ),
     EventKind(

@@ -43,7 +43,7 @@ class Account(msgspec.Struct, kw_only=True, omit_defaults=True):
     moved: _Count = 0
     """The clients that the author took over."""
     asleep: _Count = 0
-    """The clients of a dead origin that the author will take over when they send."""
+    """The clients of a dead origin that are silent, or served beyond the mesh's reach."""
     stayed: _Count = 0
     """Of the origin: the clients that were left when strongSwan stopped."""
     target: _Text = ""

@@ -108,7 +108,7 @@ class Recorder:
         return [copy(each) for each in changed.values()]
 
     def _note_sleepers(self) -> None:
-        asleep = self._inspection.count_asleep() if self._failures else {}
+        asleep = self._inspection.count_asleep(also_unreachable=True) if self._failures else {}
         for name, account in tuple(self._failures.items()):
             if account.asleep != asleep.get(name, 0):
                 self._amend(account).asleep = asleep.get(name, 0)
