@@ -160,7 +160,7 @@ def test_cut_wan_moves_nobody_and_raises_no_alarm_while_the_address_answers(monk
             each.process.core.inspection.count_asleep(also_unreachable=True)
             for each in cluster.hosts.values()
         )
-        assert sum(each["g1"] for each in counts) == 2, "the failover history would count them as lost"
+        assert max(each["g1"] for each in counts) == 2, "the failover history would count them as lost"
         for far in (cluster.hosts[name].process for name in ("g3", "g4")):
             assert (far.status().unserved, far.status().asleep, far.core.inspection.count_arriving()) == (
                 0,
