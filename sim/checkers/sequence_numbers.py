@@ -100,6 +100,13 @@ class NoSendingBeforeAnswer(Checker):
             if observation.gateway not in known and not is_decoy:
                 raise self.violated(f"{observation.gateway} sent ESP to {observation.client} too early")
 
+    def sample(self) -> None:
+        """A paused host resumes with the SAs that it was allowed to use before."""
+        for host in (each for each in self.cluster.hosts.values() if each.is_paused):
+            for name, known in self._answered.items():
+                if host.may_forward_early(self.cluster.clients[name].gateway, name):
+                    known.add(host.name)
+
     def _known(self, client: str, gateway: str) -> set[str]:
         return self._answered.setdefault(client, {gateway})
 
