@@ -9,13 +9,15 @@ from sim.virtual_clock import SECOND_NS
 
 _IN_TRANSIT_NS = 3 * SECOND_NS
 """A replaced replica is told to drop its copy once its successor has acknowledged."""
+_ROUTED_HOLDS = 24
 
 
 class KeyHoldersAreFew(Checker):
     """In a settled mesh, only the owner, its k replicas and a failback target have a client's record.
 
     Other gateways may keep it briefly, until they are told to drop it. A record without an owner may be kept
-    for up to `hold_ns`, while the takeover is retried or its gateway restarts.
+    for up to `hold_ns`, while the takeover is retried or its gateway restarts. Routed addresses keep a
+    sleeper's record longer.
     """
 
     def __init__(self, cluster: Cluster, patience: Patience) -> None:
@@ -59,4 +61,6 @@ class KeyHoldersAreFew(Checker):
             named = {owners[-1], *holders[owners[-1]].replicas}
             return None if len(holders) <= holders_max and named.issuperset(holders) else _IN_TRANSIT_NS
         is_awaited = all(entry.role != "replica" or entry.owner not in running for entry in holders.values())
-        return _IN_TRANSIT_NS + (settings.takeover.hold_ns if is_awaited else 0)
+        is_routed = not settings.forwards_early and bool(self.cluster.address_holders())
+        hold_ns = settings.takeover.hold_ns * (_ROUTED_HOLDS if is_routed else 1)
+        return _IN_TRANSIT_NS + (hold_ns if is_awaited else 0)

@@ -13,7 +13,7 @@ from sim.checkers.checker import Checker, Patience
 from sim.driver import Driver
 from sim.fates import Fate
 from sim.play import play
-from sim.schedule import parse_schedule
+from sim.schedule import Fault, Schedule, parse_schedule
 from sim.standard import prepare_schedule
 from sim.virtual_clock import SECOND_NS
 
@@ -117,9 +117,16 @@ def test_history_counts_a_sleeper_as_unconfirmed_and_later_as_moved(monkeypatch)
 @pytest.mark.long
 def test_phone_sleeps_for_eight_hours_after_a_failure():
     hours_ms = 8 * 3_600_000
-    text = f"g2 c1; {SITES}; {phone('c1')}; 0 quirk c1 host; 0 sleep c1 rebind +{hours_ms}"
-    cluster = after(hours_ms / 1000 + 2, f"{text}; 500 crash g1 +{hours_ms + 9000}")
-    assert receives(cluster, "c1")
+    # The text of a schedule is limited to one hour.
+    faults = (
+        *parse_schedule(f"g2 c1; {SITES}; {phone('c1')}; 0 quirk c1 host").faults,
+        Fault(0, "sleep", ("c1", "rebind"), hours_ms),
+        Fault(500, "crash", ("g1",), hours_ms + 9000),
+    )
+    run = prepare_schedule(Schedule(2, 1, faults), 1)
+    run.advance((hours_ms // 1000 + 2) * SECOND_NS)
+    assert run.violation is None
+    assert receives(run.stage.cluster, "c1")
 
 
 def test_receivers_with_and_without_nat_do_not_wait_after_a_planned_move():
