@@ -9,6 +9,7 @@ from gossipsa.daemon._features.history.entries import join
 from gossipsa.daemon._features.history.recorder import Recorder
 from sim.addresses.campaign import draw_sites_schedule
 from sim.addresses.service_cluster import SERVICE_NETWORK
+from sim.addresses.sites import SitesCluster
 from sim.checkers.checker import Checker, Patience
 from sim.driver import Driver
 from sim.fates import Fate
@@ -62,6 +63,19 @@ def receives(cluster, name):
 
 def test_clients_survive_a_site_with_more_gateways_than_copies():
     assert max(outages_s(f"g6 c2; {SITES}; {phone('c1')}; {site_lost(3, 6000)}").values()) < 3
+
+
+def test_another_zone_at_the_same_site_does_not_count_as_outside(monkeypatch):
+    build = SitesCluster.__init__
+
+    def with_zones(self, *arguments, **named):
+        build(self, *arguments, **named)
+        for name, host in self.hosts.items():
+            zone = "second-provider" if name == "g2" else "first-provider"
+            host.enrolment = self.authority.enrol(name, site=self.site_of(name), zone=zone)
+
+    monkeypatch.setattr(SitesCluster, "__init__", with_zones)
+    assert max(outages_s(f"g6 c1; {SITES}; {phone('c1')}; {site_lost(3, 6000)}").values()) < 3
 
 
 def test_one_gateway_fails_over_within_its_site():

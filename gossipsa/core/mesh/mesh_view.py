@@ -95,13 +95,13 @@ class MeshView:
         return self._keyring.own.site
 
     def separation(self, name: GatewayName) -> int:
-        """Return 2 for a gateway in another zone, 1 at another site, and else 0. Both need the label."""
+        """See `Members`. Only labels that both gateways have count."""
         ours, theirs = self._keyring.own, self._keyring.identity_of(name)
-        if theirs is None:
+        if theirs is None or (ours.site and ours.site == theirs.site):
             return 0
         if ours.zone and theirs.zone and ours.zone != theirs.zone:
             return 2
-        return int(bool(ours.site and theirs.site and ours.site != theirs.site))
+        return int(bool(ours.site and theirs.site))
 
     def holder(self, name: GatewayName) -> GatewayInstance | None:
         place = self._swim.place(name)

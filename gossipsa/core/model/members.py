@@ -52,7 +52,7 @@ class Members(Protocol):
         return False
 
     def separation(self, name: GatewayName) -> int:
-        """Return 2 for a gateway in another zone than this one, 1 at another site, and otherwise 0."""
+        """Return 0 for a gateway at this site, whatever its zone. Otherwise 2 for another zone, or else 1."""
         return 0
 
     def holder(self, name: GatewayName) -> GatewayInstance | None:
