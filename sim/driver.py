@@ -16,6 +16,7 @@ from gossipsa.backends._reconciler.entry import Step
 from gossipsa.backends._reconciler.loop import Loop
 from gossipsa.backends._reconciler.reconciler import SWEEP_S, Chore, HostEffect, Reconciler
 from gossipsa.core.model import effects
+from gossipsa.core.model._ends import RememberEnds, TerminateClient
 from gossipsa.core.model.effects import Effect
 from gossipsa.core.model.inputs import Input
 from gossipsa.identifiers import ClientId, Endpoint
@@ -126,6 +127,10 @@ class Driver:
                 self.host.members = effect.endpoints
             case effects.RememberCalledOwners():
                 self.host.called_owners = effect.owners
+            case RememberEnds():
+                self.host.ends = effect.ends if effect.replaces else self.host.ends + effect.ends
+            case TerminateClient():
+                self.ike.terminate(effect.client)
             case effects.RememberPins():
                 # No schedule pins an address, so pins need not survive a restart.
                 pass

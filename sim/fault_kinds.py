@@ -704,13 +704,19 @@ KINDS: Mapping[str, FaultKind] = MappingProxyType(
             weight=0,
             lasts_ms=None,
             draw=_client,
-            inflict=_for_a_node(lambda faults, name, _, __: faults.ask(name)),
+            inflict=_for_a_node(lambda faults, name, words, _: faults.ask(name, *words[:1])),
         ),
         "terminate": FaultKind(
             weight=0,
             lasts_ms=None,
             draw=_client,
-            inflict=_for_a_node(lambda faults, name, _, __: faults.terminate(name)),
+            inflict=_for_a_node(lambda faults, name, words, _: faults.terminate(name, *words[:1])),
+        ),
+        "disconnect": FaultKind(
+            weight=0,
+            lasts_ms=None,
+            draw=lambda *choices: (*_client(*choices), *_gateway(*choices)),
+            inflict=_for_a_node(lambda faults, name, words, _: faults.disconnect(name, words[0])),
         ),
         # Drawn only by sim/tracking/campaign.py.
         "break": FaultKind(weight=0, lasts_ms=(100, 9_000), draw=_breakage, inflict=_break),

@@ -9,6 +9,8 @@ from functools import partial
 
 from gossipsa.backends.kernel.memory_sad import Operation
 from gossipsa.core.model import inputs
+from gossipsa.core.model._ends import EndsOrdered
+from gossipsa.identifiers import ClientId
 from gossipsa.ipsec.security_association import ClientState
 from sim.cluster import Cluster
 from sim.habits import Lull
@@ -219,22 +221,47 @@ class Faults:
         self._cluster.clients[client].rebind()
         self._tell("rebound", client)
 
-    def ask(self, name: str) -> None:
-        """The IKE daemon of the client's gateway sends a liveness check, as with `dpd_delay`."""
+    def ask(self, name: str, what: str = "dpd") -> None:
+        """The IKE daemon of the client's gateway sends a request: `dpd`, `esp`, `ike` or `close`."""
         known = self._cluster.gateway_side(self._cluster.clients[name])
-        if known is not None and not known.session.is_passive:
-            self._tell("asked", name)
+        if known is None or known.session.is_passive:
+            return
+        self._tell("asked", name)
+        if what == "ike":
+            known.session.rekey_ike()
+        elif what in ("esp", "close"):
+            for child in known.state.children[-1:]:
+                (known.session.rekey_child if what == "esp" else known.session.delete_child)(
+                    child.outbound_spi
+                )
+        else:
             known.session.check_peer()
 
-    def terminate(self, name: str) -> None:
-        """The operator ends a client's session at its gateway, if the IKE daemon there has it."""
+    def terminate(self, name: str, how: str = "") -> None:
+        """The operator ends a client's session at its gateway, if the IKE daemon there has it.
+
+        With `force` or `gently`, the client uses its session until it gets the DELETE. Otherwise it leaves.
+        """
         client = self._cluster.clients[name]
         daemon, known = self._cluster.gateway_of(client).ike_daemon, self._cluster.gateway_side(client)
         if daemon is not None and known is not None and not daemon.is_stalled:
             self._tell("terminated", name)
             client.is_terminated = True
-            client.leave()
-            daemon.terminate(known)
+            if not how:
+                client.leave()
+            if how == "gently":
+                known.session.dismiss()
+            else:
+                daemon.terminate(known)
+
+    def disconnect(self, name: str, gateway: str) -> None:
+        """The operator runs `gossipsa disconnect` on a gateway."""
+        cluster = self._cluster
+        ids = sorted({ClientId(bytes.fromhex(each.client)) for each in cluster.holders()[name].values()})
+        if ids and (host := cluster.hosts.get(gateway)) is not None and host.process is not None:
+            self._tell("terminated", name)
+            cluster.clients[name].is_terminated = True
+            host.process.feed(EndsOrdered(clients=tuple(ids)))
 
     def rekey(self, client: str, *, ike: bool) -> None:
         """The client rekeys its IKE_SA, or its newest CHILD_SA."""

@@ -17,6 +17,7 @@ from gossipsa.backends.kernel.backend import IkeDatagram, SaId
 from gossipsa.backends.kernel.memory_sad import InboundDrop, OpenedPacket, Operation
 from gossipsa.core.failover.pinholes import PinholeKeepaliveReceived
 from gossipsa.core.model import inputs
+from gossipsa.core.model._ends import EndsRestored, SessionEnd
 from gossipsa.core.model.effects import AddressEffect, FreezeIke
 from gossipsa.core.model.pinhole_datagrams import decode_answer, decode_knock
 from gossipsa.core.model.ticket_datagrams import peek_datagram
@@ -129,6 +130,10 @@ class Host:
         """The members' endpoints, as stored on disk."""
         self.called_owners: tuple[GatewayInstance, ...] = ()
         """The owners whose clients this gateway has redirected, as stored on disk."""
+        self.ends: tuple[SessionEnd, ...] = ()
+        """The ended sessions, as stored on disk."""
+        self.deleted_unseen: list[DaemonSession] = []
+        """The clients whose deletions wait in the supervisor's HA socket."""
         self.is_drained = False
         """Whether the gateway is drained, as stored on disk."""
         self.checks: TrackedChecks | None = None
@@ -218,6 +223,7 @@ class Host:
         uptime_ns = self.random_stream("uptime", self._powered).randrange(SECOND_NS, _UPTIME_MAX_NS)
         self.host_clock = HostClock(self.clock, uptime_ns=uptime_ns)
         self.refusals.clear()
+        self.deleted_unseen.clear()
         self.kernel = SimulatedKernel(
             random_bytes=self.random_stream("kernel", self._powered).randbytes,
             carries=lambda address: self._world.may_carry(self, address),
@@ -248,6 +254,7 @@ class Host:
         process.feed(inputs.Started())
         if self.checks is not None:
             self.checks.start()
+        process.feed(EndsRestored(ends=self.ends))
         if self.is_drained:
             process.feed(inputs.DrainRequested(draining=True))
         if self.ike_daemon is not None and self.ike_daemon.is_stalled:
@@ -571,7 +578,15 @@ class Host:
         self.note(f"client-deleted {daemon_session.name}")
         self._world.observe(ClientForgotten(client=daemon_session.name, gateway=self.name))
         if self.process is not None and daemon_session.follower == self.process.boot:
-            self._feed_soon(inputs.ClientDeleted(client=daemon_session.client))
+            self._feed_soon(inputs.ClientDeleted(client=daemon_session.client, how=daemon_session.deletion))
+        else:
+            self.deleted_unseen.append(daemon_session)
+
+    def complete_deletion(self, known: DaemonSession) -> None:
+        """Do what gossipsa's strongSwan adapter does if it lists an IKE_SA with a pending DELETE."""
+        daemon = self.ike_daemon
+        if known.session.is_deleting and daemon is not None and not daemon.is_behind:
+            daemon.terminate(known)
 
     @property
     def configured_children(self) -> dict[str, ChildSa]:
@@ -616,6 +631,8 @@ class Host:
             if not process.is_alive:
                 return
             self._fence_own_keys()
+            for known in tuple(self.ike_daemon or ()) if process.is_running else ():
+                self.complete_deletion(known)
             counters = self.read_counters()
             if counters and process.is_running:
                 process.feed(inputs.CountersRead(counters=counters))

@@ -14,6 +14,7 @@ from gossipsa.backends.kernel.covering_network import covering_network
 from gossipsa.backends.kernel.direct_install import child_sas
 from gossipsa.backends.strongswan._comparison import UNKNOWN_KEYS
 from gossipsa.backends.strongswan.client_table import client_id_of
+from gossipsa.core.model.inputs import Deletion
 from gossipsa.identifiers import BootId, ClientId, Endpoint
 from gossipsa.ikev2.errors import IkeMessageError
 from gossipsa.ikev2.header import Header, decode_header
@@ -67,6 +68,7 @@ class DaemonSession:
         """The gossipsa instance that tracks this session. No other instance understands its events."""
         self.untold_spis: frozenset[int] = frozenset()
         """Inbound SPIs of the CHILD_SAs that predate the follower, which therefore does not know them."""
+        self.deletion = Deletion.CLOSED
         self.has_told_addresses = True
         """False until the virtual IP of a new client has been reported."""
 
@@ -270,7 +272,12 @@ class SimulatedIkeDaemon:
 
     def terminate(self, known: DaemonSession) -> None:
         """Send a Delete, and drop the client without waiting for its answer."""
-        known.session.dismiss()
+        if known.session.is_deleting:
+            known.deletion = Deletion.PENDING
+        else:
+            # Behind another request, the Delete is never sent.
+            known.deletion = Deletion.TIMEOUT if known.session.is_asking else Deletion.FORCED
+            known.session.dismiss()
         self._delete(known.session)
 
     def forget(self, known: DaemonSession) -> None:
@@ -343,6 +350,7 @@ class SimulatedIkeDaemon:
 
     def session_gave_up(self, session: IkeSession) -> None:
         # Like charon, consider the peer dead and delete all its SAs.
+        self._of(session).deletion = Deletion.TIMEOUT
         self._delete(session)
 
     def session_confused(self, session: IkeSession) -> None:

@@ -91,6 +91,8 @@ class _Request:
     deletes_child: bool = False
     updates_addresses: bool = False
     checks_liveness: bool = False
+    deletes_ike_sa: bool = False
+    rekeys_ike_sa: bool = False
 
 
 @dataclass(slots=True, kw_only=True)
@@ -140,6 +142,8 @@ class IkeSession:
         self._waiting: deque[_Request] = deque(maxlen=16)
         self._in_flight: _UnderWay | None = None
         self._closed = False
+        self._is_wedged = False
+        """True once a DELETE or an IKE rekey was aborted. charon then stays DELETING or REKEYING."""
         self._expired: set[int] = set()
         self._closing: set[int] = set()
         """The outbound SPIs of the CHILD_SAs that this side has begun to delete."""
@@ -152,6 +156,20 @@ class IkeSession:
     def is_stuck(self) -> bool:
         """True if a request of ours goes unanswered: neither side can rekey until it is given up."""
         return self._in_flight is not None and self._in_flight.sendings >= _STUCK_SENDINGS
+
+    @property
+    def is_deleting(self) -> bool:
+        """True if a DELETE of the IKE_SA is in flight or queued."""
+        in_flight = (self._in_flight.request,) if self._in_flight else ()
+        return any(each.deletes_ike_sa for each in (*in_flight, *self._waiting))
+
+    @property
+    def is_rekeying_ike_sa(self) -> bool:
+        return self._in_flight is not None and self._in_flight.request.rekeys_ike_sa
+
+    @property
+    def is_asking(self) -> bool:
+        return self._in_flight is not None
 
     def sendings_since(self, since_ns: int) -> int:
         """Return how often the request in flight was transmitted after that time."""
@@ -287,6 +305,7 @@ class IkeSession:
                 build=lambda: payloads,
                 complete=complete,
                 is_rekey=True,
+                rekeys_ike_sa=True,
             )
         )
 
@@ -302,12 +321,13 @@ class IkeSession:
         )
 
     def dismiss(self) -> None:
-        """Delete the IKE_SA, as a daemon does on a clean shutdown."""
+        """Delete the IKE_SA, once the peer has answered or the request has timed out."""
         self._ask(
             _Request(
                 exchange=ExchangeType.INFORMATIONAL,
                 build=lambda: (Delete(protocol=ProtocolId.IKE),),
-                complete=lambda _: None,
+                complete=lambda _: self._owner.session_dismissed(self),
+                deletes_ike_sa=True,
             )
         )
 
@@ -332,13 +352,13 @@ class IkeSession:
     def activate(self, message_id_initiator: int) -> None:
         """Make a passive session active, with this message ID for its next request."""
         self.is_passive = False
-        self._put_off()
+        self._abort()
         self._set_current(message_id_initiator=message_id_initiator)
 
     def expect(self, message_id: int, *, is_repeated: bool) -> None:
         """Set the message ID of the peer's next request: a later one, or the last one if `is_repeated`."""
         under_way = self._in_flight
-        self._put_off()
+        self._abort()
         if under_way is not None and under_way.spis == self.state.ike_sa.spis:
             # The next request reuses this message ID, because charon advances it only on a response.
             self._set_current(message_id_initiator=under_way.message_id)
@@ -456,7 +476,7 @@ class IkeSession:
             return self._answer_informational(message, source)
         if message.exchange != ExchangeType.CREATE_CHILD_SA:
             return (Notify(type=NotifyType.INVALID_SYNTAX),)
-        if self.rekeying_since_ns is not None:
+        if self.rekeying_since_ns is not None or self._is_wedged:
             # RFC 7296 section 2.25: a rekey collision.
             return (Notify(type=NotifyType.TEMPORARY_FAILURE),)
         if len(negotiation.body_of(message.payloads, PayloadType.SA)) == negotiation.IKE_SPI_BYTES:
@@ -484,6 +504,10 @@ class IkeSession:
             elif isinstance(payload, Notify) and payload.type == NotifyType.REDIRECT:
                 self.reconnect(ip_address(payload.data[2:]))
             elif isinstance(payload, Delete) and payload.protocol == ProtocolId.IKE:
+                empty = self._seal(
+                    self.state.ike_sa, message.exchange, message.message_id, (), is_response=True
+                )
+                self._owner.send_ike(empty, source)
                 self._owner.session_dismissed(self)
                 return None
             elif isinstance(payload, Delete) and payload.protocol == ProtocolId.ESP:
@@ -553,7 +577,11 @@ class IkeSession:
         self._next()
 
     def _next(self) -> None:
-        while self._in_flight is None and self._waiting and not self.is_passive and not self._closed:
+        while (
+            self._in_flight is None
+            and self._waiting
+            and not (self.is_passive or self._closed or self._is_wedged)
+        ):
             request = self._waiting.popleft()
             payloads = request.build()
             if payloads is None:
@@ -587,8 +615,14 @@ class IkeSession:
         under_way.timer = self._clock.after(wait_ns, lambda: self._transmit(under_way))
         self._owner.send_ike(under_way.data, self.state.ike_sa.remote)
 
+    def _abort(self) -> None:
+        """Do what charon does when it is given a message ID."""
+        if self._in_flight is not None:
+            self._is_wedged |= self._in_flight.request.deletes_ike_sa or self.is_rekeying_ike_sa
+        self._put_off()
+
     def _put_off(self) -> None:
-        """Requeue the request in flight, as charon does when it is given a message ID."""
+        """Requeue the request in flight."""
         if self._in_flight is not None:
             self._waiting.appendleft(self._in_flight.request)
             self._finish()

@@ -7,7 +7,7 @@ To add a flag, edit `add_NAME`. To add a command, write such a module and add a 
 `make reference`. The manual page and shell completion are generated from the same declarations.
 
 - `_inspect`: status, doctor, members, clients, explain, history, events, check, rehearse, metrics.
-- `_operate`: drain, undrain, addresses, verify.
+- `_operate`: drain, undrain, disconnect, addresses, verify.
 - `_setup`: setup, which combines the manual steps of the next two packages.
 - `_enrolment`: init, join, enrol, genkey, request.
 - `_authority`: authority, renew, trust, enrolled.

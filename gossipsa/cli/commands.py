@@ -83,6 +83,7 @@ _EVERYDAY = {
         ("verify", "_operate.verify:add_verify", "Send test traffic through every standby."),
         ("drain", "_operate.draining:add_drain", "Move all clients to other gateways."),
         ("undrain", "_operate.draining:add_undrain", "Put a drained gateway back into service."),
+        ("disconnect", "_operate.disconnect:add_disconnect", "End a user's sessions on all gateways."),
         (
             "addresses",
             "_operate.addresses:add_addresses",
@@ -150,6 +151,8 @@ SYNONYMS = {
     "validate": "check",
     "test": "verify",
     "switchover": "drain",
+    "logoff": "disconnect",
+    "terminate": "disconnect",
     "vip": "addresses",
 }
 """Command names of similar tools, each with the command that is suggested for it."""

@@ -8,7 +8,8 @@ from gossipsa.core.failover.pinholes import PinholeKeepaliveReceived
 from gossipsa.core.failover.planned_moves import MoveClient
 from gossipsa.core.failover.states import State
 from gossipsa.core.model import inputs
-from gossipsa.core.model._ike_daemon import ImportsRunning
+from gossipsa.core.model._ends import EndsOrdered, EndsRestored
+from gossipsa.core.model._ike_daemon import UNINTERRUPTIBLE, ImportsRunning
 from gossipsa.core.model.flow_inputs import FlowInput
 from gossipsa.core.model.ineligible_reasons import IneligibleReason
 from gossipsa.core.parts import Parts
@@ -60,10 +61,14 @@ class InputRouter:
                         parts.quiet_clients.confirmed(ours, now_ns)
             case inputs.ClientDeleted(client=client):
                 parts.ownership_changes.deleted(client)
-                if (ours := parts.cases.ours(client)) is not None:
-                    parts.kept_records.stale_copies.session_ended(ours.record)
-                parts.own_clients.deleted(client, _STOPPED if parts.planned_moves.is_stopping else _DELETED)
+                is_stopping = parts.planned_moves.is_stopping
+                parts.ended_sessions.deleted(client, event.how, is_stopping=is_stopping, now_ns=now_ns)
+                parts.own_clients.deleted(client, _STOPPED if is_stopping else _DELETED)
                 parts.imports.removed(client)
+            case EndsOrdered():
+                parts.ended_sessions.order(event.clients)
+            case EndsRestored():
+                parts.ended_sessions.restore(event.ends)
             case inputs.AttachmentGiven():
                 parts.attaching.handle(event, now_ns=now_ns)
             case inputs.CountersRead(counters=counters):
@@ -148,6 +153,10 @@ class InputRouter:
                 parts.outbox.report("client-lost", client=client, detail=reason)
                 if (ours := parts.cases.ours(client)) is not None and ours.record.epoch == epoch:
                     parts.imports.failed(ours, reason, is_retried=event.is_retried, now_ns=now_ns)
+            case inputs.ClientFailed(client=client) if UNINTERRUPTIBLE in event.reason:
+                ours = parts.cases.ours(client)
+                if ours is not None and parts.used_message_ids.skip_declined(ours, now_ns=now_ns):
+                    parts.quiet_clients.abort_ike_rekey(ours, now_ns)
             case inputs.ClientFailed(client=client, epoch=epoch, reason=reason):
                 if event.has_spent_numbers:
                     parts.coordinator.numbers_spent(client, epoch)
@@ -193,6 +202,8 @@ class InputRouter:
                 parts.unused_routes.started(now_ns=now_ns)
             case inputs.IkeDaemonStopped(is_hung=is_hung):
                 parts.ike_daemon.stopped(is_hung=is_hung)
+                if not is_hung:
+                    parts.ended_sessions.ike_daemon_exited()
                 parts.service_addresses.ike_daemon_changed()
                 parts.eligibility.ike_daemon_changed()
                 parts.outbox.report("ike-daemon-stopped")
@@ -264,6 +275,7 @@ class InputRouter:
         parts.stray_clients.hear(header, data, source)
         parts.relays.ike_received(header, data, source)
         parts.last_resort.ike_received(header, data)
+        parts.farewells.ike_received(header, data, source)
         parts.freezes.exchanges.received(
             header, event.destination.address, is_owned=case is not None, now_ns=now_ns
         )

@@ -8,9 +8,23 @@ from gossipsa.core.model import failover_messages as takeover
 from gossipsa.core.model import flows
 from gossipsa.core.model import replication_messages as replication
 from gossipsa.core.model import ticket_messages as tickets
+from gossipsa.core.model._ends import EndSessions
 from gossipsa.core.model.outbox import StateMessage
 from gossipsa.core.parts import Parts
-from gossipsa.identifiers import GatewayInstance
+from gossipsa.identifiers import ClientId, GatewayInstance
+
+
+def _taken_for_live(message: StateMessage) -> tuple[ClientId, ...]:
+    """The clients that the sender of a message serves, or would take over."""
+    match message:
+        case replication.ReturnRecords(records=records):
+            return tuple(record.client for record in records)
+        case replication.ReleaseRecords(versions=versions) | takeover.AskImports(versions=versions):
+            return tuple(version.client for version in versions)
+        case takeover.EntrustRecord(record=record):
+            return (record.client,)
+        case _:
+            return clients_named_in(message)
 
 
 def route_message(
@@ -20,7 +34,11 @@ def route_message(
     if parts.adoption.is_settling:
         parts.adoption.settle(clients_named_in(message), now_ns=now_ns)
     parts.redirected_owners.hear(sender, now_ns=now_ns)
+    if parts.ended:
+        parts.ended_sessions.mentioned(sender.gateway, _taken_for_live(message))
     match message:
+        case EndSessions():
+            parts.ended_sessions.hear(message, now_ns=now_ns)
         case replication.PutRecords():
             # mark: copies-stored
             parts.kept_records.hear_put(sender, message, now_ns=now_ns)

@@ -36,6 +36,20 @@ def schedule_parts(p: Parts) -> Scheduler:
             },
         ),
         Entry(p.backlog, {Step.TIMER: p.backlog.go_on}),
+        # A returning gateway must learn of ended sessions before it hears anything else about them.
+        Entry(
+            p.ended_sessions,
+            {
+                Step.TIMER: p.ended_sessions.tick,
+                Step.PREPARE: p.ended_sessions.finish,
+                Step.EVERY_SECOND: p.ended_sessions.every_second,
+            },
+            {
+                Membership.ALIVE: lambda m: p.ended_sessions.gateway_returned(m.name),
+                Membership.RESTARTED: lambda m: p.ended_sessions.gateway_returned(m.name),
+            },
+        ),
+        Entry(p.farewells, {Step.TIMER: p.farewells.tick}),
         # Recovery after a restart, and replication.
         Entry(
             p.adoption,

@@ -12,6 +12,8 @@ from gossipsa.core.addresses.service_addresses import ServiceAddresses
 from gossipsa.core.attaching import Attaching
 from gossipsa.core.failover._custody import Custody
 from gossipsa.core.failover._departures import Departures
+from gossipsa.core.failover._ended_sessions import EndedSessions
+from gossipsa.core.failover._farewells import Farewells
 from gossipsa.core.failover._freezes import Freezes
 from gossipsa.core.failover._imports import Imports
 from gossipsa.core.failover._isolation import Isolation
@@ -24,7 +26,7 @@ from gossipsa.core.failover.address_book import AddressBook
 from gossipsa.core.failover.adoption import Adoption
 from gossipsa.core.failover.advertised_addresses import AdvertisedAddresses
 from gossipsa.core.failover.announcer import Announcer
-from gossipsa.core.failover.client_context import ClientContext
+from gossipsa.core.failover.client_context import ClientContext, Rival
 from gossipsa.core.failover.client_contexts import ClientContexts
 from gossipsa.core.failover.conflict import Conflicts
 from gossipsa.core.failover.connections import Connections
@@ -56,6 +58,7 @@ from gossipsa.core.model._ike_daemon import IkeDaemon
 from gossipsa.core.model._uplink import Uplink
 from gossipsa.core.model.members import Members
 from gossipsa.core.model.outbox import Outbox
+from gossipsa.core.model.record import ClientRecord
 from gossipsa.core.model.settings import GatewaySettings
 from gossipsa.core.ownership_changes import OwnershipChanges
 from gossipsa.core.replication.anti_entropy import RecordAntiEntropy
@@ -189,7 +192,7 @@ class Parts:
             lanes=self.lane_sharing,
             holder_of=self.service_addresses.places.other_holder,
         )
-        takeovers.on_stand_by = self.departures.begin
+        takeovers.on_stand_by = self._released
         takeovers.is_departing = lambda client: self.departures.has(client) or self.custody.has(client)
         removals = self.removals = Removals(shared)
         conflicts = self.conflicts = Conflicts(
@@ -233,7 +236,7 @@ class Parts:
             used_message_ids=used,
             calls_back=self.reclaim,
             freezes=self.freezes,
-            handed_over=self.departures.handed_over,
+            handed_over=self._handed_over,
         )
         self.last_resort = LastResort(shared, takeovers=takeovers, answered=self._told_to_reconnect)
         self.planned_moves = PlannedMoves(
@@ -307,6 +310,16 @@ class Parts:
             lanes=self.lane_sharing,
             holder_of=self.service_addresses.places.other_holder,
         )
+        self.ended = shared.ended
+        self.farewells = Farewells(shared)
+        self.ended_sessions: EndedSessions = EndedSessions(
+            shared,
+            takeovers=takeovers,
+            conflicts=conflicts,
+            farewells=self.farewells,
+            is_lacking=self.imports.is_lacking,
+            removed=self.ownership_changes.deleted,
+        )
         self.rules = JointRules(
             shared,
             adoption=self.adoption,
@@ -324,10 +337,23 @@ class Parts:
         Without this, prepared SAs could be sent with sequence numbers that this gateway no longer holds.
         """
         arming = self.arming
-        self.store.on_change = ledger.before_loss = self.cases.on_begin = arming.disarm
+        ledger.before_loss = arming.disarm
+        self.store.on_change = self.cases.on_begin = self._record_changed
         self.store.on_amendment = self.eligibility.on_checked = arming.review
         self.store.on_counters = arming.note_counters
         self.cases.armed_with_inbound_spi = arming.by_inbound_spi
+
+    def _record_changed(self, client: ClientId) -> None:
+        self.arming.disarm(client)
+        self.ended_sessions.check(client)
+
+    def _released(self, record: ClientRecord, now_ns: int) -> None:
+        self.departures.begin(record, now_ns)
+        self.ended_sessions.departed(record, now_ns)
+
+    def _handed_over(self, record: ClientRecord, target: Rival, now_ns: int) -> None:
+        self.departures.handed_over(record, target, now_ns)
+        self.ended_sessions.departed(record, now_ns, is_switchover=True)
 
     def committed(self, context: ClientContext, now_ns: int) -> None:
         """Watch the message IDs of a client that has just been taken over."""

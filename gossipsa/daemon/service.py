@@ -18,7 +18,7 @@ from gossipsa.backends._reconciler.reconciler import Reconciler
 from gossipsa.backends._reconciler.runtime import TrioTaskRuntime
 from gossipsa.backends.batches import batches
 from gossipsa.backends.ike_daemon import IkeDaemon, IkeDaemonEvent
-from gossipsa.backends.kernel.backend import Kernel
+from gossipsa.backends.kernel.backend import IkeDatagram, Kernel
 from gossipsa.backends.kernel.direct_install import DirectInstall
 from gossipsa.core.gateway import Gateway
 from gossipsa.core.mesh.questions import AnswerGateway, AskGateway, HeardFromGateway
@@ -179,6 +179,7 @@ class Service:
             status=self._status,
             tell=self._tell,
             examine=self._examiner.examine,
+            knows_all_clients=getattr(ike, "knows_all_clients", lambda: True),
             report=self._report,
         )
         self._features = self._open_features(resources)
@@ -200,7 +201,7 @@ class Service:
             counts=counts,
             report=log.report,
             tell=self._tell,
-            hear=self._installer.hear,
+            hear=self._hear_client,
         )
         dispatch = EffectDispatch(
             mesh=self._mesh,
@@ -265,6 +266,7 @@ class Service:
             ike=self._ike,
             status=self._status,
             rehearse=self._questions.rehearse,
+            ask_mesh=lambda topic, subject: self._questions.ask_mesh(topic, subject=subject),
             is_moving_clients=self._is_moving_clients,
             waiting_effects=lambda: self._installer.waiting(),  # noqa: PLW0108 - built later
             resources=resources,
@@ -421,6 +423,10 @@ class Service:
         if action == "move":
             self._report(Report(event="move-requested", detail=address))
         await self._addresses.ask(address, action, to)
+
+    def _hear_client(self, datagram: IkeDatagram) -> None:
+        self._installer.hear(datagram)
+        self._features.hear_client(datagram)
 
     def _hear_gateway(self, heard: HeardFromGateway) -> None:
         if not self._features.hear(heard) and isinstance(heard.message, AskGateway | AnswerGateway):

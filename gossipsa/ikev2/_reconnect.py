@@ -1,4 +1,4 @@
-"""The REDIRECT of RFC 5685 section 5, which makes a client set up a new IKE_SA with a named gateway."""
+"""The requests that end a session: a DELETE, and the REDIRECT to a named gateway (RFC 5685 section 5)."""
 
 from __future__ import annotations
 
@@ -7,7 +7,8 @@ from collections.abc import Callable, Iterator
 from gossipsa.identifiers import IpAddress
 from gossipsa.ikev2.message import Message, seal_message
 from gossipsa.ikev2.notify import Notify
-from gossipsa.ikev2.registry import ExchangeType, NotifyType
+from gossipsa.ikev2.payloads import Delete, Payload
+from gossipsa.ikev2.registry import ExchangeType, NotifyType, ProtocolId
 from gossipsa.ikev2.sa_keys import ike_keys_of
 from gossipsa.ipsec.security_association import IkeSa
 
@@ -25,8 +26,21 @@ def reconnect_requests(
     Raises:
         CallerError: keys cannot be derived for the IKE_SA.
     """
-    keys = ike_keys_of(ike_sa)
     gateway = bytes((_IDENTITY_TYPES[to.version], len(to.packed))) + to.packed
+    return _requests(ike_sa, Notify(type=NotifyType.REDIRECT, data=gateway), message_ids, entropy)
+
+
+def delete_requests(
+    ike_sa: IkeSa, message_ids: range, entropy: Callable[[int], bytes]
+) -> Iterator[tuple[int, bytes]]:
+    """Like `reconnect_requests`, with a DELETE of the IKE_SA."""
+    return _requests(ike_sa, Delete(protocol=ProtocolId.IKE), message_ids, entropy)
+
+
+def _requests(
+    ike_sa: IkeSa, payload: Payload, message_ids: range, entropy: Callable[[int], bytes]
+) -> Iterator[tuple[int, bytes]]:
+    keys = ike_keys_of(ike_sa)
     for message_id in message_ids:
         message = Message(
             spi_i=ike_sa.spis.initiator,
@@ -35,6 +49,6 @@ def reconnect_requests(
             is_initiator=ike_sa.we_initiated,
             is_response=False,
             message_id=message_id,
-            payloads=(Notify(type=NotifyType.REDIRECT, data=gateway),),
+            payloads=(payload,),
         )
         yield message_id, seal_message(message, keys, iv=entropy(keys.suite.iv_bytes))

@@ -21,6 +21,8 @@ class Capability(IntFlag):
     """Stores the record in `EntrustRecord`."""
     IMPORT_REPORTS = 16
     """Answers `AskImports`."""
+    SESSION_ENDS = 32
+    """Applies and remembers `EndSessions`."""
     HYBRID = 128
     """In a hello: an ML-KEM key share follows. In a welcome: the session's keys depend on it."""
 

@@ -246,7 +246,8 @@ class NoDismissal(Checker):
     def observe(self, observation: Observation) -> None:
         if not isinstance(observation, ClientDismissed):
             return
-        if self.cluster.clients[observation.client] in self.cluster.told_to_reconnect:
+        client = self.cluster.clients[observation.client]
+        if client.is_terminated or client in self.cluster.told_to_reconnect:
             # The session has ended already, which the client's fate reports.
             return
         # A former gateway's IKE daemon deletes only its own state, without notifying the client.

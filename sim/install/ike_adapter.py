@@ -10,6 +10,8 @@ from gossipsa.backends._decoys import with_decoy_keys
 from gossipsa.backends.ike_daemon import ActivateIkeSa, Answer, ExpectRequest, ImportClient
 from gossipsa.backends.kernel.client_sas import client_sas
 from gossipsa.backends.kernel.memory_sad import Operation
+from gossipsa.core.model._ike_daemon import UNINTERRUPTIBLE
+from gossipsa.core.model.inputs import ClientDeleted
 from gossipsa.errors import ClientNotHeldError, IkeDaemonError, IkeDaemonUnavailableError
 from gossipsa.identifiers import BootId, ClientId, IpAddress
 from gossipsa.ipsec.security_association import ChildSa
@@ -69,7 +71,14 @@ class SimulatedIkeAdapter:
     def _activate(self, clients: Sequence[ActivateIkeSa]) -> tuple[Answer, ...]:
         answers: list[Answer] = []
         for activation in clients:
-            known = self._find(activation.client)
+            known = self._settled(activation.client)
+            if (
+                known
+                and known.session.is_rekeying_ike_sa
+                and not activation.is_outdated(known.state.ike_sa.spis)
+            ):
+                answers.append(IkeDaemonError(UNINTERRUPTIBLE))
+                continue
             answers.append(IkeDaemonError(_NOT_HELD) if known is None else None)
             if known and (known.session.is_passive or not activation.is_outdated(known.state.ike_sa.spis)):
                 known.session.activate(activation.message_id_initiator)
@@ -80,9 +89,9 @@ class SimulatedIkeAdapter:
         await self._begin("expect request")
         answers: list[Answer] = []
         for request in requests:
-            known = self._find(request.client)
+            known = self._settled(request.client)
             answers.append(IkeDaemonError(_NOT_HELD) if known is None else None)
-            if known is not None:
+            if known is not None and not known.session.is_rekeying_ike_sa:
                 known.session.expect(request.message_id, is_repeated=request.is_repeated)
         return tuple(answers)
 
@@ -92,7 +101,7 @@ class SimulatedIkeAdapter:
 
     def _forget(self, clients: Sequence[ClientId]) -> tuple[Answer, ...]:
         answers: list[Answer] = []
-        for known in map(self._find, clients):
+        for known in map(self._settled, clients):
             answers.append(ClientNotHeldError(_NOT_HELD) if known is None else None)
             if known is not None:
                 self._drop(known)
@@ -116,6 +125,7 @@ class SimulatedIkeAdapter:
         for each in clients:
             known = None if daemon is None else daemon.find_by_ike_sas(each.state)
             if known is None:
+                self._report_if_deleted(each)
                 continue
             if self._is_unfinished_import(known):
                 if not each.carries_traffic:
@@ -128,6 +138,17 @@ class SimulatedIkeAdapter:
                 self._changed_unseen.append(known)
         self._drop_unfinished_imports()
         return tuple(held)
+
+    def _report_if_deleted(self, absent: ImportClient) -> None:
+        for known in self._host.deleted_unseen:
+            if known.session.knows(absent.state.ike_sa.spis) and self._host.process is not None:
+                self._host.deleted_unseen.remove(known)
+                self._host.process.feed(ClientDeleted(client=absent.client))
+                return
+
+    def terminate(self, client: ClientId) -> None:
+        if (known := self._find(client)) is not None and self._host.ike_daemon and not self._is_behind:
+            self._host.ike_daemon.terminate(known)
 
     def report_after_adoption(self) -> None:
         """Report what changed while gossipsa was down, and the clients of which it found no record."""
@@ -218,6 +239,11 @@ class SimulatedIkeAdapter:
     def _find(self, client: ClientId) -> DaemonSession | None:
         daemon = self._host.ike_daemon
         return None if daemon is None else daemon.find(client)
+
+    def _settled(self, client: ClientId) -> DaemonSession | None:
+        if (known := self._find(client)) is not None:
+            self._host.complete_deletion(known)
+        return self._find(client)
 
     async def _for_rekey(self, client: ClientId) -> DaemonSession:
         await self._begin("rekey")

@@ -45,6 +45,18 @@ class CertificateAuthority:
             )
         )
 
+    def revoke(self, certificates: list[Path], crl: Path) -> None:
+        """Write a CRL. A longer one counts as newer."""
+        now = datetime.datetime.now(datetime.UTC)
+        builder = x509.CertificateRevocationListBuilder(self._name, now - _VALID, now + _VALID)
+        key_id = x509.AuthorityKeyIdentifier.from_issuer_public_key(self._key.public_key())
+        for extension in (key_id, x509.CRLNumber(1 + len(certificates))):
+            builder = builder.add_extension(extension, critical=False)
+        for file in certificates:
+            serial = x509.load_pem_x509_certificate(file.read_bytes()).serial_number
+            builder = builder.add_revoked_certificate(x509.RevokedCertificateBuilder(serial, now).build())
+        crl.write_bytes(builder.sign(self._key, hashes.SHA256()).public_bytes(serialization.Encoding.PEM))
+
 
 def _name(common_name: str) -> x509.Name:
     return x509.Name([x509.NameAttribute(NameOID.COMMON_NAME, common_name)])

@@ -157,7 +157,6 @@ def test_client_that_ended_while_gossipsa_was_stopped_stays_ended(lan):
     assert not events_of(text, Fate.TERMINATED)["client-presumed"]
 
 
-@pytest.mark.xfail(strict=True, reason="an empty charon is taken for a restarted one")
 def test_only_client_that_ended_while_gossipsa_was_stopped_stays_ended():
     events_of("g2 c1; 0 service lan; 500 leave g1 +6000; 2000 terminate c1", Fate.TERMINATED)
 

@@ -17,6 +17,7 @@ from gossipsa.cli._inspect.status import StatusReport
 from gossipsa.cli._operate.draining import Progress
 from gossipsa.cli._operate.real_rehearsal import RealRehearsal
 from gossipsa.client.report import ClientReport
+from gossipsa.daemon._admin.sessions import Disconnection
 from gossipsa.daemon._features.history.entries import FailoverHistory
 from gossipsa.daemon.doctor.mesh_diagnosis import Diagnosis
 from gossipsa.status import AddressStatus, ClientStatus, Happening, Rehearsal, StopCost, Verification
@@ -208,6 +209,7 @@ OUTPUTS = {
     "addresses": Output("Prints a list, which is empty without service addresses.", list[AddressStatus]),
     "rehearse": Output(_OBJECT, Rehearsal),
     "rehearse --for-real": Output(_OBJECT, RealRehearsal),
+    "disconnect": Output(_OBJECT, Disconnection),
     "verify": Output(_OBJECT, Verification),
     "drain": Output(
         "Prints one object on one line. With `--wait`, another line follows whenever `clients` changes. "

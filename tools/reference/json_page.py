@@ -20,6 +20,7 @@ from gossipsa.daemon._admin.admin_operations import OPERATIONS
 from gossipsa.daemon._admin.gateway_answers import Events, Found, TakeoversAnswer
 from gossipsa.daemon._admin.mesh_questions import MeshAnswer
 from gossipsa.daemon._admin.request import Request
+from gossipsa.daemon._admin.sessions import Disconnection, Session
 from gossipsa.daemon._declarations import Operation
 from gossipsa.daemon._events.event_log import EventLine
 from gossipsa.daemon._features.history.entries import FailoverHistory
@@ -64,6 +65,8 @@ OBJECTS: dict[type, str] = {
     status.RefusalStatus: "Refusal",
     status.DrillResult: "Drill result",
     status.Verification: "Verification",
+    Disconnection: "Disconnection",
+    Session: "Session",
     status.DriftStatus: "Comparison of configurations",
     status.Difference: "Difference",
     status.RadiusStatus: "RADIUS sessions",

@@ -51,6 +51,7 @@ class Sweep:
         self._due_s = math.inf
         self._earliest_s = self._kernel_due_s = -math.inf
         self._listings = 0
+        self.has_unknown = False
         self._unlisted: set[IkeSpis] = set()
         self._differing: dict[int, int] = {}
         """By inbound SPI, the number of listings before the CHILD_SA began to differ from the kernel."""
@@ -115,6 +116,7 @@ class Sweep:
             for spis in listed.keys() - known - table.ike_sas()
             if listed[spis].ike_version == "2" and listed[spis].state == ESTABLISHED
         }
+        self.has_unknown = bool(unknown)
         await follower.resync.run(session, listed, unknown)
         # An unlisted IKE_SA may have a successor that only the resync reveals.
         if not follower.resync.due:

@@ -50,8 +50,10 @@ from gossipsa.backends.strongswan.sa_listing import ESTABLISHED, PASSIVE, Connec
 from gossipsa.backends.strongswan.segments import segment_of
 from gossipsa.backends.strongswan.settings import CharonSettings
 from gossipsa.backends.strongswan.suitability import CharonMeans, check_client
+from gossipsa.core.model._ike_daemon import UNINTERRUPTIBLE
 from gossipsa.core.model._ikev1 import Ikev1Peer
 from gossipsa.core.model.ineligible_reasons import IneligibleReason
+from gossipsa.core.model.inputs import ClientDeleted, Deletion
 from gossipsa.errors import CallerError, ClientNotHeldError, IkeDaemonError
 from gossipsa.identifiers import ClientId, IpAddress
 from gossipsa.ipsec.security_association import ChildSa, ClientState, IkeSpis
@@ -88,7 +90,7 @@ class Charon:
         self._configured = ConfiguredChildren()
         self._importer = Importer(self._follower.sender)
         self._activator = Activator(self._follower.sender)
-        self._passive = self._follower.passive
+        self._passive, self._requests = self._follower.passive, self._follower.requests
         self._sent: set[ClientId] = set()
         """Clients whose import may have been sent, even if it failed, until they are active or forgotten."""
         self._forgotten: dict[IkeSpis, tuple[IpAddress, ...]] = {}
@@ -274,7 +276,10 @@ class Charon:
         """
         answers: list[Answer] = []
         async with self._follower.changing:
-            states = [self._table.state(each.client) for each in clients]
+            if active := [each.client for each in clients if each.client not in self._passive]:
+                await self._requests.settle(active)
+            busy = set(filter(self._requests.is_uninterruptible, active))
+            states = [None if each.client in busy else self._table.state(each.client) for each in clients]
             rekeyed = {
                 each.client
                 for each, state in zip(clients, states, strict=True)
@@ -295,14 +300,17 @@ class Charon:
             failed = await self._activate(activations, {each.client for each in clients})
             for each, state in zip(clients, states, strict=True):
                 if state is None:
-                    answers.append(CharonRefusedError("the client was not imported into charon"))
+                    why = (
+                        UNINTERRUPTIBLE if each.client in busy else "the client was not imported into charon"
+                    )
+                    answers.append(CharonRefusedError(why))
                     continue
                 answers.append(failed.get(state.ike_sa.spis))
                 if answers[-1] is None and each.client not in rekeyed:
                     self._passive.discard(each.client)
                     self._sent.discard(each.client)
                     self._follower.take(message_id_message(state.ike_sa, each.message_id_initiator))
-        self._report("activation", "activation_refused", answers)
+        self._report("activation", "activation_refused", [a for a in answers if str(a) != UNINTERRUPTIBLE])
         return tuple(answers)
 
     async def expect_requests(self, requests: Sequence[ExpectRequest]) -> tuple[Answer, ...]:
@@ -313,6 +321,7 @@ class Charon:
         answers: list[Answer] = []
         messages, undoing = [], []
         async with self._follower.changing:
+            await self._requests.settle(each.client for each in requests)
             self._follower.read_messages()
             for each in requests:
                 state = self._table.state(each.client)
@@ -321,7 +330,7 @@ class Charon:
                     if state is not None
                     else CharonRefusedError("the client is not in gossipsa's table of charon's clients")
                 )
-                if state is None:
+                if state is None or self._requests.is_uninterruptible(each.client):
                     continue
                 expected = state.ike_sa.message_id_responder
                 if expected < each.message_id or (each.is_repeated and expected == each.message_id + 1):
@@ -348,6 +357,7 @@ class Charon:
     async def forget_clients(self, clients: Sequence[ClientId]) -> tuple[Answer, ...]:
         """Delete clients and their kernel SAs from charon, without notifying the clients."""
         async with self._follower.changing:
+            await self._requests.settle(clients)
             states = {client: self._table.state(client) for client in clients}
             held = {client: state for client, state in states.items() if state is not None}
             self._passive.difference_update(clients)
@@ -367,6 +377,8 @@ class Charon:
 
     def _forget(self, client: ClientId, state: ClientState) -> None:
         self._table.forget(client)
+        if self._requests.close(client) is Deletion.PENDING:
+            self._follower.outbox.put(ClientDeleted(client, Deletion.PENDING))
         self.leases.leaving(client, state)
         self._follower.owe((*self._pools.leave_marked(state), *self._deletion(state)))
         self._forgotten[state.ike_sa.spis] = state.ike_sa.virtual_addresses
@@ -440,6 +452,11 @@ class Charon:
                 session = self._follower.session
                 self._follower.read_messages()
                 before = self._table.ike_sas()
+                for spis in self._follower.deleted_unseen.intersection(
+                    c.state.ike_sa.spis for c in clients if c.state.ike_sas
+                ):
+                    self._follower.deleted_unseen.remove(spis)
+                    self._follower.ike_sa_lost(spis)
                 listed = await self._follower.list_all(session)
                 unfinished: list[ListedIkeSa] = []
                 async for some in in_turns(clients, CLIENTS_A_TURN):
@@ -520,6 +537,14 @@ class Charon:
     async def delete_ike_sa(self, client: ClientId) -> None:
         """Ask charon to end the client's session, without waiting for the client. Raises IkeDaemonError."""
         await self._command_ike_sa("terminate", client, timeout="-1")
+
+    async def terminate(self, client: ClientId) -> None:
+        """Like `delete_ike_sa`, but charon drops the SAs at once, even if the client does not answer."""
+        await self._command_ike_sa("terminate", client, force="yes", timeout="-1")
+
+    def knows_all_clients(self) -> bool:
+        """False while charon has listed clients that it has yet to report."""
+        return not self._follower.sweep.has_unknown
 
     def serves(self, client: ClientId) -> bool:
         """True if charon has the client, and answers its requests."""
@@ -684,6 +709,7 @@ class Charon:
         unknown = [sa for sa in listed if sa.ike_version == "2" and self._table.client_of(sa.spis) is None]
         await self._delete_listed([sa for sa in unknown if sa.state == PASSIVE], session)
         if any(sa.state == ESTABLISHED for sa in unknown):
+            self._follower.sweep.has_unknown = True
             self._follower.sweep.want()
 
     def _deletion(self, state: ClientState) -> list[HaMessage]:

@@ -28,6 +28,7 @@ from gossipsa.backends.strongswan._attempts import attempts
 from gossipsa.backends.strongswan._comparison import as_listed
 from gossipsa.backends.strongswan._ikev1 import Ikev1Peers
 from gossipsa.backends.strongswan._lease_messages import is_placeholder
+from gossipsa.backends.strongswan._open_requests import OpenRequests
 from gossipsa.backends.strongswan._resync import Resync
 from gossipsa.backends.strongswan._stand_ins import CONNECTION_IF_ID
 from gossipsa.backends.strongswan._sweep import Sweep
@@ -204,6 +205,10 @@ class CharonFollower:
         self.unknown_keys = UnknownKeys(table)
         self.resync = Resync(self)
         self.sweep = Sweep(self, settings)
+        self.requests = OpenRequests(self, settings)
+        self.deleted_unseen: set[IkeSpis] = set()
+        """The IKE_SAs whose deletions waited in the socket. Their records may still arrive."""
+        self._is_catching_up = True
 
     async def run(self, *, task_status: trio.TaskStatus[None] = trio.TASK_STATUS_IGNORED) -> None:
         """Follow charon until cancelled."""
@@ -215,6 +220,7 @@ class CharonFollower:
             nursery.start_soon(self._expire)
             nursery.start_soon(self.ikev1.run)
             nursery.start_soon(self.sweep.run)
+            nursery.start_soon(self.requests.run)
             nursery.start_soon(self._watch_configuration)
             nursery.start_soon(self._watch_pulse)
             task_status.started()
@@ -280,6 +286,7 @@ class CharonFollower:
         state = self.table.state(client)
         if state is None or state.ike_sa.spis != sa.spis or client in self.moved_in_flip:
             return
+        self.requests.listed(client, sa, message_id=state.ike_sa.message_id_initiator - 1)
         if sa.state == ESTABLISHED:
             if self._is_borrowed(sa.remote) and not self._is_borrowed(state.ike_sa.remote):
                 # An activation was interrupted.
@@ -369,6 +376,7 @@ class CharonFollower:
                 session.has_named_segments = True
             if not is_placeholder(spis_of(message)):
                 self._take_reported(message)
+        self._is_catching_up &= len(batch) == BATCH_DATAGRAMS_MAX
         if self._socket.overflow_count != self._overflow_seen:
             self._overflow_seen = self._socket.overflow_count
             logger.warning("HA messages from charon were lost, because gossipsa's receive buffer was full")
@@ -376,6 +384,8 @@ class CharonFollower:
         return len(batch)
 
     def _take_reported(self, message: HaMessage) -> None:
+        if self._is_catching_up and message.type is MessageType.IKE_DELETE and (spis := spis_of(message)):
+            self.deleted_unseen.add(spis)
         is_update = message.type is MessageType.IKE_UPDATE
         replaced = self.table.unknown_predecessor(spis_of(message)) if is_update else None
         events = self.table.handle(message, now_ns=_now_ns())
@@ -386,6 +396,10 @@ class CharonFollower:
             if message.type in _MESSAGE_IDS:
                 if not self.resync.is_repeating:
                     self.unknown_keys.heard(event.client)
+                is_request = message.type is MessageType.IKE_MID_INITIATOR and not self._is_catching_up
+                if is_request and isinstance(event, ClientChanged):
+                    ike_sa = event.state.ike_sa
+                    self.requests.sent(event.client, ike_sa.spis, ike_sa.message_id_initiator - 1)
             elif self.resync.asked and (spis := spis_of(message)) and spis in self.resync.asked:
                 # This replaces the queued event, so the core never sees the resync's outdated facts.
                 self._take_listed(event.client, self.resync.asked.pop(spis))
@@ -393,7 +407,10 @@ class CharonFollower:
 
     def _emit(self, events: Iterable[ClientChanged | ClientDeleted]) -> None:
         for event in events:
-            self.outbox.put(event)
+            is_deleted = isinstance(event, ClientDeleted)
+            self.outbox.put(
+                ClientDeleted(event.client, self.requests.close(event.client)) if is_deleted else event
+            )
 
     def _note_segments(self, message: HaMessage) -> None:
         """Take the segment count from the RESYNC in which charon lists all its segments at startup."""
@@ -550,6 +567,7 @@ class CharonFollower:
         # No `await` from here on: other tasks must see `_last_process` and the session change together.
         if not resumed:
             for client in self._from_dead_charon:
+                self.requests.close(client)
                 self.table.forget(client)
             self.start_reading()
             self._owed.clear()
@@ -597,7 +615,10 @@ class CharonFollower:
                 if any(signs) and (client := self.table.client_of(sa.spis)):
                     self.moved_in_flip[client] = all(signs) or self.moved_in_flip.get(client, False)
             elif name == "ike-updown" and text(message, "up") != "yes":
-                # This event is the only notification that a passive IKE_SA was deleted.
+                # This event is the only notification that a passive IKE_SA was deleted. The HA message
+                # about a DELETE must be read first.
+                if self._may_read.is_set():
+                    self.read_messages()
                 self.ike_sa_lost(sa.spis)
             elif name == "ike-updown":
                 if (

@@ -33,8 +33,10 @@ class CharonListing:
         """Cache of decoded connections, by raw message. They rarely change and are slow to decode.
         """
 
-    async def ike_sas(self, *, connection: str | None = None) -> dict[IkeSpis, ListedIkeSa]:
-        """List all IKE_SAs, or those of one connection. Waits for IKE_SAs that charon is working on.
+    async def ike_sas(
+        self, *, connection: str | None = None, unique_id: str | None = None
+    ) -> dict[IkeSpis, ListedIkeSa]:
+        """List all IKE_SAs, those of one connection, or one. Waits for IKE_SAs that charon is working on.
 
         This is expensive with many clients, because charon queries the kernel for each CHILD_SA.
         """
@@ -44,6 +46,8 @@ class CharonListing:
             found.update((sa.spis, sa) for sa in ike_sas_in(message_of(body)) if sa.connection != CONNECTION)
 
         arguments = {} if connection is None else {"ike": connection}
+        if unique_id is not None:
+            arguments["ike-id"] = unique_id
         await self._commands.stream("list-sas", "list-sa", arguments, add)
         return found
 

@@ -65,6 +65,10 @@ class ListedIkeSa:
     """The bits of `NAT_CONDITIONS`."""
     virtual_addresses: tuple[IpAddress, ...] = field(default=(), compare=False)
     reauth_in_s: int | None = field(default=None, compare=False)
+    is_asking: bool = field(default=False, compare=False)
+    """True while charon awaits a response."""
+    is_deleting: bool = field(default=False, compare=False)
+    """True if charon has sent or queued a DELETE of this IKE_SA, and no rekey has replaced it."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -132,6 +136,9 @@ def ike_sas_in(message: ViciMessage) -> Iterator[ListedIkeSa]:
             nat=sum(bit for key, bit in NAT_CONDITIONS.items() if key in section),
             virtual_addresses=tuple(_addresses(section.get("remote-vips"))),
             reauth_in_s=_seconds(section, "reauth-time"),
+            is_asking="tasks-active" in section,
+            is_deleting=text(section, "state") != "REKEYED"
+            and any("IKE_DELETE" in section.get(queue, ()) for queue in ("tasks-queued", "tasks-active")),
             is_creating_child=any(
                 task in ("CHILD_CREATE", "QUICK_MODE")
                 for queue in ("tasks-queued", "tasks-active", "tasks-passive")

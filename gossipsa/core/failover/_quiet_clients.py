@@ -76,12 +76,21 @@ class QuietClients(FailoverComponent):
         elif context.state is not State.OURS or context.is_contested:
             self._deadlines.set(Due.ROAMED, context, now_ns + _UPDATED_NS)
         else:
-            detail = "the client roamed with its former owner, and is being reinstalled"
-            self._outbox.report("client-ahead", client=context.client, detail=detail)
-            attempt = TakeoverAttempt.of(context.record)
-            attempt.released, attempt.with_address = True, address
-            attempt.heard_at(context.remote)
-            self._late_rekeys.take_again(context, context.record, attempt, now_ns)
+            self._reinstall(context, "the client roamed with its former owner", now_ns)
+
+    def abort_ike_rekey(self, context: ClientContext, now_ns: int) -> None:
+        """Save a session whose IKE rekey gets no answer. Only an import takes an IKE_SA out of that state."""
+        if context.state is State.OURS and not context.is_contested:
+            self._reinstall(context, "the client has not answered a rekey of its IKE_SA", now_ns)
+
+    def _reinstall(self, context: ClientContext, why: str, now_ns: int) -> None:
+        self._outbox.report("client-ahead", client=context.client, detail=f"{why}, and is being reinstalled")
+        attempt, address = TakeoverAttempt.of(context.record), context.ike_sa.local.address
+        attempt.released = True
+        if self._advertised_addresses.is_address_here(address):
+            attempt.with_address = address
+        attempt.heard_at(context.remote)
+        self._late_rekeys.take_again(context, context.record, attempt, now_ns)
 
     def rekey_requested(self, context: ClientContext, now_ns: int) -> None:
         """Watch a rekey that a plain gateway would not have started."""

@@ -15,12 +15,12 @@ import msgspec
 
 from gossipsa.core.failover._attempt import TakeoverAttempt
 from gossipsa.core.failover.client_context import ClientContext, Rival
-from gossipsa.core.failover.client_contexts import REMEMBERED_MAX
 from gossipsa.core.failover.conflict import Conflicts
 from gossipsa.core.failover.part import FailoverComponent, FailoverDependencies
 from gossipsa.core.failover.takeovers import Takeovers
+from gossipsa.core.model._ends import EndKind
 from gossipsa.core.model._presumption import Presumption
-from gossipsa.core.model.failover_messages import AnnounceOwnership, CorrectPresumption, Ownership
+from gossipsa.core.model.failover_messages import AnnounceOwnership, CorrectPresumption
 from gossipsa.core.model.record import ClientRecord
 from gossipsa.identifiers import ClientId, Epoch, GatewayInstance, GatewayName
 
@@ -32,25 +32,20 @@ class StaleCopies(FailoverComponent):
         super().__init__(shared)
         self._takeovers = takeovers
         self._conflicts = conflicts
-        self._ended: dict[ClientId, Ownership] = {}
-        """The last ownership of each session that has ended here, oldest first."""
-
-    def session_ended(self, record: ClientRecord) -> None:
-        """Remember a deleted client, unless it may have timed out because clients cannot reach this host."""
-        addresses, address = self._advertised_addresses, record.state.ike_sa.local.address
-        needs_proof = addresses.binds_clients(address) and not addresses.is_routed(address)
-        if addresses.is_proven(address) or (record.former_owners and not needs_proof):
-            self._ended[record.client] = Ownership.of(record)
-            if len(self._ended) > REMEMBERED_MAX:
-                del self._ended[next(iter(self._ended))]
+        self._ended = shared.ended
 
     def refuse_ended(self, record: ClientRecord) -> bool:
-        """If a record is older than an ownership that has ended here, tell its owner and return True."""
-        last = self._ended.get(record.client)
-        if last is None or record.epoch >= last.epoch or record.client in self._replicator:
+        """Return True if an owner's record is of an ended session. A former owner gets an announcement."""
+        end = self._ended.get(record.client)
+        if end is None or record.client in self._replicator:
             return False
-        self._outbox.send(record.owner, AnnounceOwnership(ownerships=(last,)))
-        return True
+        if end.last is not None and record.epoch < end.last.epoch:
+            self._outbox.send(record.owner, AnnounceOwnership(ownerships=(end.last,)))
+            return True
+        if end.kind is EndKind.CLOSED and record.presumed is None:
+            self._ended.retract(end)
+            return False
+        return end.covers(record)
 
     def refuse(self, sender: GatewayName, client: ClientId, epoch: Epoch, source: Presumption | None) -> bool:
         """If a presumed ownership is stale, send its correction and return True."""
@@ -58,7 +53,8 @@ class StaleCopies(FailoverComponent):
             return False
         kept = self._store.get(client)
         if kept is None:
-            last = self._ended.get(client)
+            end = self._ended.get(client)
+            last = end.last if end is not None and end.kind is not EndKind.DOUBTFUL else None
             is_stale = last is not None and source.epoch <= (last.presumed or last).epoch
         else:
             is_stale = kept.epoch < epoch and kept.has_newer_keys(source)

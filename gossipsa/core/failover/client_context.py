@@ -279,6 +279,8 @@ class MessageIds(msgspec.Struct, gc=False):
     """True if a rekey has waited for the repair."""
     has_suspended: bool = False
     """True if this repair has aborted a request of the IKE daemon."""
+    declined_ns: int | None = None
+    """Since when the driver has declined to skip, because the IKE daemon is rekeying the IKE_SA."""
 
     @property
     def end(self) -> int:

@@ -11,6 +11,7 @@ from gossipsa.core.failover._isolation import Isolation
 from gossipsa.core.failover.advertised_addresses import AdvertisedAddresses
 from gossipsa.core.failover.client_contexts import ClientContexts
 from gossipsa.core.failover.notices import Notices
+from gossipsa.core.model._ends import EndTable
 from gossipsa.core.model._ike_daemon import IkeDaemon
 from gossipsa.core.model._uplink import Uplink
 from gossipsa.core.model.members import Members
@@ -51,6 +52,7 @@ class FailoverDependencies(msgspec.Struct, frozen=True, kw_only=True):
     uplink: Uplink = msgspec.field(default_factory=Uplink)
     isolation: Isolation = msgspec.field(default_factory=Isolation)
     ike_daemon: IkeDaemon = msgspec.field(default_factory=IkeDaemon)
+    ended: EndTable = msgspec.field(default_factory=EndTable)
 
 
 class FailoverComponent:

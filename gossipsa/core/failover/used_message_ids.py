@@ -173,7 +173,7 @@ class UsedMessageIds(FailoverComponent):
         ids = case.window
         if ids is None or ids.skipping is None:
             return
-        message_id, ids.skipping = ids.skipping, None
+        message_id, ids.skipping, ids.declined_ns = ids.skipping, None, None
         if self._ike_daemon.is_hung and not is_applied:
             self._missed.setdefault(case.client, (ids, ids.passed))
         # A switchover must go on without the IKE daemon, so the record takes the skip in its place.
@@ -187,6 +187,18 @@ class UsedMessageIds(FailoverComponent):
             self.begin_again(case, now_ns=now_ns)
         else:
             self.review(case, now_ns=now_ns)
+
+    def skip_declined(self, case: ClientContext, *, now_ns: int) -> bool:
+        """Fill what the IKE daemon has passed, so that its IKE rekey can complete. True if it is overdue."""
+        ids = case.window
+        if ids is None or ids.skipping is None:
+            return False
+        ids.skipping, ids.declined_ns = None, ids.declined_ns or now_ns
+        if self.review(case, now_ns=now_ns) and may_contact(case, self._isolation, now_ns=now_ns):
+            self._fill(case, ids, _candidates(ids))
+        # A silent client that fails the IKE daemon's own rekey loses its session, as at any gateway.
+        is_needed = ids.has_suspended or ids.has_leapt or case.whereabouts.is_heard_since(ids.declined_ns)
+        return is_needed and now_ns - ids.declined_ns >= (_URGENT_NS if ids.has_leapt else _PATIENT_NS)
 
     def ike_received(self, case: ClientContext, header: Header, data: bytes, *, now_ns: int) -> bool:
         """Learn the client's position from a response. True if it confirms a reclaim late."""

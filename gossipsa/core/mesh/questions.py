@@ -28,16 +28,17 @@ class AskGateway(Value, frozen=True, tag=80):
     number: U64
     """Identifies the query. The response repeats it."""
     topic: Annotated[str, Meta(max_length=32)]
-    """`status`, `explain`, `rehearse`, `events`, `doctor`, `unserved`, `takeovers`, `give-back` or
-    `networks`. A question about `networks` has the number 2^64 - 1 and is answered again after each change,
-    with `{"home": name, "networks": [prefix, ...]}`. The topic `stopping` is a notice that the
+    """`status`, `explain`, `rehearse`, `events`, `doctor`, `unserved`, `takeovers`, `sessions`, `give-back`
+    or `networks`. A question about `networks` has the number 2^64 - 1 and is answered again after each
+    change, with `{"home": name, "networks": [prefix, ...]}`. The topic `stopping` is a notice that the
     sender's IKE daemon is about to stop. It has the number 0, and needs no response. The same goes for
     `pass-address`, by which a standby asks the holder to move the service address in `subject` to it.
     `inventory` asks for a description of charon's configuration, as in `daemon/_features/drift/task.py`, and
     `leases` for the receiver's share of a pool, as in `daemon/_features/leases/exchange.py`."""
     subject: Annotated[str, Meta(max_length=512)] = ""
-    """For `explain`: a client's name or address. For `rehearse`: a gateway's name. For `give-back`: a client
-    ID in hexadecimal. For `networks`: the name of a home gateway. For `stopping`: `moving` or `waiting`
+    """For `explain` and `sessions`: a client's name or address. For `rehearse`: a gateway's name.
+    For `give-back`: a client ID
+    in hexadecimal. For `networks`: the name of a home gateway. For `stopping`: `moving` or `waiting`
     during the drain, then `restarting` or `stopped`."""
     since: U64 = 0
     """For `events`: the number of the last event that the sender already has."""

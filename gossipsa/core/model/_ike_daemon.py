@@ -6,6 +6,9 @@ from enum import Enum, auto
 
 from gossipsa.core.model.inputs import Input
 
+UNINTERRUPTIBLE = "the IKE daemon is replacing the IKE_SA, and could not resume that"
+"""The reason with which a driver declines to set a message ID."""
+
 
 class ImportsRunning(Input, frozen=True):
     """The driver begins or ends a round of a large import. Work for clients that have traffic waits."""

@@ -49,10 +49,24 @@ class ClientChanged(Input, frozen=True):
     """The other gateway from whose pool the client has its virtual IP, if the driver knows one."""
 
 
+class Deletion(Enum):
+    """How the IKE daemon has deleted an IKE_SA, as far as its last request shows."""
+
+    CLOSED = "closed"
+    """No request was open, or the driver does not know."""
+    TIMEOUT = "timeout"
+    """A request had been unanswered for some time."""
+    FORCED = "forced"
+    """The IKE daemon has sent a DELETE without awaiting the response, as it also does in a shutdown."""
+    PENDING = "pending"
+    """A DELETE was unanswered or queued, and the driver has completed the deletion."""
+
+
 class ClientDeleted(Input, frozen=True):
     """The IKE_SA of a client was deleted by either side."""
 
     client: ClientId
+    how: Deletion = Deletion.CLOSED
 
 
 class AttachmentGiven(Input, frozen=True):

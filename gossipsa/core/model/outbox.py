@@ -9,6 +9,7 @@ from gossipsa.core.model import failover_messages as takeover
 from gossipsa.core.model import flows
 from gossipsa.core.model import replication_messages as replication
 from gossipsa.core.model import ticket_messages as tickets
+from gossipsa.core.model._ends import EndSessions
 from gossipsa.core.model.effects import Effect, Report
 from gossipsa.identifiers import ClientId, GatewayName
 
@@ -48,6 +49,7 @@ StateMessage = (
     | takeover.RelayRequest
     | takeover.AskImports
     | takeover.TellImports
+    | EndSessions
     | addresses.TellAddresses
     | addresses.AskForAddress
     | addresses.AnswerForAddress

@@ -13,6 +13,7 @@ from typing import Any
 import msgspec
 from msgspec.structs import astuple, replace
 
+from gossipsa.daemon._admin.sessions import FoundSessions
 from gossipsa.errors import PeerError
 from gossipsa.examination import Examination
 from gossipsa.status import (
@@ -74,6 +75,7 @@ _KINDS: dict[str, type[msgspec.Struct]] = {
     "events": Events,
     "unserved": Unserved,
     "takeovers": TakeoversAnswer,
+    "sessions": FoundSessions,
     "give-back": _Agreement,
 }
 

@@ -31,6 +31,7 @@ from gossipsa.daemon._admin.gateway_answers import (
     TakeoversAnswer,
     checked_answer,
 )
+from gossipsa.daemon._admin.session_search import FOUND_MAX, search_text, sessions_among
 from gossipsa.daemon._process.version import release
 from gossipsa.daemon.clock import monotonic_ns
 from gossipsa.daemon.request_boundary import RequestBoundary, log_failure
@@ -86,6 +87,7 @@ class MeshQuestions:
         tell: passes an input to the core.
         examine: runs the checks of `gossipsa doctor` on this gateway.
         report: takes events about invalid answers and failed requests.
+        knows_all_clients: False while the IKE daemon has clients that it has not reported.
     """
 
     def __init__(
@@ -96,7 +98,9 @@ class MeshQuestions:
         tell: Callable[[Input], Awaitable[None]],
         examine: Callable[[], Awaitable[Examination]] | None = None,
         report: Callable[[Report], None] = log_failure,
+        knows_all_clients: Callable[[], bool] = lambda: True,
     ) -> None:
+        self._knows_all_clients = knows_all_clients
         self._report = report
         self._inspection = inspection
         self._examine = examine
@@ -160,6 +164,13 @@ class MeshQuestions:
             case "explain":
                 found = self._inspection.explain(question.subject, now_ns=now_ns)
                 return Found(clients=tuple(await _collect(found, most=_FOUND_MAX)))
+            case "sessions":
+                text = search_text(question.subject)
+                is_complete = self._inspection.has_settled and self._knows_all_clients()
+                known = (
+                    each.status if each else None for each in self._inspection.explain(text, now_ns=now_ns)
+                )
+                return sessions_among(await _collect(known, most=FOUND_MAX), text, is_complete=is_complete)
             case "doctor" if self._examine is not None:
                 return await self._examine()
             case "rehearse":

@@ -7,6 +7,7 @@ from gossipsa.daemon._features.applications.feature import ApplicationsFeature
 from gossipsa.daemon._features.arrivals.feature import ArrivalsFeature
 from gossipsa.daemon._features.connections.feature import ConnectionsFeature
 from gossipsa.daemon._features.drift.feature import DriftFeature
+from gossipsa.daemon._features.ends.feature import EndsFeature
 from gossipsa.daemon._features.feature import Feature
 from gossipsa.daemon._features.groups.feature import GroupsFeature
 from gossipsa.daemon._features.guards.feature import GuardsFeature
@@ -23,6 +24,7 @@ from gossipsa.daemon._features.verify.feature import VerifyFeature
 
 FEATURES: tuple[Feature, ...] = (
     TrackingFeature(),
+    EndsFeature(),
     GroupsFeature(),
     ArrivalsFeature(),
     ConnectionsFeature(),

@@ -7,6 +7,7 @@ from collections.abc import Mapping
 import trio
 
 from gossipsa.backends.ike_daemon import IkeDaemonEvent
+from gossipsa.backends.kernel.backend import IkeDatagram
 from gossipsa.core.mesh.own_metadata import FaultsFound
 from gossipsa.core.mesh.questions import HeardFromGateway
 from gossipsa.core.model.effects import (
@@ -36,6 +37,7 @@ class RunningFeatures:
         self.requests = {name: handle for task in tasks for name, handle in task.requests.items()}
         self.streams = {name: handle for task in tasks for name, handle in task.streams.items()}
         self.topics = [each for task in tasks for each in task.topics.items()]
+        self._hearers = [task.hears_clients for task in tasks if task.hears_clients]
         self.effects: dict[type[Effect], list[EffectHandler]] = {}
         self._observers: dict[str, list[EffectHandler]] = {}
         for task in tasks:
@@ -55,6 +57,10 @@ class RunningFeatures:
                 handle(heard)
                 return True
         return False
+
+    def hear_client(self, datagram: IkeDatagram) -> None:
+        for hear in self._hearers:
+            hear(datagram)
 
     async def prepare(self, nursery: trio.Nursery) -> None:
         for task in self._tasks:

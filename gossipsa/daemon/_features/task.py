@@ -10,7 +10,7 @@ from typing import Any, NamedTuple
 import trio
 
 from gossipsa.backends.ike_daemon import IkeDaemon, IkeDaemonEvent
-from gossipsa.backends.kernel.backend import Kernel
+from gossipsa.backends.kernel.backend import IkeDatagram, Kernel
 from gossipsa.core.inspection import Inspection
 from gossipsa.core.mesh.own_metadata import FaultsFound
 from gossipsa.core.mesh.questions import AnswerGateway, AskGateway, HeardFromGateway, Question
@@ -19,6 +19,7 @@ from gossipsa.core.model.effects import (
     Report,
 )
 from gossipsa.core.model.inputs import Input
+from gossipsa.daemon._admin.mesh_questions import MeshAnswer
 from gossipsa.daemon._admin.request import RequestHandler, StreamHandler
 from gossipsa.daemon._clients.owned_clients import OwnedClients
 from gossipsa.daemon.config import Configuration
@@ -49,6 +50,8 @@ class Daemon:
     status: Callable[[], GatewayStatus]
     """Returns this gateway's status, without clients."""
     rehearse: Callable[[GatewayName], Awaitable[Rehearsal]]
+    ask_mesh: Callable[[str, str], Awaitable[MeshAnswer]]
+    """Puts a query, by topic and subject, to all gateways."""
     is_moving_clients: Callable[[], bool]
     waiting_effects: Callable[[], int]
     """Returns how many changes of clients wait for the kernel or the IKE daemon."""
@@ -86,6 +89,7 @@ class Task:
         effects: the effects of the core that it performs. Several tasks may list the same one.
         events: the events that it observes, by name.
         topics: its messages from other gateways.
+        hears_clients: sees the IKE messages that the core gets.
         requests, streams: a handler for each of `Feature.operations`.
     """
 
@@ -94,6 +98,7 @@ class Task:
         self.events: dict[str, Callable[[Report], None]] = {}
         self.topics: dict[Topic, Callable[[HeardFromGateway], object]] = {}
         self.requests: dict[str, RequestHandler] = {}
+        self.hears_clients: Callable[[IkeDatagram], None] | None = None
         self.streams: dict[str, StreamHandler] = {}
 
     async def prepare(self, nursery: trio.Nursery) -> None:

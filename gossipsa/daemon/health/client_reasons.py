@@ -77,8 +77,8 @@ def protection_reasons(status: GatewayStatus) -> Iterator[Reason]:
             Check.POOLS,
             status.name,
             f"two clients have the same virtual IP ({named(status.address_clashes)}): only one gets traffic",
-            "find them with `gossipsa explain ADDRESS`, and disconnect the newer one (`swanctl --terminate "
-            "--ike-id ID`). To prevent this, give each gateway its own network: `gossipsa init --pool`",
+            "find them with `gossipsa explain ADDRESS`, and disconnect the newer one (`gossipsa disconnect "
+            "CLIENT-ID`). To prevent this, give each gateway its own network: `gossipsa init --pool`",
         )
     if not status.settled:
         cause = "gossipsa has just started, and is still looking for clients that were connected before"

@@ -61,6 +61,7 @@ class Follower:
     states: dict[ClientId, ClientState] = field(default_factory=dict)
     daemon_events: list[IkeDaemonEvent] = field(default_factory=list)
     means_changes: int = 0
+    deletions: dict = field(default_factory=dict)
 
     async def run(self) -> None:
         async for event in self.charon.events():
@@ -69,6 +70,7 @@ class Follower:
                     self.states[client] = state
                 case ClientDeleted(client=client):
                     self.states.pop(client, None)
+                    self.deletions[client] = event.how
                 case CapabilitiesChanged():
                     self.means_changes += 1
                 case _:

@@ -28,6 +28,7 @@ class User:
         later_server: the address it connects to afterwards, if the manual changes that.
         network: the network of a branch office.
         is_transport: it is a host with a pre-shared key, which talks to the gateway itself in transport mode.
+        gateway_options: further lines for its own connection on the gateways.
         ike, esp: its proposals.
         is_initiator_only: it ignores an IKE_SA_INIT, as built-in clients do.
         dpd_delay_s: the interval of its liveness checks, or 0 for none.
@@ -45,6 +46,7 @@ class User:
     settings: str = ""
     network: str = ""
     is_transport: bool = False
+    gateway_options: str = ""
     ike: str = "aes256gcm16-prfsha384-ecp384"
     esp: str = "aes256gcm16"
 

@@ -1,6 +1,7 @@
 """For each section of the page, a function that follows its steps and asserts what clients then get."""
 
 import re
+import shutil
 from collections.abc import Callable
 from ipaddress import ip_address, ip_network
 
@@ -10,6 +11,7 @@ from cryptography.hazmat.primitives.serialization import Encoding
 from tests.lab.acceptance.changes.pair import (
     BRANCH,
     CAROL,
+    LAPTOP,
     MIGRANT,
     NEW_ADDRESS,
     STRANGER,
@@ -22,6 +24,26 @@ from tests.lab.acceptance.matrix.mesh import comes_true
 from tests.lab.acceptance.one_lan import SERVICE_ADDRESS
 
 PAGE = "changes"
+_DEVICES = """
+connections {
+    devices {
+        proposals = aes256-sha256-modp2048
+        pools = staff
+        local {
+            id = vpn.example.net
+        }
+        children {
+            net {
+                local_ts = 10.0.0.0/16
+            }
+        }
+        remote {
+            auth = pubkey
+            id = laptop7
+        }
+    }
+}
+"""
 
 
 def sections() -> dict[str, list[Step]]:
@@ -56,16 +78,30 @@ class Jobs:
 
     def disconnect_user(self, steps: list[Step]) -> None:
         """Her session has come from the other gateway."""
-        find, terminate = steps
-        (number,) = re.findall(r"#(\d+), ESTABLISHED", self._pair.operator.type(find.host, find.text).stdout)
-        self._follow([Command(terminate.host, re.sub(r"\d+$", number, terminate.text))])
+        self._follow(steps)
         assert _is_disconnected(self._carol)
 
     def remove_user(self, steps: list[Step]) -> None:
         assert self._pair.serves(self._carol)
         self._follow(steps)
-        self.disconnect_user(sections()["Disconnect a user"])
+        assert _is_disconnected(self._carol)
         self._on_both(lambda: not self._carol.connect())
+
+    def revoke_certificate(self, steps: list[Step]) -> None:
+        """Both gateways have validated the certificate against an earlier CRL."""
+        authority, home = self._pair.authority, self._pair.workstation.path("/root")
+        laptop = self._pair.start_client(LAPTOP)
+        (home / "devices/x509ca").mkdir(parents=True)
+        authority.trust(home / "devices")
+        shutil.copy(home / "devices/x509ca/ca.pem", home / "swanctl/x509ca/devices.pem")
+        (home / "swanctl/conf.d/devices.conf").write_text(_DEVICES)
+        authority.revoke([], home / "swanctl/x509crl/ca.crl")
+        self._follow([Command("workstation", "./push-vpn")])
+        self._on_both(lambda: self._pair.serves(laptop))
+        authority.revoke([laptop.charon.swanctl_directory / "x509/laptop7.pem"], home / "ca.crl")
+        self._follow(steps)
+        assert _is_disconnected(laptop)
+        self._on_both(lambda: not laptop.connect())
 
     def add_connection(self, steps: list[Step]) -> None:
         self._pair.allow_branch()
@@ -162,6 +198,7 @@ JOBS = {
     "Add a user": Jobs.add_user,
     "Disconnect a user": Jobs.disconnect_user,
     "Remove a user": Jobs.remove_user,
+    "Revoke a certificate": Jobs.revoke_certificate,
     "Add a connection": Jobs.add_connection,
     "Remove a connection": Jobs.remove_connection,
     "Change the DNS servers": Jobs.change_dns,

@@ -40,6 +40,7 @@ STRANGER = _user("stranger")
 """Has never had a lease, which charon would prefer to one from another pool."""
 CAROL, BRANCH = _user("carol"), _user("branch", network=_BRANCH_NETWORK)
 """The page adds and removes these two."""
+LAPTOP = dataclasses.replace(_user("laptop7"), has_certificate=True)
 
 
 class ExamplePair(Layout, GatewayPair):
@@ -106,6 +107,10 @@ class ManagedPair(Mesh):
         self.boot(self.workstation)
         super()._set_up()
         shutil.copytree(self.workstation.path("/root/x509ca"), self.operator.workstation / "x509ca")
+
+    @property
+    def authority(self) -> CertificateAuthority:
+        return self._authority
 
     def start_client(self, user: User) -> LabClient:
         return self._start_client(user)

@@ -45,6 +45,7 @@ def user_for(name: str, traits: frozenset[str], number: int, entrances: Sequence
         has_mobike=not traits & {"no-mobike", "transport"},
         is_transport="transport" in traits,
         is_initiator_only="initiator-only" in traits,
+        gateway_options="dpd_delay = 5s\nunique = replace" if "policed" in traits else "",
         dpd_delay_s=10 if "dpd" in traits else 0,
         network=f"{entrance.sites}.{100 + number}.0/24" if traits & {"site", "libreswan"} else "",
         settings=f"make_before_break = {'yes' if 'make-before-break' in traits else 'no'}",
@@ -85,7 +86,7 @@ def for_sites(users: Iterable[User]) -> str:
     return "".join(
         _CONNECTION.format(
             name=each.name,
-            options="",
+            options=each.gateway_options,
             local="auth = psk",
             remote=f"auth = psk\nid = {each.name}",
             child=_TUNNEL.format(each.network) if each.network else "mode = transport",

@@ -6,7 +6,7 @@ from collections.abc import Callable, Mapping, Sequence
 
 from tests.lab.acceptance.chaos import inventory
 from tests.lab.acceptance.chaos.devices import NAT_PORTS, Device, Tunnel, Twins
-from tests.lab.acceptance.chaos.history import EXCHANGES, HABITS
+from tests.lab.acceptance.chaos.history import EXCHANGES, EXPULSIONS, GATEWAY_REKEYS, HABITS
 from tests.lab.acceptance.chaos.lab import Lab
 from tests.lab.acceptance.chaos.probes import Probes
 from tests.lab.acceptance.chaos.record import Played
@@ -19,7 +19,9 @@ _EXCHANGE_S = 28.0
 _REFUSAL_S = 2.0
 _IN_FLIGHT_S = 0.3
 _HANDSHAKES = ("connect", "reauth")
-_ENDS = (*_HANDSHAKES, "disconnect", "vanish", "terminate", "remove-user")
+_ENDS = (*_HANDSHAKES, "disconnect", "vanish", "terminate", "remove-user", *EXPULSIONS)
+_NOTICED_S = 6.0
+"""Covers one retransmission of a DELETE."""
 
 
 class Actions:
@@ -45,7 +47,9 @@ class Actions:
             for device in self._devices(names):
                 device.disconnect()
         self._before = {
-            each: each.tunnel() for each in self._devices(names) if verb in EXCHANGES and not each.is_asleep
+            each: each.tunnel()
+            for each in self._devices(names)
+            if verb in (*EXCHANGES, *GATEWAY_REKEYS) and not each.is_asleep
         }
         self._failed = []
 
@@ -72,6 +76,7 @@ class Actions:
 
     def finish(self, played: Played) -> None:
         verb, names = played.step.verb, played.step.arguments
+        self._see_off([each for each in self._devices(names) if each.is_expelled and not each.is_asleep])
         failed = self._failed + _failing(list(self._before), lambda each: self._is_done(verb, each))
         for name in names:
             client, twin = self._clients[name]
@@ -99,7 +104,7 @@ class Actions:
         if verb == "roam":
             return now.outer_address == device.line.address
         return not before or (
-            bool(now.children - before.children) if verb == "rekey" else now.ike_sa != before.ike_sa
+            bool(now.children - before.children) if verb.endswith("rekey") else now.ike_sa != before.ike_sa
         )
 
     def _disconnect(self, devices: list[Device]) -> None:
@@ -111,13 +116,68 @@ class Actions:
         for device in devices:
             device.set_asleep(False)
             device.disconnect()
+            device.is_expelled = False
         self._cut_off(devices, False)
 
-    def _terminate(self, devices: list[Device]) -> None:
+    def _command(
+        self, devices: list[Device], command: str, *, of_child: bool = False, **options: str
+    ) -> list[Device]:
+        """Give a VICI command for their SAs. Return the devices that no charon serves."""
         found = inventory.ike_sas(filter(inventory.has_charon, (*self._lab.gateways, self._lab.control)))
         for gateway, sa in (each for device in devices for each in found[device.name]):
-            with contextlib.suppress(ViciError), inventory.vici_of(gateway) as vici:
-                vici.request("terminate", {"ike-id": sa["uniqueid"], "force": "yes", "timeout": -1})
+            children = [each for each in sa.get("child-sas", {}).values() if each["state"] == "INSTALLED"]
+            for each in children if of_child else [sa]:
+                named = {"child-id" if of_child else "ike-id": each["uniqueid"]}
+                with contextlib.suppress(ViciError), inventory.vici_of(gateway) as vici:
+                    vici.request(command, {**named, "timeout": -1, **options})
+        return [each for each in devices if all(sa["state"] == "PASSIVE" for _, sa in found[each.name])]
+
+    def _gateway_rekey(self, devices: list[Device]) -> None:
+        self._command(devices, "rekey", of_child=True)
+
+    def _gateway_rekey_ike(self, devices: list[Device]) -> None:
+        self._command(devices, "rekey")
+
+    def _end_in_charon(self, devices: list[Device], **options: str) -> None:
+        """Use swanctl, and `gossipsa disconnect` for a client that swanctl does not list."""
+        unlisted = self._command(devices, "terminate", **options)
+        for client, twin in self._clients.values():
+            if client in unlisted and twin not in unlisted and client.tunnel():
+                self._lab.log_off(client.name)
+
+    def _disconnect_users(self, devices: list[Device]) -> None:
+        """Use `gossipsa disconnect`, and swanctl where that says so."""
+        others = [each for each in devices if each.name.endswith("-twin") or not self._lab.log_off(each.name)]
+        self._command(others, "terminate", force="yes")
+
+    def _expel(self, devices: list[Device]) -> None:
+        self._end_in_charon(devices)
+        for device in devices:
+            device.is_expelled = True
+
+    def _log_off(self, devices: list[Device]) -> None:
+        self._disconnect_users(devices)
+        for device in devices:
+            device.is_expelled = True
+
+    def _see_off(self, devices: list[Device]) -> None:
+        """Expelled clients are awake. Each must lose its traffic and notice, unless its twin does not."""
+        if not devices:
+            return
+        unaware = _failing(devices, lambda each: not each.tunnel(), _NOTICED_S)
+        for client, twin in self._clients.values():
+            if client in unaware and (
+                twin not in unaware or self._probes.is_answered(client) > self._probes.is_answered(twin)
+            ):
+                self._failed.append(client)
+        self._vanish(devices)
+        self._command([each for each in devices if each.name.endswith("-twin")], "terminate", force="yes")
+
+    def _terminate(self, devices: list[Device]) -> None:
+        self._end_in_charon(devices, force="yes")
+        self._leave_unless_told(devices)
+
+    def _leave_unless_told(self, devices: list[Device]) -> None:
         self._failed = _failing(
             [each for each in devices if not each.is_asleep], lambda each: not each.tunnel(), _REFUSAL_S
         )
@@ -127,7 +187,8 @@ class Actions:
     def _remove_user(self, devices: list[Device]) -> None:
         self._lab.removed_users |= {each.name for each in devices}
         self._lab.reload()
-        self._terminate(devices)
+        self._disconnect_users(devices)
+        self._leave_unless_told(devices)
         for device in devices:
             device.request("connect")
         time.sleep(_REFUSAL_S)

@@ -53,6 +53,8 @@ class Device(Client):
 
     habit = "talk"
     is_asleep = is_cut_off = False
+    is_expelled = False
+    """Whether the operator has ended its session, and it has yet to notice."""
     roams_across_nat = True
     first_port = 41000
     """The start of the range from which its NAT chooses ports."""

@@ -8,6 +8,8 @@ from tests.lab.acceptance.chaos.history import (
     ASLEEP,
     AWAKE,
     EXCHANGES,
+    EXPULSIONS,
+    GATEWAY_REKEYS,
     MEETING,
     VANISHED,
     History,
@@ -30,6 +32,7 @@ _KINDS = {
     "windows": "windows",
     "router": "public dpd make-before-break",
     "shop": "site",
+    "depot": "site public policed make-before-break",
     "kiosk": "public no-mobike",
     "host": "transport",
     "refuser": "no-mobike refuses-rekeys",
@@ -87,8 +90,9 @@ class _Author:
     def write_round(self) -> None:
         """Clients and the operator act, a fault strikes, clients act again, and the fault is repaired."""
         dice, history = self._dice, self.history
-        verbs = _VERBS
-        in_fault = _without(verbs, ("remove-user", "add-user"))
+        # Earlier releases lose a pending DELETE, and lack `gossipsa disconnect`.
+        verbs = _without(_VERBS, EXPULSIONS if history.previous else ())
+        in_fault = _without(verbs, ("remove-user", "add-user", *GATEWAY_REKEYS))
         if history.layout == "sites":
             # A redirect needs the client's response, and a client knows only its own gateway's address.
             verbs = _without(verbs, ["vanish"])
@@ -131,9 +135,9 @@ class _Author:
             self.history.add(f"{verb} {' '.join(names)}")
 
     def _able_to(self, verb: str) -> list[str]:
-        """A redirect cannot find a client that has roamed in its sleep."""
+        """A redirect cannot find a client that has roamed in its sleep, and an unanswered rekey times out."""
         history = self.history
-        must_be_awake = verb == "roam" and history.layout == "sites"
+        must_be_awake = verb in GATEWAY_REKEYS or (verb == "roam" and history.layout == "sites")
         return [name for name in history.able_to(verb) if history.states[name] == AWAKE or not must_be_awake]
 
     def _cell(self) -> str:
@@ -152,7 +156,7 @@ class _Author:
         dice.shuffle(able)
         if verb == "connect":
             able.sort(key=history.able_to("talk").__contains__)
-        is_end = verb in ("disconnect", "vanish", "terminate", "remove-user")
+        is_end = verb in ("disconnect", "vanish", "terminate", "remove-user", *EXPULSIONS)
         return (
             f"{verb} {' '.join(able[: dice.randint(1, 1 + len(history.clients) // (10 if is_end else 3))])}"
         )

@@ -20,6 +20,7 @@ TRAITS = (
         "dpd",
         "make-before-break",
         "refuses-rekeys",
+        "policed",
         "second",
         "third",
     ),
@@ -28,15 +29,20 @@ TRAITS = (
 HABITS = ("talk", "receive", "idle")
 EXCHANGES = ("connect", "reauth", "rekey", "rekey-ike", "roam")
 """The actions in which a client waits for its gateway."""
+GATEWAY_REKEYS = ("gateway-rekey", "gateway-rekey-ike")
+EXPULSIONS = ("expel", "log-off")
+"""The operator ends a session, and the client does not leave by itself."""
 MEETING = (*EXCHANGES, "wake", "sleep", "new-port", "disconnect", "vanish")
 """The actions that a fault can meet."""
 
 AWAKE, ASLEEP, OFFLINE, VANISHED, REMOVED = "awake", "asleep", "offline", "vanished", "removed"
+UNAWARE = "asleep without a session"
 ACTIONS = {
-    **{verb: {AWAKE: AWAKE, ASLEEP: ASLEEP} for verb in (*HABITS, "new-port", "roam")},
+    **{verb: {AWAKE: AWAKE, ASLEEP: ASLEEP} for verb in (*HABITS, "new-port", "roam", *GATEWAY_REKEYS)},
+    **{verb: {AWAKE: OFFLINE, ASLEEP: UNAWARE} for verb in EXPULSIONS},
     **{verb: {AWAKE: AWAKE} for verb in ("download", "rekey", "rekey-ike", "reauth")},
     "sleep": {AWAKE: ASLEEP},
-    "wake": {ASLEEP: AWAKE},
+    "wake": {ASLEEP: AWAKE, UNAWARE: OFFLINE},
     "connect": dict.fromkeys((AWAKE, OFFLINE, VANISHED), AWAKE),
     "disconnect": {AWAKE: OFFLINE},
     "vanish": dict.fromkeys((AWAKE, ASLEEP), VANISHED),
@@ -52,7 +58,9 @@ _UNABLE = {
     "rekey": {"refuses-rekeys"},
     "new-port": {"ipv6"},
     "remove-user": {"apple"},  # It has a certificate, and no account.
-    "terminate": {"libreswan"},  # It would reconnect at once.
+    **{verb: {"libreswan"} for verb in ("terminate", *EXPULSIONS)},  # It would reconnect at once.
+    "gateway-rekey": {"refuses-rekeys"},
+    **{verb: {"policed"} for verb in ("sleep", "vanish")},  # DPD would end it at an unknown step.
 }
 _OF_IDLE_STANDBY = ("outer-isolated", "outer-filtered")
 
@@ -192,6 +200,7 @@ class History:
             "transport" not in traits or set(traits) <= {"transport", "public", "dpd", "second"},
             "`transport` goes only with dpd and second",
         )
+        _require("policed" not in traits or "site" in traits, "`policed` needs a site's own connection")
         _require("second" not in traits or self.layout != "pair", "a pair has no second address")
         _require(
             "third" not in traits or (self.layout == "sites" and "site" not in traits),

@@ -276,7 +276,7 @@ class Player:
         )
         views = {}
         for name, twins in self._clients.items():
-            client, tunnel = twins.client, twins.client.tunnel()
+            client, tunnel = twins.client, None if twins.client.is_expelled else twins.client.tunnel()
             gateway = tunnel.gateway if tunnel and self._record.is_redirected else client.user.server
             served = (
                 Served(len(ike_sas[each.name]), bool(peers & each.public_addresses())) for each in twins
@@ -284,7 +284,7 @@ class Player:
             views[name] = ClientView(
                 expected=Session(gateway, client.address) if name in self._probes.connected else None,
                 actual=tunnel and Session(tunnel.gateway, tunnel.inner_address),
-                twin_has_session=bool(twins.twin.tunnel()),
+                twin_has_session=bool(twins.twin.tunnel()) and not client.is_expelled,
                 served=tuple(served) if hosts else None,
                 is_protected=client.name in protected,
                 lacks_virtual_ip=client.user.has_virtual_ip

@@ -17,6 +17,7 @@ from tests.lab.acceptance.chaos.downloads import Download
 from tests.lab.acceptance.chaos.layouts import SERVER_6
 from tests.lab.acceptance.chaos.record import Lag
 from tests.lab.acceptance.gateway import Gateway
+from tests.lab.acceptance.network import shell
 from tests.lab.namespaces import socket_in
 
 UP, DOWN = "to the server", "from the server"
@@ -58,6 +59,11 @@ class Probes:
         self._stopping = threading.Event()
         self._thread = threading.Thread(target=self._run, daemon=True)
         self._thread.start()
+
+    def is_answered(self, device: Device) -> bool:
+        """Tell whether a ping through its tunnel gets a reply."""
+        ping = f"ping -c 3 -W 1 -I {device.address} {self._server_of(device)} || true"
+        return "bytes from" in shell(ping, namespace=device.name)
 
     def start_download(self, device: Device) -> bool:
         with contextlib.suppress(OSError):

@@ -1,0 +1,1 @@
+"""Ends sessions for `gossipsa disconnect`, and stores the ended ones across restarts."""

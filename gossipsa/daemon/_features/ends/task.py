@@ -1,0 +1,53 @@
+"""Carries out the core's effects on ended sessions, and serves the request `disconnect`."""
+
+from __future__ import annotations
+
+import logging
+import math
+from functools import partial
+
+import trio
+
+from gossipsa.backends.strongswan.adapter import Charon
+from gossipsa.core.model._ends import EndsRestored, RememberEnds, TerminateClient
+from gossipsa.daemon._features.ends.disconnect import disconnect
+from gossipsa.daemon._features.ends.end_file import EndFile
+from gossipsa.daemon._features.task import Daemon, Task
+from gossipsa.errors import IkeDaemonError
+from gossipsa.ikev2.header import decode_header
+
+logger = logging.getLogger(__name__)
+
+_SAVE_S = 0.5
+
+
+class EndsTask(Task):
+    def __init__(self, daemon: Daemon) -> None:
+        super().__init__()
+        self._daemon = daemon
+        self._file = EndFile(daemon.configuration().state_directory, report=daemon.report)
+        wanted, self._terminations = trio.open_memory_channel[TerminateClient](math.inf)
+        self.effects = {RememberEnds: self._file.keep, TerminateClient: wanted.send_nowait}
+        self.requests["disconnect"] = partial(disconnect, daemon)
+        if isinstance(daemon.ike, Charon):
+            requests = daemon.ike.follower.requests
+            requests.is_followed = True
+            self.hears_clients = lambda datagram: requests.hear(decode_header(datagram.data))
+
+    async def start(self, nursery: trio.Nursery) -> None:
+        await self._daemon.tell(EndsRestored(ends=tuple(self._file.ends)))
+        nursery.start_soon(self._file.run)
+        nursery.start_soon(self._terminate)
+
+    async def finish(self) -> None:
+        with trio.move_on_after(_SAVE_S):
+            await self._file.saved.wait()
+
+    async def _terminate(self) -> None:
+        """The core removes a client itself if this does not end it."""
+        async for effect in self._terminations:
+            try:
+                if isinstance(self._daemon.ike, Charon):
+                    await self._daemon.ike.terminate(effect.client)
+            except IkeDaemonError as error:
+                logger.info("charon has not terminated client %s: %s", effect.client.hex(), error)
