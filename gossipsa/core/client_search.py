@@ -33,8 +33,9 @@ class ClientSearch:
         if address is not None:
             self._text = str(address)
             self._traces.append(address.packed)
+        number = self._text.removeprefix("0x")
         try:
-            digits = bytes.fromhex(self._text.removeprefix("0x")) if self._is_number else b""
+            digits = bytes.fromhex(number[: len(number) & ~1]) if self._is_number else b""
         except ValueError:
             digits = b""
         if digits:

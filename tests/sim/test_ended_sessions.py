@@ -47,7 +47,7 @@ def test_delete_that_a_switchover_freezes_ends_the_session(delay_ms):
         (LAN, "g2 c3", "500 unplug g2 +8000; 3000 terminate c1 force; 4000 leave g1 +500"),
         (LAN, "g2 c3", "500 unplug g1 +8000; 5000 terminate c1 force; 6000 leave g2 +500"),
         (LAN, "g2 c1", "500 unplug g1 +9000; 5000 terminate c1 gently; 7000 kill g2 +500"),
-        (LAN, "g3 c1", "500 cutoff g2 all +6000; 3000 terminate c1 force; 4000 crash g1 +20000"),
+        (LAN, "g3 c1", "500 unplug g2 +6000; 3000 terminate c1 force; 4000 crash g1 +20000"),
         (REDIRECT, "g2 c1", "500 unplug g2 +8000; 3000 terminate c1 force; 4000 crash g1 +2000"),
         ("0 tickets 0", "g3 c1", "500 terminate c1 force; 1500 crash g1 +30000"),
         (ROUTE, "g3 c3", "500 cutoff g1 all +9000; 6000 disconnect c1 g2; 7000 kill g2 +500"),
