@@ -91,7 +91,8 @@ class _Author:
         """Clients and the operator act, a fault strikes, clients act again, and the fault is repaired."""
         dice, history = self._dice, self.history
         # Earlier releases lose a pending DELETE, and lack `gossipsa disconnect`.
-        verbs = _without(_VERBS, EXPULSIONS if history.previous else ())
+        has_previous = self.is_mixed or len(history.previous) > 1
+        verbs = _without(_VERBS, EXPULSIONS if has_previous else ())
         in_fault = _without(verbs, ("remove-user", "add-user", *GATEWAY_REKEYS))
         if history.layout == "sites":
             # A redirect needs the client's response, and a client knows only its own gateway's address.
