@@ -203,7 +203,7 @@ class InputRouter:
             case inputs.IkeDaemonStopped(is_hung=is_hung):
                 parts.ike_daemon.stopped(is_hung=is_hung)
                 if not is_hung:
-                    parts.ended_sessions.ike_daemon_exited()
+                    parts.ended_sessions.ike_daemon_exited(now_ns=now_ns)
                 parts.service_addresses.ike_daemon_changed()
                 parts.eligibility.ike_daemon_changed()
                 parts.outbox.report("ike-daemon-stopped")

@@ -85,8 +85,9 @@ def test_other_deletions_end_nothing(faults):
 
 @pytest.mark.parametrize("cut", ["unplug g1", "divide g1|g2,c1"])
 @pytest.mark.parametrize("end", ["timeout", "shutdown"])
-def test_cut_off_former_owner_ends_nothing_elsewhere(cut, end):
-    cluster = after(5, f"g2 c1; {LAN}; {QUIET}; 0 sleep c1 +22000; 500 {cut} +8000")
+@pytest.mark.parametrize("method", [LAN, ROUTE])
+def test_cut_off_former_owner_ends_nothing_elsewhere(method, cut, end):
+    cluster = after(6, f"g2 c1; {method}; {QUIET}; 0 sleep c1 +22000; 500 {cut} +8000")
     host = cluster.hosts["g1"]
     [known] = host.ike_daemon
     if end == "timeout":

@@ -101,7 +101,11 @@ class EndedSessions(FailoverComponent):
         end = SessionEnd(
             client=client, kind=kind, last=None if kind is EndKind.ORDERED else Ownership.of(record)
         )
+        if how is Deletion.FORCED and self._misses_gateways():
+            self._forced[client], self._forced_ns = None, now_ns
         if kind is EndKind.DOUBTFUL:
+            if how is Deletion.TIMEOUT or is_stopping:
+                self._leave_copies(client, now_ns)
             if record.former_owners and record.presumed is None:
                 self._ends.add(end)
             return
@@ -109,8 +113,13 @@ class EndedSessions(FailoverComponent):
         self._publish(end, (*(replicas or self._peers.live()[:_WITNESSES]), *context.owned.former))
         if kind is not EndKind.CLOSED:
             self._farewells.begin(record, may_be_ahead=False, now_ns=now_ns)
-        if how is Deletion.FORCED and self._misses_gateways():
-            self._forced[client], self._forced_ns = None, now_ns
+
+    def _leave_copies(self, client: ClientId, now_ns: int) -> None:
+        """An isolated gateway has no copies dropped, because a standby may be waiting for the client."""
+        if self._misses_gateways() and (
+            self._is_cut_off(now_ns) or self._isolation.is_presumed(now_ns=now_ns)
+        ):
+            self._replicator.release(client)
 
     def _kind_of(self, context: ClientContext, how: Deletion, *, is_stopping: bool, now_ns: int) -> EndKind:
         # Recovery gives the first epoch to a client whose record has come from its new owner.
@@ -138,10 +147,11 @@ class EndedSessions(FailoverComponent):
         """True if an unreachable gateway may be serving this one's clients."""
         return not all(map(self._peers.is_alive, self._isolation.last_failed))
 
-    def ike_daemon_exited(self) -> None:
+    def ike_daemon_exited(self, *, now_ns: int) -> None:
         """Take back the ends that were part of a shutdown. This gateway may be only a former owner."""
-        for end in filter(None, map(self._ends.get, self._forced)):
-            if end.kind is EndKind.TERMINATED:
+        for client in self._forced:
+            self._leave_copies(client, now_ns)
+            if (end := self._ends.get(client)) is not None and end.kind is EndKind.TERMINATED:
                 self._ends.retract(end)
 
     # Other gateways
