@@ -60,7 +60,7 @@ def run_daemon(
         ha_socket_directory: where to share the HA socket with its keeper, if no supervisor passes it in.
 
     Raises:
-        GracefulRestartError: the running daemon does not exit.
+        GracefulRestartError: the running daemon cannot be stopped, or this one has lost its successor.
         ConfigurationError: a file or socket named in the configuration cannot be used.
         AddressAbsentError: the host does not have the listen address, or not yet.
         KernelError: the kernel backend cannot be opened.
@@ -132,11 +132,12 @@ async def _run(
             )
         )
         async with trio.open_nursery() as nursery:
-            await nursery.start(_wait_for_signal, stop)
+            await nursery.start(_wait_for_signal, stop, successor)
             await nursery.start(_serve, service, stop, successor, nursery.cancel_scope)
             await nursery.start(_reload_on_hangup, service, stop)
             notify_supervisor(os.environ, "READY=1")
             await feed_watchdog(os.environ, pid=os.getpid(), is_well=service.is_well)
+    successor.check()
 
 
 async def _serve(
@@ -153,11 +154,12 @@ async def _serve(
 
 
 async def _wait_for_signal(
-    stop: trio.Event, *, task_status: trio.TaskStatus[None] = trio.TASK_STATUS_IGNORED
+    stop: trio.Event, successor: Successor, *, task_status: trio.TaskStatus[None] = trio.TASK_STATUS_IGNORED
 ) -> None:
     with trio.open_signal_receiver(signal.SIGTERM, signal.SIGINT) as signals:
         task_status.started()
         async for _ in signals:
+            successor.note_stop()
             stop.set()
             return
 

@@ -44,6 +44,7 @@ def _restart(options: argparse.Namespace) -> None:
     request = {"op": "restart"}
     if options.program is not None:
         request["program"] = str(options.program.absolute())
+    end_s = time.monotonic() + _WITHIN_S
     try:
         ask_daemon(admin_socket(options.config), request, within_s=_WITHIN_S)
     except DaemonRefusedError as error:
@@ -54,6 +55,11 @@ def _restart(options: argparse.Namespace) -> None:
             ) from None
         raise
     except DaemonUnreachableError:
+        if time.monotonic() >= end_s:
+            raise GossipsaError(
+                f"the restart has not finished within {_WITHIN_S:.0f} s, and continues. Check that the "
+                "disks answer, and see `journalctl -u gossipsa`"
+            ) from None
         after = _version_of_next(options.config)
         change = "" if after == before else f" (was {before})"
         print(f"The daemon has restarted, and runs version {after}{change}.")

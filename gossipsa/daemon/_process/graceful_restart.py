@@ -23,15 +23,13 @@ from gossipsa.errors import GossipsaError
 
 REPLACE = "--replace"
 """The option of `gossipsa run` that makes a process a successor."""
-_END_S = 60.0
-"""How long the old daemon may take to exit. It first finishes client operations in progress."""
 _WAITING_START = Path(__file__).with_name("waiting_start.py")
 _CREDENTIALS = struct.Struct("3i")
 """struct ucred: pid, uid, gid."""
 
 
 class GracefulRestartError(GossipsaError):
-    """The restart failed, and the old daemon is still running."""
+    """The restart failed. The old daemon keeps running, unless it had already begun to stop."""
 
 
 class Successor:
@@ -55,6 +53,7 @@ class Successor:
         # Record the descriptors now, before they are closed. They are numbered as in sd_listen_fds(3).
         self._sockets = {held.fileno(): name for name, held in inherited.items()}
         self._process: trio.Process | None = None
+        self._is_stopping = self._is_expected = False
         self._waits = False
         """True if the successor runs through `waiting_start.py`, so neither stops us nor feeds the
         watchdog.
@@ -65,6 +64,21 @@ class Successor:
         """The process ID of the successor; None if none is running."""
         is_there = self._process is not None and self._process.poll() is None
         return self._process.pid if self._process is not None and is_there else None
+
+    def note_stop(self) -> None:
+        """Record that this process has begun to stop, and whether a successor is to follow it."""
+        self._is_stopping, self._is_expected = True, self.pid is not None
+
+    def check(self) -> None:
+        """Raise GracefulRestartError if the successor has exited while this process was stopping for it.
+
+        A supervisor starts the service again only if this process fails.
+        """
+        if self._is_expected and self.pid is None:
+            raise GracefulRestartError(
+                "the new process exited while the old one was stopping; see the log for the reason. "
+                "Start gossipsa again unless systemd does"
+            )
 
     def farewell(self) -> str:
         """The sd_notify(3) message to send when this process exits."""
@@ -88,6 +102,8 @@ class Successor:
             )
         if self.pid is not None:
             raise GracefulRestartError(f"a restart is already in progress (new process {self.pid})")
+        if self._is_stopping:
+            raise GracefulRestartError("the daemon is stopping. Start it again when it has exited")
         self._waits = False
         if program is None:
             await self._run(_own_command())
@@ -100,6 +116,7 @@ class Successor:
             )
         else:
             await self._run_waiting(program)
+        self.check()
         raise GracefulRestartError(
             f"the new process exited with status {self._process and self._process.returncode}; see the log "
             "for the reason. The old process is still running"
@@ -188,8 +205,10 @@ def addressee(environment: Mapping[str, str]) -> int:
 def end_running(admin_socket: Path) -> None:
     """Terminate the daemon that listens on the admin socket, if any, and wait for it to exit.
 
+    There is no time limit: the daemon cannot take back its stop, so giving up would leave none.
+
     Raises:
-        GracefulRestartError: it does not exit in time, or belongs to another user.
+        GracefulRestartError: it belongs to another user.
     """
     pid = listening_process(admin_socket)
     if pid is None:
@@ -200,10 +219,7 @@ def end_running(admin_socket: Path) -> None:
         return
     try:
         signal.pidfd_send_signal(running, signal.SIGTERM)
-        if not select.select([running], [], [], _END_S)[0]:
-            raise GracefulRestartError(
-                f"the running gossipsa (process {pid}) did not exit within {_END_S:.0f} s"
-            )
+        select.select([running], [], [])
     except ProcessLookupError:
         pass
     except PermissionError:

@@ -7,6 +7,8 @@ import signal
 import socket
 import subprocess
 import sys
+import time
+from contextlib import suppress
 from pathlib import Path
 
 import pytest
@@ -14,9 +16,28 @@ from examples.demo.mesh_files import GatewayFiles
 
 from gossipsa.cli import main
 from gossipsa.cli.commands import EXIT_CONFIGURATION, EXIT_FAILED
-from tests.daemon.process.test_process import WAIT_S, Supervisor, change, events, files, running, supervisor
+from tests.daemon.process.test_process import (
+    WAIT_S,
+    Supervisor,
+    change,
+    events,
+    files,
+    running,
+    supervisor,
+    until,
+)
 
 __all__ = ["files", "supervisor"]
+
+_SLOW_TO_STOP = """
+import os, pathlib, sys, trio
+from gossipsa.cli import main
+from gossipsa.daemon._features.running import RunningFeatures
+RunningFeatures.finish = lambda _: trio.to_thread.run_sync(sys.stdin.read)
+pathlib.Path(sys.argv[3]).with_suffix(".pid").write_text(str(os.getpid()))
+sys.exit(main())
+"""
+"""A daemon whose stop lasts until its standard input ends."""
 
 
 def test_new_process_takes_over_with_the_supervisors_socket(
@@ -55,6 +76,47 @@ def test_process_that_cannot_start_takes_nobodys_place(
         assert daemon.poll() is None
         assert "daemon-stopping" not in events(files.events)
         assert main(["status", "--config", str(files.configuration)]) == 0
+
+
+@pytest.mark.parametrize(
+    "stop_s", [pytest.param(None, id="successor-dies"), pytest.param(62, marks=pytest.mark.long)]
+)
+def test_slow_stop_ends_with_a_successor_or_with_a_failure_that_systemd_restarts(
+    files: GatewayFiles,
+    supervisor: Supervisor,
+    monkeypatch: pytest.MonkeyPatch,
+    capsys: pytest.CaptureFixture[str],
+    stop_s: int | None,
+) -> None:
+    del supervisor.environment["WATCHDOG_USEC"]
+    monkeypatch.setattr("gossipsa.cli._system.restarting._WITHIN_S", 1)
+    config = ["--config", str(files.configuration)]
+    daemon = subprocess.Popen(
+        [sys.executable, "-c", _SLOW_TO_STOP, "run", *config],
+        env={**os.environ, **supervisor.environment},
+        stdin=subprocess.PIPE,
+        start_new_session=True,
+    )
+    try:
+        supervisor.wait_for("READY=1")
+        assert main(["restart", *config]) == EXIT_FAILED
+        assert "has not finished" in capsys.readouterr().err
+        until(lambda: "daemon-stopping" in events(files.events))
+        successor = int(files.configuration.with_suffix(".pid").read_text())
+        if stop_s:
+            time.sleep(stop_s)
+        else:
+            os.kill(successor, signal.SIGKILL)
+            until(lambda: main(["restart", *config]) and "is stopping" in capsys.readouterr().err)
+        daemon.communicate(timeout=WAIT_S)
+        assert daemon.returncode == (0 if stop_s else EXIT_FAILED)
+        if stop_s:
+            assert supervisor.wait_for("MAINPID=") == f"MAINPID={successor}"
+            supervisor.wait_for("READY=1")
+    finally:
+        with suppress(ProcessLookupError):
+            os.killpg(daemon.pid, signal.SIGKILL)
+        daemon.wait()
 
 
 @pytest.mark.skipif(os.geteuid() != 0, reason="a namespace of processes needs root")
