@@ -9,6 +9,7 @@ from collections.abc import Mapping, Sequence
 
 import trio
 
+from gossipsa.backends.services import child_environment
 from gossipsa.errors import KernelError
 
 _REASON_BYTES_MAX = 512
@@ -26,7 +27,7 @@ async def run_program(
             stdout=subprocess.DEVNULL,
             stderr=subprocess.PIPE,
             start_new_session=True,
-            env=environment,
+            env=child_environment() if environment is None else environment,
         )
     except OSError as error:
         return error.strerror or str(error)

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 import subprocess
 from collections.abc import Sequence
 from pathlib import Path
@@ -18,6 +19,15 @@ _GUARD_UNIT = "gossipsa-ha-guard.service"
 _RUNNING = Path("/run/systemd/system")
 _TIMEOUT_S = 60
 _REBOOT_TARGETS = ("reboot.target", "kexec.target", "soft-reboot.target")
+_SUPERVISION = ("NOTIFY_SOCKET", "WATCHDOG_PID", "WATCHDOG_USEC")
+
+
+def child_environment() -> dict[str, str]:
+    """Return the environment without the variables that systemd means for the main process.
+
+    systemctl reports its exit status to NOTIFY_SOCKET, and systemd logs a warning for each such message.
+    """
+    return {name: value for name, value in os.environ.items() if name not in _SUPERVISION}
 
 
 def has_systemd(unit: str) -> bool:
@@ -33,6 +43,11 @@ def unit_that_runs(units: Sequence[str]) -> str | None:
 def is_charon_restarting() -> bool:
     """Return True if systemd is restarting charon's unit, or rebooting the host."""
     return _will_start(*CHARON_UNITS, *_REBOOT_TARGETS)
+
+
+def is_shutting_down() -> bool:
+    """Return True if systemd is shutting the host down, or rebooting it."""
+    return _systemctl("is-system-running").stdout.strip() == "stopping"
 
 
 def is_gossipsa_expected() -> bool:
@@ -126,6 +141,7 @@ def _systemctl(*arguments: str) -> subprocess.CompletedProcess[str]:
             check=False,
             timeout=_TIMEOUT_S,
             start_new_session=True,
+            env=child_environment(),
         )
     except (OSError, subprocess.TimeoutExpired) as error:
         return subprocess.CompletedProcess(arguments, returncode=1, stdout="", stderr=str(error))

@@ -11,7 +11,7 @@ import subprocess
 from collections.abc import Iterable
 from contextlib import suppress
 
-from gossipsa.backends.services import CHARON_UNITS
+from gossipsa.backends.services import CHARON_UNITS, child_environment
 from gossipsa.errors import ConfigurationError
 
 _TIMEOUT_S = 10
@@ -30,7 +30,9 @@ def trusted_uids(names: Iterable[str]) -> frozenset[int]:
 def _unit_users() -> list[str]:
     command = ["systemctl", "show", "--property=User", "--value", *CHARON_UNITS]
     try:
-        shown = subprocess.run(command, capture_output=True, text=True, check=True, timeout=_TIMEOUT_S)
+        shown = subprocess.run(
+            command, capture_output=True, text=True, check=True, timeout=_TIMEOUT_S, env=child_environment()
+        )
     except (OSError, subprocess.SubprocessError):
         return []
     return shown.stdout.split()

@@ -12,6 +12,7 @@ from queue import Empty, SimpleQueue
 
 import msgspec
 
+from gossipsa.backends.services import is_gossipsa_expected, is_shutting_down
 from gossipsa.daemon._admin.admin_client import follow_daemon
 from gossipsa.daemon._features.notify.programs import AddressStates, Programs, log
 from gossipsa.daemon.config import Configuration, load_configuration
@@ -41,8 +42,10 @@ def run(configuration: Configuration) -> None:
             has_just_stopped = False
             continue
         if item is _Signal.TERMINATED:
-            if has_just_stopped:
+            if is_shutting_down():
                 programs.stop(keeps_addresses=False)
+            elif has_just_stopped and not is_gossipsa_expected():
+                programs.stop(keeps_addresses=True)
             return
         has_just_stopped = item is _Signal.DISCONNECTED
         if isinstance(item, AddressStates):

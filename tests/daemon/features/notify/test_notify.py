@@ -2,8 +2,11 @@
 
 import json
 import os
+import socket
+import subprocess
 import sys
 
+import msgspec
 import pytest
 import trio
 
@@ -78,7 +81,49 @@ def test_mistake_is_explained(tmp_path, text, advice):
         configured(tmp_path, text)
 
 
+@pytest.fixture
+def systemd(tmp_path, monkeypatch):
+    """A directory whose files are the answers of `systemctl`, by command."""
+    program = tmp_path / "systemctl"
+    program.write_text(f"#!/bin/sh\ncat {tmp_path}/$1\n")
+    program.chmod(0o755)
+    monkeypatch.setenv("PATH", str(tmp_path), prepend=os.pathsep)
+    return tmp_path
+
+
+@pytest.mark.parametrize(
+    ("states", "system", "job", "expected"),
+    [
+        (MASTER, "running", "restart", ""),
+        (MASTER, "degraded", "stop", ""),
+        (MASTER, "stopping", "stop", "STOP\n"),
+        (BACKUP, "running", "restart", ""),
+        (BACKUP, "running", "stop", "STOP\n"),
+    ],
+)
+def test_the_end_of_both_units_is_a_stop_only_if_the_gateway_stops(systemd, states, system, job, expected):
+    (systemd / "is-system-running").write_text(f"{system}\n")
+    (systemd / "list-jobs").write_text(f"7 gossipsa.service {job} waiting\n")
+    configuration = configured(systemd, '[admin]\nsocket = "admin"', table("echo $3"))
+    command = [sys.executable, "-m", "gossipsa", "notify", "--config", configuration.file]
+    with (
+        socket.create_server(str(configuration.admin_socket), family=socket.AF_UNIX) as daemon,
+        subprocess.Popen(command, stdout=subprocess.PIPE, text=True) as runner,
+    ):
+        try:
+            daemon.settimeout(60)
+            with daemon.accept()[0] as stream:
+                stream.sendall(msgspec.json.encode(states) + b"\n")
+                assert runner.stdout.readline()
+            # Its next attempt shows that it has noticed the end of the daemon.
+            daemon.accept()[0].close()
+        finally:
+            runner.terminate()
+        assert runner.stdout.read() == expected
+
+
 @pytest.mark.long
+@pytest.mark.usefixtures("systemd")
 async def test_moves_do_not_wait_for_a_program_and_none_is_missed(tmp_path):
     addresses = LoopbackAddresses(os.urandom)
     files = write_mesh(tmp_path, count=2, addresses=addresses, draw=os.urandom)
