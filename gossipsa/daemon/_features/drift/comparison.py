@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Iterable, Iterator, Mapping, Sequence
-from fnmatch import fnmatchcase
 from ipaddress import ip_address
 from itertools import combinations
 from typing import NamedTuple
@@ -195,9 +194,7 @@ class _Pair:
         return {address for address in self._addresses if any(_accepts(each, address) for each in listed)}
 
     def _is_ignored(self, place: _Place) -> bool:
-        item = f"{place.kind} {place.name}"
-        patterns = (pattern for each in self._both for pattern in each.ignore)
-        return any(fnmatchcase(item, it) or fnmatchcase(f"{item}: {place.setting}", it) for it in patterns)
+        return any(each.ignores(place.kind, place.name, place.setting) for each in self._both)
 
 
 def _items(inventory: Inventory, kind: str, *, in_files: bool = False) -> dict[str, Settings]:

@@ -79,6 +79,10 @@ def take_inventory(gateway: Inventory, listing: Listing, *, mesh: str) -> Invent
         items[POOL] = {name: each for name, each in items[POOL].items() if name not in ha_pools}
     for each in files[CONNECTION].values():
         each["pools"] = values("an ha pool" if name in ha_pools else name for name in each["pools"])
+    # A hash lets its receiver guess a weak secret.
+    for name, each in files[SECRET].items():
+        if gateway.ignores(SECRET, name, "secret"):
+            del each["secret"]
     gaps = [
         (CONNECTION if file in configuration.unreadable else AUTHORITY, f"cannot read {file} ({why})")
         for file, why in unreadable.items()

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import zlib
 from collections.abc import Iterable
+from fnmatch import fnmatchcase
 
 import msgspec
 
@@ -35,6 +36,10 @@ class Inventory(msgspec.Struct, frozen=True, kw_only=True):
     """The values that stand for this host: its addresses, and the subjects of its certificates."""
     gaps: tuple[tuple[str, str], ...] = ()
     """What is missing from the inventory: the kind, and the reason."""
+
+    def ignores(self, kind: str, name: str, setting: str) -> bool:
+        item = f"{kind} {name}"
+        return any(fnmatchcase(item, it) or fnmatchcase(f"{item}: {setting}", it) for it in self.ignore)
 
 
 def values(listed: Iterable[str]) -> tuple[str, ...]:

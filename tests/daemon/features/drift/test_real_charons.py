@@ -146,6 +146,13 @@ def test_proper_differences_are_allowed(a, b, old, new, gateway):
     assert said(**both) == list(gaps(both, own="a")) == []
 
 
+@pytest.mark.parametrize("pattern", ["secret eap-bob", "secret *: secret"])
+def test_nothing_that_is_sent_depends_on_an_ignored_secret(a, b, pattern):
+    changed = b.inventory("hunter2", "other", ignore=(pattern,))
+    assert changed == b.inventory(ignore=(pattern,))
+    assert said(a=a, b=changed) == list(gaps({"a": a, "b": changed}, own="a")) == []
+
+
 def test_each_gateway_has_its_own_ha_pool(hosts):
     a, b = (it.inventory("END", "pools {; own {; addrs = HOST; dns = 10.0.0.1; }; }") for it in hosts)
     assert "own" not in a.loaded["pool"]
