@@ -170,6 +170,7 @@ def test_a_local_user_cannot_bind_the_ha_port(found):
     assert found["ha_port"] == {when: ["refused"] * 3 for when in found["ha_port"]}
 
 
-def test_the_sandbox_hides_private_keys_and_allows_network_sysctls(found):
+def test_the_sandbox_hides_the_authority_key_but_not_charons_and_allows_network_sysctls(found):
     for seen in found["sandbox"]:
+        assert seen["hidden_charon_keys"] == []
         assert (seen["visible_keys"], seen["writable"]) == ([], ["/proc/sys/net/ipv4/ip_forward"])
