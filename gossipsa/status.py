@@ -371,6 +371,8 @@ class PoolStatus(msgspec.Struct, frozen=True, kw_only=True):
     """Why it could lease an address twice; empty if no cause is known."""
     gate_problem: str = ""
     """Why new clients cannot be delayed while addresses are being reserved; empty if they can."""
+    shortage: str = ""
+    """Why this gateway can refuse new clients although the pool has room; empty if no cause is known."""
 
 
 class Difference(msgspec.Struct, frozen=True, kw_only=True):

@@ -193,7 +193,8 @@ class Configuration:
     a failover, packets from the last interval can be replayed until the client is rekeyed."""
     admin_socket: Path = field(metadata=holds(Key("admin", "socket", path(ADMIN_SOCKET))))
     """The Unix socket through which commands such as `gossipsa status` talk to the daemon. It is created with
-    mode 0600."""
+    mode 0600. With `ike.reserve_leases`, the list of leases is stored beside it, so its directory should be
+    in memory, and must outlast a stop of gossipsa."""
     metrics_listen: Endpoint | None = field(
         default=None,
         metadata=holds(Key("metrics", "listen", endpoint(_METRICS_PORT, required=False)), reloads=True),

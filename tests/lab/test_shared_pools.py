@@ -22,7 +22,7 @@ def test_a_pair_leases_the_whole_pool_through_moves_and_faults(run_scenario):
     findings = run_scenario("shared_pool", timeout_s=300)
     assert_sound(findings, full="full")
     assert findings["pools"] == [
-        {"name": "leases", "size": 20, "leases": 20, "problem": "", "gate_problem": ""}
+        {"name": "leases", "size": 20, "leases": 20, "problem": "", "gate_problem": "", "shortage": ""}
     ]
     assert max(findings["handshakes"].values()) < 20
 
@@ -64,3 +64,20 @@ def test_reservations_keep_no_client_out_without_need(run_scenario):
 @pytest.mark.long
 def test_a_renamed_pool_leases_no_address_that_is_in_use(run_scenario):
     assert_sound(run_scenario("renamed_pool", timeout_s=200))
+
+
+WHOLE_POOL = [f"10.99.1.{number}" for number in range(10, 18)]
+
+
+@pytest.mark.long
+def test_an_upgrade_and_a_rollback_cost_no_address(run_scenario):
+    findings = run_scenario("rolled_back_pool", timeout_s=300)
+    assert (findings["filled"], findings["failures"]) == ([WHOLE_POOL] * 2, [])
+
+
+@pytest.mark.long
+def test_a_bad_disk_costs_no_address_and_lost_ones_are_reported(run_scenario):
+    findings = run_scenario("pool_on_bad_disk", timeout_s=500)
+    assert (findings["filled"], findings["failures"]) == ([WHOLE_POOL] * 3, [])
+    assert "has room" not in findings["when_full"]
+    assert "has room" in findings["without_ledger"]

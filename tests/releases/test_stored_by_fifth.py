@@ -38,7 +38,7 @@ def stored(tmp_path_factory: pytest.TempPathFactory) -> Path:
 
 def test_leases_and_their_gate_open(stored: Path) -> None:
     parked = {2: Identity(2, b"carol")}
-    assert LedgerFile(stored / "state").read("12:34") == {
+    assert LedgerFile(stored / "state", stored / "admin.sock").read("12:34") == {
         "staff": Ledger(Range(ip_address("10.99.0.1"), 254), top=8, held=0xF0, given=0x0F, parked=parked),
         "staff6": Ledger(Range(ip_address("2001:db8::1"), 1 << 20), is_unsure=True),
     }

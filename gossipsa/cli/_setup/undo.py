@@ -236,6 +236,7 @@ def _delete_membership(configuration: Configuration) -> None:
     for file in (
         *keys,
         key_file(configuration),
+        ledger_file.runtime_file(configuration.admin_socket),
         *(configuration.state_directory / each for each in _MESH_STATE),
     ):
         file.unlink(missing_ok=True)

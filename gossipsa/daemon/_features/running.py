@@ -69,7 +69,8 @@ class RunningFeatures:
             await task.before_stop()
 
     async def finish(self) -> None:
-        for task in self._tasks:
+        # Leasing must go on while the later tasks wait for the disk.
+        for task in reversed(self._tasks):
             await task.finish()
 
     def reloaded(self) -> None:

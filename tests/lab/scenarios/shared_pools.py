@@ -1,22 +1,29 @@
 """Two gateways have the same ordinary pool."""
 
 import json
+import os
 import re
 import socket
+import stat
 import subprocess
 import time
-from contextlib import suppress
+from contextlib import chdir, contextmanager, suppress
 from pathlib import Path
+from types import SimpleNamespace
 from typing import Any
 
+from gossipsa.cli._common.asking import admin_socket
+from gossipsa.daemon._admin.admin_client import ask_daemon
 from tests.lab import topology
 from tests.lab.client_kind import ClientKind
 from tests.lab.gossipsa_node import filter_mesh
+from tests.lab.kernel_warnings import expect_earlier_release
 from tests.lab.laboratory import Laboratory
 from tests.lab.namespaces import socket_in
 from tests.lab.strongswan import CHILD
 from tests.lab.vici_client import ViciError
 from tests.lab.waiting import wait_until
+from tests.releases.earlier_release import LATEST, ROOT
 
 _RESERVES = "reserve_leases = true\n"
 _DHCP_RELEASE = bytes([99, 130, 83, 99, 53, 1, 7])
@@ -73,6 +80,41 @@ class _Pair:
             ]
         self.steps[what] = found
         print(what, new, flush=True)
+
+    def restart(self, name, release=ROOT):
+        """A crash leaves the next daemon less than a stop does."""
+        time.sleep(3)
+        self.lab.nodes[name].kill()
+        with chdir(release):
+            self.lab.nodes[name].start()
+        wait_until(lambda: self.lab.nodes[name].sees_all_members(["c"]), timeout_s=60, what="the mesh")
+        self.lab.wait_replicated(copies=1)
+        time.sleep(3)
+
+    def move(self, old, new):
+        """Move both addresses. A drain would wait for the disk."""
+        for name in "ab":
+            request = {
+                "op": "address",
+                "action": "move",
+                "to": new,
+                "address": str(topology.GATEWAY[name].service(4)),
+            }
+            ask_daemon(admin_socket(self.lab.nodes[old].configuration), request)
+            self.lab.wait_until_held(name, by=new, timeout_s=20)
+        time.sleep(3)
+
+    def disconnect_all(self):
+        with self.lab.client_host.vici() as vici:
+            for name in self.leases():
+                vici.request("terminate", {"ike": name})
+        time.sleep(8)
+
+    def fill(self):
+        """Connect new clients until one is refused. Returns the addresses in use."""
+        while self.lab.connect_newcomer(next(self._waiting).name):
+            time.sleep(1)
+        return sorted(self.leases().values())
 
     def findings(self, **more):
         logs = {name: self.lab.gateways[name].log.read_text() for name in "ab"}
@@ -267,6 +309,82 @@ def renamed_pool(results: Path) -> dict[str, Any]:
         time.sleep(3)
         pair.step("renamed", 6, via="b")
         return pair.findings()
+
+
+@contextmanager
+def _small_pool(results, release=ROOT):
+    """Gateway a serves three clients from a pool of eight, and b has no address."""
+    with Laboratory(results, clients=3, bystanders=0, newcomers=36, kind=ClientKind(service="lan")) as lab:
+        pair = _Pair(lab, "10.99.1.10-10.99.1.17")
+        with chdir(release):
+            pair.start()
+        pair.drain("b")
+        lab.connect_clients()
+        lab.wait_replicated(copies=1)
+        yield pair
+
+
+def rolled_back_pool(results: Path) -> dict[str, Any]:
+    """A gateway goes from 0.5.0 to this version and back, each time with the leases of moved clients."""
+    expect_earlier_release(results)
+    with _small_pool(results, LATEST.source()) as pair:
+        filled = []
+        for release in (ROOT, LATEST.source()):
+            pair.move("a", "b")
+            pair.restart("a", release)
+            pair.disconnect_all()
+            pair.move("b", "a")
+            filled.append(pair.fill())
+        return pair.findings(filled=filled)
+
+
+rolled_back_pool.roots = (SimpleNamespace(path=LATEST.directory, make=LATEST.source),)  # type: ignore[attr-defined]
+
+
+def pool_on_bad_disk(results: Path) -> dict[str, Any]:
+    """gossipsa restarts while its state directory is read-only, full or frozen, then without its ledger."""
+    with _small_pool(results) as pair:
+        directory, filled = pair.lab.nodes["a"].configuration.parent, []
+
+        def shell(script):
+            subprocess.run(["sh", "-ec", script], cwd=directory, check=True)
+
+        def refill():
+            pair.disconnect_all()
+            pair.move("b", "a")
+            return pair.fill()
+
+        # Opening the device loads its module.
+        os.mknod(directory / "loop-control", stat.S_IFCHR, os.makedev(10, 237))
+        shell(": < loop-control; mkfs.ext4 -q -d state image 8M; mount -o loop image state")
+        for damage, repair in (
+            ("mount -o remount,ro state", "mount -o remount,rw state"),
+            ("! cat /dev/zero > state/filler", "rm state/filler"),
+        ):
+            shell(damage)
+            pair.move("a", "b")
+            pair.restart("a")
+            filled.append(refill())
+            shell(repair)
+        pair.move("a", "b")
+        # A process that waits for a frozen disk cannot be killed.
+        time.sleep(3)
+        pair.lab.nodes["a"].stop()
+        shell("rm state/lease*; fsfreeze -f state")
+        try:
+            pair.restart("a")
+            filled.append(refill())
+        finally:
+            shell("fsfreeze -u state")
+        when_full = pair.cli("a", "status")
+        pair.move("a", "b")
+        pair.lab.nodes["a"].stop()
+        shell("rm admin.sock.leases")
+        pair.restart("a")
+        refill()
+        time.sleep(5)
+        shell("umount -l state")
+        return pair.findings(filled=filled, when_full=when_full, without_ledger=pair.cli("a", "status"))
 
 
 def dhcp_pool(results: Path) -> dict[str, Any]:

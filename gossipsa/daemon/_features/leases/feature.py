@@ -40,6 +40,10 @@ class LeasesFeature(Feature):
                     cause = f"pool {pool.name!r} has no address left for new clients"
                     remedy = "add a pool to the connection"
                     yield reason(Condition.CHECK_WARNING, Check.POOLS, status.name, cause, remedy)
+                elif pool.shortage:
+                    cause = f"pool {pool.name!r} has room, but can refuse new clients: {pool.shortage}"
+                    remedy = "check the disks and /run, then restart strongSwan on this gateway"
+                    yield reason(Condition.CHECK_PROBLEM, Check.POOLS, status.name, cause, remedy)
 
     def metrics(self, status: GatewayStatus) -> Iterable[Family]:
         sizes = {each.name: each.size for each in status.pools}

@@ -6,18 +6,16 @@ rules before charon starts, because at boot that can be earlier than gossipsa.
 
 from __future__ import annotations
 
-import logging
 import os
 import shutil
 from pathlib import Path
 
 import trio
 
+from gossipsa._input.input_files import file_bytes
 from gossipsa.backends.strongswan.settings import POOL_FALLBACK_S
 from gossipsa.daemon.doctor.host_facts import udp_listeners
 from gossipsa.key_files import replace_file
-
-logger = logging.getLogger(__name__)
 
 FILE_NAME = "lease-gate.nft"
 _TABLE = "table inet gossipsa_leases"
@@ -62,17 +60,18 @@ class Gate:
         self.is_needed = os.path.exists(self._file)
         self.problem = ""
 
-    def store(self, *, is_needed: bool) -> None:
-        """Say whether charon's next start needs the gate."""
-        if is_needed != self._is_stored:
-            self._is_stored = self.is_needed = is_needed
-            try:
-                if is_needed:
-                    replace_file(self._file, self._rules.encode())
-                elif self._file.exists():
-                    self._file.unlink()
-            except OSError as error:
-                logger.warning("%s: cannot be changed: %s", self._file, error.strerror)
+    async def store(self) -> None:
+        """Store the rules for charon's next start, or delete them. Waits for the disk, and raises OSError."""
+        if (is_needed := self.is_needed) != self._is_stored:
+            await trio.to_thread.run_sync(self._store, is_needed, abandon_on_cancel=True)
+            self._is_stored = is_needed
+
+    def _store(self, is_needed: bool) -> None:
+        rules, exists = self._rules.encode(), self._file.exists()
+        if is_needed and not (exists and file_bytes(self._file) == rules):
+            replace_file(self._file, rules)
+        elif exists and not is_needed:
+            self._file.unlink()
 
     def forget(self) -> None:
         """Make the next `set` act: charon's unit may have closed the gate, or it may have expired."""

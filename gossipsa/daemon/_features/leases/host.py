@@ -50,8 +50,9 @@ class LeaseHost(LeaseWatcher):
         self._placeholders = Placeholders(
             follower, (Endpoint(each, self._gateway.ike_port) for each in dict.fromkeys(addresses))
         )
-        self._file, self._run = LedgerFile(directory), charon_run(settings.vici_path)
-        saved = self._file.read(self._run) if settings.reserve_leases else {}
+        self.file = LedgerFile(directory, configuration.admin_socket)
+        self._run = charon_run(settings.vici_path)
+        saved = self.file.read(self._run) if settings.reserve_leases else {}
         self.keepers = {name: Keeper(name, ledger, self) for name, ledger in saved.items()}
         self.pools: dict[str, Pool] = {}
         self._imported: dict[ClientId, set[IpAddress]] = {}
@@ -236,4 +237,4 @@ class LeaseHost(LeaseWatcher):
         await self.gate.set(is_closed=True)
 
     async def save(self) -> None:
-        await self._file.write(self._run, {name: each.ledger for name, each in self.keepers.items()})
+        await self.file.write(self._run, {name: each.ledger for name, each in self.keepers.items()})

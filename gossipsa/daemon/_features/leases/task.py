@@ -50,6 +50,8 @@ _HEARING_S = 1.5
 """How long a daemon that has started waits for further gateways."""
 _CLASH_S = 3.0
 """How long two clients must share an address before one is disconnected."""
+_STARVED_S, _STALLED_S = 10.0, 60.0
+"""How long the holder may lack free addresses, and how long a round may take, before the status says so."""
 
 
 class LeasesTask(Task):
@@ -67,6 +69,9 @@ class LeasesTask(Task):
         self._scanned: dict[Range, int] = {}
         self._scanned_s = -math.inf
         self._exposed_s: dict[str, float] = {}
+        self._starved_s: dict[str, float] = {}
+        self._round_began_s = math.inf
+        self._round_ended = trio.Event()
         self._newcomers: dict[ClientId, int] = {}
         """When each connected, in Unix milliseconds."""
         self._clashing_s: dict[ClientId, float] = {}
@@ -74,10 +79,11 @@ class LeasesTask(Task):
 
     async def start(self, nursery: trio.Nursery) -> None:
         nursery.start_soon(self._host.exchange.answer)
+        nursery.start_soon(self._store)
         if self._settings.reserve_leases:
             nursery.start_soon(self._keep)
         else:
-            self._host.gate.store(is_needed=False)
+            self._host.gate.is_needed = False
             nursery.start_soon(self._watch)
 
     async def finish(self) -> None:
@@ -109,7 +115,7 @@ class LeasesTask(Task):
 
     def _notice_restart(self) -> None:
         if self._host.charon_started():
-            self._is_ready, self._failures = False, 0
+            self._is_ready, self._failures, self._starved_s = False, 0, {}
             self._host.gate.forget()
 
     async def _pause(self, seconds: float) -> None:
@@ -117,6 +123,21 @@ class LeasesTask(Task):
         with trio.move_on_after(seconds):
             await self._wake.wait()
         self._wake = trio.Event()
+
+    async def _store(self) -> None:
+        """Update the state directory. No round waits for this, because the disk may hang."""
+        has_warned = False
+        while True:
+            self._round_ended = trio.Event()
+            for store in (self._host.file.link, self._host.gate.store):
+                try:
+                    await store()
+                except OSError as error:
+                    if not has_warned:
+                        directory = self._daemon.configuration().state_directory
+                        logger.warning("%s: cannot be written: %s", directory, error.strerror)
+                    has_warned = True
+            await self._round_ended.wait()
 
     async def _watch(self) -> None:
         while True:
@@ -135,7 +156,7 @@ class LeasesTask(Task):
                     await host.gate.close_for_next_start()
                 await self._pause(POOL_FALLBACK_S / 2)
                 continue
-            session = follower.session
+            session, self._round_began_s = follower.session, trio.current_time()
             with RequestBoundary("reservation of leases", self._daemon.report) as boundary:
                 try:
                     async with self._in_round:
@@ -143,6 +164,8 @@ class LeasesTask(Task):
                     self._failures = 0
                 except IkeDaemonError as error:
                     self._failed(str(error))
+            self._round_began_s = math.inf
+            self._round_ended.set()
             if boundary.failure:
                 self._failed(boundary.failure)
             if self._failures:
@@ -181,7 +204,7 @@ class LeasesTask(Task):
             return
         await host.follow_pools(session, is_loaded=is_loaded)
         awaits_pools = not is_loaded and (host.survey.expects_pools or host.gate.is_needed)
-        host.gate.store(is_needed=bool(host.keepers) or awaits_pools)
+        host.gate.is_needed = bool(host.keepers) or awaits_pools
         await self._date_newcomers()
         await self._resolve_clashes()
         plans, errors = {}, []
@@ -201,10 +224,12 @@ class LeasesTask(Task):
             now_s < self._clashing_s.get(client, -math.inf) + 2 * _CLASH_S for client in self._losers
         )
         self._is_ready = self._is_ready or is_loaded
-        is_starved = any(plan.is_starved for plan in plans.values())
+        self._starved_s = {
+            name: self._starved_s.get(name, now_s) for name, plan in plans.items() if plan.is_starved
+        }
         if session is self._charon.follower.session:
             is_early = host.gate.is_needed and not self._is_ready
-            await host.gate.set(is_closed=is_early or bool(self._exposed_s) or is_starved or is_ending)
+            await host.gate.set(is_closed=is_early or bool(self._exposed_s or self._starved_s) or is_ending)
         if errors:
             raise IkeDaemonError(errors[0])
 
@@ -252,6 +277,7 @@ class LeasesTask(Task):
                 leases=self._lease_count(pool),
                 problem=problem,
                 gate_problem=self._host.gate.problem,
+                shortage=self._shortage(pool),
             )
             for pool in self._host.survey.pools
             if (problem := self._problem(pool)) or pool.connections
@@ -269,6 +295,15 @@ class LeasesTask(Task):
         if addresses not in self._scanned:
             self._scanned[addresses] = len(addresses.offsets({*owned, *copied}))
         return self._scanned[addresses]
+
+    def _shortage(self, pool: Pool) -> str:
+        if pool.name in self._host.keepers and self._charon.follower.is_up:
+            now_s = trio.current_time()
+            if now_s > self._starved_s.get(pool.name, math.inf) + _STARVED_S:
+                return "charon has no free address"
+            if now_s > self._round_began_s + _STALLED_S:
+                return "gossipsa is waiting for charon or a disk, and releases no addresses"
+        return ""
 
     def _problem(self, pool: Pool) -> str:
         host = self._host
