@@ -49,6 +49,8 @@ from gossipsa.wire.levels import OLDEST_LEVEL
 from gossipsa.wire.sessions import Channel, Sessions
 
 _PLACEMENT_INTERVAL_NS = 1_000_000_000
+_STALL_NS, _OVERDUE_NS = 400_000_000, 50_000_000
+"""A gap between two runs that can cost a service address, and the missed deadline that makes it a stall."""
 _DEPARTURES = ("client-released", "client-handed-over")
 _DATAGRAMS = frozenset({SendDatagram})
 
@@ -270,7 +272,10 @@ class Gateway:
 
     def handle_all(self, events: Iterable[inputs.Input], *, now_ns: int) -> tuple[Effect, ...]:
         """Handle several waiting inputs in one run, so that the end-of-run work is done only once."""
-        now_ns = self._last_run_ns = self._time.read(now_ns)
+        now_ns = self._time.read(now_ns)
+        if now_ns - self._last_run_ns >= _STALL_NS:
+            self._check_for_stall(now_ns)
+        self._last_run_ns = now_ns
         self._keyring.calendar.advance(now_ns)
         self._is_about_clients = self._clients_due_ns is not None and now_ns >= self._clients_due_ns
         self._are_clients_due |= self._is_about_clients
@@ -295,6 +300,12 @@ class Gateway:
                 if effect.event in _DEPARTURES and effect.client and self._drain_state.reasons:
                     self._left_in_drain.add(effect.client)
         return tuple(effects)
+
+    def _check_for_stall(self, now_ns: int) -> None:
+        """Notice a stall before the first input. SWIM may notice it only after clients' waiting packets."""
+        due_ns = self.next_deadline_ns()
+        if due_ns is not None and self._time.on_clock(now_ns) - due_ns >= _OVERDUE_NS:
+            self._clients.service_addresses.resume(now_ns)
 
     def next_deadline_ns(self) -> int | None:
         """Return when `TimerDue` must be passed next, which may be in the past. None before `Started`."""

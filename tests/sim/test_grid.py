@@ -50,7 +50,6 @@ _KNOWN_LOSSES = {
     "lan-3-phone-long-unplug": "only the unplugged former owner knows that the client has left its NAT",
     "route-3-phone-pause": "only the stalled former owner knows that the client has left its NAT",
     "route-3-busy-long-crash": "a client that roams 30 ms before the crash is not found at its new address",
-    "route-3-phone-target-pause": "the new holder stalls as the phone wakes, and the next deletes the IKE_SA",
     **dict.fromkeys(
         (f"tickets-{gateways}-phone-{fault}" for gateways in (2, 3) for fault in ("crash", "long-crash")),
         "nobody asks for the ticket of a client that sleeps until its gateway has rebooted",

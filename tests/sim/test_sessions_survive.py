@@ -55,3 +55,13 @@ def test_client_with_a_ticket_that_refuses_the_rekey_soon_creates_a_child_sa() -
 def test_client_that_was_restored_without_a_child_sa_can_create_one() -> None:
     rekeys = "0 quirk c1 windows; 0 rekey c1 esp; 3927 rekey c1 esp"
     served(f"g2 c1; 0 service lan; {rekeys}; 35 crash g1 +7380; 3615 charon g2 +3043", 71)
+
+
+_PHONE = "0 quirk c1 android; 0 quirk c1 nat"
+
+
+@pytest.mark.parametrize("method", ["route", "lan"])
+def test_holder_that_stalls_briefly_as_a_phone_wakes_sends_it_no_request(method: str) -> None:
+    served(
+        f"g3 c1; 0 service {method}; 500 drain g1 +9000; {_PHONE}; 0 sleep c1 +9000; 9002 pause g3 +1000", 213
+    )

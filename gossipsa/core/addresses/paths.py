@@ -95,8 +95,9 @@ class PathProbes:
         self._now_ns = now_ns
 
     def stood_still(self) -> None:
-        """Distrust the packets that have waited in the sockets during a stall. The address may have moved."""
+        """Distrust the packets from before and during a stall. The address may have moved."""
         self._stale_until_ns = self._now_ns + _BACKLOG_NS
+        self._opened_ns.clear()
         for test in self._tests.values():
             test.first_ns = None
 

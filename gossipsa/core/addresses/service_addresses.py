@@ -73,8 +73,6 @@ HEARING_NS = 1_500 * _MS
 """After our start, a holder has advertised its addresses within this time of becoming reachable."""
 _HEARING_MAX_NS = 10 * _S
 _REVIEW_NS = 1 * _S
-_STALLED_NS = _REVIEW_NS + 500 * _MS
-"""A gap this long between two runs was a stall."""
 _TAKING_NS = 15 * _S
 """How long another standby has to take an address before we watch it again."""
 _FAILED_NS = 30 * _S
@@ -219,11 +217,14 @@ class ServiceAddresses(AddressComponent):
 
     def advance(self, now_ns: int) -> None:
         """Set the current time at the start of a run of the core."""
-        before_ns, self._now_ns = self._now_ns, now_ns
+        self._now_ns = now_ns
         self.places.advance(now_ns)
-        if before_ns and now_ns - before_ns >= _STALLED_NS:
-            # mark: packets-from-a-stall-ignored
-            self.paths.stood_still()
+
+    def resume(self, now_ns: int) -> None:
+        """Begin the first run after a stall, during which other gateways may have taken the addresses."""
+        self.advance(now_ns)
+        # mark: packets-from-a-stall-ignored
+        self.paths.stood_still()
 
     def ike_daemon_changed(self, *, has_clients: bool = False) -> None:
         """Handle a start or stop of the IKE daemon.
