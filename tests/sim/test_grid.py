@@ -46,9 +46,6 @@ _IN_CI = {
 _WEEKS = 4
 """`make test-full` runs each of the other rows once in this many weeks."""
 _KNOWN_LOSSES = {
-    "lan-2-phone-pause": "only the stalled former owner knows that the client has left its NAT",
-    "lan-3-phone-long-unplug": "only the unplugged former owner knows that the client has left its NAT",
-    "route-3-phone-pause": "only the stalled former owner knows that the client has left its NAT",
     "route-3-busy-long-crash": "a client that roams 30 ms before the crash is not found at its new address",
     **dict.fromkeys(
         (f"tickets-{gateways}-phone-{fault}" for gateways in (2, 3) for fault in ("crash", "long-crash")),

@@ -65,3 +65,18 @@ def test_holder_that_stalls_briefly_as_a_phone_wakes_sends_it_no_request(method:
     served(
         f"g3 c1; 0 service {method}; 500 drain g1 +9000; {_PHONE}; 0 sleep c1 +9000; 9002 pause g3 +1000", 213
     )
+
+
+@pytest.mark.parametrize(
+    ("schedule", "seed"),
+    [
+        (f"g2 c1; 0 service lan; 500 pause g1 +2000; {_PHONE}; 490 roam c1 public", 505),
+        (f"g3 c1; 0 service lan; 500 unplug g1 +6000; {_PHONE}; 490 roam c1 public", 916),
+        ("g3 c1; 0 service route; 500 pause g1 +2000; 0 quirk c1 android; 490 roam c1 nat", 949),
+    ],
+)
+@pytest.mark.installs_singly
+def test_new_owner_learns_from_the_former_one_that_a_client_has_crossed_a_nat(
+    schedule: str, seed: int
+) -> None:
+    served(schedule, seed)

@@ -64,6 +64,8 @@ class Due(IntEnum):
     """A presumed client has answered from an address that the IKE daemon does not know."""
     OWN_REKEY = auto()
     """_quiet_clients.py: suspend a rekey that the client has not answered."""
+    LATE_UPDATE = auto()
+    """late_rekeys.py: reinstall a client with the encapsulation that its former owner negotiated."""
 
 
 class Deadlines:

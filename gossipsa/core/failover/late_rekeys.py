@@ -14,6 +14,9 @@ only the former owner had. The IKE daemon cannot be told to create a CHILD_SA on
 owner reinstalls the deleted one with random keys, and rekeys it. The client answers CHILD_SA_NOT_FOUND, and
 the IKE daemon then creates a new CHILD_SA (RFC 7296 section 2.25). That would interrupt other CHILD_SAs, and
 the client may have closed this one on purpose, so it is done only if none is left.
+
+The former owner may also have answered an address update that took the client into or out of a NAT. The client
+does not repeat it, so the new owner reinstalls the client with the encapsulation in that gateway's record.
 """
 
 from __future__ import annotations
@@ -37,14 +40,19 @@ from gossipsa.identifiers import ClientId
 from gossipsa.ikev2._empty_messages import is_empty
 from gossipsa.ikev2.errors import IkeMessageError
 from gossipsa.ikev2.message import open_message, peek_header
+from gossipsa.ikev2.nat_detection import is_encapsulated
 from gossipsa.ikev2.payloads import Delete
 from gossipsa.ikev2.registry import ProtocolId
 from gossipsa.ikev2.rekey_support import refuses_child_rekeys
 from gossipsa.ikev2.sa_keys import ike_keys_of
-from gossipsa.ipsec.security_association import ChildSa, ClientState, IkeSpis
+from gossipsa.ipsec.security_association import ChildSa, ClientState, IkeSa, IkeSpis
 
 _DELETION_NS = 1_000_000_000
 """By then the IKE daemon has reported a deletion, and a client that disconnects has deleted its IKE_SA."""
+_YIELDED_NS = 300_000_000
+"""By then the former owner has heard of the new one. A client that is being reinstalled is not announced."""
+_NAT_CONDITIONS = 0b1111
+"""The bits of `IkeSa.conditions` that an address update sets: `NatCondition`, and charon's summary of them."""
 
 
 class _Probe(msgspec.Struct):
@@ -66,11 +74,17 @@ class LateRekeys(FailoverComponent):
         """The probed client, by the IKE_SA of its probe."""
         self._deleted: dict[ClientId, tuple[ChildSa, ...]] = {}
         """The inherited CHILD_SAs that each client has just asked to delete."""
+        self._updated: dict[ClientId, IkeSa] = {}
+        """The former owner's view of each client that is waiting for another encapsulation."""
         self._deadlines.on(Due.LATE_REKEY, self._timed_out)
+        self._deadlines.on(Due.LATE_UPDATE, self._follow_update)
 
     def hear_of_record(self, case: ClientContext, record: ClientRecord, *, now_ns: int) -> None:
-        """Start a probe if a record with a lower epoch has a successor of an owned client's IKE_SA."""
+        """Look for an owned client's address update or IKE_SA rekey in a record with a lower epoch."""
         local, spis = case.ike_sa.local, record.state.ike_sa.spis
+        if _has_missed_update(case, record.state.ike_sa):
+            self._updated[case.client] = record.state.ike_sa
+            self._deadlines.set(Due.LATE_UPDATE, case, now_ns + _YIELDED_NS)
         if not _has_unknown_successor(case.record.state, record.state):
             return
         if not self._advertised_addresses.is_address_here(local.address):
@@ -187,6 +201,36 @@ class LateRekeys(FailoverComponent):
             attempt.with_address = ike_sa.local.address
         self.take_again(context, record, attempt, now_ns)
 
+    def _follow_update(self, context: ClientContext, now_ns: int) -> None:
+        """Take an owned client over again, with the result of its address update at the former owner."""
+        theirs = self._updated.pop(context.client, None)
+        if theirs is None or not context.is_ours or not _has_missed_update(context, theirs):
+            return
+        ours, address = context.record, context.ike_sa.local.address
+        if not self._advertised_addresses.is_address_here(address):
+            return
+        if context.state is not State.OURS or context.is_contested or context.is_asked:
+            self._updated[context.client] = theirs
+            self._deadlines.set(Due.LATE_UPDATE, context, now_ns + _YIELDED_NS)
+            return
+        detail = "the client roamed across a NAT with its former owner, and is being reinstalled"
+        self._outbox.report("client-ahead", client=context.client, detail=detail)
+        nat = theirs.conditions & _NAT_CONDITIONS
+        ike_sas = tuple(
+            msgspec.structs.replace(each, conditions=each.conditions & ~_NAT_CONDITIONS | nat)
+            for each in ours.state.ike_sas
+        )
+        state = msgspec.structs.replace(ours.state, ike_sas=ike_sas)
+        if _is_ahead(theirs, state.ike_sa):
+            state = state.with_message_ids(
+                initiator=state.ike_sa.message_id_initiator, responder=theirs.message_id_responder
+            )
+        record = msgspec.structs.replace(ours, state=state)
+        attempt = TakeoverAttempt.of(record)
+        attempt.released, attempt.with_address = True, address
+        attempt.heard_at(context.remote)
+        self.take_again(context, record, attempt, now_ns)
+
     def take_again(
         self, context: ClientContext, record: ClientRecord, attempt: TakeoverAttempt, now_ns: int
     ) -> None:
@@ -223,6 +267,28 @@ def _deleted_by(data: bytes, context: ClientContext) -> list[ChildSa]:
     deletes = (each for each in message.payloads if isinstance(each, Delete))
     spis = {int.from_bytes(spi) for each in deletes if each.protocol == ProtocolId.ESP for spi in each.spis}
     return [each for spi, each in inherited.items() if spi in spis]
+
+
+def _has_missed_update(context: ClientContext, theirs: IkeSa) -> bool:
+    """True if a former owner has negotiated another encapsulation for the client's present address.
+
+    A presumed owner yields to such a record instead (conflict.py).
+    """
+    taken, ours = context.whereabouts.taken, context.ike_sa
+    if taken is None or context.owned.is_presumed or not _is_ahead(theirs, taken.state.ike_sa):
+        return False
+    is_same_path = (theirs.local.address, theirs.remote.address) == (
+        ours.local.address,
+        context.remote.address,
+    )
+    return is_same_path and is_encapsulated(theirs) != is_encapsulated(ours) == is_encapsulated(
+        taken.state.ike_sa
+    )
+
+
+def _is_ahead(one: IkeSa, other: IkeSa) -> bool:
+    """True if `one` is the same IKE_SA as `other`, after further requests of the client."""
+    return one.spis == other.spis and one.message_id_responder > other.message_id_responder
 
 
 def _has_unknown_successor(ours: ClientState, theirs: ClientState) -> bool:
