@@ -47,10 +47,6 @@ _WEEKS = 4
 """`make test-full` runs each of the other rows once in this many weeks."""
 _KNOWN_LOSSES = {
     "route-3-busy-long-crash": "a client that roams 30 ms before the crash is not found at its new address",
-    **dict.fromkeys(
-        (f"tickets-{gateways}-phone-{fault}" for gateways in (2, 3) for fault in ("crash", "long-crash")),
-        "nobody asks for the ticket of a client that sleeps until its gateway has rebooted",
-    ),
 }
 
 

@@ -80,3 +80,8 @@ def test_new_owner_learns_from_the_former_one_that_a_client_has_crossed_a_nat(
     schedule: str, seed: int
 ) -> None:
     served(schedule, seed)
+
+
+@pytest.mark.installs_singly
+def test_client_that_sleeps_until_its_gateway_has_rebooted_is_asked_for_its_ticket() -> None:
+    served("g2 c1; 0 tickets 0; 500 crash g1 +2000; 0 quirk c1 android; 0 sleep c1 +18000", 444)

@@ -192,7 +192,7 @@ class BroughtTickets:
         owner = self._given_keys.owner_of(message.owner)
         if owner is None or self._is_known(about):
             return
-        if message.insists or not self._peers.is_alive(owner):
+        if message.insists or not self._peers.is_alive(owner) or self._standing_by.is_stranded(standing):
             self._ask(standing, now_ns)
 
     def resume(self, message: Resume, event: HeardOfTicket, *, now_ns: int) -> ClientId | None:

@@ -48,6 +48,9 @@ class StandingBy:
         self._clients: OrderedDict[Where, Standing] = OrderedDict()
         self._of: dict[bytes, dict[Where, None]] = {}
         """The clients by the mark of their owner."""
+        self._stranded: OrderedDict[tuple[bytes, PinholeKeepalive], int] = OrderedDict()
+        """The SAs that each restarted owner's previous instance served, and when that is forgotten."""
+        self._now_ns = 0
 
     def __len__(self) -> int:
         return len(self._clients)
@@ -68,6 +71,20 @@ class StandingBy:
             if self._clients[where].has_copies == with_copies:
                 yield where
 
+    def owner_restarted(self, owner: GatewayName) -> None:
+        """Remember the clients that have no replica from which the new instance could learn of them.
+
+        They are forgotten once their agents have had the time to notice that fetches go unanswered.
+        """
+        for where in self.of(owner, with_copies=False):
+            standing = self._clients[where]
+            if len(self._stranded) < STANDING_BY_MAX:
+                self._stranded.setdefault((standing.owner, standing.about), self._now_ns + OPEN_NS)
+
+    def is_stranded(self, standing: Standing) -> bool:
+        """True if the owner has restarted, and has not rekeyed the client as it does with all that it finds."""
+        return (standing.owner, standing.about) in self._stranded
+
     def hear(
         self,
         message: StandBy,
@@ -87,6 +104,9 @@ class StandingBy:
 
     def forget_old(self, *, now_ns: int) -> None:
         """Expire the clients that have stopped sending keepalives. Call once a second."""
+        self._now_ns = now_ns
+        while self._stranded and next(iter(self._stranded.values())) <= now_ns:
+            self._stranded.popitem(last=False)
         while self._clients:
             where, standing = next(iter(self._clients.items()))
             if now_ns < standing.heard_ns + OPEN_NS:

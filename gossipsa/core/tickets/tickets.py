@@ -115,6 +115,7 @@ class Tickets:
 
     def gateway_restarted(self, name: GatewayName) -> None:
         self._office.gateway_restarted(name)
+        self._standing_by.owner_restarted(name)
 
     def resume_nobody(self) -> None:
         """Stop accepting tickets, by forgetting the keys that decrypt them."""
