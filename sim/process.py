@@ -61,6 +61,8 @@ class Process:
         self.dropped = 0
         self.handling_ns = 0
         """The time that handling one input takes."""
+        self.reads_datagrams_first = False
+        """Let mesh datagrams overtake queued inputs, as in the daemon. Otherwise a backlog delays probes."""
         self._clock = clock
         self._host_clock = host_clock
         self._random = random
@@ -91,7 +93,8 @@ class Process:
         if not self._paused and not self._backlog and self._clock.now_ns >= self._free_ns:
             self._handle(event)
         elif len(self._backlog) < BACKLOG_MAX or not isinstance(event, DatagramReceived):
-            self._backlog.append(event)
+            is_first = self.reads_datagrams_first and isinstance(event, DatagramReceived)
+            self._backlog.insert(0 if is_first else len(self._backlog), event)
             self._drain()
         else:
             self.dropped += 1

@@ -16,20 +16,17 @@ pytestmark = pytest.mark.usefixtures("standby")
 ORPHANS = 120
 
 
-_RESENDS = pytest.mark.xfail(strict=True, reason="a burst delays the acknowledgements, and copies go twice")
-
-
 @pytest.mark.parametrize(
     ("standby", "handling_ms"),
     [
         ("armed", 0),
         ("unarmed", 12),
         pytest.param("unarmed", 0, marks=pytest.mark.long),
-        pytest.param("armed", 12, marks=[pytest.mark.long, _RESENDS]),
+        pytest.param("armed", 12, marks=pytest.mark.long),
     ],
     indirect=["standby"],
 )
-def test_each_moved_client_is_told_of_about_once(handling_ms):
+def test_each_moved_client_is_told_of_about_once(standby, handling_ms):
     heard = Counter()
 
     class Counting(Gateway):
@@ -56,6 +53,8 @@ def test_each_moved_client_is_told_of_about_once(handling_ms):
     faults.crash_host("g1")
     for name in ("g2", "g3", "g4", "g5"):
         faults.slow_gossipsa(name, handling_ms * MILLISECOND_NS, 60 * SECOND_NS)
+        # A burst queues two seconds of inputs. With probes behind them, the standby would be declared dead.
+        cluster.hosts[name].process.reads_datagrams_first = standby == "armed"
     heard.clear()
     cluster.run_for(15 * SECOND_NS)
 

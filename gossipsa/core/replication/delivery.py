@@ -35,7 +35,7 @@ class Delivery:
         """Clients whose latest version has not been sent, in order of change."""
         self._has_whole = False
         """False if only amendments are waiting. A frame holds many more amendments than whole records."""
-        self._in_flight = InFlight(resend_interval_ns=settings.resend_interval_ns)
+        self._in_flight = InFlight(resend_interval_ns=settings.resend_interval_ns, probes=True)
         self._framed_ns: int | None = None
         """When records were last sent."""
         self._is_taking_over = False

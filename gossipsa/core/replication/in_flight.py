@@ -41,9 +41,17 @@ class ResendTimer:
 
 
 class InFlight:
-    """Clients with an unacknowledged message, in the order of sending."""
+    """Clients with an unacknowledged message, in the order of sending.
 
-    def __init__(self, *, resend_interval_ns: int) -> None:
+    Args:
+        probes: if many are unanswered, first repeat only the last, as in a tail loss probe (RFC 8985). Its
+            acknowledgement shows that any others which remain were lost.
+    """
+
+    def __init__(self, *, resend_interval_ns: int, probes: bool = False) -> None:
+        self._probes = probes
+        self._probe: tuple[ClientId, int] | None = None
+        """The client that was repeated alone, and when it had been sent before."""
         self._timer = ResendTimer(resend_interval_ns)
         self._sent_ns: dict[ClientId, int] = {}
         self._repeated: set[ClientId] = set()
@@ -51,7 +59,7 @@ class InFlight:
         self._answered_ns = 0
         """Send time of the latest message that is known to have arrived."""
         self._heard_ns = 0
-        """When the last acknowledgement arrived."""
+        """When the last acknowledgement arrived, or the last probe was sent."""
 
     def __len__(self) -> int:
         return len(self._sent_ns)
@@ -78,6 +86,8 @@ class InFlight:
         if sent_ns is None:
             return
         self._heard_ns = now_ns
+        if self._probe is not None and self._probe[0] == client:
+            self._answered_ns, self._probe = max(self._answered_ns, self._probe[1] + 1), None
         if client in self._repeated:
             self._repeated.remove(client)
         elif sent_ns >= self._answered_ns:
@@ -91,10 +101,20 @@ class InFlight:
             if now_ns < self._lost_ns(sent_ns):
                 break
             lost.append(client)
-        self._repeated.update(lost)
         if lost and not self._is_passed_over(self._sent_ns[lost[-1]]):
+            if self._is_worth_a_probe(self._sent_ns[lost[0]], now_ns):
+                last, sent_ns = next(reversed(self._sent_ns.items()))
+                if self._probe is None or self._probe[0] != last or last not in self._repeated:
+                    self._probe = last, sent_ns
+                lost, self._heard_ns = [last], now_ns
             self._timer.ran_out(clients=len(self._sent_ns))
+        self._repeated.update(lost)
         return lost
+
+    def _is_worth_a_probe(self, oldest_ns: int, now_ns: int) -> bool:
+        """Probing ends after the longest timeout, because the gateway may be refusing just that client."""
+        is_recent = now_ns - oldest_ns < _INTERVALS_MAX * self._timer.interval_ns
+        return self._probes and len(self) >= _MANY and is_recent and not self._is_passed_over(oldest_ns)
 
     def clients(self) -> list[ClientId]:
         return list(self._sent_ns)

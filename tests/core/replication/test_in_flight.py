@@ -49,3 +49,30 @@ def repeated_at_ms(clients):
 def test_many_are_repeated_ever_more_rarely_up_to_a_bound_and_few_at_a_steady_pace():
     assert repeated_at_ms(CLIENTS) == [500, 1_500, 3_500, 7_500, 11_500, 15_500]
     assert repeated_at_ms(CLIENTS[:2]) == [500, 1_000, 1_500, 2_000, 2_500, 3_000]
+
+
+def probing():
+    under_way = InFlight(resend_interval_ns=INTERVAL_NS, probes=True)
+    for client in CLIENTS:
+        under_way.sent(client, now_ns=0)
+    return under_way
+
+
+def repeat(under_way):
+    now_ns = under_way.next_deadline_ns()
+    lost = under_way.lost(now_ns=now_ns)
+    for client in lost:
+        under_way.sent(client, now_ns=now_ns)
+    return lost
+
+
+def test_silent_gateway_gets_one_probe_at_a_time_and_in_the_end_everything():
+    under_way = probing()
+    assert [repeat(under_way) for _ in range(4)] == [CLIENTS[-1:]] * 3 + [CLIENTS]
+
+
+def test_acknowledged_probe_shows_that_the_others_were_lost():
+    under_way = probing()
+    (probe,) = repeat(under_way)
+    under_way.acknowledged(probe, now_ns=510 * MS)
+    assert under_way.lost(now_ns=510 * MS) == CLIENTS[:-1]
