@@ -34,6 +34,7 @@ from gossipsa.core.failover.states import AT_TARGET, Event, State
 from gossipsa.core.model._presumption import digest_of
 from gossipsa.core.model.failover_messages import AnnounceOwnership, Ownership
 from gossipsa.core.model.record import ClientRecord
+from gossipsa.core.model.replication_messages import PutRecords, RecordCopy
 from gossipsa.core.model.sent_request import SentRequest, obeyed_later
 from gossipsa.identifiers import ClientId, Epoch, GatewayName
 from gossipsa.ikev2.authenticity import is_recent_request
@@ -241,6 +242,7 @@ class Conflicts(FailoverComponent):
         # A request from this gateway that is still in flight could also bring the client back here.
         if not is_certain or case.record.first_untaken is not None:
             self._notices.leave_to(case.record, successor.gateway, successor.connection)
+        self._pass_encapsulation(case, successor)
         if case.state is State.ACTIVATING:
             # The takeover is still running, and removes its own SAs.
             self._report_yielded(case)
@@ -248,6 +250,17 @@ class Conflicts(FailoverComponent):
             self._contexts.fire(case, Event.SUPERSEDED, now_ns=now_ns)
         else:
             self._removals.take_out(case, self.disown(case, successor, now_ns=now_ns), successor)
+
+    def _pass_encapsulation(self, context: ClientContext, successor: Rival) -> None:
+        """Send a last record, without lanes, if the successor may lack its encapsulation (late_rekeys.py)."""
+        owned, record = context.owned, context.record
+        if successor.connection is not None or successor.epoch <= record.epoch:
+            return
+        copy = owned.copies.get(successor.holder)
+        is_missed = owned.crossed_nat > (copy.acknowledged if copy is not None else 0)
+        if is_missed and self._advertised_addresses.is_service_address(context.ike_sa.local.address):
+            last = msgspec.structs.replace(record, replicas=(successor.holder,))
+            self._outbox.send(successor.gateway, PutRecords(copies=(RecordCopy(record=last),)))
 
     def disown(self, case: ClientContext, successor: Rival, *, now_ns: int) -> ClientRecord:
         """Cede ownership to `successor`, and return the last record. The caller removes the SAs."""

@@ -15,7 +15,7 @@ owner reinstalls the deleted one with random keys, and rekeys it. The client ans
 the IKE daemon then creates a new CHILD_SA (RFC 7296 section 2.25). That would interrupt other CHILD_SAs, and
 the client may have closed this one on purpose, so it is done only if none is left.
 
-The former owner may also have answered an address update that took the client into or out of a NAT. The client
+The former owner may also have answered an address update that took the client across a NAT. The client
 does not repeat it, so the new owner reinstalls the client with the encapsulation in that gateway's record.
 """
 
@@ -52,7 +52,7 @@ _DELETION_NS = 1_000_000_000
 _YIELDED_NS = 300_000_000
 """By then the former owner has heard of the new one. A client that is being reinstalled is not announced."""
 _NAT_CONDITIONS = 0b1111
-"""The bits of `IkeSa.conditions` that an address update sets: `NatCondition`, and charon's summary of them."""
+"""The bits of `IkeSa.conditions` that an address update sets: `NatCondition`, and their summary."""
 
 
 class _Probe(msgspec.Struct):

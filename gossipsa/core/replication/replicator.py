@@ -52,6 +52,7 @@ from gossipsa.identifiers import (
     GatewayName,
     IpAddress,
 )
+from gossipsa.ikev2.nat_detection import is_encapsulated
 from gossipsa.ipsec.lanes import SHARED_FIRST, NumberRange
 from gossipsa.ipsec.security_association import ClientState, SaCounters
 from gossipsa.wire.levels import LEVEL
@@ -329,6 +330,8 @@ class Replicator:
             self._to_place[owned.placed_in] = None
         if owned.in_use:
             owned.in_use = {spi: numbers for spi, numbers in owned.in_use.items() if spi in spis}
+        if is_encapsulated(current) != is_encapsulated(owned.record.state.ike_sa):
+            owned.crossed_nat = owned.record.sequence + 1
         self._bump(owned, record.with_counters(()))
         if placed_in != owned.placed_in:
             # The new state shows that the client has the same peer as another owned client.
