@@ -72,6 +72,8 @@ class InputRouter:
                 parts.flows.handle(event)
             case ClientHeard(source=source, destination=destination):
                 parts.takeovers.esp_seen(event.spi, source, destination.address, now_ns=now_ns)
+                if parts.service_addresses.paths.is_current(destination.address):
+                    parts.relays.esp_seen(event.spi, source, destination, now_ns=now_ns)
                 parts.service_addresses.handle(event, now_ns=now_ns)
             case inputs.AddressInput():
                 parts.service_addresses.handle(event, now_ns=now_ns)
@@ -260,6 +262,7 @@ class InputRouter:
             if was_presumed and is_authentic(data, case.ike_sa):
                 parts.conflicts.hear(case, now_ns=now_ns)
                 if not case.owned.is_presumed:
+                    case.note_heard_at(source)
                     parts.quiet_clients.confirmed(case, now_ns)
         parts.stray_clients.hear(header, data, source)
         parts.relays.ike_received(header, data, source)

@@ -243,6 +243,7 @@ class Parts:
             has_unconfirmed=self.departures.has_unconfirmed,
         )
         self.relays = Relays(shared, coordinator=self.coordinator)
+        self.service_addresses.paths.inbound_spis = self.relays.sought_spis
         self.stray_clients = StrayClients(
             shared, is_being_taken=self._is_being_taken, claim_if_served=connections.claim_if_served
         )

@@ -57,7 +57,7 @@ class ServiceHost(Host):
         self._free_at_ns: dict[IpAddress, int] = {}
         self._wanted: dict[IpAddress, AddressEffect] = {}
         self._queued: dict[IpAddress, deque[AddressEffect]] = {}
-        self._awaited: dict[IpAddress, frozenset[IpAddress]] = {}
+        self._awaited: dict[IpAddress, frozenset[IpAddress | int]] = {}
         self._left_ns: dict[IpAddress, int] = {}
         self._held_at_power_off: set[IpAddress] = set()
 
@@ -104,7 +104,7 @@ class ServiceHost(Host):
         if isinstance(effect, ProveAddress):
             return
         if isinstance(effect, ListenForClients):
-            self._awaited[address] = frozenset(effect.sources)
+            self._awaited[address] = frozenset((*effect.sources, *effect.spis) if effect.sources else ())
             return
         self._wanted[address] = effect
         step_ns = self.random_stream("address", address, self.clock.now_ns).randrange(
@@ -165,7 +165,8 @@ class ServiceHost(Host):
             super()._receive_esp(packet, source, destination)
 
     def _note_packet(self, source: Endpoint, destination: IpAddress, spi: int = 0) -> None:
-        if source.address in self._awaited.get(destination, ()):
+        awaited = self._awaited.get(destination, frozenset())
+        if source.address in awaited or spi in awaited:
             self._feed(ClientHeard(source=source, destination=Endpoint(destination, IKE_PORT), spi=spi))
 
 

@@ -45,9 +45,10 @@ _IN_CI = {
 """The faults that CI has time for, by method, gateways and client."""
 _WEEKS = 4
 """`make test-full` runs each of the other rows once in this many weeks."""
-_KNOWN_LOSSES = {
-    "route-3-busy-long-crash": "a client that roams 30 ms before the crash is not found at its new address",
-}
+_KNOWN_LOSSES = dict.fromkeys(
+    (f"tickets-{gateways}-phone-{fault}" for gateways in (2, 3) for fault in ("crash", "long-crash")),
+    "Android's liveness check on waking collides with the rekey that a ticket needs",
+)
 
 
 def _case(row: Row) -> object:

@@ -72,6 +72,8 @@ def test_holder_that_stalls_briefly_as_a_phone_wakes_sends_it_no_request(method:
     [
         (f"g2 c1; 0 service lan; 500 pause g1 +2000; {_PHONE}; 490 roam c1 public", 505),
         (f"g3 c1; 0 service lan; 500 unplug g1 +6000; {_PHONE}; 490 roam c1 public", 916),
+        # The former owner yields before it has resumed replication.
+        (f"g3 c1; 0 service lan; 500 unplug g1 +6000; {_PHONE}; 490 roam c1 public", 6),
         ("g3 c1; 0 service route; 500 pause g1 +2000; 0 quirk c1 android; 490 roam c1 nat", 949),
     ],
 )
@@ -84,4 +86,15 @@ def test_new_owner_learns_from_the_former_one_that_a_client_has_crossed_a_nat(
 
 @pytest.mark.installs_singly
 def test_client_that_sleeps_until_its_gateway_has_rebooted_is_asked_for_its_ticket() -> None:
-    served("g2 c1; 0 tickets 0; 500 crash g1 +2000; 0 quirk c1 android; 0 sleep c1 +18000", 444)
+    served("g2 c1; 0 tickets 0; 500 crash g1 +2000; 0 quirk c1 no-dpd; 0 sleep c1 +18000", 444)
+
+
+@pytest.mark.parametrize(("method", "lull"), [("route", ""), ("lan", ""), ("route", "600 sleep c1 +18000")])
+@pytest.mark.installs_singly
+def test_client_whose_new_address_died_with_its_owner_is_found_by_its_spi(method: str, lull: str) -> None:
+    text = f"g3 c1; 0 service {method}; 0 quirk c1 no-dpd; 470 roam c1; 500 crash g1 +30000; {lull}"
+    run = prepare_schedule(parse_schedule(text), 775)
+    run.advance((23 if lull else 9) * SECOND_NS)
+    cluster = run.stage.cluster
+    assert run.violation is None
+    assert cluster.clock.now_ns - cluster.clients["c1"].served_ns < SECOND_NS

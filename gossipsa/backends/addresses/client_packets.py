@@ -1,7 +1,7 @@
 """Detects that clients send to a service address: plain ESP, ESP in UDP, or NAT keepalives.
 
 Raw sockets receive copies of incoming packets. They are open only while the core waits for clients, and a
-filter passes only packets from those clients' addresses.
+filter passes only packets from those clients' addresses, or with their SPIs.
 """
 
 from __future__ import annotations
@@ -29,7 +29,7 @@ logger = logging.getLogger(__name__)
 
 _IKE_PORTS = (500, 4500)
 _SOURCES_MAX = 1_000
-"""Addresses per filter, within `net.core.optmem_max`. Further ones are watched once others are heard."""
+"""Addresses and SPIs per filter, within `net.core.optmem_max`. Further ones wait until others are heard."""
 _JUMP_MAX = 250
 _QUICK_CHANGES, _CHANGE_S = 4, 1.0
 """A filter may change this often at once, and then once in this time. Freeing one flushes all TLBs."""
@@ -40,7 +40,7 @@ _READ_BYTES = 128
 _BUFFER_BYTES = 128 << 10
 _IPV6_PKTINFO = 50
 _PORTS = struct.Struct("!HH")
-_UDP_AND_ESP_BYTES = 16
+_UDP_BYTES, _UDP_AND_ESP_BYTES = 8, 16
 _SOURCE_AT = {socket.AF_INET: 12, socket.AF_INET6: 8 + 12}
 """Offset in the IP header of the source address, or for IPv6 of its last four bytes."""
 
@@ -54,14 +54,14 @@ class ClientPackets:
 
     def __init__(self, tell: Callable[[Input], Awaitable[None]]) -> None:
         self._tell = tell
-        self._awaited: dict[IpAddress, tuple[IpAddress, ...]] = {}
+        self._awaited: dict[IpAddress, ListenForClients] = {}
         self._changed = trio.Event()
         self._has_warned = False
 
     def listen(self, effect: ListenForClients) -> None:
         """Replace the set of clients to watch for at one service address."""
         if effect.sources:
-            self._awaited[effect.address] = effect.sources
+            self._awaited[effect.address] = effect
         else:
             self._awaited.pop(effect.address, None)
         self._changed.set()
@@ -75,7 +75,10 @@ class ClientPackets:
                     nursery.start_soon(self._watch, family, protocol)
 
     def _sources(self, family: int) -> list[IpAddress]:
-        return [each for at, sources in self._awaited.items() if family_of(at) == family for each in sources]
+        return [each for effect in self._effects(family) for each in effect.sources]
+
+    def _effects(self, family: int) -> list[ListenForClients]:
+        return [effect for at, effect in self._awaited.items() if family_of(at) == family]
 
     async def _watch(self, family: int, protocol: int) -> None:
         """Keep one socket open while clients are awaited. Reopening it would discard the unread packets."""
@@ -84,18 +87,23 @@ class ClientPackets:
                 with raw:
                     async with trio.open_nursery() as nursery:
                         nursery.start_soon(self._hear, raw, family, protocol)
-                        await self._follow_sources(raw, family)
+                        await self._follow_sources(raw, family, protocol)
                         nursery.cancel_scope.cancel()
             else:
                 await self._changed.wait()
 
-    async def _follow_sources(self, raw: socket.socket, family: int) -> None:
-        watched: list[IpAddress] = []
+    async def _follow_sources(self, raw: socket.socket, family: int, protocol: int) -> None:
+        watched: tuple[list[IpAddress], list[int]] = [], []
         allowed_s = -math.inf
         while sources := self._sources(family)[:_SOURCES_MAX]:
             changed = self._changed
-            if sources != watched:
-                self._set_filter(raw, source_filter(family, watched := sources))
+            spis = [spi for each in self._effects(family) for spi in each.spis][: _SOURCES_MAX - len(sources)]
+            if (sources, spis) != watched:
+                watched = sources, spis
+                # The SPIs come last, because a load beyond the end of a keepalive drops the packet.
+                self._set_filter(
+                    raw, source_filter(family, sources)[:-1] + _spi_filter(family, protocol, spis)
+                )
                 allowed_s = max(allowed_s, trio.current_time() - _QUICK_CHANGES * _CHANGE_S) + _CHANGE_S
                 await trio.sleep_until(allowed_s)
             await changed.wait()
@@ -151,7 +159,21 @@ def source_filter(family: int, sources: Iterable[IpAddress]) -> list[Instruction
         Instruction(bpf.LOAD_WORD, 0, 0, bpf.NETWORK_HEADER_AT + _SOURCE_AT[socket.AddressFamily(family)])
     ]
     words = dict.fromkeys(int.from_bytes(source.packed[-4:], "big") for source in sources)
-    watched = list(words)[:_SOURCES_MAX]
+    return program + _accept_only(list(words)[:_SOURCES_MAX])
+
+
+def _spi_filter(family: int, protocol: int, spis: list[int]) -> list[Instruction]:
+    """Build a BPF filter that accepts ESP with these SPIs. Only IPv4 sockets see the IP header."""
+    return [
+        Instruction(bpf.SET_X_TO_HEADER_LENGTH if family == socket.AF_INET else bpf.SET_X, 0, 0, 0),
+        Instruction(bpf.LOAD_WORD_AFTER_X, 0, 0, 0 if protocol == socket.IPPROTO_ESP else _UDP_BYTES),
+        *_accept_only(spis),
+    ]
+
+
+def _accept_only(watched: list[int]) -> list[Instruction]:
+    """Compile code that accepts a packet if the loaded word is one of these, and otherwise drops it."""
+    program: list[Instruction] = []
     for start in range(0, len(watched), _JUMP_MAX):
         *some, last = watched[start : start + _JUMP_MAX]
         program += [Instruction(bpf.JUMP_IF_EQUAL, len(some) - at, 0, word) for at, word in enumerate(some)]
@@ -179,9 +201,9 @@ def decode_client_packet(
             return ()
         source = unpack_address(socket.inet_pton(family, sender[0].partition("%")[0]), family)
         destination = unpack_address(told[0][:16], family)
-    spi = 0
     if protocol == socket.IPPROTO_ESP:
         ports = [(port, port) for port in _IKE_PORTS]
+        spi = int.from_bytes(packet[:4])
     elif len(packet) >= _PORTS.size:
         ports = [_PORTS.unpack_from(packet)]
         spi = int.from_bytes(packet[8:12]) if len(packet) >= _UDP_AND_ESP_BYTES else 0

@@ -15,6 +15,8 @@ class ListenForClients(AddressEffect, frozen=True):
     """
 
     sources: tuple[IpAddress, ...]
+    spis: tuple[int, ...] = ()
+    """Also report ESP with these SPIs from any other source, because those clients may have roamed."""
 
 
 class ClientHeard(AddressInput, frozen=True):
@@ -23,4 +25,4 @@ class ClientHeard(AddressInput, frozen=True):
     source: Endpoint
     destination: Endpoint
     spi: int = 0
-    """Of ESP in UDP; otherwise 0."""
+    """Of ESP; otherwise 0."""

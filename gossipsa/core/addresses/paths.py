@@ -13,7 +13,7 @@ gateways that could hold the address are reachable.
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
 
 from gossipsa.identifiers import IKE_SPI_BYTES, Endpoint, IpAddress
 from gossipsa.ikev2.header import Header
@@ -35,6 +35,8 @@ _PROBE_INTERVAL_NS = 20 * _MS
 _BACKLOG_NS = 200 * _MS
 """The time to read the packets that arrived during a stall."""
 _PATHS_MAX = 65_536
+_SOUGHT_MAX = 500
+"""How many silent clients are looked for at other addresses."""
 _LISTEN_UPDATE_INTERVAL_NS = 100 * _MS
 """Minimum interval between `ListenForClients` updates. Most clients answer the probe sooner."""
 _LISTEN_NS = 60_000 * _MS
@@ -80,6 +82,9 @@ class PathProbes:
         self._is_here = is_here
         self._is_nowhere_else = is_nowhere_else
         self._entropy = entropy
+        self.inbound_spis: Callable[[IkeSpis], Iterable[int]] = lambda _: ()
+        """Returns the inbound SPIs of an IKE_SA's client, if it may have roamed unnoticed."""
+        self._sought: dict[IpAddress, list[int]] = {}
         self._tests: dict[Way, _Test] = {}
         self._opened_ns: dict[Way, int] = {}
         self._last_opened_ns: dict[IpAddress, int] = {}
@@ -111,6 +116,10 @@ class PathProbes:
         if test is None or test.first_ns is None or self._now_ns - test.first_ns < _UNANSWERED_NS:
             return False
         return self._is_nowhere_else(local.address)
+
+    def is_current(self, address: IpAddress) -> bool:
+        """True if a packet that is read now shows that its sender's path to the address leads here."""
+        return self._now_ns >= self._stale_until_ns and self._is_here(address)
 
     def was_open(self, address: IpAddress, *, within_ns: int) -> bool:
         """True if a path from the address was open that recently, so that a redirect may be in flight."""
@@ -200,11 +209,25 @@ class PathProbes:
         return found
 
     def review(self) -> None:
-        """Stop listening for clients that were given up. Call once a second."""
+        """Stop listening for clients that were given up, and widen it for silent ones. Call once a second."""
+        silent: list[tuple[IpAddress, IkeSpis]] = []
         for (local, _), test in self._tests.items():
             if test.awaited_ns is not None and self._now_ns - test.awaited_ns >= _LISTEN_NS:
                 test.first_ns = test.awaited_ns = None
                 self._listen_changed[local.address] = None
+            is_silent = test.first_ns is not None and self._now_ns - test.first_ns >= _UNANSWERED_NS
+            if is_silent and len(silent) < _SOUGHT_MAX:
+                silent += ((local.address, each) for each in test.waiting)
+        before, self._sought = self._sought, {}
+        for address, spis in silent[:_SOUGHT_MAX]:
+            self._sought.setdefault(address, []).extend(self.inbound_spis(spis))
+        for address in before | self._sought:
+            if before.get(address, []) != self._sought.get(address, []):
+                self._listen_changed[address] = None
+
+    def sought_at(self, address: IpAddress) -> tuple[int, ...]:
+        """The inbound SPIs of the clients that are silent at their known addresses."""
+        return tuple(self._sought.get(address, ()))
 
     def next_deadline_ns(self) -> int | None:
         return self._listen_updated_ns + _LISTEN_UPDATE_INTERVAL_NS if self._listen_changed else None

@@ -394,7 +394,9 @@ class ServiceAddresses(AddressComponent):
         for address in tuple(filter(self.places.has_proof, self._unproven)):
             self.prove(address)
         for address, sources in self.paths.take_awaited().items():
-            self._outbox.do(ListenForClients(address=address, sources=sources))
+            self._outbox.do(
+                ListenForClients(address=address, sources=sources, spis=self.paths.sought_at(address))
+            )
         self._news.send(now_ns=now_ns)
 
     def _found(self, known: ServiceAddress, counter: int, now_ns: int) -> None:

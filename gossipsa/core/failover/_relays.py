@@ -3,15 +3,22 @@
 The standbys redirect such a client at its old address. The client sends its address update to its former
 gateway, which has restarted and released it, or to just one of the standbys. That gateway relays the request
 to the client's replicas. They authenticate it, so a former owner needs no keys.
+
+If the owner answered the update just before it died, the client only sends ESP. The holder of its service
+address recognises the SPI, and sends its request to that source too. Only the response changes the address.
 """
 
 from __future__ import annotations
 
 import msgspec
 
+from gossipsa.core.failover._contact import may_contact
+from gossipsa.core.failover.client_context import ClientContext
 from gossipsa.core.failover.client_contexts import REMEMBERED_MAX
 from gossipsa.core.failover.coordinator import Coordinator
 from gossipsa.core.failover.part import FailoverComponent, FailoverDependencies
+from gossipsa.core.failover.redirect import Redirect
+from gossipsa.core.failover.states import State
 from gossipsa.core.model.failover_messages import RELAYED_BYTES_MAX, RelayRequest
 from gossipsa.core.model.record import ClientRecord
 from gossipsa.identifiers import ClientId, Endpoint, GatewayInstance, IpAddress
@@ -36,13 +43,15 @@ class _Ownerless(msgspec.Struct, frozen=True, gc=False):
 
 
 class Relays(FailoverComponent):
-    """Sends and receives `RelayRequest`."""
+    """Sends and receives `RelayRequest`, and follows up ESP from unknown addresses."""
 
     def __init__(self, shared: FailoverDependencies, *, coordinator: Coordinator) -> None:
         super().__init__(shared)
         self._coordinator = coordinator
         self._released: dict[IkeSpis, _Ownerless] = {}
         self._relayed = 0
+        self._tried: set[ClientId] = set()
+        """The clients that were sent a request in this second because of ESP, which anybody can forge."""
 
     def released(self, record: ClientRecord) -> None:
         """Listen for a client until it has a new owner."""
@@ -52,6 +61,7 @@ class Relays(FailoverComponent):
 
     def every_second(self, *, now_ns: int) -> None:
         self._relayed = 0
+        self._tried.clear()
         for spis in list(self._released)[:_CHECKED_A_SECOND]:
             known = self._released.pop(spis)
             if self._replicator.is_released(known.client):
@@ -93,6 +103,40 @@ class Relays(FailoverComponent):
         if attempt.remote != before and attempt.redirect is not None:
             attempt.redirect.begin_again()
             self._coordinator.takeovers.call_now(spis, now_ns=now_ns)
+
+    def sought_spis(self, spis: IkeSpis) -> tuple[int, ...]:
+        """Return the inbound SPIs of an IKE_SA's client, if it has yet to answer this gateway."""
+        ours = self._contexts.ours(self._replicator.index.with_ike_sa(spis))
+        if ours is None:
+            return tuple(
+                spi for each in self._contexts.listening_on(spis) for spi in each.attempt.inbound_spis
+            )
+        return tuple(each.inbound_spi for each in ours.record.state.children if ours.owned.is_presumed)
+
+    def esp_seen(self, spi: int, source: Endpoint, destination: Endpoint, *, now_ns: int) -> None:
+        """Send such a client the pending request at the other address from which its SPI has come."""
+        ours = self._contexts.ours(self._replicator.index.with_inbound_spi(spi))
+        for context in self._contexts.takeovers_with_inbound_spi(spi) if ours is None else [ours]:
+            redirect, message_id = self._pending(context)
+            if redirect is None or redirect.local != destination or redirect.remote.address == source.address:
+                continue
+            if context.client in self._tried or not may_contact(context, self._isolation, now_ns=now_ns):
+                continue
+            if context.state in (State.REDIRECTING, State.OURS):
+                self._tried.add(context.client)
+                self._outbox.do(redirect.to_candidate(source, message_id))
+            elif not context.attempt.failure:
+                self._coordinator.takeovers.try_again(context.client, now_ns=now_ns)
+
+    def _pending(self, context: ClientContext) -> tuple[Redirect | None, int | None]:
+        """Return the exchange that a client has to answer, and for a presumed client the message ID."""
+        if not context.is_ours:
+            return context.attempt.redirect, None
+        ids = context.window
+        is_free = context.state is State.OURS and not context.is_contested and self._ike_daemon.is_running
+        if is_free and context.owned.is_presumed and ids is not None and ids.position < ids.passed:
+            return ids.redirect, ids.position
+        return None, None
 
     def _being_taken(self, spis: IkeSpis) -> ClientRecord | None:
         record = self._store.of_ike_sa(spis) if self._contexts.has_takeovers else None

@@ -262,6 +262,13 @@ class Redirect:
         only."""
         return (self.first_request(),) if self._paths is None else ()
 
+    def to_candidate(self, remote: Endpoint, message_id: int | None = None) -> SendIke:
+        """One request, by default the most likely, for an endpoint at which the client may be instead."""
+        known, self.remote = self.remote, remote
+        data = self.first_request() if message_id is None else self.request(message_id)
+        self.remote = known
+        return SendIke(source=self.local, destination=remote, data=data)
+
     def first_request(self) -> bytes:
         """The request with the most likely message ID."""
         return self.request(self._message_ids[0])

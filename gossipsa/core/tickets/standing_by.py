@@ -82,7 +82,7 @@ class StandingBy:
                 self._stranded.setdefault((standing.owner, standing.about), self._now_ns + OPEN_NS)
 
     def is_stranded(self, standing: Standing) -> bool:
-        """True if the owner has restarted, and has not rekeyed the client as it does with all that it finds."""
+        """True if the owner has restarted, and has not rekeyed the client like those that it finds."""
         return (standing.owner, standing.about) in self._stranded
 
     def hear(

@@ -22,6 +22,7 @@ SERVICE, SERVICE_6 = ip_address("127.0.0.1"), ip_address("::1")
 CLIENT, STRANGER = ip_address("127.0.0.2"), ip_address("127.0.0.3")
 _INSIDE = "GOSSIPSA_CLIENT_PACKETS_TEST"
 inside = pytest.mark.skipif(os.environ.get(_INSIDE) is None, reason="runs in the namespace of the test below")
+ROAMED = 0xC000_0001
 KEEPALIVE = b"\xff"
 
 
@@ -32,10 +33,15 @@ def send_udp(source, data, *, port=4500):
         client.sendto(data, (str(SERVICE if source.version == 4 else SERVICE_6), port))
 
 
-def send_esp(source):
-    with socket.socket(socket.AF_INET, socket.SOCK_RAW, socket.IPPROTO_ESP) as client:
+def esp(spi):
+    return struct.pack("!II", spi, 1) + bytes(32)
+
+
+def send_esp(source, spi=0x1234):
+    family = socket.AF_INET if source.version == 4 else socket.AF_INET6
+    with socket.socket(family, socket.SOCK_RAW, socket.IPPROTO_ESP) as client:
         client.bind((str(source), 0))
-        client.sendto(struct.pack("!II", 0x1234, 1) + bytes(32), (str(SERVICE), 0))
+        client.sendto(esp(spi), (str(SERVICE if source.version == 4 else SERVICE_6), 0))
 
 
 @pytest.fixture
@@ -48,14 +54,16 @@ async def test_inside_packets_of_awaited_clients_are_heard(loopback):
     told, heard = trio.open_memory_channel(100)
     packets = ClientPackets(told.send)
 
-    async def heard_again(send, *expected):
+    async def heard_again(send, *expected, spi=0):
         """Sends until it is heard, and nothing else is."""
         with trio.fail_after(10):
             while True:
                 send()
                 with trio.move_on_after(0.1):
                     seen = {await heard.receive() for _ in expected}
-                    assert seen == {ClientHeard(source=one, destination=other) for one, other in expected}
+                    assert seen == {
+                        ClientHeard(source=one, destination=other, spi=spi) for one, other in expected
+                    }
                     return
 
     async with trio.open_nursery() as nursery:
@@ -73,11 +81,23 @@ async def test_inside_packets_of_awaited_clients_are_heard(loopback):
             lambda: send_udp(SERVICE_6, KEEPALIVE), (Endpoint(SERVICE_6, 20_000), Endpoint(SERVICE_6, 4500))
         )
         ways = [(Endpoint(CLIENT, port), Endpoint(SERVICE, port)) for port in (500, 4500)]
-        await heard_again(lambda: send_esp(CLIENT), *ways)
+        await heard_again(lambda: send_esp(CLIENT), *ways, spi=0x1234)
         # A single keepalive is heard although the awaited clients change before it is read.
         send_udp(CLIENT, KEEPALIVE)
         packets.listen(ListenForClients(address=SERVICE, sources=(CLIENT, CLIENT + 100)))
         await heard_again(lambda: None, way)
+        # A client that has roamed is recognised by its SPI.
+        for source, service in ((STRANGER, SERVICE), (SERVICE_6, SERVICE_6)):
+            packets.listen(ListenForClients(address=service, sources=(service + 1,), spis=(ROAMED,)))
+            await trio.testing.wait_all_tasks_blocked()
+            await heard_again(
+                lambda at=source: send_udp(at, esp(ROAMED)),
+                (Endpoint(source, 20_000), Endpoint(service, 4500)),
+                spi=ROAMED,
+            )
+            ways = [(Endpoint(source, port), Endpoint(service, port)) for port in (500, 4500)]
+            await heard_again(lambda at=source: [send_esp(at), send_esp(at, ROAMED)], *ways, spi=ROAMED)
+        await heard_again(send_both, way)
         packets.listen(ListenForClients(address=SERVICE, sources=()))
         packets.listen(ListenForClients(address=SERVICE_6, sources=()))
         await trio.testing.wait_all_tasks_blocked()
