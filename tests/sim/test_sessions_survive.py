@@ -55,3 +55,46 @@ def test_client_with_a_ticket_that_refuses_the_rekey_soon_creates_a_child_sa() -
 def test_client_that_was_restored_without_a_child_sa_can_create_one() -> None:
     rekeys = "0 quirk c1 windows; 0 rekey c1 esp; 3927 rekey c1 esp"
     served(f"g2 c1; 0 service lan; {rekeys}; 35 crash g1 +7380; 3615 charon g2 +3043", 71)
+
+
+_PHONE = "0 quirk c1 android; 0 quirk c1 nat"
+
+
+@pytest.mark.parametrize("method", ["route", "lan"])
+def test_holder_that_stalls_briefly_as_a_phone_wakes_sends_it_no_request(method: str) -> None:
+    served(
+        f"g3 c1; 0 service {method}; 500 drain g1 +9000; {_PHONE}; 0 sleep c1 +9000; 9002 pause g3 +1000", 213
+    )
+
+
+@pytest.mark.parametrize(
+    ("schedule", "seed"),
+    [
+        (f"g2 c1; 0 service lan; 500 pause g1 +2000; {_PHONE}; 490 roam c1 public", 505),
+        (f"g3 c1; 0 service lan; 500 unplug g1 +6000; {_PHONE}; 490 roam c1 public", 916),
+        # The former owner yields before it has resumed replication.
+        (f"g3 c1; 0 service lan; 500 unplug g1 +6000; {_PHONE}; 490 roam c1 public", 6),
+        ("g3 c1; 0 service route; 500 pause g1 +2000; 0 quirk c1 android; 490 roam c1 nat", 949),
+    ],
+)
+@pytest.mark.installs_singly
+def test_new_owner_learns_from_the_former_one_that_a_client_has_crossed_a_nat(
+    schedule: str, seed: int
+) -> None:
+    served(schedule, seed)
+
+
+@pytest.mark.installs_singly
+def test_client_that_sleeps_until_its_gateway_has_rebooted_is_asked_for_its_ticket() -> None:
+    served("g2 c1; 0 tickets 0; 500 crash g1 +2000; 0 quirk c1 no-dpd; 0 sleep c1 +18000", 444)
+
+
+@pytest.mark.parametrize(("method", "lull"), [("route", ""), ("lan", ""), ("route", "600 sleep c1 +18000")])
+@pytest.mark.installs_singly
+def test_client_whose_new_address_died_with_its_owner_is_found_by_its_spi(method: str, lull: str) -> None:
+    text = f"g3 c1; 0 service {method}; 0 quirk c1 no-dpd; 470 roam c1; 500 crash g1 +30000; {lull}"
+    run = prepare_schedule(parse_schedule(text), 775)
+    run.advance((23 if lull else 9) * SECOND_NS)
+    cluster = run.stage.cluster
+    assert run.violation is None
+    assert cluster.clock.now_ns - cluster.clients["c1"].served_ns < SECOND_NS
