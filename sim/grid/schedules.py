@@ -53,7 +53,9 @@ class Row:
         """The schedule without an action."""
         entries = [f"g{self.gateways} c1", METHODS[self.method], f"{FAULT_MS} {FAULTS[self.fault]}"]
         if self.client == "phone":
-            entries.append(f"0 quirk {CLIENT} android")
+            # Tickets need the client agent, which runs only beside strongSwan on Linux.
+            quirks = ("no-dpd", "host") if self.method == "tickets" else ("android",)
+            entries += (f"0 quirk {CLIENT} {quirk}" for quirk in quirks)
             if self._has_service_address:
                 entries.append(f"0 quirk {CLIENT} nat")
             if self.fault.startswith(_TARGET):

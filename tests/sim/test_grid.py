@@ -45,10 +45,6 @@ _IN_CI = {
 """The faults that CI has time for, by method, gateways and client."""
 _WEEKS = 4
 """`make test-full` runs each of the other rows once in this many weeks."""
-_KNOWN_LOSSES = dict.fromkeys(
-    (f"tickets-{gateways}-phone-{fault}" for gateways in (2, 3) for fault in ("crash", "long-crash")),
-    "Android's liveness check on waking collides with the rekey that a ticket needs",
-)
 
 
 def _case(row: Row) -> object:
@@ -57,8 +53,6 @@ def _case(row: Row) -> object:
     marks = [] if is_in_ci else [pytest.mark.long]
     if not is_in_ci and (zlib.crc32(name.encode()) + datetime.date.today().toordinal() // 7) % _WEEKS:
         marks.append(pytest.mark.release)
-    if name in _KNOWN_LOSSES:
-        marks.append(pytest.mark.xfail(strict=True, reason=_KNOWN_LOSSES[name]))
     return pytest.param(row, id=name, marks=marks)
 
 

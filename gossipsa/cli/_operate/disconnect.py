@@ -50,7 +50,7 @@ def _disconnect(options: argparse.Namespace) -> None:
     if options.json:
         print_json(result)
     else:
-        print(*map(plain, _lines(result, options.user)), sep="\n")
+        print(*map(plain, _lines(result, options.user)), sep="\n", flush=True)
     if not result.complete:
         raise GossipsaError(plain(_problem(result)))
 

@@ -12,6 +12,7 @@ import trio
 
 from gossipsa.core.model._ends import RememberEnds, SessionEnd
 from gossipsa.core.model.effects import Report
+from gossipsa.daemon._state.state_files import ENDED_FILE
 from gossipsa.key_files import replace_file
 from gossipsa.wire.codec import Decoder, MessageDecodeError, encode
 
@@ -26,7 +27,7 @@ class EndFile:
     """Writes in a thread of its own, which nothing waits for. A damaged line costs only its own entry."""
 
     def __init__(self, directory: Path, *, report: Callable[[Report], None]) -> None:
-        self._file, self._report = directory / "ended", report
+        self._file, self._report = directory / ENDED_FILE, report
         self.ends = self._read()
         self._written = 0
         """How many of `ends` the file is known to have. With 0, the next write replaces it."""
