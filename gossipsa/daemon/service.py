@@ -46,6 +46,7 @@ from gossipsa.daemon._clients.freezer import Freezer
 from gossipsa.daemon._clients.ike_messages import IkeMessages
 from gossipsa.daemon._clients.ike_probe import IkeProber
 from gossipsa.daemon._clients.owned_clients import OwnedClients
+from gossipsa.daemon._clients.roaming import RoamingClients
 from gossipsa.daemon._clients.upkeep import Upkeep
 from gossipsa.daemon._declarations import Family
 from gossipsa.daemon._effect_dispatch import EffectDispatch
@@ -378,6 +379,8 @@ class Service:
             await self._features.start(nursery)
             if self._reloader.configuration.xfrm:
                 nursery.start_soon(self._freezer.run)
+                if (settings := self._reloader.configuration.gateway).addresses.has_any:
+                    nursery.start_soon(RoamingClients(settings, self._owned, report=self._report).run)
             nursery.start_soon(self._seeds.run)
             nursery.start_soon(self._health.run)
             if self._is_drained:

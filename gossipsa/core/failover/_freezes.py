@@ -11,7 +11,8 @@ A hung IKE daemon answers a queued rekey when it resumes, before it learns that 
 client therefore stays frozen after its switchover, until the IKE daemon has worked off its queue.
 
 A roaming client probes all addresses that charon has advertised, and stays with the first that answers. While
-its service address is away, that would be the gateway's own, which is therefore hidden from such probes.
+its service address is away, that would be the gateway's own, which is therefore hidden from such probes. At
+other times, the daemon only delays them (`backends/kernel/_roaming_filter.py`).
 """
 
 from __future__ import annotations

@@ -379,9 +379,10 @@ PLANNED_MOVES = (
     EventKind(
         "freeze-failed",
         "warning",
-        "cannot pause rekeys during planned moves",
-        "The kernel refused the filter that keeps clients from rekeying during a move. Moves continue, "
-        "but a client that rekeys at that moment may have to reconnect.",
+        "cannot filter IKE messages",
+        "The kernel refused the nftables table in the detail. Without `gossipsa-freeze`, a client that "
+        "rekeys during a move may have to reconnect. Without `gossipsa-roaming`, a roaming client may leave "
+        "its service address.",
         action="Use a kernel with nftables (`CONFIG_NF_TABLES_INET`), and let it load `nf_tables`.",
     ),
     EventKind(

@@ -114,8 +114,12 @@ def refusal_is_reported(kernel):
     ],
 )
 def test_filter(check):
+    run_in_namespace(check)
+
+
+def run_in_namespace(check):
     done = subprocess.run(
-        ["unshare", "--net", sys.executable, "-m", __name__, check.__name__],
+        ["unshare", "--net", sys.executable, "-m", check.__module__, check.__name__],
         capture_output=True,
         text=True,
         check=False,
@@ -123,7 +127,11 @@ def test_filter(check):
     assert done.returncode == 0, done.stderr
 
 
-if __name__ == "__main__":
+def add_addresses():
     setup = "link set lo up\naddr add fd00::2 dev lo nodad\naddr add fd00::3 dev lo nodad\n"
     subprocess.run(["ip", "-batch", "-"], input=setup, text=True, check=True)
+
+
+if __name__ == "__main__":
+    add_addresses()
     globals()[sys.argv[1]](IkeFilter())

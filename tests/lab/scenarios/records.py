@@ -67,9 +67,6 @@ def records_agree(results: Path) -> dict[str, Any]:
 
 def _prepare(lab: Laboratory) -> None:
     topology.masquerade(_HIDDEN, has_port_each=True, hides_network=False)
-    # A roaming client would also try the gateways' other addresses.
-    rule = f"-I FORWARD -i {topology.towards(_HIDDEN.name)} ! -d {topology.GATEWAY['a'].service(4)} -j DROP"
-    topology.in_namespace(topology.ROUTER, ["iptables-legacy", "-w", *rule.split()])
     for charon in lab.gateways.values():
         for file, old, new in (
             (charon.directory / "strongswan.conf", "enc = 0", "enc = 1"),
@@ -143,14 +140,21 @@ def _roam_and_move(
 ) -> list[str]:
     # One client's CHILD_SA is older than its IKE_SA.
     lab.rekey_ike([lab.clients[0].name])
+    # The first probes of the service address are lost, but not those of the gateway's other addresses.
+    address = topology.GATEWAY["a"].service(4)
+    loss = ["FORWARD", "-d", address, "-j", "DROP"]
+    topology.in_namespace(topology.ROUTER, ["iptables-legacy", "-w", "-I", *loss])
     topology.change_address(old, new.address)
+    time.sleep(1)
+    topology.in_namespace(topology.ROUTER, ["iptables-legacy", "-w", "-D", *loss])
     wait_until(
         lambda: all(("nat-remote" in sa) == (new is _HIDDEN) for _, sa in lab.gateways[owner].sas()),
         timeout_s=_TIMEOUT_S,
         what="the clients to roam",
     )
+    assert {sa["local-host"] for _, sa in lab.gateways[owner].sas()} == {address}
     _await_clients(lab, owner)
-    before, address = lab.client_statuses(), topology.GATEWAY["a"].service(4)
+    before = lab.client_statuses()
     lab.nodes[owner].command("addresses", "move", address, "--to", target, timeout_s=_TIMEOUT_S)
     _await_clients(lab, target)
     answered = _with_traffic(lab)
