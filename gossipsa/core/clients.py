@@ -53,6 +53,8 @@ class Clients:
         entropy: Callable[[int], bytes],
         called_owners: tuple[GatewayInstance, ...],
     ) -> None:
+        self.final_releases = 0
+        """How often `release_silent` has been called."""
         parts = self._parts = Parts(
             me=me,
             settings=settings,
@@ -89,6 +91,11 @@ class Clients:
     def has_settled(self) -> bool:
         """True once it is known which clients the previous instance left on this host."""
         return self._parts.adoption.has_settled
+
+    @property
+    def has_backlog(self) -> bool:
+        """True while a job on many clients has batches left."""
+        return bool(self._parts.backlog)
 
     @property
     def address_clashes(self) -> tuple[str, ...]:
@@ -170,6 +177,7 @@ class Clients:
 
     def release_silent(self, *, now_ns: int) -> None:
         """End the drain before a stop: see `PlannedMoves.release_silent`."""
+        self.final_releases += 1
         self._parts.planned_moves.release_silent(self._parts.adoption.release, now_ns=now_ns)
 
     def evacuate(self, *, is_faulty: bool) -> None:

@@ -141,6 +141,11 @@ class Inspection:
         """True once it is known which clients the previous instance left on this host."""
         return self._clients.has_settled
 
+    def watch_final_release(self) -> Callable[[], bool]:
+        """Return a test of whether the next final `StopDrainRequested` has released all silent clients."""
+        clients, before = self._clients, self._clients.final_releases
+        return lambda: clients.final_releases > before and not clients.has_backlog
+
     @property
     def drain_reasons(self) -> tuple[DrainReason, ...]:
         """Why this gateway is drained."""

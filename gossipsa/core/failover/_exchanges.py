@@ -3,6 +3,9 @@
 gossipsa sees the messages that arrive, but of the IKE daemon's requests only the message IDs. So any
 unanswered request may be a rekey. A rekey lasts until the INFORMATIONAL exchange that deletes the old SA.
 
+charon reports a new client before it sends the last IKE_AUTH response, which can also be lost. A handshake
+therefore lasts until the client's first ESP packet or next exchange.
+
 Headers are not authenticated here. A forged one can only change, by seconds, when a planned move starts.
 """
 
@@ -12,15 +15,15 @@ from collections.abc import Iterator
 
 import msgspec
 
+from gossipsa.core.model.record import ClientRecord, received_by
 from gossipsa.identifiers import IpAddress
 from gossipsa.ikev2.header import Header
 from gossipsa.ikev2.registry import ExchangeType
-from gossipsa.ipsec.security_association import ClientState, IkeSa, IkeSpis
+from gossipsa.ipsec.security_association import IkeSa, IkeSpis
 
 _OPEN_NS = 5_000_000_000
 """How long an unfinished exchange counts. strongSwan retransmits a lost message after 4 s."""
-_HANDSHAKE_NS = 1_000_000_000
-"""charon reports a new client before it installs the CHILD_SA and sends its last IKE_AUTH response."""
+_AFTER_HANDSHAKE = (ExchangeType.CREATE_CHILD_SA, ExchangeType.INFORMATIONAL)
 
 
 class _Recent(msgspec.Struct, gc=False):
@@ -52,7 +55,7 @@ class Exchanges:
         self._recent: dict[IkeSpis, _Recent] = {}
 
     def connected(self, ike_sa: IkeSa, *, now_ns: int) -> None:
-        self._touch(ike_sa.spis, ike_sa.local.address, now_ns).connects_until_ns = now_ns + _HANDSHAKE_NS
+        self._touch(ike_sa.spis, ike_sa.local.address, now_ns).connects_until_ns = now_ns + _OPEN_NS
 
     def reported(self, before: IkeSa, after: IkeSa, *, now_ns: int) -> None:
         """Note the request, if any, that the IKE daemon has sent between two of its reports."""
@@ -67,16 +70,20 @@ class Exchanges:
             self._touch(spis, local, now_ns)
         if (recent := self._recent.get(spis)) is None:
             return
+        if header.exchange in _AFTER_HANDSHAKE:
+            recent.connects_until_ns = 0
         if header.is_response:
             recent.answered, recent.gateway_rekeys = max(recent.answered, header.message_id), is_rekey
         else:
             recent.client_rekeys_until_ns = recent.until_ns if is_rekey else 0
 
-    def is_idle(self, state: ClientState, *, now_ns: int) -> bool:
+    def is_idle(self, record: ClientRecord, *, now_ns: int) -> bool:
         """True if no handshake or rekey of a client can be in flight."""
-        found = (self._recent.get(ike_sa.spis) for ike_sa in state.ike_sas)
+        found = (self._recent.get(ike_sa.spis) for ike_sa in record.state.ike_sas)
+        is_silent = not received_by(record.counters)
         return not any(
-            each and (now_ns < each.connects_until_ns or each.is_open(now_ns, now_ns)) for each in found
+            each and ((is_silent and now_ns < each.connects_until_ns) or each.is_open(now_ns, now_ns))
+            for each in found
         )
 
     def is_idle_at(self, local: IpAddress, *, asked_by_ns: int, now_ns: int) -> bool:

@@ -98,7 +98,7 @@ class Freezes:
         if FreezeIke in self._outbox.ignored:
             return Readiness.UNFROZEN
         may_wait = not self.is_urgent and now_ns < context.handover.switchover.began_ns + CLIENT_WAIT_NS
-        if may_wait and not self.exchanges.is_idle(context.record.state, now_ns=now_ns):
+        if may_wait and not self.exchanges.is_idle(context.record, now_ns=now_ns):
             # The exchange may have begun just before the filter took effect.
             self.thaw(context)
             return Readiness.NOT_YET

@@ -41,8 +41,8 @@ _STALLED_S = 10.0
 """How long to wait without progress: for a turn, for copies, or for clients to move."""
 _COPYING_S = 3.0
 """How long an address waits without progress for the copies of its remaining clients."""
-_REMOVAL_S, _REMOVAL_A_CLIENT_S, _REMOVAL_MAX_S = 1.0, 0.005, 5.0
-"""The time to release the silent clients, and to guard their traffic before charon deletes its policies."""
+_OVERTIME_S = 5.0
+"""How long the removal of clients may continue after the time limit."""
 _SAME_STOP_S = 5.0
 """Requests this soon after the end belong to the same stop. At shutdown, two units ask."""
 _KEPT_S = 90.0
@@ -62,6 +62,7 @@ class StopDrain:
         rehearse: predicts a gateway's failover.
         limit_s: returns the time limit; 0 turns the drain off.
         tell: passes an input to the core.
+        waiting_effects: returns how many changes of clients wait for the kernel or charon.
     """
 
     def __init__(
@@ -72,6 +73,7 @@ class StopDrain:
         rehearse: Callable[[GatewayName], Awaitable[Rehearsal]],
         limit_s: Callable[[], float],
         tell: Callable[[Input], Awaitable[None]],
+        waiting_effects: Callable[[], int],
         report: Callable[[Report], None] = lambda _: None,
     ) -> None:
         self._report = report
@@ -81,6 +83,7 @@ class StopDrain:
         self._rehearse = rehearse
         self._limit_s = limit_s
         self._tell = tell
+        self._waiting_effects = waiting_effects
         self._joined_s = trio.current_time() + _JOINING_S
         self._has_charon = False
         self._charon_obstacle = ""
@@ -133,16 +136,26 @@ class StopDrain:
 
     async def _prepare_stop(self) -> StopProgress:
         obstacle = f"the time limit of {self._limit_s():g} s has passed (`[gateway] drain_on_stop_ms`)"
-        with trio.move_on_after(self._limit_s()):
+        with trio.move_on_after(self._limit_s()) as limit:
             obstacle = await self._switch_over()
-        if self._is_draining and (owned := self._status().owned):
-            await self._tell(StopDrainRequested(draining=True, is_final=True))
-            await trio.sleep(min(_REMOVAL_S + owned * _REMOVAL_A_CLIENT_S, _REMOVAL_MAX_S))
+        if self._is_draining:
+            with trio.move_on_at(limit.deadline + _OVERTIME_S):
+                await self._await_removals()
         if self._has_charon and not self._charon_obstacle:
             # Take nothing more. The restart that first loads charon's plugins leaves the addresses here.
             await self._drain(draining=True)
         await self.notices.announce(Phase.RESTARTING if self._is_restarting else Phase.STOPPED)
         return self._outcome(obstacle)
+
+    async def _await_removals(self) -> None:
+        """Release the silent clients, and wait until all that have left are guarded and out of charon."""
+        has_released = self._inspection.watch_final_release()
+        await self._tell(StopDrainRequested(draining=True, is_final=True))
+        least, progress_s = math.inf, trio.current_time()
+        while least and trio.current_time() - progress_s < _STALLED_S:
+            await trio.sleep(_STEP_S)
+            if has_released() and (left := self._waiting_effects()) < least:
+                least, progress_s = left, trio.current_time()
 
     async def _switch_over(self) -> str:
         """Move everything that can move. Returns why the rest could not."""

@@ -22,6 +22,7 @@ class StopsTask(Task):
             rehearse=daemon.rehearse,
             limit_s=lambda: daemon.configuration().drain_on_stop_s,
             tell=daemon.tell,
+            waiting_effects=daemon.waiting_effects,
             report=daemon.report,
         )
         daemon.inspection.stop_obstacle = lambda: self._drain.obstacle() or missing_hook(daemon.findings())

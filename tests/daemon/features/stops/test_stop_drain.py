@@ -2,6 +2,7 @@
 
 import trio
 
+from gossipsa.backends.kernel.memory import MemoryKernel
 from gossipsa.cli.commands import EXIT_FAILED, main
 from gossipsa.core.drain import DrainReason
 from gossipsa.core.mesh.questions import AskGateway, HeardFromGateway
@@ -61,6 +62,27 @@ async def test_cancelled_stop_ends_its_drain_and_keeps_the_operators(tmp_path, m
             return await reasons(standby) == [DrainReason.OPERATOR.value]
 
         await until(has_ended)
+
+
+async def test_stop_waits_until_a_slow_kernel_has_removed_the_clients(tmp_path, monkeypatch):
+    delete_routes, may_delete = MemoryKernel.delete_routes, trio.Event()
+
+    async def delete_late(kernel, destinations):
+        await may_delete.wait()
+        return await delete_routes(kernel, destinations)
+
+    async def have_moved():
+        return mesh.moved_clients() == CLIENTS
+
+    async with running_mesh(tmp_path) as mesh:
+        owner = mesh.hosts[0]
+        monkeypatch.setattr(MemoryKernel, "delete_routes", delete_late)
+        await request(owner)
+        await until(have_moved)
+        await trio.sleep(2)
+        assert not (await request(owner))["done"]
+        may_delete.set()
+        assert (await prepare_stop(owner))["clients"] == 0
 
 
 async def test_limit_of_zero_moves_nothing(tmp_path):
