@@ -15,6 +15,7 @@ from gossipsa.backends._reconciler.host import Host, Safeguards
 from gossipsa.backends._reconciler.live_sas import CreatorLimits
 from gossipsa.backends._reconciler.loop import Loop
 from gossipsa.backends._reconciler.reconciler import Reconciler
+from gossipsa.backends._reconciler.routes import MovedSites
 from gossipsa.backends._reconciler.runtime import TrioTaskRuntime
 from gossipsa.backends.batches import batches
 from gossipsa.backends.ike_daemon import IkeDaemon, IkeDaemonEvent
@@ -64,11 +65,13 @@ from gossipsa.daemon._process.graceful_restart import Successor
 from gossipsa.daemon._settings.reload import Reloader
 from gossipsa.daemon._state.roster import Roster
 from gossipsa.daemon._state.state_files import (
+    RememberSites,
     is_drained,
     read_called_owners,
     read_gateways,
     read_members,
     read_renewed,
+    read_sites,
 )
 from gossipsa.daemon._state.state_keeper import StateKeeper
 from gossipsa.daemon._transport.mesh_watch import watch_mesh
@@ -320,6 +323,9 @@ class Service:
                 configuration.gateway.addresses.can_hold(address)
                 and address not in configuration.gateway.local_ike_addresses
             ),
+        )
+        host.routes.moved_sites = MovedSites(
+            read_sites(configuration.state_directory), lambda sites: self._state.keep(RememberSites(sites))
         )
         self._installer = Reconciler(
             Loop(host, answer=self._take_answers),

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Callable, Collection, Iterable, Mapping
 from dataclasses import dataclass
 
 from msgspec.structs import replace
@@ -16,7 +16,35 @@ from gossipsa.identifiers import ClientId
 
 _SHARERS_MAX = 4
 """Enough to show that a route has several interfaces. Hundreds of tenants may have the same network."""
-_MOVED_SITES_MAX = 65_536
+MOVED_SITES_MAX = 65_536
+
+
+class MovedSites:
+    """The networks of sites that have moved here. Their later sessions here need the routes too.
+
+    Args:
+        known: those of an earlier instance, oldest first.
+        keep: gets a live view of all networks when one is added. Must not block.
+    """
+
+    def __init__(
+        self,
+        known: Iterable[Destination] = (),
+        keep: Callable[[Collection[Destination]], None] = lambda _: None,
+    ) -> None:
+        self._networks = dict.fromkeys(known)
+        self._keep = keep
+
+    def has_any(self, routes: Iterable[ClientRoute]) -> bool:
+        return any(route.destination in self._networks for route in routes)
+
+    def add(self, routes: Iterable[ClientRoute]) -> None:
+        for route in routes:
+            if not route.is_leased and route.destination not in self._networks:
+                if len(self._networks) >= MOVED_SITES_MAX:
+                    del self._networks[next(iter(self._networks))]
+                self._networks[route.destination] = None
+                self._keep(self._networks.keys())
 
 
 @dataclass(slots=True)
@@ -35,6 +63,7 @@ class Routes:
 
     Attributes:
         inherited: the generations of the routes that an earlier instance left.
+        moved_sites: a driver with a state directory replaces this before the first step.
     """
 
     def __init__(
@@ -46,8 +75,7 @@ class Routes:
         self._announces_own = announces_own
         self._clients: dict[ClientId, _Routed] = {}
         self._destinations: SharedUse[Destination] = SharedUse()
-        self._moved_sites: dict[Destination, None] = {}
-        """The networks of moved sites whose session here has ended. Their next one needs the route too."""
+        self.moved_sites = MovedSites()
         self.inherited: dict[Destination, int] = {}
 
     def want(self, entry: Entry, generation: int, *, has_moved: bool) -> None:
@@ -60,6 +88,7 @@ class Routes:
     def note_added(self, client: ClientId, routes: tuple[ClientRoute, ...], generation: int) -> None:
         """Record the routes that are sent with an armed client's SAs."""
         self._clients[client] = _Routed(True, generation, routes)
+        self._note_moved(routes)
         self._destinations.take(client, [route.destination for route in routes])
 
     def is_taken(self, routes: tuple[ClientRoute, ...], generation: int) -> bool:
@@ -109,9 +138,14 @@ class Routes:
             if route.destination in self.inherited:
                 # The record may have been lost in the restart. A former owner's route must not win again.
                 self.want(entry, self.inherited[route.destination], has_moved=True)
-        routed.is_ours = routed.is_ours or any(route.destination in self._moved_sites for route in routes)
+        routed.is_ours = routed.is_ours or self.moved_sites.has_any(routes)
         routed.routes = routes if routed.is_ours else ()
+        self._note_moved(routed.routes)
         return released if routed.is_ours else ()
+
+    def _note_moved(self, routes: tuple[ClientRoute, ...]) -> None:
+        if not self._announces_own:
+            self.moved_sites.add(routes)
 
     def _ranked(self, entry: Entry) -> list[ClientRoute]:
         """Return a client's routes, each with the SAs and the highest generation of all that share it."""
@@ -129,10 +163,7 @@ class Routes:
 
     def _release(self, entry: Entry) -> tuple[Destination, ...]:
         client, generation = entry.client, self.generation_of(entry.client)
-        if (routed := self._clients.pop(client, None)) is not None:
-            self._moved_sites |= {each.destination: None for each in routed.routes if not each.is_leased}
-            while len(self._moved_sites) > _MOVED_SITES_MAX:
-                del self._moved_sites[next(iter(self._moved_sites))]
+        self._clients.pop(client, None)
         # An earlier instance may have added routes that this one did not record.
         self._destinations.take(client, (route.destination for route in client_routes(entry.state)))
         destinations, unused = self._destinations.of(client), self._destinations.release(client)

@@ -1,8 +1,8 @@
 """Reads and writes the files in the state directory, which survive restarts.
 
 They hold the newest trust list, renewed mesh identities, the members' addresses, the gateways that should be
-up, the owners whose clients this gateway has redirected, pinned service addresses, and the drain flag. None
-is secret or required: without them a gateway starts from its configuration.
+up, the owners whose clients this gateway has redirected, pinned service addresses, moved sites, and the drain
+flag. None is secret or required: without them a gateway starts from its configuration.
 
 The `write_*` functions raise OSError on failure, and then leave the previous contents in place.
 """
@@ -10,14 +10,16 @@ The `write_*` functions raise OSError on failure, and then leave the previous co
 from __future__ import annotations
 
 import logging
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Collection, Iterable
 from contextlib import suppress
-from ipaddress import ip_address
+from ipaddress import ip_address, ip_network
 from pathlib import Path
 from typing import NamedTuple, TypeVar
 
 from gossipsa._input.config_table import parse_endpoint
 from gossipsa._input.input_files import file_bytes
+from gossipsa.backends._reconciler.routes import MOVED_SITES_MAX
+from gossipsa.backends.kernel.backend import Destination
 from gossipsa.core.failover.redirected_owners import CALLED_OWNERS_MAX
 from gossipsa.core.mesh.introductions import REMEMBERED_MAX
 from gossipsa.errors import ConfigurationError
@@ -44,6 +46,7 @@ GATEWAYS_FILE = "gateways"
 CALLED_FILE = "called"
 PINNED_FILE = "pinned"
 IDENTITIES_FILE = "identities"
+SITES_FILE = "moved-sites"
 FORMAT_FILE = "format"
 """Identifies the directory and the format of its lists. The first release ignores it."""
 DRAINED_FILE = "drained"
@@ -53,6 +56,7 @@ _PINS_MAX = 1_024
 _BYTES_MAX = 64 << 10
 """The most that is read of a list. gossipsa never writes a longer one."""
 _GATEWAY_BYTES_MAX = 1_100
+_NETWORK_BYTES_MAX = 50
 
 logger = logging.getLogger(__name__)
 
@@ -68,6 +72,12 @@ class RememberGateways(NamedTuple):
     """The other gateways that should be up."""
 
     gateways: tuple[KnownGateway, ...]
+
+
+class RememberSites(NamedTuple):
+    """The networks of the sites that have moved here."""
+
+    networks: Collection[Destination]
 
 
 def newest_trust_list(configured: TrustList, directory: Path) -> TrustList:
@@ -121,6 +131,13 @@ def read_pins(directory: Path) -> tuple[IpAddress, ...]:
     return _read_list(directory / PINNED_FILE, ip_address, _PINS_MAX)
 
 
+def read_sites(directory: Path) -> tuple[Destination, ...]:
+    """The networks of the sites that have moved here; empty if the file is unreadable."""
+    return _read_list(
+        directory / SITES_FILE, _parse_site, MOVED_SITES_MAX, MOVED_SITES_MAX * _NETWORK_BYTES_MAX
+    )
+
+
 def is_drained(directory: Path) -> bool:
     """Whether the operator has drained the gateway and not undrained it since."""
     try:
@@ -160,6 +177,11 @@ def write_called_owners(directory: Path, owners: Iterable[GatewayInstance]) -> N
 def write_pins(directory: Path, addresses: Iterable[IpAddress]) -> None:
     """Store the pinned service addresses."""
     _put(directory / PINNED_FILE, "".join(f"{address}\n" for address in addresses).encode())
+
+
+def write_sites(directory: Path, networks: Iterable[Destination]) -> None:
+    """Store the networks of moved sites. They are copied first, because another thread may add to them."""
+    _put(directory / SITES_FILE, "".join(f"{network}\n" for network in tuple(networks)).encode())
 
 
 def write_drained(directory: Path, *, draining: bool) -> None:
@@ -205,6 +227,10 @@ def _read_list(
     except (OSError, ValueError, LaterFormatError, IdentityError) as error:
         logger.warning("%s: cannot be used: %s", file, error)
         return ()
+
+
+def _parse_site(line: str) -> Destination:
+    return ip_network(line) if "/" in line else ip_address(line)
 
 
 def _parse_gateway(line: str) -> KnownGateway:

@@ -19,12 +19,14 @@ from gossipsa.core.model.effects import (
 from gossipsa.core.model.inputs import DrainRequested
 from gossipsa.daemon._state.state_files import (
     RememberGateways,
+    RememberSites,
     write_called_owners,
     write_drained,
     write_gateways,
     write_identities,
     write_members,
     write_pins,
+    write_sites,
     write_trust_list,
 )
 from gossipsa.errors import ConfigurationError
@@ -35,6 +37,7 @@ Remembered = (
     | RememberCalledOwners
     | RememberPins
     | RememberGateways
+    | RememberSites
     | RememberIdentities
     | DrainRequested
 )
@@ -123,6 +126,8 @@ class StateKeeper:
                 write_gateways(self._directory, gateways)
             case RememberPins(addresses=addresses):
                 write_pins(self._directory, addresses)
+            case RememberSites(networks=networks):
+                write_sites(self._directory, networks)
             case RememberIdentities(identities=identities):
                 write_identities(self._directory, identities)
             case DrainRequested(draining=draining):
