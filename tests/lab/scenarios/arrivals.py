@@ -63,7 +63,6 @@ def arrivals(results: Path) -> dict[str, Any]:
         findings["owners_after_drain"] = owners = _owners(lab)
         findings["announced"] = _neighbours(ipv4)
         findings["after_drain"] = _reach(addresses)
-        # The old owner's farp still answers a new request. The new owner has the last word.
         topology.change_server([f"neighbour flush dev {_LAN}"])
         findings["after_flush"] = _reach(addresses)
         time.sleep(0.5)
@@ -94,10 +93,9 @@ def arrivals(results: Path) -> dict[str, Any]:
                 vici.request("terminate", {"ike": client.name, "timeout": "10000"})
         wait_for_calls(24 + 2 * len(moving))
         topology.change_server([f"neighbour flush dev {_LAN}"])
-        # Only IPv6, because the farp of a still answers for IPv4.
-        ipv6 = [each for each in addresses if ":" in each]
-        findings["after_disconnect"] = {each: _ping(each) for each in ipv6}
-        findings["resolved_after_disconnect"] = _neighbours(ipv6)
+        # The farp of a still has the IPv4 addresses.
+        findings["after_disconnect"] = {each: _ping(each) for each in addresses}
+        findings["resolved_after_disconnect"] = _neighbours(addresses)
         return findings | {
             "last": last,
             "calls": {name: calls(name) for name in logs},

@@ -8,7 +8,7 @@ from contextlib import closing
 import trio
 
 from gossipsa.backends.strongswan.charon_configuration import read_charon_configuration
-from gossipsa.backends.strongswan.sa_listing import ESTABLISHED, ike_sas_in
+from gossipsa.backends.strongswan.sa_listing import ESTABLISHED, AddressRange, ike_sas_in
 from gossipsa.backends.strongswan.settings import CharonSettings
 from gossipsa.backends.strongswan.vici import ViciCommands, message_of
 from gossipsa.backends.strongswan.vici_codec import ViciMessage, subsections, text
@@ -48,6 +48,20 @@ class CharonQueries:
         with self._connect() as commands:
             await commands.stream("list-sas", "list-sa", {"noblock": "yes"}, add)
         return found
+
+    async def remote_ranges(self) -> list[AddressRange]:
+        """Return the remote traffic selectors for which `farp` should answer: IPv4, but not 0.0.0.0/0."""
+        found: set[AddressRange | None] = set()
+
+        def add(body: bytes) -> None:
+            for sa in ike_sas_in(message_of(body)):
+                for child in sa.children:
+                    _, remote = child.ranges()
+                    found.update(remote)
+
+        with self._connect() as commands:
+            await commands.stream("list-sas", "list-sa", {"noblock": "yes"}, add)
+        return [each for each in found if each and each.first.version == 4 and not each.first.is_unspecified]
 
     def _connect(self) -> closing[ViciCommands]:
         return closing(ViciCommands(self._settings.vici_path, timeout_ns=self._settings.command_timeout_ns))

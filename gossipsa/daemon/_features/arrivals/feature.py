@@ -30,8 +30,10 @@ _EVENTS = (
         "neighbour-proxy-failed",
         "warning",
         "cannot answer or announce ARP or neighbour discovery for its clients",
-        "charon has the `farp` plugin, and gossipsa could not do its job for clients that moved here.",
-        action="Check that the interface in the detail is up, and that gossipsa has CAP_NET_RAW.",
+        "charon has the `farp` plugin, and gossipsa could not do its job for clients that moved here, or "
+        "could not filter its answers for clients that have left.",
+        action="Check that the interface in the detail is up, and that gossipsa has CAP_NET_RAW. The filter "
+        "needs Linux 5.16. Without it, restart charon after a drain.",
         is_repeated=True,
     ),
 )

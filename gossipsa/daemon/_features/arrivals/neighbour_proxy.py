@@ -1,8 +1,9 @@
 """Answers and announces ARP and neighbour discovery for imported clients, if charon has the `farp` plugin.
 
-`farp` knows only the clients that charon negotiated, and never learns that one has moved away. So a gateway
-that a client has left may still answer for its address. The owner therefore follows each broadcast ARP
-request for any of its clients with an announcement, which replaces a wrong answer in the neighbour's cache.
+`farp` knows only the clients that charon negotiated, and never learns that one has moved away. A gateway
+that a client has left filters these `stale_answers`, unless its gossipsa is stopped or its kernel is too old.
+The owner therefore also follows each broadcast ARP request for any of its clients with an announcement, which
+replaces a wrong answer in the neighbour's cache.
 """
 
 from __future__ import annotations
@@ -22,6 +23,7 @@ from gossipsa.daemon._features.arrivals.charon_queries import CharonQueries
 from gossipsa.daemon._features.arrivals.links import connected_networks
 from gossipsa.daemon._features.arrivals.neighbour_socket import NeighbourSocket
 from gossipsa.daemon._features.arrivals.proxied_networks import ProxiedNetworks
+from gossipsa.daemon._features.arrivals.stale_answers import StaleAnswers
 from gossipsa.errors import IkeDaemonError, KernelError
 from gossipsa.identifiers import ClientId, IpAddress
 
@@ -53,6 +55,7 @@ class NeighbourProxy:
         """When to announce an address on an interface, earliest first."""
         self._announcer = ParkingLot()
         self._charon_started = trio.Event()
+        self.stale = StaleAnswers(charon, fail=self._fail)
         owned.listen(self._follow)
 
     def charon_started(self) -> None:
@@ -75,6 +78,8 @@ class NeighbourProxy:
 
     def _follow(self, change: OwnedClientChanged) -> None:
         client, before, after = change.client, change.before, change.after
+        # farp finds its entries by reqid, which charon reuses. Once one is stale, it may delete wrong ones.
+        stays_in_farp = change.cause is OwnershipCause.MOVED or client in self._imported or bool(self.stale)
         if after is None:
             self._imported.discard(client)
         elif before is None and (change.cause is not OwnershipCause.CONNECTED or after.found_ike_sa):
@@ -82,9 +87,12 @@ class NeighbourProxy:
         if self._networks is None:
             return
         if after is None:
+            if stays_in_farp:
+                self.stale.left(self._networks.of(client))
             self._networks.remove(client)
         elif before is None or before.state is not after.state:
             self._networks.put(client, after.state)
+            self.stale.arrived(self._networks.of(client))
             if before is None and after.former_owners:
                 self._schedule(client)
 
@@ -114,10 +122,12 @@ class NeighbourProxy:
             for client in [record.client for record in self._owned.records()]:
                 if (record := self._owned.record(client)) is not None:
                     networks.put(client, record.state)
+                    self.stale.arrived(networks.of(client))
                     if record.former_owners:
                         self._schedule(client)
                 await trio.lowlevel.checkpoint()
             async with trio.open_nursery() as nursery:
+                nursery.start_soon(self.stale.run, networks.has)
                 for each in sockets.values():
                     nursery.start_soon(self._answer, each, networks)
                 await self._announce(sockets, networks)
@@ -133,7 +143,7 @@ class NeighbourProxy:
             try:
                 heard = await neighbours.receive()
                 target, clients = heard.question.target, set(networks.clients_for(heard.question))
-                if clients & self._imported:
+                if (self.stale.asked_for(target) and clients) or clients & self._imported:
                     neighbours.answer(heard)
             except OSError as error:
                 self._fail(f"cannot answer a neighbour: {error}")

@@ -17,6 +17,7 @@ from gossipsa.backends._packets.link import (
     send_announcements,
 )
 from gossipsa.backends._packets.neighbours import ETHERTYPES, Question, build_answer, decode_question
+from gossipsa.backends.kernel._arp_filter import OWN_PRIORITY
 from gossipsa.identifiers import IpAddress
 
 _SOL_PACKET, _PACKET_ADD_MEMBERSHIP, _PACKET_MR_ALLMULTI = 263, 1, 2
@@ -41,6 +42,7 @@ class NeighbourSocket:
         self._version = version
         self._ethertype = ETHERTYPES[version]
         self._socket = open_packet_socket(self._ethertype, _SOLICITATIONS_ONLY if version == 6 else ())
+        self._socket.setsockopt(socket.SOL_SOCKET, socket.SO_PRIORITY, OWN_PRIORITY)
         self._joined: set[int] = set()
 
     def close(self) -> None:

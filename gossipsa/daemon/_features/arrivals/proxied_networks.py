@@ -48,9 +48,12 @@ class ProxiedNetworks:
                 del self._clients[network]
             self._lengths -= Counter({(network.version, network.prefixlen): 1})
 
+    def of(self, client: ClientId) -> tuple[IpNetwork, ...]:
+        return self._of_client.get(client, ())
+
     def hosts_of(self, client: ClientId) -> list[IpAddress]:
         """Return the client's single addresses, such as its virtual IPs."""
-        return [each[0] for each in self._of_client.get(client, ()) if each.num_addresses == 1]
+        return [each[0] for each in self.of(client) if each.num_addresses == 1]
 
     def has(self, address: IpAddress) -> bool:
         return any(self._matches(address))

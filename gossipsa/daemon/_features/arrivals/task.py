@@ -34,17 +34,24 @@ class CharonPlugins:
     ) -> None:
         self._parts: tuple[UpdownScripts | NeighbourProxy, ...] = ()
         self._scripts: UpdownScripts | None = None
+        self._proxy: NeighbourProxy | None = None
+        self._has_seen_charon = False
         if settings is not None:
             charon = CharonQueries(settings)
             self._scripts = UpdownScripts(owned, charon, report=report)
-            self._parts = (self._scripts, NeighbourProxy(owned, charon, report=report))
+            self._proxy = NeighbourProxy(owned, charon, report=report)
+            self._parts = (self._scripts, self._proxy)
 
     async def run(self) -> None:
         async with trio.open_nursery() as nursery:
             for part in self._parts:
                 nursery.start_soon(part.run)
 
-    def charon_started(self) -> None:
+    def charon_started(self, *, resumed: bool = True) -> None:
+        # At the first connection, a charon without clients looks new, even if it has been drained.
+        if self._proxy is not None and self._has_seen_charon and not resumed:
+            self._proxy.stale.forget()
+        self._has_seen_charon = True
         for part in self._parts:
             part.charon_started()
 
@@ -68,7 +75,7 @@ class ArrivalsTask(Task):
 
     def follow(self, event: IkeDaemonEvent) -> None:
         if isinstance(event, IkeDaemonStarted):
-            self._plugins.charon_started()
+            self._plugins.charon_started(resumed=event.resumed)
 
     def answered(self, answer: Input) -> None:
         self._plugins.hear(answer)
