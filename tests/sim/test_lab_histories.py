@@ -7,6 +7,7 @@ import pytest
 from gossipsa.core.drain import StopDrainRequested
 from gossipsa.core.gateway import Gateway
 from sim.fates import Fate
+from sim.habits import Lull
 from sim.schedule import parse_schedule
 from sim.standard import prepare_schedule
 from sim.virtual_clock import SECOND_NS
@@ -91,14 +92,16 @@ def test_a_client_that_no_redirect_reaches_is_left_to_charons_delete(habit):
     assert cluster.statuses()["g1"].owned
 
 
-def test_a_draining_gateway_does_not_freeze_a_client_before_its_last_ike_auth_response():
+@pytest.mark.parametrize("silent_s", [0.8, 4.5], ids=["late", "retransmitted"])
+def test_a_draining_gateway_does_not_freeze_a_client_before_its_last_ike_auth_response(silent_s):
     cluster = after(5, "g2 c1; 0 drain g1 +20000")
     host = cluster.hosts["g1"]
-    cluster.connect("c2", 2, host)
+    cluster.connect("c2", 2, host).begin_lull(Lull.SLEEP)
     spis = cluster.clients["c2"].session.state.ike_sa.spis
     response = struct.pack("!8s8s4BII", spis.initiator, spis.responder, 46, 0x20, 35, 0x20, 1, 28)
-    for _ in range(80):
+    for _ in range(int(silent_s * 100)):
         cluster.run_for(SECOND_NS // 100)
         assert not host.ike_filter.drops(response, host.ike_address, is_input=False)
+    cluster.clients["c2"].end_lull(Lull.SLEEP)
     cluster.run_for(2 * SECOND_NS)
     assert cluster.gateway_of(cluster.clients["c2"]).name == "g2"

@@ -9,6 +9,7 @@ import pytest
 from msgspec.structs import replace
 
 from gossipsa.backends._child_policies import ChildPolicy
+from gossipsa.backends._reconciler.routes import MovedSites
 from gossipsa.backends._reconciler.traffic import Traffic
 from gossipsa.backends.kernel._scope import UNIQUE, Scope
 from gossipsa.backends.kernel.xfrm._route_ways import unusable_scopes
@@ -16,6 +17,7 @@ from gossipsa.backends.kernel.xfrm.tunnel_interfaces import TunnelInterface
 from gossipsa.core.model.effects import CheckClients
 from gossipsa.core.model.inputs import CapabilitiesChanged, ClientInstalled
 from gossipsa.core.replication.peer_index import may_be_one
+from gossipsa.daemon._state.state_files import read_sites, write_sites
 from gossipsa.ipsec.security_association import Identity
 from gossipsa.ipsec.traffic_selector import TrafficSelector
 from tests.backends.reconciler.bench import Bench, route_of
@@ -195,3 +197,24 @@ async def test_moved_site_keeps_its_route_when_it_reauthenticates(bench, autojum
         assert bench.sad.routes() == (ip_network(BRANCH),) * has_moved
     await bench.do(route_of(*sessions[-1], present=False))
     assert not bench.sad.routes()
+
+
+@pytest.mark.parametrize("has_moved", [True, False])
+async def test_moved_site_is_routed_after_a_restart_between_sessions(
+    bench, autojump_clock, tmp_path, has_moved
+):
+    async def start():
+        await bench.start()
+        bench.host.routes.moved_sites = MovedSites(
+            read_sites(tmp_path), lambda known: write_sites(tmp_path, known)
+        )
+
+    sites = Sites(bench)
+    old, new = (sites.add(number, OFFICE, BRANCH, POLICY_BASED, peer=1) for number in (1, 2))
+    await start()
+    await bench.do(*(install_of(*old), activate_of(*old)) if has_moved else [route_of(*old, present=True)])
+    await bench.do(route_of(*old, present=False))
+    await start()
+    assert not bench.sad.routes()
+    await bench.do(route_of(*new, present=True))
+    assert bench.sad.routes() == (ip_network(BRANCH),) * has_moved

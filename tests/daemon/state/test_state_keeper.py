@@ -1,6 +1,6 @@
 from __future__ import annotations
 
-from ipaddress import IPv4Address, ip_address
+from ipaddress import IPv4Address, ip_address, ip_network
 from pathlib import Path
 
 import pytest
@@ -19,12 +19,15 @@ from gossipsa.daemon._state.state_files import (
     DRAINED_FILE,
     MEMBERS_FILE,
     PINNED_FILE,
+    SITES_FILE,
     TRUST_FILE,
+    RememberSites,
     is_drained,
     newest_trust_list,
     read_called_owners,
     read_members,
     read_pins,
+    read_sites,
 )
 from gossipsa.daemon._state.state_keeper import StateKeeper
 from gossipsa.errors import ConfigurationError
@@ -136,3 +139,12 @@ def test_state_that_cannot_be_used_is_done_without(tmp_path: Path) -> None:
 def test_blank_lines_of_a_list_are_passed_over(tmp_path: Path) -> None:
     (tmp_path / MEMBERS_FILE).write_text("\n 192.0.2.1:1 \n\n192.0.2.2:2\n\n")
     assert read_members(tmp_path) == MEMBERS
+
+
+async def test_moved_sites_are_read_back_in_order(tmp_path: Path, nursery: trio.Nursery) -> None:
+    sites = (ip_network("fd00::/64"), ip_network("10.50.1.0/24"), ip_address("10.50.2.1"))
+    keeper = StateKeeper(tmp_path, report=print)
+    nursery.start_soon(keeper.run)
+    keeper.keep(RememberSites(sites))
+    await until_there(tmp_path / SITES_FILE)
+    assert read_sites(tmp_path) == sites
