@@ -102,7 +102,10 @@ PRESUMPTION = Model(
     rules=("OVERRULING", "REFUSING", "INHERITING", "REMEMBERING", "CAPABILITY"),
     is_small=True,
 )
-MODELS = (TAKEOVER, SHARED_LANES, ARMING, PRESUMPTION, ADDRESSES, TICKETS, RECONCILER)
+FOUND_KEYS = Model(
+    path=Path(__file__).with_name("found_keys.pml"), rules=("ONCE", "ORIGIN", "RESETTING"), is_small=True
+)
+MODELS = (TAKEOVER, FOUND_KEYS, SHARED_LANES, ARMING, PRESUMPTION, ADDRESSES, TICKETS, RECONCILER)
 
 _DEPTH_MAX = 1_000_000
 _STATES = re.compile(r"^\s*([\d.e+]+) states, stored", re.MULTILINE)

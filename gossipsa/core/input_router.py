@@ -43,7 +43,7 @@ class InputRouter:
                     parts.freezes.exchanges.reported(ours.ike_sa, state.ike_sa, now_ns=now_ns)
                 was_presumed = ours is not None and ours.owned.is_presumed
                 home = event.leased_by if parts.adoption.is_finding(now_ns=now_ns) else None
-                parts.own_clients.changed(client, state, home=home, now_ns=now_ns)
+                parts.own_clients.changed(client, state, home=home, new_keys=event.new_keys, now_ns=now_ns)
                 if is_new:
                     parts.newcomers.connected(client, now_ns=now_ns)
                     parts.freezes.exchanges.connected(state.ike_sa, now_ns=now_ns)

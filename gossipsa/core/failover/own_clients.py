@@ -45,7 +45,13 @@ class OwnClients(FailoverComponent):
         """True once an IKE daemon has been up during this instance. A later one lacks the clients."""
 
     def changed(
-        self, client: ClientId, state: ClientState, *, home: GatewayName | None = None, now_ns: int
+        self,
+        client: ClientId,
+        state: ClientState,
+        *,
+        home: GatewayName | None = None,
+        new_keys: frozenset[int] | None = None,
+        now_ns: int,
     ) -> None:
         """Create or update a client's record from the complete state that the IKE daemon reports.
 
@@ -53,6 +59,7 @@ class OwnClients(FailoverComponent):
             home: the gateway that the client first connected to, if it failed over to an earlier instance
                 of this gateway. Its record is lost if no replica was up during the restart. Without the
                 home, that gateway would lease the client's virtual IP again, and there would be no failback.
+            new_keys: see `ClientChanged`, and formal/found_keys.pml.
         """
         context = self._contexts.ours(client)
         if context is None:
@@ -72,7 +79,11 @@ class OwnClients(FailoverComponent):
         if home is not None:
             self._replicator.restore_home(client, home)
         before = context.record
-        if self._replicator.change(client, state, is_found=_is_just_adopted(context, now_ns)) is None:
+        added = {child.outbound_spi for child in state.children} - {key.outbound_spi for key in before.keys}
+        is_found = _is_just_adopted(context, now_ns)
+        if added and new_keys is not None:
+            is_found = not added <= new_keys
+        if self._replicator.change(client, state, is_found=is_found) is None:
             return
         if has_spoken(before.state, state):
             self._conflicts.hear(context, now_ns=now_ns)
@@ -88,8 +99,7 @@ class OwnClients(FailoverComponent):
             and before.virtual_addresses == context.record.virtual_addresses
         ):
             return
-        known = {key.outbound_spi for key in before.keys}
-        if any(key.outbound_spi not in known for key in context.record.keys):
+        if added:
             self._outbox.report("client-rekeyed", client=client)
         if before.virtual_addresses != context.record.virtual_addresses:
             # charon reports the virtual IPs after the IKE_SA.

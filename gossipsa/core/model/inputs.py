@@ -47,6 +47,9 @@ class ClientChanged(Input, frozen=True):
     state: ClientState
     leased_by: GatewayName | None = None
     """The other gateway from whose pool the client has its virtual IP, if the driver knows one."""
+    new_keys: frozenset[int] | None = None
+    """For an adopted client: the outbound SPIs of the keys that no other instance or client ID can have
+    known. Only those get lanes if its record lacks them. None if the driver cannot tell."""
 
 
 class ClientDeleted(Input, frozen=True):

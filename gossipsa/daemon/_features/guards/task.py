@@ -64,7 +64,7 @@ class GuardsTask(Task):
     def with_lessor(self, event: IkeDaemonEvent) -> IkeDaemonEvent:
         """Name the other gateway from whose pool a client has its virtual IP, if there is one."""
         if isinstance(event, ClientChanged) and (lessor := self.networks.lessor_of(event.state)):
-            return ClientChanged(event.client, event.state, lessor)
+            return ClientChanged(event.client, event.state, lessor, event.new_keys)
         return event
 
     def _note(self, effect: NoteClientNetworks) -> None:
