@@ -1,4 +1,4 @@
-"""Kernel modules that Debian's user-mode Linux lacks: XFRM interfaces, and nftables for IPv4 and IPv6.
+"""Kernel modules that Debian's user-mode Linux lacks: XFRM interfaces, and nftables for inet and netdev.
 
 They are built once, from the source package of exactly that kernel. Debian keeps it for as long as a package
 names it in Built-Using. The build downloads 150 MB and takes about two minutes.
@@ -8,6 +8,7 @@ import os
 import shutil
 import subprocess
 import time
+import zlib
 from pathlib import Path
 
 from tests.lab.build_cache import copy_built
@@ -36,7 +37,7 @@ for name in $(grep -v '^#' debian/patches/series); do
     patch -p1 --force --silent < "debian/patches/$name" || [ $? = 1 ]
 done
 linux.uml --showconfig > .config
-scripts/config --module XFRM_INTERFACE --enable NF_TABLES_INET
+scripts/config --module XFRM_INTERFACE --enable NF_TABLES_INET --enable NF_TABLES_NETDEV
 export ARCH=um KBUILD_MODPOST_WARN=1
 make -s -j2 olddefconfig
 make -s -j2 modules_prepare
@@ -54,7 +55,8 @@ class ModuleUnavailableError(Exception):
 def copy_modules(system: System, target: Path) -> None:
     """Put the modules for a system's user-mode Linux into a directory. Raises ModuleUnavailableError."""
     (release,) = os.listdir((system.root.path if system.root else Path("/")) / "usr/lib/uml/modules")
-    copy_built(f"modules-{system.name}", lambda: release, lambda made: _build(system, made), target)
+    key = f"{release}-{zlib.crc32(_MAKE.encode()):08x}"
+    copy_built(f"modules-{system.name}", lambda: key, lambda made: _build(system, made), target)
 
 
 def _build(system: System, made: Path) -> None:
