@@ -15,6 +15,7 @@ from gossipsa.backends._reconciler.host import Host, Safeguards
 from gossipsa.backends._reconciler.live_sas import CreatorLimits
 from gossipsa.backends._reconciler.loop import Loop
 from gossipsa.backends._reconciler.reconciler import Reconciler
+from gossipsa.backends._reconciler.routes import MovedSites
 from gossipsa.backends._reconciler.runtime import TrioTaskRuntime
 from gossipsa.backends.batches import batches
 from gossipsa.backends.ike_daemon import IkeDaemon, IkeDaemonEvent
@@ -46,6 +47,7 @@ from gossipsa.daemon._clients.freezer import Freezer
 from gossipsa.daemon._clients.ike_messages import IkeMessages
 from gossipsa.daemon._clients.ike_probe import IkeProber
 from gossipsa.daemon._clients.owned_clients import OwnedClients
+from gossipsa.daemon._clients.roaming import RoamingClients
 from gossipsa.daemon._clients.upkeep import Upkeep
 from gossipsa.daemon._declarations import Family
 from gossipsa.daemon._effect_dispatch import EffectDispatch
@@ -63,11 +65,13 @@ from gossipsa.daemon._process.graceful_restart import Successor
 from gossipsa.daemon._settings.reload import Reloader
 from gossipsa.daemon._state.roster import Roster
 from gossipsa.daemon._state.state_files import (
+    RememberSites,
     is_drained,
     read_called_owners,
     read_gateways,
     read_members,
     read_renewed,
+    read_sites,
 )
 from gossipsa.daemon._state.state_keeper import StateKeeper
 from gossipsa.daemon._transport.mesh_watch import watch_mesh
@@ -322,6 +326,9 @@ class Service:
                 and address not in configuration.gateway.local_ike_addresses
             ),
         )
+        host.routes.moved_sites = MovedSites(
+            read_sites(configuration.state_directory), lambda sites: self._state.keep(RememberSites(sites))
+        )
         self._installer = Reconciler(
             Loop(host, answer=self._take_answers),
             repairs=configuration.xfrm is not None and configuration.charon is not None,
@@ -380,6 +387,8 @@ class Service:
             await self._features.start(nursery)
             if self._reloader.configuration.xfrm:
                 nursery.start_soon(self._freezer.run)
+                if (settings := self._reloader.configuration.gateway).addresses.has_any:
+                    nursery.start_soon(RoamingClients(settings, self._owned, report=self._report).run)
             nursery.start_soon(self._seeds.run)
             nursery.start_soon(self._health.run)
             if self._is_drained:
