@@ -570,7 +570,9 @@ class Host:
         if daemon_session.follower != self.process.boot:
             return
         daemon_session.told = state
-        self._feed_soon(inputs.ClientChanged(client=daemon_session.client, state=state))
+        old = daemon_session.old_keys
+        new = None if old is None else frozenset(child.outbound_spi for child in state.children) - old
+        self._feed_soon(inputs.ClientChanged(client=daemon_session.client, state=state, new_keys=new))
         if not known_before:
             self.note(f"client-connected {daemon_session.name}")
 

@@ -69,6 +69,8 @@ class DaemonSession:
         self.untold_spis: frozenset[int] = frozenset()
         """Inbound SPIs of the CHILD_SAs that predate the follower, which therefore does not know them."""
         self.deletion = Deletion.CLOSED
+        self.old_keys: frozenset[int] | None = None
+        """After an adoption: the outbound SPIs that an earlier instance or a record has had."""
         self.has_told_addresses = True
         """False until the virtual IP of a new client has been reported."""
 

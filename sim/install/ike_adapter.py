@@ -132,6 +132,8 @@ class SimulatedIkeAdapter:
                     continue
                 known.session.activate(each.state.ike_sa.message_id_initiator)
             held.append(each.client)
+            children = (*each.state.children, *(known.told.children if known.told else ()))
+            known.old_keys = frozenset(child.outbound_spi for child in children).union(known.old_keys or ())
             known.client, known.told, known.follower = each.client, each.state, self._boot
             known.untold_spis -= {child.inbound_spi for child in each.state.children}
             if known.state != each.state:

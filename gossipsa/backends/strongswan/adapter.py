@@ -21,7 +21,6 @@ from gossipsa.backends.batches import in_turns
 from gossipsa.backends.ike_daemon import (
     ActivateIkeSa,
     Answer,
-    ClientChanged,
     ExpectRequest,
     IkeDaemonEvent,
     ImportClient,
@@ -589,7 +588,7 @@ class Charon:
                         continue
                     sa = state.ike_sa
                     # The core ignores the changes of a client until it has committed the takeover.
-                    follower.outbox.put(ClientChanged(client, state))
+                    follower.outbox.put(self._table.report(client))
                     follower.owe([remote_address_message(sa, sa.remote)])
                     if may_be_passive:
                         missed[client] = Activation(

@@ -111,6 +111,8 @@ class _Client:
     revision: int = 0
     """The table's revision at the client's last change."""
     reauth_at_s: float | None = None
+    new_keys: frozenset[int] | None = None
+    """After `take_up`: the outbound SPIs from later CHILD_ADDs. charon sends each of those only once."""
 
     def state(self) -> ClientState:
         alive = {child.ike_spis for child in self.children.values()}
@@ -164,6 +166,11 @@ class ClientTable:
         """Return the state of a client, or None if it is unknown."""
         found = self._clients.get(client)
         return None if found is None else found.state()
+
+    def report(self, client: ClientId) -> ClientChanged:
+        """Return an event with the current state of a known client."""
+        found = self._clients[client]
+        return ClientChanged(client, found.state(), new_keys=found.new_keys)
 
     def ike_sa_of(self, client: ClientId) -> IkeSpis | None:
         """Return the SPIs of a client's current IKE_SA, or None if the client is unknown."""
@@ -276,9 +283,10 @@ class ClientTable:
         """
         told = self._by_spis.get(state.ike_sa.spis) if state.ike_sas else None
         self.adopt(client, state)
+        found = self._clients[client]
+        found.new_keys = frozenset()
         if told is None:
             return
-        found = self._clients[client]
         for spis, sa in told.sas.items():
             known = found.sas.get(spis)
             if known is None:
@@ -511,6 +519,9 @@ class ClientTable:
         client = self._by_spis.get(spis)
         if client is not None:
             client.children[child.inbound_spi] = child
+            if client.new_keys is not None:
+                current = {each.outbound_spi for each in client.children.values()}
+                client.new_keys = (client.new_keys & current) | {child.outbound_spi}
             if (part := client.uncarried.get(child.inbound_spi)) and part.is_discrepancy:
                 del client.uncarried[child.inbound_spi]
             self._enforce_bounds(client)
@@ -542,7 +553,7 @@ class ClientTable:
     def _changed(self, client: _Client) -> ClientChanged:
         self._touch(client)
         self._prune(client)
-        return ClientChanged(client.id, client.state())
+        return self.report(client.id)
 
     def _prune(self, client: _Client) -> None:
         """Drop replaced IKE_SAs that have no CHILD_SA left."""

@@ -295,7 +295,7 @@ class CharonFollower:
             self.amend(client, state := as_listed(state, sa))
             if state.lacks_keys and not self.unknown_keys.has(client):
                 # An adopted record may have the note already, and the core acts only on a report.
-                self.outbox.put(ClientChanged(client, state))
+                self.outbox.put(self.table.report(client))
             self.unknown_keys.listed(client, state, sa, (self._session and self._session.connections) or {})
         self._take_particulars(sa)
 

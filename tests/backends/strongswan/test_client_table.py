@@ -420,6 +420,8 @@ def test_what_charon_has_told_of_a_client_outlives_the_record_that_comes_late(to
     assert [child.inbound_spi for child in state.children] == [new]
     assert state.ike_sa.message_id_responder == 7
     assert table.clients() == (client,)
+    # A key that came before the record may have lanes under the other client ID.
+    assert table.report(client).new_keys == ({state.children[0].outbound_spi} if told_before < 4 else set())
 
 
 def test_a_forgotten_client_raises_no_event() -> None:

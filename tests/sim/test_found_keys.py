@@ -1,0 +1,24 @@
+"""Keys that a client negotiates around a restart of gossipsa."""
+
+import pytest
+
+from tests.sim.test_quiet_clients import after, receives
+
+START = "g2 c1; 0 service lan; 0 quirk c1 host; 0 quirk c1 no-dpd"
+WINDOWS = "0 quirk c1 windows"
+
+
+def lacks_lanes(cluster):
+    return "no-lane" in repr(cluster.statuses()["g1"])
+
+
+@pytest.mark.parametrize("habit", ["2500 sleep c1 +14000", WINDOWS])
+def test_key_from_during_a_restart_gets_lanes(habit):
+    schedule = f"{START}; {habit}; 500 leave g1 +3000; 1500 rekey c1 esp; 15000 crash g1 +30000"
+    assert not lacks_lanes(after(14, schedule))
+    assert receives(after(22, schedule))
+
+
+def test_key_that_the_previous_instance_knew_gets_no_lanes_again():
+    faults = "500 oneway g1 g2 all +300; 510 rekey c1 esp; 750 kill g1 +3000; 30000 ask c1"
+    assert lacks_lanes(after(14, f"{START}; {WINDOWS}; {faults}"))
