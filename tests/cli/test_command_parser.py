@@ -47,7 +47,7 @@ def test_help_lists_every_command_under_its_task(capsys: pytest.CaptureFixture[s
     for command in COMMANDS:
         assert (command.name in advanced) == command.is_advanced
         assert command.is_advanced or f"\n  {command.name} " in f"\n{sections[command.group]}"
-    assert sum(not command.is_advanced for command in COMMANDS) <= 13
+    assert sum(not command.is_advanced for command in COMMANDS) <= 14
     assert shown.index("  demo ") < shown.index("  status ") < shown.index("ha-guard")
     assert exit_status() == EXIT_USAGE
     assert capsys.readouterr().err == shown

@@ -51,10 +51,12 @@ from gossipsa.daemon._state.state_files import (
     GATEWAYS_FILE,
     MEMBERS_FILE,
     PINNED_FILE,
+    SITES_FILE,
     read_called_owners,
     read_gateways,
     read_members,
     read_pins,
+    read_sites,
 )
 from gossipsa.daemon.config import load_configuration
 from gossipsa.errors import ConfigurationError, GossipsaError, KernelError, PeerError
@@ -447,6 +449,15 @@ def _operator() -> Iterator[Target]:
         syntax=Syntax.TEXT,
     )
     yield Target(
+        name="moved-sites-file",
+        run=_sites_of_file,
+        refuses=(),
+        seeds=(b"172.20.1.0/24\n2001:db8::1\n",),
+        input_bytes_max=_FILE_BYTES_MAX,
+        covers=(name_of(read_sites),),
+        syntax=Syntax.TEXT,
+    )
+    yield Target(
         name="authority-key-file",
         run=_of_file(_read_unsealed_authority_key, mode=0o600),
         refuses=(ConfigurationError,),
@@ -473,6 +484,12 @@ def _gateways_of_file(data: bytes) -> object:
     files = directory()
     (files / GATEWAYS_FILE).write_bytes(data)
     return read_gateways(files)
+
+
+def _sites_of_file(data: bytes) -> object:
+    files = directory()
+    (files / SITES_FILE).write_bytes(data)
+    return read_sites(files)
 
 
 def _pins_of_file(data: bytes) -> object:

@@ -34,6 +34,8 @@ text = Path("/etc/gossipsa/gossipsa.toml").read_text()
 text = re.sub(r"\\n\\[ike\\].*?(?=\\n\\[|$)", "", text, flags=re.S)
 Path("/etc/gossipsa/memory.toml").write_text('ike = "none"\\nkernel = "memory"\\n' + text)
 END
+        # A daemon whose parent is process 1 restarts in place only if it can notify its supervisor.
+        export NOTIFY_SOCKET=/run/notify
         setsid {python} -m gossipsa run --config /etc/gossipsa/memory.toml >>/srv/log 2>&1 </dev/null &
         echo $! >/run/daemon.pid ;;
     "is-active "*) exit 3 ;;

@@ -39,9 +39,7 @@ def run_commands(hosts: Hosts, text: str) -> None:
 
 
 @pytest.mark.skipif(os.geteuid() != 0 or shutil.which("nsenter") is None, reason="needs root, for namespaces")
-def test_procedures_work_on_one_mesh(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    # A daemon whose parent is process 1 restarts in place only if it can notify its supervisor.
-    monkeypatch.setenv("NOTIFY_SOCKET", "/run/notify")
+def test_procedures_work_on_one_mesh(tmp_path: Path) -> None:
     with Hosts(tmp_path) as hosts:
         try:
             blocks = {page: _BLOCK.findall((DOCS / f"{page}.md").read_text()) for page in PAGES}

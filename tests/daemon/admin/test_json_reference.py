@@ -26,6 +26,7 @@ COMMANDS = (
     "rehearse",
     "metrics",
     "rehearse --for-real client-0001",
+    "disconnect client-0000.demo",
 )
 
 
@@ -43,7 +44,8 @@ async def test_outputs_have_the_documented_fields(tmp_path: Path, capsys: pytest
         for name, operation in OPERATIONS.items():
             if operation.answer is None:
                 continue
-            answer = await host.ask({"op": name, **({"about": "client-0001"} if name == "explain" else {})})
+            about = {"explain": "client-0001", "disconnect": "client-0002.demo"}.get(name)
+            answer = await host.ask({"op": name, **({"about": about} if about else {})})
             if operation.asks_mesh:
                 assert_has_shape(answer, MeshAnswer)
             for each in answer["answers"].values() if operation.asks_mesh else [answer]:

@@ -72,8 +72,9 @@ async def address_is_filtered_while_its_client_is_away(gateway):
         stale.arrived(map(ip_network, (CLIENT, "fd00::1")))
         await until_filtered(OF_SITE)
         stale.forget()
-        await until_filtered()
-    assert nft("list", "ruleset") == ""
+        with trio.fail_after(10):
+            while nft("list", "ruleset"):  # noqa: ASYNC110
+                await trio.sleep(0.05)
 
 
 async def other_users_of_the_address_are_not_filtered(gateway):
