@@ -65,6 +65,7 @@ class StaleAnswers:
     def forget(self) -> None:
         """Note that charon has restarted."""
         self._departed, self._changes, self._inherits = set(), {}, False
+        self._changed.set()
 
     async def run(self, is_served: Callable[[IpAddress], bool]) -> None:
         """Keep the filter current until cancelled, and then suspend it."""
