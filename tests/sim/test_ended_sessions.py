@@ -2,16 +2,18 @@
 
 import pytest
 
+from gossipsa.core.gateway import Gateway
 from sim.fates import Fate
 from sim.play import play
+from tests.releases.earlier_cores import LatestCore
 from tests.sim.test_quiet_clients import QUIET, after, receives
 
 LAN, ROUTE, REDIRECT = "0 service lan; 0 share", "0 service route; 0 share", "0 share"
 ASLEEP = "0 sleep c1 +14000"
 
 
-def fares(fate, method, faults, size="g2 c3"):
-    outcome = play(f"{size}; {method}; {QUIET}; {faults}", 2)
+def fares(fate, method, faults, size="g2 c3", **planted):
+    outcome = play(f"{size}; {method}; {QUIET}; {faults}", 2, **planted)
     assert not outcome.problem
     assert outcome.fates == dict.fromkeys(outcome.fates, Fate.SERVED) | {"c1": fate}
     return outcome.cluster
@@ -64,6 +66,16 @@ def test_no_restart_returning_gateway_or_ticket_revives_a_session(method, size, 
 @pytest.mark.parametrize("at_ms", [520, 700, 1300])
 def test_disconnect_meets_a_move(method, fault, at_ms):
     fares(Fate.TERMINATED, method, f"500 {fault} g1 +3000; {at_ms} disconnect c1 g2")
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("older", ["g1", "g2"])
+@pytest.mark.parametrize("cut", ["divide g1,c1|g2", "unplug g1"], ids=["standby", "former-owner"])
+def test_end_reaches_a_returning_gateway_in_a_mixed_pair(older, cut):
+    def make_core(**arguments):
+        return (LatestCore if arguments["keyring"].name == older else Gateway)(**arguments)
+
+    fares(Fate.TERMINATED, LAN, f"500 {cut} +8000; 5000 terminate c1", "g2 c1", make_core=make_core)
 
 
 def test_disconnected_user_connects_again_and_fails_over():

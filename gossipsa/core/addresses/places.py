@@ -15,6 +15,8 @@ from gossipsa.identifiers import GatewayInstance, GatewayName, IpAddress
 
 _CONTESTED_NS = 1_000_000_000
 """How long a claim counts if its sender has not been seen alive yet."""
+_ADVERTISED_NS = 500_000_000
+"""A gateway that returns from a partition has advertised its addresses within this time."""
 
 
 class AddressPlaces(AddressComponent):
@@ -44,6 +46,7 @@ class AddressPlaces(AddressComponent):
         self._priority = turns
         self._can_take = can_take
         self._now_ns = 0
+        self._unheard_until_ns: dict[GatewayName, int] = {}
         self.is_in_one_place = False
         self.has_predecessor = False
         self.are_routes_exported = False
@@ -112,11 +115,17 @@ class AddressPlaces(AddressComponent):
             and each.liveness.verdict(round_trip_ns=0, now_ns=self._now_ns) is IkeVerdict.ANSWERS
         }
 
+    def gateway_returned(self, name: GatewayName, *, now_ns: int) -> None:
+        self._unheard_until_ns[name] = now_ns + _ADVERTISED_NS
+
     def has_missing_standby(self, address: IpAddress) -> bool:
-        """True if a gateway that can hold the address is suspected or dead, and may just be cut off."""
-        peers = self._peers
+        """True if a gateway may hold the address unnoticed: it is suspected, dead, or only just back."""
+        peers, unheard = self._peers, self._unheard_until_ns
         known = (name for name in self._standbys.able(address) if peers.holder(name) is not None)
-        return not all(peers.is_alive(name) or peers.has_left(name) for name in known)
+        return not all(
+            (peers.is_alive(name) and self._now_ns >= unheard.get(name, 0)) or peers.has_left(name)
+            for name in known
+        )
 
     def is_reached(self, address: IpAddress) -> bool:
         """True if only this gateway holds the address, and a client's packet has just arrived there."""

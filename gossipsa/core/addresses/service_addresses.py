@@ -309,6 +309,7 @@ class ServiceAddresses(AddressComponent):
     def gateway_alive(self, name: GatewayName, *, now_ns: int) -> None:
         self._came_ns = now_ns
         self._failed_ns.pop(name, None)
+        self.places.gateway_returned(name, now_ns=now_ns)
         self._planned.gateway_alive(name, now_ns=now_ns)
         if self._settings.has_any:
             self._news.tell(name)

@@ -214,6 +214,7 @@ class EndedSessions(FailoverComponent):
         if context is None:
             self._takeovers.drop_copy(client, record.epoch, now_ns=now_ns)
         elif (last := end.last) is None or (end.kind is EndKind.TERMINATED and record.epoch >= last.epoch):
+            # mark: ended-session-removed
             self._terminate(context, is_overdue=is_overdue, now_ns=now_ns)
         elif end.kind is EndKind.TERMINATED or record.presumed is not None:
             self._conflicts.give_up(context, Rival(last.owner, last.epoch), is_certain=True, now_ns=now_ns)

@@ -75,7 +75,6 @@ class StaleCopies(FailoverComponent):
         if source is None or context.record.epoch != message.epoch or context.in_takeover is not None:
             return
         if newer is None:
-            # mark: ended-session-removed
             rival = Rival(sender.gateway, message.epoch)
             self._conflicts.give_up(context, rival, is_certain=True, now_ns=now_ns)
         elif newer.client == message.client and newer.is_sound and newer.has_newer_keys(source):
