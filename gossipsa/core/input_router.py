@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from gossipsa.core.addresses.listening import ClientHeard
+from gossipsa.core.failover._ended_sessions import ORDERED
 from gossipsa.core.failover.conflict import note_rekey
 from gossipsa.core.failover.pinholes import PinholeKeepaliveReceived
 from gossipsa.core.failover.planned_moves import MoveClient
@@ -62,8 +63,9 @@ class InputRouter:
             case inputs.ClientDeleted(client=client):
                 parts.ownership_changes.deleted(client)
                 is_stopping = parts.planned_moves.is_stopping
+                why = ORDERED if parts.ended_sessions.is_terminating(client) else _DELETED
                 parts.ended_sessions.deleted(client, event.how, is_stopping=is_stopping, now_ns=now_ns)
-                parts.own_clients.deleted(client, _STOPPED if is_stopping else _DELETED)
+                parts.own_clients.deleted(client, _STOPPED if is_stopping else why)
                 parts.imports.removed(client)
             case EndsOrdered():
                 parts.ended_sessions.order(event.clients)

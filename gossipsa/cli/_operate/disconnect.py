@@ -59,8 +59,9 @@ def _lines(result: Disconnection, user: str) -> Iterator[str]:
     yield from (f"Ended: {_described(each)}" for each in result.ended)
     yield from (f"NOT CONFIRMED: {_described(each)}" for each in result.remaining)
     if not result.ended and not result.remaining:
-        yield f"No session of {user} was found."
-    yield "The account still exists unless you have removed it, so the user can connect again."
+        yield f"No session of {user} was found. Only an identity, a virtual IP or a client ID matches."
+    else:
+        yield "The account still exists unless you have removed it, so the user can connect again."
 
 
 def _described(session: Session) -> str:

@@ -25,6 +25,7 @@ from gossipsa.core.timers import BACKLOG_AT_ONCE, Timers
 from gossipsa.identifiers import ClientId, GatewayName
 from gossipsa.wire._capabilities import Capability
 
+ORDERED = "ended by gossipsa disconnect, or terminated on a former owner"
 _S = 1_000_000_000
 _TERMINATION_NS = 1 * _S
 """How long the IKE daemon gets to end a session itself, with its scripts and its RADIUS accounting."""
@@ -81,6 +82,10 @@ class EndedSessions(FailoverComponent):
     def order(self, clients: Iterable[ClientId]) -> None:
         for client in clients:
             self._publish(SessionEnd(client=client, kind=EndKind.ORDERED), self._peers.live())
+
+    def is_terminating(self, client: ClientId) -> bool:
+        """True if the IKE daemon has been told to end this session."""
+        return client in self._terminating
 
     def departed(self, record: ClientRecord, now_ns: int, *, is_switchover: bool = False) -> None:
         """Note a former client. Its removal from the IKE daemon can still bring a DELETE to light."""
@@ -232,7 +237,7 @@ class EndedSessions(FailoverComponent):
             return
         self._removed(client)
         record = self._contexts.disown(context)
-        self._outbox.report("client-gone", client=client, detail="terminated")
+        self._outbox.report("client-gone", client=client, detail=ORDERED)
         self._outbox.do(RemoveClient(client=client, epoch=record.epoch, state=record.state))
 
     def next_deadline_ns(self, *, now_ns: int) -> int | None:

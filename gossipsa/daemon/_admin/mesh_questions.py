@@ -170,7 +170,8 @@ class MeshQuestions:
                 known = (
                     each.status if each else None for each in self._inspection.explain(text, now_ns=now_ns)
                 )
-                return sessions_among(await _collect(known, most=FOUND_MAX), text, is_complete=is_complete)
+                clients = await _collect(known, most=FOUND_MAX)
+                return sessions_among(clients, text, self._inspection, is_complete=is_complete)
             case "doctor" if self._examine is not None:
                 return await self._examine()
             case "rehearse":

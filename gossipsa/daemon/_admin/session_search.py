@@ -8,7 +8,9 @@ from contextlib import suppress
 from ipaddress import ip_address
 
 from gossipsa.backends.strongswan.client_table import client_id_of
+from gossipsa.core.inspection import Inspection
 from gossipsa.daemon._admin.sessions import FoundSessions, Session
+from gossipsa.identifiers import ClientId
 from gossipsa.ipsec.security_association import IkeSpis
 from gossipsa.status import ClientStatus
 
@@ -23,9 +25,12 @@ def search_text(text: str) -> str:
     return re.sub(r"\s*,\s*(?=[\w.]+=)", ", ", text)
 
 
-def sessions_among(found: Sequence[ClientStatus], text: str, *, is_complete: bool) -> FoundSessions:
+def sessions_among(
+    found: Sequence[ClientStatus], text: str, inspection: Inspection, *, is_complete: bool
+) -> FoundSessions:
     """Select from the clients that a `ClientSearch` for the text has found."""
     meant = [each for each in found if _is_meant(each, text.casefold())]
+    owned = (inspection.owned_record(ClientId(bytes.fromhex(each.client))) for each in meant)
     return FoundSessions(
         sessions=tuple(
             Session(
@@ -37,6 +42,11 @@ def sessions_among(found: Sequence[ClientStatus], text: str, *, is_complete: boo
             for each in meant
         ),
         aliases=tuple(_alias(each) for each in meant),
+        rekeyed=tuple(
+            each.client.hex()
+            for each in owned
+            if each and each.epoch.counter == 1 and each.state.ike_sa.old_sk_d
+        ),
         similar=tuple({each.identity for each in found} - {each.identity for each in meant}),
         is_complete=is_complete,
         is_truncated=len(found) >= FOUND_MAX,

@@ -28,6 +28,8 @@ class FoundSessions(msgspec.Struct, frozen=True, kw_only=True):
     sessions: tuple[Session, ...]
     aliases: tuple[_ClientId, ...]
     """The IDs that these clients get if a restarted gossipsa finds them without their records."""
+    rekeyed: tuple[_ClientId, ...]
+    """The sessions that got their IDs from this gossipsa process, and whose IKE_SAs come from rekeys."""
     similar: tuple[str, ...]
     """The identities of other clients that `gossipsa explain` would show."""
     is_complete: bool

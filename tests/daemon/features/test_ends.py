@@ -2,6 +2,7 @@
 
 import os
 import threading
+from types import SimpleNamespace
 
 import trio
 from hypothesis import given
@@ -11,6 +12,8 @@ from msgspec.structs import replace
 from gossipsa.cli.commands import main
 from gossipsa.cli.demo.client_states import invent_client
 from gossipsa.core.model._ends import ENDS_MAX, EndKind, EndTable, RememberEnds, SessionEnd
+from gossipsa.daemon._admin.sessions import FoundSessions, Session
+from gossipsa.daemon._features.ends.disconnect import follow_up
 from gossipsa.daemon._features.ends.end_file import EndFile
 from gossipsa.identifiers import Endpoint
 from gossipsa.ipsec.security_association import Identity
@@ -66,6 +69,35 @@ async def test_disconnect_fails_while_the_owners_gossipsa_is_down(tmp_path, caps
             return len(await owner.roles()) == CLIENTS - 1
 
         await until(has_the_others)
+
+
+async def test_follow_up_ends_a_rekeyed_session_but_no_new_one(autojump_clock):
+    def session(number, address):
+        return Session(client=f"{number:032x}", identity="carol", virtual_ips=(address,), gateway="alpha")
+
+    rekeyed, new, other_device = session(2, "10.0.0.1"), session(3, "10.0.0.1"), session(4, "10.0.0.2")
+    served, back_s = [rekeyed, new, other_device], trio.current_time() + 900
+
+    async def ask_mesh(topic, subject):
+        found = FoundSessions(
+            sessions=tuple(served),
+            aliases=(),
+            rekeyed=(rekeyed.client, other_device.client),
+            similar=(),
+            is_complete=True,
+            is_truncated=False,
+        )
+        return SimpleNamespace(answers={"alpha": found} if live_peers() else {})
+
+    async def tell(order):
+        served[:] = [each for each in served if bytes.fromhex(each.client) not in order.clients]
+
+    def live_peers():
+        return [("alpha", False)] if trio.current_time() > back_s else []
+
+    daemon = SimpleNamespace(ask_mesh=ask_mesh, tell=tell, inspection=SimpleNamespace(live_peers=live_peers))
+    await follow_up(daemon, "alpha", [session(1, "10.0.0.1")])
+    assert served == [new, other_device]
 
 
 def end(number, kind=EndKind.ORDERED):

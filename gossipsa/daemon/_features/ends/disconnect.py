@@ -18,6 +18,8 @@ logger = logging.getLogger(__name__)
 
 _PATIENCE_S, _ASK_AGAIN_S = 8.0, 0.25
 _NAMED_MAX = 8
+_FOLLOW_UPS_MAX = 300
+"""One a second. A gateway of an older version never answers."""
 
 
 async def disconnect(daemon: Daemon, request: Request) -> Disconnection:
@@ -38,7 +40,7 @@ async def disconnect(daemon: Daemon, request: Request) -> Disconnection:
         logger.info("the operator disconnects client %s (%s)", each.client, plain(each.identity))
     left, until_s = set(wanted), trio.current_time() + _PATIENCE_S
     while left and trio.current_time() < until_s:
-        await daemon.tell(EndsOrdered(clients=tuple(ClientId(bytes.fromhex(each)) for each in sorted(ids))))
+        await _order(daemon, ids)
         await trio.sleep(_ASK_AGAIN_S)
         answer = await daemon.ask_mesh("sessions", text)
         left = wanted.keys() & _sessions(answer).keys()
@@ -50,6 +52,29 @@ async def disconnect(daemon: Daemon, request: Request) -> Disconnection:
         unasked=unasked,
         complete=not (left or unasked or is_truncated),
     )
+
+
+async def follow_up(daemon: Daemon, owner: GatewayName, sessions: list[Session]) -> None:
+    """End one user's sessions that their owner finds under other client IDs when its gossipsa is back.
+
+    A session that has rekeyed its IKE_SA meanwhile can be recognised only by its identity and virtual IPs.
+    """
+    wanted = {(each.identity, each.virtual_ips) for each in sessions}
+    for _ in range(_FOLLOW_UPS_MAX):
+        await trio.sleep(1)
+        while owner not in dict(daemon.inspection.live_peers()):  # noqa: ASYNC110
+            await trio.sleep(1)
+        found = (await daemon.ask_mesh("sessions", sessions[0].identity)).answers.get(owner)
+        if found is not None:
+            alike = {each.client for each in found.sessions if (each.identity, each.virtual_ips) in wanted}
+            if renamed := alike.intersection(found.rekeyed):
+                await _order(daemon, renamed)
+            elif found.is_complete:
+                return
+
+
+async def _order(daemon: Daemon, ids: set[str]) -> None:
+    await daemon.tell(EndsOrdered(clients=tuple(ClientId(bytes.fromhex(each)) for each in sorted(ids))))
 
 
 def _found(answer: MeshAnswer) -> list[FoundSessions]:
@@ -76,7 +101,7 @@ def _require_one_user(text: str, sessions: list[Session], answer: MeshAnswer) ->
 
 def _unasked(daemon: Daemon, answer: MeshAnswer) -> dict[str, str]:
     """The gateways that may have further sessions. A dead one cannot be told from one that is cut off."""
-    reasons = {"failed": "it is down or cut off", "left": "its gossipsa is stopped"}
+    reasons = {"failed": "it is down or cut off", "left": "it is shut down, or its gossipsa is stopped"}
     inspection = daemon.inspection
     unasked = {}
     for member in daemon.status().members:
