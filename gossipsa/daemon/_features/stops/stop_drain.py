@@ -138,6 +138,8 @@ class StopDrain:
         obstacle = f"the time limit of {self._limit_s():g} s has passed (`[gateway] drain_on_stop_ms`)"
         with trio.move_on_after(self._limit_s()) as limit:
             obstacle = await self._switch_over()
+        if limit.cancelled_caught and not self._standbys(self._status()):
+            obstacle += f", and {_NO_STANDBY}"
         if self._is_draining:
             with trio.move_on_at(limit.deadline + _OVERTIME_S):
                 await self._await_removals()
