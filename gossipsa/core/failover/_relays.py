@@ -51,7 +51,7 @@ class Relays(FailoverComponent):
         self._released: dict[IkeSpis, _Ownerless] = {}
         self._relayed = 0
         self._tried: set[ClientId] = set()
-        """The clients that were sent a request in this second because of ESP, which anybody can forge."""
+        """The clients probed in this second. Probes are limited, because unauthenticated ESP causes them."""
 
     def released(self, record: ClientRecord) -> None:
         """Listen for a client until it has a new owner."""

@@ -78,7 +78,11 @@ async def test_follow_up_ends_a_rekeyed_session_but_no_new_one(autojump_clock):
     rekeyed, new, other_device = session(2, "10.0.0.1"), session(3, "10.0.0.1"), session(4, "10.0.0.2")
     served, back_s = [rekeyed, new, other_device], trio.current_time() + 900
 
+    reports = []
+
     async def ask_mesh(topic, subject):
+        if not reports:
+            raise ValueError("the first query fails")
         found = FoundSessions(
             sessions=tuple(served),
             aliases=(),
@@ -96,6 +100,7 @@ async def test_follow_up_ends_a_rekeyed_session_but_no_new_one(autojump_clock):
         return [("alpha", False)] if trio.current_time() > back_s else []
 
     daemon = SimpleNamespace(ask_mesh=ask_mesh, tell=tell, inspection=SimpleNamespace(live_peers=live_peers))
+    daemon.report = reports.append
     await follow_up(daemon, "alpha", [session(1, "10.0.0.1")])
     assert served == [new, other_device]
 

@@ -11,6 +11,7 @@ from gossipsa.daemon._admin.mesh_questions import MeshAnswer
 from gossipsa.daemon._admin.request import Request, RequestError
 from gossipsa.daemon._admin.sessions import Disconnection, FoundSessions, Session
 from gossipsa.daemon._features.task import Daemon
+from gossipsa.daemon.request_boundary import RequestBoundary
 from gossipsa.identifiers import ClientId, GatewayName
 from gossipsa.plain_text import plain
 
@@ -64,7 +65,9 @@ async def follow_up(daemon: Daemon, owner: GatewayName, sessions: list[Session])
         await trio.sleep(1)
         while owner not in dict(daemon.inspection.live_peers()):  # noqa: ASYNC110
             await trio.sleep(1)
-        found = (await daemon.ask_mesh("sessions", sessions[0].identity)).answers.get(owner)
+        found = None
+        with RequestBoundary("follow-up of disconnect", daemon.report):
+            found = (await daemon.ask_mesh("sessions", sessions[0].identity)).answers.get(owner)
         if found is not None:
             alike = {each.client for each in found.sessions if (each.identity, each.virtual_ips) in wanted}
             if renamed := alike.intersection(found.rekeyed):
