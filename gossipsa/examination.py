@@ -83,6 +83,21 @@ class ConnectionDigest(msgspec.Struct, frozen=True, kw_only=True):
     """The reauthentication interval in seconds; 0 for none."""
 
 
+class RouteDigest(msgspec.Struct, frozen=True, kw_only=True):
+    """One route of the main table."""
+
+    next_hop: str = ""
+    """Empty if the network is connected, or the route has no single next hop."""
+    works: bool = True
+    """False if the route rejects packets, or its next hop does not answer."""
+    is_default: bool = False
+    """True for a default route."""
+    is_outer: bool = False
+    """True if it uses the link of a default route."""
+    is_ignored: bool = False
+    """True if `[drift] ignore` names it."""
+
+
 class GatewayDigest(msgspec.Struct, frozen=True, kw_only=True):
     """The settings that must agree between gateways, or must differ."""
 
@@ -126,6 +141,9 @@ class GatewayDigest(msgspec.Struct, frozen=True, kw_only=True):
     """The address ranges that clients may send to, from the local traffic selectors of all connections."""
     marked_children: dict[str, bool] = {}
     """For each `connection/child` with a fixed mark and no updown script: whether a VTI has that key."""
+    routes: dict[str, RouteDigest] | None = None
+    """The routes by destination. None unless the gateway has service addresses on a LAN, and no routing
+    daemon."""
 
 
 class Examination(msgspec.Struct, frozen=True, kw_only=True):

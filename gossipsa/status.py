@@ -210,7 +210,8 @@ class DrillResult(msgspec.Struct, frozen=True, kw_only=True):
     owner: str
     """The gateway whose clients the synthetic client stands for."""
     standby: str
-    """The gateway that served it; empty if the owner ran no drills."""
+    """The gateway that served it; empty if the owner ran no drills. It is the owner itself in a drill of the
+    path that its clients use now."""
     pool: str = ""
     """The owner's pool; empty if the result is about no pool in particular."""
     address: str = ""
@@ -232,6 +233,10 @@ class DrillResult(msgspec.Struct, frozen=True, kw_only=True):
     """What a drill that works did not cover."""
     age_s: float | None = 0.0
     """How many seconds ago the drill ended; None if none has run."""
+    dropped_by: str = ""
+    """The gateway against which a lost packet counts. Empty if no other gateway reached the target either."""
+    passed_on: bool = False
+    """True if an address's holder gave the replies to the standby, so that their route was not checked."""
 
     @property
     def verdict(self) -> str:
@@ -252,7 +257,7 @@ class StopCost(msgspec.Struct, frozen=True, kw_only=True):
     """A prediction of what a reboot of a gateway, or a stop of its strongSwan, would cost now."""
 
     safe: bool
-    """True if all its clients and service addresses are known to move."""
+    """True if all its clients and service addresses are known to move, to gateways without `faults`."""
     moved: dict[str, int] = {}
     """By standby, how many clients would move there."""
     lost: dict[str, int] = {}
@@ -267,6 +272,15 @@ class StopCost(msgspec.Struct, frozen=True, kw_only=True):
     """The addresses whose standby could not place their whole group."""
     obstacle: str = ""
     """Why the stop would not drain the gateway; empty if it would."""
+    faults: tuple[str, ...] = ()
+    """What is known to break traffic or logins on the gateways that would get the clients and addresses."""
+    not_checked: tuple[str, ...] = ()
+    """What no drill has shown about those gateways. This does not make the stop unsafe."""
+
+    @property
+    def targets(self) -> set[str]:
+        """The gateways that would get clients or addresses."""
+        return {*self.moved, *self.addresses.values()} - {""}
 
 
 class Failover(msgspec.Struct, frozen=True, kw_only=True):
@@ -386,6 +400,8 @@ class Difference(msgspec.Struct, frozen=True, kw_only=True):
     """The gateways that disagree."""
     detail: str
     """How it differs. The wording may change between versions."""
+    lacking: tuple[str, ...] = ()
+    """The gateways that do not have the item at all."""
 
 
 class DriftStatus(msgspec.Struct, frozen=True, kw_only=True):
@@ -435,6 +451,23 @@ class RadiusStatus(msgspec.Struct, frozen=True, kw_only=True):
     """Why charon's RADIUS packets cannot be observed; empty if they can."""
     server_problem: str = ""
     """Why the last accounting request was not answered; empty if it was."""
+
+
+class Fault(msgspec.Struct, frozen=True, kw_only=True):
+    """Something that breaks clients' traffic or logins, as another gateway or a comparison shows it."""
+
+    condition: str
+    """The condition under which the health summary lists it."""
+    check: Check
+    """The subject under which `gossipsa doctor` lists it."""
+    gateway: str
+    """The gateway that has the fault."""
+    cause: str
+    """What is wrong. The wording may change between versions."""
+    remedy: str
+    """What to do; may be empty."""
+    by: str
+    """The gateway that found it."""
 
 
 class GatewayStatus(msgspec.Struct, frozen=True, kw_only=True):
@@ -498,7 +531,8 @@ class GatewayStatus(msgspec.Struct, frozen=True, kw_only=True):
     tracked: tuple[TrackStatus, ...] = ()
     """The checks of `[track]`."""
     drills: tuple[DrillResult, ...] = ()
-    """The latest drills of this gateway's clients, for each standby; empty unless `[verify]` has targets."""
+    """The latest drills of this gateway's clients, for each standby, and for this gateway itself if it lost
+    a packet. Empty unless `[verify]` has targets."""
     radius: RadiusStatus | None = None
     """None if charon uses no RADIUS server, or `[radius] enabled` is false."""
     pools: tuple[PoolStatus, ...] = ()
@@ -530,6 +564,10 @@ class GatewayStatus(msgspec.Struct, frozen=True, kw_only=True):
     each kind of object."""
     unfinished_moves: tuple[str, ...] = ()
     """The addresses that `[addresses] command` has moved here only in part, each with the reason."""
+    faults: tuple[Fault, ...] = ()
+    """The faults that other gateways report, and those that this gateway finds by comparison; at most 32."""
+    unanswered: int = 0
+    """How many clients send, if none of them gets a reply; otherwise 0."""
 
     @property
     def ikev1(self) -> int:

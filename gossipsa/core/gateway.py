@@ -402,6 +402,9 @@ class Gateway:
             case inputs.TrackResults():
                 self._is_tracking = self._is_tracking_due = True
                 self._tracker.take(event, now_ns=now_ns)
+            case inputs.DrillsFailed(gateways=gateways):
+                self._mesh.failed_drills = gateways
+                self._replicator.place_last(gateways)
             case inputs.IkeDaemonStopped():
                 self._clients.handle(event, now_ns=now_ns)
                 self._drain_state.ike_daemon_stopped(now_ns=now_ns)

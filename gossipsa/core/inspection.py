@@ -212,6 +212,14 @@ class Inspection:
         names = sorted(self._mesh.live(), key=self._mesh.round_trip_ns)
         return tuple((name, self._mesh.level(name) >= AskGateway.NEW_AT) for name in names)
 
+    def is_live(self, name: GatewayName) -> bool:
+        """Return True for another gateway that is alive or suspected."""
+        return self._mesh.is_live(name)
+
+    def instance(self, name: GatewayName) -> GatewayInstance | None:
+        """Return the instance of a live gateway; None for any other."""
+        return self._mesh.holder(name) if self._mesh.is_live(name) else None
+
     def serves_clients(self, name: GatewayName) -> bool:
         """Return False for a member without an IKE daemon, such as an observer."""
         return bool(self._mesh.ike_addresses(name))

@@ -234,7 +234,7 @@ class Configuration:
         default=(), metadata=holds(Key("drift", "ignore", ConfigTable.take_texts), reloads=True)
     )
     """The items in which this gateway may differ from others, as `gossipsa status` names them, such as
-    `"connection backbone"` or `"pool *: dns"`. `*` matches any text."""
+    `"connection backbone"`, `"pool *: dns"` or `"route 10.5.0.0/16"`. `*` matches any text."""
     drain_on_stop_s: float = field(
         default=_DRAIN_ON_STOP_MS / _MS_PER_S,
         metadata=holds(

@@ -85,6 +85,8 @@ from gossipsa.daemon.clock import NS_PER_S, monotonic_ns
 from gossipsa.daemon.config import Configuration
 from gossipsa.daemon.doctor._examiner import Examiner
 from gossipsa.daemon.gathered_inputs import gather
+from gossipsa.daemon.health._faults import judged_stop
+from gossipsa.daemon.health._mesh_faults import MeshFaults
 from gossipsa.daemon.health._watch import HealthWatch
 from gossipsa.daemon.request_boundary import RequestBoundary
 from gossipsa.daemon.run_loop import RunLoop
@@ -132,7 +134,10 @@ class Service:
         self._successor = successor
         self._reloader = Reloader(configuration, keyring=keyring, log=log, tell=self._tell)
         self._examiner = Examiner(
-            lambda: self._reloader.configuration, report=log.report, is_busy=self._is_moving_clients
+            lambda: self._reloader.configuration,
+            report=log.report,
+            is_busy=self._is_moving_clients,
+            examined=lambda: self._faults.look(),  # noqa: PLW0108 - built later
         )
         self._looked_ns = monotonic_ns()
         """When the run loop last read the clock, which it does many times a second. Used for the watchdog."""
@@ -185,6 +190,18 @@ class Service:
             examine=self._examiner.examine,
             knows_all_clients=getattr(ike, "knows_all_clients", lambda: True),
             report=self._report,
+            recent=self._examiner.recent,
+            note=lambda topic, answers: self._faults.note(topic, answers),  # noqa: PLW0108 - built later
+            judge_stop=judged_stop,
+        )
+        self._faults = MeshFaults(
+            self.gateway.inspection,
+            status=self._status,
+            examination=lambda: self._examiner.last,
+            ended=lambda: self._addresses.announce_again(),  # noqa: PLW0108 - built later
+            ask=self._questions.ask_some,
+            tell=self._tell,
+            report=self._report,
         )
         self._features = self._open_features(resources)
         self._health = self._build_health_watch(configuration, resources)
@@ -198,6 +215,7 @@ class Service:
             keep=partial(self._upkeep.keep, "service addresses"),
             kernel=kernel,
             report=log.report,
+            gained=self._examiner.note_change,
         )
         self._build_installer(configuration)
         self._ike_messages = IkeMessages(
@@ -265,6 +283,8 @@ class Service:
             tell=self._tell,
             report=self._report,
             findings=lambda: self._examiner.findings,
+            examine=self._examiner.note_change,
+            accused=self._faults.accused,
             owned=self._owned,
             kernel=self._kernel,
             ike=self._ike,
@@ -342,6 +362,7 @@ class Service:
             compare=getattr(self._ike, "compare_with_kernel", None) if configuration.xfrm else None,
             counts=self._counts,
             report=self._log.report,
+            observe=self._features.hear_traffic,
         )
 
     async def run(
@@ -391,6 +412,7 @@ class Service:
                     nursery.start_soon(RoamingClients(settings, self._owned, report=self._report).run)
             nursery.start_soon(self._seeds.run)
             nursery.start_soon(self._health.run)
+            nursery.start_soon(self._faults.run)
             if self._is_drained:
                 await inputs.send(DrainRequested(draining=True))
             if self._renewed:
@@ -427,6 +449,8 @@ class Service:
         self._log.report(report)
         with RequestBoundary("recording of an event", self._log.report):
             self._features.observe(report)
+        if report.event in ("drill-failed", "drill-passed"):
+            self._faults.look()
 
     async def _ask_for_address(self, address: str, action: str, to: str) -> None:
         if action == "move":
@@ -438,7 +462,8 @@ class Service:
         self._features.hear_client(datagram)
 
     def _hear_gateway(self, heard: HeardFromGateway) -> None:
-        if not self._features.hear(heard) and isinstance(heard.message, AskGateway | AnswerGateway):
+        is_taken = self._features.hear(heard) or self._faults.hear(heard)
+        if not is_taken and isinstance(heard.message, AskGateway | AnswerGateway):
             self._questions.hear(heard)
 
     def _is_moving_clients(self) -> bool:
@@ -540,14 +565,19 @@ class Service:
     def _status(self) -> GatewayStatus:
         """The gateway's status, without the list of clients."""
         status = self.gateway.status(now_ns=monotonic_ns(), with_clients=False)
-        return msgspec.structs.replace(
+        status = msgspec.structs.replace(
             self._features.add_status(self._health.complete(status)),
             findings=self._examiner.findings,
+            faults=self._faults.faults(),
             takeover=self._progress.latest,
             kernel_only=self._installer.kernel_only(),
             unconfirmed=self.gateway.unconfirmed_moves,
             unfinished_moves=self._addresses.unfinished.problems(),
         )
+        if status.rehearsal is None or status.rehearsal.stop is None:
+            return status
+        stop = judged_stop(status.rehearsal.stop, status)
+        return msgspec.structs.replace(status, rehearsal=msgspec.structs.replace(status.rehearsal, stop=stop))
 
     async def _serve_metrics(self) -> None:
         await serve_as_configured(

@@ -81,6 +81,9 @@ class Host:
     def faults(self, name: GatewayName) -> int:
         return 0
 
+    def drops_traffic(self, name: GatewayName) -> bool:
+        return False
+
     def is_evacuating(self) -> bool:
         return False
 

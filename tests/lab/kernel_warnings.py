@@ -15,7 +15,7 @@ def check_command(results: Path) -> str:
     """A shell command that prints the warnings since its last run, and fails if there are any."""
     expected = shlex.quote(str(results / _EXPECTED))
     return (
-        "logged=$(dmesg --read-clear --level emerg,alert,crit,err,warn) && "
+        "logged=$(dmesg --read-clear --kernel --level emerg,alert,crit,err,warn) && "
         f'! echo "$logged" | grep -vF "$(cat {expected} 2>/dev/null || echo {_EXPECTED})" '
         f"| grep -H --label 'kernel warning' -E {shlex.quote(_PROCESS)}"
     )

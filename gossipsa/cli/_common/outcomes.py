@@ -20,17 +20,23 @@ _REASONS = {
 def describe_stop(cost: StopCost) -> str:
     """`safe` or `NOT SAFE`, followed by the losses and then by the moves."""
     parts = [cost.obstacle] if cost.obstacle and not cost.safe else []
+    parts += cost.faults
     for counts, fate in ((cost.lost, "would be disconnected"), (cost.at_risk, "may lose service")):
         if counts:
             parts.append(f"{plural(sum(counts.values()), 'client')} {fate} ({_reasons(counts)})")
     parts += [f"{address} would go down" for address, to in cost.addresses.items() if not to]
     parts += [f"only a part of the group of {address} would move" for address in cost.incomplete]
-    for name in sorted({*cost.moved, *cost.addresses.values()} - {""}):
+    for name in sorted(cost.targets):
         what = [plural(cost.moved[name], "client")] if name in cost.moved else []
         what += [address for address, to in cost.addresses.items() if to == name]
         parts.append(f"{' and '.join(what)} would move to {name}")
     text = "; ".join(parts) or "it has no clients and no service address"
     return plain(f"{'safe' if cost.safe else 'NOT SAFE'}: {text}")
+
+
+def unchecked_lines(cost: StopCost) -> list[str]:
+    """What a stop that is called safe may still cost."""
+    return [plain(f"Not checked: {each}.") for each in cost.not_checked]
 
 
 def _reasons(counts: Mapping[str, int]) -> str:

@@ -8,7 +8,7 @@ from pathlib import Path
 import msgspec
 
 from gossipsa.cli._common.asking import add_config, add_json, ask, print_json
-from gossipsa.cli._common.outcomes import describe_stop
+from gossipsa.cli._common.outcomes import describe_stop, unchecked_lines
 from gossipsa.cli._common.text_table import print_table, warning
 from gossipsa.cli._operate.verify import render
 from gossipsa.cli.command_parser import describe
@@ -77,9 +77,11 @@ def _rehearse(options: argparse.Namespace) -> None:
     moved, left = sum(rehearsal.carried.values()), sum(rehearsal.left.values())
     narrowed = rehearsal.left.get(IneligibleReason.NARROWED, 0)
     left -= narrowed
+    faults = rehearsal.stop.faults if rehearsal.stop else ()
     if rehearsal.clients:
         print(
             f"If {name} failed now, {moved} of its {plural(rehearsal.clients, 'client')} would fail over"
+            + (" to a gateway with a fault" if faults and moved else "")
             + (f", {narrowed} would fail over but lose networks" if narrowed else "")
             + (f" and {left} would have to reconnect." if left else ".")
         )
@@ -124,6 +126,9 @@ def _print_stop(rehearsal: Rehearsal) -> None:
         if not stop.obstacle and (stranded := [each for each, to in stop.addresses.items() if not to]):
             print(warning(f"no standby would take over {', '.join(stranded)}"))
         print(f"A reboot or a stop of strongSwan is {describe_stop(stop)}.")
+        if not rehearsal.drills:
+            for line in unchecked_lines(stop):
+                print(line)
 
 
 def _armed(config: Path, rehearsal: Rehearsal) -> dict[str, int]:

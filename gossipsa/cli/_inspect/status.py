@@ -7,12 +7,11 @@ import argparse
 import msgspec
 
 from gossipsa.cli._common.asking import add_config, add_json, ask, print_json
-from gossipsa.cli._common.outcomes import describe_stop
+from gossipsa.cli._inspect.safe_stop import require_safe_stop
 from gossipsa.cli._inspect.status_view import CLIENTS_SHOWN, render_status
 from gossipsa.cli.command_parser import describe
 from gossipsa.daemon.health.summary import Health, assess
-from gossipsa.errors import GossipsaError
-from gossipsa.status import GatewayStatus, Rehearsal
+from gossipsa.status import GatewayStatus
 
 
 class StatusReport(GatewayStatus, frozen=True, kw_only=True):
@@ -49,8 +48,8 @@ def add_status(parser: argparse.ArgumentParser) -> None:
     question.add_argument(
         "--safe-to-stop",
         action="store_true",
-        help="print only what a reboot or a stop of strongSwan would cost now, and fail unless all clients "
-        "and service addresses would move",
+        help="drill and examine the standbys, and print only what a reboot or a stop of strongSwan would "
+        "cost now. Fail unless all clients and service addresses would move to gateways without a fault",
     )
     question.add_argument(
         "--ready",
@@ -61,23 +60,9 @@ def add_status(parser: argparse.ArgumentParser) -> None:
     parser.set_defaults(command=_status)
 
 
-def _require_safe_stop(options: argparse.Namespace) -> None:
-    # With many clients, the prediction in the status is some seconds old.
-    rehearsal = msgspec.convert(ask(options.config, "rehearse"), Rehearsal)
-    if rehearsal.stop is None:
-        raise GossipsaError("not checked: the running daemon is an older version. Run `gossipsa restart`")
-    line = f"Stopping {rehearsal.gateway} now is {describe_stop(rehearsal.stop)}."
-    if options.json:
-        print_json(rehearsal.stop)
-    elif rehearsal.stop.safe:
-        print(line)
-    if not rehearsal.stop.safe:
-        raise GossipsaError(f"{line} `gossipsa status --all` shows the standbys and clients")
-
-
 def _status(options: argparse.Namespace) -> None:
     if options.safe_to_stop:
-        _require_safe_stop(options)
+        require_safe_stop(options.config, as_json=options.json)
         return
     answer = ask(options.config, "status")
     health = assess(msgspec.convert(answer, GatewayStatus))

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import argparse
 from collections.abc import Iterator, Sequence
+from pathlib import Path
 
 import msgspec
 
@@ -47,15 +48,20 @@ def add_verify(parser: argparse.ArgumentParser) -> None:
     parser.set_defaults(command=_verify)
 
 
-def _verify(options: argparse.Namespace) -> None:
-    request = {"op": "verify", "targets": options.targets, "about": options.owner}
+def run_drills(config: Path, targets: Sequence[str] = (), *, owner: str | None = None) -> Verification:
+    """Have one gateway, or all, run their drills now. Raises GossipsaError."""
+    request = {"op": "verify", "targets": targets, "about": owner}
     try:
-        answer = ask_daemon(admin_socket(options.config), request, within_s=_PATIENCE_S)
+        answer = ask_daemon(admin_socket(config), request, within_s=_PATIENCE_S)
     except DaemonRefusedError as error:
         if "unknown field" in str(error):
             raise GossipsaError("the running daemon has no drills yet: run `gossipsa restart`") from None
         raise
-    verification = msgspec.convert(answer, Verification)
+    return msgspec.convert(answer, Verification)
+
+
+def _verify(options: argparse.Namespace) -> None:
+    verification = run_drills(options.config, options.targets, owner=options.owner)
     if options.json:
         print_json(verification)
     else:
@@ -94,7 +100,7 @@ def render(results: Sequence[DrillResult], *, with_age: bool = False) -> Iterato
     """The table of the results, followed by each cause with its fix, and the notes."""
     yield from drill_table(results, with_age=with_age)
     for each in results:
-        pair = f"{each.owner} to {each.standby}" if each.standby else each.owner
+        pair = each.owner if each.standby in ("", each.owner) else f"{each.owner} to {each.standby}"
         target = f", target {each.target}" if each.target else ""
         lines = [f"{pair}{target}: {each.cause}"] if each.cause else []
         lines += [f"    {each.remedy}"] if each.remedy else []

@@ -1,4 +1,4 @@
-"""Moves each address group to another gateway and back, and checks it in both places."""
+"""Moves each address group to another gateway and back, and checks it and its traffic."""
 
 from __future__ import annotations
 
@@ -10,15 +10,17 @@ import msgspec
 
 from gossipsa.cli._common.asking import ask
 from gossipsa.cli._operate.address_move import fetch, move
+from gossipsa.cli._operate.verify import run_drills
 from gossipsa.cli._setup.host_state import answered_elsewhere, present_addresses
 from gossipsa.cli._setup.mesh import comes_true, status_of
 from gossipsa.cli._setup.terminal import agrees, say
 from gossipsa.daemon.config import Configuration
 from gossipsa.errors import GossipsaError
-from gossipsa.plain_text import plural
-from gossipsa.status import AddressStatus, GatewayStatus
+from gossipsa.plain_text import plain, plural
+from gossipsa.status import AddressStatus, DrillResult, GatewayStatus
 
 _PLACING_S = 10.0
+_ROUTING_S = 5.0
 _WITHOUT_REQUESTS = ("0.1.", "0.2.", "0.3.", "0.4.")
 
 
@@ -49,9 +51,13 @@ class GroupMove:
                 "Later, run `gossipsa setup --move-addresses`."
             )
             return
+        if self._at_holder().clients:
+            # Only a move can show whether a route that was wrong now follows the address.
+            self._require_traffic(start, target, "would have", but_step="return-route")
         say(f"\nMoving {self._address} to {target} and back.")
         try:
             self.bring_to(target)
+            self._require_traffic(start, target, "have")
             self.bring_to(start)
         except (GossipsaError, KeyboardInterrupt):
             with suppress(GossipsaError):
@@ -76,6 +82,23 @@ class GroupMove:
                 (fetch if to == self._own else move)(self._config, before, to)
         if not comes_true(lambda: not self._fault(to), within_s=_PLACING_S):
             raise GossipsaError(f"the move of {self._address} to {to} failed: {self._fault(to)}")
+
+    def _require_traffic(self, owner: str, standby: str, verb: str, *, but_step: str = "") -> None:
+        """Raises GossipsaError if the standby fails the owner's drill, even after routes have had time."""
+        failed: list[DrillResult] = []
+
+        def passes() -> bool:
+            results = run_drills(self._config, owner=owner).results
+            lost = (each for each in results if each.standby == each.dropped_by == standby)
+            failed[:] = (each for each in lost if each.outcome == "failed" and each.step != but_step)
+            return not failed
+
+        if not comes_true(passes, within_s=_ROUTING_S):
+            cause, remedy = plain(failed[0].cause), plain(failed[0].remedy)
+            raise GossipsaError(
+                f"with {self._address} on {standby}, clients {verb} no traffic: {cause}. "
+                f"To fix that, {remedy}. Then run `gossipsa setup --move-addresses`"
+            )
 
     def _obstacle(self, other: str, target: str, arguments: argparse.Namespace) -> str | None:
         if not other:

@@ -4,16 +4,13 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterator
 
-import msgspec
 import trio
 
-from gossipsa.cli._common.asking import admin_socket
-from gossipsa.cli._operate.verify import render, summary
+from gossipsa.cli._operate.verify import render, run_drills, summary
 from gossipsa.cli._setup.mesh import comes_true, examine_mesh, status_of
 from gossipsa.cli._setup.terminal import say
 from gossipsa.cli.host_setup.survey import survey_host
 from gossipsa.core.swim.settings import LAN
-from gossipsa.daemon._admin.admin_client import ask_daemon
 from gossipsa.daemon._features.arrivals.links import connected_networks
 from gossipsa.daemon._features.verify.pools import drill_pools
 from gossipsa.daemon.config import Configuration
@@ -22,7 +19,6 @@ from gossipsa.errors import GossipsaError
 from gossipsa.examination import Check
 from gossipsa.status import Verification
 
-_ANSWER_S = 65.0
 _RETRY_S = 3.0
 """A gateway whose charon has just restarted needs a few seconds to become a standby again."""
 _LAN_ROUND_TRIP_MS = 100
@@ -85,8 +81,7 @@ def _run_drills(configuration: Configuration) -> bool:
     tries: list[Verification] = []
 
     def passes() -> bool:
-        answer = ask_daemon(admin_socket(configuration.file), {"op": "verify"}, within_s=_ANSWER_S)
-        tries.append(msgspec.convert(answer, Verification))
+        tries.append(run_drills(configuration.file))
         return tries[-1].works
 
     say("\nTesting failover with a synthetic client.")

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from gossipsa.core.addresses.address import ServiceAddress
 from gossipsa.core.addresses.part import AddressComponent, AddressDependencies
+from gossipsa.core.model.members import drops_traffic
 from gossipsa.identifiers import GatewayInstance, GatewayName, IpAddress
 
 _RETURNS_COUNTED_MAX = 6
@@ -78,7 +79,7 @@ class PlannedPasses(AddressComponent):
         if not self._takeover.return_after_ns or home is None or known.address in self._settings.own:
             return None
         is_unfit = self._peers.faults(home) or self._standbys.groups.obstacle(home, known.address)
-        if is_unfit and home in self._alive_since_ns:
+        if (is_unfit or drops_traffic(self._peers, home)) and home in self._alive_since_ns:
             self._alive_since_ns[home] = now_ns
         wait_ns = self._takeover.return_after_ns << min(known.returns, _RETURNS_COUNTED_MAX)
         well_since_ns = self._alive_since_ns.get(home)

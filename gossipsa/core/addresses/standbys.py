@@ -6,18 +6,20 @@ that a dead gateway's addresses go to different standbys. A gateway that could p
 address's group comes last.
 
 The first standbys get the clients' copies. If all of those would share the holder's site or zone, a standby
-from outside takes the last of their places.
+from outside takes the last of their places. A standby that has failed its drill stays among them, but behind
+the others: a gateway without copies would lose the sessions.
 """
 
 from __future__ import annotations
 
 import hashlib
 from collections.abc import Callable, Iterable
+from functools import partial
 from ipaddress import ip_network
 
 from gossipsa.core.addresses._group_reports import GroupReports
 from gossipsa.core.model.address_messages import TAKERS_MAX, AddressNetwork, TellAddresses
-from gossipsa.core.model.members import Members
+from gossipsa.core.model.members import Members, drops_traffic
 from gossipsa.core.model.settings import AddressSettings, ReplicationSettings
 from gossipsa.core.replication.distance import Distances
 from gossipsa.identifiers import GatewayName, IpAddress, IpNetwork
@@ -83,7 +85,9 @@ class Standbys:
                 # mark: copy-outside-site
                 able.remove(farthest)
                 able.insert(self._copies - 1, farthest)
-        return tuple(able[:TAKERS_MAX])
+        parts = able[: self._copies], able[self._copies :]
+        drops = partial(drops_traffic, self._peers)
+        return tuple(name for part in parts for name in sorted(part, key=drops))[:TAKERS_MAX]
 
     def tell(self, address: IpAddress) -> tuple[GatewayName, ...]:
         """Return the standby list for an advertisement, and remember it for `has_changed`."""

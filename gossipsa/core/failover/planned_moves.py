@@ -19,6 +19,7 @@ from gossipsa.core.failover.part import FailoverComponent, FailoverDependencies
 from gossipsa.core.failover.states import State
 from gossipsa.core.model._release_reasons import SILENT_AT_STOP
 from gossipsa.core.model.inputs import Input
+from gossipsa.core.model.members import drops_traffic
 from gossipsa.core.model.record import ClientRecord
 from gossipsa.core.replication.owned_record import OwnedRecord
 from gossipsa.core.timers import earliest
@@ -277,7 +278,11 @@ class PlannedMoves(FailoverComponent):
             or self._advertised_addresses.moves_with_address(record)
         ):
             return None
-        if not self._peers.takes_clients(name) or self._peers.faults(name):
+        if (
+            not self._peers.takes_clients(name)
+            or self._peers.faults(name)
+            or drops_traffic(self._peers, name)
+        ):
             self._back_since_ns[name] = now_ns
             return None
         return self._peers.holder(name) if now_ns - since_ns >= self._settings.return_after_ns else None

@@ -20,6 +20,7 @@ from collections.abc import Callable, Container, Iterable, Iterator
 from itertools import count
 
 from gossipsa.core.failover.part import FailoverComponent, FailoverDependencies
+from gossipsa.core.model.members import drops_traffic
 from gossipsa.core.replication.packed_record import PackedRecord
 from gossipsa.core.replication.store import RecordStore
 from gossipsa.identifiers import ClientId, Epoch, GatewayInstance, GatewayName, IpAddress
@@ -67,6 +68,7 @@ class TakeoverPriority(FailoverComponent):
             for holder in replicas
             if holder == self._me
             or (self._is_live(holder) and self._peers.round_trip_ns(holder.gateway) <= _NEAR_NS)
+            if not drops_traffic(self._peers, holder.gateway)
         ]
 
     def wait_ns(self, replicas: tuple[GatewayInstance, ...], address: IpAddress) -> int:

@@ -32,6 +32,7 @@ class MeshView:
         self._capabilities_of: Callable[[GatewayName], int] = lambda _: 0
         self.drains_for_faults = 0
         """While failed checks drain this gateway, their number; otherwise 0."""
+        self.failed_drills: frozenset[GatewayName] = frozenset()
 
     def learn_levels(self, level_of: Callable[[GatewayName], int]) -> None:
         """Set the source of gateways' protocol levels, which are learned in handshakes."""
@@ -65,6 +66,9 @@ class MeshView:
     def faults(self, name: GatewayName) -> int:
         metadata = self.metadata(name)
         return metadata.faults if metadata else 0
+
+    def drops_traffic(self, name: GatewayName) -> bool:
+        return name in self.failed_drills
 
     def is_evacuating(self) -> bool:
         return self.drains_for_faults > 0

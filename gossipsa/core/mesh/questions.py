@@ -34,14 +34,16 @@ class AskGateway(Value, frozen=True, tag=80):
     sender's IKE daemon is about to stop. It has the number 0, and needs no response. The same goes for
     `pass-address`, by which a standby asks the holder to move the service address in `subject` to it.
     `inventory` asks for a description of charon's configuration, as in `daemon/_features/drift/task.py`, and
-    `leases` for the receiver's share of a pool, as in `daemon/_features/leases/exchange.py`."""
+    `leases` for the receiver's share of a pool, as in `daemon/_features/leases/exchange.py`.
+    `faults` is a notice that the sender's answers to `doctor` or `status` have changed."""
     subject: Annotated[str, Meta(max_length=512)] = ""
     """For `explain` and `sessions`: a client's name or address. For `rehearse`: a gateway's name.
     For `give-back`: a client ID
     in hexadecimal. For `networks`: the name of a home gateway. For `stopping`: `moving` or `waiting`
     during the drain, then `restarting` or `stopped`."""
     since: U64 = 0
-    """For `events`: the number of the last event that the sender already has."""
+    """For `events`: the number of the last event that the sender already has. For `doctor`: how many seconds
+    old the examination may be; 0 for a new one."""
     body: Secret = _NO_BODY
     """For the topic `verify`, whose numbers start at 2^63: a request of a failover drill, which may contain
     the key of a synthetic client. It and its answer are MessagePack, as in

@@ -411,5 +411,14 @@ class TrackResults(Input, frozen=True):
     results: tuple[TrackResult, ...]
 
 
+class DrillsFailed(Input, frozen=True):
+    """All gateways that have dropped the packets of their latest drill, whenever that set changes.
+
+    Such a standby keeps its copies, but comes last among the replicas, and nothing fails back to it.
+    """
+
+    gateways: frozenset[GatewayName]
+
+
 class LeaveRequested(Input, frozen=True):
     """The operator stops this daemon permanently. The core announces that it leaves the mesh."""

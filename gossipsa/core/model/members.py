@@ -23,6 +23,10 @@ class Members(Protocol):
     def faults(self, name: GatewayName) -> int:
         """Return how many of a gateway's `[track]` checks have failed or are failing."""
 
+    def drops_traffic(self, name: GatewayName) -> bool:
+        """True if a gateway, or this one, has dropped the packets of its latest drill."""
+        return False
+
     def is_evacuating(self) -> bool:
         """True while failed checks drain this gateway. Its clients are presumably without service."""
 
@@ -57,3 +61,8 @@ class Members(Protocol):
 
     def holder(self, name: GatewayName) -> GatewayInstance | None:
         """Return a gateway's current instance; None if the gateway is unknown."""
+
+
+def drops_traffic(peers: Members, name: GatewayName) -> bool:
+    """`Members.drops_traffic`, which the membership of a released driver lacks."""
+    return hasattr(peers, "drops_traffic") and peers.drops_traffic(name)

@@ -127,6 +127,7 @@ class Replicator:
         self._has_released = False
         self._drops = Drops(repeat_ns=2 * settings.resend_interval_ns)
         self._live: set[GatewayName] = set()
+        self._last: frozenset[GatewayName] = frozenset()
         self._live_holders: frozenset[GatewayInstance] = frozenset()
         self._emptied: frozenset[GatewayInstance] = frozenset()
         self._leaving: frozenset[GatewayInstance] = frozenset()
@@ -203,6 +204,12 @@ class Replicator:
         order."""
         if takers != self._address_standbys:
             self._address_standbys = takers
+            self._to_place.update(dict.fromkeys(range(SHARD_COUNT)))
+
+    def place_last(self, gateways: frozenset[GatewayName]) -> None:
+        """Put these gateways last in the takeover order of the clients whose replicas they are."""
+        if gateways != self._last:
+            self._last = gateways
             self._to_place.update(dict.fromkeys(range(SHARD_COUNT)))
 
     def invite(self, client: ClientId, holder: GatewayInstance) -> None:
@@ -751,6 +758,8 @@ class Replicator:
             first = [holder for holder in standbys if holder in self._live_holders]
             copies = max(len(replicas), self._settings.replicas)
             replicas = tuple(dict.fromkeys((*first, *replicas)))[:copies]
+        if self._last:
+            replicas = tuple(sorted(replicas, key=lambda holder: holder.gateway in self._last))
         replicas = self._refusals.able_first(client, shard, replicas)
         guest = self._guests.get(client)
         return replicas if guest is None or guest in replicas else (*replicas, guest)

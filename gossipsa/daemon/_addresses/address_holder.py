@@ -165,6 +165,11 @@ class AddressHolder:
             # An address missed here is found when it is next taken.
             return ()
 
+    def announce_again(self) -> None:
+        """Take the held addresses again, which announces them."""
+        for address in self._held.keys() - self._busy.keys() - self._wanted.keys():
+            self.submit(self._held[address])
+
     async def _repair(self) -> Repaired:
         """Take again the held addresses that the host has lost. The next call sees whether they are back."""
         held = self._held.copy()

@@ -42,6 +42,7 @@ class AddressWatch:
         tell: passes an input to the core; may block.
         flows_written, guards, keep: see `AddressHolder`.
         kernel: needed only if it is the in-memory kernel, which holds service addresses itself.
+        gained: is called when the host has a new address, from gossipsa or from another program.
     """
 
     def __init__(
@@ -56,7 +57,9 @@ class AddressWatch:
         keep: Callable[[Repair], Awaitable[None]] | None = None,
         kernel: Kernel | None = None,
         report: Callable[[Report], None] = lambda _: None,
+        gained: Callable[[], None] = lambda: None,
     ) -> None:
+        self._gained = gained
         self.unfinished = UnfinishedMoves(report)
         self._kernel = kernel
         self._keep = keep
@@ -91,7 +94,7 @@ class AddressWatch:
             nursery.start_soon(self._holder.run)
             nursery.start_soon(self.unfinished.run)
         if self._configuration.xfrm is not None:
-            await nursery.start(follow_host_addresses, self._tell)
+            await nursery.start(follow_host_addresses, self._tell, self._gained)
         if self._of_clients is not None:
             await nursery.start(self._of_clients.follow, self._take_addresses)
         if self._of_mesh is not None:
@@ -101,6 +104,11 @@ class AddressWatch:
         """Queue an effect on a service address. Never blocks."""
         assert self._holder is not None
         self._holder.submit(effect)
+
+    def announce_again(self) -> None:
+        """Another program, such as keepalived, may have led the routers to another host."""
+        if self._holder is not None:
+            self._holder.announce_again()
 
     async def ask(self, address: str, action: str, to: str) -> None:
         """Pass on the operator's request to move, pin or unpin a service address. Raises CallerError."""

@@ -14,7 +14,10 @@ _GATHER_S = 1.0
 
 
 async def follow_host_addresses(
-    tell: Callable[[Input], Awaitable[None]], *, task_status: trio.TaskStatus[None] = trio.TASK_STATUS_IGNORED
+    tell: Callable[[Input], Awaitable[None]],
+    gained: Callable[[], None] = lambda: None,
+    *,
+    task_status: trio.TaskStatus[None] = trio.TASK_STATUS_IGNORED,
 ) -> None:
     """Report the host's addresses now and after each change, until cancelled.
 
@@ -26,6 +29,8 @@ async def follow_host_addresses(
         told = None
         while True:
             found = frozenset(each.address for each in await ask_host_addresses(every=True))
+            if told is not None and found - told:
+                gained()
             if found != told:
                 told = found
                 await tell(HostAddressesListed(addresses=found))

@@ -5,7 +5,7 @@ Queries to other gateways pass through the core as encrypted messages; see `core
 
 from __future__ import annotations
 
-from collections.abc import Awaitable, Callable, Iterator, Mapping
+from collections.abc import Awaitable, Callable, Collection, Iterator, Mapping
 from typing import Any, TypeVar
 
 import msgspec
@@ -38,7 +38,7 @@ from gossipsa.daemon.request_boundary import RequestBoundary, log_failure
 from gossipsa.errors import GossipsaError
 from gossipsa.examination import Examination
 from gossipsa.identifiers import ClientId, GatewayName
-from gossipsa.status import GatewayStatus, Rehearsal
+from gossipsa.status import GatewayStatus, Rehearsal, StopCost
 
 T = TypeVar("T")
 
@@ -88,6 +88,9 @@ class MeshQuestions:
         examine: runs the checks of `gossipsa doctor` on this gateway.
         report: takes events about invalid answers and failed requests.
         knows_all_clients: False while the IKE daemon has clients that it has not reported.
+        recent: returns an examination of at most the given age, for another daemon; None if there is none.
+        note: is given the topic and the answers of each query to the mesh.
+        judge_stop: adds the verdict on the standbys to the core's prediction of a stop.
     """
 
     def __init__(
@@ -99,7 +102,13 @@ class MeshQuestions:
         examine: Callable[[], Awaitable[Examination]] | None = None,
         report: Callable[[Report], None] = log_failure,
         knows_all_clients: Callable[[], bool] = lambda: True,
+        recent: Callable[[float], Awaitable[Examination | None]] | None = None,
+        note: Callable[[str, Mapping[str, Any]], Awaitable[None]] | None = None,
+        judge_stop: Callable[[StopCost, GatewayStatus], StopCost] = lambda stop, _: stop,
     ) -> None:
+        self._recent = recent
+        self._note = note
+        self._judge_stop = judge_stop
         self._knows_all_clients = knows_all_clients
         self._report = report
         self._inspection = inspection
@@ -172,6 +181,8 @@ class MeshQuestions:
                 )
                 clients = await _collect(known, most=FOUND_MAX)
                 return sessions_among(clients, text, self._inspection, is_complete=is_complete)
+            case "doctor" if question.since and self._recent is not None:
+                return await self._recent(question.since) or {"error": "gossipsa has just started"}
             case "doctor" if self._examine is not None:
                 return await self._examine()
             case "rehearse":
@@ -234,8 +245,25 @@ class MeshQuestions:
         return await self._rehearse_with_drills(name)
 
     async def _rehearse_with_drills(self, gateway: GatewayName) -> Rehearsal:
-        drills = self._status().drills if gateway == self._inspection.name else ()
-        return msgspec.structs.replace(await self.rehearse(gateway), drills=drills)
+        rehearsal = await self.rehearse(gateway)
+        if gateway != self._inspection.name:
+            return rehearsal
+        status = self._status()
+        stop = rehearsal.stop and self._judge_stop(rehearsal.stop, status)
+        return msgspec.structs.replace(rehearsal, drills=status.drills, stop=stop)
+
+    async def ask_some(self, topic: str, among: Collection[str], *, age_max_s: int = 0) -> None:
+        """Query this gateway and some others for the daemon itself: only `note` gets the answers."""
+        question = AskGateway(number=0, topic=topic, since=age_max_s)
+        names = (name for name, able in self._inspection.live_peers() if able and name in among)
+        answers, _ = await self._ask(dict.fromkeys(names, question))
+        if topic == "doctor":
+            await self.answer(question)
+        await self._take_note(topic, answers)
+
+    async def _take_note(self, topic: str, answers: Mapping[str, Any]) -> None:
+        if self._note is not None:
+            await self._note(topic, answers)
 
     async def ask_mesh(
         self, topic: str, *, subject: str = "", since: Mapping[str, int] | None = None, alone: bool = False
@@ -257,6 +285,7 @@ class MeshQuestions:
         answers, invalid = await self._ask({name: question(name) for name in able[:_ASKED_MAX]})
         silent = tuple(name for name in able[:_ASKED_MAX] if name not in answers)
         own_answer = await self.answer(question(own))
+        await self._take_note(topic, answers)
         return MeshAnswer(
             answers={own: own_answer, **answers},
             silent=silent,

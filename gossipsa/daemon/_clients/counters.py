@@ -32,6 +32,9 @@ _REUSE = (
     "modules"
 )
 
+Traffic = tuple[int, int, int]
+"""A CHILD_SA's inbound SPI, and how many packets it has received and sent since the previous reading."""
+
 
 class CounterReader:
     """Dumps all SAs once per interval, which is cheaper than an event for each busy SA.
@@ -39,6 +42,7 @@ class CounterReader:
     Args:
         interval_s: the time between dumps, and so how far a new owner's replay windows may lag.
         compare: is given each dump, to compare it with the records.
+        observe: is given the traffic of each reading.
     """
 
     def __init__(
@@ -50,7 +54,9 @@ class CounterReader:
         counts: Counts,
         report: Callable[[Report], None],
         compare: Callable[[Mapping[SaId, KernelSa]], Awaitable[None]] | None = None,
+        observe: Callable[[list[Traffic]], None] = lambda _: None,
     ) -> None:
+        self._observe = observe
         self._backends = backends
         self._numbers = numbers
         self._interval_s = interval_s
@@ -131,12 +137,21 @@ class CounterReader:
         self._look_for_reuse(self._odd)
         await self._numbers.fence_creators(self._clients, self._odd)
         changed: list[SaCounters] = []
+        traffic: list[Traffic] = []
         async for some in in_turns(tuple(pairs), 2 * _COUNTERS_A_READING_MAX):
             for pair in some:
                 counters = counters_of(sas, pair)
-                if counters and self._last.get(counters.inbound_spi) != counters and pair in self._users:
-                    self._last[counters.inbound_spi] = counters
+                if (
+                    counters
+                    and (last := self._last.get(counters.inbound_spi)) != counters
+                    and pair in self._users
+                ):
+                    spi = counters.inbound_spi
+                    self._last[spi] = counters
                     changed.append(counters)
+                    if last is not None:
+                        traffic.append((spi, counters.received - last.received, counters.sent - last.sent))
+        self._observe(traffic)
         if self._compare is not None:
             await self._compare(sas)
         return [

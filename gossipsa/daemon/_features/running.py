@@ -15,6 +15,7 @@ from gossipsa.core.model.effects import (
     Report,
 )
 from gossipsa.core.model.inputs import Input
+from gossipsa.daemon._clients.counters import Traffic
 from gossipsa.daemon._features.guards.task import GuardsTask
 from gossipsa.daemon._features.registry import FEATURES
 from gossipsa.daemon._features.task import Daemon, EffectHandler
@@ -61,6 +62,11 @@ class RunningFeatures:
     def hear_client(self, datagram: IkeDatagram) -> None:
         for hear in self._hearers:
             hear(datagram)
+
+    def hear_traffic(self, changes: list[Traffic]) -> None:
+        for task in self._tasks:
+            if task.hears_traffic:
+                task.hears_traffic(changes)
 
     async def prepare(self, nursery: trio.Nursery) -> None:
         for task in self._tasks:

@@ -21,6 +21,7 @@ from gossipsa.core.model.effects import (
 from gossipsa.core.model.inputs import Input
 from gossipsa.daemon._admin.mesh_questions import MeshAnswer
 from gossipsa.daemon._admin.request import RequestHandler, StreamHandler
+from gossipsa.daemon._clients.counters import Traffic
 from gossipsa.daemon._clients.owned_clients import OwnedClients
 from gossipsa.daemon.config import Configuration
 from gossipsa.examination import Finding
@@ -59,6 +60,10 @@ class Daemon:
     """Closed when the daemon stops."""
     findings: Callable[[], tuple[Finding, ...]] = tuple
     """Returns the results of this gateway's last check of itself."""
+    examine: Callable[[], None] = lambda: None
+    """Asks for another such check soon."""
+    accused: Callable[[], frozenset[GatewayName]] = frozenset
+    """Returns the gateways that have dropped the packets of other gateways' drills."""
 
 
 class Topic(NamedTuple):
@@ -90,6 +95,7 @@ class Task:
         events: the events that it observes, by name.
         topics: its messages from other gateways.
         hears_clients: sees the IKE messages that the core gets.
+        hears_traffic: sees each reading of the ESP counters.
         requests, streams: a handler for each of `Feature.operations`.
     """
 
@@ -99,6 +105,7 @@ class Task:
         self.topics: dict[Topic, Callable[[HeardFromGateway], object]] = {}
         self.requests: dict[str, RequestHandler] = {}
         self.hears_clients: Callable[[IkeDatagram], None] | None = None
+        self.hears_traffic: Callable[[list[Traffic]], None] | None = None
         self.streams: dict[str, StreamHandler] = {}
 
     async def prepare(self, nursery: trio.Nursery) -> None:

@@ -32,6 +32,7 @@ class Examiner:
     Args:
         configuration: returns the daemon's current configuration.
         is_busy: returns True while clients are being moved. Scheduled examinations wait for that to end.
+        examined: is called after each examination.
     """
 
     def __init__(
@@ -40,7 +41,9 @@ class Examiner:
         *,
         report: Callable[[Report], None],
         is_busy: Callable[[], bool] = lambda: False,
+        examined: Callable[[], None] = lambda: None,
     ) -> None:
+        self._examined = examined
         self._configuration = configuration
         self._report = report
         self._last: Examination | None = None
@@ -57,8 +60,12 @@ class Examiner:
         """The findings of the last examination, and a warning for required checks that could not run."""
         return () if self._last is None else (*self._last.findings, *as_warnings(self._last.not_checked))
 
+    @property
+    def last(self) -> Examination | None:
+        return self._last
+
     def note_change(self) -> None:
-        """Schedule an examination, because charon has started or the configuration was reloaded."""
+        """Schedule an examination, because something has happened that can change its result."""
         self._settled_s = trio.current_time() + _SETTLE_S
         self._rescheduled.set()
 
@@ -87,6 +94,12 @@ class Examiner:
             return min(self._last_s + self._interval_s, max(self._settled_s, self._stale_s + _FRESH_S))
         return max(self._last_s + _GAP_S, min(self._last_s + self._interval_s, self._settled_s))
 
+    async def recent(self, age_max_s: float) -> Examination | None:
+        """For a daemon's query, which must not slow down a takeover or a start. None before the first."""
+        if self._last is None or self._is_busy() or trio.current_time() - self._last_s <= age_max_s:
+            return self._last
+        return await self.examine()
+
     async def examine(self) -> Examination:
         """Examine this gateway, or return the last result if it is fresh."""
         async with self._looking:
@@ -103,6 +116,7 @@ class Examiner:
                 for finding in self.findings:
                     if finding not in before:
                         self._report(Report(event="check-failed", detail=_describe(finding)))
+                self._examined()
             return self._last
 
 

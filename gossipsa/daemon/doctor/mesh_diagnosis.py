@@ -218,6 +218,9 @@ def _of_other(name: str, examination: Examination, status: GatewayStatus | None)
         }
         if unexplained := [check for check in OF_GATEWAY if check not in explained]:
             yield not_checked(*unexplained, reason="it did not run these checks", gateway=name)
+    for each in status.faults if status else ():
+        if each.by == name and each.check is Check.FIREWALL:
+            yield problem(each.check, each.cause, each.remedy, gateway=name)
     if status is None:
         yield not_checked(Check.CLIENTS, reason="it did not send its status", required=True, gateway=name)
     elif status.owned and status.rehearsal is None:

@@ -59,7 +59,7 @@ class Condition(StrEnum):
     TRACK_FAILED = "track-failed", Severity.DEGRADED
     """A check of `[track]` has failed on a gateway."""
     DRILL_FAILED = "drill-failed", Severity.DEGRADED, "failed drill"
-    """A standby did not carry the test traffic of `gossipsa verify`."""
+    """A gateway did not carry the test traffic of a drill."""
     NOT_VERIFIED = "not-verified", Severity.DEGRADED, "failover not verified"
     """`[verify]` has targets, but a standby has no recent drill that passed or failed."""
     NOT_CHECKED = "not-checked", Severity.DEGRADED, "incomplete checks"

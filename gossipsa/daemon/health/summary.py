@@ -90,15 +90,16 @@ def assess(
         status: of the gateway that was asked; None if its daemon does not answer.
         others: of the other gateways that answered; None if they were not asked.
         unserved: all gateways' reports about the clients of dead gateways; None if they were not asked.
-        findings: fresh results of `gossipsa doctor`. They replace the older ones in the statuses.
+        findings: fresh results of `gossipsa doctor`. They replace the statuses' findings and faults.
         unchecked: what the caller could not check: see `not_checked_reason`.
         total: the clients to count in the summary line, if some are between two gateways.
     """
     statuses = () if status is None else (status, *(others or ()))
     if findings is None:
-        found = [_of_finding(finding, each.name) for each in statuses for finding in each.findings]
+        found = [finding_reason(finding, each.name) for each in statuses for finding in each.findings]
+        found += _fault_reasons(statuses)
     else:
-        found = [_of_finding(finding, status.name if status else "") for finding in findings]
+        found = [finding_reason(finding, status.name if status else "") for finding in findings]
     if status is None:
         # Without a daemon nothing fails over, whatever the problem is.
         found = [_as_fault(each) if each.check is Check.MESH else each for each in found]
@@ -164,7 +165,7 @@ def status_reasons(
 
 def explained_gateways(findings: Iterable[Finding], *, examined: str) -> set[str]:
     """The argument `explained` of `status_reasons`. A finding that names no gateway is about `examined`."""
-    return _with_charon_fault(_of_finding(finding, examined) for finding in findings)
+    return _with_charon_fault(finding_reason(finding, examined) for finding in findings)
 
 
 def _with_charon_fault(reasons: Iterable[Reason]) -> set[str]:
@@ -188,7 +189,18 @@ def _older_reports(others: Iterable[GatewayStatus]) -> Iterator[Reason]:
             yield not_checked_reason(status.name, cause, "upgrade it")
 
 
-def _of_finding(finding: Finding, examined: str) -> Reason:
+def _fault_reasons(statuses: Sequence[GatewayStatus]) -> Iterator[Reason]:
+    """What each gateway has found by comparison, and what the first has heard from those without a status."""
+    answering, conditions = {each.name for each in statuses}, {each.value: each for each in Condition}
+    for status in statuses:
+        for each in status.faults:
+            if each.by == status.name or (status is statuses[0] and each.by not in answering):
+                condition = conditions.get(each.condition, Condition.CHECK_PROBLEM)
+                yield reason(condition, each.check, each.gateway, each.cause, each.remedy)
+
+
+def finding_reason(finding: Finding, examined: str) -> Reason:
+    """A finding of `gossipsa doctor` as a reason. One that names no gateway is about `examined`."""
     if finding.severity == "problem":
         condition = Condition.GATEWAY_FAULT if finding.check in _ESSENTIAL else Condition.CHECK_PROBLEM
     else:

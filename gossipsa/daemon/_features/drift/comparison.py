@@ -236,11 +236,10 @@ def _overlap(first: Iterable[str], second: Iterable[str]) -> bool:
 
 def _described(place: _Place, gateways: Mapping[str, Inventory]) -> Difference:
     having = {name: it for name, each in gateways.items() if (it := place.settings(each)) is not None}
+    lacking = tuple(name for name in gateways if name not in having)
     if not place.setting:
-        lacking = named(name for name in gateways if name not in having)
-        detail = (
-            f"is {'in the files' if place.in_files else 'loaded'} on {named(having)}, but not on {lacking}"
-        )
+        where = "in the files" if place.in_files else "loaded"
+        detail = f"is {where} on {named(having)}, but not on {named(lacking)}"
     else:
         groups: dict[tuple[str, ...], list[str]] = {}
         whole = {name: settings.get(place.setting, ()) for name, settings in having.items()}
@@ -257,6 +256,7 @@ def _described(place: _Place, gateways: Mapping[str, Inventory]) -> Difference:
         item=f"{place.kind} {place.name}{place.setting and ': '}{place.setting}"[:256],
         gateways=tuple(gateways),
         detail=detail[:512],
+        lacking=lacking,
     )
 
 

@@ -3,11 +3,15 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
+from contextlib import suppress
 from typing import TYPE_CHECKING
 
-from gossipsa.daemon._features.feature import Feature
+from msgspec.structs import replace
+
+from gossipsa.daemon._features.feature import Feature, MeshFacts
 from gossipsa.daemon.health.conditions import Condition, Reason, reason
-from gossipsa.examination import Check, Outcome
+from gossipsa.errors import KernelError
+from gossipsa.examination import Check, GatewayDigest, Outcome
 from gossipsa.status import GatewayStatus
 
 if TYPE_CHECKING:
@@ -50,6 +54,26 @@ class GroupsFeature(Feature):
         return check_return_paths(
             configuration.gateway.addresses, configuration.address_means, charon.all_pools, local
         )
+
+    def add_to_digest(self, digest: GatewayDigest, configuration: Configuration) -> GatewayDigest:
+        if not _uses_lan(configuration):
+            return digest
+        import trio  # noqa: PLC0415
+
+        from gossipsa.daemon._addresses.next_hops import has_routing_daemon  # noqa: PLC0415
+        from gossipsa.daemon._features.groups.inner_routes import read_routes  # noqa: PLC0415
+
+        with suppress(KernelError):
+            if not has_routing_daemon():
+                return replace(digest, routes=trio.run(read_routes, configuration.drift_ignore))
+        return digest
+
+    def check_mesh(self, mesh: MeshFacts) -> Iterable[Outcome]:
+        if not any(each.routes for each in mesh.digests.values()):
+            return ()
+        from gossipsa.daemon._features.groups.inner_routes import compare_routes  # noqa: PLC0415
+
+        return compare_routes(mesh.digests, own=mesh.own)
 
 
 def _uses_lan(configuration: Configuration) -> bool:

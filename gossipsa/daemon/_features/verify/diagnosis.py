@@ -15,6 +15,9 @@ from gossipsa.daemon._features.verify.synthetic_client import Replies
 from gossipsa.identifiers import Endpoint, IpAddress
 from gossipsa.status import DrillResult
 
+_INSIDE = ("forward", "forward-reply", "reverse-path")
+"""The steps that fail inside the standby, whatever the state of the target."""
+
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Evidence:
@@ -53,18 +56,53 @@ def diagnose(evidence: Evidence) -> DrillResult:
     probes += [Probe(index, is_large=True) for index, target in targets if target.port == PING]
     lost = next((probe for probe in probes if probe not in evidence.replies.answered), None)
     if lost is None:
-        return replace(evidence.subject, outcome="works", notes=tuple(_notes(evidence, probes)))
+        notes, is_passed_on = tuple(_notes(evidence, probes)), bool(_unproven_routes(evidence, probes))
+        return replace(evidence.subject, outcome="works", notes=notes, passed_on=is_passed_on)
     result = _lost_large(evidence, lost) if lost.is_large else _lost(evidence, lost)
+    if result.step in _INSIDE:
+        result = replace(result, dropped_by=result.standby)
     if evidence.has_updown and result.step in ("forward", "forward-reply", "nat"):
         cause = f"{result.cause}. The child's updown script may permit that for real clients only"
         result = replace(result, outcome="not-checked", cause=cause)
     return replace(result, target=target_text(evidence.targets[lost.target]))
 
 
+def with_blame(results: Sequence[DrillResult]) -> list[DrillResult]:
+    """Count each failure against its standby, unless all other gateways lost the same packet likewise."""
+    blamed = []
+    for lost in results:
+        others = [
+            each
+            for each in results
+            if each.standby != lost.standby and (each.pool, each.targets) == (lost.pool, lost.targets)
+            if each.outcome != "not-checked"
+        ]
+        if lost.outcome != "failed" or not others:
+            blamed.append(lost)
+        elif any(_got_further(each, lost) for each in others):
+            blamed.append(replace(lost, dropped_by=lost.standby))
+        else:
+            blamed.append(replace(lost, dropped_by="", cause=f"{lost.cause}. No other gateway got through"))
+    return blamed
+
+
+def _got_further(other: DrillResult, lost: DrillResult) -> bool:
+    def progress(result: DrillResult) -> tuple[bool, int, bool]:
+        position = result.targets.index(result.target) if result.target in result.targets else -1
+        return result.step == "mtu", position, not result.dropped_by
+
+    return other.outcome == "works" or progress(other) > progress(lost)
+
+
+def _unproven_routes(evidence: Evidence, probes: Sequence[Probe]) -> list[str]:
+    """The addresses whose holders passed replies on, without knowing that these follow the address."""
+    passed = (each for probe in probes for _, each in evidence.seen_elsewhere(Stage.PASSED_ON, probe))
+    return sorted({str(each.address) for each in passed if each.next_hop is None})
+
+
 def _notes(evidence: Evidence, probes: Sequence[Probe]) -> Iterator[str]:
     subject = evidence.subject
-    passed = {each.address for probe in probes for _, each in evidence.seen_elsewhere(Stage.PASSED_ON, probe)}
-    for address in sorted(map(str, passed)):
+    for address in _unproven_routes(evidence, probes):
         if evidence.accepts_relay:
             yield (
                 f"not checked: that `[addresses] command` moves the route to {subject.pool} with {address}, "
@@ -125,6 +163,7 @@ def _lost_esp(evidence: Evidence, probe: Probe) -> DrillResult:
         return replace(_failed(evidence, "tunnel", cause, remedy), outcome="not-checked")
     cause = f"ESP for {endpoint} arrived on {arrived.interface} of {standby}, but was not decrypted"
     result = _failed(evidence, "tunnel", cause, f"check that charon is running on {standby}, and {remedy}")
+    result = replace(result, dropped_by=standby)
     # Real clients may use a service address, for which the firewall may have other rules.
     return replace(result, outcome="not-checked") if evidence.has_service_addresses else result
 
@@ -136,12 +175,19 @@ def _lost_in_network(evidence: Evidence, probe: Probe, sent: Sighting, *, outer:
         cause = f"{name} holds the linked address and passed the reply on, but {standby} did not receive it"
         remedy = "check that both are on one inner LAN, without a filter for spoofed addresses between them"
         return replace(_failed(evidence, "return-route", cause, remedy), outcome="not-checked")
-    for name, _ in evidence.seen_elsewhere(Stage.REPLY_IN, probe):
+    for name, reply in evidence.seen_elsewhere(Stage.REPLY_IN, probe):
+        if reply.next_hop is not None:
+            cause = f"the router sends {pool} to {reply.next_hop}, an address of {name} that does not move"
+            return _failed(evidence, "return-route", cause, f"route {pool} to the linked address instead")
         cause = f"the reply went to {name} instead of {standby}: the network does not use {announce}"
         remedy = (
             f"announce the client routes of {standby} with itself as the next hop, and let every route "
             f"filter accept host routes in {pool}. Without a routing protocol, use source NAT, or "
-            + ("let `[addresses] command` move the route" if evidence.accepts_relay else "a linked address")
+            + (
+                "let `[addresses] command` move the route"
+                if evidence.accepts_relay
+                else "route the pool to a linked address"
+            )
         )
         return _failed(evidence, "return-route", cause, remedy)
     target = target_text(evidence.targets[probe.target])
@@ -181,7 +227,8 @@ def _of_obstacle(evidence: Evidence, packet: Sighting, destination: IpAddress) -
         case Obstacle.FORWARDING_OFF:
             setting = "net.ipv4.ip_forward" if destination.version == 4 else "net.ipv6.conf.all.forwarding"
             cause = f"{standby} does not forward IPv{destination.version} packets from {interface}"
-            return _failed(evidence, "routing", cause, f"run `sysctl -w {setting}=1` on {standby}")
+            result = _failed(evidence, "routing", cause, f"run `sysctl -w {setting}=1` on {standby}")
+            return replace(result, dropped_by=standby)
         case Obstacle.NO_ROUTE:
             cause = f"{standby} has no route to {destination} for packets from {packet.address}"
             return _failed(evidence, "routing", cause, f"correct the routes and routing rules of {standby}")

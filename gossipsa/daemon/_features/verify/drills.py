@@ -7,7 +7,7 @@ import os
 import random
 import secrets
 import socket
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 
 import trio
@@ -66,7 +66,13 @@ class _Drill:
 
 
 class Drills:
-    """One run of this gateway's drills. They run in parallel as far as there are addresses for them."""
+    """One run of drills. They run in parallel as far as there are addresses for them.
+
+    Args:
+        standbys: all of them watch for replies.
+        only: the standbys to test, if not all.
+        is_obsolete: ends the run after the drills that are in progress.
+    """
 
     def __init__(
         self,
@@ -76,7 +82,11 @@ class Drills:
         gateway: GatewaySettings,
         settings: VerifySettings,
         standbys: Mapping[GatewayName, Standby],
+        only: Collection[GatewayName] | None = None,
+        is_obsolete: Callable[[], bool] = lambda: False,
     ) -> None:
+        self._tested = sorted(standbys.keys() if only is None else standbys.keys() & only)
+        self._is_obsolete = is_obsolete
         self._name = name
         self._exchange = exchange
         self._gateway = gateway
@@ -100,7 +110,7 @@ class Drills:
     def _skip(self, pool: str, cause: str, remedy: str) -> None:
         self._results += (
             DrillResult(owner=self._name, standby=name, pool=pool, cause=cause, remedy=remedy)
-            for name in self._standbys
+            for name in self._tested
         )
 
     def _plan(self, pool: DrillPool) -> Iterator[_Drill]:
@@ -119,7 +129,7 @@ class Drills:
             cause = f"no target is inside the local traffic selectors of the clients in {pool.name}"
             self._skip(pool.name, cause, "add a target that these clients can reach")
         for child, targets in by_child.items():
-            for name in sorted(self._standbys):
+            for name in self._tested:
                 subject = DrillResult(
                     owner=self._name, standby=name, pool=pool.name, targets=tuple(map(target_text, targets))
                 )
@@ -131,7 +141,7 @@ class Drills:
             subject = replace(drill.subject, address=str(address))
             result = replace(subject, cause="the drills before it took too long", remedy="name fewer targets")
             is_busy = True
-            while is_busy and trio.current_time() < self._end_s:
+            while is_busy and trio.current_time() < self._end_s and not self._is_obsolete():
                 result, is_busy = await self._attempt(drill, subject, address, generation)
                 await trio.sleep(random.uniform(*_RETRY_S) if is_busy else 0)
             self._results.append(result)
@@ -266,6 +276,7 @@ def _refused(subject: DrillResult, gateway: str, answer: Answer) -> tuple[DrillR
         return replace(subject, cause=f"{gateway} gave an invalid answer"), False
     if answer.objection is Objection.CANNOT_CARRY:
         cause, remedy = f"{gateway} cannot install the client: {answer.cause}", "run `gossipsa doctor` there"
-        return replace(subject, outcome="failed", step="install", cause=cause, remedy=remedy), False
+        failed = replace(subject, outcome="failed", step="install", dropped_by=gateway)
+        return replace(failed, cause=cause, remedy=remedy), False
     result = replace(subject, cause=f"{gateway} {answer.cause}", remedy=answer.remedy)
     return result, answer.objection is Objection.BUSY

@@ -35,6 +35,7 @@ SILENT = Refusal(
 MESSAGES = Topic(TOPIC, numbers=range(1 << 63, (1 << 64) - 1))
 _PATIENCE_S = 8.0
 """The first drill may have to wait for the kernel to load a cipher."""
+_LOOK_S = 0.5
 _REQUESTS_MAX = 128
 """The limit on queued requests, and on those being answered. Further ones are dropped."""
 
@@ -45,6 +46,7 @@ class Exchange:
     Args:
         answer: carries out a request from a gateway.
         tell: passes an input to the core.
+        is_live: False for a gateway whose answer is no longer worth waiting for.
     """
 
     def __init__(
@@ -54,7 +56,9 @@ class Exchange:
         answer: Callable[[GatewayName, Request], Awaitable[Answer]],
         tell: Callable[[Input], Awaitable[None]],
         report: Callable[[Report], None],
+        is_live: Callable[[GatewayName], bool] = lambda _: True,
     ) -> None:
+        self._is_live = is_live
         self._name = name
         self._answer = answer
         self._tell = tell
@@ -75,7 +79,14 @@ class Exchange:
             self._asked.send_nowait((heard.sender, message))
         return True
 
-    async def ask(self, gateway: GatewayName, request: Request, *, within_s: float = _PATIENCE_S) -> Answer:
+    async def ask(
+        self,
+        gateway: GatewayName,
+        request: Request,
+        *,
+        within_s: float = _PATIENCE_S,
+        is_obsolete: Callable[[], bool] = lambda: False,
+    ) -> Answer:
         """Return a gateway's answer, or a `Refusal` that says why there is none."""
         key = (next(self._numbers), gateway)
         self._waiting[key], answers = trio.open_memory_channel[bytes](1)
@@ -84,7 +95,9 @@ class Exchange:
                 if gateway == self._name:
                     return await self._answer(gateway, request)
                 await self._send(key[0], gateway, request)
-                return ANSWER_DECODER.decode(await answers.receive())
+                while self._is_live(gateway) and not is_obsolete():
+                    with trio.move_on_after(_LOOK_S):
+                        return ANSWER_DECODER.decode(await answers.receive())
         except MessageDecodeError:
             # Version 0.2.0 answers in JSON that it does not know the topic.
             return TOO_OLD

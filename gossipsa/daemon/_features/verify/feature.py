@@ -20,13 +20,15 @@ _EVENTS = (
         "drill-passed",
         "info",
         "carried the test traffic of a drill",
-        "A standby carried a synthetic client of this gateway. A repeated result is not reported again.",
+        "A standby, or this gateway after a failure, carried a synthetic client of this gateway. A repeated "
+        "result is not reported again.",
     ),
     EventKind(
         "drill-failed",
         "warning",
         "lost the test traffic of a drill",
-        "A standby did not carry a synthetic client of this gateway. Real clients would lose their traffic.",
+        "A standby, or this gateway itself, did not carry a synthetic client of this gateway. Real clients "
+        "there have no traffic.",
         action="Apply the fix in the detail, and run `gossipsa verify`.",
     ),
     EventKind(

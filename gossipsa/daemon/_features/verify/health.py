@@ -1,4 +1,4 @@
-"""Judges the latest results of a gateway's failover drills."""
+"""Judges the latest results of a gateway's failover drills, and whether its clients get replies."""
 
 from __future__ import annotations
 
@@ -6,7 +6,8 @@ from collections.abc import Iterator
 
 from gossipsa.daemon.health.conditions import Condition, Reason, reason
 from gossipsa.examination import Check
-from gossipsa.status import GatewayStatus
+from gossipsa.plain_text import plural
+from gossipsa.status import DrillResult, GatewayStatus
 
 
 def drill_reasons(status: GatewayStatus) -> Iterator[Reason]:
@@ -16,9 +17,32 @@ def drill_reasons(status: GatewayStatus) -> Iterator[Reason]:
         if drill.standby in drained or drill.outcome == "works":
             continue
         if drill.outcome == "failed":
-            cause = f"the drill of a failover to {drill.standby} failed at step {drill.step}: {drill.cause}"
             remedy = f"{drill.remedy}. Then run `gossipsa verify`"
-            yield reason(Condition.DRILL_FAILED, Check.CLIENTS, status.name, cause, remedy)
+            gateway = drill.dropped_by or status.name
+            yield reason(Condition.DRILL_FAILED, Check.CLIENTS, gateway, _failure(drill), remedy)
         else:
-            cause = f"a failover to {drill.standby} is not verified: {drill.cause}"
+            what = "its clients' path" if drill.standby == status.name else f"a failover to {drill.standby}"
+            cause = f"{what} is not verified: {drill.cause}"
             yield reason(Condition.NOT_VERIFIED, Check.CLIENTS, status.name, cause, drill.remedy)
+    if status.unanswered:
+        yield _unanswered(status)
+
+
+def _failure(drill: DrillResult) -> str:
+    subject = "its drill" if drill.dropped_by else f"the drill through {drill.standby}"
+    return f"{subject} failed at step {drill.step}: {drill.cause}"
+
+
+def _unanswered(status: GatewayStatus) -> Reason:
+    """The text has no count, because other gateways repeat it and it would always be out of date there."""
+    if any(each.standby == status.name and each.outcome == "failed" for each in status.drills):
+        cause = "its clients send, but none of them gets a reply"
+        return reason(Condition.CLIENTS_NOT_SERVED, Check.CLIENTS, status.name, cause, "see its failed drill")
+    cause = (
+        f"{plural(status.unanswered, 'client sends', 'clients send')}, and none gets a reply. "
+        "Not checked: the path to the hosts that they send to"
+    )
+    remedy = (
+        "`gossipsa verify HOST` tests that, if another gateway is up. Check forwarding, firewall and routes"
+    )
+    return reason(Condition.CHECK_WARNING, Check.CLIENTS, status.name, cause, remedy)

@@ -10,7 +10,7 @@ from msgspec import Meta
 
 from gossipsa.daemon._features.verify.forwarding import Obstacle
 from gossipsa.daemon._features.verify.packets import TOKENS
-from gossipsa.daemon._features.verify.settings import TARGETS_MAX
+from gossipsa.daemon._features.verify.settings import TARGETS_MAX, TIMEOUT_MAX_S
 from gossipsa.identifiers import U16, U32, Endpoint, IpAddress, IpNetwork, Secret
 from gossipsa.ipsec.security_association import Name
 from gossipsa.status import DrillResult
@@ -19,6 +19,7 @@ from gossipsa.wire.codec import Decoder, Value
 TOPIC = "verify"
 NETWORKS_MAX = 16
 LINKS_MAX = 16
+POOLS_MAX = 32
 SIGHTINGS_MAX = 128
 
 Token = Annotated[int, Meta(ge=TOKENS.start, lt=TOKENS.stop)]
@@ -89,6 +90,32 @@ class Relay(Value, frozen=True, tag=4):
     packet: Annotated[bytes, Meta(max_length=2_048)]
 
 
+class PoolChild(Value, frozen=True):
+    """A child configuration, and the networks that it gives clients access to."""
+
+    connection: Name
+    name: Name
+    networks: Annotated[tuple[Prefix, ...], Meta(max_length=TARGETS_MAX)]
+
+
+class PlayedPool(Value, frozen=True):
+    """One of an owner's pools."""
+
+    name: Annotated[str, Meta(max_length=1_024)]
+    address: IpAddress
+    """For the synthetic client."""
+    children: Annotated[tuple[PoolChild, ...], Meta(max_length=TARGETS_MAX)]
+
+
+class Play(Value, frozen=True, tag=5):
+    """Asks a gateway to play the clients of a drill through the sender itself. The answer is `Results`."""
+
+    targets: Targets
+    pools: Annotated[tuple[PlayedPool, ...], Meta(max_length=POOLS_MAX)]
+    timeout_ms: Annotated[int, Meta(ge=500, le=round(1000 * TIMEOUT_MAX_S))]
+    packet_bytes: Annotated[int, Meta(ge=576, le=1_500)]
+
+
 class Finish(Value, frozen=True, tag=3):
     """Ends a `Carry` or a `Watch`. The answer, `Seen`, comes once the SAs and the route are gone."""
 
@@ -121,6 +148,8 @@ class Sighting(Value, frozen=True):
     count: U32 = 1
     obstacle: Obstacle = Obstacle.NONE
     """On the standby, for a packet that came in: what keeps the kernel from forwarding it."""
+    next_hop: IpAddress | None = None
+    """On the holder of a linked address, for a reply: the next hop that its router has named."""
 
 
 class Ready(Value, frozen=True, tag=0):
@@ -165,7 +194,7 @@ class Results(Value, frozen=True, tag=3):
     results: tuple[DrillResult, ...]
 
 
-Request = Run | Carry | Watch | Finish | Relay
+Request = Run | Carry | Watch | Finish | Relay | Play
 Answer = Ready | Seen | Refusal | Results
 REQUEST_DECODER: Decoder[Request] = Decoder(Request)
 ANSWER_DECODER: Decoder[Answer] = Decoder(Answer)

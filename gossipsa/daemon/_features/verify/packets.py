@@ -9,6 +9,7 @@ from __future__ import annotations
 
 import struct
 from enum import Enum, auto
+from ipaddress import IPv4Address
 from socket import IPPROTO_TCP, IPPROTO_UDP
 from typing import NamedTuple
 
@@ -21,8 +22,11 @@ TOKENS = range(0x1000_0000, 0xC000_0000, 0x20)
 """charon's SPIs start at 0xC0000000."""
 SMALL_BYTES = 84
 """The size of an ordinary ping."""
+REDIRECT = 5
+"""The ICMP type with which an IPv4 router names its next hop."""
 
 _SYN, _RST, _ACK = 0x02, 0x04, 0x10
+_DISCARD_PORT = 9
 _ECHO = struct.Struct("!BBHHHI")
 _SEGMENT = struct.Struct("!HHIIBBHHH")
 
@@ -95,6 +99,21 @@ def decode_packet(data: bytes, token: int) -> Recognised | None:
     if kind is None or label & TOKEN_MASK != token:
         return None
     return Recognised(kind, packet.source, Probe(label >> 2 & 7, bool(label & 2)))
+
+
+def build_discard(source: IpAddress, destination: IpAddress) -> bytes:
+    """An empty UDP datagram to the discard port."""
+    header = struct.pack("!HHHH", _DISCARD_PORT, _DISCARD_PORT, 8, 0)
+    return Packet(source, destination, IPPROTO_UDP, header).encode(checksum_at=6)
+
+
+def decode_redirect(data: bytes, destination: IpAddress) -> IpAddress | None:
+    """Return the next hop that an ICMP redirect names for a destination; None for any other packet."""
+    error = decode_ip(data)
+    if error is None or error.protocol != ICMP[4] or error.body[:1] != bytes([REDIRECT]):
+        return None
+    quoted = decode_ip(error.body[8:])
+    return IPv4Address(error.body[4:8]) if quoted and quoted.destination == destination else None
 
 
 def _too_big(error: Packet, token: int) -> Recognised | None:

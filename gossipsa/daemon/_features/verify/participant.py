@@ -20,6 +20,7 @@ from gossipsa.daemon._features.arrivals.charon_queries import CharonQueries
 from gossipsa.daemon._features.arrivals.links import connected_networks
 from gossipsa.daemon._features.verify.forwarding import find_obstacle, is_local, route_to
 from gossipsa.daemon._features.verify.janitor import Janitor
+from gossipsa.daemon._features.verify.linked import HeldLink, Routers
 from gossipsa.daemon._features.verify.messages import (
     LINKS_MAX,
     SIGHTINGS_MAX,
@@ -64,7 +65,7 @@ _STAGES = {
 """By kind of packet, and whether it is outgoing."""
 _BUSY = Refusal(
     objection=Objection.BUSY,
-    cause="was busy with another drill for the same address, or was still starting",
+    cause="was busy with a takeover or another drill for the same address, or was still starting",
     remedy="run `gossipsa verify` again, and give each gateway a pool of its own",
 )
 
@@ -84,7 +85,9 @@ class _Session:
     watching: trio.CancelScope = field(default_factory=trio.CancelScope)
     ended: trio.Event = field(default_factory=trio.Event)
 
-    def note(self, stage: Stage, probe: Probe, interface: str, address: IpAddress) -> None:
+    def note(
+        self, stage: Stage, probe: Probe, interface: str, address: IpAddress, next_hop: IpAddress | None
+    ) -> None:
         """The last interface counts, because a packet passes a bond's or a bridge's port first."""
         earlier = self.sightings.get((stage, probe))
         self.sightings[stage, probe] = Sighting(
@@ -94,6 +97,7 @@ class _Session:
             interface=earlier.interface if earlier and stage is Stage.REQUEST_OUT else interface,
             address=address,
             count=earlier.count + (earlier.interface == interface) if earlier else 1,
+            next_hop=next_hop,
         )
 
 
@@ -107,7 +111,10 @@ class Participant:
         *,
         report: Callable[[Report], None],
         open_relay: Callable[[Watch], ReplyRelay | None] = lambda _: None,
+        is_busy: Callable[[], bool] = lambda: False,
     ) -> None:
+        self._is_busy = is_busy
+        self._routers = Routers()
         self._open_relay = open_relay
         self._kernel = kernel
         self._configuration = configuration
@@ -152,7 +159,7 @@ class Participant:
                     await session.ended.wait()
                     return session.answer
             return _cannot_test("restarted during the drill, or gave it up", "run `gossipsa verify` again")
-        if request.address in self._sessions or len(self._sessions) >= _SESSIONS_MAX:
+        if request.address in self._sessions or len(self._sessions) >= _SESSIONS_MAX or self._is_busy():
             return _BUSY
         session = self._sessions[request.address] = _Session(owner=owner, request=request)
         self._new.send_nowait(session)
@@ -198,7 +205,7 @@ class Participant:
                 if isinstance(request, Carry):
                     answer = await self._carry(session, request, kernel, route, tap)
                 else:
-                    links, relay = await _held(request, route), self._open_relay(request)
+                    links, relay = await self._held(request, route), self._open_relay(request)
                     await _watch(session, tap, Ready(), passed_on=links, relay=relay)
                     answer = _seen(session)
                 await trio.sleep(_IN_FLIGHT_S)
@@ -289,17 +296,26 @@ class Participant:
                 links += [Link(address=member.address, hardware=hardware)] if hardware else []
         return tuple(links[:LINKS_MAX])
 
-
-async def _held(request: Watch, route: RequestSocket) -> dict[str, Link]:
-    """The standby's linked addresses that this gateway holds now, by interface."""
-    held: dict[str, Link] = {}
-    addresses = (await HostDevices.read(route)).addresses if request.links else []
-    for link in request.links:
-        # Several links may have the same link-local address.
-        devices = (device_name(each.interface) for each in addresses if each.address == link.address)
-        if device := next((each for each in devices if each not in held), ""):
-            held[device] = link
-    return held
+    async def _held(self, request: Watch, route: RequestSocket) -> dict[str, HeldLink]:
+        """The standby's linked addresses that this gateway holds now, by interface."""
+        if not request.links:
+            return {}
+        held: dict[str, HeldLink] = {}
+        configuration, addresses = self._configuration(), (await HostDevices.read(route)).addresses
+        groups = configuration.address_means.groups.values()
+        floating = {each.address for group in groups for each in group.members}
+        fixed = [
+            each
+            for each in addresses
+            if each.address not in floating and not configuration.gateway.addresses.can_hold(each.address)
+        ]
+        for link in request.links:
+            # Several links may have the same link-local address.
+            devices = (device_name(each.interface) for each in addresses if each.address == link.address)
+            if device := next((each for each in devices if each not in held), ""):
+                beside = [each.address for each in fixed if device_name(each.interface) == device]
+                held[device] = HeldLink(link, fixed=beside, routers=self._routers)
+        return held
 
 
 async def _watch(
@@ -307,7 +323,7 @@ async def _watch(
     tap: Tap,
     ready: Ready,
     *,
-    passed_on: Mapping[str, Link],
+    passed_on: Mapping[str, HeldLink],
     relay: ReplyRelay | None = None,
 ) -> None:
     """Record the drill's packets until the session ends.
@@ -323,11 +339,11 @@ async def _watch(
         while True:
             captured = await tap.receive()
             held: IpAddress | None = None
+            next_hop: IpAddress | None = None
             if not captured.is_outgoing and _is_for(captured.data, session.request.address):
                 if link := passed_on.get(captured.interface):
-                    held = link.address
-                    with suppress(OSError):
-                        tap.pass_on(captured, link.hardware)
+                    held = await link.pass_on(tap, captured, session.request.address)
+                    next_hop = link.next_hop
                 elif relay is not None:
                     held = relay.address
                     await relay.send(captured.data)
@@ -337,9 +353,9 @@ async def _watch(
             is_esp = packet.kind is Kind.ESP
             probe = Probe(0, len(captured.data) > _LARGE_ESP_BYTES) if is_esp else packet.probe
             if held is None:
-                session.note(stage, probe, captured.interface, packet.source)
+                session.note(stage, probe, captured.interface, packet.source, next_hop)
             else:
-                session.note(Stage.PASSED_ON, probe, captured.interface, held)
+                session.note(Stage.PASSED_ON, probe, captured.interface, held, next_hop)
 
 
 def _is_for(packet: bytes, address: IpAddress) -> bool:

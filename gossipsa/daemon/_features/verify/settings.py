@@ -33,8 +33,8 @@ class VerifySettings:
     """Virtual IPs for the synthetic client, which no real client ever gets; at most 8. Needed only for a pool
     that is a range, and for addresses from DHCP, RADIUS or SQL. Give each gateway its own."""
     interval_s: float = 3_600.0
-    """How often the drills run; 10 s to 30 days, or 0 for only when you run `gossipsa verify`. A drill that
-    did not pass is repeated within 5 min."""
+    """How often the drills run; 10 s to 30 days. They also run after a start or a move, and when clients get
+    no replies. With 0, only commands such as `gossipsa verify` run them."""
     age_max_s: float = _DAY_S
     """A drill that passed longer ago than this counts as not checked; 20 s to 365 days."""
     timeout_s: float = 3.0

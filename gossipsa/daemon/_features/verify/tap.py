@@ -9,10 +9,11 @@ import trio
 
 from gossipsa.backends._packets import bpf, ip
 from gossipsa.backends._packets.link import ETH_P_ALL, open_packet_socket
-from gossipsa.daemon._features.verify.packets import TOKEN_MASK
+from gossipsa.daemon._features.verify.packets import REDIRECT, TOKEN_MASK
 from gossipsa.identifiers import IpAddress
 
 _BYTES_MAX = 2_048
+_PROTOCOL_AT = 9
 
 
 class Captured(NamedTuple):
@@ -21,10 +22,12 @@ class Captured(NamedTuple):
     data: bytes
     interface: str
     is_outgoing: bool
+    sender: bytes = b""
+    """The hardware address of the previous hop."""
 
 
 class Tap:
-    """A packet socket. The kernel passes it only packets that carry a token or go to the client's address.
+    """A packet socket for what carries a token or goes to the client's address, and for ICMP redirects.
 
     Raises:
         OSError: the socket cannot be opened.
@@ -53,11 +56,11 @@ class Tap:
     def _receive_nowait(self) -> Captured | None:
         while True:
             try:
-                data, (interface, _, kind, *_) = self._socket.recvfrom(_BYTES_MAX)
+                data, (interface, _, kind, _, sender) = self._socket.recvfrom(_BYTES_MAX)
             except BlockingIOError:
                 return None
             if kind in (socket.PACKET_HOST, socket.PACKET_OUTGOING):
-                return Captured(data, interface, kind == socket.PACKET_OUTGOING)
+                return Captured(data, interface, kind == socket.PACKET_OUTGOING, sender)
 
 
 def _filter(token: int, address: IpAddress) -> list[bpf.Instruction]:
@@ -65,6 +68,11 @@ def _filter(token: int, address: IpAddress) -> list[bpf.Instruction]:
     # The address covers ICMP errors and later fragments, which have no token.
     is_for_client = bpf.has_address(ip.DESTINATION_AT[address.version], address)
     program = bpf.if_all([is_version[address.version], *is_for_client], bpf.ACCEPT)
+    program += bpf.if_all(
+        [is_version[4], (bpf.LOAD_BYTE, _PROTOCOL_AT, socket.IPPROTO_ICMP)],
+        bpf.Instruction(bpf.SET_X_TO_HEADER_LENGTH, 0, 0, 0),
+        *bpf.if_all([(bpf.LOAD_BYTE_AFTER_X, 0, REDIRECT)], bpf.ACCEPT),
+    )
     accept_token = []
     # The TCP sequence number, and then the acknowledgement number, an echo's data or the SPI in UDP.
     for offset in (4, 8):

@@ -1,42 +1,50 @@
-"""Runs drills on request and on a schedule, and keeps their latest results."""
+"""Runs drills on request, on a schedule and after changes, and says what they have found."""
 
 from __future__ import annotations
 
 import dataclasses
 import random
-from collections.abc import Awaitable, Callable, Iterator, Sequence
+from collections.abc import Awaitable, Callable, Collection, Sequence
 from functools import partial
 
 import trio
 from msgspec.structs import replace
 
 from gossipsa.backends.kernel.backend import Kernel
+from gossipsa.core.drain import DrainReason
 from gossipsa.core.inspection import Inspection
 from gossipsa.core.model.effects import Report
-from gossipsa.core.model.inputs import Input
+from gossipsa.core.model.inputs import DrillsFailed, Input
 from gossipsa.daemon._features.arrivals.links import connected_networks
+from gossipsa.daemon._features.verify.diagnosis import with_blame
 from gossipsa.daemon._features.verify.drills import RUN_S, Drills, Standby
 from gossipsa.daemon._features.verify.exchange import TOO_OLD, Exchange
-from gossipsa.daemon._features.verify.messages import Answer, Objection, Refusal, Request, Results, Run
+from gossipsa.daemon._features.verify.messages import Answer, Objection, Play, Refusal, Request, Results, Run
+from gossipsa.daemon._features.verify.own_path import drill_own_path, requested
 from gossipsa.daemon._features.verify.participant import Participant
-from gossipsa.daemon._features.verify.pools import drill_pools
+from gossipsa.daemon._features.verify.pools import DrillPool, drill_pools
 from gossipsa.daemon._features.verify.relay import open_relay
-from gossipsa.daemon._features.verify.settings import parse_targets
+from gossipsa.daemon._features.verify.replies import ReplyWatch, count_icmp_errors
+from gossipsa.daemon._features.verify.schedule import GAP_S, LOST_MAX_S, Schedule
+from gossipsa.daemon._features.verify.settings import VerifySettings, parse_targets
 from gossipsa.daemon.config import Configuration
 from gossipsa.daemon.request_boundary import RequestBoundary
 from gossipsa.errors import GossipsaError
 from gossipsa.examination import named
-from gossipsa.identifiers import Endpoint, GatewayName
+from gossipsa.identifiers import Endpoint, GatewayName, IpNetwork
 from gossipsa.status import DrillResult, Verification
 
 _STANDBYS_MAX = 8
 _OWNERS_AT_ONCE = 8
-_LOOK_S = 5.0
-_SETTLE_S = 15.0
-"""After a gateway has started, its routing sessions and its clean-up of old routes need some time."""
-_RETRY_S = (30.0, 300.0)
-"""The first and the longest pause before a drill that did not pass is repeated."""
+_LOOK_S = 1.0
+_MOVED_S = 1.5
+"""How long the network gets to follow a move, or a gateway's return to service, before the drill."""
 _ANSWER_S = RUN_S + 15.0
+_NO_STANDBY = Refusal(
+    objection=Objection.CANNOT_TEST,
+    cause="has no standby that is up",
+    remedy="start another gateway; `gossipsa members` lists them",
+)
 
 
 class Verifier:
@@ -44,7 +52,9 @@ class Verifier:
 
     Args:
         configuration: returns the daemon's current configuration.
-        is_busy: returns True while clients are being moved. Scheduled drills wait for that to end.
+        is_busy: returns True while clients are being moved. Drills wait for that to end.
+        accused: returns the gateways that have dropped the packets of other gateways' drills.
+        examine: asks for the checks of `gossipsa doctor`, which may find a cause that no drill does.
     """
 
     def __init__(
@@ -56,22 +66,30 @@ class Verifier:
         is_busy: Callable[[], bool],
         tell: Callable[[Input], Awaitable[None]],
         report: Callable[[Report], None],
+        accused: Callable[[], frozenset[GatewayName]] = frozenset,
+        examine: Callable[[], None] = lambda: None,
     ) -> None:
-        self._inspection = inspection
+        self._inspection, self._own = inspection, inspection.name
         self._configuration = configuration
         self._is_busy = is_busy
+        self._tell = tell
         self._report = report
-        self._exchange = Exchange(inspection.name, answer=self._answer, tell=tell, report=report)
+        self._accused = accused
+        self._examine = examine
+        self._exchange = Exchange(
+            self._own, answer=self._answer, tell=tell, report=report, is_live=inspection.is_live
+        )
+        relay = partial(open_relay, inspection, self._exchange)
         self._participant = Participant(
-            kernel, configuration, report=report, open_relay=partial(open_relay, inspection, self._exchange)
+            kernel, configuration, report=report, open_relay=relay, is_busy=is_busy
         )
         self.hear = self._exchange.hear
+        self.replies = ReplyWatch(count_icmp_errors)
         self._running = trio.Lock()
-        self._results: Sequence[DrillResult] = ()
-        self._results_s = 0.0
-        self._tested: object = None
-        """The `_circumstances` of the results."""
-        self._retry_s = _RETRY_S[0]
+        self._schedule = Schedule()
+        self._networks: dict[str, tuple[IpNetwork, ...]] = {}
+        """By pool."""
+        self._demoted: frozenset[GatewayName] = frozenset()
 
     async def run(self) -> None:
         """Answer other gateways, and follow the schedule, until cancelled."""
@@ -81,9 +99,40 @@ class Verifier:
             await self._follow_schedule()
 
     def results(self) -> tuple[DrillResult, ...]:
-        """The latest results for the current standbys. Empty unless `[verify]` has targets."""
-        settings = self._configuration().verify
-        return tuple(self._current(settings.age_max_s)) if settings.targets else ()
+        """The latest results for the current standbys, and this gateway's own lost packets.
+
+        Empty unless `[verify]` has targets.
+        """
+        if not self._configuration().verify.targets:
+            return ()
+        standbys = self._standbys()
+        found = [
+            each
+            for each in self._schedule.results((self._own, *standbys), trio.current_time())
+            if each.standby != self._own or each.step
+        ]
+        cause, remedy = "no drill has run since gossipsa started", "run `gossipsa verify`"
+        found += (
+            DrillResult(owner=self._own, standby=name, cause=cause, remedy=remedy, age_s=None)
+            for name in standbys
+            if not self._schedule.has_result(name)
+        )
+        return tuple(sorted(found, key=lambda each: each.standby))
+
+    def unanswered(self) -> int:
+        """See `GatewayStatus.unanswered`."""
+        now_s = trio.current_time()
+        outcomes = {each.outcome for each in self._schedule.results((self._own,), now_s)}
+        if "failed" in outcomes:
+            return self.replies.unanswered(now_s, only_certain=False)
+        count = self.replies.unanswered(now_s, only_certain=True)
+        # One client may only be talking to a host that is down.
+        return 0 if count == 1 and "works" in outcomes and self._player() else count
+
+    def note_move(self, *, is_address: bool) -> None:
+        """An address or a client has arrived or left. Single clients can keep doing so for a long time."""
+        at_s, gap_s = trio.current_time() + _MOVED_S, GAP_S if is_address else LOST_MAX_S
+        self._schedule.hurry_all(at_s, gap_s=gap_s)
 
     async def verify(self, texts: Sequence[str], owner: str | None) -> Verification:
         """Have one gateway, or all, run their drills now. Raises GossipsaError.
@@ -118,103 +167,193 @@ class Verifier:
         return Verification(works=all(each.outcome == "works" for each in results), results=tuple(results))
 
     async def _answer(self, sender: GatewayName, request: Request) -> Answer:
+        if isinstance(request, Play):
+            return await self._play(sender, request)
         if not isinstance(request, Run):
             return await self._participant.answer(sender, request)
         if not (request.targets or self._configuration().verify.targets):
             remedy = "run `gossipsa verify ADDRESS`, or set `[verify] targets` there and reload"
             return Refusal(objection=Objection.CANNOT_TEST, cause="has no targets", remedy=remedy)
         if not self._standbys():
-            remedy = "start another gateway; `gossipsa members` lists them"
-            return Refusal(objection=Objection.CANNOT_TEST, cause="has no standby that is up", remedy=remedy)
-        return Results(results=tuple(await self._run_drills(request.targets)))
+            return _NO_STANDBY
+        return Results(results=tuple(await self._run_now(request.targets)))
 
-    async def _run_drills(self, targets: tuple[Endpoint, ...] = ()) -> Sequence[DrillResult]:
+    async def _play(self, owner: GatewayName, request: Play) -> Answer:
+        """This takes no lock, because two gateways may ask each other at the same time."""
+        pools, settings = requested(request, self._configuration().verify)
+        if not pools or owner not in (standbys := self._standbys(first=owner)):
+            return _NO_STANDBY
+        return Results(results=tuple(await self._drills(settings, standbys, only=(owner,)).run(pools)))
+
+    async def _run_now(self, targets: tuple[Endpoint, ...]) -> list[DrillResult]:
         async with self._running:
-            configuration, circumstances = self._configuration(), self._circumstances()
-            settings = dataclasses.replace(
-                configuration.verify, targets=targets or configuration.verify.targets
-            )
-            lans = [network for network, _ in await connected_networks()] if configuration.xfrm else []
-            pools = drill_pools(await self._participant.charon_files(), settings.addresses, lans=lans)
-            drills = Drills(
-                self._inspection.name,
-                self._exchange,
-                gateway=configuration.gateway,
-                settings=settings,
-                standbys=self._standbys(),
-            )
-            results = await drills.run(pools)
-            if sites := self._inspection.site_connections():
-                note = f"the paths of these site-to-site tunnels were not tested: {named(sites)}"
-                results = [replace(each, notes=(*each.notes, note)) for each in results]
-            if settings == configuration.verify:
-                self._keep(results, circumstances)
-                networks = {pool.name: pool.networks for pool in pools}
-                failed = [each for each in results if each.outcome == "failed"]
-                self._inspection.keep_failed_drills([(each, networks[each.pool]) for each in failed])
-            return results
+            configured, names = self._configuration().verify, list(self._standbys())
+            if targets not in ((), configured.targets):
+                settings = dataclasses.replace(configured, targets=targets)
+                return await self._test_standbys(await self._pools(), settings, names, is_obsolete=bool)
+            self._follow()
+            names += [self._own] if any(each.standby == self._own for each in self.results()) else []
+            await self._keep(await self._test(names, is_obsolete=bool))
+            return list(self.results())
 
-    def _keep(self, results: Sequence[DrillResult], circumstances: object) -> None:
-        before = {(each.standby, each.pool, each.targets): each for each in self._results}
-        is_news = False
-        for result in results:
-            earlier = before.get((result.standby, result.pool, result.targets))
-            if earlier is None or (earlier.outcome, earlier.step) != (result.outcome, result.step):
-                is_news = True
-                self._report(_event(result))
-        self._retry_s = _RETRY_S[0] if is_news else min(2 * self._retry_s, _RETRY_S[1])
-        self._results, self._results_s, self._tested = results, trio.current_time(), circumstances
+    async def _run_due(self, names: Sequence[GatewayName]) -> None:
+        """A move or a gateway's stop during a drill makes its result meaningless. A command goes first."""
+        situation = self._situation()
 
-    def _current(self, age_max_s: float) -> Iterator[DrillResult]:
-        age_s, remedy = round(trio.current_time() - self._results_s, 3), "run `gossipsa verify`"
-        for name in sorted(self._standbys()):
-            results = [each for each in self._results if each.standby == name]
-            if not results:
-                cause = "no drill has run since gossipsa started"
-                yield DrillResult(
-                    owner=self._inspection.name, standby=name, cause=cause, remedy=remedy, age_s=None
-                )
-            for result in results:
-                if result.outcome == "works" and age_s > age_max_s:
-                    cause = "the last drill passed, but is older than `[verify] age_max_ms`"
-                    yield replace(result, outcome="not-checked", cause=cause, remedy=remedy, age_s=age_s)
-                else:
-                    yield replace(result, age_s=age_s)
+        def is_obsolete() -> bool:
+            return self._situation() != situation or bool(self._running.statistics().tasks_waiting)
+
+        self._schedule.postpone(names, trio.current_time())
+        async with self._running:
+            results = await self._test(names, is_obsolete=is_obsolete)
+            if not is_obsolete():
+                await self._keep(results)
+
+    async def _test(
+        self, names: Collection[GatewayName], *, is_obsolete: Callable[[], bool]
+    ) -> list[DrillResult]:
+        """Test the gateways, and after a failure others until one passes: the target may be down."""
+        settings, pools = self._configuration().verify, await self._pools()
+        results: list[DrillResult] = []
+
+        async def test(some: Collection[GatewayName]) -> None:
+            if self._own in some and (player := self._player()):
+                path = partial(drill_own_path, self._exchange, pools, settings, own=self._own, player=player)
+                results.extend(await path(is_obsolete=is_obsolete))
+            results.extend(await self._test_standbys(pools, settings, some, is_obsolete=is_obsolete))
+
+        await test(names)
+        for control in (each for each in self._testable() if each not in names):
+            if any(each.outcome == "failed" and not _has_control(each, results) for each in results):
+                await test([control])
+        return with_blame(results) if settings == self._configuration().verify else []
+
+    async def _test_standbys(
+        self,
+        pools: Sequence[DrillPool],
+        settings: VerifySettings,
+        names: Collection[GatewayName],
+        *,
+        is_obsolete: Callable[[], bool],
+    ) -> list[DrillResult]:
+        results = await self._drills(settings, self._standbys(), only=names, is_obsolete=is_obsolete).run(
+            pools
+        )
+        if results and (sites := self._inspection.site_connections()):
+            note = f"the paths of these site-to-site tunnels were not tested: {named(sites)}"
+            results = [replace(each, notes=(*each.notes, note)) for each in results]
+        return results
+
+    def _drills(
+        self,
+        settings: VerifySettings,
+        standbys: dict[GatewayName, Standby],
+        *,
+        only: Collection[GatewayName],
+        is_obsolete: Callable[[], bool] = bool,
+    ) -> Drills:
+        gateway = self._configuration().gateway
+        return Drills(
+            self._own,
+            self._exchange,
+            gateway=gateway,
+            settings=settings,
+            standbys=standbys,
+            only=only,
+            is_obsolete=is_obsolete,
+        )
+
+    async def _pools(self) -> list[DrillPool]:
+        configuration = self._configuration()
+        lans = [network for network, _ in await connected_networks()] if configuration.xfrm else []
+        pools = drill_pools(await self._participant.charon_files(), configuration.verify.addresses, lans=lans)
+        self._networks = {pool.name: pool.networks for pool in pools}
+        return pools
+
+    async def _keep(self, results: Sequence[DrillResult]) -> None:
+        holders, news = set(self._inspection.address_holders().values()), []
+        for name in sorted({GatewayName(each.standby) for each in results}):
+            through = [each for each in results if each.standby == name]
+            was_lost = any(each.step for each in self._schedule.results((name,), trio.current_time()))
+            found = self._schedule.keep(name, through, trio.current_time(), has_address=name in holders)
+            news += [each for each in found if name != self._own or each.step or was_lost]
+        await self._publish()
+        for result in news:
+            self._report(_event(result))
+
+    async def _publish(self) -> None:
+        """Tell the core which clients are unprotected, and which gateways come last."""
+        failed = [each for each in self.results() if each.outcome == "failed"]
+        self._inspection.keep_failed_drills([(each, self._networks.get(each.pool, ())) for each in failed])
+        demoted = self._accused() | {GatewayName(each.dropped_by) for each in failed if each.dropped_by}
+        if demoted != self._demoted:
+            self._demoted = demoted
+            await self._tell(DrillsFailed(gateways=demoted))
 
     async def _follow_schedule(self) -> None:
-        seen, settled_s = None, 0.0
+        situation, accused, was_answered = self._situation(), self._accused(), False
         while True:
             await trio.sleep(random.uniform(0.8, 1.2) * _LOOK_S)
-            settings, now_s = self._configuration().verify, trio.current_time()
-            if not settings.targets:
-                self._results, self._tested = (), None
-                self._inspection.keep_failed_drills(())
+            now_s, schedule = trio.current_time(), self._schedule
+            self._follow()
+            if self.replies.take_suspicion():
+                schedule.hurry((self._own,), now_s)
+                self._examine()
+            schedule.hurry(accused ^ (accused := self._accused()), now_s)
+            has_recovered = was_answered < (was_answered := self.replies.has_replies(now_s))
+            if situation != (situation := self._situation()) or has_recovered:
+                schedule.hurry_lost(now_s + _MOVED_S)
+            if was_answered and not self._player():
+                # No drill can end the alarm.
+                schedule.forget(self._own)
+            await self._publish()
+            is_stopping = DrainReason.STOPPING in self._inspection.drain_reasons
+            if self._is_busy() or is_stopping or self._running.locked():
                 continue
-            if (circumstances := self._circumstances()) != seen:
-                seen, settled_s = circumstances, now_s + _SETTLE_S
-            if not settings.interval_s or now_s < settled_s or self._is_busy() or self._running.locked():
-                continue
-            has_passed = all(each.outcome == "works" for each in self._results)
-            pause_s = settings.interval_s if has_passed else min(settings.interval_s, self._retry_s)
-            if circumstances != self._tested or now_s >= self._results_s + pause_s:
+            if names := schedule.due(self._testable(), now_s):
                 with RequestBoundary("scheduled drill", self._report):
-                    await self._run_drills()
+                    await self._run_due(names)
 
-    def _circumstances(self) -> object:
-        """What calls for new drills when it changes: the settings, and the instances of the standbys."""
-        return self._configuration().verify, {name: each.boot for name, each in self._standbys().items()}
+    def _follow(self) -> None:
+        boots = {self._own: b"", **{name: each.boot for name, each in self._standbys().items()}}
+        self._schedule.follow(boots, self._configuration().verify, trio.current_time())
 
-    def _standbys(self) -> dict[GatewayName, Standby]:
-        """The gateways that would get clients now, and then the nearest others."""
-        inspection = self._inspection
+    def _situation(self) -> object:
+        inspection, standbys = self._inspection, self._standbys()
+        boots = {name: each.boot for name, each in standbys.items()}
+        in_service = inspection.move_targets() & standbys.keys()
+        return boots, in_service, inspection.address_holders(), inspection.drain_reasons
+
+    def _testable(self) -> list[GatewayName]:
+        """A gateway that is out of service is tested when it is back, unless it has never been."""
+        in_service = self._inspection.move_targets()
+        if not self._inspection.is_faulty and self._player():
+            in_service.add(self._own)
+        is_new = [name for name in self._standbys() if not self._schedule.has_result(name)]
+        return [name for name in (self._own, *self._standbys()) if name in in_service or name in is_new]
+
+    def _player(self) -> GatewayName | None:
+        """The gateway that plays the synthetic client for this gateway's own path."""
+        in_service = self._inspection.move_targets()
+        able = [name for name, each in self._standbys().items() if each.can_answer]
+        return min(able, key=lambda name: name not in in_service, default=None)
+
+    def _standbys(self, first: str = "") -> dict[GatewayName, Standby]:
+        """The gateways that would get clients now, those that have been tested, and then the nearest."""
+        inspection, has_result = self._inspection, self._schedule.has_result
         carried = inspection.rehearsal.carried if inspection.rehearsal is not None else {}
-        tested = {each.standby for each in self._results}
         standbys: dict[GatewayName, Standby] = {}
-        peers = sorted(inspection.live_peers(), key=lambda it: (it[0] not in carried, it[0] not in tested))
-        for name, can_answer in peers:
+        for name, can_answer in sorted(
+            inspection.live_peers(),
+            key=lambda it: (it[0] != first, it[0] not in carried, not has_result(it[0])),
+        ):
             if len(standbys) < _STANDBYS_MAX and (found := inspection.standby(name)) is not None:
                 standbys[name] = Standby(boot=found[0].boot, addresses=found[1], can_answer=can_answer)
         return standbys
+
+
+def _has_control(failed: DrillResult, results: Sequence[DrillResult]) -> bool:
+    return any((it.pool, it.targets, it.outcome) == (failed.pool, failed.targets, "works") for it in results)
 
 
 def _results_of(owner: GatewayName, answer: Answer) -> list[DrillResult]:

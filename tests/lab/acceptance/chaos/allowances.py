@@ -2,6 +2,7 @@
 
 from collections.abc import Iterator
 
+from tests.lab.acceptance.chaos.answers import outage_limit_s
 from tests.lab.acceptance.chaos.history import EXCHANGES
 from tests.lab.acceptance.chaos.probes import UP
 from tests.lab.acceptance.chaos.record import Lag, Played, Record
@@ -47,6 +48,8 @@ def outage_max_s(played: Played, client: str) -> float:
     """Return what a step of the mesh may cost a client. Any step that costs something can move it."""
     if played.step.verb == "failback":
         return PLANNED_S
+    if played.answers:
+        return PLANNED_S if client in (*played.answers.struck, *played.answers.rescued) else NO_LOSS
     if played.step.verb != "fault":
         return NO_LOSS
     fault = CELLS[played.step.arguments[0]].fault
@@ -101,6 +104,9 @@ def _covers(played: Played, lag: Lag) -> bool:
 
 
 def _limits_s(played: Played, lag: Lag) -> Iterator[float]:
+    if played.answers:
+        yield outage_limit_s(played.answers, lag)
+        return
     if lag.client in played.step.arguments:
         yield ACTION_S
     if limit_s := outage_max_s(played, lag.client):

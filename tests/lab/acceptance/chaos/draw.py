@@ -15,6 +15,7 @@ from tests.lab.acceptance.chaos.history import (
     History,
     playable_cells,
 )
+from tests.lab.acceptance.chaos.mistakes import ON_A_LAN, mistake_of, playable_mistakes
 from tests.lab.acceptance.matrix.faults import ALL, CELLS, NO_LOSS, STANDBY
 
 MESHES = {"pair": 4, "active": 2, "sites": 2, "routed": 3, "mixed": 1, "mixed-sites": 1, "previous": 0}
@@ -46,6 +47,8 @@ _NOT_DRAWN = (
     "charon-kill-in-rekey",
 )
 """The first takes minutes. The others act on a client without its twin, or end sessions."""
+_MISTAKE_SHARE = 0.25
+"""Of the rounds."""
 _UNTIMED_EVERY = 4
 """A faster guest narrows races, so seeds that are multiples of this run without the slowdown."""
 
@@ -104,6 +107,8 @@ class _Author:
             history.add("reload")
         for _ in range(dice.randint(3, 6)):
             history.add(self._action(verbs))
+        if not history.previous and dice.random() < _MISTAKE_SHARE:
+            self._write_mistake()
         cell = self._cell()
         if history.layout == "sites" and (cell.startswith("drain") or CELLS[cell].fault.strikes_new_owner):
             # `drain --wait` waits for every client's response.
@@ -125,7 +130,22 @@ class _Author:
         elif history.layout == "sites":
             self._all(ASLEEP, "wake")
         history.add("repair")
-        # They refuse the rekey after a move, and get new keys only by their own exchange.
+        self._renew_keys()
+
+    def _write_mistake(self) -> None:
+        history = self.history
+        if history.layout == "sites":
+            self._all(ASLEEP, "wake")
+        name = self._dice.choice(playable_mistakes(history.layout))
+        is_forced = (
+            mistake_of(name).can_be_forced and history.layout in ON_A_LAN and self._dice.random() < 0.5
+        )
+        history.add(f"mistake {name}{' anyway' * is_forced}")
+        self._renew_keys()
+
+    def _renew_keys(self) -> None:
+        """Clients that refuse the rekey after a move get new keys only by their own exchange."""
+        history = self.history
         if refusers := [
             each for each in history.able_to("reauth") if "refuses-rekeys" in history.clients[each]
         ]:

@@ -7,6 +7,7 @@ from collections.abc import Collection
 from pathlib import Path
 
 from tests.lab.acceptance.chaos.layouts import LAYOUTS
+from tests.lab.acceptance.chaos.mistakes import ON_A_LAN, mistake_of, playable_mistakes
 from tests.lab.acceptance.matrix.faults import CELLS, cells_of
 
 CLIENTS_MAX = 50
@@ -225,7 +226,7 @@ class History:
                 bool(cell and cell.fault.predicted_as),
                 "after `predict`, write a stop or power cut without `while`",
             )
-        if verb in ("failback", "upgrade", "predict"):
+        if verb in ("failback", "upgrade", "predict", "mistake"):
             _require(not self.open_faults, "this needs a healthy mesh; write `repair` first")
         match verb, arguments:
             case "wait", [seconds] if re.fullmatch(r"\d+(\.\d+)?", seconds):
@@ -236,6 +237,12 @@ class History:
                 _require(self.layout != "sites", "this layout has no service address to move back")
             case "upgrade", [gateway]:
                 _require(gateway in self.previous, "name the gateway in a line `previous` first")
+            case "mistake", [name] | [name, "anyway"]:
+                names = playable_mistakes(self.layout)
+                _require(name in names, f"unknown mistake; choose from {', '.join(names)}")
+                _require(not self.previous, "an earlier release gives other answers")
+                can_be_forced = mistake_of(name).can_be_forced and self.layout in ON_A_LAN
+                _require(len(arguments) == 1 or can_be_forced, "a stop could end sessions; remove `anyway`")
             case "fault", [cell, "while", action, *names] if names:
                 _require(action in MEETING, f"a fault can meet {', '.join(MEETING)}")
                 return dataclasses.replace(self._take(verb, [cell]), meets=self._act(action, names))
@@ -254,8 +261,9 @@ class History:
                 return self._act(verb, arguments)
             case _:
                 raise HistoryError(
-                    "write wait SECONDS, fault CELL [while ACTION CLIENTS], repair, check, reload, failback, "
-                    f"predict, newcomer, upgrade GATEWAY, or clients after {', '.join(ACTIONS)}"
+                    "write wait SECONDS, fault CELL [while ACTION CLIENTS], repair, mistake NAME [anyway], "
+                    f"check, reload, failback, predict, newcomer, upgrade GATEWAY, "
+                    f"or clients after {', '.join(ACTIONS)}"
                 )
         return Step(verb, tuple(arguments))
 

@@ -6,7 +6,7 @@ import time
 from collections import Counter, defaultdict
 from collections.abc import Iterator, Sequence
 
-from tests.lab.acceptance.chaos import predictions
+from tests.lab.acceptance.chaos import answers, predictions
 from tests.lab.acceptance.chaos.allowances import (
     HA_POOLS,
     allowance,
@@ -60,6 +60,11 @@ def timeline(record: Record) -> str:
         if names := action.failed_for_twin + action.failed_for_both:
             note += f"  (fails at the control for {', '.join(names)})"
         lines.append((played.began_s, f"  {played.step.text}{note}"))
+        if said := played.answers:
+            lines += [
+                (it.ended_s, f"      after {it.ended_s - it.began_s:.0f} s: {it.text}") for it in said.watches
+            ]
+            lines.append((said.stop_began_s or played.ended_s, f"      {said.text}"))
     shown = ""
     for check in record.checks:
         health = ", ".join(f"{name} {status.state}" for name, status in check.status.items())
@@ -105,6 +110,8 @@ def _of_step(played: Played, record: Record) -> Iterator[Finding]:
     action = played.meets or played
     if played.is_turned_away:
         yield Finding(played.ended_s, "a new client has no service")
+    if played.answers:
+        yield from (Finding(played.began_s, text) for text in answers.violations(played.answers, record.lags))
     if played.prediction and played.result:
         kind = CELLS[played.step.arguments[0]].fault.predicted_as
         for text in predictions.violations(kind, played.prediction, played.result):

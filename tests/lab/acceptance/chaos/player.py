@@ -11,9 +11,11 @@ from typing import NamedTuple
 from gossipsa.errors import GossipsaError
 from tests.lab.acceptance.chaos import inventory
 from tests.lab.acceptance.chaos.actions import Actions
+from tests.lab.acceptance.chaos.answers import Trial
 from tests.lab.acceptance.chaos.evidence import note_packets
 from tests.lab.acceptance.chaos.history import EXCHANGES, History, Step
 from tests.lab.acceptance.chaos.lab import Lab
+from tests.lab.acceptance.chaos.mistakes import VRRP
 from tests.lab.acceptance.chaos.predictions import Forecast
 from tests.lab.acceptance.chaos.probes import Probes
 from tests.lab.acceptance.chaos.record import Check, ClientView, Played, Record, Served, Session
@@ -92,7 +94,7 @@ class Player:
         record.incidents = [each for gateway in self._lab.gateways for each in gateway.incidents()]
         record.lags = list(self._probes.lags())
         record.broken_downloads = sorted(self._probes.broken_downloads)
-        for packet in watch.stop():
+        for packet in (each for each in watch.stop() if each.protocol != VRRP):
             record.clear_text.setdefault(str(packet), []).append(packet.wall_ns / 1e9)
         note_packets(record, capture.stop(), {name: each.client for name, each in self._clients.items()})
         return record
@@ -101,7 +103,7 @@ class Player:
         """A fault strikes only a healthy mesh, so the history ends early if the mesh does not recover."""
         self._take(Step("connect", tuple(self._clients)))
         for step in self._history.steps:
-            if step.verb in ("fault", "failback", "upgrade") and not self._faults:
+            if step.verb in ("fault", "mistake", "failback", "upgrade") and not self._faults:
                 self._check(_SETTLE_S)
             if self._is_stuck:
                 break
@@ -143,6 +145,10 @@ class Player:
                 self._check()
             case "fault":
                 self._strike(played)
+            case "mistake":
+                Trial(self._lab, self._probes, self._clients, played).play()
+                self._check()
+                time.sleep(max(0.0, played.answers.returns_s - time.time()) * self._probes.is_any_behind())
             case "repair":
                 self._repair()
             case _:

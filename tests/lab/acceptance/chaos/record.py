@@ -10,6 +10,40 @@ HISTORY_FILE, SHORT_FILE, RECORD_FILE = "played.history", "short.history", "reco
 
 
 @dataclasses.dataclass
+class Watch:
+    """A wait for the gateways to report an outage."""
+
+    senders: list[str]
+    """The talking clients of the gateway concerned."""
+    began_s: float
+    ended_s: float = 0.0
+    is_reported: bool = False
+    text: str = ""
+
+
+@dataclasses.dataclass
+class Answers:
+    """What the gateways said during a mistake, and what the operator did."""
+
+    struck: list[str] = dataclasses.field(default_factory=list)
+    """The clients whose traffic the operator has cut."""
+    returns_s: float = 0.0
+    """When that traffic must be back."""
+    watches: list[Watch] = dataclasses.field(default_factory=list)
+    is_safe: bool = False
+    text: str = ""
+    """The owner's answer to `status --safe-to-stop`."""
+    is_healthy: bool = False
+    """Whether any gateway reported health afterwards."""
+    stop_began_s: float = 0.0
+    stop_ended_s: float = 0.0
+    rescued: list[str] = dataclasses.field(default_factory=list)
+    """The clients of the owner, if it was stopped because that was called safe."""
+    is_turned_away: bool = False
+    """Whether a new client got no service after such a stop."""
+
+
+@dataclasses.dataclass
 class Played:
     """A step with its times. A fault ends when its repair does."""
 
@@ -41,6 +75,8 @@ class Played:
     """Of a fault after `predict`."""
     is_turned_away: bool = False
     """Of a newcomer: whether it got no session, or no traffic."""
+    answers: Answers | None = None
+    """Of a mistake."""
 
 
 @dataclasses.dataclass(frozen=True)

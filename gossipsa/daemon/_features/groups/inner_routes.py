@@ -1,0 +1,143 @@
+"""The `doctor` check that the gateways of one LAN have the same routes to the clients' networks.
+
+A drill covers only the way to its targets, and `gossipsa setup` often finds none but the router itself.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping, Sequence
+from contextlib import suppress
+from fnmatch import fnmatchcase
+from ipaddress import ip_network
+from itertools import permutations
+
+import trio
+
+from gossipsa.backends._netlink.framing import NETLINK_ROUTE, NetlinkRefusal
+from gossipsa.backends._netlink.routes import (
+    CONFIGURED_PROTOCOLS,
+    MAIN_TABLE,
+    PROTOCOL_KERNEL,
+    TableRoute,
+    decode_next_hop,
+    encode_lookup,
+    list_routes,
+)
+from gossipsa.backends._netlink.sockets import RequestSocket
+from gossipsa.daemon._addresses.filtered_link import is_answered
+from gossipsa.daemon.doctor.comparison import pool_bounds
+from gossipsa.examination import Check, Finding, GatewayDigest, RouteDigest, problem
+from gossipsa.identifiers import IpAddress, IpNetwork
+
+_ROUTES_MAX, _ROUTERS_MAX = 256, 16
+_ANSWER_S = 5.0
+
+
+async def read_routes(ignore: Sequence[str]) -> dict[str, RouteDigest] | None:
+    """The main table's configured and connected routes; None if there are too many. Raises KernelError."""
+    with RequestSocket(NETLINK_ROUTE, timeout_s=_ANSWER_S) as kernel:
+        routes: list[TableRoute] = []
+        for version in (4, 6):
+            for protocol in (PROTOCOL_KERNEL, *CONFIGURED_PROTOCOLS):
+                routes += await list_routes(kernel, version, table=MAIN_TABLE, protocol=protocol)
+        if len(routes) > _ROUTES_MAX:
+            return None
+        best = {each.destination: each for each in sorted(routes, key=lambda each: -each.metric)}
+        # A route without a next hop of its own is connected, has several, or rejects packets.
+        bare = [each.destination for each in best.values() if each.gateway is None]
+        lookups = await kernel.ask([encode_lookup(each[0]) for each in bare], decode_next_hop)
+    rejecting = {each for each, found in zip(bare, lookups, strict=True) if isinstance(found, NetlinkRefusal)}
+    silent = await _silent({(each.gateway, each.interface) for each in best.values() if each.gateway})
+    outer = {(each.version, route.interface) for each, route in best.items() if not each.prefixlen}
+    return {
+        str(network): RouteDigest(
+            next_hop=str(route.gateway or ""),
+            works=not (network in rejecting or (route.gateway, route.interface) in silent),
+            is_outer=(network.version, route.interface) in outer,
+            is_default=not network.prefixlen,
+            is_ignored=any(fnmatchcase(f"route {network}", each) for each in ignore),
+        )
+        for network, route in best.items()
+        if not network.is_link_local
+    }
+
+
+async def _silent(routers: set[tuple[IpAddress, int]]) -> set[tuple[IpAddress, int]]:
+    silent = set()
+
+    async def ask(router: tuple[IpAddress, int]) -> None:
+        if not await is_answered(*router):
+            silent.add(router)
+
+    async with trio.open_nursery() as nursery:
+        for router in sorted(routers, key=str)[:_ROUTERS_MAX]:
+            nursery.start_soon(ask, router)
+    return silent
+
+
+def compare_routes(digests: Mapping[str, GatewayDigest], *, own: str) -> Iterator[Finding]:
+    """Report each gateway that cannot reach a network of the clients, which another of its LAN can. No IO."""
+    tables = {name: _table(each.routes) for name, each in digests.items() if each.routes is not None}
+    reported = set()
+    for name, other in permutations(sorted(tables), 2):
+        if not _share_address(digests[name], digests[other]):
+            continue
+        for network in sorted(tables[name].keys() | tables[other].keys(), key=str):
+            ours, theirs = _match(tables[name], network), _match(tables[other], network)
+            if (name, network) in reported or not _is_for_clients(network, digests[other]):
+                continue
+            if theirs is not None and (defect := _defect(ours, theirs)):
+                reported.add((name, network))
+                yield problem(
+                    Check.ADDRESSES,
+                    f"{defect.replace('{}', str(network), 1)}, so clients do not reach that network "
+                    f"through it. {other} routes it via {theirs.next_hop}",
+                    f'correct its route. If this is intended, add "route {network}" to `[drift] ignore`',
+                    gateway="" if name == own else name,
+                )
+
+
+def _defect(ours: RouteDigest | None, theirs: RouteDigest) -> str:
+    """What is wrong with our route, compared with a working one through an inner router."""
+    is_model = theirs.works and theirs.next_hop and not (theirs.is_default or theirs.is_ignored)
+    if not is_model or (ours and ours.is_ignored):
+        return ""
+    if ours is None or (ours.is_outer and not theirs.is_outer):
+        return "has no route to {} through an inner link"
+    if ours.works:
+        return ""
+    if not ours.next_hop:
+        return "rejects packets to {}"
+    return f"routes {{}} via {ours.next_hop}, which does not answer"
+
+
+def _table(routes: Mapping[str, RouteDigest]) -> dict[IpNetwork, RouteDigest]:
+    table = {}
+    for text, route in list(routes.items())[:_ROUTES_MAX]:
+        with suppress(ValueError):
+            table[ip_network(text)] = route
+    return table
+
+
+def _match(table: Mapping[IpNetwork, RouteDigest], network: IpNetwork) -> RouteDigest | None:
+    covering = (network.supernet(new_prefix=length) for length in range(network.prefixlen, -1, -1))
+    return next((table[each] for each in covering if each in table), None)
+
+
+def _is_for_clients(network: IpNetwork, digest: GatewayDigest) -> bool:
+    """True if clients may send to a network. The default route is left to `[track]`."""
+
+    def overlaps(text: str) -> bool:
+        bounds = pool_bounds(text)
+        if bounds is None or bounds[0].version != network.version:
+            return False
+        return int(bounds[0]) <= int(network[-1]) and int(network[0]) <= int(bounds[1])
+
+    return bool(network.prefixlen) and any(map(overlaps, digest.local_selectors))
+
+
+def _share_address(one: GatewayDigest, other: GatewayDigest) -> bool:
+    def addresses(digest: GatewayDigest) -> set[str]:
+        return {*digest.service_addresses, *digest.linked, *(digest.takes or ())}
+
+    return not addresses(one).isdisjoint(addresses(other))

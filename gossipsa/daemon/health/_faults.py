@@ -1,0 +1,110 @@
+"""Picks out what breaks clients' traffic or logins: for the other gateways, and for the cost of a stop."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator, Mapping
+
+from msgspec.structs import replace
+
+from gossipsa.core.model.ineligible_reasons import IneligibleReason
+from gossipsa.daemon._features.feature import MeshFacts
+from gossipsa.daemon._features.registry import FEATURES
+from gossipsa.daemon.health.conditions import Condition, Reason
+from gossipsa.daemon.health.summary import assess, finding_reason
+from gossipsa.examination import Check, Finding, GatewayDigest
+from gossipsa.status import Fault, GatewayStatus, StopCost
+
+_SHARED = (
+    Condition.CLIENTS_NOT_SERVED,
+    Condition.GATEWAY_FAULT,
+    Condition.CHECK_PROBLEM,
+    Condition.DRILL_FAILED,
+)
+_BREAKING = (*_SHARED, Condition.TRACK_FAILED)
+"""Failed checks of `[track]` reach the other gateways by gossip."""
+_TEXT_MAX = 1_024
+_NO_TARGETS = "whether {} would carry the clients' traffic: drills need `[verify] targets`"
+
+
+def own_faults(status: GatewayStatus) -> tuple[Fault, ...]:
+    """What a gateway has found itself, and the membership protocol does not spread."""
+    reasons = [finding_reason(each, status.name) for each in status.findings]
+    reasons += (each for feature in FEATURES for each in feature.reasons([status]))
+    firewall = (each for each in status.faults if each.by == status.name and each.check is Check.FIREWALL)
+    return (*_as_faults(reasons, by=status.name), *firewall)
+
+
+def compared_faults(
+    digests: Mapping[str, GatewayDigest], *, own: str, is_complete: bool
+) -> tuple[Fault, ...]:
+    """What `gossipsa doctor` finds by comparing the gateways. May block."""
+    # Imported late, to keep the daemon's start short.
+    from gossipsa.daemon.doctor.comparison import compare  # noqa: PLC0415
+    from gossipsa.daemon.doctor.firewall_checks import check_firewall  # noqa: PLC0415
+    from gossipsa.daemon.doctor.firewall_rules import list_firewall  # noqa: PLC0415
+
+    findings = list(compare(digests, own=own, is_complete=is_complete))
+    outcomes = (each for feature in FEATURES for each in feature.check_mesh(MeshFacts(own, digests, (), ())))
+    findings += (each for each in outcomes if isinstance(each, Finding))
+    pools = set(digests[own].pools.values())
+    if pools and any(not pools.issuperset(each.pools.values()) for each in digests.values()):
+        findings += check_firewall(list_firewall()[0], digests, own=own)
+    return tuple(_as_faults((finding_reason(each, own) for each in findings), by=own))
+
+
+def _as_faults(reasons: Iterable[Reason], *, by: str) -> Iterator[Fault]:
+    for each in (each for each in reasons if each.condition in _SHARED):
+        cause, remedy = each.cause[:_TEXT_MAX], each.remedy[:_TEXT_MAX]
+        for name in (gateway[:_TEXT_MAX] for gateway in each.gateways):
+            yield Fault(
+                condition=each.condition.value,
+                check=each.check,
+                gateway=name,
+                cause=cause,
+                remedy=remedy,
+                by=by,
+            )
+
+
+def judged_stop(stop: StopCost, status: GatewayStatus) -> StopCost:
+    """Add what the health summary knows about the gateways that would get the clients and addresses."""
+    targets = stop.targets
+    if IneligibleReason.DRILL_FAILED in stop.at_risk:
+        targets |= {each.standby for each in status.drills if each.outcome == "failed"} - {status.name}
+    if not targets:
+        return stop
+    faults = [
+        f"{name}: {each.cause}"
+        for each in assess(status).reasons
+        if each.condition in _BREAKING
+        for name in each.gateways
+        if name in targets
+    ]
+    drills = [each for each in status.drills if each.standby in targets]
+    faults += (f"{it.standby}: {it.cause}" for it in drills if it.outcome == "failed" and not it.dropped_by)
+    faults += _lacking(status, targets)
+    gaps = [f"{each.standby}: {each.cause}" for each in drills if each.outcome == "not-checked"]
+    gaps += (note.removeprefix("not checked: ") for each in drills for note in each.notes)
+    if untested := sorted(targets - {each.standby for each in drills}):
+        names = ", ".join(untested)
+        gaps.append(f"{names}: no drill has run" if status.drills else _NO_TARGETS.format(names))
+    return replace(
+        stop,
+        safe=stop.safe and not faults,
+        faults=tuple(dict.fromkeys(faults)),
+        not_checked=tuple(dict.fromkeys(gaps)),
+    )
+
+
+def _lacking(status: GatewayStatus, targets: set[str]) -> Iterator[str]:
+    """The users, authorities and connections that a target lacks, and passwords that differ there.
+
+    Other differences are normal while a change is rolled out with one restart after the other.
+    """
+    for each in status.drift.differences if status.drift else ():
+        if each.check is not Check.POOLS and status.name not in each.lacking:
+            is_other_secret = (
+                each.check is Check.SECRETS and not each.lacking and status.name in each.gateways
+            )
+            if targets.intersection(each.gateways if is_other_secret else each.lacking):
+                yield f"{each.item} {each.detail}"

@@ -1,0 +1,124 @@
+"""Operators' mistakes. They may cost traffic, so only the gateways' answers are judged."""
+
+import dataclasses
+from collections.abc import Iterator, Sequence
+
+from tests.lab.acceptance.gateway import Gateway
+from tests.lab.acceptance.matrix.faults import OWNER, STANDBY
+from tests.lab.acceptance.matrix.injections import INNER, Injection, typed
+from tests.lab.acceptance.matrix.mesh import Mesh
+from tests.lab.acceptance.network import ip, shell
+
+ON_A_LAN = ("pair", "active")
+VRRP = 112
+_FORWARDING = "sysctl -qw net.ipv4.ip_forward={0} net.ipv6.conf.all.forwarding={0}"
+_INNER_ROUTES = {"10.0.0.0/16": ("10.0.0.1", "10.0.0.99"), "fd00:8::/64": ("fd00::1", "fd00::99")}
+_KEEPALIVED = """vrrp_instance vpn {
+    interface eth0
+    virtual_router_id 51
+    virtual_ipaddress {
+        192.0.2.100/32 dev eth0
+        10.0.0.100/32 dev eth1
+    }
+}
+"""
+
+
+@dataclasses.dataclass(frozen=True)
+class Mistake:
+    """
+    Attributes:
+        cuts_traffic: the clients of the gateway on which it is made lose their traffic.
+        cuts_all: so do those of other gateways.
+        can_be_forced: the operator may stop the owner in spite of the answer, with no harm to sessions.
+        returns_s: how long traffic may take to return once it is undone.
+    """
+
+    injection: Injection
+    roles: Sequence[str] = (OWNER, STANDBY)
+    layouts: Sequence[str] = ON_A_LAN
+    cuts_traffic: bool = True
+    cuts_all: bool = False
+    can_be_forced: bool = True
+    returns_s: float = 3.0
+
+
+def _firewall(target: str) -> Injection:
+    def inject(mesh: Mesh, victim: Gateway) -> Iterator[None]:
+        rule = "for each in iptables ip6tables; do $each-legacy -{} FORWARD -j {}; done"
+        shell(rule.format("I", target), namespace=victim.name)
+        yield
+        shell(rule.format("D", target), namespace=victim.name)
+
+    return inject
+
+
+def _restore_routes(victim: Gateway) -> None:
+    ip(victim.name, *(f"route replace {network} via {hops[0]}" for network, hops in _INNER_ROUTES.items()))
+
+
+def _wrong_route(mesh: Mesh, victim: Gateway) -> Iterator[None]:
+    ip(victim.name, *(f"route replace {network} via {hops[1]}" for network, hops in _INNER_ROUTES.items()))
+    yield
+    _restore_routes(victim)
+
+
+def _lost_route(mesh: Mesh, victim: Gateway) -> Iterator[None]:
+    ip(victim.name, "route del 10.0.0.0/16")
+    yield
+    _restore_routes(victim)
+
+
+def _stale_route(mesh: Mesh, victim: Gateway) -> Iterator[None]:
+    """The inner router sends the pool to the owner's own address, as it did before there was a pair."""
+    entrance, own = mesh.layout.entrances[0], victim.node.ports[INNER].address.partition("/")[0]
+    ip("core", f"route replace {entrance.pool} via {own}")
+    yield
+    ip("core", f"route replace {entrance.pool} via {entrance.next_hop}")
+
+
+def _missing_key(mesh: Mesh, victim: Gateway) -> Iterator[None]:
+    keys = list(victim.path("/etc/swanctl/private").glob("*"))
+    saved = {file: file.read_bytes() for file in keys}
+    for file in keys:
+        file.unlink()
+    mesh.type(victim, "swanctl --load-creds --clear --noprompt >/dev/null")
+    yield
+    for file, key in saved.items():
+        file.write_bytes(key)
+    mesh.type(victim, "swanctl --load-creds --noprompt >/dev/null")
+
+
+def _missing_interface(mesh: Mesh, victim: Gateway) -> Iterator[None]:
+    ip(victim.name, "link set eth1 down", "link set eth1 name lan0")
+    yield
+    ip(victim.name, "link set lan0 name eth1", "link set eth1 up")
+    _restore_routes(victim)
+
+
+def _keepalived(mesh: Mesh, victim: Gateway) -> Iterator[None]:
+    victim.write("/etc/keepalived/keepalived.conf", _KEEPALIVED)
+    yield from typed("systemctl start keepalived && sleep 5", "systemctl stop keepalived")(mesh, victim)
+
+
+_EVERYWHERE = (*ON_A_LAN, "sites", "routed")
+MISTAKES = {
+    "forwarding-off": Mistake(typed(_FORWARDING.format(0), _FORWARDING.format(1)), layouts=_EVERYWHERE),
+    "firewall-drop": Mistake(_firewall("DROP"), layouts=_EVERYWHERE),
+    "firewall-reject": Mistake(_firewall("REJECT")),
+    "wrong-route": Mistake(_wrong_route),
+    # On a gateway with clients, their packets would follow the default route, as on a plain gateway.
+    "lost-route": Mistake(_lost_route, roles=[STANDBY], layouts=["pair"], can_be_forced=False),
+    "stale-route": Mistake(_stale_route, roles=[OWNER], cuts_traffic=False),
+    "missing-key": Mistake(_missing_key, cuts_traffic=False),
+    "missing-interface": Mistake(_missing_interface, can_be_forced=False),
+    "keepalived": Mistake(_keepalived, cuts_all=True, can_be_forced=False, returns_s=30.0),
+}
+
+
+def playable_mistakes(layout: str) -> list[str]:
+    return [f"{name}.{role}" for name, it in MISTAKES.items() if layout in it.layouts for role in it.roles]
+
+
+def mistake_of(name: str) -> Mistake:
+    return MISTAKES[name.partition(".")[0]]
