@@ -94,8 +94,6 @@ class RouteDigest(msgspec.Struct, frozen=True, kw_only=True):
     """True for a default route."""
     is_outer: bool = False
     """True if it uses the link of a default route."""
-    is_ignored: bool = False
-    """True if `[drift] ignore` names it."""
 
 
 class GatewayDigest(msgspec.Struct, frozen=True, kw_only=True):
@@ -144,6 +142,8 @@ class GatewayDigest(msgspec.Struct, frozen=True, kw_only=True):
     routes: dict[str, RouteDigest] | None = None
     """The routes by destination. None unless the gateway has service addresses on a LAN, and no routing
     daemon."""
+    ignored: tuple[str, ...] = ()
+    """The setting `[drift] ignore`, if there are `routes`."""
 
 
 class Examination(msgspec.Struct, frozen=True, kw_only=True):

@@ -6,8 +6,15 @@ from collections.abc import Iterator
 from functools import partial
 from ipaddress import ip_address
 
-from gossipsa.backends._packets.ip import decode_ip
-from gossipsa.daemon._features.verify.packets import TOKENS, build_request, decode_packet
+from gossipsa.backends._packets.ip import ICMP, Packet, decode_ip
+from gossipsa.daemon._features.verify.packets import (
+    REDIRECT,
+    TOKENS,
+    build_discard,
+    build_request,
+    decode_packet,
+    decode_redirect,
+)
 from gossipsa.identifiers import Endpoint
 from tests.fuzz.target import Target, name_of
 
@@ -26,4 +33,14 @@ def targets() -> Iterator[Target]:
         ),
         input_bytes_max=_BYTES_MAX,
         covers=(name_of(decode_packet), name_of(decode_ip)),
+    )
+    router, client = ip_address("10.0.0.1"), _ADDRESSES[0]
+    redirect = bytes([REDIRECT, 1, 0, 0]) + router.packed + build_discard(router, client)
+    yield Target(
+        name="icmp-redirect",
+        run=partial(decode_redirect, destination=client),
+        refuses=(),
+        seeds=(Packet(router, router, ICMP[4], redirect).encode(checksum_at=2),),
+        input_bytes_max=_BYTES_MAX,
+        covers=(name_of(decode_redirect),),
     )

@@ -65,7 +65,7 @@ class GroupsFeature(Feature):
 
         with suppress(KernelError):
             if not has_routing_daemon():
-                return replace(digest, routes=trio.run(read_routes, configuration.drift_ignore))
+                return replace(digest, routes=trio.run(read_routes), ignored=configuration.drift_ignore)
         return digest
 
     def check_mesh(self, mesh: MeshFacts) -> Iterable[Outcome]:

@@ -5,11 +5,12 @@ A drill covers only the way to its targets, and `gossipsa setup` often finds non
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping
 from contextlib import suppress
 from fnmatch import fnmatchcase
-from ipaddress import ip_network
+from ipaddress import collapse_addresses, ip_network, summarize_address_range
 from itertools import permutations
+from typing import Any
 
 import trio
 
@@ -33,7 +34,7 @@ _ROUTES_MAX, _ROUTERS_MAX = 256, 16
 _ANSWER_S = 5.0
 
 
-async def read_routes(ignore: Sequence[str]) -> dict[str, RouteDigest] | None:
+async def read_routes() -> dict[str, RouteDigest] | None:
     """The main table's configured and connected routes; None if there are too many. Raises KernelError."""
     with RequestSocket(NETLINK_ROUTE, timeout_s=_ANSWER_S) as kernel:
         routes: list[TableRoute] = []
@@ -55,7 +56,6 @@ async def read_routes(ignore: Sequence[str]) -> dict[str, RouteDigest] | None:
             works=not (network in rejecting or (route.gateway, route.interface) in silent),
             is_outer=(network.version, route.interface) in outer,
             is_default=not network.prefixlen,
-            is_ignored=any(fnmatchcase(f"route {network}", each) for each in ignore),
         )
         for network, route in best.items()
         if not network.is_link_local
@@ -82,11 +82,13 @@ def compare_routes(digests: Mapping[str, GatewayDigest], *, own: str) -> Iterato
     for name, other in permutations(sorted(tables), 2):
         if not _share_address(digests[name], digests[other]):
             continue
-        for network in sorted(tables[name].keys() | tables[other].keys(), key=str):
+        for network in sorted(_client_networks({*tables[name], *tables[other]}, digests[other]), key=str):
             ours, theirs = _match(tables[name], network), _match(tables[other], network)
-            if (name, network) in reported or not _is_for_clients(network, digests[other]):
+            patterns = (*digests[name].ignored, *digests[other].ignored)
+            is_ignored = any(fnmatchcase(f"route {network}", each) for each in patterns)
+            if is_ignored or (name, network) in reported or theirs is None:
                 continue
-            if theirs is not None and (defect := _defect(ours, theirs)):
+            if (defect := _defect(ours, theirs)) and not _is_split(tables[name], network):
                 reported.add((name, network))
                 yield problem(
                     Check.ADDRESSES,
@@ -99,8 +101,7 @@ def compare_routes(digests: Mapping[str, GatewayDigest], *, own: str) -> Iterato
 
 def _defect(ours: RouteDigest | None, theirs: RouteDigest) -> str:
     """What is wrong with our route, compared with a working one through an inner router."""
-    is_model = theirs.works and theirs.next_hop and not (theirs.is_default or theirs.is_ignored)
-    if not is_model or (ours and ours.is_ignored):
+    if not (theirs.works and theirs.next_hop) or theirs.is_default:
         return ""
     if ours is None or (ours.is_outer and not theirs.is_outer):
         return "has no route to {} through an inner link"
@@ -124,16 +125,24 @@ def _match(table: Mapping[IpNetwork, RouteDigest], network: IpNetwork) -> RouteD
     return next((table[each] for each in covering if each in table), None)
 
 
-def _is_for_clients(network: IpNetwork, digest: GatewayDigest) -> bool:
-    """True if clients may send to a network. The default route is left to `[track]`."""
+def _client_networks(routed: Iterable[IpNetwork], digest: GatewayDigest) -> set[IpNetwork]:
+    """The parts of the routed networks that clients may send to."""
+    bounds = filter(None, map(pool_bounds, digest.local_selectors[:_ROUTES_MAX]))
+    selectors = [network for first, last in bounds for network in summarize_address_range(first, last)]
+    return {
+        max(network, selector, key=lambda each: each.prefixlen)
+        for network in routed
+        for selector in selectors
+        if network.version == selector.version and network.overlaps(selector)
+    }
 
-    def overlaps(text: str) -> bool:
-        bounds = pool_bounds(text)
-        if bounds is None or bounds[0].version != network.version:
-            return False
-        return int(bounds[0]) <= int(network[-1]) and int(network[0]) <= int(bounds[1])
 
-    return bool(network.prefixlen) and any(map(overlaps, digest.local_selectors))
+def _is_split(table: Iterable[IpNetwork], network: IpNetwork) -> bool:
+    """True if more specific routes cover all of a network. They are compared one by one."""
+    parts: list[Any] = [
+        each for each in table if each.version == network.version and each.prefixlen > network.prefixlen
+    ]
+    return network in collapse_addresses(filter(network.overlaps, parts))
 
 
 def _share_address(one: GatewayDigest, other: GatewayDigest) -> bool:

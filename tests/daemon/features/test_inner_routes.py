@@ -1,0 +1,82 @@
+"""The gateways of one LAN are compared by their real routing tables."""
+
+import os
+import subprocess
+import sys
+
+import msgspec
+import pytest
+import trio
+
+from gossipsa.daemon._features.groups.inner_routes import compare_routes, read_routes
+from gossipsa.examination import GatewayDigest, RouteDigest
+
+pytestmark = pytest.mark.skipif(os.geteuid() != 0, reason="needs root for a network namespace")
+
+_HOST = """
+mount -t tmpfs tmpfs /run && ip netns add router
+for link in "eth0 192.0.2" "eth1 10.0.0"; do
+    set -- $link
+    ip link add $1 up type veth peer name $1 netns router && ip address add $2.10/24 dev $1
+    ip -n router address add $2.1/24 dev $1 && ip -n router link set $1 up
+done
+ip -n router address add 10.0.0.2/24 dev eth1
+ip route add default via 192.0.2.1 && ip route add 10.0.0.0/16 via 10.0.0.1
+"""
+
+
+def digest(change="", *ignore, address="192.0.2.100/32"):
+    script = f'{_HOST}{change}\nexec "$0" -m {__name__}'
+    output = subprocess.check_output(["unshare", "--net", "--mount", "sh", "-ec", script, sys.executable])
+    routes = msgspec.json.decode(output, type=dict[str, RouteDigest])
+    return GatewayDigest(
+        unix_s=0, routes=routes, ignored=ignore, takes=(address,), local_selectors=("10.0.0.0-10.0.255.255",)
+    )
+
+
+@pytest.fixture(scope="module")
+def sound():
+    return digest()
+
+
+@pytest.mark.parametrize(
+    ("change", "cause"),
+    [
+        ("ip route del 10.0.0.0/16", "has no route to 10.0.0.0/16 through an inner link"),
+        ("ip route replace 10.0.0.0/16 via 192.0.2.1", "has no route to 10.0.0.0/16 through an inner link"),
+        ("ip route replace 10.0.0.0/16 via 10.0.0.99", "routes 10.0.0.0/16 via 10.0.0.99, which does not"),
+        ("ip route add 10.0.8.0/24 via 10.0.0.99", "routes 10.0.8.0/24 via 10.0.0.99, which does not"),
+        ("ip route add blackhole 10.0.8.0/24", "rejects packets to 10.0.8.0/24"),
+    ],
+)
+def test_a_network_that_only_the_other_gateway_reaches_is_a_problem(sound, change, cause):
+    broken = digest(change)
+    (finding,) = compare_routes({"a": sound, "b": broken}, own="a")
+    assert (finding.gateway, finding.severity) == ("b", "problem")
+    assert finding.cause.startswith(cause)
+    assert not list(compare_routes({"a": broken, "b": broken}, own="a"))
+
+
+@pytest.mark.parametrize(
+    "change",
+    [
+        "ip route replace 10.0.0.0/16 via 10.0.0.2",
+        "ip route del 10.0.0.0/16; ip route add 10.0.0.0/8 via 10.0.0.1",
+        "ip route replace 10.0.0.0/16 nexthop via 10.0.0.1 nexthop via 10.0.0.2",
+        "ip route del 10.0.0.0/16; for n in 0 128; do ip route add 10.0.$n.0/17 via 10.0.0.1; done",
+        "ip route add 172.16.0.0/16 via 10.0.0.1",
+        "ip address add 10.0.5.1/24 dev eth1",
+    ],
+)
+def test_other_differences_are_no_problem(sound, change):
+    assert not list(compare_routes({"a": sound, "b": digest(change)}, own="a"))
+
+
+def test_a_route_can_be_ignored_and_gateways_of_other_addresses_are_not_compared(sound):
+    lost = "ip route del 10.0.0.0/16"
+    for other in (digest(lost, "route 10.0.0.0/16"), digest(lost, address="192.0.2.200/32")):
+        assert not list(compare_routes({"a": sound, "b": other}, own="a"))
+
+
+if __name__ == "__main__":
+    sys.stdout.buffer.write(msgspec.json.encode(trio.run(read_routes)))

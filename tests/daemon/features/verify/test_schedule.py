@@ -1,0 +1,112 @@
+"""When drills run, which results stand, and which gateway they count against."""
+
+from ipaddress import ip_address
+
+import pytest
+from hypothesis import given
+from hypothesis import strategies as st
+from msgspec.structs import replace
+
+from gossipsa.daemon._features.verify.diagnosis import with_blame
+from gossipsa.daemon._features.verify.schedule import GAP_S, LOST_MAX_S, SETTLE_S, Schedule
+from gossipsa.daemon._features.verify.settings import VerifySettings
+from gossipsa.identifiers import Endpoint
+from gossipsa.status import DrillResult
+
+SETTINGS = VerifySettings(targets=(Endpoint(ip_address("10.0.8.80"), 0),))
+WORKS = DrillResult(owner="a", standby="b", pool="p", targets=("one", "two"), outcome="works")
+DROPPED = replace(WORKS, outcome="failed", step="forward", target="one", dropped_by="b")
+UNANSWERED = replace(DROPPED, step="network", dropped_by="")
+ASTRAY = replace(DROPPED, step="return-route")
+SILENT = replace(WORKS, outcome="not-checked")
+
+
+def after(*results, has_address=False, settings=SETTINGS):
+    """A schedule that has kept these results at the time 100."""
+    schedule = Schedule()
+    schedule.follow({"b": b"1"}, settings, 0)
+    for result in results:
+        schedule.keep("b", [result], 100, has_address=has_address)
+    return schedule
+
+
+def next_s(schedule):
+    return next(now_s for now_s in range(4_000) if schedule.due(["b"], now_s))
+
+
+def standing(schedule):
+    (result,) = schedule.results(["b"], 100)
+    return result
+
+
+def test_drills_follow_a_start_a_restart_and_a_change_of_settings():
+    assert next_s(after()) == SETTLE_S
+    assert next_s(after(WORKS)) == 100 + SETTINGS.interval_s
+    for boot, settings in ((b"2", SETTINGS), (b"1", VerifySettings(targets=SETTINGS.targets, timeout_s=5))):
+        schedule = after(WORKS)
+        schedule.follow({"b": boot}, settings, 200)
+        assert next_s(schedule) == 200 + SETTLE_S
+
+
+@given(st.lists(st.floats(100, 200), min_size=1))
+def test_no_number_of_triggers_shortens_the_gap(times_s):
+    schedule = after(WORKS)
+    for at_s in times_s:
+        schedule.hurry(["b"], at_s)
+        schedule.hurry_all(at_s, gap_s=GAP_S)
+    assert 100 + GAP_S <= next_s(schedule) <= max(100 + GAP_S, min(times_s) + 1)
+
+
+@pytest.mark.parametrize("repeats", [1, 2, 20])
+def test_a_failure_is_checked_again_soon(repeats):
+    assert GAP_S <= next_s(after(*[DROPPED] * repeats)) - 100 <= LOST_MAX_S
+
+
+def test_with_an_interval_of_0_nothing_starts_a_drill():
+    schedule = after(DROPPED, settings=VerifySettings(targets=SETTINGS.targets, interval_s=0))
+    schedule.hurry(["b"], 100)
+    assert not schedule.due(["b"], 10_000)
+
+
+def test_only_a_drill_that_ran_ends_a_failure():
+    assert standing(after(DROPPED, SILENT)).outcome == "failed"
+    assert standing(after(DROPPED, WORKS)).outcome == "works"
+    assert standing(after(WORKS, SILENT)).outcome == "not-checked"
+
+
+def test_a_loss_that_a_firewall_for_real_clients_would_explain_fails_if_a_drill_has_passed():
+    excused = replace(DROPPED, outcome="not-checked")
+    assert standing(after(excused, excused)).outcome == "not-checked"
+    assert standing(after(WORKS, excused, excused)).outcome == "failed"
+
+
+def test_a_wrong_route_that_a_move_has_shown_outlasts_the_move_back():
+    passed_on = replace(WORKS, passed_on=True)
+    schedule = after(ASTRAY, has_address=True)
+    for _ in range(2):
+        schedule.keep("b", [passed_on], 100, has_address=False)
+        assert "--move-addresses" in standing(schedule).remedy
+    schedule.keep("b", [WORKS], 100, has_address=True)
+    assert schedule.has_passed("b")
+    assert after(ASTRAY, passed_on).has_passed("b")
+
+
+def _through_c(result, **changes):
+    return replace(result, standby="c", dropped_by=result.dropped_by and "c", **changes)
+
+
+@pytest.mark.parametrize(
+    ("results", "blamed"),
+    [
+        ([UNANSWERED, _through_c(WORKS)], ["b", ""]),
+        ([UNANSWERED, _through_c(UNANSWERED)], ["", ""]),
+        ([DROPPED, _through_c(DROPPED)], ["", ""]),
+        ([DROPPED, _through_c(UNANSWERED)], ["b", ""]),
+        ([UNANSWERED, _through_c(UNANSWERED, target="two")], ["b", ""]),
+        ([UNANSWERED, _through_c(WORKS, pool="other")], ["", ""]),
+        ([UNANSWERED, _through_c(SILENT)], ["", ""]),
+        ([DROPPED], ["b"]),
+    ],
+)
+def test_a_failure_counts_against_a_gateway_only_if_another_got_further(results, blamed):
+    assert [each.dropped_by for each in with_blame(results)] == blamed
