@@ -87,7 +87,9 @@ class Pair(Ipv4Pair):
     control = _dual_stack("control", 30)
     control_entrances = (*Ipv4Pair.control_entrances, Entrance("2001:db8:1::30", "fd00::30", "fd00:98::/120"))
     setup_options = (
-        " ".join(f"--linked-address {SERVICE_ADDRESS}={each}" for each in ("2001:db8:1::100", "fd00::100")),
+        " ".join(f"--linked-address {SERVICE_ADDRESS}={each}" for each in ("2001:db8:1::100", "fd00::100"))
+        # Setup would propose the router for IPv4, but finds no target for IPv6, and so none at all.
+        + f" --target 10.0.0.1 --target {SERVER_6}",
         "",
     )
     """For each gateway, what is added to the tutorial's command."""
