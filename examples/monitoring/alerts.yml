@@ -107,8 +107,8 @@ groups:
         labels: {severity: warning}
         annotations:
           condition: drill-failed
-          summary: "A standby of {{ $labels.instance }} did not carry test traffic"
-          description: "Clients would lose their traffic in a failover. `gossipsa verify` names the step and the fix."
+          summary: "{{ $labels.instance }} reports a gateway that did not carry test traffic"
+          description: "Clients lose their traffic on that gateway. `gossipsa status` names it, the step and the fix."
 
       - alert: GossipsaNotVerified
         expr: gossipsa_health_condition{condition="not-verified"} == 1
