@@ -2,7 +2,11 @@
 
 An IKE daemon forgets its in-memory leases when it restarts. So each gateway sends a client's home the
 addresses of the clients that it serves or is trying to take over (`AddressBook`). The home reserves them in
-its IKE daemon (`KeptAddresses`), and reports a clash if one is leased all the same.
+its IKE daemon (`KeptAddresses`).
+
+A clash is a virtual IP that an own client shares with another user's. Records show that, because they end
+with their clients. A list can be outdated, so it counts only for a live gateway's clients that have no copy
+here.
 
 The whole list is sent whenever it changes or the home returns, so nothing needs an acknowledgement. Additions
 to a long list are sent at once, and the whole list less often the longer it is.
@@ -21,6 +25,7 @@ from gossipsa.core.model.record import ClientRecord
 from gossipsa.core.model.replication_messages import in_parts
 from gossipsa.core.replication.peer_index import hash_of_identities
 from gossipsa.identifiers import ClientId, GatewayName, IpAddress
+from gossipsa.ipsec.security_association import ClientState, Identity
 
 ADDRESSES_A_MESSAGE_MAX = 1024
 ADDRESSES_OF_A_GATEWAY_MAX = 1 << 20
@@ -28,7 +33,8 @@ _RESEND_PER_ADDRESS_NS = 4_000_000
 """Interval between two transmissions of a long list, per address in it: 40 s for 10,000 addresses."""
 _AWAITED = b""
 """Replaces the identity digest of a client that has not confirmed its takeover. Such an address is reserved,
-but leasing it is not a clash, because the client may never return."""
+but leasing it is not a clash, because the client may never return. The receiver also stores it for a client
+of which it has a copy."""
 _AWAITED_PER_SECOND = 2048
 """How many records are unpacked each second to find the homes of such clients."""
 _CLASHES_MAX = 64
@@ -74,7 +80,7 @@ class AddressBook(FailoverComponent):
         found: dict[str, None] = {}
         for client, address in self._reported:
             owned = self._replicator.get(client)
-            if owned is not None and self._holder_of(address, _peer_of(owned.record), client) is not None:
+            if owned is not None and self._holder_of(address, owned.record) is not None:
                 found[str(address)] = None
                 if len(found) == _CLASHES_MAX:
                     break
@@ -100,6 +106,10 @@ class AddressBook(FailoverComponent):
                 # By now the dead gateway's clients have been taken over or given up.
                 self._forget(name)
         self._reported = {clash: None for clash in self._reported if clash[0] in self._replicator}
+        # The copy of another gateway's client can arrive late, as after a partition.
+        shared = self._replicator.index.by_address.keys() & self._store.by_address.keys()
+        for packed in sorted(shared)[:_CLASHES_MAX]:
+            self._check_users(packed)
         self.finish()
         self._note_awaited()
         for name, home in self._homes.items():
@@ -169,23 +179,25 @@ class AddressBook(FailoverComponent):
         """Store the addresses from our pools that another gateway's clients use, and report clashes."""
         held = {} if message.first else self._held.get(sender, {})
         for entry in message.held:
-            held[entry.address] = entry.peer or held.get(entry.address, _AWAITED)
+            is_copied = bool(self._store.by_address.of(entry.address.packed))
+            held[entry.address] = _AWAITED if is_copied else entry.peer or held.get(entry.address, _AWAITED)
         while len(held) > ADDRESSES_OF_A_GATEWAY_MAX:
             held.popitem()
         self._forget(sender)
         if held:
             self._held[sender] = held
         for entry in message.held:
-            for client in self._replicator.index.with_any_address((entry.address,)):
-                owned = self._replicator.get(client)
-                if owned is not None and entry.peer not in (_AWAITED, _peer_of(owned.record)):
-                    self._report(client, entry.address, sender)
+            self._check_users(entry.address.packed)
+
+    def _check_users(self, packed: bytes) -> None:
+        for client in self._replicator.index.by_address.of(packed):
+            if (owned := self._replicator.get(client)) is not None:
+                self.check(owned.record)
 
     def check(self, record: ClientRecord) -> None:
-        """Report a clash if our IKE daemon has just leased this client an address that another one uses."""
-        peer = _peer_of(record)
+        """Report a clash if another user has an address of this client."""
         for address in record.virtual_addresses:
-            holder = self._holder_of(address, peer, record.client)
+            holder = self._holder_of(address, record)
             if holder is not None:
                 self._report(record.client, address, holder)
 
@@ -200,14 +212,21 @@ class AddressBook(FailoverComponent):
             self._reported[client, address] = None
             self._outbox.report("address-clash", client=client, gateway=holder, detail=str(address))
 
-    def _holder_of(self, address: IpAddress, peer: bytes, client: ClientId) -> GatewayName | None:
-        for name, held in self._held.items():
-            if held.get(address, peer) not in (peer, _AWAITED):
-                return name
-        for other in self._store.of_address(address):
-            if other.client != client and _peer_of(other) != peer:
+    def _holder_of(self, address: IpAddress, record: ClientRecord) -> GatewayName | None:
+        """The gateway at which another user has a client's address."""
+        owned = map(self._replicator.get, self._replicator.index.by_address.of(address.packed))
+        for other in (*(each.record for each in owned if each), *self._store.of_address(address)):
+            if other.client != record.client and lessee_of(other.state) != lessee_of(record.state):
                 return other.owner
+        for name, held in self._held.items():
+            if held.get(address) and self._peers.is_live(name) and held[address] != _peer_of(record):
+                return name
         return None
+
+
+def lessee_of(state: ClientState) -> Identity | None:
+    """The identity to which the IKE daemon leases a client's addresses."""
+    return state.ike_sa.remote_eap_identity or state.ike_sa.remote_identity
 
 
 def _peer_of(record: ClientRecord) -> bytes:

@@ -78,7 +78,7 @@ def protection_reasons(status: GatewayStatus) -> Iterator[Reason]:
             status.name,
             f"two clients have the same virtual IP ({named(status.address_clashes)}): only one gets traffic",
             "find them with `gossipsa explain ADDRESS`, and disconnect the newer one (`gossipsa disconnect "
-            "CLIENT-ID`). To prevent this, give each gateway its own network: `gossipsa init --pool`",
+            "CLIENT-ID`). `gossipsa doctor` shows whether the pools can lease an address twice",
         )
     if not status.settled:
         cause = "gossipsa has just started, and is still looking for clients that were connected before"

@@ -6,6 +6,7 @@ from ipaddress import IPv4Address
 from random import Random
 
 import msgspec
+import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
@@ -159,6 +160,56 @@ def test_copies_tell_of_addresses_as_well() -> None:
     home.store.put(RecordCopy(record=record(1, owner=TAKER, address=7, peer=b"carol")))
     home.book.check(record(2, owner=HOME, address=7, peer=b"dave"))
     assert home.clashes() == [(TAKER.gateway, "10.9.0.7")]
+
+
+@pytest.mark.parametrize("why", ["the sender is dead", "its copy has ended"])
+def test_outdated_list_reserves_an_address_but_is_no_clash(why: str) -> None:
+    home, taker = Side(HOME, peers=AllDead() if "dead" in why else None), Side(TAKER)
+    moved, newcomer = (
+        record(1, owner=TAKER, address=7, peer=b"carol"),
+        record(2, owner=HOME, address=7, peer=b"dave"),
+    )
+    taker.replicator.own(moved)
+    if "copy" in why:
+        home.store.put(RecordCopy(record=moved))
+    home.book.hear(TAKER.gateway, *taker.told())
+    home.store.drop(moved.client, moved.epoch)
+    home.replicator.own(newcomer)
+    home.book.check(newcomer)
+    assert (home.book.held, home.clashes(), home.book.clashes()) == ({IPv4Address("10.9.0.7")}, [], ())
+
+
+def test_two_users_of_one_gateway_clash_until_one_leaves() -> None:
+    home = Side(HOME)
+    first, second = (record(n, owner=HOME, address=7, peer=b"%d" % n) for n in (1, 2))
+    for each in (first, second):
+        home.replicator.own(each)
+        home.book.check(each)
+    assert (home.clashes(), home.book.clashes()) == ([(HOME.gateway, "10.9.0.7")], ("10.9.0.7",))
+    home.replicator.disown(first.client)
+    assert home.book.clashes() == ()
+
+
+def test_copy_that_arrives_after_a_partition_shows_a_clash() -> None:
+    home = Side(HOME)
+    home.replicator.own(record(2, owner=HOME, address=7, peer=b"dave"))
+    home.store.put(RecordCopy(record=record(1, owner=TAKER, address=7, peer=b"carol")))
+    home.told()
+    assert home.book.clashes() == ("10.9.0.7",)
+
+
+def test_user_who_returns_with_another_ike_identity_is_no_clash() -> None:
+    """Windows uses its local address as its IKE identity, and charon leases to the EAP identity."""
+    home = Side(HOME)
+    for number in (1, 2):
+        session = record(number, owner=HOME, address=7, peer=b"%d" % number)
+        ike_sa = msgspec.structs.replace(session.state.ike_sa, remote_eap_identity=Identity(2, b"carol"))
+        session = msgspec.structs.replace(
+            session, state=msgspec.structs.replace(session.state, ike_sas=(ike_sa,))
+        )
+        home.replicator.own(session)
+        home.book.check(session)
+    assert home.clashes() == []
 
 
 def test_own_clients_and_those_that_ended_are_nobodys_business() -> None:

@@ -4,18 +4,13 @@ from __future__ import annotations
 
 from collections.abc import Collection, Iterator, Sequence
 
+from gossipsa.core.failover.address_book import lessee_of
 from gossipsa.core.model.attachments import OWN_PREFIX
 from gossipsa.core.model.record import ClientRecord
-from gossipsa.ipsec.security_association import ClientState, Identity
 
 ATTACHMENT = f"{OWN_PREFIX}leased"
 """When the client connected, in Unix milliseconds as 8 bytes in network order. It is set only if its address
 may be in use elsewhere, so a client without it is the older one."""
-
-
-def lessee_of(state: ClientState) -> Identity | None:
-    """The identity to which charon leases a client's addresses."""
-    return state.ike_sa.remote_eap_identity or state.ike_sa.remote_identity
 
 
 def younger(sharing: Sequence[ClientRecord], connections: Collection[str]) -> Iterator[ClientRecord]:

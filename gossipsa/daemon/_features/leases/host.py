@@ -13,7 +13,7 @@ from gossipsa.backends.strongswan.charon_configuration import Source
 from gossipsa.backends.strongswan.follower import CharonFollower, CharonSession
 from gossipsa.backends.strongswan.pool_listing import Pool
 from gossipsa.backends.strongswan.settings import CharonSettings
-from gossipsa.daemon._features.leases.clashes import lessee_of
+from gossipsa.core.failover.address_book import lessee_of
 from gossipsa.daemon._features.leases.exchange import Exchange
 from gossipsa.daemon._features.leases.gate import Gate
 from gossipsa.daemon._features.leases.keeper import Keeper
