@@ -23,6 +23,7 @@ from __future__ import annotations
 
 from collections.abc import Callable
 
+from gossipsa.core.failover._client_label import client_label
 from gossipsa.core.failover._freezes import POLL_NS, Freezes, Readiness
 from gossipsa.core.failover._move import Move
 from gossipsa.core.failover.client_context import ClientContext, Rival
@@ -249,7 +250,8 @@ class Handovers(FailoverComponent):
             self._store.put(phase.copy)
         if phase.serves:
             self._contexts.fire(context, Event.SERVING, now_ns=now_ns)
-        self._outbox.report("client-handed-over", client=context.client, gateway=target.gateway)
+        label = client_label(record.state.ike_sa)
+        self._outbox.report("client-handed-over", client=context.client, gateway=target.gateway, detail=label)
 
     def _take_out(self, context: ClientContext, _: int) -> None:
         left = context.handover.switchover.left

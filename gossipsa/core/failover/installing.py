@@ -12,6 +12,7 @@ from collections.abc import Mapping
 import msgspec
 
 from gossipsa.core.failover._attempt import Exposure, TakeoverAttempt
+from gossipsa.core.failover._client_label import client_label
 from gossipsa.core.failover.client_context import ClientContext, Rival
 from gossipsa.core.failover.numbers import TakerNumbers
 from gossipsa.core.failover.part import FailoverComponent, FailoverDependencies
@@ -219,7 +220,8 @@ class Installs(FailoverComponent):
         if taken.presumed is not None:
             case.whereabouts.heard_ns = None
             self._outbox.report("client-presumed", client=case.client, gateway=attempt.owner)
-        self._outbox.report("client-moved", client=case.client, gateway=attempt.owner)
+        label = client_label(state.ike_sa)
+        self._outbox.report("client-moved", client=case.client, gateway=attempt.owner, detail=label)
         if record.counters != attempt.record.counters:
             # The former owner was alive, and received more packets after the SAs were installed here.
             self._outbox.do(CloseWindow(client=case.client, state=state, counters=record.counters))

@@ -79,8 +79,8 @@ REPLICATION = (
         "address-clash",
         "warning",
         "has the same virtual IP as a client on {gateway}",
-        "A new client was leased a virtual IP that a client on another gateway still uses. Only one of "
-        "them receives its traffic.",
+        "A client has a virtual IP that another user's client still uses, on this gateway or another. Only "
+        "one of them receives its traffic.",
         action="With `[ike] reserve_leases`, gossipsa disconnects the younger one. Otherwise, do that "
         "yourself. `gossipsa doctor` checks the pools.",
     ),
@@ -172,7 +172,8 @@ FAILOVER = (
         "client-moved",
         "info",
         "was taken over from {gateway}",
-        "A client answered with an authenticated message, and this gateway is now its owner.",
+        "A client answered with an authenticated message, and this gateway is now its owner. The "
+        "detail has its virtual IPs and its identity.",
     ),
     EventKind(
         "client-activated",
@@ -359,7 +360,8 @@ PLANNED_MOVES = (
         "client-handed-over",
         "info",
         "was moved to {gateway} (planned)",
-        "A planned move of a client to another gateway completed.",
+        "A planned move of a client to another gateway completed. The detail has its virtual IPs and its "
+        "identity.",
     ),
     EventKind(
         "client-kept",
