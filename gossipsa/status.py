@@ -373,6 +373,8 @@ class PoolStatus(msgspec.Struct, frozen=True, kw_only=True):
     """Why new clients cannot be delayed while addresses are being reserved; empty if they can."""
     shortage: str = ""
     """Why this gateway can refuse new clients although the pool has room; empty if no cause is known."""
+    has_alternative: bool = False
+    """True if each connection that leases from it has another pool with room."""
 
 
 class Difference(msgspec.Struct, frozen=True, kw_only=True):

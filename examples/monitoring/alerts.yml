@@ -184,6 +184,15 @@ groups:
           summary: "A client of {{ $labels.instance }} shares its virtual IP with another client"
           description: "Only one of the two gets traffic. `gossipsa status` there names the address."
 
+      - alert: GossipsaPoolExhausted
+        expr: gossipsa_health_condition{condition="pool-exhausted"} == 1
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          condition: pool-exhausted
+          summary: "{{ $labels.instance }} has no virtual IP for new clients"
+          description: "A pool is full, or charon cannot lease its free addresses. `gossipsa status` there says which."
+
       - alert: GossipsaGatewaysDiffer
         expr: gossipsa_health_condition{condition="gateways-differ"} == 1
         for: 5m

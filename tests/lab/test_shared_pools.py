@@ -21,9 +21,8 @@ def assert_sound(findings, *, full=""):
 def test_a_pair_leases_the_whole_pool_through_moves_and_faults(run_scenario):
     findings = run_scenario("shared_pool", timeout_s=300)
     assert_sound(findings, full="full")
-    assert findings["pools"] == [
-        {"name": "leases", "size": 20, "leases": 20, "problem": "", "gate_problem": "", "shortage": ""}
-    ]
+    sound = {"problem": "", "gate_problem": "", "shortage": "", "has_alternative": False}
+    assert findings["pools"] == [{"name": "leases", "size": 20, "leases": 20, **sound}]
     assert max(findings["handshakes"].values()) < 20
 
 
@@ -81,3 +80,17 @@ def test_a_bad_disk_costs_no_address_and_lost_ones_are_reported(run_scenario):
     assert (findings["filled"], findings["failures"]) == ([WHOLE_POOL] * 3, [])
     assert "has room" not in findings["when_full"]
     assert "has room" in findings["without_ledger"]
+
+
+@pytest.mark.long
+def test_an_alarm_lasts_as_long_as_clients_are_refused_and_reuse_is_no_clash(run_scenario):
+    findings = run_scenario("pool_reports", timeout_s=400)
+    said = findings["said"]
+    assert (findings["filled"], findings["clashes"]) == (WHOLE_POOL, [])
+    assert said["moved"] == said["restarted"] == said["extended"] == []
+    assert ["has room" in each for each in said["addresses lost"]] == [True]
+    assert ["no address left" in each for each in said["full"]] == [True]
+    assert findings["was_armed"]
+    assert len(findings["log"]) == len(findings["early"]) > 0
+    for name, address in findings["early"].items():
+        assert any(each.startswith(f"virtual IP {address}, identity {name}") for each in findings["log"])

@@ -52,6 +52,8 @@ class Condition(StrEnum):
     """A gateway could not place all addresses and routes of a group."""
     VIRTUAL_IP_CONFLICT = "virtual-ip-conflict", Severity.DEGRADED, "duplicate virtual IP"
     """Two clients have the same virtual IP."""
+    POOL_EXHAUSTED = "pool-exhausted", Severity.DEGRADED, "no virtual IP for new clients"
+    """A pool is full, or a gateway cannot lease its free addresses."""
     GATEWAYS_DIFFER = "gateways-differ", Severity.DEGRADED, "gateways differ"
     """The gateways' connections, pools, users or trusted authorities differ."""
     CHECK_PROBLEM = "check-problem", Severity.DEGRADED, "failed checks"

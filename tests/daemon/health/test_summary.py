@@ -12,7 +12,7 @@ from gossipsa.core.drain import DrainReason
 from gossipsa.daemon._metrics.metrics import metric_families, render_text
 from gossipsa.daemon.health.summary import assess
 from gossipsa.examination import Check, as_warnings, not_checked, problem, warning
-from gossipsa.status import AddressStatus, GatewayStatus, RefusalStatus, Rehearsal, Unserved
+from gossipsa.status import AddressStatus, GatewayStatus, PoolStatus, RefusalStatus, Rehearsal, Unserved
 from tests.daemon.doctor.test_mesh_checks import ALIVE, DAY_S, NOW_S, STATUS
 from tests.daemon.doctor.test_mesh_diagnosis import diagnosed
 
@@ -30,8 +30,16 @@ DOWN = with_other(state="failed")
 AT_OTHER = replace(ADDRESS, holder="c")
 LEFT = with_other(state="left")
 REFUSAL = RefusalStatus(gateway="d", address="192.0.2.4:7946", reason="enrolment key used up")
+FULL = PoolStatus(name="staff", size=10, leases=10)
 CASES = {
     "all is well": (replace(WELL, addresses=(ADDRESS,)), "healthy", ""),
+    "full pool": (replace(WELL, pools=(FULL,)), "degraded", "pool-exhausted"),
+    "full pool beside another": (replace(WELL, pools=(replace(FULL, has_alternative=True),)), "healthy", ""),
+    "pool with lost addresses": (
+        replace(WELL, pools=(replace(FULL, leases=3, shortage="none is free"),)),
+        "degraded",
+        "pool-exhausted",
+    ),
     "dead gateway": (DOWN, "degraded", "gateway-down"),
     "dead after a drain": (with_other(state="failed", draining=True), "degraded", "gateway-down"),
     "left after a drain": (with_other(state="left", draining=True), "healthy", ""),

@@ -387,6 +387,54 @@ def pool_on_bad_disk(results: Path) -> dict[str, Any]:
         return pair.findings(filled=filled, when_full=when_full, without_ledger=pair.cli("a", "status"))
 
 
+def pool_reports(results: Path) -> dict[str, Any]:
+    """What the status and the log say while a pool loses addresses, is reused, fills up and is extended."""
+    with _small_pool(results) as pair:
+        lab, said = pair.lab, {}
+
+        def note(what, *names):
+            reasons = (json.loads(pair.cli(name, "status", "--json"))["health"]["reasons"] for name in names)
+            said[what] = [each["cause"] for some in reasons for each in some if each["check"] == "pools"]
+
+        pair.move("a", "b")
+        note("moved", "a", "b")
+        lab.nodes["a"].stop()
+        (lab.nodes["a"].configuration.parent / "admin.sock.leases").unlink()
+        pair.restart("a")
+        pair.disconnect_all()
+        pair.move("b", "a")
+        pair.fill()
+        time.sleep(12)
+        note("addresses lost", "a")
+        pair.move("a", "b")
+        lab.gateways["a"].stop()
+        lab.gateways["a"].start()
+        lab.gateways["a"].wait_ready()
+        time.sleep(15)
+        note("restarted", "a", "b")
+        early = pair.leases()
+        lab.power_cut("b")
+        lab.wait_until_held("a", by="a", timeout_s=20)
+        time.sleep(8)
+        log = [each.detail for each in lab.nodes["a"].reports("client-moved")][-len(early) :]
+        pair.disconnect_all()
+        filled = pair.fill()
+        note("full", "a")
+        _edit(pair.swanctl("a"), "pools = leases", "pools = leases, more")
+        _edit(pair.swanctl("a"), r"\npools \{", "\npools {\nmore { addrs = 10.99.1.64/26 }")
+        lab.gateways["a"].load_all()
+        time.sleep(5)
+        note("extended", "a")
+        return pair.findings(
+            said=said,
+            filled=filled,
+            early=early,
+            log=log,
+            was_armed=bool(lab.nodes["a"].reports("clients-forwarding")),
+            clashes=[each.about for node in lab.nodes.values() for each in node.reports("address-clash")],
+        )
+
+
 def dhcp_pool(results: Path) -> dict[str, Any]:
     """The virtual IPs come from a DHCP server, and the gateway is drained."""
     with Laboratory(results, clients=2, bystanders=0) as lab:

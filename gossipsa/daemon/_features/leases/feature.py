@@ -36,14 +36,14 @@ class LeasesFeature(Feature):
                 elif pool.gate_problem:
                     cause = f"as charon starts, a new client can get a used address ({pool.gate_problem})"
                     yield reason(Condition.CHECK_WARNING, Check.POOLS, status.name, cause, "install nftables")
-                if pool.leases >= pool.size:
-                    cause = f"pool {pool.name!r} has no address left for new clients"
-                    remedy = "add a pool to the connection"
-                    yield reason(Condition.CHECK_WARNING, Check.POOLS, status.name, cause, remedy)
-                elif pool.shortage:
+                if pool.leases >= pool.size and not pool.has_alternative:
+                    cause = f"pool {pool.name!r} has no address left, so new clients are refused"
+                    remedy = "add a pool to the connection on all gateways: see docs/changes.md"
+                    yield reason(Condition.POOL_EXHAUSTED, Check.POOLS, status.name, cause, remedy)
+                elif pool.leases < pool.size and pool.shortage:
                     cause = f"pool {pool.name!r} has room, but can refuse new clients: {pool.shortage}"
                     remedy = "check the disks and /run, then restart strongSwan on this gateway"
-                    yield reason(Condition.CHECK_PROBLEM, Check.POOLS, status.name, cause, remedy)
+                    yield reason(Condition.POOL_EXHAUSTED, Check.POOLS, status.name, cause, remedy)
 
     def metrics(self, status: GatewayStatus) -> Iterable[Family]:
         sizes = {each.name: each.size for each in status.pools}

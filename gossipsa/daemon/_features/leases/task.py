@@ -278,6 +278,7 @@ class LeasesTask(Task):
                 problem=problem,
                 gate_problem=self._host.gate.problem,
                 shortage=self._shortage(pool),
+                has_alternative=all(self._has_room_besides(pool, each) for each in pool.connections),
             )
             for pool in self._host.survey.pools
             if (problem := self._problem(pool)) or pool.connections
@@ -295,6 +296,17 @@ class LeasesTask(Task):
         if addresses not in self._scanned:
             self._scanned[addresses] = len(addresses.offsets({*owned, *copied}))
         return self._scanned[addresses]
+
+    def _has_room_besides(self, pool: Pool, connection: str) -> bool:
+        survey, version = self._host.survey, range_of(pool).first.version
+        configured = survey.files.connections.get(connection)
+        if version == 4 and configured and "dhcp" in configured.pools:
+            return True
+        return any(
+            range_of(each).first.version == version and self._lease_count(each) < each.size
+            for each in survey.pools
+            if each.name != pool.name and connection in each.connections
+        )
 
     def _shortage(self, pool: Pool) -> str:
         if pool.name in self._host.keepers and self._charon.follower.is_up:
