@@ -4,8 +4,11 @@ from __future__ import annotations
 
 import errno
 import os
+import re
+import shutil
 import subprocess
 from collections.abc import Mapping, Sequence
+from contextlib import suppress
 
 import trio
 
@@ -51,6 +54,18 @@ async def run_program(
         return None
     text = said[-_REASON_BYTES_MAX:].decode("utf-8", "replace").strip()
     return f"exit status {process.returncode}" + (f": {text}" if text else "")
+
+
+def why_not_runnable(file: str) -> str:
+    """Say why a program cannot be started; empty if it can. Blocks."""
+    if (path := shutil.which(file)) is None:
+        return "it is missing or not executable"
+    with suppress(OSError), open(path, "rb") as opened:
+        if (line := re.match(rb"#![ \t]*([^ \t\n\0]+)", opened.read(256))) and not os.access(
+            line[1], os.X_OK
+        ):
+            return f"its interpreter {os.fsdecode(line[1])!r} is missing"
+    return ""
 
 
 def is_exit_status(reason: str, status: int) -> bool:

@@ -540,9 +540,9 @@ class Service:
     def _status(self) -> GatewayStatus:
         """The gateway's status, without the list of clients."""
         status = self.gateway.status(now_ns=monotonic_ns(), with_clients=False)
+        status = msgspec.structs.replace(self._health.complete(status), findings=self._examiner.findings)
         return msgspec.structs.replace(
-            self._features.add_status(self._health.complete(status)),
-            findings=self._examiner.findings,
+            self._features.add_status(status),
             takeover=self._progress.latest,
             kernel_only=self._installer.kernel_only(),
             unconfirmed=self.gateway.unconfirmed_moves,

@@ -54,7 +54,7 @@ class CharonSettings:
     """charon's end of the same link (`charon.plugins.ha.local`)."""
     segment_count: int = 1
     """Must equal `charon.plugins.ha.segment_count`; 1 to 16. The default is charon's, but
-    `gossipsa init` sets both to 16. With 1, every takeover makes charon ignore all its clients for some
+    `setup` and `init` set both to 16. With 1, every takeover makes charon ignore all its clients for some
     milliseconds, and also activates imported clients that have not confirmed the redirect yet."""
     receive_buffer_bytes: int = 8 << 20
     """The receive buffer of the socket for HA messages; 64 KiB to 1 GiB. Each client that connects uses about

@@ -47,7 +47,7 @@ def plugin_obstacle(plugins: Collection[str]) -> str:
     if plugins and "ha" not in plugins:
         return IneligibleReason.NO_HA_PLUGIN.because(
             "charon runs without its ha plugin, through which gossipsa exports and imports SAs; "
-            "install it (Debian: libcharon-extra-plugins), run `gossipsa init` and restart charon"
+            "install it (Debian: libcharon-extra-plugins), and restart charon. `gossipsa doctor` checks it"
         )
     return ""
 

@@ -149,6 +149,12 @@ def _absent_from_host(configuration: Configuration) -> Iterator[str]:
     for key, command in (("track.command", track.command), ("addresses.command", addresses.command)):
         if command and shutil.which(command[0]) is None:
             yield f'{key}: "{plain(command[0])}" is missing or not executable. Check its path and mode'
+    if configuration.notify:
+        from gossipsa.daemon._features.notify.checks import broken_programs  # noqa: PLC0415
+
+        yield from (
+            plain(f"notify: {each.cause}") for each in broken_programs(configuration, is_sandboxed=False)
+        )
 
 
 def _kernel_complaints() -> Iterator[str]:

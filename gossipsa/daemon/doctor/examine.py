@@ -24,6 +24,7 @@ from gossipsa.daemon.doctor._many_clients_checks import (
     check_route_dumps,
     check_route_events,
 )
+from gossipsa.daemon.doctor._program_checks import check_address_command, check_updown_scripts
 from gossipsa.daemon.doctor._site_checks import check_sites, marked_children, read_children
 from gossipsa.daemon.doctor.charon_checks import check_charon
 from gossipsa.daemon.doctor.charon_coverage import charon_gaps
@@ -94,6 +95,7 @@ def examine(configuration: Configuration, *, is_running: bool) -> Examination:
         )
         survey.add(_check_keepalived(host, configuration, charon))
     survey.add(check_frr(configuration))
+    survey.add(check_address_command(configuration))
     service = configuration.gateway.addresses
     digest = GatewayDigest(
         unix_s=time.time(),
@@ -148,7 +150,10 @@ def _examine_identity(configuration: Configuration, survey: Survey) -> bool:
     try:
         keyring = configuration.keyring(unix_s=int(time.time()))
     except ConfigurationError as error:
-        remedy = "request a mesh identity with `gossipsa init`, and install it with `gossipsa join`"
+        remedy = (
+            "join again with the command that `gossipsa setup --invite` prints on another gateway. With an "
+            "offline authority, see docs/authority.md"
+        )
         survey.run((Check.IDENTITY,), [problem(Check.IDENTITY, str(error), remedy)])
         return False
     survey.run((Check.IDENTITY,), ())
@@ -198,6 +203,7 @@ def _examine_charon(host: HostFacts, configuration: Configuration, survey: Surve
     )
     if host.knows(Check.CONNECTIONS):
         survey.add(check_configured_children(charon.configuration, interface_ids=host.interface_ids))
+    survey.add(check_updown_scripts(charon.configuration))
     survey.add(check_forecast(charon.configuration, charon.plugins))
     if settings is not None:
         survey.add(check_policy_hashing(settings, ike_sas=charon.ike_sas, kernel=os.uname().release))

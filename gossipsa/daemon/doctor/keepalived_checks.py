@@ -39,14 +39,14 @@ def check_keepalived(
             yield problem(
                 Check.ADDRESSES,
                 f"keepalived manages {address}, which gossipsa.toml uses as this gateway's own address",
-                "run `gossipsa init --listen ADDRESS` with an address that stays on this host",
+                f"{RUN_INIT} with `--listen ADDRESS`, an address that stays on this host",
             )
         elif address in used_by_clients:
             yield problem(
                 Check.ADDRESSES,
                 f"keepalived manages {address}, which clients connect to: it moves the address without "
                 "the clients' SAs",
-                f"make it a service address: {RUN_INIT}, which explains how to retire keepalived",
+                f"make it a service address: {RUN_INIT} to retire keepalived",
             )
         else:
             others.append(str(address))

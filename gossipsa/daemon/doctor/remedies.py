@@ -5,8 +5,8 @@ from __future__ import annotations
 from gossipsa.daemon.doctor.charon_facts import CharonFacts
 
 FILE_OF_INIT = "gossipsa.conf"
-"""The file in strongswan.d that `gossipsa init` writes."""
-RUN_INIT = "run `gossipsa init` again"
+"""The file in strongswan.d that `gossipsa setup` and `init` write."""
+RUN_INIT = "run `gossipsa setup` again (or `init`, if you used that)"
 RESTART_CHARON = "restart charon (this disconnects its clients)"
 
 

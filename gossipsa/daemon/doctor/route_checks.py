@@ -47,7 +47,7 @@ def check_site_routes(
         "a source address outside the tunnel and leave unencrypted"
     )
     if file is not None and file.name == FILE_OF_INIT:
-        remedy = f"an earlier `gossipsa init` wrote that line: delete it, and {RESTART_CHARON}"
+        remedy = f"an earlier version of gossipsa wrote that line: delete it, and {RESTART_CHARON}"
         yield problem(Check.CONNECTIONS, cause, remedy)
     else:
         remedy = (

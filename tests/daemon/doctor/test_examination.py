@@ -228,7 +228,7 @@ def test_refused_question_about_the_clock_is_not_checked(monkeypatch: pytest.Mon
 @pytest.mark.parametrize(
     ("settings", "has_selinux", "remedy"),
     [
-        ({"charon.plugins.ha.local": ""}, False, "gossipsa init"),
+        ({"charon.plugins.ha.local": ""}, False, "gossipsa setup"),
         ({"charon.load": "vici sha1 kernel-netlink"}, False, "add `ha` to the list charon.load"),
         ({"charon.load_modular": "yes", "charon.plugins.ha.load": "no"}, False, "ha.load = yes"),
         ({}, False, "install the plugin"),

@@ -1,4 +1,4 @@
-"""Serves the admin request `watch-addresses`. The daemon never waits for a watcher."""
+"""Serves the admin request `watch-addresses`, and watches the programs. The daemon waits for neither."""
 
 from __future__ import annotations
 
@@ -7,12 +7,16 @@ from contextlib import suppress
 
 import msgspec
 import trio
+from msgspec.structs import replace
 
+from gossipsa.daemon._features.notify.checks import REMEDY, broken_programs
 from gossipsa.daemon._features.notify.programs import AddressStates
 from gossipsa.daemon._features.task import Daemon, Task
+from gossipsa.examination import Finding
+from gossipsa.status import GatewayStatus
 
 _CHANGES = ("address-held", "address-left", "track-failed", "track-recovered", "draining", "undrained")
-_INTERVAL_S = 1.0
+_INTERVAL_S, _CHECK_S = 1.0, 5.0
 _BEHIND_MAX = 64
 
 
@@ -24,6 +28,26 @@ class NotifyTask(Task):
         self._waiting = trio.lowlevel.ParkingLot()
         self.events = dict.fromkeys(_CHANGES, lambda _: self._publish())
         self.streams["watch-addresses"] = self._watch
+        self._broken: tuple[Finding, ...] = ()
+
+    async def start(self, nursery: trio.Nursery) -> None:
+        nursery.start_soon(self._check)
+
+    async def _check(self) -> None:
+        while True:
+            configuration = self._daemon.configuration()
+            found = broken_programs(configuration)
+            self._broken = (
+                await trio.to_thread.run_sync(tuple, found, abandon_on_cancel=True)
+                if configuration.notify
+                else ()
+            )
+            await trio.sleep(_CHECK_S)
+
+    def add_status(self, status: GatewayStatus) -> GatewayStatus:
+        """The last examination has the same findings, but can be minutes old."""
+        others = (each for each in status.findings if each.remedy != REMEDY)
+        return replace(status, findings=(*others, *self._broken))
 
     def reloaded(self) -> None:
         self._publish()

@@ -16,7 +16,7 @@ from gossipsa.daemon._features.notify.checks import check_programs
 from gossipsa.daemon._features.notify.programs import AddressStates, Programs
 from gossipsa.daemon.config import load_configuration
 from gossipsa.errors import ConfigurationError
-from tests.daemon.features.history.test_running_mesh import await_history
+from tests.daemon.features.history.test_running_mesh import await_history, run
 from tests.daemon.test_three_gateways import _power_up, until
 
 ADDRESS = "192.0.2.100"
@@ -58,6 +58,45 @@ def test_program_that_hangs_or_cannot_start_does_not_stop_the_next(tmp_path, cap
     out, err = capfd.readouterr()
     assert (out, err.count("failed")) == (f"{ADDRESS}\n", 3)
     assert sum("would not run" in each.cause for each in check_programs(configuration)) == 2
+
+
+@pytest.mark.parametrize(
+    ("text", "mode", "user", "fault"),
+    [
+        ("#!/bin/sh\n", 0o755, "nobody", ""),
+        ("#!/bin/sh\n", 0o644, "", "not executable"),
+        ("#!/bin/sh\r\n", 0o755, "", "interpreter '/bin/sh\\r' is missing"),
+        ("#!/bin/sh\n", 0o700, "nobody", "does not let nobody execute it"),
+    ],
+)
+def test_program_that_cannot_start_is_a_problem(tmp_path, text, mode, user, fault):
+    (program := tmp_path / "moved").write_text(text)
+    program.chmod(mode)
+    found = check_programs(configured(tmp_path, table("", command=[str(program)], user=user)))
+    assert [(each.severity, fault in each.cause) for each in found] == [("problem", True)] * bool(fault)
+
+
+async def test_check_and_status_report_a_program_while_it_cannot_start(tmp_path, capsys):
+    (files,) = write_mesh(tmp_path, count=1, addresses=LoopbackAddresses(os.urandom), draw=os.urandom)
+    program = tmp_path / "moved"
+    files.configuration.write_text(files.configuration.read_text() + table("", command=[str(program)]))
+
+    async def is_reported(command="status"):
+        assert await run(host, command) == 0
+        return f"{program} would not run" in "".join(capsys.readouterr())
+
+    async def is_repaired():
+        return not await is_reported()
+
+    async with trio.open_nursery() as nursery:
+        host = (await nursery.start(_power_up, files, nursery))[0]
+        assert await is_reported("check")
+        program.touch()
+        await host.start()
+        await until(is_reported)
+        program.chmod(0o755)
+        await until(is_repaired)
+        nursery.cancel_scope.cancel()
 
 
 @pytest.mark.skipif(os.geteuid() != 0, reason="changing the user needs root")
