@@ -39,7 +39,11 @@ def test_no_block_is_left(findings: Findings) -> None:
 
 @pytest.mark.parametrize(
     ("scenario", "tunnel", "reason"),
-    [_long("tunnels_xfrm", "any", "no-interface"), ("tunnels_nested", "branch", "in-use")],
+    [
+        _long("tunnels_xfrm", "any", "no-interface"),
+        _long("tunnels_lost_vti", "any", "no-interface"),
+        ("tunnels_nested", "branch", "in-use"),
+    ],
 )
 def test_obstacle_shows_while_it_lasts(
     run_scenario: RunScenario, scenario: str, tunnel: str, reason: str
@@ -51,3 +55,10 @@ def test_obstacle_shows_while_it_lasts(
     assert told["move"][0] == 1
     assert "was not moved" in told["move"][1]
     assert set(findings["afterwards"].values()) == {"yes"}
+
+
+@pytest.mark.long
+def test_gateway_that_lacks_a_vti_says_so_once(run_scenario: RunScenario) -> None:
+    findings = run_scenario("tunnels_lost_vti", timeout_s=_TIMEOUT_S)
+    assert [each.count("no VTI has the child's mark") for each in findings["told"]] == [1, 1]
+    assert "VTI" not in findings["repaired"]

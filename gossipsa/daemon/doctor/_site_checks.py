@@ -15,7 +15,7 @@ from gossipsa.backends.strongswan._configured_children import ConfiguredChildren
 from gossipsa.backends.strongswan.sa_listing import AddressRange, ListedChild, ListedConnection
 from gossipsa.core.model.settings import AddressSettings
 from gossipsa.daemon.doctor.charon_facts import CharonFacts
-from gossipsa.examination import Check, Finding, Outcome, named, not_checked, warning
+from gossipsa.examination import Check, Finding, Outcome, named, not_checked, problem, warning
 
 
 class Child(NamedTuple):
@@ -56,6 +56,16 @@ def marked_children(children: Sequence[Child], vti_keys: Collection[int]) -> dic
         for each in children
         if (scope := each.policy.scope).mark and not scope.is_unique and not each.policy.has_script
     }
+
+
+def missing_vti(children: Sequence[str], *, gateway: str = "") -> Finding:
+    return problem(
+        Check.CONNECTIONS,
+        f"{named(children)}: no VTI has the child's mark as its key, unlike on another gateway, so "
+        "the tunnel would have no traffic after a failover",
+        "create the same VTIs on all gateways (`ip tunnel show` lists them)",
+        gateway=gateway,
+    )
 
 
 def check_sites(children: Sequence[Child], service: AddressSettings) -> Iterator[Outcome]:

@@ -8,6 +8,7 @@ from itertools import combinations
 
 from msgspec.structs import replace
 
+from gossipsa.daemon.doctor._site_checks import missing_vti
 from gossipsa.examination import Check, Finding, GatewayDigest, named, problem, warning
 from gossipsa.identifiers import IpAddress
 
@@ -165,13 +166,7 @@ def _compare_vtis(gateways: Digests) -> Iterator[Finding]:
     with_vti = {child for each in gateways.values() for child, has in each.marked_children.items() if has}
     for name, digest in gateways.items():
         if lacking := sorted(child for child in with_vti if digest.marked_children.get(child) is False):
-            yield problem(
-                Check.CONNECTIONS,
-                f"{named(lacking)}: no VTI has the child's mark as its key, unlike on another gateway, so "
-                "the tunnel would have no traffic after a failover",
-                "create the same VTIs on all gateways (`ip tunnel show` lists them)",
-                gateway=name,
-            )
+            yield missing_vti(lacking, gateway=name)
 
 
 def _compare_algorithms(gateways: Digests) -> Iterator[Finding]:

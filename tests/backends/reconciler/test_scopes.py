@@ -146,6 +146,13 @@ async def test_unique_mark_is_blocked_before_the_real_keys_arrive(bench: Bench, 
     assert not bench.sad.blocked_traffic()
 
 
+def test_mark_needs_a_vti_only_if_that_is_known() -> None:
+    scope = Scope(7, 0xFF)
+    assert unusable_scopes([scope], []) == {}
+    assert unusable_scopes([scope], [], [scope]) == {scope: "no VTI has the key 7"}
+    assert unusable_scopes([scope], [TunnelInterface("vti7", 9, True, key=7)], [scope]) == {}
+
+
 async def test_core_hears_when_a_prediction_no_longer_holds(bench: Bench, autojump_clock) -> None:
     sites = Sites(bench)
     own, copy = (sites.add(number, ANY, ANY, ChildPolicy(Scope(interface_id=7))) for number in (1, 2))

@@ -1,5 +1,6 @@
 """Tunnels that charon serves side by side, through a power cut, a failback and a restart of charon."""
 
+import time
 from pathlib import Path
 from typing import Any
 
@@ -40,6 +41,21 @@ def tunnels_vti(results: Path) -> dict[str, Any]:
     ]
     with Pair(results, tunnels, charon=_NO_ROUTES) as pair:
         return _drill(pair)
+
+
+def tunnels_lost_vti(results: Path) -> dict[str, Any]:
+    """The standby loses one of two VTIs, and gets it back."""
+    tunnels = [routed("any", 11, "vti", peer=_SHARED), routed("other", 12, "vti", peer=_SHARED)]
+    with Pair(results, tunnels, charon=_NO_ROUTES) as pair:
+        pair.settle("a", {"any": "yes", "other": "yes"})
+        sh("b", "ip link delete vti11")
+        findings = {"obstacle": _predictions(pair, "any", "no-interface")}
+        time.sleep(30)
+        findings["told"] = [pair.cli("b", each)[1] for each in ("status", "doctor")]
+        sh("b", tunnels[0].setup)
+        time.sleep(30)
+        findings["repaired"] = pair.cli("b", "status")[1]
+        return findings | {"afterwards": pair.settle("a", {"any": "yes"})}
 
 
 def tunnels_xfrm(results: Path) -> dict[str, Any]:

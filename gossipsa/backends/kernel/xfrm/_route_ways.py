@@ -63,8 +63,14 @@ def way_for(carriers: Iterable[Carrier], interfaces: Sequence[TunnelInterface], 
     return Way(Lead.NOWHERE if usable or (has_vrf and not has_plain) else Lead.TOWARDS_PEER)
 
 
-def unusable_scopes(scopes: Collection[Scope], interfaces: Sequence[TunnelInterface]) -> dict[Scope, str]:
-    """Describe the scopes that lack their interface. A mark needs no VTI, because a firewall may set it."""
+def unusable_scopes(
+    scopes: Collection[Scope], interfaces: Sequence[TunnelInterface], with_vti: Collection[Scope] = ()
+) -> dict[Scope, str]:
+    """Describe the scopes that lack their interface.
+
+    Args:
+        with_vti: the marks that are known to need a VTI. A firewall may set any other.
+    """
     masks = {scope.mask for scope in scopes}
     found: dict[Scope, TunnelInterface] = {}
     for each in sorted(interfaces, key=lambda each: each.is_up):
@@ -80,4 +86,6 @@ def unusable_scopes(scopes: Collection[Scope], interfaces: Sequence[TunnelInterf
         elif own is None and scope.interface_id:
             number = "%unique" if scope.interface_id == UNIQUE else scope.interface_id
             reasons[scope] = f"no XFRM interface has the if_id {number}"
+        elif own is None and scope in with_vti:
+            reasons[scope] = f"no VTI has the key {scope.mark}"
     return reasons

@@ -159,6 +159,8 @@ class XfrmKernel:
         counters: XfrmCounters,
     ) -> None:
         self.counters = counters
+        self.marks_with_vti: Collection[Scope] = ()
+        """The marks for which other gateways have a VTI, so that this one needs it too."""
         self._associations = associations
         self._listing = listing
         self._departures = departures
@@ -256,7 +258,10 @@ class XfrmKernel:
         return {each.id: scope_of(each.mark, each.interface_id) for each in carriers}
 
     async def unusable_interfaces(self, scopes: Collection[Scope]) -> dict[Scope, str]:
-        return unusable_scopes(scopes, await dump_tunnel_interfaces(self._route))
+        return unusable_scopes(scopes, await dump_tunnel_interfaces(self._route), self.marks_with_vti)
+
+    async def vti_keys(self) -> set[int]:
+        return {each.key for each in await dump_tunnel_interfaces(self._route)} - {0}
 
     async def delete_outbound_policies(self, destinations: Sequence[OutboundBlock]) -> tuple[Answer, ...]:
         return await self._policies.delete_others(

@@ -36,6 +36,8 @@ class Inventory(msgspec.Struct, frozen=True, kw_only=True):
     """The values that stand for this host: its addresses, and the subjects of its certificates."""
     gaps: tuple[tuple[str, str], ...] = ()
     """What is missing from the inventory: the kind, and the reason."""
+    vtis: tuple[tuple[str, str], ...] = ()
+    """The connection and name of each child whose fixed mark is the key of a VTI."""
 
     def ignores(self, kind: str, name: str, setting: str) -> bool:
         item = f"{kind} {name}"

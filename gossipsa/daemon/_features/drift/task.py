@@ -27,6 +27,7 @@ from gossipsa.daemon._features.drift.files import take_inventory
 from gossipsa.daemon._features.drift.inventory import Inventory, pack, unpack
 from gossipsa.daemon._features.drift.loaded import Listing, read_listing
 from gossipsa.daemon._features.drift.narrowing import Selectors, lesser_selectors, loss
+from gossipsa.daemon._features.drift.vtis import Child, Vtis
 from gossipsa.daemon._features.task import Daemon, Task, Topic
 from gossipsa.daemon.request_boundary import RequestBoundary
 from gossipsa.errors import IkeDaemonError, PeerError
@@ -57,6 +58,7 @@ class _Answer(msgspec.Struct, frozen=True):
 class _Result(NamedTuple):
     status: DriftStatus
     selectors: Mapping[str, Selectors]
+    vtis: Mapping[str, tuple[Child, ...]] = {}
 
 
 class DriftTask(Task):
@@ -76,6 +78,7 @@ class DriftTask(Task):
         self._answers: dict[str, _Answer] = {}
         self._result = _Result(DriftStatus(), {})
         self._shown = DriftStatus()
+        self._vtis = Vtis(daemon)
         self.topics[MESSAGES] = self._hear
         self.requests["compare"] = lambda _: self._compare_now()
 
@@ -85,7 +88,9 @@ class DriftTask(Task):
             nursery.start_soon(self._watch)
 
     def add_status(self, status: GatewayStatus) -> GatewayStatus:
-        return status if self._charon is None else replace(status, drift=self._status())
+        if self._charon is None:
+            return status
+        return replace(status, drift=self._status(), findings=(*status.findings, *self._vtis.findings()))
 
     def _status(self) -> DriftStatus:
         """The last result, for the gateways that are live now."""
@@ -130,7 +135,8 @@ class DriftTask(Task):
             if answers != self._answers:
                 self._result = await trio.to_thread.run_sync(_compared, answers, inspection.name)
                 self._answers = answers
-            found, selectors = self._result
+            found, selectors, vtis = self._result
+            self._vtis.follow(vtis)
             inspection.keep_narrowing({name: partial(loss, standby=it) for name, it in selectors.items()})
             lasting = [each for each in found.differences if at_once or each in before or each.item in shown]
             self._shown = replace(
@@ -215,6 +221,7 @@ class DriftTask(Task):
                 zone=status.identity.zone,
                 addresses=tuple(sorted(map(str, filter(service.can_hold, known)))),
                 ignore=configuration.drift_ignore,
+                vtis=await self._vtis.look(),
             )
             begun_s = trio.current_time()
             if at_once or (gateway, listing) != self._source or begun_s >= self._files_due_s:
@@ -260,4 +267,4 @@ def _compared(answers: Mapping[str, _Answer], own: str) -> _Result:
         not_compared=(*skipped, *gaps(gateways, own=own)),
     )
     lesser = {name: it for name in others if (it := lesser_selectors(gateways[own], gateways[name]))}
-    return _Result(status, lesser)
+    return _Result(status, lesser, {name: gateways[name].vtis for name in others})

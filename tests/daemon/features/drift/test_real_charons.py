@@ -228,6 +228,8 @@ async def test_a_gateway_without_a_usable_answer_is_not_compared(b, answer, why)
     task = DriftTask(
         SimpleNamespace(
             tell=tell,
+            kernel=None,
+            ike=None,
             status=lambda: SimpleNamespace(identity=SimpleNamespace(site="", zone="", mesh="m")),
             configuration=lambda: SimpleNamespace(
                 charon=CharonSettings(vici_path=b.charon.vici_path),
