@@ -21,6 +21,7 @@ _TIMEOUT_S = 10.0
 """How long to wait without any progress."""
 _TAKING_S = 120.0
 """How long the new holder may take to add the address, which can involve a cloud's API."""
+_WITHOUT_REQUESTS = ("0.1.", "0.2.", "0.3.", "0.4.")
 
 
 def move(config: Path, before: AddressStatus, to: str) -> None:
@@ -44,6 +45,22 @@ def move(config: Path, before: AddressStatus, to: str) -> None:
         except DaemonRefusedError as error:
             print(warning(f"not checked whether the clients arrived: {error}"), file=sys.stderr)
     print(f"Moved {address} to {to}.")
+
+
+def seen_by_holder(config: Path, address: AddressStatus) -> AddressStatus:
+    """The argument `before` of `fetch`. Raises GossipsaError if the holder would not pass the address on."""
+    holder, there = address.holder, "Run this command on that gateway"
+    if (answer := ask(config, "members")["answers"].get(holder)) is None:
+        raise GossipsaError(f"{address.address} is held by {holder}, which does not answer. {there}")
+    status = msgspec.convert(answer, GatewayStatus)
+    found = _address_in(status, address.address)
+    if (status.version or "0.1.").startswith(_WITHOUT_REQUESTS):
+        raise GossipsaError(f"{address.address} is held by {holder}, which runs an older version. {there}")
+    if found.holder != holder:
+        raise GossipsaError(f"{address.address} is moving away from {holder}. Try again in a few seconds")
+    if found.pinned:
+        raise GossipsaError(f"{address.address} is pinned to {holder}. Run `gossipsa addresses unpin` there")
+    return found
 
 
 def fetch(config: Path, before: AddressStatus, own: str) -> None:

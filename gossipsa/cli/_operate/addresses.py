@@ -11,7 +11,7 @@ import msgspec
 from gossipsa._input.spellings import host_address
 from gossipsa.cli._common.asking import add_config, add_json, ask, ask_summary, print_json
 from gossipsa.cli._common.text_table import print_table
-from gossipsa.cli._operate.address_move import move, take
+from gossipsa.cli._operate.address_move import fetch, move, seen_by_holder, take
 from gossipsa.cli.command_parser import describe
 from gossipsa.errors import GossipsaError
 from gossipsa.plain_text import plain, plural
@@ -40,7 +40,7 @@ def add_addresses(parser: argparse.ArgumentParser) -> None:
         parser,
         "A service address is a floating IP, as in VRRP. It moves to another gateway together with the "
         "clients that connect to it. Run `rehearse`, `move`, `pin` and `unpin` on the gateway that holds the "
-        "address.",
+        "address. `rehearse` and `move` also work on the gateway that --to names.",
         "`list` shows each service address, the gateway that holds it, and its standbys.",
         "`rehearse` shows what a move would do. `move` moves the address and its clients to another gateway.",
         "`pin` keeps the address on this gateway, even during a drain or a failback, unless the gateway "
@@ -98,7 +98,14 @@ def _addresses(options: argparse.Namespace) -> None:
     if is_takeover and not known.is_live(status.holder):
         take(options.config, status, known.name)
         return
-    _require_holder(known, status)
+    is_to_here = options.action in ("move", "rehearse") and options.to == known.name
+    if is_to_here and status.holder == known.name:
+        print(f"{known.name} already holds {status.address}.")
+        return
+    if is_to_here and known.is_live(status.holder):
+        status = seen_by_holder(options.config, status)
+    else:
+        _require_holder(known, status)
     if options.action in ("pin", "unpin"):
         ask(options.config, "address", address=status.address, action=options.action)
         if options.action == "pin":
@@ -130,7 +137,7 @@ def _addresses(options: argparse.Namespace) -> None:
             f"{status.address} was not moved, because {plural(lost, 'client')} would have to reconnect. Use "
             "--force to move it anyway"
         )
-    move(options.config, status, to)
+    (fetch if is_to_here else move)(options.config, status, to)
 
 
 def _ask(config: Path) -> _Known:
