@@ -1,6 +1,6 @@
 """The commands that report on a gateway or the mesh.
 
-- `status`, with `status_view` for its text and `readiness` for --ready.
+- `status`, with `status_view` and `_brief_status` for its text, and `readiness` for --ready.
 - `explain`, with `found_client` to merge the gateways' answers and `client_account` to word them.
 - `events`, with `event_stream` to poll the mesh.
 - One module each: `checking`, `clients`, `doctor`, `members`, `metrics`, `rehearse`.

@@ -3,11 +3,13 @@
 from __future__ import annotations
 
 import argparse
+import sys
 
 import msgspec
 
 from gossipsa.cli._common.asking import add_config, add_json, ask, print_json
 from gossipsa.cli._common.outcomes import describe_stop
+from gossipsa.cli._inspect._brief_status import render_brief
 from gossipsa.cli._inspect.status_view import CLIENTS_SHOWN, render_status
 from gossipsa.cli.command_parser import describe
 from gossipsa.daemon.health.summary import Health, assess
@@ -38,7 +40,8 @@ def add_status(parser: argparse.ArgumentParser) -> None:
     parser.add_argument(
         "--all",
         action="store_true",
-        help=f"list every client instead of the first {CLIENTS_SHOWN}, and why any is unprotected",
+        help="show all tables, every client and why any is unprotected. Without it, a terminal gets a "
+        f"summary, and a pipe the tables with the first {CLIENTS_SHOWN} clients",
     )
     parser.add_argument(
         "--client",
@@ -86,6 +89,8 @@ def _status(options: argparse.Namespace) -> None:
     status = msgspec.convert(answer, GatewayStatus)
     if options.json:
         print_json({**answer, "health": health})
+    elif sys.stdout.isatty() and not options.all and options.client is None:
+        print(*render_brief(status, health), sep="\n")
     else:
         all_clients = options.all or options.client is not None
         for line in render_status(status, all_clients=all_clients, health=health):

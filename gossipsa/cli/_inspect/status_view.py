@@ -1,4 +1,4 @@
-"""Formats a gateway's status for a terminal: the health summary first, then the details."""
+"""Formats a gateway's whole status: the health summary first, then the details."""
 
 from __future__ import annotations
 
@@ -35,7 +35,7 @@ def render_status(status: GatewayStatus, *, all_clients: bool, health: Health | 
     """
     yield from render_health(health or assess(status))
     yield heading("This gateway")
-    yield from _this_gateway(status)
+    yield from (plain(f"{label + ':':<15}{value}") for label, value in gateway_rows(status).items())
     if status.drills:
         yield heading("Failover drills")
         yield from drill_table(status.drills, with_age=True)
@@ -66,7 +66,8 @@ def render_status(status: GatewayStatus, *, all_clients: bool, health: Health | 
         yield from table(("EVENT", "COUNT"), sorted(status.counts.items()), right="COUNT")
 
 
-def _this_gateway(status: GatewayStatus) -> Iterator[str]:
+def gateway_rows(status: GatewayStatus) -> dict[str, str]:
+    """The facts about this gateway, by label."""
     identity = status.identity
     places = {"mesh": identity.mesh, "site": identity.site, "zone": identity.zone}
     where = ", ".join(f"{label} {name}" for label, name in places.items() if name)
@@ -94,8 +95,7 @@ def _this_gateway(status: GatewayStatus) -> Iterator[str]:
         rows[label] = f"{local_time(entry.time)}, {describe_failover(entry)}"
     if status.drift is not None:
         rows["In step"] = status.drift.summary
-    for label, value in rows.items():
-        yield plain(f"{label + ':':<15}{value}")
+    return rows
 
 
 def _local_clients(status: GatewayStatus) -> str:
