@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
 from enum import StrEnum
+from fnmatch import fnmatchcase
 
 import msgspec
 
@@ -143,7 +144,11 @@ class GatewayDigest(msgspec.Struct, frozen=True, kw_only=True):
     """The routes by destination. None unless the gateway has service addresses on a LAN, and no routing
     daemon."""
     ignored: tuple[str, ...] = ()
-    """The setting `[drift] ignore`, if there are `routes`."""
+    """The setting `[drift] ignore`."""
+
+    def ignores(self, *items: str) -> bool:
+        """True if `[drift] ignore` names one of these items."""
+        return any(fnmatchcase(item, pattern) for item in items for pattern in self.ignored)
 
 
 class Examination(msgspec.Struct, frozen=True, kw_only=True):

@@ -20,7 +20,9 @@ _REASONS = {
 def describe_stop(cost: StopCost) -> str:
     """`safe` or `NOT SAFE`, followed by the losses and then by the moves."""
     parts = [cost.obstacle] if cost.obstacle and not cost.safe else []
-    parts += cost.faults
+    if cost.faults:
+        more = f" (and {plural(len(cost.faults) - 1, 'further fault')})" if cost.faults[1:] else ""
+        parts.append(f"{cost.faults[0]}{more}")
     for counts, fate in ((cost.lost, "would be disconnected"), (cost.at_risk, "may lose service")):
         if counts:
             parts.append(f"{plural(sum(counts.values()), 'client')} {fate} ({_reasons(counts)})")

@@ -29,7 +29,8 @@ def require_safe_stop(config: Path, *, as_json: bool) -> None:
     elif stop.safe:
         print(line, *unchecked_lines(stop), sep="\n")
     if not stop.safe:
-        raise GossipsaError(f"{line} `gossipsa status --all` shows the standbys and clients")
+        shown = "each fault with its remedy" if stop.faults else "the standbys and clients"
+        raise GossipsaError(f"{line} `gossipsa status --all` shows {shown}")
 
 
 def _predict(config: Path) -> tuple[str, StopCost]:

@@ -19,9 +19,11 @@ _SHARED = (
     Condition.GATEWAY_FAULT,
     Condition.CHECK_PROBLEM,
     Condition.DRILL_FAILED,
+    Condition.POOL_EXHAUSTED,
 )
 _BREAKING = (*_SHARED, Condition.TRACK_FAILED)
 """Failed checks of `[track]` reach the other gateways by gossip."""
+_FULL_HERE = (Condition.POOL_EXHAUSTED, True)
 _TEXT_MAX = 1_024
 _NO_TARGETS = "whether {} would carry the clients' traffic: drills need `[verify] targets`"
 
@@ -76,7 +78,8 @@ def judged_stop(stop: StopCost, status: GatewayStatus) -> StopCost:
     faults = [
         f"{name}: {each.cause}"
         for each in assess(status).reasons
-        if each.condition in _BREAKING
+        # A pool that is full here too is no worse there.
+        if each.condition in _BREAKING and (each.condition, status.name in each.gateways) != _FULL_HERE
         for name in each.gateways
         if name in targets
     ]

@@ -8,8 +8,8 @@ from gossipsa.cli._inspect.readiness import obstacles
 from gossipsa.daemon._metrics.metrics import metric_families, render_text
 from gossipsa.daemon.health._faults import compared_faults, judged_stop, own_faults
 from gossipsa.daemon.health.summary import assess
-from gossipsa.examination import Check, GatewayDigest, problem, warning
-from gossipsa.status import Difference, DriftStatus, DrillResult, GatewayStatus, StopCost
+from gossipsa.examination import Check, ConnectionDigest, GatewayDigest, problem, warning
+from gossipsa.status import Difference, DriftStatus, DrillResult, GatewayStatus, PoolStatus, StopCost
 from tests.daemon.doctor.test_mesh_checks import ALIVE, STATUS
 from tests.daemon.features.history.test_running_mesh import run
 from tests.daemon.health.test_running_mesh import says
@@ -74,6 +74,23 @@ def test_a_fault_of_the_standby_is_in_every_answer(known):
 )
 def test_a_stop_is_safe_in_spite_of_what_harms_nobody_on_the_standby(known):
     assert judged_stop(STOP, replace(STATUS, **known)).safe
+
+
+def test_an_intended_difference_is_no_fault():
+    site = {"backbone": ConnectionDigest(children={"net": "TUNNEL"})}
+    one = GatewayDigest(unix_s=0, charon_version="6", connections=site, marked_children={"branch/net": True})
+    other = replace(one, connections={}, marked_children={"branch/net": False})
+    assert len(compared_faults({OWN: one, OTHER: other}, own=OWN, is_complete=True)) == 2
+    other = replace(other, ignored=("connection backbone", "connection branch: vti"))
+    assert not compared_faults({OWN: one, OTHER: other}, own=OWN, is_complete=True)
+
+
+def test_an_exhausted_pool_is_shown_everywhere_but_stops_only_a_move_that_makes_it_worse():
+    full = (PoolStatus(name="p", addresses="10.9.0.0/30", size=2, leases=2, reserving=True),)
+    status = replace(STATUS, **reported(pools=full))
+    assert assess(status).state == "degraded"
+    assert not judged_stop(STOP, status).safe
+    assert judged_stop(STOP, replace(status, pools=full)).safe
 
 
 def test_a_stop_says_what_no_drill_has_checked():

@@ -7,7 +7,6 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Mapping
 from contextlib import suppress
-from fnmatch import fnmatchcase
 from ipaddress import collapse_addresses, ip_network, summarize_address_range
 from itertools import permutations
 from typing import Any
@@ -84,8 +83,7 @@ def compare_routes(digests: Mapping[str, GatewayDigest], *, own: str) -> Iterato
             continue
         for network in sorted(_client_networks({*tables[name], *tables[other]}, digests[other]), key=str):
             ours, theirs = _match(tables[name], network), _match(tables[other], network)
-            patterns = (*digests[name].ignored, *digests[other].ignored)
-            is_ignored = any(fnmatchcase(f"route {network}", each) for each in patterns)
+            is_ignored = any(digests[each].ignores(f"route {network}") for each in (name, other))
             if is_ignored or (name, network) in reported or theirs is None:
                 continue
             if (defect := _defect(ours, theirs)) and not _is_split(tables[name], network):

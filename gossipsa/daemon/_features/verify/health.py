@@ -30,7 +30,7 @@ def drill_reasons(status: GatewayStatus) -> Iterator[Reason]:
 
 def _failure(drill: DrillResult) -> str:
     subject = "its drill" if drill.dropped_by else f"the drill through {drill.standby}"
-    return f"{subject} failed at step {drill.step}: {drill.cause}"
+    return f"{subject} for {drill.pool} failed at step {drill.step}: {drill.cause}"
 
 
 def _unanswered(status: GatewayStatus) -> Reason:

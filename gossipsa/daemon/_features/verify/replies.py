@@ -91,7 +91,7 @@ class ReplyWatch:
             self._is_suspicious = True
             self._excused |= starved
         steady = set.intersection(*self._earlier)
-        if steady and not any(self._received[spi] for spi in steady):
+        if 2 * sum(not self._received[spi] for spi in steady) > len(steady):
             # Their packets may be dropped before they are decrypted, or go to another host.
             self._is_suspicious = True
         # The window in which an outage begins has too few packets to count.

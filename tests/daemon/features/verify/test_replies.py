@@ -51,6 +51,12 @@ def test_an_outage_calls_for_one_drill_at_once(before_s, traffic, errors, certai
     assert gateway.watch.has_replies(gateway.now_s)
 
 
+def test_an_outage_of_one_address_family_calls_for_a_drill():
+    gateway = Gateway()
+    gateway.run({**BOTH_WAYS, 3: (5, 5)}, 20)
+    assert len(gateway.run({3: (5, 5)}, 60)) == 1
+
+
 def test_a_minority_without_replies_is_normal():
     assert not Gateway().run({**BOTH_WAYS, 3: (50, 0)}, 600, errors=1)
 
