@@ -86,7 +86,7 @@ def test_an_intended_difference_is_no_fault():
 
 
 def test_an_exhausted_pool_is_shown_everywhere_but_stops_only_a_move_that_makes_it_worse():
-    full = (PoolStatus(name="p", addresses="10.9.0.0/30", size=2, leases=2, reserving=True),)
+    full = (PoolStatus(name="p", size=2, leases=2),)
     status = replace(STATUS, **reported(pools=full))
     assert assess(status).state == "degraded"
     assert not judged_stop(STOP, status).safe
