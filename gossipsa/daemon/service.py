@@ -283,7 +283,7 @@ class Service:
             tell=self._tell,
             report=self._report,
             findings=lambda: self._examiner.findings,
-            examine=self._examiner.note_change,
+            examine=self._examiner.note_outage,
             accused=self._faults.accused,
             owned=self._owned,
             kernel=self._kernel,

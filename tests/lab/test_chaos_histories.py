@@ -7,6 +7,7 @@ import pytest
 from tests.lab.acceptance.chaos.cells import LAYOUTS, chains
 from tests.lab.acceptance.chaos.draw import MESHES, draw
 from tests.lab.acceptance.chaos.history import ACTIONS, FIXED, MEETING, History, HistoryError
+from tests.lab.acceptance.chaos.mistakes import playable_mistakes
 from tests.lab.acceptance.manual import DOCS
 from tests.lab.acceptance.matrix.faults import FAULTS, cells_of
 
@@ -29,6 +30,11 @@ def test_every_action_is_drawn():
     steps = draw(1, clients=8, faults=400, mesh="mixed").steps
     assert {each.verb for each in steps} >= {*ACTIONS, "reload", "failback", "upgrade"}
     assert {each.meets.verb for each in steps if each.meets} == set(MEETING)
+
+
+def test_every_mistake_is_drawn():
+    steps = draw(1, clients=2, faults=600, mesh="pair").steps
+    assert {each.arguments[0] for each in steps if each.verb == "mistake"} == set(playable_mistakes("pair"))
 
 
 def test_some_seeds_run_without_the_slowdown_and_so_do_their_excerpts():

@@ -17,7 +17,17 @@ from tests.lab.acceptance.chaos.history import History
 from tests.lab.acceptance.chaos.judge import UNTIMED, exceptions, timeline, violations
 from tests.lab.acceptance.chaos.predictions import Prediction, Result
 from tests.lab.acceptance.chaos.probes import DOWN, UP, missed_spans
-from tests.lab.acceptance.chaos.record import Check, ClientView, Lag, Played, Record, Served, Session
+from tests.lab.acceptance.chaos.record import (
+    Answers,
+    Check,
+    ClientView,
+    Lag,
+    Played,
+    Record,
+    Served,
+    Session,
+    Watch,
+)
 from tests.lab.acceptance.matrix.mesh import HEALTHY, OFF, Status
 from tests.lab.scenario_job import REPOSITORY
 
@@ -202,3 +212,35 @@ def test_a_receiver_may_wait_only_for_its_next_packet_after_a_failure(fault, is_
 @pytest.mark.parametrize("limit", LIMITS)
 def test_the_readme_states_each_limit(limit):
     assert limit in (REPOSITORY / "README.md").read_text()
+
+
+def _mistake(lag, **answers):
+    (step,) = History("client phone\nmistake firewall-drop.owner").steps
+    played = Played(step, 100, 160, answers=Answers(returns_s=143, text="NOT SAFE", **answers))
+    record = replace(GOOD, steps=[played], lags=[Lag("phone", UP, *lag, lag[1] - lag[0])])
+    return [each.text for each in violations(record)]
+
+
+def test_a_mistake_excuses_an_outage_only_until_it_is_undone():
+    assert not _mistake((100, 142), struck=["phone"])
+    assert _mistake((100, 150), struck=["phone"])
+    assert _mistake((100, 101))
+
+
+def test_a_stop_that_was_called_safe_must_cost_nothing():
+    stop = {"is_safe": True, "stop_began_s": 110, "stop_ended_s": 112, "rescued": ["phone"]}
+    assert not _mistake((110, 110.5), **stop)
+    assert _mistake((110, 140), **stop)
+    assert not _mistake((100, 112), struck=["phone"], **stop)
+    assert _mistake((100, 140), struck=["phone"], **stop)
+    assert "a new client has no service" in _mistake((110, 110.5), is_turned_away=True, **stop)[0]
+
+
+def test_an_outage_of_all_clients_must_be_reported():
+    def judged(**watch):
+        return _mistake((100, 140), struck=["phone"], watches=[Watch(began_s=100, ended_s=130, **watch)])
+
+    assert "no traffic for 30 s" in judged(senders=["phone"])[0]
+    assert not judged(senders=["phone"], is_reported=True)
+    assert not judged(senders=["phone", "served"])
+    assert "reports health" in _mistake((100, 140), struck=["phone"], is_healthy=True)[0]

@@ -19,6 +19,8 @@ _PROBLEM_INTERVAL_S = 120.0
 """The interval while a problem persists."""
 _GAP_S = 30.0
 """The shortest interval between scheduled examinations. A new problem is examined again after it."""
+_OUTAGE_GAP_S = 15.0
+"""Replaces `_GAP_S` when clients may have lost their traffic."""
 _SETTLE_S = 5.0
 """Gives a charon that has just started time to load its connections."""
 _BUSY_POLL_S = 5.0
@@ -49,7 +51,7 @@ class Examiner:
         self._last: Examination | None = None
         self._last_s = self._stale_s = 0.0
         self._is_busy = is_busy
-        self._interval_s = _INTERVAL_S
+        self._interval_s, self._gap_s = _INTERVAL_S, _GAP_S
         self._settled_s = math.inf
         """When the latest change can be examined; infinite if there is none left to examine."""
         self._rescheduled = trio.Event()
@@ -67,6 +69,11 @@ class Examiner:
     def note_change(self) -> None:
         """Schedule an examination, because something has happened that can change its result."""
         self._settled_s = trio.current_time() + _SETTLE_S
+        self._rescheduled.set()
+
+    def note_outage(self) -> None:
+        """Schedule an examination sooner, because clients may have lost their traffic."""
+        self._settled_s, self._gap_s = trio.current_time(), _OUTAGE_GAP_S
         self._rescheduled.set()
 
     async def run(self) -> None:
@@ -92,7 +99,7 @@ class Examiner:
         if any((each.check, each.severity) == (Check.CHARON, "problem") for each in self.findings):
             # charon may be back, and the gateway stays critical until it is examined.
             return min(self._last_s + self._interval_s, max(self._settled_s, self._stale_s + _FRESH_S))
-        return max(self._last_s + _GAP_S, min(self._last_s + self._interval_s, self._settled_s))
+        return max(self._last_s + self._gap_s, min(self._last_s + self._interval_s, self._settled_s))
 
     async def recent(self, age_max_s: float) -> Examination | None:
         """For a daemon's query, which must not slow down a takeover or a start. None before the first."""
@@ -106,7 +113,7 @@ class Examiner:
             begun_s = trio.current_time()
             if self._last is None or begun_s > self._stale_s:
                 if self._settled_s <= begun_s:
-                    self._settled_s = math.inf
+                    self._settled_s, self._gap_s = math.inf, _GAP_S
                 look = partial(_examine, self._configuration())
                 before, self._last = set(self.findings), await trio.to_thread.run_sync(look)
                 self._last_s = trio.current_time()

@@ -85,6 +85,18 @@ class _Session:
     watching: trio.CancelScope = field(default_factory=trio.CancelScope)
     ended: trio.Event = field(default_factory=trio.Event)
 
+    def may_get_errors(self) -> bool:
+        """True if an ICMP error may still answer a request.
+
+        One that waits for a dead next hop gets it seconds later, even if a repaired route has carried others.
+        """
+        counts = {key: each.count for key, each in self.sightings.items() if not each.is_large}
+        is_waiting = any(
+            stage is Stage.REQUEST_IN and count > counts.get((Stage.REQUEST_OUT, probe), 0)
+            for (stage, probe), count in counts.items()
+        )
+        return self.begun.is_set() and (is_waiting or not self.is_answered)
+
     def note(
         self, stage: Stage, probe: Probe, interface: str, address: IpAddress, next_hop: IpAddress | None
     ) -> None:
@@ -199,7 +211,7 @@ class Participant:
                 kernel.blocking(
                     request.address,
                     lifetime_s=request.lifetime_s,
-                    is_answered=lambda: session.is_answered or not session.begun.is_set(),
+                    is_answered=lambda: not session.may_get_errors(),
                 ),
             ):
                 if isinstance(request, Carry):

@@ -10,9 +10,9 @@ import pytest
 import trio
 
 from gossipsa.backends.kernel.xfrm.kernel import XfrmSettings, open_xfrm_kernel
-from gossipsa.daemon._features.verify.messages import Watch
-from gossipsa.daemon._features.verify.packets import TOKENS
-from gossipsa.daemon._features.verify.participant import Participant
+from gossipsa.daemon._features.verify.messages import Stage, Watch
+from gossipsa.daemon._features.verify.packets import TOKENS, Probe
+from gossipsa.daemon._features.verify.participant import Participant, _Session
 
 OWN, LEASABLE, MULTICAST, RESERVED = "192.0.2.10", "10.99.2.7", "224.0.0.5", "10.99.1.0"
 
@@ -38,6 +38,15 @@ def test_watching_blocks_only_an_unused_address(tmp_path):
     command = ["unshare", "--net", sys.executable, "-m", __name__]
     policies = subprocess.check_output(command, env=os.environ | files, text=True)
     assert [each for each in (OWN, LEASABLE, MULTICAST, RESERVED) if f"{each}/32" in policies] == [RESERVED]
+
+
+@pytest.mark.parametrize(("left", "lingers"), [(3, False), (1, True)])
+def test_the_block_outlasts_a_drill_whose_first_requests_still_wait_for_a_next_hop(left, lingers):
+    session = _Session(owner="a", request=None, is_answered=True)
+    session.begun.set()
+    for stage in [Stage.REQUEST_IN] * 3 + [Stage.REQUEST_OUT] * left:
+        session.note(stage, Probe(0), "eth0", ip_address(RESERVED), None)
+    assert session.may_get_errors() == lingers
 
 
 if __name__ == "__main__":

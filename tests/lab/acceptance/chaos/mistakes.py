@@ -4,6 +4,7 @@ import dataclasses
 from collections.abc import Iterator, Sequence
 
 from tests.lab.acceptance.gateway import Gateway
+from tests.lab.acceptance.matrix.damage import no_clear_text
 from tests.lab.acceptance.matrix.faults import OWNER, STANDBY
 from tests.lab.acceptance.matrix.injections import INNER, Injection, typed
 from tests.lab.acceptance.matrix.mesh import Mesh
@@ -63,6 +64,17 @@ def _wrong_route(mesh: Mesh, victim: Gateway) -> Iterator[None]:
     _restore_routes(victim)
 
 
+def _behind_firewall(injection: Injection) -> Injection:
+    """Without the manual's rule, clients' packets would follow the default route, as on a plain gateway."""
+
+    def inject(mesh: Mesh, victim: Gateway) -> Iterator[None]:
+        shell(no_clear_text("-A"), namespace=victim.name)
+        yield from injection(mesh, victim)
+        shell(no_clear_text("-D"), namespace=victim.name)
+
+    return inject
+
+
 def _lost_route(mesh: Mesh, victim: Gateway) -> Iterator[None]:
     ip(victim.name, "route del 10.0.0.0/16")
     yield
@@ -82,11 +94,11 @@ def _missing_key(mesh: Mesh, victim: Gateway) -> Iterator[None]:
     saved = {file: file.read_bytes() for file in keys}
     for file in keys:
         file.unlink()
-    mesh.type(victim, "swanctl --load-creds --clear --noprompt >/dev/null")
+    mesh.type(victim, "swanctl --load-creds --clear --noprompt >/dev/null 2>&1")
     yield
     for file, key in saved.items():
         file.write_bytes(key)
-    mesh.type(victim, "swanctl --load-creds --noprompt >/dev/null")
+    mesh.type(victim, "swanctl --load-creds --noprompt >/dev/null 2>&1")
 
 
 def _missing_interface(mesh: Mesh, victim: Gateway) -> Iterator[None]:
@@ -107,11 +119,10 @@ MISTAKES = {
     "firewall-drop": Mistake(_firewall("DROP"), layouts=_EVERYWHERE),
     "firewall-reject": Mistake(_firewall("REJECT")),
     "wrong-route": Mistake(_wrong_route),
-    # On a gateway with clients, their packets would follow the default route, as on a plain gateway.
-    "lost-route": Mistake(_lost_route, roles=[STANDBY], layouts=["pair"], can_be_forced=False),
+    "lost-route": Mistake(_behind_firewall(_lost_route)),
     "stale-route": Mistake(_stale_route, roles=[OWNER], cuts_traffic=False),
     "missing-key": Mistake(_missing_key, cuts_traffic=False),
-    "missing-interface": Mistake(_missing_interface, can_be_forced=False),
+    "missing-interface": Mistake(_behind_firewall(_missing_interface), can_be_forced=False),
     "keepalived": Mistake(_keepalived, cuts_all=True, can_be_forced=False, returns_s=30.0),
 }
 
