@@ -8,9 +8,9 @@ of it ask again, so that a lost notice or an earlier release cannot leave an ala
 from __future__ import annotations
 
 import math
-from collections.abc import Awaitable, Callable, Collection, Mapping
+from collections.abc import Awaitable, Callable, Collection, Iterable, Mapping
 from dataclasses import dataclass
-from typing import Any, Protocol
+from typing import Any, NamedTuple, Protocol
 
 import trio
 from msgspec.structs import replace
@@ -51,6 +51,13 @@ class _Account:
     accused: frozenset[GatewayName] = frozenset()
 
 
+class _Own(NamedTuple):
+    """What calls for a notice when it changes. It leaves out causes, whose text may differ each time."""
+
+    faults: frozenset[tuple[str, Check, str]] = frozenset()
+    digest: GatewayDigest | None = None
+
+
 class MeshFaults:
     """The source of `GatewayStatus.faults`.
 
@@ -87,6 +94,8 @@ class MeshFaults:
         self._noticed: set[GatewayName] = set()
         self._told: dict[GatewayName, bytes] = {}
         """The instances that have been sent the latest notice."""
+        self._own = _Own()
+        self._asked_s = self._faulty_s = math.inf
         self._wake = trio.Event()
 
     def faults(self) -> tuple[Fault, ...]:
@@ -129,49 +138,67 @@ class MeshFaults:
 
     async def run(self) -> None:
         """Send notices, and ask the other gateways, until cancelled."""
-        told: object = self._news()
-        asked_s, faulty_s = trio.current_time(), math.inf
+        self._asked_s = trio.current_time()
         while True:
             await trio.sleep(_GAP_S)
             with trio.move_on_after(_LOOK_S):
                 await self._wake.wait()
-            self._wake, now_s = trio.Event(), trio.current_time()
+            self._wake = trio.Event()
             with RequestBoundary("exchange of faults", self._report):
-                news, noticed, self._noticed = self._news(), self._noticed, set()
-                faulty_s = min(faulty_s, now_s) if news[0] or self.faults() else math.inf
-                round_s = _round_s(now_s - faulty_s)
-                is_new, told = news != told, news
-                if is_new or now_s >= asked_s + round_s:
-                    asked_s = now_s
-                    self._told.clear()
-                    # This comes before the notice, so that the neighbours compare fresh results too.
-                    await self._fetch({*noticed, *self._neighbours()}, _FRESH_S if is_new else round_s // 2)
-                elif noticed:
-                    await self._fetch(noticed, _ANY_AGE_S)
-                if is_new or news[0]:
-                    await self._notify()
+                await self._exchange()
                 before = self._of_addresses
                 self._of_addresses = {each.gateway for each in self.faults() if each.check is Check.ADDRESSES}
                 if before - self._of_addresses:
                     self._ended()
 
-    def _news(self) -> tuple[frozenset[object], GatewayDigest | None]:
-        """What calls for a notice when it changes. It leaves out causes, whose text may differ each time."""
+    async def _exchange(self) -> None:
+        now_s, before, own = trio.current_time(), self._own, self._look_at_self()
+        self._own, noticed, self._noticed = own, self._noticed, set()
+        self._faulty_s = min(self._faulty_s, now_s) if own.faults or self.faults() else math.inf
+        round_s = _round_s(now_s - self._faulty_s)
+        if own != before:
+            # This comes before the notice, so that the neighbours compare fresh results too.
+            await self._fetch({*noticed, *self._neighbours(), *self._reporters()}, _FRESH_S)
+        elif now_s >= self._asked_s + round_s:
+            # A gateway that has found a fault by itself also checks it again by itself.
+            others = self._neighbours() if self._compared or round_s == _ROUND_S else ()
+            await self._fetch(
+                {*noticed, *others, *self._reporters()},
+                round_s // 2 if self._compared or own.faults else _ANY_AGE_S,
+            )
+        elif noticed:
+            await self._fetch(noticed, _ANY_AGE_S)
+        if own != before or now_s >= self._asked_s + round_s:
+            self._asked_s = now_s
+            self._told.clear()
+        if own.faults or before.faults:
+            await self._notify(self._peers())
+        elif own != before:
+            await self._notify(self._neighbours())
+
+    def _look_at_self(self) -> _Own:
         faults, examination = own_faults(self._status()), self._examination()
         kinds = frozenset((each.condition, each.check, each.gateway) for each in faults)
-        return kinds, None if examination is None else replace(examination.digest, unix_s=0.0)
+        return _Own(kinds, None if examination is None else replace(examination.digest, unix_s=0.0))
 
-    async def _notify(self) -> None:
-        for name, can_answer in self._inspection.live_peers():
-            instance = self._inspection.instance(name)
-            if can_answer and instance is not None and self._told.get(name) != instance.boot:
+    async def _notify(self, names: Iterable[GatewayName]) -> None:
+        for name in names:
+            if (instance := self._inspection.instance(name)) and self._told.get(name) != instance.boot:
                 self._told[name] = instance.boot
                 await self._tell(SayToGateway(to=name, message=AskGateway(number=0, topic=TOPIC)))
 
-    async def _fetch(self, names: Collection[GatewayName], age_max_s: int) -> None:
+    async def _fetch(self, names: set[GatewayName], age_max_s: int) -> None:
         if self._examination() is not None:
-            await self._ask("doctor", self._neighbours() & set(names), age_max_s=age_max_s)
-        await self._ask("status", {*names, *(name for name, it in self._current().items() if it.faults)})
+            await self._ask("doctor", self._neighbours() & names, age_max_s=age_max_s)
+        await self._ask("status", names)
+
+    def _reporters(self) -> set[GatewayName]:
+        return {name for name, each in self._current().items() if each.faults}
+
+    def _peers(self) -> list[GatewayName]:
+        """The live gateways that can be asked, nearest first."""
+        inspection = self._inspection
+        return [name for name, able in inspection.live_peers() if able and inspection.serves_clients(name)]
 
     async def _compare(self) -> None:
         async with self._comparing:
@@ -198,8 +225,7 @@ class MeshFaults:
         """The gateways that are compared: the standbys, those compared before, and then the nearest."""
         inspection = self._inspection
         carried = inspection.rehearsal.carried if inspection.rehearsal is not None else {}
-        names = [name for name, able in inspection.live_peers() if able and inspection.serves_clients(name)]
-        names.sort(key=lambda name: (name not in carried, name not in self._compared_with))
+        names = sorted(self._peers(), key=lambda name: (name not in carried, name not in self._compared_with))
         return set(names[:_NEIGHBOURS_MAX])
 
     def _account(self, name: GatewayName) -> _Account | None:

@@ -16,6 +16,7 @@ from gossipsa.core.inspection import Inspection
 from gossipsa.core.model.effects import Report
 from gossipsa.core.model.inputs import DrillsFailed, Input
 from gossipsa.daemon._features.arrivals.links import connected_networks
+from gossipsa.daemon._features.verify.carriers import Carriers
 from gossipsa.daemon._features.verify.diagnosis import with_blame
 from gossipsa.daemon._features.verify.drills import RUN_S, Drills, Standby
 from gossipsa.daemon._features.verify.exchange import TOO_OLD, Exchange
@@ -34,7 +35,6 @@ from gossipsa.examination import named
 from gossipsa.identifiers import Endpoint, GatewayName, IpNetwork
 from gossipsa.status import DrillResult, Verification
 
-_STANDBYS_MAX = 8
 _OWNERS_AT_ONCE = 8
 _LOOK_S = 1.0
 _MOVED_S = 1.5
@@ -87,6 +87,7 @@ class Verifier:
         self.replies = ReplyWatch(count_icmp_errors)
         self._running = trio.Lock()
         self._schedule = Schedule()
+        self._carriers = Carriers(inspection, self._schedule.has_result)
         self._networks: dict[str, tuple[IpNetwork, ...]] = {}
         """By pool."""
         self._demoted: frozenset[GatewayName] = frozenset()
@@ -105,7 +106,7 @@ class Verifier:
         """
         if not self._configuration().verify.targets:
             return ()
-        standbys = self._standbys()
+        standbys = self._carriers.standbys()
         found = [
             each
             for each in self._schedule.results((self._own, *standbys), trio.current_time())
@@ -127,7 +128,7 @@ class Verifier:
             return self.replies.unanswered(now_s, only_certain=False)
         count = self.replies.unanswered(now_s, only_certain=True)
         # One client may only be talking to a host that is down.
-        return 0 if count == 1 and "works" in outcomes and self._player() else count
+        return 0 if count == 1 and "works" in outcomes and self._carriers.player() else count
 
     def note_move(self, *, is_address: bool) -> None:
         """An address or a client has arrived or left. Single clients can keep doing so for a long time."""
@@ -174,20 +175,20 @@ class Verifier:
         if not (request.targets or self._configuration().verify.targets):
             remedy = "run `gossipsa verify ADDRESS`, or set `[verify] targets` there and reload"
             return Refusal(objection=Objection.CANNOT_TEST, cause="has no targets", remedy=remedy)
-        if not self._standbys():
+        if not self._carriers.standbys():
             return _NO_STANDBY
         return Results(results=tuple(await self._run_now(request.targets)))
 
     async def _play(self, owner: GatewayName, request: Play) -> Answer:
         """This takes no lock, because two gateways may ask each other at the same time."""
         pools, settings = requested(request, self._configuration().verify)
-        if not pools or owner not in (standbys := self._standbys(first=owner)):
+        if not pools or owner not in (standbys := self._carriers.standbys(first=owner)):
             return _NO_STANDBY
         return Results(results=tuple(await self._drills(settings, standbys, only=(owner,)).run(pools)))
 
     async def _run_now(self, targets: tuple[Endpoint, ...]) -> list[DrillResult]:
         async with self._running:
-            configured, names = self._configuration().verify, list(self._standbys())
+            configured, names = self._configuration().verify, list(self._carriers.standbys())
             if targets not in ((), configured.targets):
                 settings = dataclasses.replace(configured, targets=targets)
                 return await self._test_standbys(await self._pools(), settings, names, is_obsolete=bool)
@@ -197,11 +198,11 @@ class Verifier:
             return list(self.results())
 
     async def _run_due(self, names: Sequence[GatewayName]) -> None:
-        """A move or a gateway's stop during a drill makes its result meaningless. A command goes first."""
-        situation = self._situation()
+        """Run scheduled drills. They yield to a change in the mesh, and to a command."""
+        situation = self._carriers.situation()
 
         def is_obsolete() -> bool:
-            return self._situation() != situation or bool(self._running.statistics().tasks_waiting)
+            return self._carriers.situation() != situation or bool(self._running.statistics().tasks_waiting)
 
         self._schedule.postpone(names, trio.current_time())
         async with self._running:
@@ -217,13 +218,13 @@ class Verifier:
         results: list[DrillResult] = []
 
         async def test(some: Collection[GatewayName]) -> None:
-            if self._own in some and (player := self._player()):
+            if self._own in some and (player := self._carriers.player()):
                 path = partial(drill_own_path, self._exchange, pools, settings, own=self._own, player=player)
                 results.extend(await path(is_obsolete=is_obsolete))
             results.extend(await self._test_standbys(pools, settings, some, is_obsolete=is_obsolete))
 
         await test(names)
-        for control in (each for each in self._testable() if each not in names):
+        for control in (each for each in self._carriers.testable() if each not in names):
             if any(each.outcome == "failed" and not _has_control(each, results) for each in results):
                 await test([control])
         return with_blame(results) if settings == self._configuration().verify else []
@@ -236,9 +237,9 @@ class Verifier:
         *,
         is_obsolete: Callable[[], bool],
     ) -> list[DrillResult]:
-        results = await self._drills(settings, self._standbys(), only=names, is_obsolete=is_obsolete).run(
-            pools
-        )
+        results = await self._drills(
+            settings, self._carriers.standbys(), only=names, is_obsolete=is_obsolete
+        ).run(pools)
         if results and (sites := self._inspection.site_connections()):
             note = f"the paths of these site-to-site tunnels were not tested: {named(sites)}"
             results = [replace(each, notes=(*each.notes, note)) for each in results]
@@ -291,7 +292,7 @@ class Verifier:
             await self._tell(DrillsFailed(gateways=demoted))
 
     async def _follow_schedule(self) -> None:
-        situation, accused, was_answered = self._situation(), self._accused(), False
+        situation, accused, was_answered = self._carriers.situation(), self._accused(), False
         while True:
             await trio.sleep(random.uniform(0.8, 1.2) * _LOOK_S)
             now_s, schedule = trio.current_time(), self._schedule
@@ -301,55 +302,22 @@ class Verifier:
                 self._examine()
             schedule.hurry(accused ^ (accused := self._accused()), now_s)
             has_recovered = was_answered < (was_answered := self.replies.has_replies(now_s))
-            if situation != (situation := self._situation()) or has_recovered:
+            if situation != (situation := self._carriers.situation()) or has_recovered:
                 schedule.hurry_lost(now_s + _MOVED_S)
-            if was_answered and not self._player():
+            if was_answered and not self._carriers.player():
                 # No drill can end the alarm.
                 schedule.forget(self._own)
             await self._publish()
             is_stopping = DrainReason.STOPPING in self._inspection.drain_reasons
             if self._is_busy() or is_stopping or self._running.locked():
                 continue
-            if names := schedule.due(self._testable(), now_s):
+            if names := schedule.due(self._carriers.testable(), now_s):
                 with RequestBoundary("scheduled drill", self._report):
                     await self._run_due(names)
 
     def _follow(self) -> None:
-        boots = {self._own: b"", **{name: each.boot for name, each in self._standbys().items()}}
+        boots = {self._own: b"", **{name: each.boot for name, each in self._carriers.standbys().items()}}
         self._schedule.follow(boots, self._configuration().verify, trio.current_time())
-
-    def _situation(self) -> object:
-        inspection, standbys = self._inspection, self._standbys()
-        boots = {name: each.boot for name, each in standbys.items()}
-        in_service = inspection.move_targets() & standbys.keys()
-        return boots, in_service, inspection.address_holders(), inspection.drain_reasons
-
-    def _testable(self) -> list[GatewayName]:
-        """A gateway that is out of service is tested when it is back, unless it has never been."""
-        in_service = self._inspection.move_targets()
-        if not self._inspection.is_faulty and self._player():
-            in_service.add(self._own)
-        is_new = [name for name in self._standbys() if not self._schedule.has_result(name)]
-        return [name for name in (self._own, *self._standbys()) if name in in_service or name in is_new]
-
-    def _player(self) -> GatewayName | None:
-        """The gateway that plays the synthetic client for this gateway's own path."""
-        in_service = self._inspection.move_targets()
-        able = [name for name, each in self._standbys().items() if each.can_answer]
-        return min(able, key=lambda name: name not in in_service, default=None)
-
-    def _standbys(self, first: str = "") -> dict[GatewayName, Standby]:
-        """The gateways that would get clients now, those that have been tested, and then the nearest."""
-        inspection, has_result = self._inspection, self._schedule.has_result
-        carried = inspection.rehearsal.carried if inspection.rehearsal is not None else {}
-        standbys: dict[GatewayName, Standby] = {}
-        for name, can_answer in sorted(
-            inspection.live_peers(),
-            key=lambda it: (it[0] != first, it[0] not in carried, not has_result(it[0])),
-        ):
-            if len(standbys) < _STANDBYS_MAX and (found := inspection.standby(name)) is not None:
-                standbys[name] = Standby(boot=found[0].boot, addresses=found[1], can_answer=can_answer)
-        return standbys
 
 
 def _has_control(failed: DrillResult, results: Sequence[DrillResult]) -> bool:
