@@ -9,9 +9,11 @@ from __future__ import annotations
 import errno
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from contextlib import suppress
+from ipaddress import ip_network
 
 import trio
 
+from gossipsa.backends._netlink.addresses import AddressEntry
 from gossipsa.backends.addresses._devices import HostDevices, device_name, has_device
 from gossipsa.backends.addresses._group_routes import GROUP_PROTOCOL, GroupRoutes
 from gossipsa.backends.addresses._groups import AddressGroup, GroupRoute, Member
@@ -155,7 +157,12 @@ class LanBackend:
     ) -> None:
         """Add what follows the first address. With `again`, also announce what is already there."""
         first, *others = group.members
-        problems = []
+        problems = [
+            f"{each.address} cannot leave this host, which has no other address in {each.network}; add one"
+            for member in group.members
+            for each in host.placed(member)
+            if not _is_removable(each, member, host)
+        ]
         for member in others:
             if entries := host.placed(member):
                 self._devices[member] = device_name(entries[-1].interface)
@@ -183,8 +190,17 @@ class LanBackend:
         for member in reversed(group.members):
             self._devices.pop(member, None)
             for entry in host.placed(member):
-                if is_floating(entry.metric) or entry.prefix_bits == member.prefix_bits:
+                if _is_removable(entry, member, host):
                     await self._host.delete(entry)
+
+
+def _is_removable(entry: AddressEntry, member: Member, host: HostDevices) -> bool:
+    """False for an address of the host's own configuration, if the host would lose its subnet with it."""
+    is_ours = is_floating(entry.metric) or entry.prefix_bits in (
+        member.prefix_bits,
+        entry.address.max_prefixlen,
+    )
+    return is_ours or bool(host.carrying(ip_network(entry.address)))
 
 
 def _routes_of(

@@ -159,12 +159,14 @@ class AddressWatch:
                     await lan.remove_leftovers(gateway.addresses.is_elected)
                 except KernelError as error:
                     logger.warning("%s; it is in no group any more, so remove it with `ip`", error)
-            # keepalived adds a group's address with its prefix, and without gossipsa's metric.
-            grouped = {each.address for each in configuration.address_means.group}
+            # keepalived or the host's network configuration adds an address with its prefix, and without
+            # gossipsa's metric. A wider network in `takes` may contain the host's own addresses.
+            named = {each.address for each in configuration.address_means.group}
+            named.update(gateway.addresses.named if lan else ())
             return [
                 each.address
                 for each in await host.listed()
-                if is_floating(each.metric) or not each.has_network or each.address in grouped
+                if is_floating(each.metric) or not each.has_network or each.address in named
             ]
 
         return AddressHolder(

@@ -13,7 +13,8 @@ import trio
 
 from gossipsa.backends.addresses.host import METRIC_FIRST
 from gossipsa.cli._setup.host_state import present_addresses
-from gossipsa.core.model.inputs import AddressesFound, AddressesThere
+from gossipsa.core.model.effects import LeaveAddress
+from gossipsa.core.model.inputs import AddressesFound, AddressesThere, AddressLeft
 from gossipsa.daemon._addresses.address_watch import AddressWatch
 from gossipsa.daemon.config import load_configuration
 from gossipsa.errors import ConfigurationError
@@ -127,6 +128,44 @@ def test_a_renumbered_linked_address_leaves_the_holder_inside(tmp_path):
     assert present_addresses() & {service, old, new} == {service, new}
 
 
+@inside
+@pytest.mark.usefixtures("host")
+@pytest.mark.parametrize("has_other", [True, False])
+def test_an_address_from_the_network_configuration_is_held_inside(tmp_path, has_other):
+    service, linked = ip_address(PRIVATE), ip_address("10.0.0.100")
+    if not has_other:
+        ip(f"address delete {SECONDARY}/24 dev eth0")
+    table = f'[addresses]\nown = ["{service}"]\nlinked = {{ "{service}" = ["{linked}"] }}'
+    configuration = load(tmp_path, SECONDARY, SECONDARY, table)
+
+    async def main():
+        tell, told = trio.open_memory_channel(99)
+        repairs = []
+
+        async def keep(repair):
+            repairs.append(repair)
+
+        with trio.fail_after(20):
+            async with trio.open_nursery() as nursery:
+                watch = AddressWatch(configuration, None, tell=tell.send, keep=keep)
+                await watch.start(nursery)
+                while not isinstance(found := await told.receive(), AddressesThere):
+                    pass
+                assert found.addresses == (service,)
+                while linked not in await trio.to_thread.run_sync(present_addresses):  # noqa: ASYNC110
+                    await trio.sleep(0.1)
+                repaired = await repairs[0]()
+                watch.hold(LeaveAddress(address=service))
+                while not isinstance(await told.receive(), AddressLeft):
+                    pass
+                nursery.cancel_scope.cancel()
+        return repaired.problem
+
+    assert ("cannot leave this host" in trio.run(main)) != has_other
+    assert (service in present_addresses()) != has_other
+    ip("route get 198.51.100.1")
+
+
 @pytest.mark.parametrize(
     ("ike", "complaint"),
     [
@@ -147,4 +186,4 @@ def test_on_a_host_behind_a_nat():
         command, env={**os.environ, _INSIDE: "1"}, capture_output=True, text=True, check=False
     )
     assert done.returncode == 0, done.stdout
-    assert "13 passed" in done.stdout
+    assert "15 passed" in done.stdout
