@@ -1,5 +1,6 @@
 """What `gossipsa setup` makes of keepalived's configurations."""
 
+import re
 import tomllib
 
 import pytest
@@ -99,14 +100,31 @@ def test_routes_scripts_and_checks(gateway):
     assert made["track"]["ping"] == ["10.0.0.1"]
 
 
-def test_script_that_restarts_strongswan_is_never_copied(gateway):
-    gateway.write("notify", f"{RESTARTS}move-elastic-ip\n")
+@pytest.mark.parametrize(
+    "text",
+    [
+        RESTARTS,
+        f"{RESTARTS}move-elastic-ip\n",
+        "UNIT=strongswan\nsystemctl restart $UNIT",
+        "if [ $3 = MASTER ]; then verb=restart; else verb=stop; fi\nsystemctl $verb strongswan",
+        "for unit in bird strongswan; do\n systemctl restart $unit\ndone",
+    ],
+)
+@pytest.mark.parametrize("command", ["%s", "/bin/sh -e %s", "/bin/sh -c '%s MASTER'"])
+def test_script_that_restarts_strongswan_is_never_copied(gateway, text, command):
+    gateway.write("notify", text)
     (script := gateway.directory / "notify").chmod(0o755)
-    assert "does other things too" in refusal(gateway, outer(f"notify {script}"))
-    gateway.write("notify", RESTARTS)
-    assert "notify" not in translated(
-        gateway, outer(f"notify {script}; notify_fault \"/bin/sh -c 'ipsec stop'\"")
-    )
+    configuration = outer(f'notify "{command % script}"')
+    assert re.search(rf"{script}:\d mentions strongSwan", refusal(gateway, configuration))
+    assert "notify" not in translated(gateway, configuration, "--ignore-keepalived notify")
+
+
+def test_only_a_plain_command_for_strongswan_is_dropped_without_asking(gateway):
+    assert "its command mentions" in refusal(gateway, outer("notify_fault \"/bin/sh -c 'ipsec stop'\""))
+    gateway.write("notify", "#!/bin/sh\n# Leaves strongSwan alone.\nmove-elastic-ip\n")
+    (script := gateway.directory / "notify").chmod(0o755)
+    made = translated(gateway, outer(f'notify {script}; notify_backup "/bin/ipsec stop"'))
+    assert [each["command"] for each in made["notify"]] == [[str(script)]]
 
 
 @pytest.mark.parametrize(

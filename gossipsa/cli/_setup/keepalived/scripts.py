@@ -17,14 +17,11 @@ from gossipsa.cli._setup.keepalived.keywords import Losses
 from gossipsa.daemon.doctor._keepalived_conf import Statement
 
 _KEYWORDS = ("notify", "notify_master", "notify_backup", "notify_fault", "notify_stop")
-_STRONGSWAN = re.compile(r"(?i)\b(ipsec|strongswan(-\w+)?|swanctl|charon(-systemd)?)(\.service)?(?![\w./-])")
-_CONTROL = re.compile(r"\b((re)?start|stop|p?kill(all)?|up|down|initiate|terminate)\b| -[it]\b")
-_STRUCTURE = re.compile(r"^\s*(case\s.*?\sin\b|[^\s()]+\s*\)|then\b|else\b|(el)?if\b|\s)*")
-_IDLE = re.compile(
-    r"""$|(\S*/)?(logger|sleep|exit|esac|fi|set|true|test)\b|\[|\w+=\S*$|["']?[A-Z]+["']?$"""
-    r"|(\S*/)?echo\b[^>]*(>>.*|>&2)?$"
+_STRONGSWAN = re.compile(r"(?i)ipsec|strongswan|swanctl|charon")
+_ONLY_CONTROL = re.compile(
+    r"(\S*/)?(systemctl (re)?(start|stop) (strongswan[\w.-]*|ipsec(\.service)?)|ipsec (re)?(start|stop))"
 )
-"""A shell command that changes nothing but a log."""
+"""A command without a script, of which nothing else could be lost."""
 
 
 def notify_tables(root: Statement, vrrp: VrrpGroup, losses: Losses) -> Iterator[dict[str, Any]]:
@@ -53,34 +50,31 @@ def _command(line: Statement, losses: Losses) -> list[str] | None:
     if (program := shutil.which(name)) is None:
         losses.warnings.append(f"keepalived's {line.keyword} {name} is not copied: it is not executable.")
         return None
-    steps = _steps(line.name)
-    if not any(map(_controls_strongswan, steps)):
-        steps = [step for each in (program, *arguments[:1]) for step in _steps(_script_text(Path(each)))]
-    if not any(map(_controls_strongswan, steps)):
-        return [str(Path(program).absolute()), *arguments]
-    if all(map(_STRONGSWAN.search, steps)):
+    if _ONLY_CONTROL.fullmatch(line.name):
         losses.warnings.append(
-            f"keepalived's {line.keyword} {name} is not copied: it starts or stops strongSwan or tunnels. "
-            "charon now runs on all gateways, and the holder starts tunnels that have a start action."
+            f"keepalived's {line.keyword} {name} is not copied: it starts or stops strongSwan. charon now "
+            "runs on all gateways, and the holder starts tunnels that have a start action."
         )
-    else:
+        return None
+    if place := next(_mentions([program, *arguments]), None):
         losses.refuse(
             line.keyword,
             line,
-            f"{name} starts or stops strongSwan or its tunnels, which would end the sessions that have just "
-            "moved, but does other things too. Delete its lines for strongSwan",
+            f"{place} mentions strongSwan. Starting or stopping charon or its tunnels would end the "
+            "sessions that have just moved. To keep the rest of the script, delete what concerns strongSwan",
         )
-    return None
+        return None
+    return [str(Path(program).absolute()), *arguments]
 
 
-def _controls_strongswan(step: str) -> bool:
-    return bool(_STRONGSWAN.search(step) and _CONTROL.search(step))
-
-
-def _steps(script: str) -> list[str]:
-    """The commands of a shell script that may have an effect. This is a guess, not a parser."""
-    pieces = re.split(r"[\n;|]|&&", re.sub(r"(?m)(^|\s)#.*", "", script))
-    return [step for each in pieces if not _IDLE.match(step := _STRUCTURE.sub("", each).strip())]
+def _mentions(command: list[str]) -> Iterator[str]:
+    """Where a command or its scripts name strongSwan. Only the operator can tell what a script does there."""
+    for file in (Path(word) for each in command for word in (each, *each.split())):
+        for number, text in enumerate(_script_text(file).splitlines(), start=1):
+            if _STRONGSWAN.search(text) and not text.lstrip().startswith("#"):
+                yield f"{file}:{number}"
+    if any(_STRONGSWAN.search(Path(word).name) for each in command for word in each.split()):
+        yield "its command"
 
 
 def _script_text(file: Path) -> str:
