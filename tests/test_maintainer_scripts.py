@@ -8,6 +8,8 @@ from pathlib import Path
 
 import pytest
 
+from gossipsa.cli._setup.backup import Backup
+
 REPOSITORY = Path(__file__).parents[1]
 SYSTEMCTL = shutil.which("systemctl")
 
@@ -29,6 +31,16 @@ def run_script(root, name, *arguments):
     text = (REPOSITORY / "packaging/debian" / name).read_text()
     text = re.sub(r"(?<=[ =])/(run|usr|etc|var)/", rf"{root}/\1/", text)
     subprocess.run(["sh", "-c", text, name, *arguments], check=True)
+
+
+@pytest.mark.parametrize(("is_replaced", "is_active"), [(True, False), (True, True), (False, False)])
+def test_removal_warns_while_keepalived_is_still_off(root, capfd, is_replaced, is_active):
+    write_program(root / "systemctl", f'case "$*" in *is-active*) {str(is_active).lower()};; esac')
+    Backup(root / "etc/gossipsa/gossipsa.toml").note(replaced_keepalived=is_replaced, owes_test_move=True)
+    run_script(root, "control/prerm", "upgrade")
+    assert not capfd.readouterr().err
+    run_script(root, "control/prerm", "remove")
+    assert ("systemctl unmask keepalived" in capfd.readouterr().err) == (is_replaced and not is_active)
 
 
 @pytest.mark.skipif(not SYSTEMCTL, reason="needs systemctl")

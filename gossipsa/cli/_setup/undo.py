@@ -105,12 +105,17 @@ class Undo:
             raise GossipsaError(
                 f"the files are restored, but no systemd unit was found. Now {', and '.join(left)}"
             )
-        say(
-            "Setup is undone."
-            + ("" if self._backup.record.replaced_keepalived else " You can remove the package.")
-        )
+        say(*self._outcome())
         if self._status and self._others:
             say(f"If the mesh stays, run `gossipsa setup --revoke {self._status.name}` on {self._others[0]}.")
+
+    def _outcome(self) -> Iterator[str]:
+        if self._backup.record.replaced_keepalived:
+            yield f"The undo is not finished, so keep the package. {_KEEPALIVED_WAITS}"
+            return
+        yield "Setup is undone. You can remove the package."
+        if self._starts_keepalived and self._configuration:
+            yield "Run this command again on each gateway that was undone earlier, to start its keepalived."
 
     def _held(self) -> list[IpAddress]:
         """The groups that gossipsa, and not keepalived, has put on this host."""
