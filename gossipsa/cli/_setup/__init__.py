@@ -5,6 +5,7 @@ other hosts, `revocation` removes a gateway or the first gateway's authority, an
 The daemon knows nothing of this package.
 
 - Planning: `proposal` (options), `addresses`, `pools` (virtual IPs), `keepalived`, `strongswan_edits`.
+- Refusing harmful plans: `address_checks`, `own_address`, `charon_warnings`.
 - Applying: `terminal` asks for consent, `backup` writes the files, `switch_over` restarts the services.
 - Testing the result: `trial_move`, `verification`.
 - Going back: `undo_files` and `reversal` for files, `host_state` for addresses and guards.

@@ -12,7 +12,7 @@ import argparse
 import re
 import time
 from collections.abc import Iterator
-from contextlib import nullcontext
+from contextlib import nullcontext, suppress
 from dataclasses import replace
 from pathlib import Path
 
@@ -21,10 +21,12 @@ from gossipsa.cli._enrolment.enrol import extends, gateway_keys, key_obstacle, m
 from gossipsa.cli._enrolment.init import setup_options, wanted_labels
 from gossipsa.cli._enrolment.join import install_identity, wait_for_others
 from gossipsa.cli._setup import strongswan_edits
+from gossipsa.cli._setup.address_checks import AddressChecks, floating_members
 from gossipsa.cli._setup.address_plan import AddressPlan
 from gossipsa.cli._setup.addresses import require_devices, without_addresses
 from gossipsa.cli._setup.authority import create_mesh, keyring_of, own_key
 from gossipsa.cli._setup.backup import Backup
+from gossipsa.cli._setup.charon_warnings import failover_warnings, restart_warnings
 from gossipsa.cli._setup.host_state import held_groups
 from gossipsa.cli._setup.invitation import invite
 from gossipsa.cli._setup.keepalived import handover
@@ -36,6 +38,7 @@ from gossipsa.cli._setup.mesh import (
     status_of,
     wait_for_known_gateways,
 )
+from gossipsa.cli._setup.own_address import PAGE, require_free
 from gossipsa.cli._setup.pools import (
     Pools,
     choose_pools,
@@ -105,6 +108,8 @@ class GatewaySetup:
         survey = survey_host(self._options.vici)
         if can_write(self._config):
             _require_readable(survey)
+        # Planning needs a fixed address for the mesh.
+        require_free(survey, {*self._options.service_addresses, *self._linked})
         if self._identity is None:
             self._options = propose(survey, self._options, self._secret)
         self._why_ha = why_ha_pools(survey, self._options, self._secret.gateways if self._secret else {})
@@ -114,6 +119,7 @@ class GatewaySetup:
         mesh = examine_mesh(self._config)
         options = self._addresses.complete(survey, self._options, mesh)
         first_stage, planned = make_plan(survey, replace(options, pools={}))
+        doubts = self._check_addresses(survey, planned, mesh)
         if first_stage.files[0].is_changed:
             require_devices(planned)
         if is_deferred := handover.is_replaced(survey, planned) and self._controls_keepalived:
@@ -127,7 +133,7 @@ class GatewaySetup:
             self._shared = whole_pools(survey, self._options)
         plan, _ = self._plan(survey, mesh)
         changes = list(self._changes(survey, plan, planned))
-        say(*changes or ["Nothing to change."], *(f"warning: {each}" for each in plan.warnings))
+        say(*changes or ["Nothing to change."], *(f"warning: {each}" for each in (*plan.warnings, *doubts)))
         if (changes or self._arguments.dry_run) and not may_apply(self._arguments):
             return
         if self._identity is None and self._secret is not None:
@@ -149,6 +155,18 @@ class GatewaySetup:
             say(f"Failover is not verified yet: change the addresses on {others} in the same way.")
         else:
             verify_mesh(load_configuration(self._config), self._try_moves)
+
+    def _check_addresses(self, survey: HostSurvey, planned: Configuration, mesh: Mesh) -> list[str]:
+        """Returns warnings. Raises ConfigurationError."""
+        written = set()
+        # The options may be what makes the file valid.
+        with suppress(ConfigurationError):
+            written = {each.address for each in floating_members(load_configuration(self._config))}
+        return AddressChecks(survey, planned, mesh).check(
+            self._options,
+            settled=written if self._identity else set(),
+            expected=written | (self._secret.floating_addresses if self._secret else set()),
+        )
 
     def _try_moves(self) -> None:
         if self._arguments.move_addresses or self._backup.record.owes_test_move:
@@ -214,6 +232,10 @@ class GatewaySetup:
             yield f"the pools move to charon's ha plugin, because {self._why_ha}. See docs/pools.md."
         yield from self._addresses.warnings
         yield from (f"{each.cause}; {each.remedy}." for each in check_routing(planned))
+        if self._restarts:
+            yield from restart_warnings(survey)
+        if planned.charon is not None and (self._restarts or self._identity is None):
+            yield from failover_warnings(survey)
         if self._identity is not None:
             return
         if is_routed(planned) and not self._labels.site:
@@ -229,11 +251,9 @@ class GatewaySetup:
         if not planned.gateway.addresses.has_any:
             yield (
                 "without a service address, only clients that follow a redirect fail over. For Windows, "
-                "Apple and Android clients and those behind NAT, add --service-address ADDRESS."
+                "Apple and Android clients and those behind NAT, add --service-address ADDRESS. That can be "
+                f"the address that they use now: see {PAGE}."
             )
-        for address in (*self._options.service_addresses, *(each for _, each in self._options.linked)):
-            if survey.has_address(address) and not survey.keepalived.manages(address):
-                yield f"remove {address} from this host's network configuration: gossipsa manages it."
 
     def _changes(self, survey: HostSurvey, plan: Plan, planned: Configuration) -> Iterator[str]:
         name = self._labels.name

@@ -10,9 +10,10 @@ from contextlib import closing, suppress
 import trio
 
 from gossipsa.backends import services
+from gossipsa.backends._netlink.addresses import AddressEntry, list_addresses_blocking
 from gossipsa.backends.addresses._groups import Member
 from gossipsa.backends.addresses.backend import open_means
-from gossipsa.backends.addresses.host import HostAddresses
+from gossipsa.backends.addresses.host import HostAddresses, is_floating
 from gossipsa.backends.kernel.host_addresses import read_host_addresses
 from gossipsa.backends.kernel.xfrm.guard_tables import DEVICE, RULE_PRIORITY
 from gossipsa.cli._setup.terminal import say
@@ -27,6 +28,11 @@ _NOTIFY_UNIT = "gossipsa-notify.service"
 
 def present_addresses() -> set[IpAddress]:
     return {each.address for each in read_host_addresses(every=True)}
+
+
+def configured_addresses() -> list[AddressEntry]:
+    """The host's addresses, without those that gossipsa has added. Raises KernelError."""
+    return [each for each in list_addresses_blocking(timeout_s=5) if not is_floating(each.metric)]
 
 
 def held_groups(configuration: Configuration) -> list[IpAddress]:

@@ -11,13 +11,11 @@ from contextlib import suppress
 from dataclasses import replace
 from functools import cache, partial
 from ipaddress import ip_address, ip_network
-from typing import Any
 
 import trio
 
 from gossipsa._input.config_table import read_toml
 from gossipsa.backends._packets.hosts import check_ping
-from gossipsa.backends.addresses._groups import Member
 from gossipsa.backends.strongswan.charon_configuration import split_list
 from gossipsa.cli._setup.keepalived.translation import proposed_settings
 from gossipsa.cli._setup.secret import Setting, SetupSecret
@@ -67,16 +65,11 @@ def _unassigned(survey: HostSurvey, lans: list[IpNetwork]) -> tuple[IpAddress, .
 
 def _inherited(secret: SetupSecret | None, lans: list[IpNetwork]) -> list[Setting]:
     """The inviting gateway's settings, without service addresses that this host could not announce."""
-    settings = secret.settings if secret else ()
-    addresses: dict[str, Any] = {key: value for table, key, value in settings if table == "addresses"}
-    can_hold = addresses.get("by", "lan") != "lan"
-    with suppress(ValueError, TypeError, LookupError):
-        named = [ip_network(each)[0] for each in addresses.get("takes", ())]
-        named += (
-            Member.parse(text).address for each in addresses.get("group", ()) for text in each["addresses"]
-        )
-        can_hold |= any(each in lan for each in named for lan in lans)
-    return [each for each in settings if can_hold or each[0] != "addresses"]
+    if secret is None:
+        return []
+    is_lan = all(value == "lan" for *name, value in secret.settings if name == ["addresses", "by"])
+    can_hold = not is_lan or any(each in lan for each in secret.floating_addresses for lan in lans)
+    return [each for each in secret.settings if can_hold or each[0] != "addresses"]
 
 
 def _drill_targets(survey: HostSurvey, lans: list[IpNetwork]) -> list[str]:

@@ -3,11 +3,15 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
+from contextlib import suppress
 from dataclasses import dataclass
+from ipaddress import ip_address, ip_network
+from typing import Any
 
+from gossipsa.backends.addresses._groups import Member
 from gossipsa.cli.host_setup.pool_plan import parse_pool
 from gossipsa.cli.host_setup.toml_edit import TomlValue, parse_setting, toml_text
-from gossipsa.identifiers import IpNetwork
+from gossipsa.identifiers import IpAddress, IpNetwork
 from gossipsa.wire.codec import Decoder, Value, encode
 from gossipsa.wire.enrolment import EnrolmentError
 from gossipsa.wire.enrolment_key import EnrolmentKey, decode_enrolment_key
@@ -42,6 +46,21 @@ class SetupSecret:
     attributes: Mapping[str, str]
     """The settings of charon's attr plugin that came from those pools, such as DNS servers."""
     gateways: GatewayPools
+
+    @property
+    def floating_addresses(self) -> set[IpAddress]:
+        """The service addresses and their groups. A network counts as its first address."""
+        table: dict[str, Any] = {key: value for name, key, value in self.settings if name == "addresses"}
+        found: set[IpAddress] = set()
+        # A malformed value is reported when the configuration is planned.
+        with suppress(ValueError, TypeError, LookupError, AttributeError):
+            found.update(ip_network(each)[0] for each in table.get("takes", ()))
+            found.update(
+                Member.parse(text).address for each in table.get("group", ()) for text in each["addresses"]
+            )
+            for key in ("linked", "nat"):
+                found.update(ip_address(text) for each in table.get(key, {}).values() for text in each)
+        return found
 
     def text(self) -> str:
         """The secret as one line."""

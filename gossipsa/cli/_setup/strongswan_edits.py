@@ -11,10 +11,11 @@ from contextlib import suppress
 from ipaddress import ip_address
 from pathlib import Path
 
+from gossipsa.backends.addresses._groups import Member
 from gossipsa.backends.strongswan.charon_configuration import ConfiguredConnection, Source, split_list
 from gossipsa.backends.strongswan.configuration_file import Setting, parse_statements
 from gossipsa.backends.strongswan.pool_listing import Pool
-from gossipsa.cli.host_setup._group_tables import same_link
+from gossipsa.cli.host_setup._group_tables import device_of, same_link
 from gossipsa.cli.host_setup.charon_plan import own_file
 from gossipsa.cli.host_setup.plan import Change, FilePlan, Plan, read_if_present
 from gossipsa.cli.host_setup.planner import accepting_steps
@@ -43,8 +44,9 @@ def replace_pools(plan: Plan, survey: HostSurvey, pools: Mapping[str, IpNetwork]
             )
             options = " ".join(f"--pool {each}={network}" for each, network in pools.items())
             raise ConfigurationError(
-                f"pool {pool.name} cannot be converted automatically, because {cause}. Run `gossipsa init "
-                f"{options}`, make the edits that it prints, and run this command again"
+                f"pool {pool.name} cannot be converted automatically, because {cause}. Nothing was changed. "
+                f"Copy its attributes, such as `dns`, to {ATTR[:-1]} in strongswan.conf. Then make these "
+                f"edits, and run this command again with {options}:\n  " + "\n  ".join(plan.steps)
             )
         plan.steps.remove(step)
 
@@ -61,7 +63,7 @@ def copy_attributes(plan: Plan, survey: HostSurvey, attributes: Mapping[str, str
 def accept_service_addresses(
     plan: Plan, survey: HostSurvey, configuration: Configuration, added: Collection[IpAddress]
 ) -> None:
-    """Add the service addresses to the connections with pools that are bound to other addresses.
+    """Add the service addresses to the connections with pools that are bound to their link.
 
     Only the operator knows which peers of other connections will use a service address.
 
@@ -84,15 +86,33 @@ def accept_service_addresses(
         with suppress(ValueError):
             bound = set(map(ip_address, listed))
         missing = [
-            str(each)
+            each
             for each, first in wanted.items()
             if (first in bound if first else any(each.version == one.version for one in bound))
         ]
-        if missing and not (connection.pools and _set(plan, survey, connection, key, [*listed, *missing])):
+        edits = [
+            each for each in missing if connection.pools and _shares_link(survey, configuration, bound, each)
+        ]
+        if edits and _set(plan, survey, connection, key, [*listed, *map(str, edits)]):
+            missing = [each for each in missing if each not in edits]
+        if missing:
             plan.warnings.append(
-                f"connection {connection.name} does not accept peers at {', '.join(missing)}. If it "
-                f"should, add that to `{key}` in {connection.file}."
+                f"connection {connection.name} does not accept peers at {', '.join(map(str, missing))}. If "
+                f"it should, add that to `{key}` in {connection.file}."
             )
+
+
+def _shares_link(
+    survey: HostSurvey, configuration: Configuration, bound: set[IpAddress], address: IpAddress
+) -> bool:
+    """False for a connection that the operator has confined to another link than a service address's."""
+    means, service = configuration.address_means, configuration.gateway.addresses
+    if means.by != "lan":
+        outer = {each.interface for each in survey.addresses if each.has_default_route}
+        return any(service.can_hold(each) or device_of(Member.bare(each)) in outer for each in bound)
+    members = {each.address: each for first in service.named for each in means.group_of(first).members}
+    devices = {device_of(members.get(each) or Member.bare(each)) for each in bound}
+    return device_of(members[address]) in devices
 
 
 def _replace_pool(plan: Plan, survey: HostSurvey, pool: Pool, name: str) -> bool:

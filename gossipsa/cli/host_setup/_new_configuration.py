@@ -38,7 +38,7 @@ def configuration_text(
     """
     others = [str(each.address) for each in addresses if each.address != listen.address]
     lines = [
-        "# Written by `gossipsa init`, which keeps your edits when it is run again.",
+        "# Written by gossipsa, which keeps your edits when it changes this file.",
         "# examples/gossipsa.toml describes every setting. Check your changes with `gossipsa doctor`.",
         "",
         "[gateway]",
@@ -61,7 +61,7 @@ def configuration_text(
     if directory is not None:
         lines.append('trust_file = "trust"')
     lines += [
-        "# Gateways to contact at startup. `gossipsa join` fills this in.",
+        "# Gateways to contact at startup. Joining a mesh fills this in.",
         SEEDS_LINE,
         "",
         "[ike]",

@@ -24,7 +24,7 @@ from gossipsa.daemon.doctor._forecast_check import check_forecast
 
 HA = "charon.plugins.ha"
 SEGMENT_COUNT = 16
-HEADER = "# Settings for gossipsa, written by `gossipsa init`. charon reads this file when it starts.\n"
+HEADER = "# Written by gossipsa, which keeps your edits. charon reads this file when it starts.\n"
 _DEPTH_MAX = 10
 
 
@@ -125,7 +125,7 @@ def plan_charon(plan: Plan, survey: HostSurvey, wanted: Iterable[Wanted]) -> Non
         )
     if survey.files.origins.get("charon.install_routes") == file:
         plan.warnings.append(
-            f"{file} sets install_routes, as `gossipsa init` once did. With `no`, traffic from "
+            f"{file} sets install_routes, as earlier versions of gossipsa did. With `no`, traffic from "
             "this gateway to a remote site can leave unencrypted. gossipsa does not need the setting: delete "
             "the line, unless your own routing depends on it, and restart charon."
         )

@@ -14,10 +14,11 @@ from pathlib import Path
 from typing import Any
 
 from gossipsa._input.config_table import read_toml
+from gossipsa.backends.addresses._groups import Member
 from gossipsa.backends.strongswan.pool_listing import HA_POOLS
 from gossipsa.backends.strongswan.settings import HA_PORT, CharonSettings
 from gossipsa.cli._common.asking import CONFIG_FILE
-from gossipsa.cli.host_setup._group_tables import group_tables, with_member
+from gossipsa.cli.host_setup._group_tables import device_of, group_tables, with_member
 from gossipsa.cli.host_setup._new_configuration import configuration_text
 from gossipsa.cli.host_setup.charon_plan import HA
 from gossipsa.cli.host_setup.options import SetupOptions
@@ -26,6 +27,7 @@ from gossipsa.cli.host_setup.pool_plan import ha_pools
 from gossipsa.cli.host_setup.survey import HostSurvey, configured_vici
 from gossipsa.cli.host_setup.toml_edit import TomlValue, set_key, toml_text
 from gossipsa.cli.host_setup.track_plan import routed_links
+from gossipsa.cli.host_setup.vrrp_plan import used_by_clients
 from gossipsa.daemon._settings.config_keys import fields_as_keys
 from gossipsa.daemon.config import IKE_NAT_PORT, IKE_PORT, MESH_PORT, Configuration, load_configuration
 from gossipsa.errors import ConfigurationError
@@ -185,9 +187,11 @@ def _choose_address(survey: HostSurvey, options: SetupOptions) -> tuple[Endpoint
     named = survey.ike_addresses
     serving = {each.interface for each in survey.addresses if each.address in named}
     serving.update(each.interface for each in survey.keepalived.addresses if each.address in named)
+    outer = _outer_links(survey, options)
     best = min(
         fixed,
         key=lambda each: (
+            (each.interface, each.address.version) not in outer,
             each.address not in named,
             each.interface not in serving,
             not each.has_default_route,
@@ -202,6 +206,19 @@ def _choose_address(survey: HostSurvey, options: SetupOptions) -> tuple[Endpoint
     if best.address.version == 4 and primary != best:
         return Endpoint(primary.address, MESH_PORT), best.address
     return Endpoint(best.address, MESH_PORT), None
+
+
+def _outer_links(survey: HostSurvey, options: SetupOptions) -> set[tuple[str, int]]:
+    """The interfaces of the service addresses, each with an IP version. The mesh belongs there."""
+    if survey.keepalived.is_in_use and (used := used_by_clients(survey)):
+        managed = (each for each in survey.keepalived.addresses if each.address in used)
+        return {(each.interface, each.address.version) for each in managed}
+    addresses = [*options.service_addresses, *(each[0] for each in options.standby_for)]
+    for table, key, value in options.settings:
+        if (table, key) == ("addresses", "takes") and isinstance(value, list):
+            with suppress(ValueError):
+                addresses += (ip_network(str(each))[0] for each in value)
+    return {(device_of(Member.bare(each)), each.version) for each in addresses}
 
 
 def _service_addresses(plan: Plan, editor: _Editor, before: Configuration, options: SetupOptions) -> None:

@@ -27,7 +27,7 @@ def make_plan(survey: HostSurvey, options: SetupOptions) -> tuple[Plan, Configur
     Raises:
         ConfigurationError: the options cannot be applied to this host.
     """
-    refuse_ha_cluster(survey)
+    refuse_ha_cluster(survey, options.command)
     plan = Plan()
     configuration = plan_configuration(plan, survey, options)
     unreadable = [*survey.files.unreadable, *survey.keepalived.unreadable]
@@ -52,7 +52,7 @@ def make_plan(survey: HostSurvey, options: SetupOptions) -> tuple[Plan, Configur
 def preparations(survey: HostSurvey, options: SetupOptions, configuration: Configuration) -> Plan:
     """The part of the plan that must be done before charon starts. Raises ConfigurationError."""
     assert configuration.charon is not None
-    refuse_ha_cluster(survey)
+    refuse_ha_cluster(survey, options.command)
     plan = Plan()
     reserves, pools = configuration.charon.reserve_leases, ha_pools(survey, options)
     wanted = [
