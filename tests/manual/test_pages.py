@@ -14,13 +14,14 @@ from gossipsa.daemon.config import load_configuration
 from tests.lab.acceptance.changes import jobs
 from tests.lab.acceptance.chaos.layouts import Routed
 from tests.lab.acceptance.drill import DEPLOYMENTS
+from tests.lab.acceptance.one_gateway import OneGateway
 from tests.manual.test_operator_pages import FLEET_PAGE
 from tests.manual.test_operator_pages import PAGES as OPERATOR_PAGES
 
 DOCS = Path(__file__).parents[2] / "docs"
 PAGES = {page.relative_to(DOCS).with_suffix("").as_posix(): page for page in sorted(DOCS.rglob("*.md"))}
 """By path below docs/, without the suffix."""
-DEPLOYED = {jobs.PAGE, Routed.page, *(each.page for each in DEPLOYMENTS.values())}
+DEPLOYED = {jobs.PAGE, Routed.page, OneGateway.page, *(each.page for each in DEPLOYMENTS.values())}
 """The acceptance lab follows these."""
 ILLUSTRATED = {"service-addresses", "security", "client-routes", "verify"}
 """These show single commands that need charon and a real kernel, rather than a procedure."""
