@@ -5,9 +5,11 @@ from __future__ import annotations
 import os
 from collections.abc import Iterator
 from contextlib import suppress
+from functools import partial
 
 import trio
 
+from gossipsa.backends._packets.hosts import check_ping
 from gossipsa.backends.addresses._groups import Member
 from gossipsa.cli._setup.host_state import answered_elsewhere, configured_addresses
 from gossipsa.cli._setup.mesh import Mesh
@@ -21,6 +23,8 @@ from gossipsa.daemon.doctor.keepalived import is_moved
 from gossipsa.errors import ConfigurationError, GossipsaError
 from gossipsa.identifiers import IpAddress
 
+_PING_S = 0.5
+
 
 def floating_members(configuration: Configuration) -> list[Member]:
     """The members of all groups that a configuration names."""
@@ -29,7 +33,7 @@ def floating_members(configuration: Configuration) -> list[Member]:
 
 
 class AddressChecks:
-    """Checks the addresses of one plan. This sends ARP and neighbour probes, and changes nothing."""
+    """Checks the addresses of one plan. This probes them on the network, and changes nothing."""
 
     def __init__(self, survey: HostSurvey, planned: Configuration, mesh: Mesh) -> None:
         self._survey, self._planned, self._mesh = survey, planned, mesh
@@ -89,16 +93,23 @@ class AddressChecks:
         asked = [
             each
             for each in members
-            if self._is_lan and str(each.address) not in known and not self._survey.has_address(each.address)
+            if str(each.address) not in known and not self._survey.has_address(each.address)
         ]
         if asked and os.geteuid():
             yield "not checked, because it needs root: whether another host uses a floating address."
+        elif self._is_lan:
+            yield from self._probe_links(asked, known)
+        else:
+            # Clouds answer ARP for every address, and a routed address is on no link.
+            for each in asked:
+                if not trio.run(partial(check_ping, each.address, timeout_s=_PING_S)):
+                    yield f"{each.address} answers pings. Continue only if no other host needs that address."
+
+    def _probe_links(self, asked: list[Member], known: set[str]) -> Iterator[str]:
         service = self._planned.gateway.addresses
         for each in answered_elsewhere(asked):
-            cause, first = (
-                f"another host on {device_of(each)} answers for it",
-                service.members(each.address)[0],
-            )
+            cause = f"another host on {device_of(each)} answers for it"
+            first = service.members(each.address)[0]
             # A standby may not know the address's home yet.
             if first in service.own or str(first) in known or first != each.address:
                 raise _unusable(
@@ -128,7 +139,8 @@ class AddressChecks:
         outer = {
             device_of(each) for each in self._members if planned.gateway.addresses.is_elected(each.address)
         }
-        for device in (devices - outer) & set(map(device_of, self._members)) if self._is_lan else ():
+        inner = {*map(device_of, self._members), *(device for _, device in survey.routers)} - outer
+        for device in devices & inner if self._is_lan else ():
             yield (
                 f"the mesh address {mesh} is on the inner link {device}, so clients cannot move away when "
                 "that link fails. Name an address on the clients' link with --listen."

@@ -97,6 +97,14 @@ def test_another_hosts_address_is_refused(gateway, neighbour, address):
     assert "another host" not in dry(gateway, "")
 
 
+def test_a_routed_address_that_answers_is_doubtful(gateway, neighbour):
+    routed = "--address-method route --service-address 192.0.2.77"
+    neighbour("192.0.2.76/24")
+    assert "answers pings" not in dry(gateway, routed)
+    neighbour("192.0.2.77/24")
+    assert "192.0.2.77 answers pings" in dry(gateway, routed)
+
+
 def test_the_addresses_of_the_mesh_may_answer(gateway, neighbour, monkeypatch):
     printed = run(gateway, f"{FIRST} --linked-address 192.0.2.101")
     for each in (100, 101, 102):

@@ -179,6 +179,8 @@ class Conversion(Testbed):
             for step in self._page[section]:
                 if isinstance(step, Command) and step.host == "alpha":
                     self._note(f"setup prints {step.text}", step.text in said["alpha"].replace("NEW", NEW))
+        other = self._operator.type("alpha", f"gossipsa setup --dry-run --service-address {SERVICE_ADDRESS}")
+        self._note("a new address gets a warning", f"clients are connected to {OLD}," in other.stdout)
         written = [each.path("/etc/gossipsa/gossipsa.toml").exists() for each in self._gateways]
         self._note("the refusals change nothing", not any(written))
 
