@@ -107,8 +107,8 @@ groups:
         labels: {severity: warning}
         annotations:
           condition: drill-failed
-          summary: "A standby of {{ $labels.instance }} did not carry test traffic"
-          description: "Clients would lose their traffic in a failover. `gossipsa verify` names the step and the fix."
+          summary: "{{ $labels.instance }} reports a gateway that did not carry test traffic"
+          description: "Clients lose their traffic on that gateway. `gossipsa status` names it, the step and the fix."
 
       - alert: GossipsaNotVerified
         expr: gossipsa_health_condition{condition="not-verified"} == 1
@@ -183,6 +183,15 @@ groups:
           condition: virtual-ip-conflict
           summary: "A client of {{ $labels.instance }} shares its virtual IP with another client"
           description: "Only one of the two gets traffic. `gossipsa status` there names the address."
+
+      - alert: GossipsaPoolExhausted
+        expr: gossipsa_health_condition{condition="pool-exhausted"} == 1
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          condition: pool-exhausted
+          summary: "{{ $labels.instance }} has no virtual IP for new clients"
+          description: "A pool is full, or charon cannot lease its free addresses. `gossipsa status` there says which."
 
       - alert: GossipsaGatewaysDiffer
         expr: gossipsa_health_condition{condition="gateways-differ"} == 1

@@ -8,6 +8,7 @@ from itertools import combinations
 
 from msgspec.structs import replace
 
+from gossipsa.daemon.doctor._site_checks import missing_vti
 from gossipsa.examination import Check, Finding, GatewayDigest, named, problem, warning
 from gossipsa.identifiers import IpAddress
 
@@ -129,6 +130,8 @@ def _compare_connections(gateways: Digests, *, is_complete: bool) -> Iterator[Fi
         # Neither shunt policies nor IKEv1 fail over.
         if not children or all(each.ike_version == "IKEv1" for each in having.values()):
             continue
+        if any(each.ignores(f"connection {connection}") for each in gateways.values()):
+            continue
         for name in sorted(gateways.keys() - having.keys()):
             yield (problem if is_complete and len(having) == 1 else warning)(
                 Check.CONNECTIONS,
@@ -164,14 +167,11 @@ def _compare_vtis(gateways: Digests) -> Iterator[Finding]:
     """A gateway cannot tell by itself that it lacks a VTI, because a firewall may set the mark instead."""
     with_vti = {child for each in gateways.values() for child, has in each.marked_children.items() if has}
     for name, digest in gateways.items():
-        if lacking := sorted(child for child in with_vti if digest.marked_children.get(child) is False):
-            yield problem(
-                Check.CONNECTIONS,
-                f"{named(lacking)}: no VTI has the child's mark as its key, unlike on another gateway, so "
-                "the tunnel would have no traffic after a failover",
-                "create the same VTIs on all gateways (`ip tunnel show` lists them)",
-                gateway=name,
-            )
+        absent = (child for child in with_vti if digest.marked_children.get(child) is False)
+        if lacking := sorted(
+            it for it in absent if not digest.ignores(f"connection {it.partition('/')[0]}: vti")
+        ):
+            yield missing_vti(lacking, gateway=name)
 
 
 def _compare_algorithms(gateways: Digests) -> Iterator[Finding]:

@@ -52,6 +52,8 @@ class Condition(StrEnum):
     """A gateway could not place all addresses and routes of a group."""
     VIRTUAL_IP_CONFLICT = "virtual-ip-conflict", Severity.DEGRADED, "duplicate virtual IP"
     """Two clients have the same virtual IP."""
+    POOL_EXHAUSTED = "pool-exhausted", Severity.DEGRADED, "no virtual IP for new clients"
+    """A pool is full, or a gateway cannot lease its free addresses."""
     GATEWAYS_DIFFER = "gateways-differ", Severity.DEGRADED, "gateways differ"
     """The gateways' connections, pools, users or trusted authorities differ."""
     CHECK_PROBLEM = "check-problem", Severity.DEGRADED, "failed checks"
@@ -59,7 +61,7 @@ class Condition(StrEnum):
     TRACK_FAILED = "track-failed", Severity.DEGRADED
     """A check of `[track]` has failed on a gateway."""
     DRILL_FAILED = "drill-failed", Severity.DEGRADED, "failed drill"
-    """A standby did not carry the test traffic of `gossipsa verify`."""
+    """A gateway did not carry the test traffic of a drill."""
     NOT_VERIFIED = "not-verified", Severity.DEGRADED, "failover not verified"
     """`[verify]` has targets, but a standby has no recent drill that passed or failed."""
     NOT_CHECKED = "not-checked", Severity.DEGRADED, "incomplete checks"
