@@ -43,7 +43,7 @@ from gossipsa.daemon._features.verify.proxy_arp import answering_for
 from gossipsa.daemon._features.verify.relay import ReplyRelay, deliver
 from gossipsa.daemon._features.verify.settings import is_host_address
 from gossipsa.daemon._features.verify.tap import Tap
-from gossipsa.daemon._features.verify.tunnel import DrillKernel, Tunnel, UntestableError
+from gossipsa.daemon._features.verify.tunnel import LINGER_S, DrillKernel, Tunnel, UntestableError
 from gossipsa.daemon.config import Configuration
 from gossipsa.daemon.request_boundary import RequestBoundary
 from gossipsa.errors import IkeDaemonError, KernelError
@@ -127,6 +127,8 @@ class Participant:
     ) -> None:
         self._is_busy = is_busy
         self._routers = Routers()
+        self._blocked_s: dict[IpAddress, float] = {}
+        """Until when ICMP errors may come for the addresses of drills that have ended."""
         self._open_relay = open_relay
         self._kernel = kernel
         self._configuration = configuration
@@ -211,7 +213,7 @@ class Participant:
                 kernel.blocking(
                     request.address,
                     lifetime_s=request.lifetime_s,
-                    is_answered=lambda: not session.may_get_errors(),
+                    is_answered=lambda: self._may_unblock(session),
                 ),
             ):
                 if isinstance(request, Carry):
@@ -222,6 +224,14 @@ class Participant:
                     answer = _seen(session)
                 await trio.sleep(_IN_FLIGHT_S)
                 return answer
+
+    def _may_unblock(self, session: _Session) -> bool:
+        """A drill that passes must not lift the block that the one before it still needs."""
+        now_s = trio.current_time()
+        self._blocked_s = {each: until_s for each, until_s in self._blocked_s.items() if now_s < until_s}
+        if session.may_get_errors():
+            self._blocked_s[session.request.address] = now_s + LINGER_S
+        return session.request.address not in self._blocked_s
 
     async def _is_in_use(self, address: IpAddress, kernel: DrillKernel, route: RequestSocket) -> bool:
         """True for an address that a drill must neither block nor attract."""

@@ -63,7 +63,7 @@ _DRILL_USER, _DRILL_BLOCK_USER = 0x67737076, 0x67737077
 """The `user` values that keep these policies apart from all others: see `policies.py`."""
 _CHARON_PRIORITY = 400_000
 """charon subtracts 256 from this for each bit of a policy's prefixes."""
-_LINGER_S = 6
+LINGER_S = 6
 """How long the block outlives a drill that may still get replies. If a target does not answer ARP, its router
 sends an ICMP error after 3 s, which quotes the request."""
 _CLEAN_UP_S = 5.0
@@ -139,7 +139,7 @@ class DrillKernel:
             yield
         finally:
             with trio.move_on_after(_CLEAN_UP_S, shield=True):
-                await self._xfrm.execute([_unblock(address) if is_answered() else _block(address, _LINGER_S)])
+                await self._xfrm.execute([_unblock(address) if is_answered() else _block(address, LINGER_S)])
 
     @asynccontextmanager
     async def carrying(self, tunnel: Tunnel) -> AsyncIterator[None]:
@@ -166,7 +166,7 @@ class DrillKernel:
                 yield
             finally:
                 with trio.move_on_after(_CLEAN_UP_S, shield=True):
-                    await self._xfrm.execute([_block(address, _LINGER_S), *_deletions(tunnel)])
+                    await self._xfrm.execute([_block(address, LINGER_S), *_deletions(tunnel)])
                     await self._kernel.delete_routes([address])
 
     async def has_route(self, address: IpAddress) -> bool:
@@ -195,7 +195,7 @@ class DrillKernel:
         route = TableRoute(self._settings.routing_table, network, protocol=self._settings.routing_protocol)
         guards = drop_selectors([network], tunnel.networks, user=GUARD_USER)
         return [
-            *((NETLINK_XFRM, each) for each in (_block(tunnel.address, _LINGER_S), *_deletions(tunnel))),
+            *((NETLINK_XFRM, each) for each in (_block(tunnel.address, LINGER_S), *_deletions(tunnel))),
             (NETLINK_ROUTE, encode_route(route, present=False)),
             *((NETLINK_XFRM, encode_unblock(each, interface_id=0)) for each in guards),
         ]

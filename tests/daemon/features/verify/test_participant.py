@@ -10,7 +10,7 @@ import pytest
 import trio
 
 from gossipsa.backends.kernel.xfrm.kernel import XfrmSettings, open_xfrm_kernel
-from gossipsa.daemon._features.verify.messages import Stage, Watch
+from gossipsa.daemon._features.verify.messages import Finish, Stage, Watch
 from gossipsa.daemon._features.verify.packets import TOKENS, Probe
 from gossipsa.daemon._features.verify.participant import Participant, _Session
 
@@ -26,16 +26,21 @@ async def _ask_to_watch():
         nursery.start_soon(participant.run)
         for address in map(ip_address, (OWN, LEASABLE, MULTICAST, RESERVED)):
             await participant.answer("a", Watch(token=TOKENS[0], address=address, lifetime_s=30, links=()))
+        if "then-pass" in sys.argv:
+            await participant.answer("a", Finish(token=TOKENS[0], is_answered=False))
+            await participant.answer("a", Watch(token=TOKENS[1], address=address, lifetime_s=30, links=()))
+            await participant.answer("a", Finish(token=TOKENS[1], is_answered=True))
         await trio.run_process(["ip", "xfrm", "policy"])
         nursery.cancel_scope.cancel()
 
 
 @pytest.mark.skipif(os.geteuid() != 0, reason="needs root for a network namespace")
-def test_watching_blocks_only_an_unused_address(tmp_path):
+@pytest.mark.parametrize("then", ["", "then-pass"], ids=["in progress", "after a failure and a pass"])
+def test_watching_blocks_only_an_unused_address(tmp_path, then):
     (tmp_path / "strongswan.conf").write_text("")
     (tmp_path / "swanctl.conf").write_text("pools {\n p {\n addrs = 10.99.2.0/24\n }\n}\n")
     files = {"STRONGSWAN_CONF": str(tmp_path / "strongswan.conf"), "SWANCTL_DIR": str(tmp_path)}
-    command = ["unshare", "--net", sys.executable, "-m", __name__]
+    command = ["unshare", "--net", sys.executable, "-m", __name__, then]
     policies = subprocess.check_output(command, env=os.environ | files, text=True)
     assert [each for each in (OWN, LEASABLE, MULTICAST, RESERVED) if f"{each}/32" in policies] == [RESERVED]
 
