@@ -143,6 +143,9 @@ class GatewayDigest(msgspec.Struct, frozen=True, kw_only=True):
     routes: dict[str, RouteDigest] | None = None
     """The routes by destination. None unless the gateway has service addresses on a LAN, and no routing
     daemon."""
+    closed: dict[str, tuple[str, ...]] = {}
+    """For each service address whose link is known: what the firewall is certain to drop if it comes from an
+    unknown client, such as `UDP port 500` or `ESP`."""
     ignored: tuple[str, ...] = ()
     """The setting `[drift] ignore`."""
 

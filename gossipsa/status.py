@@ -222,7 +222,7 @@ class DrillResult(msgspec.Struct, frozen=True, kw_only=True):
     """`works`, `failed` or `not-checked`."""
     step: str = ""
     """Where a packet was lost: `install`, `tunnel`, `routing`, `reverse-path`, `forward`, `nat`, `network`,
-    `target`, `return-route`, `forward-reply` or `mtu`. Empty if none was lost."""
+    `target`, `return-route`, `forward-reply`, `mtu` or `ike`. Empty if none was lost."""
     target: str = ""
     """The first target whose packet was lost."""
     cause: str = ""
@@ -235,6 +235,8 @@ class DrillResult(msgspec.Struct, frozen=True, kw_only=True):
     """How many seconds ago the drill ended; None if none has run."""
     dropped_by: str = ""
     """The gateway against which a lost packet counts. Empty if no other gateway reached the target either."""
+    answers_ike: bool | None = None
+    """Whether the standby's charon answered a liveness probe; None if none was sent."""
     passed_on: bool = False
     """True if an address's holder gave the replies to the standby, so that their route was not checked."""
 

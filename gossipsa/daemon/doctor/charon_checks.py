@@ -222,12 +222,18 @@ def _check_secrets(charon: CharonFacts) -> Iterator[Finding]:
                 if is_stroke
                 else "add it to `secrets` in swanctl.conf, and run `swanctl --load-creds`",
             )
+        if connection.needs_passwords and not (may_have_shared_key or "sql" in charon.plugins):
+            yield warning(
+                Check.SECRETS,
+                f"connection {name!r} checks passwords, and charon has none loaded, so no user can log in",
+                "add the accounts to `secrets` in swanctl.conf, and run `swanctl --load-creds`",
+            )
         is_mismatched = connection.local_certificates and keyless.issuperset(connection.local_certificates)
         if connection.needs_private_key and (is_mismatched or not has_private_key):
             lack = "that matches it" if has_private_key else "loaded"
             yield problem(
                 Check.SECRETS,
-                f"connection {name!r} uses a certificate, and charon has no private key {lack}",
+                f"connection {name!r} uses a certificate, and charon has no private key {lack}: logins fail",
                 "name the key file in ipsec.secrets, and run `ipsec rereadsecrets`"
                 if is_stroke
                 else "put the key into swanctl's directory `private`, and run `swanctl --load-creds`",

@@ -56,6 +56,8 @@ class ConnectionFacts:
     """As configured: addresses, names, networks or %any."""
     local_certificates: tuple[str, ...] = ()
     """The subjects of the gateway's certificates."""
+    needs_passwords: bool = False
+    """True if charon itself checks its users' passwords, with EAP-MSCHAPv2 or EAP-MD5."""
 
     @property
     def is_shunt(self) -> bool:
@@ -219,6 +221,11 @@ def _connections(message: ViciMessage) -> Iterator[tuple[str, ConnectionFacts]]:
             listed=listed,
             needs_shared_key=_SHARED_KEY in classes["local"] | classes["remote"],
             needs_private_key=_PUBLIC_KEY in classes["local"],
+            needs_passwords=any(
+                text(each, "eap-type").removeprefix("EAP_") in ("MSCHAPV2", "MD5")
+                for round_, each in rounds.items()
+                if round_.startswith("remote")
+            ),
             local_identity=text(rounds.get("local-1", {}), "id").replace("%any", ""),
             local_certificates=tuple(certificates) if isinstance(certificates, list) else (),
             reauth_s=_number(sections[name], "reauth_time"),

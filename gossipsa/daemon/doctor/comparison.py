@@ -8,6 +8,7 @@ from itertools import combinations
 
 from msgspec.structs import replace
 
+from gossipsa.daemon.doctor._input_checks import compare_closed_ports
 from gossipsa.daemon.doctor._site_checks import missing_vti
 from gossipsa.examination import Check, Finding, GatewayDigest, named, problem, warning
 from gossipsa.identifiers import IpAddress
@@ -30,6 +31,7 @@ def compare(gateways: Digests, *, own: str, is_complete: bool = True) -> Iterato
         *_compare_clocks(gateways, own),
         *_compare_mtus({name: digest.mtu for name, digest in gateways.items() if digest.mtu}),
         *_compare_ports(with_charon),
+        *compare_closed_ports(gateways),
         *_compare_forwarding(with_charon),
         *_compare_connections(with_charon, is_complete=is_complete and len(with_charon) == len(gateways)),
         *_compare_vtis(gateways),

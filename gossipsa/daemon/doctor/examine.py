@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import os
 import time
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from datetime import UTC, datetime
 
 import trio
@@ -19,6 +19,7 @@ from gossipsa.backends.strongswan.suitability import integrity_name
 from gossipsa.daemon._features.registry import FEATURES
 from gossipsa.daemon.config import Configuration
 from gossipsa.daemon.doctor._forecast_check import check_forecast
+from gossipsa.daemon.doctor._input_checks import closed_ports
 from gossipsa.daemon.doctor._many_clients_checks import (
     check_policy_hashing,
     check_route_dumps,
@@ -29,6 +30,7 @@ from gossipsa.daemon.doctor._site_checks import check_sites, marked_children, re
 from gossipsa.daemon.doctor.charon_checks import check_charon
 from gossipsa.daemon.doctor.charon_coverage import charon_gaps
 from gossipsa.daemon.doctor.charon_facts import CharonFacts, addresses_with_clients, find_charon
+from gossipsa.daemon.doctor.firewall_rules import list_firewall
 from gossipsa.daemon.doctor.frr import check_frr
 from gossipsa.daemon.doctor.host_checks import check_charon_on_host, check_ha_link, check_host, ike_ports
 from gossipsa.daemon.doctor.host_facts import HostFacts, read_host
@@ -120,6 +122,8 @@ def examine(configuration: Configuration, *, is_running: bool) -> Examination:
         children = read_children(charon)
         survey.add(check_sites(children, service))
         digest = replace(digest, marked_children=marked_children(children, host.vti_keys))
+    if charon is not None and charon.has_known_settings and configuration.xfrm is not None and service.named:
+        digest = replace(digest, closed=_closed_ports(host, service.named, charon))
     for feature in FEATURES:
         survey.add(feature.check_gateway(configuration, charon))
         digest = feature.add_to_digest(digest, configuration)
@@ -230,6 +234,16 @@ def _check_keepalived(
             reason = f"cannot list the addresses that clients connect to: {error}"
             yield not_checked(Check.ADDRESSES, reason=reason, required=True)
     yield from check_keepalived(keepalived, configuration, used_by_clients=used)
+
+
+def _closed_ports(
+    host: HostFacts, addresses: Iterable[IpAddress], charon: CharonFacts
+) -> dict[str, tuple[str, ...]]:
+    """Clients are taken to arrive by the link of the default route."""
+    links = {each.address.version: each.interface for each in host.addresses if each.has_default_route}
+    hooks, failures = list_firewall(is_input=True)
+    known = {each: links[each.version] for each in addresses if each.version in links and not failures}
+    return closed_ports(hooks, known, ike_ports(charon.configuration.settings))
 
 
 def _check_pool_routes(charon: CharonFacts) -> Iterator[Outcome]:

@@ -1,4 +1,4 @@
-"""Lists the host's forwarding and source NAT rules, as iptables-save and nft print them."""
+"""Lists the host's forwarding, source NAT and input rules, as iptables-save and nft print them."""
 
 from __future__ import annotations
 
@@ -18,6 +18,7 @@ _IPTABLES_TARGET = re.compile(r"(?:^| )-[jg] (\S+).*")
 _NFT_ADDRESS = re.compile(r"\bip6? ([sd])addr (!= )?(\{[^}]*\}|\S+)")
 _NFT_VERDICT = re.compile(r"\b(?:(accept|drop|reject|return|masquerade|snat)\b|(?:jump|goto) (\S+)).*")
 _NFT_HOOK = re.compile(r"type (filter hook forward|nat hook postrouting) .*?(policy drop;)?$")
+_NFT_INPUT_HOOK = re.compile(r"type (filter hook input) .*?(policy drop;)?$")
 _NOISE = re.compile(r'(?:-m comment --)?\bcomment (?:"[^"]*"|\S+)|\bcounter(?: packets \d+ bytes \d+)?')
 _NFT_FAMILIES = {"ip": (4,), "ip6": (6,), "inet": (4, 6)}
 
@@ -49,7 +50,7 @@ class FirewallRule:
 
 @dataclass(slots=True, kw_only=True)
 class FirewallHook:
-    """A base chain that filters forwarded packets or applies source NAT, with the chains of its table."""
+    """A base chain that filters packets or applies source NAT, with the chains of its table."""
 
     program: str
     """The command that edits it, such as `iptables-legacy -t nat`."""
@@ -67,8 +68,12 @@ class FirewallHook:
         return [rule for rule in self.table if rule.chain in reached]
 
 
-def list_firewall() -> tuple[list[FirewallHook], list[str]]:
-    """The hooks of legacy iptables and of nftables, and why any listing failed."""
+def list_firewall(*, is_input: bool = False) -> tuple[list[FirewallHook], list[str]]:
+    """The hooks of legacy iptables and of nftables, and why any listing failed.
+
+    Args:
+        is_input: list the filters of the host's own packets, instead of those for forwarding and source NAT.
+    """
     hooks: list[FirewallHook] = []
     failures: list[str] = []
     listed: set[str] = set()
@@ -76,33 +81,37 @@ def list_firewall() -> tuple[list[FirewallHook], list[str]]:
         programs = [each for each in (f"{name}-legacy", f"{name}-nft") if _find(f"{each}-save")] or [name]
         for program in programs:
             text = _output([f"{program}-save"], failures)
-            hooks += iptables_hooks(text, program=program, version=version)
+            hooks += iptables_hooks(text, program=program, version=version, is_input=is_input)
             if not program.endswith("-legacy"):
                 listed |= {f"{family} {table}" for table in re.findall(r"^\*(\S+)", text, re.MULTILINE)}
     # nft also shows the tables of iptables-nft, but not all of their conditions.
     ruleset = _output(["nft", "--stateless", "list", "ruleset"], failures)
-    hooks += (hook for hook in nft_hooks(ruleset) if hook.program.removeprefix("nft ") not in listed)
+    native = nft_hooks(ruleset, is_input=is_input)
+    hooks += (hook for hook in native if hook.program.removeprefix("nft ") not in listed)
     if not _find("nft") and not _find("iptables-save"):
         failures.append("neither nft nor iptables-save is installed")
     return hooks, failures
 
 
-def iptables_hooks(text: str, *, program: str, version: int) -> Iterator[FirewallHook]:
+def iptables_hooks(
+    text: str, *, program: str, version: int, is_input: bool = False
+) -> Iterator[FirewallHook]:
     """The hooks in the output of iptables-save."""
     for table in re.split(r"^\*", text, flags=re.MULTILINE)[1:]:
         name = table.partition("\n")[0]
-        if name in ("filter", "nat"):
+        chain = "INPUT" if is_input else "POSTROUTING" if name == "nat" else "FORWARD"
+        if name == "filter" or (name == "nat" and not is_input):
             yield FirewallHook(
                 program=f"{program} -t {name}",
                 versions=(version,),
                 is_nat=name == "nat",
-                chain="POSTROUTING" if name == "nat" else "FORWARD",
-                has_drop_policy="\n:FORWARD DROP" in table,
+                chain=chain,
+                has_drop_policy=f"\n:{chain} DROP" in table,
                 table=[_iptables_rule(line) for line in table.splitlines() if line.startswith("-A ")],
             )
 
 
-def nft_hooks(text: str) -> Iterator[FirewallHook]:
+def nft_hooks(text: str, *, is_input: bool = False) -> Iterator[FirewallHook]:
     """The hooks in the output of `nft list ruleset`."""
     for table in re.split(r"^table ", text, flags=re.MULTILINE)[1:]:
         name = table.partition(" {")[0]
@@ -114,7 +123,7 @@ def nft_hooks(text: str) -> Iterator[FirewallHook]:
             for line in map(str.strip, body.splitlines()):
                 if not line.startswith("type "):
                     rules.append(_nft_rule(line, chain))
-                elif base := _NFT_HOOK.match(line):
+                elif base := (_NFT_INPUT_HOOK if is_input else _NFT_HOOK).match(line):
                     hooks.append(
                         FirewallHook(
                             program=f"nft {name}",

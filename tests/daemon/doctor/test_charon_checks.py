@@ -130,7 +130,7 @@ def test_running_charon_is_examined(tmp_path: Path) -> None:
     assert causes == [
         "connection 'certified' has no child, so it carries no traffic",
         "connection 'certified' needs a preshared key, and charon has none loaded",
-        "connection 'certified' uses a certificate, and charon has no private key loaded",
+        "connection 'certified' uses a certificate, and charon has no private key loaded: logins fail",
         "connection 'shared' needs a preshared key, and charon has none loaded",
         "pool 'tiny' of swanctl.conf forgets its leases when charon restarts, and gossipsa does not reserve "
         "addresses in it: after a failover, a new client can get the virtual IP of a client that moved",
@@ -149,8 +149,17 @@ def test_certificate_needs_its_own_key(tmp_path: Path) -> None:
     with running_charon(tmp_path, swanctl) as vici:
         findings = check_charon(find_charon((vici,)), OURS, None, now=NOW)
     assert [each.cause for each in findings if each.check is Check.SECRETS] == [
-        "connection 'bad' uses a certificate, and charon has no private key that matches it"
+        "connection 'bad' uses a certificate, and charon has no private key that matches it: logins fail"
     ]
+
+
+@needs_charon
+@pytest.mark.parametrize(("secrets", "warnings"), [("", 1), ("secrets { eap-bob { secret = x } }", 0)])
+def test_a_connection_with_passwords_needs_an_account(tmp_path: Path, secrets: str, warnings: int) -> None:
+    swanctl = f"connections {{ staff {{ remote {{ auth = eap-mschapv2 }} }} }}\n{secrets}\n"
+    with running_charon(tmp_path, swanctl) as vici:
+        findings = check_charon(find_charon((vici,)), OURS, None, now=NOW)
+    assert sum("no user can log in" in each.cause for each in findings) == warnings
 
 
 @needs_charon

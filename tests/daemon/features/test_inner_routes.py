@@ -46,6 +46,8 @@ def sound():
         ("ip route replace 10.0.0.0/16 via 192.0.2.1", "has no route to 10.0.0.0/16 through an inner link"),
         ("ip route replace 10.0.0.0/16 via 10.0.0.99", "routes 10.0.0.0/16 via 10.0.0.99, which does not"),
         ("ip route add 10.0.8.0/24 via 10.0.0.99", "routes 10.0.8.0/24 via 10.0.0.99, which does not"),
+        ("ip route del default", "has no IPv4 default route that works"),
+        ("ip route replace default via 192.0.2.99", "has no IPv4 default route that works"),
         ("ip route add blackhole 10.0.8.0/24", "rejects packets to 10.0.8.0/24"),
     ],
 )

@@ -1,4 +1,4 @@
-"""The `doctor` check that the gateways of one LAN have the same routes to the clients' networks.
+"""The `doctor` check that the gateways of one LAN have the same routes to clients and to their networks.
 
 A drill covers only the way to its targets, and `gossipsa setup` often finds none but the router itself.
 """
@@ -81,6 +81,16 @@ def compare_routes(digests: Mapping[str, GatewayDigest], *, own: str) -> Iterato
     for name, other in permutations(sorted(tables), 2):
         if not _share_address(digests[name], digests[other]):
             continue
+        for network in _lost_uplinks(tables[name], tables[other], digests[other]):
+            if (name, network) not in reported and not digests[name].ignores(f"route {network}"):
+                reported.add((name, network))
+                route = f"route to {network}" if network.prefixlen else f"IPv{network.version} default route"
+                yield problem(
+                    Check.ADDRESSES,
+                    f"has no {route} that works, unlike {other}, so it cannot answer clients",
+                    f'correct its route. If this is intended, add "route {network}" to `[drift] ignore`',
+                    gateway="" if name == own else name,
+                )
         for network in sorted(_client_networks({*tables[name], *tables[other]}, digests[other]), key=str):
             ours, theirs = _match(tables[name], network), _match(tables[other], network)
             is_ignored = any(digests[each].ignores(f"route {network}") for each in (name, other))
@@ -95,6 +105,25 @@ def compare_routes(digests: Mapping[str, GatewayDigest], *, own: str) -> Iterato
                     f'correct its route. If this is intended, add "route {network}" to `[drift] ignore`',
                     gateway="" if name == own else name,
                 )
+
+
+def _lost_uplinks(
+    ours: Mapping[IpNetwork, RouteDigest], theirs: Mapping[IpNetwork, RouteDigest], digest: GatewayDigest
+) -> Iterator[IpNetwork]:
+    """Their routes by which clients may be reached, and for which we have none that works."""
+    texts = (
+        *digest.service_addresses,
+        *(digest.takes or ()),
+        *(it for each in digest.linked.values() for it in each),
+    )
+    versions = {6 if ":" in each else 4 for each in texts}
+    has_default = {each.version for each in theirs if not each.prefixlen}
+    for network, route in theirs.items():
+        is_uplink = route.is_default or network.version not in has_default
+        if is_uplink and network.version in versions and route.works and route.next_hop:
+            own = _match(ours, network)
+            if not (own and own.works) and not _is_split(ours, network):
+                yield network
 
 
 def _defect(ours: RouteDigest | None, theirs: RouteDigest) -> str:

@@ -16,6 +16,7 @@ from msgspec.structs import replace
 from gossipsa.core.model.settings import GatewaySettings
 from gossipsa.daemon._features.verify.diagnosis import Evidence, diagnose
 from gossipsa.daemon._features.verify.exchange import SILENT, TOO_OLD, Exchange
+from gossipsa.daemon._features.verify.logins import answers_ike
 from gossipsa.daemon._features.verify.messages import (
     NETWORKS_MAX,
     Answer,
@@ -72,6 +73,7 @@ class Drills:
         standbys: all of them watch for replies.
         only: the standbys to test, if not all.
         is_obsolete: ends the run after the drills that are in progress.
+        probe_port: where a standby's charon must answer a liveness probe; 0 for no such test.
     """
 
     def __init__(
@@ -84,7 +86,9 @@ class Drills:
         standbys: Mapping[GatewayName, Standby],
         only: Collection[GatewayName] | None = None,
         is_obsolete: Callable[[], bool] = lambda: False,
+        probe_port: int = 0,
     ) -> None:
+        self._probe_port = probe_port
         self._tested = sorted(standbys.keys() if only is None else standbys.keys() & only)
         self._is_obsolete = is_obsolete
         self._name = name
@@ -170,7 +174,10 @@ class Drills:
             ) as udp:
                 await udp.bind((str(local), 0))
                 carry = self._carry(drill, address, Endpoint(public, udp.getsockname()[1]), generation)
-                return await self._drill(subject, carry, udp, theirs)
+                result, is_busy = await self._drill(subject, carry, udp, theirs)
+            if result.outcome == "works" and self._probe_port:
+                result = await _with_logins(result, Endpoint(theirs, self._probe_port))
+            return result, is_busy
         except OSError as error:
             return replace(
                 subject, cause=f"{self._name} cannot send from {local} to {theirs}: {error}"
@@ -269,6 +276,13 @@ class Drills:
             for name in names:
                 nursery.start_soon(ask, name)
         return answers
+
+
+async def _with_logins(result: DrillResult, endpoint: Endpoint) -> DrillResult:
+    if await answers_ike(endpoint):
+        return replace(result, answers_ike=True)
+    note = f"not checked: new logins, because {result.standby} does not answer IKE at {endpoint}"
+    return replace(result, answers_ike=False, notes=(*result.notes, note))
 
 
 def _refused(subject: DrillResult, gateway: str, answer: Answer) -> tuple[DrillResult, bool]:

@@ -42,7 +42,5 @@ def _unanswered(status: GatewayStatus) -> Reason:
         f"{plural(status.unanswered, 'client sends', 'clients send')}, and none gets a reply. "
         "Not checked: the path to the hosts that they send to"
     )
-    remedy = (
-        "`gossipsa verify HOST` tests that, if another gateway is up. Check forwarding, firewall and routes"
-    )
+    remedy = "check that those hosts are up. `gossipsa verify HOST` tests the path, if another gateway is up"
     return reason(Condition.CHECK_WARNING, Check.CLIENTS, status.name, cause, remedy)

@@ -43,7 +43,7 @@ class ReplyWatch:
         self._had_replies: set[int] = set()
         self._is_suspicious = False
         self._unanswered = 0
-        self._is_certain = False
+        self._is_certain = self._expects_replies = False
         self._has_replies = False
 
     def note(self, changes: Iterable[Traffic], now_s: float) -> None:
@@ -56,6 +56,10 @@ class ReplyWatch:
                 self._excused, self._excused_s = set(), now_s
             self._judge()
             self._received, self._sent, self._begun_s = Counter(), Counter(), now_s
+
+    def note_arrival(self) -> None:
+        """Clients have moved here. They are taken to have had replies."""
+        self._expects_replies = True
 
     def take_suspicion(self) -> bool:
         """Return whether there is new cause for a drill, since the last call."""
@@ -82,7 +86,8 @@ class ReplyWatch:
         is_only_errors = sent <= errors + math.ceil(errors / 4)
         starved = senders if is_only_errors else {spi for spi in senders if not self._sent[spi]}
         answered = senders - starved
-        self._had_replies = answered | (self._had_replies & senders)
+        self._had_replies = answered | (senders if self._expects_replies else self._had_replies & senders)
+        self._expects_replies &= not senders
         self._unanswered = 0 if answered else len(starved)
         self._is_certain = not sent and bool(self._had_replies)
         self._has_replies = len(answered) > len(starved)

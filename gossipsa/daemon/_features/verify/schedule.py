@@ -138,6 +138,13 @@ def _judged(new: DrillResult, old: DrillResult | None, entry: _Entry) -> DrillRe
     if new.outcome == "not-checked" and new.dropped_by and old.outcome != "not-checked":
         # Rules that admit only real clients would not have let the earlier drill pass.
         return replace(new, outcome="failed")
+    if new.answers_ike is False and (old.answers_ike or old.step == "ike"):
+        cause = f"{new.standby} no longer answers IKE requests, so logins fail there"
+        remedy = (
+            "check that its charon works, and that its firewall admits UDP port 500 from clients and gateways"
+        )
+        failed = replace(new, outcome="failed", step="ike", dropped_by=new.standby, notes=())
+        return replace(failed, cause=cause, remedy=remedy)
     if old.outcome == "failed" and new.outcome == "not-checked" and not new.step:
         return old
     if old.outcome == "failed" and old.step == "return-route" and entry.had_address and new.passed_on:

@@ -133,6 +133,7 @@ class Verifier:
     def note_move(self, *, is_address: bool) -> None:
         """An address or a client has arrived or left. Single clients can keep doing so for a long time."""
         at_s, gap_s = trio.current_time() + _MOVED_S, GAP_S if is_address else LOST_MAX_S
+        self.replies.note_arrival()
         self._schedule.hurry_all(at_s, gap_s=gap_s)
 
     async def verify(self, texts: Sequence[str], owner: str | None) -> Verification:
@@ -253,11 +254,12 @@ class Verifier:
         only: Collection[GatewayName],
         is_obsolete: Callable[[], bool] = bool,
     ) -> Drills:
-        gateway = self._configuration().gateway
+        configuration = self._configuration()
         return Drills(
             self._own,
             self._exchange,
-            gateway=gateway,
+            gateway=configuration.gateway,
+            probe_port=configuration.ike_probe_port if configuration.charon else 0,
             settings=settings,
             standbys=standbys,
             only=only,

@@ -67,6 +67,13 @@ def test_a_client_that_never_gets_replies_is_no_alarm_and_rarely_a_drill():
     assert not gateway.unanswered()
 
 
+def test_clients_that_have_moved_here_are_expected_to_get_replies():
+    gateway = Gateway()
+    gateway.watch.note_arrival()
+    gateway.run(NO_REPLIES, 60)
+    assert gateway.unanswered() == 2
+
+
 def test_the_count_ends_when_the_last_client_has_left():
     gateway = Gateway()
     gateway.run(BOTH_WAYS, 10)

@@ -80,6 +80,13 @@ def test_a_loss_that_a_firewall_for_real_clients_would_explain_fails_if_a_drill_
     assert standing(after(WORKS, excused, excused)).outcome == "failed"
 
 
+def test_an_ike_port_that_has_answered_before_must_answer():
+    answers, silent = replace(WORKS, answers_ike=True), replace(WORKS, answers_ike=False)
+    assert standing(after(silent, silent)).outcome == "works"
+    assert standing(after(answers, silent, silent)).verdict == "failed at ike"
+    assert after(answers, silent, answers).has_passed("b")
+
+
 def test_a_wrong_route_that_a_move_has_shown_outlasts_the_move_back():
     passed_on = replace(WORKS, passed_on=True)
     schedule = after(ASTRAY, has_address=True)

@@ -44,12 +44,11 @@ class Mistake:
     returns_s: float = 3.0
 
 
-def _firewall(target: str) -> Injection:
+def _firewall(rule: str, programs: str = "iptables ip6tables") -> Injection:
     def inject(mesh: Mesh, victim: Gateway) -> Iterator[None]:
-        rule = "for each in iptables ip6tables; do $each-legacy -{} FORWARD -j {}; done"
-        shell(rule.format("I", target), namespace=victim.name)
+        shell(f"for each in {programs}; do $each-legacy -I {rule}; done", namespace=victim.name)
         yield
-        shell(rule.format("D", target), namespace=victim.name)
+        shell(f"for each in {programs}; do $each-legacy -D {rule}; done", namespace=victim.name)
 
     return inject
 
@@ -113,11 +112,19 @@ def _keepalived(mesh: Mesh, victim: Gateway) -> Iterator[None]:
     yield from typed("systemctl start keepalived && sleep 5", "systemctl stop keepalived")(mesh, victim)
 
 
+def _keeps_clients_out(injection: Injection) -> Mistake:
+    """On a gateway with clients, their IKE requests would time out."""
+    return Mistake(injection, roles=[STANDBY], layouts=["pair"], can_be_forced=False)
+
+
 _EVERYWHERE = (*ON_A_LAN, "sites", "routed")
 MISTAKES = {
     "forwarding-off": Mistake(typed(_FORWARDING.format(0), _FORWARDING.format(1)), layouts=_EVERYWHERE),
-    "firewall-drop": Mistake(_firewall("DROP"), layouts=_EVERYWHERE),
-    "firewall-reject": Mistake(_firewall("REJECT")),
+    "firewall-drop": Mistake(_firewall("FORWARD -j DROP"), layouts=_EVERYWHERE),
+    "firewall-reject": Mistake(_firewall("FORWARD -j REJECT")),
+    "ike-port-closed": Mistake(_firewall("INPUT -p udp --dport 500 -j DROP"), cuts_traffic=False),
+    "lan-only": _keeps_clients_out(_firewall("INPUT -i eth0 ! -s 192.0.2.0/24 -j DROP", "iptables")),
+    "lost-default": _keeps_clients_out(typed("ip route del default", "ip route add default via 192.0.2.1")),
     "wrong-route": Mistake(_wrong_route),
     "lost-route": Mistake(_behind_firewall(_lost_route)),
     "stale-route": Mistake(_stale_route, roles=[OWNER], cuts_traffic=False),
