@@ -12,6 +12,7 @@ import trio
 
 from gossipsa.backends._netlink.framing import NETLINK_ROUTE
 from gossipsa.backends._netlink.sockets import NetlinkSocket
+from gossipsa.backends._packets.bpf import Program
 from gossipsa.errors import KernelError
 
 # RTNLGRP_*, for both address families.
@@ -19,9 +20,9 @@ LINKS, ADDRESSES, ROUTES, RULES, NEXT_HOPS = (1,), (5, 9), (7, 11), (8, 19), (32
 BUFFER_BYTES = 1 << 12
 
 
-def subscribe(groups: Sequence[int]) -> NetlinkSocket:
-    """Open a socket for these notifications. Raises KernelError without CAP_NET_ADMIN."""
-    return NetlinkSocket(NETLINK_ROUTE, receive_buffer_bytes=BUFFER_BYTES, groups=groups)
+def subscribe(groups: Sequence[int], *, only: Program = ()) -> NetlinkSocket:
+    """Open a socket for the notifications that pass a filter. Raises KernelError without CAP_NET_ADMIN."""
+    return NetlinkSocket(NETLINK_ROUTE, receive_buffer_bytes=BUFFER_BYTES, groups=groups, only=only)
 
 
 async def next_change(changes: NetlinkSocket, *, gather_s: float = 0.0) -> None:

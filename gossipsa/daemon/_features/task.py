@@ -61,7 +61,7 @@ class Daemon:
     findings: Callable[[], tuple[Finding, ...]] = tuple
     """Returns the results of this gateway's last check of itself."""
     examine: Callable[[], None] = lambda: None
-    """Asks for another such check, because clients may have lost their traffic."""
+    """Asks for another such check soon, because clients may have lost their traffic."""
     accused: Callable[[], frozenset[GatewayName]] = frozenset
     """Returns the gateways that have dropped the packets of other gateways' drills."""
 

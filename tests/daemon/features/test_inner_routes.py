@@ -9,6 +9,7 @@ import pytest
 import trio
 
 from gossipsa.daemon._features.groups.inner_routes import compare_routes, read_routes
+from gossipsa.daemon._features.groups.task import follow_routes
 from gossipsa.examination import GatewayDigest, RouteDigest
 
 pytestmark = pytest.mark.skipif(os.geteuid() != 0, reason="needs root for a network namespace")
@@ -80,5 +81,25 @@ def test_a_route_can_be_ignored_and_gateways_of_other_addresses_are_not_compared
         assert not list(compare_routes({"a": sound, "b": other}, own="a"))
 
 
-if __name__ == "__main__":
+async def _count_changes():
+    calls = []
+    async with trio.open_nursery() as nursery:
+        nursery.start_soon(follow_routes, lambda: calls.append(1))
+        for route in ("10.1.0.0/16 proto bgp", "10.2.0.0/16 table 220", "10.3.0.0/16"):
+            await trio.run_process(["sh", "-ec", f"sleep 0.1; ip route add blackhole {route}"])
+            with trio.move_on_after(30 if route == "10.3.0.0/16" else 2.5):
+                while not calls:  # noqa: ASYNC110
+                    await trio.sleep(0.1)
+            print(len(calls))
+        nursery.cancel_scope.cancel()
+
+
+def test_only_a_change_of_the_operators_routes_calls_for_an_examination():
+    counts = subprocess.check_output(["unshare", "--net", sys.executable, "-m", __name__, "follow"])
+    assert counts.split() == [b"0", b"0", b"1"]
+
+
+if __name__ == "__main__" and sys.argv[1:]:
+    trio.run(_count_changes)
+elif __name__ == "__main__":
     sys.stdout.buffer.write(msgspec.json.encode(trio.run(read_routes)))

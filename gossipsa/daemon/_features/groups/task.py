@@ -1,19 +1,29 @@
-"""Tells the core which address groups this host could not place, before a failover needs them."""
+"""Tells the core which address groups this host could not place, before a failover needs them.
+
+It also has the gateway examined when its routes change, for the comparison in `inner_routes`.
+"""
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from contextlib import closing, suppress
 
 import trio
 
+from gossipsa.backends._netlink import changes
 from gossipsa.backends._netlink.framing import NETLINK_ROUTE
+from gossipsa.backends._netlink.routes import MAIN_TABLE
 from gossipsa.backends._netlink.sockets import RequestSocket
+from gossipsa.backends._packets import bpf
 from gossipsa.backends.addresses._devices import HostDevices
 from gossipsa.core.model._address_evidence import GroupsChecked
 from gossipsa.daemon._features.task import Daemon, Task
 from gossipsa.errors import KernelError
 
 _INTERVAL_S = 2.0
+_TABLE_AT, _PROTOCOL_AT = 20, 21
+_OPERATORS_PROTOCOLS = (3, 4)
+"""Boot and static. Routing daemons and moved clients change routes all the time."""
 
 
 class GroupsTask(Task):
@@ -23,6 +33,7 @@ class GroupsTask(Task):
 
     async def start(self, nursery: trio.Nursery) -> None:
         nursery.start_soon(self._run)
+        nursery.start_soon(follow_routes, self._daemon.examine)
 
     async def _run(self) -> None:
         told = GroupsChecked(obstacles={})
@@ -42,3 +53,15 @@ class GroupsTask(Task):
             if obstacle := await host.obstacle(configuration.address_means.group_of(first)):
                 obstacles[first] = obstacle
         return GroupsChecked(obstacles=obstacles)
+
+
+async def follow_routes(changed: Callable[[], None]) -> None:
+    """Call `changed` after each change of the operator's routes in the main table, until cancelled."""
+    only: list[bpf.Instruction] = []
+    for protocol in _OPERATORS_PROTOCOLS:
+        tests = [(bpf.LOAD_BYTE, _TABLE_AT, MAIN_TABLE), (bpf.LOAD_BYTE, _PROTOCOL_AT, protocol)]
+        only += bpf.if_all(tests, bpf.ACCEPT)
+    with suppress(KernelError), changes.subscribe(changes.ROUTES, only=[*only, bpf.DROP]) as notifications:
+        while True:
+            await changes.next_change(notifications, gather_s=_INTERVAL_S)
+            changed()

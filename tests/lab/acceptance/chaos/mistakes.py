@@ -14,6 +14,10 @@ ON_A_LAN = ("pair", "active")
 VRRP = 112
 _FORWARDING = "sysctl -qw net.ipv4.ip_forward={0} net.ipv6.conf.all.forwarding={0}"
 _INNER_ROUTES = {"10.0.0.0/16": ("10.0.0.1", "10.0.0.99"), "fd00:8::/64": ("fd00::1", "fd00::99")}
+_NO_CLEAR_ERRORS = (
+    "ip6tables-legacy {} OUTPUT ! -d fd00:99:: -p icmpv6 --icmpv6-type 1 "
+    "-m policy --dir out --pol none -j DROP"
+)
 _KEEPALIVED = """vrrp_instance vpn {
     interface eth0
     virtual_router_id 51
@@ -64,12 +68,15 @@ def _wrong_route(mesh: Mesh, victim: Gateway) -> Iterator[None]:
 
 
 def _behind_firewall(injection: Injection) -> Injection:
-    """Without the manual's rule, clients' packets would follow the default route, as on a plain gateway."""
+    """A plain gateway would leak too: by the default route, and in ICMPv6 errors from its outer address.
+
+    The second rule leaves out the synthetic client's address, whose packets gossipsa must block itself.
+    """
 
     def inject(mesh: Mesh, victim: Gateway) -> Iterator[None]:
-        shell(no_clear_text("-A"), namespace=victim.name)
+        shell(f"{no_clear_text('-A')}; {_NO_CLEAR_ERRORS.format('-A')}", namespace=victim.name)
         yield from injection(mesh, victim)
-        shell(no_clear_text("-D"), namespace=victim.name)
+        shell(f"{no_clear_text('-D')}; {_NO_CLEAR_ERRORS.format('-D')}", namespace=victim.name)
 
     return inject
 
@@ -121,16 +128,16 @@ _EVERYWHERE = (*ON_A_LAN, "sites", "routed")
 MISTAKES = {
     "forwarding-off": Mistake(typed(_FORWARDING.format(0), _FORWARDING.format(1)), layouts=_EVERYWHERE),
     "firewall-drop": Mistake(_firewall("FORWARD -j DROP"), layouts=_EVERYWHERE),
-    "firewall-reject": Mistake(_firewall("FORWARD -j REJECT")),
+    "firewall-reject": Mistake(_behind_firewall(_firewall("FORWARD -j REJECT"))),
     "ike-port-closed": Mistake(_firewall("INPUT -p udp --dport 500 -j DROP"), cuts_traffic=False),
     "lan-only": _keeps_clients_out(_firewall("INPUT -i eth0 ! -s 192.0.2.0/24 -j DROP", "iptables")),
     "lost-default": _keeps_clients_out(typed("ip route del default", "ip route add default via 192.0.2.1")),
-    "wrong-route": Mistake(_wrong_route),
+    "wrong-route": Mistake(_behind_firewall(_wrong_route)),
     "lost-route": Mistake(_behind_firewall(_lost_route)),
     "stale-route": Mistake(_stale_route, roles=[OWNER], cuts_traffic=False),
     "missing-key": Mistake(_missing_key, cuts_traffic=False),
     "missing-interface": Mistake(_behind_firewall(_missing_interface), can_be_forced=False),
-    "keepalived": Mistake(_keepalived, cuts_all=True, can_be_forced=False, returns_s=30.0),
+    "keepalived": Mistake(_behind_firewall(_keepalived), cuts_all=True, can_be_forced=False, returns_s=30.0),
 }
 
 
