@@ -52,7 +52,7 @@ from gossipsa.cli._setup.proposal import propose
 from gossipsa.cli._setup.secret import SetupSecret, decode_secret
 from gossipsa.cli._setup.switch_over import SwitchOver
 from gossipsa.cli._setup.terminal import may_apply, may_restart, say, secret_text
-from gossipsa.cli._setup.trial_move import try_moves
+from gossipsa.cli._setup.trial_move import NoTrafficError, try_moves
 from gossipsa.cli._setup.verification import verify_mesh, with_other_groups
 from gossipsa.cli.host_setup.options import SetupOptions
 from gossipsa.cli.host_setup.plan import Plan, can_write, read_if_present
@@ -170,8 +170,15 @@ class GatewaySetup:
 
     def _try_moves(self) -> None:
         if self._arguments.move_addresses or self._backup.record.owes_test_move:
+            failed_drill = None
             with self._switch.or_back() if self._switch else nullcontext():
-                try_moves(load_configuration(self._config), self._arguments)
+                try:
+                    try_moves(load_configuration(self._config), self._arguments)
+                except NoTrafficError as error:
+                    # Returning to keepalived would end the sessions, and repair nothing.
+                    failed_drill = error
+            if failed_drill is not None:
+                raise failed_drill
             self._backup.note(owes_test_move=False)
 
     def _present_identity(self) -> MeshIdentity | None:

@@ -20,8 +20,13 @@ from gossipsa.plain_text import plain, plural
 from gossipsa.status import AddressStatus, DrillResult, GatewayStatus
 
 _PLACING_S = 10.0
-_ROUTING_S = 5.0
+_ROUTING_S, _ROUTING_WITH_CLIENTS_S = 20.0, 5.0
+"""How long a drill may fail while routes follow the address. Clients have no traffic meanwhile."""
 _WITHOUT_REQUESTS = ("0.1.", "0.2.", "0.3.", "0.4.")
+
+
+class NoTrafficError(GossipsaError):
+    """A standby has failed its drill. The group is back on its holder, which serves the clients."""
 
 
 def try_moves(configuration: Configuration, arguments: argparse.Namespace) -> None:
@@ -53,11 +58,11 @@ class GroupMove:
             return
         if self._at_holder().clients:
             # Only a move can show whether a route that was wrong now follows the address.
-            self._require_traffic(start, target, "would have", but_step="return-route")
+            self._require_traffic(start, target, "would lose", but_step="return-route")
         say(f"\nMoving {self._address} to {target} and back.")
         try:
             self.bring_to(target)
-            self._require_traffic(start, target, "have")
+            self._require_traffic(start, target, "lose")
             self.bring_to(start)
         except (GossipsaError, KeyboardInterrupt):
             with suppress(GossipsaError):
@@ -84,7 +89,7 @@ class GroupMove:
             raise GossipsaError(f"the move of {self._address} to {to} failed: {self._fault(to)}")
 
     def _require_traffic(self, owner: str, standby: str, verb: str, *, but_step: str = "") -> None:
-        """Raises GossipsaError if the standby fails the owner's drill, even after routes have had time."""
+        """Raises NoTrafficError if the standby fails the owner's drill, even after routes have had time."""
         failed: list[DrillResult] = []
 
         def passes() -> bool:
@@ -93,10 +98,11 @@ class GroupMove:
             failed[:] = (each for each in lost if each.outcome == "failed" and each.step != but_step)
             return not failed
 
-        if not comes_true(passes, within_s=_ROUTING_S):
+        within_s = _ROUTING_WITH_CLIENTS_S if self._at_holder().clients else _ROUTING_S
+        if not comes_true(passes, within_s=within_s):
             cause, remedy = plain(failed[0].cause), plain(failed[0].remedy)
-            raise GossipsaError(
-                f"with {self._address} on {standby}, clients {verb} no traffic: {cause}. "
+            raise NoTrafficError(
+                f"with {self._address} on {standby}, clients {verb} traffic: {cause}. "
                 f"To fix that, {remedy}. Then run `gossipsa setup --move-addresses`"
             )
 

@@ -108,6 +108,10 @@ def test_clients_without_replies_are_critical_only_with_a_failed_drill():
     assert "clients-not-served" in [each.condition for each in own_faults(failed)]
 
 
+def test_a_drained_gateway_may_fail_its_drills():
+    assert not reported(drills=(replace(DROPPED, owner=OTHER),), draining=True, copies={})["faults"]
+
+
 def test_readiness_ignores_what_waiting_would_not_change():
     status = replace(STATUS, drills=(DROPPED,), **forwarding(own=(), other=(4,)))
     assert not list(obstacles(status, {}, ()))

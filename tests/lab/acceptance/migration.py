@@ -19,7 +19,7 @@ from tests.lab.acceptance.one_lan import OneLan
 from tests.lab.acceptance.testbed import Testbed
 from tests.lab.acceptance.traffic import Traffic
 
-CASES = ("one_group", "two_groups", "failed_steps")
+CASES = ("one_group", "two_groups", "failed_steps", "stale_route")
 _SWANCTL = "/etc/swanctl/swanctl.conf"
 _JOIN = "echo 'gossipsa-setup:...' | gossipsa setup --join"
 _VLAN = "link add link eth1 name eth1.7 up type vlan id 7"
@@ -130,6 +130,27 @@ class Migration(Testbed):
         for name in ("beta", "alpha"):
             self._type(name, "gossipsa setup --undo")
         self._is_as_before(*group)
+
+    def stale_route(self) -> None:
+        """The router sends the pool to alpha's own address, and sends no redirects that would tell."""
+        group = ("192.0.2.100", "10.0.0.100")
+        ip("core", "route replace 10.99.0.0/16 via 10.0.0.10")
+        shell(
+            "sysctl -w net.ipv4.conf.all.send_redirects=0 net.ipv4.conf.inner.send_redirects=0",
+            namespace="core",
+        )
+        self._begin(_instance(1, "eth0", "192.0.2.100/24; 10.0.0.100 dev eth1"), group[0])
+        self._type("beta", "gossipsa setup")
+        self._type("alpha", _JOIN, status=1, says="clients lose traffic: the reply went to alpha")
+        self._check("keepalived is not back", lambda: not self._with_keepalived())
+        self._serves("after the drill failed", "alpha", *group)
+        self._type("alpha", "gossipsa status --safe-to-stop", status=1, says="NOT SAFE: beta")
+        self._type("beta", "gossipsa status", says="gossipsa setup --move-addresses")
+        ip("core", "route replace 10.99.0.0/16 via 10.0.0.100")
+        self._type("alpha", "gossipsa setup --move-addresses", says="2 of 2 drills passed")
+        self._check("the test move keeps sessions", self._has_traffic)
+        self._type("alpha", "gossipsa status --safe-to-stop", says="Not checked: that routers send")
+        self._check("healthy", lambda: self._operator.type("beta", "gossipsa doctor").returncode == 0)
 
     def _begin(self, keepalived: str, *servers: str) -> None:
         for each in self._gateways:

@@ -13,6 +13,7 @@ from gossipsa.status import DrillResult, GatewayStatus
 def drill_reasons(status: GatewayStatus) -> Iterator[Reason]:
     """The drills that failed or could not run. A drained standby takes no clients, so it does not count."""
     drained = {member.name for member in status.members if member.draining}
+    drained |= {status.name} if status.draining and not status.served else set()
     for drill in status.drills:
         if drill.standby in drained or drill.outcome == "works":
             continue

@@ -82,7 +82,7 @@ class Schedule:
     def postpone(self, names: Iterable[GatewayName], now_s: float) -> None:
         """Drills through these gateways begin. Without a usable result, they are repeated soon."""
         for entry in filter(None, map(self._entries.get, names)):
-            entry.tried_s, entry.due_s = now_s, now_s + GAP_S / 2
+            entry.tried_s, entry.due_s = now_s, now_s + GAP_S
 
     def keep(
         self, name: GatewayName, results: Sequence[DrillResult], now_s: float, *, has_address: bool
