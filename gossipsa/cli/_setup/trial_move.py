@@ -63,6 +63,8 @@ class GroupMove:
         try:
             self.bring_to(target)
             self._require_traffic(start, target, "lose")
+            # Any gateway may remember a wrong route from an earlier move, until it drills during another.
+            run_drills(self._config)
             self.bring_to(start)
         except (GossipsaError, KeyboardInterrupt):
             with suppress(GossipsaError):

@@ -145,7 +145,7 @@ class Migration(Testbed):
         self._check("keepalived is not back", lambda: not self._with_keepalived())
         self._serves("after the drill failed", "alpha", *group)
         self._type("alpha", "gossipsa status --safe-to-stop", status=1, says="NOT SAFE: beta")
-        self._type("beta", "gossipsa status", says="gossipsa setup --move-addresses")
+        self._type("beta", "gossipsa verify", status=1, says="gossipsa setup --move-addresses")
         ip("core", "route replace 10.99.0.0/16 via 10.0.0.100")
         self._type("alpha", "gossipsa setup --move-addresses", says="2 of 2 drills passed")
         self._check("the test move keeps sessions", self._has_traffic)
