@@ -32,7 +32,7 @@ _CHECKS = {
     SECRET: Check.SECRETS,
 }
 _SHARED_KEY, _PUBLIC_KEY = "pre-shared key", "public key"
-_WITH_CERTIFICATE = frozenset({_PUBLIC_KEY, "any", "EAP", "TLS", "TTLS", "PEAP", "DYN"})
+_WITH_CERTIFICATE = frozenset({_PUBLIC_KEY, "any", "EAP", "EAP_TLS", "EAP_TTLS", "EAP_PEAP", "EAP_DYNAMIC"})
 _BY_HAND = "compare that yourself"
 
 

@@ -55,9 +55,9 @@ class Host:
         authority.trust(self.swanctl)
         authority.issue(self.swanctl, name)
 
-    def inventory(self, old="", new="", *, loads=True, addresses=(SERVICE,), **gateway):
+    def inventory(self, old="", new="", *, end="", loads=True, addresses=(SERVICE,), **gateway):
         text = CONF.replace(old, new).replace("HOST", self.address).replace("NAME", self.name)
-        (self.swanctl / "swanctl.conf").write_text(text.replace("END", "").replace(";", "\n"))
+        (self.swanctl / "swanctl.conf").write_text(text.replace("END", end).replace(";", "\n"))
         with pytest.MonkeyPatch.context() as patch:
             patch.setenv("STRONGSWAN_CONF", str(self.charon.directory / "strongswan.conf"))
             patch.setenv("SWANCTL_DIR", str(self.swanctl))
@@ -194,6 +194,17 @@ def test_another_authority_of_the_same_name(a, b):
     finally:
         b.authority.trust(b.swanctl)
     assert [each.startswith("authority CN=Lab CA (key ID") for each in found] == [True, True]
+
+
+@pytest.mark.parametrize("method", ["pubkey", "eap-tls", "eap-ttls", "eap-peap", "eap-dynamic", "eap-md5"])
+def test_an_authority_matters_beside_another_role_if_clients_may_have_certificates(hosts, b, method):
+    a = hosts[0].inventory("eap-mschapv2", method, end=PARTNER, addresses=(SERVICE, "192.0.2.200"))
+    CertificateAuthority().trust(b.swanctl)
+    try:
+        found = said(a=a, b=b.inventory("eap-mschapv2", method))
+    finally:
+        b.authority.trust(b.swanctl)
+    assert any(each.startswith("authority") for each in found) == (method != "eap-md5")
 
 
 def test_a_revocation_on_one_gateway(b):
