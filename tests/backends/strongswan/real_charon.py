@@ -137,6 +137,12 @@ class RealCharon:
         # 100 ms after its TUN device appears, each charon sends a MOBIKE update on all its IKE_SAs.
         await trio.sleep(0.25)
 
+    def freeze(self) -> None:
+        """Return once all its threads have stopped. On a busy host, some run on for a while after SIGSTOP."""
+        assert self.process is not None
+        self.process.send_signal(signal.SIGSTOP)
+        os.waitid(os.P_PID, self.process.pid, os.WSTOPPED | os.WNOWAIT)
+
     async def kill(self) -> None:
         """Kill it outright."""
         if self.process is not None:

@@ -35,7 +35,7 @@ async def with_sleeper(gateway, client):
         follower.charon.follower.requests.is_followed = True
         await connect(client, 0, QUIET)
         name, _ = await follower.only_client()
-        client.process.send_signal(signal.SIGSTOP)
+        client.freeze()
         yield follower, name
 
 

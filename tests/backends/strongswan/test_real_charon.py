@@ -768,7 +768,7 @@ async def test_a_charon_that_hangs_counts_as_absent_until_it_answers(
         newcomers = copies(follower.state, 2)
         assert gateway.process is not None
 
-        gateway.process.send_signal(signal.SIGSTOP)
+        gateway.freeze()
         with trio.fail_after(5):
             # Begun before anybody knows.
             answers = await follower.charon.import_clients(newcomers)
@@ -790,7 +790,7 @@ async def test_a_rekey_that_overtakes_a_deletion_leaves_no_ike_sa(
     async with beside(gateway) as follower:
         await connect(client, 0)
         name, _ = await follower.only_client()
-        gateway.process.send_signal(signal.SIGSTOP)
+        gateway.freeze()
         await client.request("rekey", {"ike": "c0"})
         await follower.until(lambda: follower.daemon_events[-1] == IkeDaemonStopped(is_hung=True))
         await follower.charon.forget_clients([name])
@@ -1039,7 +1039,7 @@ async def test_what_charon_had_no_room_for_is_sent_again(
         async def is_stopped() -> bool:
             return stands_still(pid)
 
-        gateway.process.send_signal(signal.SIGSTOP)
+        gateway.freeze()
         await eventually(is_stopped)
         # Charon says of these that they have the wrong version, once it goes on.
         for _ in range(1000):
