@@ -120,6 +120,7 @@ class Migration(Testbed):
         self._type("beta", "systemctl enable --now keepalived", status=1, says="masked")
         fault = "/etc/systemd/system/strongswan.service.d/fault.conf"
         self._alpha.write(fault, "[Service]\nExecStartPre=test ! -e /etc/strongswan.d/gossipsa.conf\n")
+        self._alpha.expect_failure("strongswan", within_s=10)
         self._type("alpha", "systemctl daemon-reload; gossipsa setup", status=1, says="its earlier files")
         self._serves("after charon failed", "alpha", *group)
         self._alpha.run(f"rm {fault}; systemctl daemon-reload")
