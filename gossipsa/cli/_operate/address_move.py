@@ -47,6 +47,11 @@ def move(config: Path, before: AddressStatus, to: str) -> None:
     print(f"Moved {address} to {to}.")
 
 
+def can_be_asked(status: GatewayStatus) -> bool:
+    """False for a release that does not pass an address on at another gateway's request."""
+    return not (status.version or "0.1.").startswith(_WITHOUT_REQUESTS)
+
+
 def seen_by_holder(config: Path, address: AddressStatus) -> AddressStatus:
     """The argument `before` of `fetch`. Raises GossipsaError if the holder would not pass the address on."""
     holder, there = address.holder, "Run this command on that gateway"
@@ -54,7 +59,7 @@ def seen_by_holder(config: Path, address: AddressStatus) -> AddressStatus:
         raise GossipsaError(f"{address.address} is held by {holder}, which does not answer. {there}")
     status = msgspec.convert(answer, GatewayStatus)
     found = _address_in(status, address.address)
-    if (status.version or "0.1.").startswith(_WITHOUT_REQUESTS):
+    if not can_be_asked(status):
         raise GossipsaError(f"{address.address} is held by {holder}, which runs an older version. {there}")
     if found.holder != holder:
         raise GossipsaError(f"{address.address} is moving away from {holder}. Try again in a few seconds")

@@ -10,8 +10,7 @@ from gossipsa.backends.strongswan.configuration_file import is_enabled
 from gossipsa.backends.strongswan.suitability import plugin_obstacle
 from gossipsa.cli.host_setup.plan import read_if_present
 from gossipsa.cli.host_setup.survey import HostSurvey
-
-_SHOWN_MAX = 5
+from gossipsa.examination import named
 
 
 def failover_warnings(survey: HostSurvey) -> Iterator[str]:
@@ -27,7 +26,7 @@ def failover_warnings(survey: HostSurvey) -> Iterator[str]:
     for obstacle in dict.fromkeys(filter(None, obstacles.values())):
         names = [name for name, each in obstacles.items() if each == obstacle]
         subject = "no connection can" if all(obstacles.values()) else "some connections cannot"
-        yield f"{subject} fail over, because of {obstacle}: {_listed(names)}. Their clients must reconnect."
+        yield f"{subject} fail over, because of {obstacle}: {named(names)}. Their clients must reconnect."
 
 
 def restart_warnings(survey: HostSurvey) -> Iterator[str]:
@@ -35,7 +34,7 @@ def restart_warnings(survey: HostSurvey) -> Iterator[str]:
     if survey.charon is not None and (names := survey.charon.unexplained_connections):
         yield (
             f"charon loses these connections when it restarts, because its files do not define them: "
-            f"{_listed(list(names))}. Add them to the files first, or load them again afterwards."
+            f"{named(names)}. Add them to the files first, or load them again afterwards."
         )
 
 
@@ -54,8 +53,3 @@ def _obstacle(survey: HostSurvey, connection: ConfiguredConnection) -> str:
 
 def _forwarding() -> str:
     return (read_if_present(Path("/proc/sys/net/ipv4/ip_forward")) or "").strip()
-
-
-def _listed(names: list[str]) -> str:
-    more = len(names) - _SHOWN_MAX
-    return ", ".join(names[:_SHOWN_MAX]) + (f" and {more} more" if more > 0 else "")

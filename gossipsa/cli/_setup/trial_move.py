@@ -9,7 +9,7 @@ from ipaddress import ip_address
 import msgspec
 
 from gossipsa.cli._common.asking import ask
-from gossipsa.cli._operate.address_move import fetch, move
+from gossipsa.cli._operate.address_move import can_be_asked, fetch, move
 from gossipsa.cli._operate.verify import run_drills
 from gossipsa.cli._setup.host_state import answered_elsewhere, present_addresses
 from gossipsa.cli._setup.mesh import comes_true, status_of
@@ -22,7 +22,6 @@ from gossipsa.status import AddressStatus, DrillResult, GatewayStatus
 _PLACING_S = 10.0
 _ROUTING_S, _ROUTING_WITH_CLIENTS_S = 20.0, 5.0
 """How long a drill may fail while routes follow the address. Clients have no traffic meanwhile."""
-_WITHOUT_REQUESTS = ("0.1.", "0.2.", "0.3.", "0.4.")
 
 
 class NoTrafficError(GossipsaError):
@@ -111,7 +110,7 @@ class GroupMove:
     def _obstacle(self, other: str, target: str, arguments: argparse.Namespace) -> str | None:
         if not other:
             return "it has no holder or no standby (see `gossipsa status`)"
-        if (self._status_of(other).version or "0.1.").startswith(_WITHOUT_REQUESTS):
+        if not can_be_asked(self._status_of(other)):
             return f"{other} runs an older version"
         if (held := self._at_holder()).pinned:
             return "it is pinned"
