@@ -97,8 +97,9 @@ class RunningMesh:
         try:
             split_ns = await self._until(detected_ns, "each half holds the other for failed")
         finally:
+            # Packets pass, and the halves can meet, before the command that restores the network returns.
+            end_ns = time.monotonic_ns()
             self._network.restore()
-        end_ns = time.monotonic_ns()
         return Split(detected_s=_s(split_ns - begin_ns), healed_s=_s(await self.all_seen() - end_ns))
 
     async def stall(self, stall_s: float) -> Stall:
