@@ -15,7 +15,7 @@ from typing import Protocol
 from gossipsa.backends.install.packet_limits import creator_limit, needs_fence
 from gossipsa.backends.kernel.backend import IkeDatagram, SaId
 from gossipsa.backends.kernel.memory_sad import InboundDrop, OpenedPacket, Operation
-from gossipsa.core.failover.pinholes import PinholeKeepaliveReceived
+from gossipsa.core.failover._takeover.pinholes import PinholeKeepaliveReceived
 from gossipsa.core.model import inputs
 from gossipsa.core.model._ends import EndsRestored, SessionEnd
 from gossipsa.core.model.effects import AddressEffect, FreezeIke

@@ -12,8 +12,8 @@ import msgspec
 from gossipsa.backends.kernel.backend import NewSa
 from gossipsa.backends.kernel.covering_network import covering_network
 from gossipsa.backends.kernel.direct_install import child_sas
-from gossipsa.backends.strongswan._comparison import UNKNOWN_KEYS
-from gossipsa.backends.strongswan.client_table import client_id_of
+from gossipsa.backends.strongswan._exporting.client_table import client_id_of
+from gossipsa.backends.strongswan._exporting.comparison import UNKNOWN_KEYS
 from gossipsa.core.model.inputs import Deletion
 from gossipsa.identifiers import BootId, ClientId, Endpoint
 from gossipsa.ikev2.errors import IkeMessageError

@@ -21,7 +21,7 @@ NEVER_ONE = {
     ("cli/demo/playground.py", "self._gateways"),
     ("cli/demo/run.py", "len(gateways)"),
     ("cli/demo/run.py", "len(states)"),
-    ("backends/strongswan/client_table.py", "self._limits.clients_max"),
+    ("backends/strongswan/_exporting/client_table.py", "self._limits.clients_max"),
 }
 
 

@@ -1,6 +1,6 @@
 """Keeps the import paths of earlier releases working.
 
-`table` lists the modules that have moved. Importing an old path gives a proxy module that reads the
+`table` lists the modules that have moved. Importing an old path gives a proxy module for the
 attributes of the current one. A module that was replaced lies in `_released` and is loaded from there. The
 product itself imports neither kind.
 """
@@ -16,15 +16,15 @@ from types import ModuleType
 from typing import Any
 
 from gossipsa._compat import retired_members
-from gossipsa._compat.table import MOVED, MOVED_FROM_0_1, MOVED_FROM_0_3, RENAMED
+from gossipsa._compat.table import MOVED, MOVED_FROM_0_1, MOVED_FROM_0_3, MOVED_FROM_0_5, RENAMED
 
 _PREFIX = "gossipsa."
 _RETIRED = os.path.join(os.path.dirname(os.path.dirname(__file__)), "_released")
-_CURRENT = MOVED_FROM_0_1 | MOVED_FROM_0_3 | MOVED
+_CURRENT = MOVED_FROM_0_1 | MOVED_FROM_0_5 | MOVED_FROM_0_3 | MOVED
 _PACKAGES = {old.rpartition(".")[0] for old in _CURRENT}
 _RELEASED = {
     _PREFIX + current: _PREFIX + old
-    for old, current in (MOVED_FROM_0_3 | MOVED).items()
+    for old, current in (MOVED_FROM_0_5 | MOVED_FROM_0_3 | MOVED).items()
     if old not in _PACKAGES
 }
 
@@ -55,7 +55,7 @@ def _retired_paths() -> list[str]:
 
 
 def released_path(module: str) -> str:
-    """The path that a module had in 0.2.0, or else 0.3.0. Log filters match it in events' `logger`."""
+    """The path that a module first had, from 0.2.0 on. Log filters match it in events' `logger`."""
     return _RELEASED.get(module, module)
 
 
@@ -70,8 +70,29 @@ class _OldModule(ModuleType):
         old = self.__name__.removeprefix(_PREFIX)
         if f"{old}.{name}" in _CURRENT:
             return import_module(f"{self.__name__}.{name}")
+        return getattr(*self._locate(name))
+
+    def __setattr__(self, name: str, value: object) -> None:
+        if self._is_own(name) or (isinstance(value, ModuleType) and "__path__" in vars(self)):
+            super().__setattr__(name, value)
+        else:
+            setattr(*self._locate(name), value)
+
+    def __delattr__(self, name: str) -> None:
+        if self._is_own(name):
+            super().__delattr__(name)
+        else:
+            delattr(*self._locate(name))
+
+    def _is_own(self, name: str) -> bool:
+        """The import system's attributes, submodules and retired names belong to the proxy."""
+        return name.startswith("__") or name in vars(self)
+
+    def _locate(self, name: str) -> tuple[ModuleType, str]:
+        """Return the current module and name of an attribute."""
+        old = self.__name__.removeprefix(_PREFIX)
         path, _, current = RENAMED.get(old, {}).get(name, name).rpartition(":")
-        return getattr(import_module(_PREFIX + (path or _CURRENT[old])), current)
+        return import_module(_PREFIX + (path or _CURRENT[old])), current
 
     def __dir__(self) -> list[str]:
         old = self.__name__.removeprefix(_PREFIX)
@@ -108,4 +129,4 @@ class _OldPathImporter:
             # Under an old path, a retired name replaces the current one.
             retired = retired_members.load(module.__name__)
             for name in retired_members.names(module.__name__):
-                setattr(module, name, getattr(retired, name))
+                vars(module)[name] = getattr(retired, name)

@@ -17,8 +17,8 @@ from gossipsa.backends.batches import batches
 from gossipsa.backends.kernel.backend import IkeDatagram
 from gossipsa.backends.kernel.xfrm.counters import XfrmCounters
 from gossipsa.backends.kernel.xfrm.ike_sockets import IkeSockets
+from gossipsa.backends.strongswan._vici.vici import ViciCommands, ViciConnection, message_of
 from gossipsa.backends.strongswan.errors import CharonRefusedError
-from gossipsa.backends.strongswan.vici import ViciCommands, ViciConnection, message_of
 from gossipsa.client.connection import Connection, connections_in, outgoing_in
 from gossipsa.client.datagram import AgentDatagram
 from gossipsa.client.keeper import Keeper

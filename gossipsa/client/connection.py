@@ -6,8 +6,8 @@ from collections.abc import Collection, Iterator
 
 import msgspec
 
-from gossipsa.backends.strongswan.sa_listing import ESTABLISHED, ike_sas_in
-from gossipsa.backends.strongswan.vici_codec import ViciMessage, subsections, text
+from gossipsa.backends.strongswan._vici.sa_listing import ESTABLISHED, ike_sas_in
+from gossipsa.backends.strongswan._vici.vici_codec import ViciMessage, subsections, text
 from gossipsa.core.model.pinhole_datagrams import PinholeKeepalive
 from gossipsa.identifiers import Endpoint
 

@@ -24,7 +24,7 @@ from gossipsa.backends._netlink.framing import (
     split_attributes,
 )
 from gossipsa.backends._netlink.sockets import RequestSocket
-from gossipsa.backends.kernel.xfrm.uapi import (
+from gossipsa.backends.kernel.xfrm._codec.uapi import (
     ALGORITHM_NAME_BYTES,
     IPPROTO_ESP,
     UserSaInfo,

@@ -6,7 +6,7 @@ from collections import Counter
 from collections.abc import Iterable, Sequence
 from ipaddress import ip_address
 
-from gossipsa.core.failover._targets import address_target, is_target
+from gossipsa.core.failover._switchover.targets import address_target, is_target
 from gossipsa.core.model.ineligible_reasons import IneligibleReason
 from gossipsa.core.model.members import Members
 from gossipsa.identifiers import GatewayInstance, IpAddress

@@ -11,7 +11,7 @@ from collections import Counter
 from collections.abc import Callable, Iterator
 from random import Random
 
-from gossipsa.core.failover.states import State
+from gossipsa.core.failover._state.states import State
 from gossipsa.core.input_router import InputRouter
 from gossipsa.core.message_router import route_message
 from gossipsa.core.model import inputs

@@ -8,7 +8,7 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 from msgspec.structs import replace
 
 from gossipsa.core._stop_plan import StopPlan
-from gossipsa.core.failover.protection import OwnerChecks
+from gossipsa.core.failover._protection.protection import OwnerChecks
 from gossipsa.core.mesh.mesh_view import MeshView
 from gossipsa.core.model.ineligible_reasons import IneligibleReason
 from gossipsa.core.replication.owned_record import OwnedRecord

@@ -3,11 +3,11 @@
 from __future__ import annotations
 
 from gossipsa.core.addresses.listening import ClientHeard
-from gossipsa.core.failover._ended_sessions import ORDERED
-from gossipsa.core.failover.conflict import note_rekey
-from gossipsa.core.failover.pinholes import PinholeKeepaliveReceived
-from gossipsa.core.failover.planned_moves import MoveClient
-from gossipsa.core.failover.states import State
+from gossipsa.core.failover._ownership.conflict import note_rekey
+from gossipsa.core.failover._ownership.ended_sessions import ORDERED
+from gossipsa.core.failover._state.states import State
+from gossipsa.core.failover._switchover.planned_moves import MoveClient
+from gossipsa.core.failover._takeover.pinholes import PinholeKeepaliveReceived
 from gossipsa.core.model import inputs
 from gossipsa.core.model._ends import EndsOrdered, EndsRestored
 from gossipsa.core.model._ike_daemon import UNINTERRUPTIBLE, ImportsRunning

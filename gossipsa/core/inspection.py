@@ -12,7 +12,7 @@ from gossipsa.core._stop_plan import ARRIVING, StopPlan, targets
 from gossipsa.core.client_search import ClientSearch, names_of, numbers_of, traces_of
 from gossipsa.core.clients import Clients
 from gossipsa.core.drain import Drain, DrainReason
-from gossipsa.core.failover.states import State
+from gossipsa.core.failover._state.states import State
 from gossipsa.core.failover_plan import FailoverPlan
 from gossipsa.core.history import History
 from gossipsa.core.mesh.mesh_port import MeshPort

@@ -15,15 +15,15 @@ They are applied at the end of each run to every client that changed, so no even
 
 from __future__ import annotations
 
-from gossipsa.core.failover.adoption import Adoption
-from gossipsa.core.failover.announcer import Announcer
-from gossipsa.core.failover.client_context import ClientContext, OthersClaims
-from gossipsa.core.failover.connections import Connections
-from gossipsa.core.failover.installing import message_ids_for
-from gossipsa.core.failover.numbers import PacedRekeys, RaisedCeilings
-from gossipsa.core.failover.part import FailoverComponent, FailoverDependencies
-from gossipsa.core.failover.reclaim import Reclaim
-from gossipsa.core.failover.states import State
+from gossipsa.core.failover._numbering.numbers import PacedRekeys, RaisedCeilings
+from gossipsa.core.failover._ownership.connections import Connections
+from gossipsa.core.failover._recovery.adoption import Adoption
+from gossipsa.core.failover._state.client_context import ClientContext, OthersClaims
+from gossipsa.core.failover._state.part import FailoverComponent, FailoverDependencies
+from gossipsa.core.failover._state.states import State
+from gossipsa.core.failover._switchover.reclaim import Reclaim
+from gossipsa.core.failover._takeover.announcer import Announcer
+from gossipsa.core.failover._takeover.installing import message_ids_for
 from gossipsa.core.model.record import ClientRecord
 from gossipsa.core.tickets.newcomers import Newcomers
 from gossipsa.identifiers import ClientId, GatewayInstance

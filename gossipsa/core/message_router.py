@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from gossipsa.core.failover.adoption import clients_named_in
+from gossipsa.core.failover._recovery.adoption import clients_named_in
 from gossipsa.core.model import address_messages as addresses
 from gossipsa.core.model import failover_messages as takeover
 from gossipsa.core.model import flows

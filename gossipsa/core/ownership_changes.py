@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from gossipsa.core.failover.client_contexts import ClientContexts
+from gossipsa.core.failover._state.client_contexts import ClientContexts
 from gossipsa.core.model.effects import OwnedClientChanged, OwnershipCause
 from gossipsa.core.model.outbox import Outbox
 from gossipsa.core.replication.replicator import Replicator

@@ -23,7 +23,7 @@ from gossipsa.backends.ike_daemon import IkeDaemon
 from gossipsa.backends.kernel.architecture import require_supported
 from gossipsa.backends.kernel.backend import Kernel
 from gossipsa.backends.kernel.direct_install import DirectInstall
-from gossipsa.backends.strongswan.configuration_file import read_settings
+from gossipsa.backends.strongswan._files.configuration_file import read_settings
 from gossipsa.daemon._events.event_log import EventLog, EventLogHandler
 from gossipsa.daemon._events.line_writer import LineWriter
 from gossipsa.daemon._features.registry import FEATURES
@@ -204,7 +204,7 @@ def import_parts(configuration: Configuration) -> None:
     else:
         parts += (
             "backends.kernel.xfrm.kernel",
-            "backends.kernel.xfrm.preload",
+            "backends.kernel.xfrm._sad.preload",
             "backends.addresses.backend",
             "backends.addresses.client_packets",
         )
@@ -216,7 +216,7 @@ def import_parts(configuration: Configuration) -> None:
 
 async def _preload_kernel() -> None:
     """Make the kernel load its ciphers now. Otherwise the first SA of each stalls the SAD for seconds."""
-    from gossipsa.backends.kernel.xfrm.preload import preload_ciphers  # noqa: PLC0415
+    from gossipsa.backends.kernel.xfrm._sad.preload import preload_ciphers  # noqa: PLC0415
 
     for missing in await preload_ciphers():
         logger.info("this kernel does not support the cipher %s", missing)

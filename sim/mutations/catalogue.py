@@ -7,18 +7,19 @@ from contextlib import contextmanager
 from typing import Any
 
 from gossipsa.backends._reconciler.served import ServedTraffic
-from gossipsa.core.failover import conflict, redirect
-from gossipsa.core.failover.claims import Claims
-from gossipsa.core.failover.client_context import ClientContext
-from gossipsa.core.failover.conflict import Conflicts
-from gossipsa.core.failover.dead_gateways import LeftGateways
-from gossipsa.core.failover.message_id_sync import MessageIdSync
-from gossipsa.core.failover.notices import Notices
-from gossipsa.core.failover.numbers import PacedRekeys
-from gossipsa.core.failover.priority import TakeoverPriority
-from gossipsa.core.failover.states import Event, State
-from gossipsa.core.failover.takeovers import Takeovers
-from gossipsa.core.failover.used_message_ids import UsedMessageIds
+from gossipsa.core.failover._numbering.message_id_sync import MessageIdSync
+from gossipsa.core.failover._numbering.numbers import PacedRekeys
+from gossipsa.core.failover._numbering.used_message_ids import UsedMessageIds
+from gossipsa.core.failover._ownership import conflict
+from gossipsa.core.failover._ownership.conflict import Conflicts
+from gossipsa.core.failover._state import redirect
+from gossipsa.core.failover._state.client_context import ClientContext
+from gossipsa.core.failover._state.notices import Notices
+from gossipsa.core.failover._state.states import Event, State
+from gossipsa.core.failover._takeover.claims import Claims
+from gossipsa.core.failover._takeover.dead_gateways import LeftGateways
+from gossipsa.core.failover._takeover.priority import TakeoverPriority
+from gossipsa.core.failover._takeover.takeovers import Takeovers
 from gossipsa.core.gateway import Gateway
 from gossipsa.core.model.effects import Effect
 from gossipsa.core.model.record import ClientRecord

@@ -11,7 +11,7 @@ from gossipsa.core.addresses._vacancies import Vacancies
 from gossipsa.core.addresses.paths import PathProbes
 from gossipsa.core.addresses.service_addresses import ServiceAddresses
 from gossipsa.core.addresses.states import AddressEvent, AddressState
-from gossipsa.core.failover.numbers import TakerNumbers
+from gossipsa.core.failover._numbering.numbers import TakerNumbers
 from gossipsa.core.model.inputs import AddressesThere
 from sim.addresses import service_cluster
 from sim.mutations import drivers

@@ -16,24 +16,24 @@ from gossipsa._input.seeds import parse_seed
 from gossipsa.backends._netlink.framing import read_answer, split_attributes, split_messages
 from gossipsa.backends._packets.udp import read_datagram
 from gossipsa.backends.addresses.client_packets import decode_client_packet
-from gossipsa.backends.kernel.xfrm._buffers import decode_own_traffic
-from gossipsa.backends.kernel.xfrm._policy_ledger import decode_key
-from gossipsa.backends.kernel.xfrm._sa_copies import decode_sa_copy
-from gossipsa.backends.kernel.xfrm._sa_dumps import decode_changed
-from gossipsa.backends.kernel.xfrm.expiry import decode_expire
-from gossipsa.backends.kernel.xfrm.ike_sockets import decode_ipv4, decode_ipv6
-from gossipsa.backends.kernel.xfrm.policies import decode_own_policy, decode_policy_record
-from gossipsa.backends.kernel.xfrm.sa_record import (
+from gossipsa.backends.kernel.xfrm._codec.sa_copies import decode_sa_copy
+from gossipsa.backends.kernel.xfrm._codec.sa_record import (
     decode_kernel_sa,
     decode_mark,
     decode_sa_record,
     decode_usersa_info,
 )
-from gossipsa.backends.kernel.xfrm.tunnel_interfaces import decode_carrier, decode_tunnel_interface
-from gossipsa.backends.strongswan.client_table import ClientTable
-from gossipsa.backends.strongswan.ha_codec import HaDecodeError, HaMessage, decode, format_of
-from gossipsa.backends.strongswan.sa_listing import connections_in, ike_sas_in
-from gossipsa.backends.strongswan.vici_codec import (
+from gossipsa.backends.kernel.xfrm._hot_standby.buffers import decode_own_traffic
+from gossipsa.backends.kernel.xfrm._sad.expiry import decode_expire
+from gossipsa.backends.kernel.xfrm._sad.sa_dumps import decode_changed
+from gossipsa.backends.kernel.xfrm._sad.tunnel_interfaces import decode_carrier, decode_tunnel_interface
+from gossipsa.backends.kernel.xfrm._spd.policies import decode_own_policy, decode_policy_record
+from gossipsa.backends.kernel.xfrm._spd.policy_ledger import decode_key
+from gossipsa.backends.kernel.xfrm.ike_sockets import decode_ipv4, decode_ipv6
+from gossipsa.backends.strongswan._exporting.client_table import ClientTable
+from gossipsa.backends.strongswan._ha.ha_codec import HaDecodeError, HaMessage, decode, format_of
+from gossipsa.backends.strongswan._vici.sa_listing import connections_in, ike_sas_in
+from gossipsa.backends.strongswan._vici.vici_codec import (
     PACKET_BYTES_MAX,
     PacketType,
     ViciDecodeError,
@@ -72,7 +72,7 @@ from gossipsa.wire.text_form import TextKind, to_text
 from tests.authorities import TRUST, identity_of
 from tests.backends.kernel.xfrm.vectors import read_vectors
 from tests.backends.strongswan.capture import FORMATS, capture_lines, fixed_capture_lines
-from tests.backends.strongswan.test_sa_listing import listed_sa
+from tests.backends.strongswan.vici.test_sa_listing import listed_sa
 from tests.client_states import make_client_state
 from tests.fuzz.memory_files import directory
 from tests.fuzz.target import Syntax, Target, name_of

@@ -6,12 +6,12 @@ from collections.abc import Iterator
 from ipaddress import IPv4Address
 
 from gossipsa._input.config_table import read_toml
-from gossipsa.backends.strongswan.configuration_file import (
+from gossipsa.backends.strongswan._files.configuration_file import (
     parse_statements,
     read_settings,
     read_settings_file,
 )
-from gossipsa.backends.strongswan.ipsec_conf import parse_lines, read_ipsec_conf
+from gossipsa.backends.strongswan._files.ipsec_conf import parse_lines, read_ipsec_conf
 from gossipsa.cli.host_setup.toml_edit import parse_setting
 from gossipsa.daemon._state.state_files import IDENTITIES_FILE, read_renewed
 from gossipsa.errors import ConfigurationError, PeerError

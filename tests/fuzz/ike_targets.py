@@ -7,8 +7,8 @@ from collections.abc import Iterator
 from functools import partial
 from random import Random
 
-from gossipsa.core.failover.message_id_sync import MessageIdSync
-from gossipsa.core.failover.stray_clients import StrayClients
+from gossipsa.core.failover._numbering.message_id_sync import MessageIdSync
+from gossipsa.core.failover._switchover.stray_clients import StrayClients
 from gossipsa.errors import PeerError
 from gossipsa.identifiers import Endpoint, Secret
 from gossipsa.ikev2.errors import IkeMessageError
@@ -28,9 +28,9 @@ from gossipsa.ipsec.traffic_selector import (
 )
 from gossipsa.ipsec.transforms import EncryptionTransform
 from tests.client_states import make_child
-from tests.core.failover.test_expected_requests import EXPECTED, Taker, request
-from tests.core.failover.test_stray_clients import Keeper
-from tests.core.failover.test_used_message_ids import SPOKE_NS, Session
+from tests.core.failover.numbering.test_expected_requests import EXPECTED, Taker, request
+from tests.core.failover.numbering.test_used_message_ids import SPOKE_NS, Session
+from tests.core.failover.switchover.test_stray_clients import Keeper
 from tests.fuzz.target import Target, name_of
 from tests.vectors.strongswan_capture import captured_packets
 from tests.vectors.strongswan_keys import children, ike_keys

@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from gossipsa.backends._netlink.framing import HEADER, NetlinkFormatError
-from gossipsa.backends.kernel.xfrm.traffic import decode_sa_events
-from gossipsa.backends.kernel.xfrm.uapi import UserSaInfo, UserSaInfoField, XfrmMessageType
+from gossipsa.backends.kernel.xfrm._codec.uapi import UserSaInfo, UserSaInfoField, XfrmMessageType
+from gossipsa.backends.kernel.xfrm._sad.traffic import decode_sa_events
 from gossipsa.daemon._features.radius.capture import decode_datagram
 from gossipsa.daemon._features.radius.packet import (
     Packet,

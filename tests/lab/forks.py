@@ -24,7 +24,7 @@ _DAEMON = (
     "gossipsa.daemon.doctor.examine",
     "gossipsa.backends.ha_guard.protection",
     "gossipsa.backends.kernel.xfrm.kernel",
-    "gossipsa.backends.kernel.xfrm.preload",
+    "gossipsa.backends.kernel.xfrm._sad.preload",
     "gossipsa.backends.strongswan.adapter",
     "gossipsa.backends.addresses.backend",
 )

@@ -11,7 +11,10 @@ from tests.lab import systems
 pytestmark = pytest.mark.lab
 
 _REPOSITORY = Path(__file__).resolve().parents[2]
-_TESTS = ("tests/backends/strongswan/test_real_charon.py", "tests/backends/strongswan/test_address_pools.py")
+_TESTS = (
+    "tests/backends/strongswan/test_real_charon.py",
+    "tests/backends/strongswan/pools/test_address_pools.py",
+)
 _TIMEOUT_S = 300
 
 

@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from gossipsa.backends.strongswan.configuration_file import read_settings
+from gossipsa.backends.strongswan._files.configuration_file import read_settings
 from gossipsa.cli.host_setup._new_configuration import CHARON_SETTINGS
 from gossipsa.daemon.config import load_configuration
 from tests.lab.acceptance.changes import jobs

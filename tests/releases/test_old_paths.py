@@ -4,6 +4,7 @@ import ast
 import importlib
 import logging
 import re
+from unittest import mock
 
 import pytest
 
@@ -27,8 +28,17 @@ def test_no_old_path_hides_a_current_module():
 
 def test_an_old_name_is_the_current_class():
     old = importlib.import_module("gossipsa.takeover.case")
-    current = importlib.import_module("gossipsa.core.failover.client_context")
+    current = importlib.import_module("gossipsa.core.failover._state.client_context")
     assert old.Case is current.ClientContext
+
+
+def test_a_patch_of_an_old_path_reaches_the_product_and_can_be_undone():
+    current = importlib.import_module("gossipsa.core.failover._ownership.conflict")
+    original = current.resolve_owner
+    for target in ("gossipsa.core.failover.conflict.resolve_owner", "gossipsa.takeover.conflict.whose"):
+        with mock.patch(target) as patched:
+            assert current.resolve_owner is patched
+        assert current.resolve_owner is original
 
 
 def test_unknown_paths_and_names_are_still_errors():
@@ -39,7 +49,7 @@ def test_unknown_paths_and_names_are_still_errors():
 
 
 def test_events_name_loggers_by_their_released_paths():
-    follower = importlib.import_module("gossipsa.backends.strongswan.follower")
+    follower = importlib.import_module("gossipsa.backends.strongswan._exporting.follower")
     assert follower.logger is logging.getLogger(follower.__name__)
     assert compat.released_path(follower.logger.name) == "gossipsa.strongswan.follower"
 

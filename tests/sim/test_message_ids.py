@@ -6,9 +6,9 @@ from collections.abc import Callable
 
 import pytest
 
-from gossipsa.core.failover import used_message_ids
-from gossipsa.core.failover.client_context import MessageIds
-from gossipsa.core.failover.used_message_ids import UsedMessageIds
+from gossipsa.core.failover._numbering import used_message_ids
+from gossipsa.core.failover._numbering.used_message_ids import UsedMessageIds
+from gossipsa.core.failover._state.client_context import MessageIds
 from sim.checkers.ike_answers import QuestionsAreAnswered
 from sim.fates import Fate
 from sim.mutations.mutation import patched

@@ -2,8 +2,8 @@
 
 import pytest
 
+from gossipsa.core.failover._takeover.retries import TakeoverRetries
 from gossipsa.core.failover.coordinator import Coordinator
-from gossipsa.core.failover.retries import TakeoverRetries
 from gossipsa.core.model.effects import Report
 from gossipsa.daemon._features.history.entries import join
 from gossipsa.daemon._features.history.recorder import Recorder

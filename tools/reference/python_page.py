@@ -47,7 +47,7 @@ _SECTIONS = {
         "For drivers that use Linux's XFRM, and for programs that run a command in their own process.",
         {
             "backends.kernel.xfrm.kernel": ("open_xfrm_kernel", "XfrmKernel", "XfrmSettings"),
-            "backends.kernel.xfrm.preload": ("preload_ciphers", "COMMON_CIPHERS"),
+            "backends.kernel.xfrm._sad.preload": ("preload_ciphers", "COMMON_CIPHERS"),
             "cli": _EVERYTHING,
         },
     ),

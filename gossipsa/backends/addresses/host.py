@@ -30,7 +30,7 @@ from gossipsa.backends._netlink.routes import (
 )
 from gossipsa.backends._netlink.sockets import RequestSocket
 from gossipsa.backends.addresses.neighbours import Announcer
-from gossipsa.backends.kernel.xfrm.uapi import family_of
+from gossipsa.backends.kernel.xfrm._codec.uapi import family_of
 from gossipsa.errors import GossipsaError, KernelError
 from gossipsa.identifiers import Epoch, IpAddress
 

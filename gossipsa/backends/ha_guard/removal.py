@@ -14,8 +14,8 @@ from pathlib import Path
 
 from gossipsa.backends.ha_guard.protection import inspect_protection
 from gossipsa.backends.ha_guard.sockets import udp_sockets
-from gossipsa.backends.strongswan.charon_configuration import read_charon_configuration
-from gossipsa.backends.strongswan.configuration_file import find_file
+from gossipsa.backends.strongswan._files.charon_configuration import read_charon_configuration
+from gossipsa.backends.strongswan._files.configuration_file import find_file
 from gossipsa.backends.strongswan.settings import HA_LOCAL, HA_PORT, HA_REMOTE
 from gossipsa.errors import GossipsaError
 from gossipsa.key_files import replace_file

@@ -3,11 +3,14 @@
 gossipsa acts as the cluster partner of charon's stock `ha` plugin, and uses VICI for what the HA protocol
 lacks. Start with `adapter`, which implements the daemon's IKE interface.
 
-- Export: `follower`, `client_table`, `sa_translation`, `event_outbox`.
-- Agreement with charon and the kernel: `_sweep`, `_comparison`, `_resync`, `_unknown_keys`.
-- Import: `suitability`, `importer`, `import_plan`, `import_datagrams`, `activation`, `segments`.
-- HA link: `ha_attributes`, `ha_codec`, `ha_socket`, `ha_sender`, `ha_peer`, `receive_queue`.
-- VICI: `vici`, `vici_codec`, `listing`, `sa_listing`. Hang detection: `pulse`, `charon_process`.
-- strongSwan's files: `charon_configuration`, `configuration_file`, `ipsec_conf`.
-- Virtual IP pools: `pool_listing`, `_placeholders`, `address_pools` (of the ha plugin), `_lease_messages`.
+The layers below it, from the top. Each imports only from those below it:
+
+    _pools       virtual IPs in charon's pools
+    _exporting   the state of charon's own clients
+    _importing   other gateways' clients
+    _ha          the link to the ha plugin
+    _vici        the control socket
+    _files       strongSwan's configuration
+
+All of them share `errors`, `segments` and `settings`.
 """

@@ -26,29 +26,34 @@ from gossipsa.backends.ike_daemon import (
     ImportClient,
 )
 from gossipsa.backends.kernel.backend import KernelSa, SaId
-from gossipsa.backends.strongswan._configured_children import ConfiguredChildren
-from gossipsa.backends.strongswan._lease_messages import LeaseWatcher, keeping_messages
-from gossipsa.backends.strongswan._stand_ins import as_importable, stand_ins
-from gossipsa.backends.strongswan.activation import Activation, Activator
-from gossipsa.backends.strongswan.address_pools import AddressPools
-from gossipsa.backends.strongswan.client_table import ClientTable, TableLimits
-from gossipsa.backends.strongswan.errors import CharonRefusedError, CharonUnavailableError
-from gossipsa.backends.strongswan.follower import CLIENTS_A_TURN, CharonFollower, CharonSession, CounterName
-from gossipsa.backends.strongswan.ha_attributes import Attribute, MessageType
-from gossipsa.backends.strongswan.ha_codec import HaMessage, IkeId, encode_in_each
-from gossipsa.backends.strongswan.ha_sender import HaDelivery
-from gossipsa.backends.strongswan.ha_socket import HaSocket
-from gossipsa.backends.strongswan.import_plan import (
+from gossipsa.backends.strongswan._exporting.client_table import ClientTable, TableLimits
+from gossipsa.backends.strongswan._exporting.follower import (
+    CLIENTS_A_TURN,
+    CharonFollower,
+    CharonSession,
+    CounterName,
+)
+from gossipsa.backends.strongswan._files.configured_children import ConfiguredChildren
+from gossipsa.backends.strongswan._ha.ha_attributes import Attribute, MessageType
+from gossipsa.backends.strongswan._ha.ha_codec import HaMessage, IkeId, encode_in_each
+from gossipsa.backends.strongswan._ha.ha_sender import HaDelivery
+from gossipsa.backends.strongswan._ha.ha_socket import HaSocket
+from gossipsa.backends.strongswan._ha.lease_messages import LeaseWatcher, keeping_messages
+from gossipsa.backends.strongswan._importing.activation import Activation, Activator
+from gossipsa.backends.strongswan._importing.import_plan import (
     delete_messages,
     expected_request_message,
     message_id_message,
     remote_address_message,
 )
-from gossipsa.backends.strongswan.importer import Importer
-from gossipsa.backends.strongswan.sa_listing import ESTABLISHED, PASSIVE, Connections, ListedIkeSa
+from gossipsa.backends.strongswan._importing.importer import Importer
+from gossipsa.backends.strongswan._importing.stand_ins import as_importable, stand_ins
+from gossipsa.backends.strongswan._importing.suitability import CharonMeans, check_client
+from gossipsa.backends.strongswan._pools.address_pools import AddressPools
+from gossipsa.backends.strongswan._vici.sa_listing import ESTABLISHED, PASSIVE, Connections, ListedIkeSa
+from gossipsa.backends.strongswan.errors import CharonRefusedError, CharonUnavailableError
 from gossipsa.backends.strongswan.segments import segment_of
 from gossipsa.backends.strongswan.settings import CharonSettings
-from gossipsa.backends.strongswan.suitability import CharonMeans, check_client
 from gossipsa.core.model._ike_daemon import UNINTERRUPTIBLE
 from gossipsa.core.model._ikev1 import Ikev1Peer
 from gossipsa.core.model.ineligible_reasons import IneligibleReason

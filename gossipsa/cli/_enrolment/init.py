@@ -15,7 +15,7 @@ from typing import NamedTuple, TypeVar
 from gossipsa._input.config_table import parse_endpoint
 from gossipsa._input.spellings import host_address, network_or_address
 from gossipsa.backends.addresses.settings import KINDS
-from gossipsa.backends.strongswan.configuration_file import find_file
+from gossipsa.backends.strongswan._files.configuration_file import find_file
 from gossipsa.cli._common.advice import advise
 from gossipsa.cli._common.asking import CONFIG_FILE, add_config
 from gossipsa.cli.command_parser import describe

@@ -13,7 +13,7 @@ from itertools import zip_longest
 import msgspec
 
 from gossipsa.backends.kernel.architecture import require_supported
-from gossipsa.backends.strongswan.configuration_file import is_enabled, strongswan_setting
+from gossipsa.backends.strongswan._files.configuration_file import is_enabled, strongswan_setting
 from gossipsa.cli._common.asking import add_config, add_json, print_json
 from gossipsa.cli.command_parser import describe
 from gossipsa.core.mesh.trust_keeper import WARN_DAYS
@@ -159,7 +159,7 @@ def _absent_from_host(configuration: Configuration) -> Iterator[str]:
 
 def _kernel_complaints() -> Iterator[str]:
     """Warnings about kernel modules that harm IPsec, with or without gossipsa."""
-    from gossipsa.backends.kernel.xfrm.offload_modules import has_segmentation  # noqa: PLC0415
+    from gossipsa.backends.kernel.xfrm._codec.offload_modules import has_segmentation  # noqa: PLC0415
 
     for family, module in ((socket.AF_INET, "esp4_offload"), (socket.AF_INET6, "esp6_offload")):
         if has_segmentation(family):

@@ -5,9 +5,9 @@ from __future__ import annotations
 from collections.abc import Iterator
 from pathlib import Path
 
-from gossipsa.backends.strongswan.charon_configuration import ConfiguredConnection
-from gossipsa.backends.strongswan.configuration_file import is_enabled
-from gossipsa.backends.strongswan.suitability import plugin_obstacle
+from gossipsa.backends.strongswan._files.charon_configuration import ConfiguredConnection
+from gossipsa.backends.strongswan._files.configuration_file import is_enabled
+from gossipsa.backends.strongswan._importing.suitability import plugin_obstacle
 from gossipsa.cli.host_setup.plan import read_if_present
 from gossipsa.cli.host_setup.survey import HostSurvey
 from gossipsa.examination import named

@@ -15,7 +15,7 @@ from gossipsa.backends.addresses._groups import Member
 from gossipsa.backends.addresses.backend import open_means
 from gossipsa.backends.addresses.host import HostAddresses, is_floating
 from gossipsa.backends.kernel.host_addresses import read_host_addresses
-from gossipsa.backends.kernel.xfrm.guard_tables import DEVICE, RULE_PRIORITY
+from gossipsa.backends.kernel.xfrm._routing.guard_tables import DEVICE, RULE_PRIORITY
 from gossipsa.cli._setup.terminal import say
 from gossipsa.cli.host_setup._group_tables import device_of
 from gossipsa.daemon._addresses.filtered_link import is_answered

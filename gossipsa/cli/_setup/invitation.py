@@ -8,7 +8,7 @@ from collections.abc import Iterator, Mapping
 from ipaddress import ip_network
 
 from gossipsa._input.config_table import parse_endpoint, read_toml
-from gossipsa.backends.strongswan.configuration_file import find_file, read_settings
+from gossipsa.backends.strongswan._files.configuration_file import find_file, read_settings
 from gossipsa.cli._setup.authority import IDENTITY_LIFE_S, keyring_of
 from gossipsa.cli._setup.mesh import examine_mesh
 from gossipsa.cli._setup.pools import stored_shared_pools

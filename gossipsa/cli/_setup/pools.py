@@ -12,8 +12,8 @@ from dataclasses import replace
 from pathlib import Path
 
 from gossipsa._input.config_table import read_toml
-from gossipsa.backends.strongswan._placeholders import placeholder_obstacle
-from gossipsa.backends.strongswan.charon_configuration import Source
+from gossipsa.backends.strongswan._files.charon_configuration import Source
+from gossipsa.backends.strongswan._pools.placeholders import placeholder_obstacle
 from gossipsa.cli._setup.secret import GatewayPools
 from gossipsa.cli.host_setup.options import SetupOptions
 from gossipsa.cli.host_setup.plan import read_if_present

@@ -16,7 +16,7 @@ import trio
 
 from gossipsa._input.config_table import read_toml
 from gossipsa.backends._packets.hosts import check_ping
-from gossipsa.backends.strongswan.charon_configuration import split_list
+from gossipsa.backends.strongswan._files.charon_configuration import split_list
 from gossipsa.cli._setup.keepalived.translation import proposed_settings
 from gossipsa.cli._setup.secret import Setting, SetupSecret
 from gossipsa.cli._setup.strongswan_edits import ATTR

@@ -9,7 +9,7 @@ import re
 from collections.abc import Collection, Iterator, Sequence
 from difflib import SequenceMatcher, unified_diff
 
-from gossipsa.backends.strongswan.configuration_file import Setting, parse_statements
+from gossipsa.backends.strongswan._files.configuration_file import Setting, parse_statements
 from gossipsa.cli._setup.backup import Edit
 from gossipsa.cli.host_setup.settings_edit import remove_section
 

@@ -12,9 +12,9 @@ from ipaddress import ip_address
 from pathlib import Path
 
 from gossipsa.backends.addresses._groups import Member
-from gossipsa.backends.strongswan.charon_configuration import ConfiguredConnection, Source, split_list
-from gossipsa.backends.strongswan.configuration_file import Setting, parse_statements
-from gossipsa.backends.strongswan.pool_listing import Pool
+from gossipsa.backends.strongswan._files.charon_configuration import ConfiguredConnection, Source, split_list
+from gossipsa.backends.strongswan._files.configuration_file import Setting, parse_statements
+from gossipsa.backends.strongswan._files.pool_listing import Pool
 from gossipsa.cli.host_setup._group_tables import device_of, same_link
 from gossipsa.cli.host_setup.charon_plan import own_file
 from gossipsa.cli.host_setup.plan import Change, FilePlan, Plan, read_if_present

@@ -6,8 +6,8 @@ import re
 from collections.abc import Iterator
 from pathlib import Path
 
-from gossipsa.backends.strongswan.configuration_file import find_file, read_settings
-from gossipsa.backends.strongswan.pool_listing import HA_POOLS
+from gossipsa.backends.strongswan._files.configuration_file import find_file, read_settings
+from gossipsa.backends.strongswan._files.pool_listing import HA_POOLS
 from gossipsa.cli._setup.backup import Backup
 from gossipsa.cli._setup.pools import stored_shared_pools
 from gossipsa.cli._setup.reversal import difference, reverse

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
 
-from gossipsa.backends.strongswan.charon_configuration import CharonConfiguration
+from gossipsa.backends.strongswan._files.charon_configuration import CharonConfiguration
 from gossipsa.backends.strongswan.settings import (
     HASHED_FROM_CLIENTS,
     POLICY_HASH_BITS,

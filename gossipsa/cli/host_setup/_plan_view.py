@@ -5,7 +5,7 @@ from __future__ import annotations
 import difflib
 from collections.abc import Iterator, Sequence
 
-from gossipsa.backends.strongswan.pool_listing import Pool
+from gossipsa.backends.strongswan._files.pool_listing import Pool
 from gossipsa.cli._common.advice import advise
 from gossipsa.cli.host_setup.plan import FilePlan
 from gossipsa.cli.host_setup.survey import HostSurvey

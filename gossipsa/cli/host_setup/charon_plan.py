@@ -7,7 +7,7 @@ from collections.abc import Iterable, Iterator
 from pathlib import Path
 from typing import NamedTuple
 
-from gossipsa.backends.strongswan.configuration_file import (
+from gossipsa.backends.strongswan._files.configuration_file import (
     STRONGSWAN_CONF_PLACES,
     Include,
     Setting,

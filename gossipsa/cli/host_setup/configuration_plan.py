@@ -15,7 +15,7 @@ from typing import Any
 
 from gossipsa._input.config_table import read_toml
 from gossipsa.backends.addresses._groups import Member
-from gossipsa.backends.strongswan.pool_listing import HA_POOLS
+from gossipsa.backends.strongswan._files.pool_listing import HA_POOLS
 from gossipsa.backends.strongswan.settings import HA_PORT, CharonSettings
 from gossipsa.cli._common.asking import CONFIG_FILE
 from gossipsa.cli.host_setup._group_tables import device_of, group_tables, with_member

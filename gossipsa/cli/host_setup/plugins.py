@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from gossipsa.backends.strongswan.configuration_file import is_enabled
+from gossipsa.backends.strongswan._files.configuration_file import is_enabled
 from gossipsa.cli.host_setup.survey import HostSurvey
 
 _DEBIAN_PACKAGES = {

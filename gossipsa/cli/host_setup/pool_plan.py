@@ -8,8 +8,8 @@ from contextlib import suppress
 from ipaddress import ip_network
 from itertools import combinations
 
-from gossipsa.backends.strongswan.charon_configuration import Source
-from gossipsa.backends.strongswan.pool_listing import HA_POOLS, Pool
+from gossipsa.backends.strongswan._files.charon_configuration import Source
+from gossipsa.backends.strongswan._files.pool_listing import HA_POOLS, Pool
 from gossipsa.backends.strongswan.settings import POOL_FALLBACK_S
 from gossipsa.cli.host_setup.charon_plan import HA, WITHOUT_MONITOR, Wanted
 from gossipsa.cli.host_setup.options import SetupOptions

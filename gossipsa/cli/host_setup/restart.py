@@ -7,8 +7,8 @@ from pathlib import Path
 
 import trio
 
+from gossipsa.backends.strongswan._vici.vici import ViciCommands
 from gossipsa.backends.strongswan.errors import CharonRefusedError, CharonUnavailableError
-from gossipsa.backends.strongswan.vici import ViciCommands
 from gossipsa.cli.host_setup.charon_plan import own_file
 from gossipsa.cli.host_setup.survey import HostSurvey
 

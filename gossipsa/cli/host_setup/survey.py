@@ -11,13 +11,13 @@ from ipaddress import ip_address
 from pathlib import Path
 
 from gossipsa.backends.kernel.host_addresses import read_host_addresses
-from gossipsa.backends.strongswan.charon_configuration import (
+from gossipsa.backends.strongswan._files.charon_configuration import (
     CharonConfiguration,
     read_charon_configuration,
     split_list,
 )
+from gossipsa.backends.strongswan._files.pool_listing import Pool, list_pools
 from gossipsa.backends.strongswan.errors import CharonUnavailableError
-from gossipsa.backends.strongswan.pool_listing import Pool, list_pools
 from gossipsa.daemon.doctor.charon_facts import VICI_PATHS, CharonFacts, find_charon
 from gossipsa.daemon.doctor.interfaces import InterfaceAddress, read_interface_addresses, read_routers
 from gossipsa.daemon.doctor.keepalived import Keepalived, find_keepalived

@@ -9,7 +9,7 @@ from gossipsa.core.addresses.part import AddressComponent, AddressDependencies
 from gossipsa.core.addresses.paths import PathProbes
 from gossipsa.core.addresses.served_clients import Copies
 from gossipsa.core.addresses.states import AddressState
-from gossipsa.core.failover.unused_routes import SETTLING_NS
+from gossipsa.core.failover._virtual_ips.unused_routes import SETTLING_NS
 from gossipsa.core.model.address_messages import AddressClaim, AddressNetwork, HoldReason, TellAddresses
 from gossipsa.identifiers import GatewayInstance, GatewayName, IpAddress
 

@@ -33,8 +33,8 @@ from gossipsa.core.addresses.served_clients import AddressClients, Awaited, Copi
 from gossipsa.core.addresses.standbys import Standbys
 from gossipsa.core.addresses.states import OURS, TRANSITIONS, AddressEvent, AddressState
 from gossipsa.core.addresses.table import AddressTable
-from gossipsa.core.failover._freezes import POLL_NS, Freezes
-from gossipsa.core.failover.unused_routes import SETTLING_NS
+from gossipsa.core.failover._switchover.freezes import POLL_NS, Freezes
+from gossipsa.core.failover._virtual_ips.unused_routes import SETTLING_NS
 from gossipsa.core.model._address_evidence import GroupsChecked, RoutesExported, TrapsConfigured
 from gossipsa.core.model._ike_daemon import IkeDaemon
 from gossipsa.core.model._uplink import Uplink

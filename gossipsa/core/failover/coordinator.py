@@ -10,22 +10,22 @@ from collections import Counter
 from collections.abc import Callable, Iterator, Mapping
 from functools import partial
 
-from gossipsa.core.failover._arming import Arming
-from gossipsa.core.failover._attempt import Exposure
-from gossipsa.core.failover._group_claims import GroupGrants
-from gossipsa.core.failover._groups import Cause, GroupTakeovers
-from gossipsa.core.failover._sleepers import Sleepers
-from gossipsa.core.failover.announcer import Announcer
-from gossipsa.core.failover.claims import Claims
-from gossipsa.core.failover.client_context import ClientContext
-from gossipsa.core.failover.dead_gateways import DeadGateways
-from gossipsa.core.failover.installing import Installs
-from gossipsa.core.failover.numbers import TakerNumbers
-from gossipsa.core.failover.part import FailoverComponent, FailoverDependencies
-from gossipsa.core.failover.pinholes import NatPinholes
-from gossipsa.core.failover.priority import TakeoverPriority
-from gossipsa.core.failover.states import AWAITING_CLIENT, Event, State
-from gossipsa.core.failover.takeovers import Takeovers
+from gossipsa.core.failover._hot_standby.arming import Arming
+from gossipsa.core.failover._hot_standby.group_claims import GroupGrants
+from gossipsa.core.failover._hot_standby.groups import Cause, GroupTakeovers
+from gossipsa.core.failover._numbering.numbers import TakerNumbers
+from gossipsa.core.failover._state.attempt import Exposure
+from gossipsa.core.failover._state.client_context import ClientContext
+from gossipsa.core.failover._state.part import FailoverComponent, FailoverDependencies
+from gossipsa.core.failover._state.states import AWAITING_CLIENT, Event, State
+from gossipsa.core.failover._takeover.announcer import Announcer
+from gossipsa.core.failover._takeover.claims import Claims
+from gossipsa.core.failover._takeover.dead_gateways import DeadGateways
+from gossipsa.core.failover._takeover.installing import Installs
+from gossipsa.core.failover._takeover.pinholes import NatPinholes
+from gossipsa.core.failover._takeover.priority import TakeoverPriority
+from gossipsa.core.failover._takeover.sleepers import Sleepers
+from gossipsa.core.failover._takeover.takeovers import Takeovers
 from gossipsa.core.model.failover_messages import ClaimGroup, EndClaims, Offer, OfferClients, OfferOutcome
 from gossipsa.core.model.record import ClientRecord
 from gossipsa.core.model.replication_messages import CounterUpdate, RecordVersion

@@ -9,10 +9,10 @@ The IKE daemon does not report a refusal, but the client's response shows it. Wa
 
 from __future__ import annotations
 
-from gossipsa.core.failover._last_resort import LastResort
-from gossipsa.core.failover.client_context import ClientContext
-from gossipsa.core.failover.client_contexts import Due
-from gossipsa.core.failover.part import FailoverComponent, FailoverDependencies
+from gossipsa.core.failover._state.client_context import ClientContext
+from gossipsa.core.failover._state.client_contexts import Due
+from gossipsa.core.failover._state.part import FailoverComponent, FailoverDependencies
+from gossipsa.core.failover._takeover.last_resort import LastResort
 from gossipsa.core.model.effects import RekeyChild
 from gossipsa.errors import CallerError
 from gossipsa.ikev2.errors import IkeMessageError

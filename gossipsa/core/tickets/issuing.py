@@ -12,8 +12,8 @@ from collections.abc import Callable, Mapping
 
 import msgspec
 
-from gossipsa.core.failover.client_context import ClientContext
-from gossipsa.core.failover.client_contexts import ClientContexts
+from gossipsa.core.failover._state.client_context import ClientContext
+from gossipsa.core.failover._state.client_contexts import ClientContexts
 from gossipsa.core.model.effects import RekeyIkeSa, SendIke
 from gossipsa.core.model.members import Members
 from gossipsa.core.model.outbox import Outbox

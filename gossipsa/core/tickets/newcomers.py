@@ -19,14 +19,14 @@ from __future__ import annotations
 
 from itertools import islice
 
-from gossipsa.core.failover.adoption import FOUND_WITHIN_NS
-from gossipsa.core.failover.announcer import Announcer
-from gossipsa.core.failover.client_context import ClientContext, Rival
-from gossipsa.core.failover.conflict import Conflicts
-from gossipsa.core.failover.connections import Connections
-from gossipsa.core.failover.part import FailoverComponent, FailoverDependencies
-from gossipsa.core.failover.reclaim import Reclaim
-from gossipsa.core.failover.takeovers import Takeovers
+from gossipsa.core.failover._ownership.conflict import Conflicts
+from gossipsa.core.failover._ownership.connections import Connections
+from gossipsa.core.failover._recovery.adoption import FOUND_WITHIN_NS
+from gossipsa.core.failover._state.client_context import ClientContext, Rival
+from gossipsa.core.failover._state.part import FailoverComponent, FailoverDependencies
+from gossipsa.core.failover._switchover.reclaim import Reclaim
+from gossipsa.core.failover._takeover.announcer import Announcer
+from gossipsa.core.failover._takeover.takeovers import Takeovers
 from gossipsa.core.model.replication_messages import CLIENTS_A_MESSAGE_MAX, RecordVersion
 from gossipsa.core.model.ticket_messages import PEER_KEYS_MAX, AcknowledgeFound, TellOfFound, TicketClient
 from gossipsa.core.replication.peer_index import peer_keys

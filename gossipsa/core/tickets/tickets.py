@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable
 
-from gossipsa.core.failover.client_contexts import ClientContexts
+from gossipsa.core.failover._state.client_contexts import ClientContexts
 from gossipsa.core.failover.coordinator import Coordinator
 from gossipsa.core.model.members import Members
 from gossipsa.core.model.outbox import Outbox

@@ -11,7 +11,7 @@ from typing import Any, TypeVar
 import msgspec
 import trio
 
-from gossipsa.core.failover.planned_moves import MoveClient
+from gossipsa.core.failover._switchover.planned_moves import MoveClient
 from gossipsa.core.inspection import Inspection
 from gossipsa.core.mesh.questions import (
     ANSWER_BYTES_MAX,

@@ -7,7 +7,7 @@ from collections.abc import Sequence
 from contextlib import suppress
 from ipaddress import ip_address
 
-from gossipsa.backends.strongswan.client_table import client_id_of
+from gossipsa.backends.strongswan._exporting.client_table import client_id_of
 from gossipsa.core.inspection import Inspection
 from gossipsa.daemon._admin.sessions import FoundSessions, Session
 from gossipsa.identifiers import ClientId

@@ -10,8 +10,8 @@ import trio
 
 from gossipsa.backends.batches import batches
 from gossipsa.backends.kernel.backend import IkeDatagram, Kernel
-from gossipsa.core.failover.pinholes import PinholeKeepaliveReceived
-from gossipsa.core.failover.redirect import SendRedirect
+from gossipsa.core.failover._state.redirect import SendRedirect
+from gossipsa.core.failover._takeover.pinholes import PinholeKeepaliveReceived
 from gossipsa.core.model.effects import Report, SendIke
 from gossipsa.core.model.inputs import IkeReceived, Input, Observed
 from gossipsa.core.model.pinhole_datagrams import decode_knock

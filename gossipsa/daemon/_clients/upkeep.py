@@ -22,7 +22,7 @@ from gossipsa.ipsec.security_association import ClientState
 from gossipsa.plain_text import plural
 
 if TYPE_CHECKING:
-    from gossipsa.backends.kernel.xfrm._kept import KeptObjects
+    from gossipsa.backends.kernel.xfrm._upkeep.kept import KeptObjects
 
 SWEEP_S = 60.0
 """The sweep finds what no notification shows, such as a route that another one has replaced."""

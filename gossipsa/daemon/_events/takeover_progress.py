@@ -6,7 +6,7 @@ from collections.abc import Callable, Mapping
 
 import trio
 
-from gossipsa.core.failover.states import State
+from gossipsa.core.failover._state.states import State
 from gossipsa.core.model.effects import Report
 from gossipsa.status import TakeoverProgress
 

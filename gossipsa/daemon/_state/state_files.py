@@ -20,7 +20,7 @@ from gossipsa._input.config_table import parse_endpoint
 from gossipsa._input.input_files import file_bytes
 from gossipsa.backends._reconciler.routes import MOVED_SITES_MAX
 from gossipsa.backends.kernel.backend import Destination
-from gossipsa.core.failover.redirected_owners import CALLED_OWNERS_MAX
+from gossipsa.core.failover._recovery.redirected_owners import CALLED_OWNERS_MAX
 from gossipsa.core.mesh.introductions import REMEMBERED_MAX
 from gossipsa.errors import ConfigurationError
 from gossipsa.identifiers import BOOT_ID_BYTES, BootId, Endpoint, GatewayInstance, GatewayName, IpAddress

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Collection, Iterator
 
-from gossipsa.backends.strongswan.charon_configuration import CharonConfiguration
+from gossipsa.backends.strongswan._files.charon_configuration import CharonConfiguration
 from gossipsa.examination import Check, Finding, named, warning
 
 

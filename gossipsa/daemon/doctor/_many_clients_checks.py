@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 from collections.abc import Iterator, Mapping
 
-from gossipsa.backends.strongswan.configuration_file import is_enabled
+from gossipsa.backends.strongswan._files.configuration_file import is_enabled
 from gossipsa.backends.strongswan.settings import (
     HASHED_FROM_CLIENTS,
     POLICY_HASH_BITS,

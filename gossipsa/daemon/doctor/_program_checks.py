@@ -6,7 +6,7 @@ import re
 from collections.abc import Iterator
 
 from gossipsa.backends.programs import why_not_runnable
-from gossipsa.backends.strongswan.charon_configuration import CharonConfiguration
+from gossipsa.backends.strongswan._files.charon_configuration import CharonConfiguration
 from gossipsa.daemon.config import Configuration
 from gossipsa.examination import Check, Finding, named, problem
 

@@ -11,8 +11,8 @@ import trio
 from gossipsa.backends._child_policies import ChildPolicy
 from gossipsa.backends.guards.cover import SHORTEST_LENGTH
 from gossipsa.backends.kernel._scope import PLAIN
-from gossipsa.backends.strongswan._configured_children import ConfiguredChildren
-from gossipsa.backends.strongswan.sa_listing import AddressRange, ListedChild, ListedConnection
+from gossipsa.backends.strongswan._files.configured_children import ConfiguredChildren
+from gossipsa.backends.strongswan._vici.sa_listing import AddressRange, ListedChild, ListedConnection
 from gossipsa.core.model.settings import AddressSettings
 from gossipsa.daemon.doctor.charon_facts import CharonFacts
 from gossipsa.examination import Check, Finding, Outcome, named, not_checked, problem, warning

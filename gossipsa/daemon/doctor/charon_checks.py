@@ -7,7 +7,7 @@ from collections.abc import Collection, Iterator, Mapping
 from datetime import datetime, timedelta
 from ipaddress import ip_address
 
-from gossipsa.backends.strongswan.configuration_file import is_enabled
+from gossipsa.backends.strongswan._files.configuration_file import is_enabled
 from gossipsa.backends.strongswan.settings import HA_PORT, IKE_SA_TABLE_SIZE, CharonSettings
 from gossipsa.daemon.doctor.charon_facts import Certificate, CharonFacts
 from gossipsa.daemon.doctor.pool_checks import check_ha_pools, check_pools

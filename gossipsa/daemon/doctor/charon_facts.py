@@ -9,18 +9,18 @@ from pathlib import Path
 
 import trio
 
-from gossipsa.backends.strongswan._lease_messages import CONNECTION as LEASE_CONNECTION
-from gossipsa.backends.strongswan.charon_configuration import (
+from gossipsa.backends.strongswan._files.charon_configuration import (
     CharonConfiguration,
     Source,
     read_charon_configuration,
 )
+from gossipsa.backends.strongswan._files.pool_listing import Pool as Pool  # noqa: PLC0414
+from gossipsa.backends.strongswan._files.pool_listing import list_pools
+from gossipsa.backends.strongswan._ha.lease_messages import CONNECTION as LEASE_CONNECTION
+from gossipsa.backends.strongswan._vici.sa_listing import ListedConnection, connections_in, ike_sas_in
+from gossipsa.backends.strongswan._vici.vici import ViciCommands, message_of
+from gossipsa.backends.strongswan._vici.vici_codec import ViciMessage, subsections, text
 from gossipsa.backends.strongswan.errors import CharonRefusedError, CharonUnavailableError
-from gossipsa.backends.strongswan.pool_listing import Pool as Pool  # noqa: PLC0414
-from gossipsa.backends.strongswan.pool_listing import list_pools
-from gossipsa.backends.strongswan.sa_listing import ListedConnection, connections_in, ike_sas_in
-from gossipsa.backends.strongswan.vici import ViciCommands, message_of
-from gossipsa.backends.strongswan.vici_codec import ViciMessage, subsections, text
 from gossipsa.identifiers import IpAddress
 
 VICI_PATHS = (Path("/run/charon.vici"), Path("/var/run/charon.vici"), Path("/run/strongswan/charon.vici"))

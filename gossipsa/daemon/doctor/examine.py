@@ -11,11 +11,11 @@ import trio
 from msgspec.structs import replace
 
 from gossipsa.backends.ha_guard.protection import inspect_protection
-from gossipsa.backends.strongswan.charon_configuration import Source
-from gossipsa.backends.strongswan.configuration_file import is_enabled
+from gossipsa.backends.strongswan._files.charon_configuration import Source
+from gossipsa.backends.strongswan._files.configuration_file import is_enabled
+from gossipsa.backends.strongswan._importing.suitability import integrity_name
 from gossipsa.backends.strongswan.errors import CharonRefusedError, CharonUnavailableError
 from gossipsa.backends.strongswan.settings import CharonSettings
-from gossipsa.backends.strongswan.suitability import integrity_name
 from gossipsa.daemon._features.registry import FEATURES
 from gossipsa.daemon.config import Configuration
 from gossipsa.daemon.doctor._forecast_check import check_forecast

@@ -16,9 +16,9 @@ import trio
 
 from gossipsa.backends._netlink.framing import NETLINK_ROUTE
 from gossipsa.backends._netlink.sockets import RequestSocket
-from gossipsa.backends.kernel.xfrm.offload_modules import has_segmentation
-from gossipsa.backends.kernel.xfrm.preload import preload_ciphers
-from gossipsa.backends.kernel.xfrm.tunnel_interfaces import TunnelInterface, dump_tunnel_interfaces
+from gossipsa.backends.kernel.xfrm._codec.offload_modules import has_segmentation
+from gossipsa.backends.kernel.xfrm._sad.preload import preload_ciphers
+from gossipsa.backends.kernel.xfrm._sad.tunnel_interfaces import TunnelInterface, dump_tunnel_interfaces
 from gossipsa.daemon.doctor.interfaces import (
     InterfaceAddress,
     mtu_of,

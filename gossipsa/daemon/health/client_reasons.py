@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Iterable, Iterator
 
-from gossipsa.core.failover.states import IN_TAKEOVER, State
+from gossipsa.core.failover._state.states import IN_TAKEOVER, State
 from gossipsa.core.model.ineligible_reasons import IneligibleReason
 from gossipsa.core.outages import MOVING, SILENT
 from gossipsa.daemon._process.version import actual_release

@@ -16,8 +16,14 @@ from gossipsa.backends._netlink.routes import (
     encode_route,
 )
 from gossipsa.backends._netlink.rules import Rule, decode_rule, encode_rule
-from gossipsa.backends.kernel.xfrm.messages import encode
-from gossipsa.backends.kernel.xfrm.uapi import Algorithm, Mark, ReplayStateEsn, UserSaInfo, XfrmMessageType
+from gossipsa.backends.kernel.xfrm._codec.messages import encode
+from gossipsa.backends.kernel.xfrm._codec.uapi import (
+    Algorithm,
+    Mark,
+    ReplayStateEsn,
+    UserSaInfo,
+    XfrmMessageType,
+)
 from gossipsa.core.model.flows import ICMP, ICMPV6, TCP, UDP
 from gossipsa.daemon._features.connections.messages import decode_flow, encode_creation
 from tests.backends.netlink import by_pyroute2

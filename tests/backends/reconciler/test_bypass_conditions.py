@@ -11,7 +11,7 @@ from gossipsa.backends.kernel._buffers import UndoneError
 from gossipsa.backends.kernel._scope import Scope
 from gossipsa.backends.kernel.client_sas import client_sas
 from gossipsa.backends.kernel.data_paths import NotInstalledError
-from gossipsa.backends.kernel.xfrm.tunnel_interfaces import TunnelInterface
+from gossipsa.backends.kernel.xfrm._sad.tunnel_interfaces import TunnelInterface
 from gossipsa.core.model.inputs import ArmedForwarded, ArmingPossible, ClientFailed, ClientsArmed
 from gossipsa.errors import KernelError
 from tests.backends.reconciler.bench import with_same_traffic

@@ -13,7 +13,7 @@ from gossipsa.backends.install.client_parts import outbound_blocks, sa_ids, traf
 from gossipsa.backends.kernel.client_sas import client_sas
 from gossipsa.backends.kernel.data_paths import OwnPolicy, own_reqid
 from gossipsa.backends.kernel.memory_sad import Operation
-from gossipsa.backends.kernel.xfrm.tunnel_interfaces import TunnelInterface
+from gossipsa.backends.kernel.xfrm._sad.tunnel_interfaces import TunnelInterface
 from gossipsa.core.model.effects import AdoptClients, DeleteUnusedRoutes
 from tests.backends.reconciler.bench import with_same_traffic
 from tests.backends.reconciler.test_bypass_conditions import ROUTE_BASED

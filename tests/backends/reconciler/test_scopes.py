@@ -12,8 +12,8 @@ from gossipsa.backends._child_policies import ChildPolicy
 from gossipsa.backends._reconciler.routes import MovedSites
 from gossipsa.backends._reconciler.traffic import Traffic
 from gossipsa.backends.kernel._scope import UNIQUE, Scope
-from gossipsa.backends.kernel.xfrm._route_ways import unusable_scopes
-from gossipsa.backends.kernel.xfrm.tunnel_interfaces import TunnelInterface
+from gossipsa.backends.kernel.xfrm._routing.route_ways import unusable_scopes
+from gossipsa.backends.kernel.xfrm._sad.tunnel_interfaces import TunnelInterface
 from gossipsa.core.model.effects import CheckClients
 from gossipsa.core.model.inputs import CapabilitiesChanged, ClientInstalled
 from gossipsa.core.replication.peer_index import may_be_one

@@ -27,17 +27,17 @@ from gossipsa.backends.ike_daemon import (
     IkeDaemonStopped,
     ImportClient,
 )
+from gossipsa.backends.strongswan._ha.ha_codec import encode_in_each
+from gossipsa.backends.strongswan._ha.receive_queue import ReceiveQueue
+from gossipsa.backends.strongswan._importing.import_plan import import_stages, remote_address_message
+from gossipsa.backends.strongswan._importing.listing import CharonListing
+from gossipsa.backends.strongswan._importing.suitability import CharonMeans
+from gossipsa.backends.strongswan._vici.sa_listing import ListedChild, ListedConnection
+from gossipsa.backends.strongswan._vici.vici_codec import ViciMessage
 from gossipsa.backends.strongswan.adapter import Charon
 from gossipsa.backends.strongswan.errors import CharonRefusedError, CharonUnavailableError
-from gossipsa.backends.strongswan.ha_codec import encode_in_each
-from gossipsa.backends.strongswan.import_plan import import_stages, remote_address_message
-from gossipsa.backends.strongswan.listing import CharonListing
-from gossipsa.backends.strongswan.receive_queue import ReceiveQueue
-from gossipsa.backends.strongswan.sa_listing import ListedChild, ListedConnection
 from gossipsa.backends.strongswan.segments import borrowed_address
 from gossipsa.backends.strongswan.settings import CharonSettings
-from gossipsa.backends.strongswan.suitability import CharonMeans
-from gossipsa.backends.strongswan.vici_codec import ViciMessage
 from gossipsa.core.model.ineligible_reasons import IneligibleReason
 from gossipsa.errors import ClientNotHeldError, IkeDaemonUnavailableError
 from gossipsa.identifiers import ClientId, Endpoint, IpNetwork

@@ -6,7 +6,7 @@ import re
 from pathlib import Path
 
 from gossipsa.core import joint_rules
-from gossipsa.core.failover.states import TRANSITIONS
+from gossipsa.core.failover._state.states import TRANSITIONS
 
 PAGE = Path(__file__).parents[3] / "docs" / "internals" / "failover.md"
 

@@ -7,7 +7,7 @@ import trio
 from trio.testing import wait_all_tasks_blocked
 
 from gossipsa.backends.kernel.backend import IkeDatagram
-from gossipsa.core.failover.pinholes import PinholeKeepaliveReceived
+from gossipsa.core.failover._takeover.pinholes import PinholeKeepaliveReceived
 from gossipsa.core.model.effects import SendIke
 from gossipsa.core.model.inputs import IkeReceived
 from gossipsa.core.model.pinhole_datagrams import PinholeKeepalive, encode_knock

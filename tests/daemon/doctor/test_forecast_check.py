@@ -1,6 +1,6 @@
 import pytest
 
-from gossipsa.backends.strongswan.charon_configuration import read_charon_configuration
+from gossipsa.backends.strongswan._files.charon_configuration import read_charon_configuration
 from gossipsa.daemon.doctor._forecast_check import check_forecast
 
 SWANCTL = "connections { site { children { net { remote_ts = %s\n mark_out = %s } } } }"

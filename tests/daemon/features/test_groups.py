@@ -4,7 +4,7 @@ from ipaddress import ip_address
 
 import pytest
 
-from gossipsa.backends.strongswan.pool_listing import Pool
+from gossipsa.backends.strongswan._files.pool_listing import Pool
 from gossipsa.daemon._features.groups.checks import check_return_paths
 from gossipsa.daemon.config import load_configuration
 from gossipsa.errors import ConfigurationError

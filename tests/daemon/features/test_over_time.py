@@ -2,8 +2,8 @@
 
 import pytest
 
-from gossipsa.backends.strongswan.charon_configuration import read_charon_configuration
-from gossipsa.backends.strongswan.sa_listing import ListedConnection
+from gossipsa.backends.strongswan._files.charon_configuration import read_charon_configuration
+from gossipsa.backends.strongswan._vici.sa_listing import ListedConnection
 from gossipsa.daemon._features.reauthentication.over_time import over_time_s
 
 

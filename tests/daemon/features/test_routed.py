@@ -7,7 +7,7 @@ from types import SimpleNamespace
 import pytest
 
 from gossipsa.backends._netlink.routes import TableRoute
-from gossipsa.backends.strongswan.charon_configuration import read_charon_configuration
+from gossipsa.backends.strongswan._files.charon_configuration import read_charon_configuration
 from gossipsa.daemon._features.routed.checks import check_routing
 from gossipsa.daemon._features.routed.pool_routes import pools_in, wanted_routes
 from gossipsa.daemon.config import load_configuration

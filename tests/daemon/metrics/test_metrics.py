@@ -13,8 +13,8 @@ from prometheus_client import CollectorRegistry, ProcessCollector, generate_late
 
 from gossipsa.backends.kernel.memory import MemoryKernelCounters
 from gossipsa.backends.kernel.xfrm.counters import XfrmCounters
-from gossipsa.backends.strongswan.client_table import Neglected
-from gossipsa.backends.strongswan.follower import CounterName
+from gossipsa.backends.strongswan._exporting.client_table import Neglected
+from gossipsa.backends.strongswan._exporting.follower import CounterName
 from gossipsa.daemon._metrics.counts import Count
 from gossipsa.daemon._metrics.metric_texts import RENAMED, TEXTS
 from gossipsa.daemon._metrics.metrics import Family, metric_families, render_text

@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 
 from gossipsa._input.config_table import read_toml
-from gossipsa.backends.strongswan.configuration_file import read_settings_file
+from gossipsa.backends.strongswan._files.configuration_file import read_settings_file
 from gossipsa.cli._authority.known_places import known_places
 from gossipsa.cli._common.asking import admin_socket
 from gossipsa.client.report import read_report

@@ -10,7 +10,7 @@ from ipaddress import IPv4Address
 import trio
 from trio.testing import MockClock, wait_all_tasks_blocked
 
-from gossipsa.core.failover.redirect import SendRedirect
+from gossipsa.core.failover._state.redirect import SendRedirect
 from gossipsa.core.model.effects import Report
 from gossipsa.daemon._clients.ike_messages import IkeMessages
 from gossipsa.daemon._clients.ike_probe import IkeProber

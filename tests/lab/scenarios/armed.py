@@ -10,7 +10,7 @@ from typing import Any
 from unittest.mock import patch
 
 from gossipsa.backends._reconciler.loop import Loop
-from gossipsa.backends.kernel.xfrm._buffers import XfrmBuffers
+from gossipsa.backends.kernel.xfrm._hot_standby.buffers import XfrmBuffers
 from tests.lab import topology
 from tests.lab.client_kind import ClientKind
 from tests.lab.laboratory import Laboratory

@@ -14,9 +14,9 @@ from msgspec.structs import replace
 
 from gossipsa.backends._reconciler import hand_over
 from gossipsa.backends._reconciler.reconciler import Reconciler
-from gossipsa.backends.kernel.xfrm._buffers import XfrmBuffers
+from gossipsa.backends.kernel.xfrm._hot_standby.buffers import XfrmBuffers
 from gossipsa.cli._common.asking import admin_socket
-from gossipsa.core.failover.own_clients import _ADOPTION_GRACE_NS
+from gossipsa.core.failover._ownership.own_clients import _ADOPTION_GRACE_NS
 from gossipsa.core.model.effects import InstallClient
 from gossipsa.daemon._admin.admin_client import ask_daemon
 from tests.lab import topology

@@ -1,3 +1,3 @@
-from gossipsa.core.failover.states import State
+from gossipsa.core.failover._state.states import State
 
 COMMITTED = frozenset({State.ACTIVATING, State.OURS})

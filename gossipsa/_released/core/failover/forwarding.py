@@ -12,9 +12,9 @@ from __future__ import annotations
 from collections.abc import Callable
 from itertools import islice
 
-from gossipsa.core.failover.client_context import ClientContext
-from gossipsa.core.failover.numbers import TakerNumbers
-from gossipsa.core.failover.part import FailoverComponent, FailoverDependencies
+from gossipsa.core.failover._state.client_context import ClientContext
+from gossipsa.core.failover._numbering.numbers import TakerNumbers
+from gossipsa.core.failover._state.part import FailoverComponent, FailoverDependencies
 from gossipsa.core.model.effects import StartForwarding
 from gossipsa.core.model.record import ClientRecord
 from gossipsa.identifiers import ClientId, GatewayInstance, IpAddress

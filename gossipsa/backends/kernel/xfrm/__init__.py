@@ -1,12 +1,15 @@
 """The Linux kernel backend, which manages SAs, policies and routes over netlink. Start with `kernel`.
 
-- SAs: `security_associations`, `sa_messages`, `sa_record`, `algorithms`, `preload`.
-- Packet limits: `expiry`, `segmentation`, `fence_renewal`, `offload_modules`.
-- Policies: `policies`, `policy_listing`.
-- Routes: `client_routes`, `routes`, `route_metrics`, `ike_routes`, `tunnel_interfaces`.
-- Guards against cleartext leaks: `guards`, `guard_tables`, `departure_routes`, `departures`.
-- IKE on raw sockets: `ike_sockets`.
-- Message layouts: `uapi`, `messages`, `pyroute2_messages`.
+The layers below it, from the top. Each imports only from those below it:
+
+    _hot_standby   armed clients' messages
+    _upkeep        repairs after other programs' changes
+    _routing       routes and routing rules
+    _spd           policies
+    _sad           SAs, their counters and limits
+    _codec         message layouts
+
+All of them share `counters` and `pacing`. `ike_sockets` sends and captures IKE messages on raw sockets.
 
 Importing `kernel` loads pyroute2. The modules that other packages import do not.
 """

@@ -26,8 +26,7 @@ from gossipsa.backends._packets.udp import (
     read_datagram,
 )
 from gossipsa.backends.kernel.backend import IkeDatagram
-from gossipsa.backends.kernel.xfrm.counters import XfrmCounters
-from gossipsa.backends.kernel.xfrm.uapi import (
+from gossipsa.backends.kernel.xfrm._codec.uapi import (
     SELECTOR,
     Action,
     Direction,
@@ -36,6 +35,7 @@ from gossipsa.backends.kernel.xfrm.uapi import (
     UserPolicyInfoField,
     unpack_address,
 )
+from gossipsa.backends.kernel.xfrm.counters import XfrmCounters
 from gossipsa.errors import KernelError
 from gossipsa.identifiers import Endpoint
 

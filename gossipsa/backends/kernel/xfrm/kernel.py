@@ -29,28 +29,28 @@ from gossipsa.backends.kernel.backend import (
 )
 from gossipsa.backends.kernel.covering_network import covering_network
 from gossipsa.backends.kernel.prefix import Prefix
-from gossipsa.backends.kernel.xfrm._absence_guards import AbsenceGuards
-from gossipsa.backends.kernel.xfrm._buffers import XfrmBuffers
-from gossipsa.backends.kernel.xfrm._kept import KeptObjects
-from gossipsa.backends.kernel.xfrm._new_marks import NewMarks
-from gossipsa.backends.kernel.xfrm._policy_ledger import PolicyLedger
-from gossipsa.backends.kernel.xfrm._route_ways import unusable_scopes
-from gossipsa.backends.kernel.xfrm.client_routes import ClientRoutes
+from gossipsa.backends.kernel.xfrm._hot_standby.buffers import XfrmBuffers
+from gossipsa.backends.kernel.xfrm._routing.absence_guards import AbsenceGuards
+from gossipsa.backends.kernel.xfrm._routing.client_routes import ClientRoutes
+from gossipsa.backends.kernel.xfrm._routing.departure_routes import DepartureRoutes
+from gossipsa.backends.kernel.xfrm._routing.guard_tables import NETWORK_TABLES, GuardTables, table_for
+from gossipsa.backends.kernel.xfrm._routing.ike_routes import IkeRoutes
+from gossipsa.backends.kernel.xfrm._routing.route_ways import unusable_scopes
+from gossipsa.backends.kernel.xfrm._routing.routes import Routes
+from gossipsa.backends.kernel.xfrm._sad.expiry import ExpiryMonitor
+from gossipsa.backends.kernel.xfrm._sad.fence_renewal import renew_fences
+from gossipsa.backends.kernel.xfrm._sad.new_marks import NewMarks
+from gossipsa.backends.kernel.xfrm._sad.security_associations import SecurityAssociations
+from gossipsa.backends.kernel.xfrm._sad.traffic import TrafficLedger, TrafficMeter
+from gossipsa.backends.kernel.xfrm._sad.tunnel_interfaces import dump_tunnel_interfaces
+from gossipsa.backends.kernel.xfrm._spd.departures import Departures
+from gossipsa.backends.kernel.xfrm._spd.guards import Guards
+from gossipsa.backends.kernel.xfrm._spd.policies import Policies, PolicyRecord
+from gossipsa.backends.kernel.xfrm._spd.policy_ledger import PolicyLedger
+from gossipsa.backends.kernel.xfrm._spd.policy_listing import PolicyListing
+from gossipsa.backends.kernel.xfrm._upkeep.kept import KeptObjects
 from gossipsa.backends.kernel.xfrm.counters import XfrmCounters
-from gossipsa.backends.kernel.xfrm.departure_routes import DepartureRoutes
-from gossipsa.backends.kernel.xfrm.departures import Departures
-from gossipsa.backends.kernel.xfrm.expiry import ExpiryMonitor
-from gossipsa.backends.kernel.xfrm.fence_renewal import renew_fences
-from gossipsa.backends.kernel.xfrm.guard_tables import NETWORK_TABLES, GuardTables, table_for
-from gossipsa.backends.kernel.xfrm.guards import Guards
-from gossipsa.backends.kernel.xfrm.ike_routes import IkeRoutes
 from gossipsa.backends.kernel.xfrm.ike_sockets import IkeSockets
-from gossipsa.backends.kernel.xfrm.policies import Policies, PolicyRecord
-from gossipsa.backends.kernel.xfrm.policy_listing import PolicyListing
-from gossipsa.backends.kernel.xfrm.routes import Routes
-from gossipsa.backends.kernel.xfrm.security_associations import SecurityAssociations
-from gossipsa.backends.kernel.xfrm.traffic import TrafficLedger, TrafficMeter
-from gossipsa.backends.kernel.xfrm.tunnel_interfaces import dump_tunnel_interfaces
 from gossipsa.identifiers import Endpoint
 from gossipsa.ipsec.replay_window import WINDOW_PACKETS_MAX
 from gossipsa.ipsec.traffic_selector import Network

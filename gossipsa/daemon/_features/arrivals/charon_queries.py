@@ -7,11 +7,11 @@ from contextlib import closing
 
 import trio
 
-from gossipsa.backends.strongswan.charon_configuration import read_charon_configuration
-from gossipsa.backends.strongswan.sa_listing import ESTABLISHED, AddressRange, ike_sas_in
+from gossipsa.backends.strongswan._files.charon_configuration import read_charon_configuration
+from gossipsa.backends.strongswan._vici.sa_listing import ESTABLISHED, AddressRange, ike_sas_in
+from gossipsa.backends.strongswan._vici.vici import ViciCommands, message_of
+from gossipsa.backends.strongswan._vici.vici_codec import ViciMessage, subsections, text
 from gossipsa.backends.strongswan.settings import CharonSettings
-from gossipsa.backends.strongswan.vici import ViciCommands, message_of
-from gossipsa.backends.strongswan.vici_codec import ViciMessage, subsections, text
 from gossipsa.daemon._features.arrivals.updown_calls import Script, scripts_of
 from gossipsa.ipsec.security_association import IkeSpis
 

@@ -11,8 +11,8 @@ from ipaddress import ip_address, ip_network
 from itertools import product
 from typing import NamedTuple
 
-from gossipsa.backends.strongswan.charon_configuration import CharonConfiguration, Source
-from gossipsa.backends.strongswan.vici_codec import ViciMessage, text
+from gossipsa.backends.strongswan._files.charon_configuration import CharonConfiguration, Source
+from gossipsa.backends.strongswan._vici.vici_codec import ViciMessage, text
 from gossipsa.ipsec.security_association import ChildSa, IkeSa
 from gossipsa.ipsec.traffic_selector import TrafficSelector
 

@@ -20,7 +20,7 @@ import trio
 from trio.lowlevel import ParkingLot
 
 from gossipsa.backends.programs import run_program
-from gossipsa.backends.strongswan.vici_codec import ViciMessage, subsections, text
+from gossipsa.backends.strongswan._vici.vici_codec import ViciMessage, subsections, text
 from gossipsa.core.model.effects import OwnedClientChanged, OwnershipCause, Report
 from gossipsa.core.model.record import ClientRecord
 from gossipsa.daemon._clients.owned_clients import OwnedClients

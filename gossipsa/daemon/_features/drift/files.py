@@ -11,7 +11,7 @@ from pathlib import Path
 from msgspec.structs import replace
 
 from gossipsa._input.input_files import file_bytes
-from gossipsa.backends.strongswan.charon_configuration import (
+from gossipsa.backends.strongswan._files.charon_configuration import (
     CharonConfiguration,
     ConfiguredConnection,
     Source,
@@ -19,14 +19,14 @@ from gossipsa.backends.strongswan.charon_configuration import (
     read_charon_configuration,
     split_list,
 )
-from gossipsa.backends.strongswan.configuration_file import (
+from gossipsa.backends.strongswan._files.configuration_file import (
     find_file,
     find_swanctl_file,
     included_files,
     is_enabled,
     read_settings_file,
 )
-from gossipsa.backends.strongswan.pool_listing import list_pools
+from gossipsa.backends.strongswan._files.pool_listing import list_pools
 from gossipsa.daemon._features.drift.certificates import describe_authority, describe_crl
 from gossipsa.daemon._features.drift.inventory import (
     AUTHORITY,

@@ -8,11 +8,11 @@ from __future__ import annotations
 from contextlib import suppress
 from typing import NamedTuple
 
-from gossipsa.backends.strongswan.charon_configuration import CharonConfiguration
-from gossipsa.backends.strongswan.pool_listing import Pool, list_pools
+from gossipsa.backends.strongswan._files.charon_configuration import CharonConfiguration
+from gossipsa.backends.strongswan._files.pool_listing import Pool, list_pools
+from gossipsa.backends.strongswan._vici.vici import ViciCommands, message_of
+from gossipsa.backends.strongswan._vici.vici_codec import ViciMessage, subsections, text
 from gossipsa.backends.strongswan.settings import CharonSettings
-from gossipsa.backends.strongswan.vici import ViciCommands, message_of
-from gossipsa.backends.strongswan.vici_codec import ViciMessage, subsections, text
 from gossipsa.daemon._features.drift.certificates import describe_authority
 from gossipsa.daemon._features.drift.inventory import (
     AUTHORITY,

@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 
 from gossipsa.backends.addresses.settings import AddressBackendSettings
-from gossipsa.backends.strongswan.pool_listing import Pool
+from gossipsa.backends.strongswan._files.pool_listing import Pool
 from gossipsa.core.model.settings import AddressSettings
 from gossipsa.examination import Check, Finding, warning
 from gossipsa.identifiers import IpAddress

@@ -12,8 +12,8 @@ from pathlib import Path
 from gossipsa._input.config_table import ConfigTable, read_toml
 from gossipsa.backends._netlink.framing import NETLINK_ROUTE
 from gossipsa.backends._netlink.sockets import RequestSocket
-from gossipsa.backends.kernel.xfrm.departure_routes import guard_forwarded
-from gossipsa.backends.kernel.xfrm.guard_tables import GuardTables, has_device
+from gossipsa.backends.kernel.xfrm._routing.departure_routes import guard_forwarded
+from gossipsa.backends.kernel.xfrm._routing.guard_tables import GuardTables, has_device
 from gossipsa.daemon._features.guards.network_guards import STATE_FILE, load_state
 from gossipsa.daemon.config import IDENTITY_FILE, STATE_DIRECTORY
 from gossipsa.identifiers import IpNetwork

@@ -6,11 +6,11 @@ from dataclasses import replace
 
 import trio
 
-from gossipsa.backends.strongswan.charon_configuration import read_charon_configuration
-from gossipsa.backends.strongswan.pool_listing import Pool, list_pools
+from gossipsa.backends.strongswan._files.charon_configuration import read_charon_configuration
+from gossipsa.backends.strongswan._files.pool_listing import Pool, list_pools
+from gossipsa.backends.strongswan._vici.vici import ViciCommands
+from gossipsa.backends.strongswan._vici.vici_codec import ViciMessage, subsections, text
 from gossipsa.backends.strongswan.settings import CharonSettings
-from gossipsa.backends.strongswan.vici import ViciCommands
-from gossipsa.backends.strongswan.vici_codec import ViciMessage, subsections, text
 from gossipsa.errors import IkeDaemonError
 from gossipsa.identifiers import IpNetwork
 

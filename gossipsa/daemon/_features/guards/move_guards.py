@@ -19,7 +19,7 @@ from gossipsa.identifiers import ClientId, IpAddress
 from gossipsa.ipsec.security_association import ClientState
 
 if TYPE_CHECKING:
-    from gossipsa.backends.kernel.xfrm._absence_guards import AbsenceGuards
+    from gossipsa.backends.kernel.xfrm._routing.absence_guards import AbsenceGuards
 
 _REVIEW_S = 30.0
 _PAUSE_PER_CLIENT_S = 0.0005

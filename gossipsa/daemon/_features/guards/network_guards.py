@@ -3,7 +3,7 @@
 Such traffic never left that gateway. Once the clients are spread over several gateways, a packet for a client
 that is served elsewhere matches no IPsec policy, and the default route would send it out unencrypted. So each
 gateway learns the client networks of the gateways whose records it holds. From the first move on, it has the
-kernel keep traffic within those networks off the default route (`backends/kernel/xfrm/guard_tables.py`).
+kernel keep traffic within those networks off the default route (`GuardTables`).
 """
 
 from __future__ import annotations

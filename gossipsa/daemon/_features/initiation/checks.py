@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from gossipsa.backends.strongswan.charon_configuration import CharonConfiguration
-from gossipsa.backends.strongswan.sa_listing import Connections
+from gossipsa.backends.strongswan._files.charon_configuration import CharonConfiguration
+from gossipsa.backends.strongswan._vici.sa_listing import Connections
 from gossipsa.core.model.settings import AddressSettings
 from gossipsa.daemon._features.initiation.tunnels import tunnels_of
 from gossipsa.examination import Check, Finding, named, warning

@@ -14,14 +14,14 @@ from dataclasses import dataclass
 import trio
 
 from gossipsa.backends.ike_daemon import IkeDaemonEvent
+from gossipsa.backends.strongswan._files.charon_configuration import is_own_address, read_charon_configuration
+from gossipsa.backends.strongswan._importing.listing import CharonListing
+from gossipsa.backends.strongswan._vici.sa_listing import ListedIkeSa
+from gossipsa.backends.strongswan._vici.vici import ViciCommands
 from gossipsa.backends.strongswan.adapter import Charon
-from gossipsa.backends.strongswan.charon_configuration import is_own_address, read_charon_configuration
 from gossipsa.backends.strongswan.errors import CharonRefusedError
-from gossipsa.backends.strongswan.listing import CharonListing
-from gossipsa.backends.strongswan.sa_listing import ListedIkeSa
 from gossipsa.backends.strongswan.settings import CharonSettings
-from gossipsa.backends.strongswan.vici import ViciCommands
-from gossipsa.core.failover.states import State
+from gossipsa.core.failover._state.states import State
 from gossipsa.core.inspection import Inspection
 from gossipsa.core.model._address_evidence import TrapsConfigured
 from gossipsa.core.model.inputs import CapabilitiesChanged, IkeDaemonStarted

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Collection, Sequence, Set
 from dataclasses import dataclass
 
-from gossipsa.backends.strongswan.sa_listing import ESTABLISHED, ListedIkeSa
+from gossipsa.backends.strongswan._vici.sa_listing import ESTABLISHED, ListedIkeSa
 from gossipsa.ipsec.security_association import IkeSpis
 
 _UP = (ESTABLISHED, "REKEYING")

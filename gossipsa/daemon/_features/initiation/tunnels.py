@@ -7,8 +7,8 @@ from contextlib import suppress
 from dataclasses import dataclass
 from ipaddress import ip_address
 
-from gossipsa.backends.strongswan.charon_configuration import CharonConfiguration, split_list
-from gossipsa.backends.strongswan.sa_listing import Connections
+from gossipsa.backends.strongswan._files.charon_configuration import CharonConfiguration, split_list
+from gossipsa.backends.strongswan._vici.sa_listing import Connections
 from gossipsa.identifiers import IpAddress
 
 _START = frozenset({"start", "restart"})

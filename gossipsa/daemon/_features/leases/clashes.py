@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Collection, Iterator, Sequence
 
-from gossipsa.core.failover.address_book import lessee_of
+from gossipsa.core.failover._virtual_ips.address_book import lessee_of
 from gossipsa.core.model.attachments import OWN_PREFIX
 from gossipsa.core.model.record import ClientRecord
 

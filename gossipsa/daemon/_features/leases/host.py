@@ -6,14 +6,14 @@ from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import replace
 from ipaddress import IPv4Address
 
-from gossipsa.backends.strongswan._charon_run import charon_run
-from gossipsa.backends.strongswan._lease_messages import LeaseWatcher
-from gossipsa.backends.strongswan._placeholders import Placeholders
-from gossipsa.backends.strongswan.charon_configuration import Source
-from gossipsa.backends.strongswan.follower import CharonFollower, CharonSession
-from gossipsa.backends.strongswan.pool_listing import Pool
+from gossipsa.backends.strongswan._exporting.follower import CharonFollower, CharonSession
+from gossipsa.backends.strongswan._files.charon_configuration import Source
+from gossipsa.backends.strongswan._files.pool_listing import Pool
+from gossipsa.backends.strongswan._ha.lease_messages import LeaseWatcher
+from gossipsa.backends.strongswan._pools.placeholders import Placeholders
+from gossipsa.backends.strongswan._vici.charon_run import charon_run
 from gossipsa.backends.strongswan.settings import CharonSettings
-from gossipsa.core.failover.address_book import lessee_of
+from gossipsa.core.failover._virtual_ips.address_book import lessee_of
 from gossipsa.daemon._features.leases.exchange import Exchange
 from gossipsa.daemon._features.leases.gate import Gate
 from gossipsa.daemon._features.leases.keeper import Keeper

@@ -10,7 +10,7 @@ from typing import Protocol
 
 import trio
 
-from gossipsa.backends.strongswan._placeholders import BATCH, PLACEHOLDER
+from gossipsa.backends.strongswan._pools.placeholders import BATCH, PLACEHOLDER
 from gossipsa.daemon._features.leases.ledger import Bits, Ledger, Range, below, bits_of, offsets_in
 from gossipsa.daemon._features.leases.plan import Plan, Share, Take
 from gossipsa.errors import IkeDaemonError

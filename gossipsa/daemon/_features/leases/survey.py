@@ -6,14 +6,14 @@ import math
 
 import trio
 
-from gossipsa.backends.strongswan.charon_configuration import (
+from gossipsa.backends.strongswan._exporting.follower import CharonSession
+from gossipsa.backends.strongswan._files.charon_configuration import (
     CharonConfiguration,
     Source,
     read_charon_configuration,
 )
-from gossipsa.backends.strongswan.follower import CharonSession
-from gossipsa.backends.strongswan.pool_listing import Pool, list_pools
-from gossipsa.backends.strongswan.vici_codec import ViciMessage, subsections, text
+from gossipsa.backends.strongswan._files.pool_listing import Pool, list_pools
+from gossipsa.backends.strongswan._vici.vici_codec import ViciMessage, subsections, text
 from gossipsa.daemon._features.leases.ledger import WINDOW, Range
 
 _FILES_FRESH_S = 10.0

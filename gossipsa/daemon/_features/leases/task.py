@@ -19,11 +19,11 @@ from gossipsa.backends.ike_daemon import (
     IkeDaemonStarted,
     IkeDaemonStopped,
 )
-from gossipsa.backends.strongswan._placeholders import placeholder_obstacle
+from gossipsa.backends.strongswan._exporting.follower import CharonSession
+from gossipsa.backends.strongswan._files.charon_configuration import Source
+from gossipsa.backends.strongswan._files.pool_listing import Pool
+from gossipsa.backends.strongswan._pools.placeholders import placeholder_obstacle
 from gossipsa.backends.strongswan.adapter import Charon
-from gossipsa.backends.strongswan.charon_configuration import Source
-from gossipsa.backends.strongswan.follower import CharonSession
-from gossipsa.backends.strongswan.pool_listing import Pool
 from gossipsa.backends.strongswan.settings import POOL_FALLBACK_S, CharonSettings
 from gossipsa.core.model.effects import Report
 from gossipsa.core.model.record import ClientRecord

@@ -9,7 +9,7 @@ from typing import NamedTuple
 
 from msgspec.structs import replace
 
-from gossipsa.backends.kernel.xfrm.traffic import Traffic, TrafficLedger
+from gossipsa.backends.kernel.xfrm._sad.traffic import Traffic, TrafficLedger
 from gossipsa.core.model.effects import OwnedClientChanged, OwnershipCause, Report
 from gossipsa.core.model.record import ClientRecord
 from gossipsa.daemon._features.radius.charon_sas import CharonSa

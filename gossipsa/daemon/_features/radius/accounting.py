@@ -13,9 +13,9 @@ import trio
 
 from gossipsa.backends.batches import in_turns
 from gossipsa.backends.ike_daemon import IkeDaemon
+from gossipsa.backends.kernel.xfrm._sad.traffic import TrafficLedger, TrafficMeter
 from gossipsa.backends.kernel.xfrm.kernel import XfrmKernel
-from gossipsa.backends.kernel.xfrm.traffic import TrafficLedger, TrafficMeter
-from gossipsa.backends.strongswan._charon_run import charon_run
+from gossipsa.backends.strongswan._vici.charon_run import charon_run
 from gossipsa.backends.strongswan.settings import CharonSettings
 from gossipsa.core.inspection import Inspection
 from gossipsa.core.mesh.questions import HeardFromGateway, SayToGateway

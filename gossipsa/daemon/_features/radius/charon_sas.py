@@ -8,11 +8,11 @@ from typing import NamedTuple
 
 import trio
 
+from gossipsa.backends.strongswan._vici.sa_listing import ike_sas_in
+from gossipsa.backends.strongswan._vici.vici import ViciCommands, ViciConnection, message_of
+from gossipsa.backends.strongswan._vici.vici_codec import ViciMessage, subsections, text
 from gossipsa.backends.strongswan.errors import CharonRefusedError
-from gossipsa.backends.strongswan.sa_listing import ike_sas_in
 from gossipsa.backends.strongswan.settings import CharonSettings
-from gossipsa.backends.strongswan.vici import ViciCommands, ViciConnection, message_of
-from gossipsa.backends.strongswan.vici_codec import ViciMessage, subsections, text
 from gossipsa.daemon._features.radius.observer import put_bounded
 from gossipsa.errors import IkeDaemonError
 from gossipsa.ipsec.security_association import IkeSpis

@@ -9,7 +9,7 @@ from msgspec.structs import replace
 
 from gossipsa.backends.install.client_parts import sa_pairs
 from gossipsa.backends.kernel.backend import SaId
-from gossipsa.backends.kernel.xfrm.traffic import TrafficLedger
+from gossipsa.backends.kernel.xfrm._sad.traffic import TrafficLedger
 from gossipsa.daemon._features.radius.observer import Observation
 from gossipsa.daemon._features.radius.packet import StatusType, TerminateCause
 from gossipsa.daemon._features.radius.session import (

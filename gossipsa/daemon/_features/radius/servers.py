@@ -8,7 +8,11 @@ from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, replace
 from ipaddress import ip_address
 
-from gossipsa.backends.strongswan.configuration_file import is_enabled, read_settings, settings_of_daemon
+from gossipsa.backends.strongswan._files.configuration_file import (
+    is_enabled,
+    read_settings,
+    settings_of_daemon,
+)
 from gossipsa.identifiers import Endpoint, IpAddress, Secret
 
 _PLUGIN = "charon.plugins.eap-radius."

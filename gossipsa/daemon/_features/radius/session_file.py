@@ -11,7 +11,7 @@ from pathlib import Path
 
 from gossipsa._input.input_files import RECORDS_BYTES_MAX, file_bytes
 from gossipsa.backends.kernel.backend import SaId
-from gossipsa.backends.strongswan._charon_run import charon_run as charon_run  # noqa: PLC0414
+from gossipsa.backends.strongswan._vici.charon_run import charon_run as charon_run  # noqa: PLC0414
 from gossipsa.daemon._features.radius.packet import RadiusFormatError, decode_attributes
 from gossipsa.daemon._features.radius.session import Request, Session
 from gossipsa.identifiers import SentClient

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import re
 
-from gossipsa.backends.strongswan.charon_configuration import CharonConfiguration
-from gossipsa.backends.strongswan.sa_listing import ListedConnection
+from gossipsa.backends.strongswan._files.charon_configuration import CharonConfiguration
+from gossipsa.backends.strongswan._vici.sa_listing import ListedConnection
 
 _TIME = re.compile(r"(0|[1-9][0-9]*) *([smhd]?)")
 _UNITS_S = {"": 1, "s": 1, "m": 60, "h": 3_600, "d": 86_400}

@@ -13,9 +13,12 @@ from dataclasses import dataclass
 import trio
 
 from gossipsa.backends.batches import in_turns
+from gossipsa.backends.strongswan._files.charon_configuration import (
+    CharonConfiguration,
+    read_charon_configuration,
+)
+from gossipsa.backends.strongswan._vici.sa_listing import ListedConnection
 from gossipsa.backends.strongswan.adapter import Charon
-from gossipsa.backends.strongswan.charon_configuration import CharonConfiguration, read_charon_configuration
-from gossipsa.backends.strongswan.sa_listing import ListedConnection
 from gossipsa.core.model.attachments import OWN_PREFIX
 from gossipsa.core.model.record import ClientRecord
 from gossipsa.daemon._clients.owned_clients import OwnedClients

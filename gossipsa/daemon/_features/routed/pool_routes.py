@@ -13,8 +13,8 @@ from ipaddress import ip_address, ip_network
 
 from gossipsa.backends._netlink.routes import TableRoute, encode_route, list_routes
 from gossipsa.backends.addresses.host import HostAddresses, PlacedAddress, is_floating
-from gossipsa.backends.strongswan.charon_configuration import CharonConfiguration
-from gossipsa.backends.strongswan.pool_listing import list_pools
+from gossipsa.backends.strongswan._files.charon_configuration import CharonConfiguration
+from gossipsa.backends.strongswan._files.pool_listing import list_pools
 from gossipsa.identifiers import IpAddress, IpNetwork
 
 Pools = Mapping[IpNetwork, frozenset[IpAddress] | None]

@@ -11,7 +11,7 @@ from gossipsa.backends._netlink import changes
 from gossipsa.backends.addresses.host import HostAddresses, is_floating
 from gossipsa.backends.addresses.route import DEVICE
 from gossipsa.backends.kernel.xfrm.kernel import XfrmKernel
-from gossipsa.backends.strongswan.charon_configuration import read_charon_configuration
+from gossipsa.backends.strongswan._files.charon_configuration import read_charon_configuration
 from gossipsa.core.model.effects import Report
 from gossipsa.daemon._features.routed.pool_routes import Pools, pools_in, route_pools
 from gossipsa.daemon._features.task import Daemon, Task

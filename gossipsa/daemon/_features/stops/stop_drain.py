@@ -15,7 +15,7 @@ import msgspec
 import trio
 
 from gossipsa.core.drain import StopDrainRequested
-from gossipsa.core.failover._targets import address_target
+from gossipsa.core.failover._switchover.targets import address_target
 from gossipsa.core.inspection import Inspection
 from gossipsa.core.model.effects import Report
 from gossipsa.core.model.ineligible_reasons import IneligibleReason

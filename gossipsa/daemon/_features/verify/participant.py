@@ -14,7 +14,10 @@ from gossipsa.backends._netlink.sockets import RequestSocket
 from gossipsa.backends._packets.link import ethernet_address
 from gossipsa.backends.addresses._devices import HostDevices, device_name, has_device
 from gossipsa.backends.kernel.backend import Kernel
-from gossipsa.backends.strongswan.charon_configuration import CharonConfiguration, read_charon_configuration
+from gossipsa.backends.strongswan._files.charon_configuration import (
+    CharonConfiguration,
+    read_charon_configuration,
+)
 from gossipsa.core.model.effects import Report
 from gossipsa.daemon._features.arrivals.charon_queries import CharonQueries
 from gossipsa.daemon._features.arrivals.links import connected_networks

@@ -12,9 +12,9 @@ from dataclasses import dataclass
 from ipaddress import ip_address, ip_interface, ip_network, summarize_address_range
 from typing import NamedTuple
 
-from gossipsa.backends.kernel.xfrm.uapi import Mark
-from gossipsa.backends.strongswan.charon_configuration import CharonConfiguration, Source
-from gossipsa.backends.strongswan.pool_listing import Pool, list_pools
+from gossipsa.backends.kernel.xfrm._codec.uapi import Mark
+from gossipsa.backends.strongswan._files.charon_configuration import CharonConfiguration, Source
+from gossipsa.backends.strongswan._files.pool_listing import Pool, list_pools
 from gossipsa.identifiers import IpAddress, IpNetwork
 
 _ALL_BITS = 0xFFFF_FFFF

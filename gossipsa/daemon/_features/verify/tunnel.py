@@ -20,19 +20,10 @@ from gossipsa.backends._netlink.framing import NETLINK_ROUTE, NETLINK_XFRM
 from gossipsa.backends._netlink.routes import TableRoute, encode_route
 from gossipsa.backends._netlink.sockets import RequestSocket
 from gossipsa.backends.kernel.backend import ClientRoute, Kernel, SaId
-from gossipsa.backends.kernel.xfrm.algorithms import algorithm_attributes
-from gossipsa.backends.kernel.xfrm.guards import LAST_PRIORITY
-from gossipsa.backends.kernel.xfrm.kernel import XfrmSettings
-from gossipsa.backends.kernel.xfrm.messages import encode
-from gossipsa.backends.kernel.xfrm.policies import GUARD_USER, drop_selectors, encode_unblock
-from gossipsa.backends.kernel.xfrm.sa_messages import sa_identity
-from gossipsa.backends.kernel.xfrm.tunnel_interfaces import (
-    Carrier,
-    NoInterfaceError,
-    dump_tunnel_interfaces,
-    interface_for,
-)
-from gossipsa.backends.kernel.xfrm.uapi import (
+from gossipsa.backends.kernel.xfrm._codec.algorithms import algorithm_attributes
+from gossipsa.backends.kernel.xfrm._codec.messages import encode
+from gossipsa.backends.kernel.xfrm._codec.sa_messages import sa_identity
+from gossipsa.backends.kernel.xfrm._codec.uapi import (
     SELECTOR,
     STATE_AF_UNSPEC,
     Action,
@@ -49,6 +40,15 @@ from gossipsa.backends.kernel.xfrm.uapi import (
     family_of,
     pack_address,
 )
+from gossipsa.backends.kernel.xfrm._sad.tunnel_interfaces import (
+    Carrier,
+    NoInterfaceError,
+    dump_tunnel_interfaces,
+    interface_for,
+)
+from gossipsa.backends.kernel.xfrm._spd.guards import LAST_PRIORITY
+from gossipsa.backends.kernel.xfrm._spd.policies import GUARD_USER, drop_selectors, encode_unblock
+from gossipsa.backends.kernel.xfrm.kernel import XfrmSettings
 from gossipsa.daemon._features.verify.janitor import Janitor
 from gossipsa.daemon._features.verify.pools import Binding
 from gossipsa.errors import GossipsaError, KernelError

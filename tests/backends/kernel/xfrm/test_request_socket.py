@@ -17,8 +17,8 @@ from gossipsa.backends._netlink.framing import (
     NetlinkRefusal,
 )
 from gossipsa.backends._netlink.sockets import RequestSocket
-from gossipsa.backends.kernel.xfrm.messages import encode
-from gossipsa.backends.kernel.xfrm.uapi import UserSaId, XfrmMessageType
+from gossipsa.backends.kernel.xfrm._codec.messages import encode
+from gossipsa.backends.kernel.xfrm._codec.uapi import UserSaId, XfrmMessageType
 
 ASK = """
 import trio

@@ -11,7 +11,7 @@ from ipaddress import ip_address, ip_network
 import pytest
 import trio
 
-from gossipsa.backends.strongswan.sa_listing import AddressRange
+from gossipsa.backends.strongswan._vici.sa_listing import AddressRange
 from gossipsa.daemon._features.arrivals.neighbour_socket import NeighbourSocket
 from gossipsa.daemon._features.arrivals.stale_answers import StaleAnswers
 from tests.backends.kernel.test_ike_filter import nft, run_in_namespace

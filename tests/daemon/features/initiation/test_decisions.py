@@ -4,8 +4,8 @@ from ipaddress import ip_address
 
 import pytest
 
-from gossipsa.backends.strongswan.charon_configuration import read_charon_configuration
-from gossipsa.backends.strongswan.sa_listing import connections_in, ike_sas_in
+from gossipsa.backends.strongswan._files.charon_configuration import read_charon_configuration
+from gossipsa.backends.strongswan._vici.sa_listing import connections_in, ike_sas_in
 from gossipsa.core.model.settings import AddressSettings
 from gossipsa.daemon._features.initiation.checks import check_initiation
 from gossipsa.daemon._features.initiation.plan import Plan, is_unanswered, plan_for

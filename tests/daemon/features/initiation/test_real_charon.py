@@ -8,7 +8,7 @@ import pytest
 import trio
 
 from gossipsa.backends.ike_daemon import CapabilitiesChanged, ImportClient
-from gossipsa.backends.strongswan._attempts import attempts
+from gossipsa.backends.strongswan._vici.attempts import attempts
 from gossipsa.backends.strongswan.settings import CharonSettings
 from gossipsa.core.model.settings import AddressSettings
 from gossipsa.daemon._features.initiation.initiator import Initiator

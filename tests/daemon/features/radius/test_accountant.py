@@ -12,7 +12,7 @@ from msgspec.structs import replace
 
 from gossipsa.backends.install.client_parts import sa_pairs
 from gossipsa.backends.kernel.backend import SaId
-from gossipsa.backends.kernel.xfrm.traffic import Traffic, TrafficLedger
+from gossipsa.backends.kernel.xfrm._sad.traffic import Traffic, TrafficLedger
 from gossipsa.core.model.attachments import with_attachment
 from gossipsa.core.model.effects import OwnedClientChanged, OwnershipCause
 from gossipsa.core.model.record import ClientRecord

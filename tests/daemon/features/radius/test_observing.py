@@ -13,7 +13,7 @@ import trio
 from hypothesis import given
 from hypothesis import strategies as st
 
-from gossipsa.backends.strongswan.configuration_file import read_settings
+from gossipsa.backends.strongswan._files.configuration_file import read_settings
 from gossipsa.core.model.attachments import VALUE_BYTES_MAX
 from gossipsa.daemon._features.radius.capture import Datagram, capture
 from gossipsa.daemon._features.radius.observer import Observer

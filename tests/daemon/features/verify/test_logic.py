@@ -7,8 +7,8 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from gossipsa.backends.kernel.xfrm.uapi import Mark
-from gossipsa.backends.strongswan.charon_configuration import read_charon_configuration
+from gossipsa.backends.kernel.xfrm._codec.uapi import Mark
+from gossipsa.backends.strongswan._files.charon_configuration import read_charon_configuration
 from gossipsa.daemon._features.verify.diagnosis import Evidence, diagnose
 from gossipsa.daemon._features.verify.forwarding import Obstacle
 from gossipsa.daemon._features.verify.messages import Sighting, Stage

@@ -2,7 +2,7 @@ import trio
 
 from gossipsa.backends.kernel.xfrm.netlink import NETLINK_ROUTE
 from gossipsa.backends.kernel.xfrm.request_socket import RequestSocket
-from gossipsa.backends.kernel.xfrm.tunnel_interfaces import dump_tunnel_interfaces
+from gossipsa.backends.kernel.xfrm._sad.tunnel_interfaces import dump_tunnel_interfaces
 
 _ANSWER_WAIT_S = 5.0
 

@@ -1,5 +1,5 @@
 from gossipsa._released._calls import accept_first_as
-from gossipsa.backends.kernel.xfrm.routes import Routes, decode_own_route
+from gossipsa.backends.kernel.xfrm._routing.routes import Routes, decode_own_route
 from gossipsa.identifiers import IpAddress
 
 accept_first_as(Routes, "delete", "addresses")

@@ -11,7 +11,7 @@ from typing import NamedTuple
 
 from gossipsa.backends.kernel.backend import NewSa
 from gossipsa.backends.kernel.client_sas import client_sas
-from gossipsa.backends.kernel.xfrm.data_path_messages import (
+from gossipsa.backends.kernel.xfrm._codec.data_path_messages import (
     ChildShape,
     SaSelector,
     SaShape,
@@ -21,11 +21,11 @@ from gossipsa.backends.kernel.xfrm.data_path_messages import (
     policies_of,
     sa_selector,
 )
-from gossipsa.backends.kernel.xfrm.messages import encode
+from gossipsa.backends.kernel.xfrm._codec.messages import encode
 from gossipsa.backends.kernel.xfrm.netlink import HEADER, NetlinkFormatError, NetlinkRefusal, split_attributes
 from gossipsa.backends.kernel.xfrm.request_socket import RequestSocket
-from gossipsa.backends.kernel.xfrm.sa_messages import sa_identity
-from gossipsa.backends.kernel.xfrm.uapi import (
+from gossipsa.backends.kernel.xfrm._codec.sa_messages import sa_identity
+from gossipsa.backends.kernel.xfrm._codec.uapi import (
     Action,
     ReplayStateEsnField,
     UserPolicyInfo,

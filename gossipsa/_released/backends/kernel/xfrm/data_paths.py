@@ -18,7 +18,7 @@ from gossipsa.backends.kernel.backend import Answer, IkeDatagram, SaId, SetPacke
 from gossipsa.backends.kernel.client_sas import client_sas
 from gossipsa.backends.kernel.data_paths import NewDataPath, NotInstalledError, OwnPolicy, own_reqid
 from gossipsa.backends.kernel.prefix import prefix_of
-from gossipsa.backends.kernel.xfrm.data_path_messages import (
+from gossipsa.backends.kernel.xfrm._codec.data_path_messages import (
     ChildShape,
     encode_policies,
     encode_policy_request,
@@ -29,18 +29,18 @@ from gossipsa.backends.kernel.xfrm.data_path_messages import (
 )
 from gossipsa.backends.kernel.xfrm.data_path_shapes import read_shape, split_policy
 from gossipsa.backends.kernel.xfrm.ike_sockets import IkeSockets
-from gossipsa.backends.kernel.xfrm.messages import encode
-from gossipsa.backends.kernel.xfrm.offload_modules import had_segmentation
-from gossipsa.backends.kernel.xfrm.policies import (
+from gossipsa.backends.kernel.xfrm._codec.messages import encode
+from gossipsa.backends.kernel.xfrm._codec.offload_modules import had_segmentation
+from gossipsa.backends.kernel.xfrm._spd.policies import (
     decode_policy_record,
     execute_groups,
     local_network,
     remote_network,
 )
 from gossipsa.backends.kernel.xfrm.request_socket import RequestSocket
-from gossipsa.backends.kernel.xfrm.security_associations import SecurityAssociations
-from gossipsa.backends.kernel.xfrm.tunnel_interfaces import Carrier
-from gossipsa.backends.kernel.xfrm.uapi import (
+from gossipsa.backends.kernel.xfrm._sad.security_associations import SecurityAssociations
+from gossipsa.backends.kernel.xfrm._sad.tunnel_interfaces import Carrier
+from gossipsa.backends.kernel.xfrm._codec.uapi import (
     UserPolicyId,
     UserTemplate,
     UserTemplateField,

@@ -17,7 +17,7 @@ from gossipsa.backends.kernel.xfrm.netlink import (
     NetlinkFormatError,
     split_attributes,
 )
-from gossipsa.backends.kernel.xfrm.routes import RTM_DELROUTE, RTM_GETROUTE, RTM_NEWROUTE
+from gossipsa.backends.kernel.xfrm._routing.routes import RTM_DELROUTE, RTM_GETROUTE, RTM_NEWROUTE
 from gossipsa.identifiers import IpAddress
 from gossipsa.ipsec.traffic_selector import Network
 

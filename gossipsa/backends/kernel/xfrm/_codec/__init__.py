@@ -1,0 +1,1 @@
+"""The layouts of XFRM messages, and the algorithm names and limits in them. Nothing here uses netlink."""

@@ -1,0 +1,1 @@
+"""Encodes an armed client's netlink messages in advance, and sends them at a failover."""

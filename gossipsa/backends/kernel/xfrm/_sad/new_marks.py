@@ -1,0 +1,62 @@
+"""Notifications of new SAs that have a mark.
+
+The kernel finds such an SA only if the request has its mark. Without these notifications, only a dump of all
+SAs could show that a missing SA does not exist.
+"""
+
+from __future__ import annotations
+
+import errno
+from socket import htons
+
+from gossipsa.backends._netlink.framing import HEADER, NETLINK_XFRM
+from gossipsa.backends._netlink.sockets import NetlinkSocket
+from gossipsa.backends._packets import bpf
+from gossipsa.backends.kernel.backend import SaId
+from gossipsa.backends.kernel.xfrm._codec.sa_record import decode_mark
+from gossipsa.backends.kernel.xfrm._codec.uapi import (
+    Group,
+    Mark,
+    UserSaInfoField,
+    XfrmAttribute,
+    XfrmMessageType,
+)
+
+_BUFFER_BYTES = 2 << 20
+_FIND_ATTRIBUTE = 0xFFFF_F00C
+"""SKF_AD_NLATTR: loads the offset of attribute X, searching from offset A; 0 if there is none."""
+_IF_MARKED = (
+    bpf.Instruction(bpf.LOAD_CONSTANT, 0, 0, HEADER.size + UserSaInfoField.layout.size),
+    bpf.Instruction(bpf.SET_X, 0, 0, XfrmAttribute.MARK),
+    *bpf.if_all([(bpf.LOAD_WORD, _FIND_ATTRIBUTE, 0)], bpf.DROP),
+    bpf.ACCEPT,
+)
+_FILTER = (
+    *bpf.if_all([(bpf.LOAD_HALF, 4, htons(XfrmMessageType.NEWSA))], *_IF_MARKED),
+    *bpf.if_all([(bpf.LOAD_HALF, 4, htons(XfrmMessageType.UPDSA))], *_IF_MARKED),
+    bpf.DROP,
+)
+
+
+class NewMarks(NetlinkSocket):
+    """Collects from its construction on. Raises KernelError."""
+
+    def __init__(self) -> None:
+        super().__init__(NETLINK_XFRM, receive_buffer_bytes=_BUFFER_BYTES, groups=(Group.SA,), only=_FILTER)
+
+    def take(self) -> dict[SaId, Mark] | None:
+        """Return the marks since the last call; None if some were lost."""
+        marks: dict[SaId, Mark] = {}
+        is_complete = True
+        while True:
+            try:
+                if (message := self.receive_nowait()) is None:
+                    self.wipe()
+                    return marks if is_complete else None
+            except OSError as error:
+                if error.errno != errno.ENOBUFS:
+                    raise
+                is_complete = False
+                continue
+            if found := decode_mark(message, HEADER.size, len(message)):
+                marks[found[0]] = found[1]

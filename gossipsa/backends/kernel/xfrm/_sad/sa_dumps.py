@@ -1,0 +1,56 @@
+"""Dumps the SAs, and decodes only those that have changed since the previous dump."""
+
+from __future__ import annotations
+
+import struct
+from functools import partial
+from zlib import crc32
+
+from gossipsa.backends._netlink.framing import HEADER
+from gossipsa.backends._netlink.sockets import RequestSocket
+from gossipsa.backends.kernel.backend import KernelSa
+from gossipsa.backends.kernel.xfrm._codec.sa_record import decode_kernel_sa
+from gossipsa.backends.kernel.xfrm._codec.uapi import XfrmMessageType
+
+_START = struct.Struct("=IH66x20s92xQ")
+"""A message's length and type, the SA's destination and SPI, and its packet count."""
+_Fingerprint = tuple[bytes, int, int]
+"""The last two of those, and a checksum for all rarer changes. A copy of the message would hold its keys."""
+
+
+class SaDumps:
+    """An unchanged SA is the same object in each dump, so that callers can skip it cheaply too."""
+
+    def __init__(self, requests: RequestSocket) -> None:
+        self._requests = requests
+        self._decoded: dict[_Fingerprint, KernelSa] = {}
+
+    async def dump(self, request: bytearray) -> list[KernelSa]:
+        """Return all ESP SAs. Raises KernelError."""
+        decoded: dict[_Fingerprint, KernelSa] = {}
+        skim = partial(decode_changed, self._decoded, decoded)
+        rest = await self._requests.dump(request, decode_kernel_sa, what="cannot list SAs", skim=skim)
+        self._decoded = decoded
+        return [*decoded.values(), *rest]
+
+
+def decode_changed(
+    before: dict[_Fingerprint, KernelSa], decoded: dict[_Fingerprint, KernelSa], buffer: memoryview
+) -> int:
+    """Add the SAs at the start of a datagram to `decoded`, and return their length.
+
+    Raises:
+        NetlinkFormatError: an SA is malformed.
+    """
+    known, unpack, new_sa, header = before.get, _START.unpack_from, int(XfrmMessageType.NEWSA), HEADER.size
+    at, size, shortest = 0, len(buffer), _START.size
+    while at + shortest <= size:
+        length, kind, identity, packets = unpack(buffer, at)
+        start, end = at + header, at + length
+        if kind != new_sa or length < shortest or end > size:
+            break
+        fingerprint = (identity, packets, crc32(buffer[start:end]))
+        if sa := known(fingerprint) or decode_kernel_sa(buffer, start, end):
+            decoded[fingerprint] = sa
+        at = (end + 3) & ~3
+    return at

@@ -1,0 +1,1 @@
+"""The kernel's security policy database: blocks, guard policies, and other programs' policies."""

@@ -1,0 +1,1 @@
+"""Notices what other programs delete from the kernel, and has it repaired."""

@@ -1,0 +1,1 @@
+"""Reads strongSwan's configuration, for the settings that VICI does not report."""

@@ -1,0 +1,5 @@
+"""Puts other gateways' clients into charon.
+
+`suitability` checks a client, `importer` sends the messages of `import_plan` and verifies the result with
+`listing`, and `activation` makes charon answer.
+"""

@@ -1,0 +1,109 @@
+"""Queries charon's SAs, connections and statistics over VICI."""
+
+from __future__ import annotations
+
+from gossipsa.backends.strongswan._ha.lease_messages import CONNECTION
+from gossipsa.backends.strongswan._importing.stand_ins import PREFIX
+from gossipsa.backends.strongswan._vici.sa_listing import (
+    Connections,
+    ListedConnection,
+    ListedIkeSa,
+    connections_in,
+    ike_sas_in,
+)
+from gossipsa.backends.strongswan._vici.vici import ViciCommands, message_of
+from gossipsa.backends.strongswan._vici.vici_codec import subsections, text
+from gossipsa.backends.strongswan.errors import CharonRefusedError
+from gossipsa.ipsec.security_association import IkeSpis
+
+# A unique ID that matches no IKE_SA: charon counts up from 1 and never reaches it.
+_NO_UNIQUE_ID = str(2**32 - 1)
+
+
+class CharonListing:
+    """Queries the state of one charon process.
+
+    Every method raises CharonUnavailableError if that process has exited.
+    """
+
+    def __init__(self, commands: ViciCommands, *, listing_sas_max: int) -> None:
+        self._commands = commands
+        self._listing_sas_max = listing_sas_max
+        self._connections: dict[bytes, dict[str, ListedConnection]] = {}
+        """Cache of decoded connections, by raw message. They rarely change and are slow to decode.
+        """
+
+    async def ike_sas(
+        self, *, connection: str | None = None, unique_id: str | None = None
+    ) -> dict[IkeSpis, ListedIkeSa]:
+        """List all IKE_SAs, those of one connection, or one. Waits for IKE_SAs that charon is working on.
+
+        This is expensive with many clients, because charon queries the kernel for each CHILD_SA.
+        """
+        found: dict[IkeSpis, ListedIkeSa] = {}
+
+        def add(body: bytes) -> None:
+            found.update((sa.spis, sa) for sa in ike_sas_in(message_of(body)) if sa.connection != CONNECTION)
+
+        arguments = {} if connection is None else {"ike": connection}
+        if unique_id is not None:
+            arguments["ike-id"] = unique_id
+        await self._commands.stream("list-sas", "list-sa", arguments, add)
+        return found
+
+    async def settle(self) -> None:
+        """Wait until charon has finished its current work on each IKE_SA, without listing any."""
+        await self._commands.stream("list-sas", "list-sa", {"ike-id": _NO_UNIQUE_ID}, lambda _: None)
+
+    async def ike_sa_count(self) -> int:
+        """Count all IKE_SAs, including half-open ones."""
+        stats = subsections(await self._commands.request("stats"))
+        count = text(stats.get("ikesas", {}), "total")
+        return int(count) if count.isdecimal() else 0
+
+    async def half_open_count(self) -> int:
+        """Count IKE_SAs that are being set up."""
+        stats = subsections(await self._commands.request("stats"))
+        count = text(stats.get("ikesas", {}), "half-open")
+        return int(count) if count.isdecimal() else 0
+
+    async def started_at(self) -> str:
+        """Return charon's start time as it reports it, with a resolution of one second."""
+        stats = subsections(await self._commands.request("stats"))
+        return text(stats.get("uptime", {}), "since")
+
+    async def plugins(self) -> tuple[str, ...]:
+        """Return the names of the plugins that charon has loaded."""
+        plugins = (await self._commands.request("stats")).get("plugins")
+        return tuple(plugins) if isinstance(plugins, list | tuple) else ()
+
+    async def is_short(self) -> bool:
+        """True if charon has so few IKE_SAs that listing all of them is cheap."""
+        return await self.ike_sa_count() <= self._listing_sas_max
+
+    async def algorithms(self) -> frozenset[str]:
+        """Return the names of charon's encryption, integrity and PRF algorithms; empty if not reported."""
+        try:
+            kinds = subsections(await self._commands.request("get-algorithms"))
+        except CharonRefusedError:
+            return frozenset()
+        return frozenset(
+            name for kind in ("encryption", "aead", "integrity", "prf") for name in kinds.get(kind, {})
+        )
+
+    async def connections(self) -> Connections:
+        """List the connections that charon has loaded, without gossipsa's own."""
+        before, now = self._connections, dict[bytes, dict[str, ListedConnection]]()
+
+        def add(body: bytes) -> None:
+            known = before.get(body)
+            now[body] = dict(connections_in(message_of(body))) if known is None else known
+
+        await self._commands.stream("list-conns", "list-conn", {}, add)
+        self._connections = now
+        return {
+            name: connection
+            for listed in now.values()
+            for name, connection in listed.items()
+            if not name.startswith((PREFIX, CONNECTION))
+        }

@@ -1,0 +1,1 @@
+"""charon's control socket: the VICI protocol, its descriptions of SAs, and whether charon responds."""

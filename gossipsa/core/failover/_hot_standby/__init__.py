@@ -1,0 +1,9 @@
+"""Prepares takeovers before a failure, and restores the traffic of many clients at once.
+
+The modules:
+
+    arming                 prepares each copy's takeover before the failure
+    groups                 restores the traffic of armed clients, ahead of their own takeovers
+    group_claims           one claim for a group
+    bursts                 sends a group's redirects
+"""

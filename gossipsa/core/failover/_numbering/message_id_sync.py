@@ -1,0 +1,151 @@
+"""Follows the IKE daemon's message IDs, and makes it accept a client's request that it ignores.
+
+The IKE daemon ignores a request if another gateway has answered the one before without replicating that. It
+also ignores a retransmission whose cached response was lost with the former owner. With a window size of one
+(RFC 7296 section 2.3), an authentic request shows which ID to expect, so the IKE daemon is given that ID.
+
+The correction waits while the IKE daemon awaits a response: charon would send a new request with the same
+message ID, and mistake the old response for the new one. used_message_ids.py repairs that other direction.
+"""
+
+from __future__ import annotations
+
+from gossipsa.core.failover._numbering.used_message_ids import UsedMessageIds
+from gossipsa.core.failover._state.client_context import ClientContext
+from gossipsa.core.failover._state.client_contexts import Due
+from gossipsa.core.failover._state.part import FailoverComponent, FailoverDependencies
+from gossipsa.core.model.effects import ExpectRequest
+from gossipsa.identifiers import Endpoint
+from gossipsa.ikev2.authenticity import is_authentic, is_recent_request
+from gossipsa.ikev2.header import Header
+from gossipsa.ipsec.security_association import IkeSa
+
+_ANSWER_NS = 1_000_000_000
+"""A reachable client answers within this time."""
+_REPORT_DELAY_NS = 200_000_000
+"""The IKE daemon reports its requests and responses to us within this time."""
+
+
+class MessageIdSync(FailoverComponent):
+    """Keeps `MessageIds` up to date, and corrects the ID that the IKE daemon expects."""
+
+    def __init__(self, shared: FailoverDependencies, *, used_message_ids: UsedMessageIds) -> None:
+        super().__init__(shared)
+        self._repair = used_message_ids
+        self._ignored: list[ClientContext] = []
+        """Clients with an ignored request, to be corrected at the end of this run of the core."""
+        self._deadlines.on(Due.IGNORED, lambda context, _: self._ignored.append(context))
+
+    # Reports from the IKE daemon
+
+    def restoring(self, case: ClientContext, ike_sa: IkeSa) -> None:
+        """Watch a client that a restarted IKE daemon continues above its predecessor's last request."""
+        # mark: last-request-may-be-missed
+        case.watch_message_ids().passed = ike_sa.message_id_initiator
+
+    def found(self, case: ClientContext, *, now_ns: int) -> None:
+        """Watch a new client that predates this instance: the IKE daemon rekeys its unknown CHILD_SAs."""
+        if case.record.state.is_bare and case.ike_sa.message_id_initiator:
+            # mark: skipped-requests-recovered
+            case.watch_message_ids()
+            if not case.record.state.lacks_keys:
+                self.asks(case, now_ns=now_ns)
+
+    def has(self, case: ClientContext) -> None:
+        """Note that the IKE daemon was given message IDs, and therefore has no cached response."""
+        ids, expected = case.watch_message_ids(), case.ike_sa.message_id_responder
+        ids.uncached = expected - 1
+        unheard, case.installed.unheard = case.installed.unheard, None
+        if unheard and unheard.spis == ids.spis and unheard.message_id > expected:
+            # Do not lose another retransmission: by now they may be half a minute apart.
+            # mark: request-from-before-the-takeover-expected
+            ids.ignored = unheard.message_id
+            self._ignored.append(case)
+        if case.record.state.lacks_keys and ids.has_gap:
+            # The client may be asleep.
+            ids.owes_rekey = True
+            return
+        # mark: found-client-rekeyed
+        if case.whereabouts.taken is None and case.record.state.is_bare and not ids.has_leapt:
+            self._repair.repeat_rekeys(case, ())
+
+    def asks(self, case: ClientContext, *, now_ns: int) -> None:
+        """Note that the IKE daemon is about to send the client a request, which it will report later."""
+        if (ids := case.window) is not None:
+            ids.quiet_ns = now_ns + _REPORT_DELAY_NS
+            if not ids.is_certain and ids.position == ids.reported > ids.passed:
+                # The request may have to wait behind one from before this instance.
+                # mark: unanswered-request-recovered
+                ids.position -= 1
+                self._repair.review(case, now_ns=now_ns)
+
+    def changed(self, case: ClientContext, *, now_ns: int) -> None:
+        """Handle the IKE daemon's update of a client, which may show a request of either side."""
+        if (ids := case.window) is not None:
+            expected = case.ike_sa.message_id_responder
+            ids.follow(case.ike_sa.message_id_initiator)
+            if ids.uncached != expected - 1:
+                ids.uncached = None
+                # mark: client-ahead-again
+                if ids.ignored is not None and ids.ignored < expected:
+                    ids.ignored = None
+                    self._repair.repeat_rekeys(case, self._replicator.keys_to_replace(case.record))
+        if case.ike_window is not None:
+            # After an IKE_SA rekey, this forgets the old one.
+            case.ike_window = ids
+            self._repair.review(case, now_ns=now_ns)
+
+    # Messages from the client
+
+    def hear(self, case: ClientContext, header: Header, data: bytes, *, now_ns: int) -> None:
+        """Check a request from the client for signs that the message IDs are out of sync."""
+        if header.is_response:
+            return
+        if _is_ignored(case, header.message_id) and is_authentic(data, case.ike_sa):
+            if case.window is None:
+                # The IKE daemon may be waiting for a response.
+                case.watch_message_ids().quiet_ns = now_ns + _ANSWER_NS
+            case.watch_message_ids().ignored = header.message_id
+            if not self._deadlines.has(Due.IGNORED, case):
+                self._deadlines.set(Due.IGNORED, case, now_ns + _REPORT_DELAY_NS)
+        if case.window and not case.window.is_in_sync and is_recent_request(header, data, case.ike_sa):
+            self._repair.leap(case, now_ns=now_ns)
+
+    def hear_from(
+        self, case: ClientContext, header: Header, data: bytes, source: Endpoint, *, now_ns: int
+    ) -> None:
+        """Update the client's address to the source of a recent authentic request (RFC 7296 section 2.23)."""
+        if source != case.remote and is_recent_request(header, data, case.ike_sa):
+            # mark: client-heard-at-new-address
+            case.note_heard_at(source)
+            # mark: outstanding-requests-follow-client
+            self._repair.begin_again(case, now_ns=now_ns)
+
+    def finish(self, *, now_ns: int) -> None:
+        """Tell the IKE daemon to expect the requests that it has ignored.
+
+        Call last in a run of the core, when it is known which requests the IKE daemon is about to send.
+        """
+        ignored, self._ignored = self._ignored, []
+        for context in ignored:
+            client, ids = context.client, context.window
+            if ids is None or ids.ignored is None or not _is_ignored(context, ids.ignored):
+                continue
+            # The IKE daemon sends to a roamed client's old address, so that no response can arrive.
+            may_be_answered = context.is_asked and context.remote == context.ike_sa.remote
+            # A response may be followed by the IKE daemon's next request.
+            # mark: ignored-request-postponed
+            if may_be_answered or now_ns < max(ids.quiet_ns, ids.since_ns + _REPORT_DELAY_NS):
+                self._deadlines.set(Due.IGNORED, context, now_ns + _REPORT_DELAY_NS)
+                continue
+            is_repeated = ids.ignored < context.ike_sa.message_id_responder
+            # mark: client-ahead-reported
+            self._outbox.report("answer-lost" if is_repeated else "client-ahead", client=client)
+            # mark: ignored-request-expected
+            self._outbox.do(ExpectRequest(client=client, message_id=ids.ignored, is_repeated=is_repeated))
+
+
+def _is_ignored(context: ClientContext, message_id: int) -> bool:
+    """True for a request that the IKE daemon neither accepts nor has a cached response for."""
+    expected, ids = context.ike_sa.message_id_responder, context.window
+    return message_id > expected or (ids is not None and message_id == ids.uncached == expected - 1)

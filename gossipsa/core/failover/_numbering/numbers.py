@@ -1,0 +1,434 @@
+"""ESP sequence numbers after a takeover: choosing them, extending them, and the rekey that replaces them.
+
+ipsec/lanes.py defines lanes, and docs/internals/failover.md explains why the numbers stay unique.
+
+`TakerNumbers` chooses a standby's epoch and sequence numbers. They are unique to this instance even if
+another gateway takes the same client over. The numbers lie above all that may have been sent, because the
+client drops lower ones as replays. Another replica's claim counts only until that replica ends it, which
+means that it sent nothing. So replicas that take turns at a sleeping client do not use up their lanes.
+
+`RaisedCeilings` applies rule R3 at the owner: a number may be used only once every replica knows a ceiling
+above it. The kernel's packet limit keeps an outbound SA within its ceiling. To continue, the owner first
+raises the ceiling in the record, and updates the kernel when the replicas have acknowledged it.
+
+`PacedRekeys` rekeys the CHILD_SAs after a takeover, one client at a time (rule R8). A rekey gives the new
+owner a fresh number space with all lanes, ends the period in which old packets can be replayed, and keeps IVs
+distinct however the cipher's implementation derives them. A rekey is also due when no lanes are left for a
+replica.
+
+A client may refuse the rekey. charon does not report that. It retries every 6 to 15 s until the CHILD_SA is
+gone, once for each request that it got, and has no command to stop. So a client that is known to refuse is
+not asked, the requests for one key are limited, and a key that is still in use after a minute is reported.
+Such a key lives on shared lanes (_lane_sharing.py). If it has no numbers left, its CHILD_SA is deleted.
+"""
+
+from __future__ import annotations
+
+from collections import deque
+
+from gossipsa.core.failover._state.attempt import TakeoverAttempt
+from gossipsa.core.failover._state.client_context import ClientContext, OthersClaims
+from gossipsa.core.failover._state.client_contexts import Action, Due
+from gossipsa.core.failover._state.part import FailoverComponent, FailoverDependencies
+from gossipsa.core.model.effects import MoveNumbers, OutboundNumbers, RekeyChild, RekeyIkeSa
+from gossipsa.core.model.failover_messages import ClientClaim, CloseWindows
+from gossipsa.core.model.inputs import PacketLimitReached
+from gossipsa.core.model.record import ClientRecord
+from gossipsa.core.replication.packed_record import PackedRecord
+from gossipsa.core.timers import earliest
+from gossipsa.identifiers import ClientId, Epoch, GatewayName, IpAddress
+from gossipsa.ikev2.rekey_support import refuses_child_rekeys
+from gossipsa.ipsec.lanes import ROUND_PACKETS, SHARED_FIRST, NumberRange
+from gossipsa.ipsec.security_association import ends_of
+
+
+class TakerNumbers(FailoverComponent):
+    """Chooses a takeover's epoch, and its sequence numbers from the lanes that this instance was granted."""
+
+    def __init__(self, shared: FailoverDependencies) -> None:
+        super().__init__(shared)
+        self._ledger = shared.ledger
+
+    def claim_granted(self, claim: ClientClaim, record: ClientRecord | PackedRecord) -> None:
+        """Record that another replica may take the client over, and send up to the claim's ceilings.
+
+        Args:
+            record: the local copy, before its ceilings are raised to those of the claim.
+        """
+        context = self._contexts.open(claim.client)
+        claims = context.claims
+        if claims is None or not _claims_explain_ceilings(claims, record):
+            claims = context.begin_claims(record)
+        claims.add(claim.epoch, {entry.outbound_spi: entry.ceiling for entry in claim.ceilings})
+
+    def claim_ended(self, client: ClientId, epoch: Epoch) -> None:
+        """Stop counting a claim's ceilings. The client did not answer, so the claimant sent no ESP."""
+        context = self._contexts.get(client)
+        if context is not None and context.claims is not None:
+            context.claims.end(epoch)
+
+    def choose(self, attempt: TakeoverAttempt, record: ClientRecord) -> bool:
+        """Give the attempt a new epoch and sequence numbers. Return False if a key has no usable lane."""
+        attempt.raise_epoch(record.epoch, self._me.boot)
+        attempt.use_numbers(self.free_ranges(record))
+        if len(attempt.ranges) < len(record.keys):
+            if not record.is_brought:
+                self._outbox.report("no-lane", client=record.client, gateway=attempt.owner)
+            return False
+        return True
+
+    def suffice(self, attempt: TakeoverAttempt, record: ClientRecord) -> bool:
+        """Return False if a switchover lacks sequence numbers for some key.
+
+        The client may have rekeyed while it was queued, so the numbers are chosen again if its keys have
+        changed. A failover always proceeds: it replaces a key without numbers before it sends anything.
+        """
+        if not attempt.consented:
+            return True
+        if attempt.ranges.keys() != {key.outbound_spi for key in record.keys}:
+            attempt.use_numbers(self.free_ranges(record))
+        return len(attempt.ranges) == len(record.keys)
+
+    def spend(self, attempt: TakeoverAttempt, record: ClientRecord) -> None:
+        """Give up the attempt's numbers, because ESP may have used them, and choose others."""
+        for key in record.keys:
+            if (numbers := attempt.ranges.get(key.outbound_spi)) is not None:
+                self._ledger.spend((record.client, key.outbound_spi, key.creator), numbers)
+        attempt.use_numbers(self.free_ranges(record))
+
+    def free_ranges(self, record: ClientRecord) -> dict[int, NumberRange]:
+        """Return this instance's first range above all numbers that may have been sent, by outbound SPI.
+
+        Keys without a usable lane are left out.
+        """
+        ranges = {}
+        context = self._contexts.get(record.client)
+        if (
+            context is not None
+            and context.claims is not None
+            and not _claims_explain_ceilings(context.claims, record)
+        ):
+            context.forget_claims()
+        claims = context.claims if context is not None else None
+        for key in record.keys:
+            counters = record.counters_of(key.outbound_spi)
+            ceiling = key.ceiling if claims is None else _effective_ceiling(claims, key.outbound_spi)
+            above = max(ceiling, counters.sent if counters else 0)
+            if record.owner == self._me.gateway:
+                # This gateway released the client. A replica may have served it since, without telling us.
+                above += ROUND_PACKETS
+            numbers = self._ledger.choose((record.client, key.outbound_spi, key.creator), above=above)
+            if numbers is not None:
+                ranges[key.outbound_spi] = numbers
+        return ranges
+
+
+def _claims_explain_ceilings(claims: OthersClaims, record: ClientRecord | PackedRecord) -> bool:
+    """True if `claims` still applies: the epoch is the same, and only claims have raised the ceilings."""
+    return claims.epoch == record.epoch and all(
+        key.ceiling <= max(claims.known.get(key.outbound_spi, 0), claims.raised.get(key.outbound_spi, 0))
+        for key in record.keys
+    )
+
+
+def _effective_ceiling(claims: OthersClaims, outbound_spi: int) -> int:
+    """Return the highest number that may have been sent, disregarding claims that have ended."""
+    claimed = (ceilings.get(outbound_spi, 0) for _, ceilings in claims.open.values())
+    return max(claims.known.get(outbound_spi, 0), *claimed, 0)
+
+
+def ceilings_after_takeover(record: ClientRecord) -> dict[int, int]:
+    """By outbound SPI, the highest number that a gateway may have sent in an unreported takeover."""
+    return {key.outbound_spi: max(key.ceiling, SHARED_FIRST) + ROUND_PACKETS for key in record.keys}
+
+
+def _replacement(record: ClientRecord, outbound_spi: int) -> RekeyChild:
+    """Return the effect that replaces a key at once, by deletion if the client is known to refuse a rekey."""
+    return RekeyChild(
+        client=record.client,
+        state=record.state,
+        outbound_spi=outbound_spi,
+        by_deletion=refuses_child_rekeys(record.state.ike_sa),
+    )
+
+
+_RAISE_WAIT_NS = 1_000_000_000
+"""How long to wait for the replicas to acknowledge a raised ceiling."""
+
+
+def _can_have_served(gateway: GatewayName, context: ClientContext) -> bool:
+    """True for a former owner, and for a replica, which may have taken the client during a partition."""
+    record, taken = context.record, context.whereabouts.taken
+    replicas = (*record.replicas, *(taken.replicas if taken else ()))
+    return gateway in (*record.former_owners, *context.owned.former, *(each.gateway for each in replicas))
+
+
+class RaisedCeilings(FailoverComponent):
+    """Moves an owned client's outbound SA to a higher range, after announcing that to the replicas."""
+
+    def __init__(self, shared: FailoverDependencies) -> None:
+        super().__init__(shared)
+        self._ledger = shared.ledger
+        self._deadlines.on(Due.CEILING, self.use_known)
+
+    def packet_limit_reached(self, event: PacketLimitReached, *, now_ns: int) -> None:
+        """Request a rekey of an SA that is near or at its packet limit.
+
+        An SA that sends in a lane and has not stopped yet also moves to the next range.
+        """
+        context = self._owner_of(event.outbound_spi, event.destination)
+        if context is None:
+            return
+        record = context.record
+        self._outbox.report("fence-hit" if event.hard else "fence-near", client=record.client)
+        if event.hard or not refuses_child_rekeys(record.state.ike_sa):
+            self._outbox.do(_replacement(record, event.outbound_spi))
+        ceiling = record.ceiling_of(event.outbound_spi)
+        if ceiling >= SHARED_FIRST and not event.hard:
+            self._go_above(context, event.outbound_spi, ceiling, now_ns)
+
+    def numbers_spent(self, case: ClientContext, outbound_spi: int, *, now_ns: int) -> None:
+        """Give a fresh range to an SA that has none. This also helps a client that refuses rekeys."""
+        for key in () if case.record.is_brought else case.record.keys:
+            if key.outbound_spi == outbound_spi:
+                self._go_above(case, outbound_spi, key.ceiling, now_ns)
+
+    def go_above_target(self, case: ClientContext, *, now_ns: int) -> None:
+        """Move all keys above the numbers that a switchover's target may have used in its first range."""
+        record = case.record
+        for outbound_spi, above in ceilings_after_takeover(record).items():
+            # mark: lane-exhausted-on-return
+            if not self._go_above(case, outbound_spi, above, now_ns):
+                # The client may drop lower numbers as replays now, so only a new key helps.
+                self._outbox.do(_replacement(record, outbound_spi))
+
+    def hear_last_numbers(
+        self, message: CloseWindows, *, now_ns: int, sender: GatewayName | None = None
+    ) -> None:
+        """Move above a rival that took the same client over, in a range that this gateway never heard of.
+
+        Args:
+            sender: its counters count only for clients that it can have served. None skips that check.
+        """
+        for update in message.updates:
+            if (context := self._contexts.ours(update.client)) is None:
+                continue
+            if sender is not None and not _can_have_served(sender, context):
+                continue
+            sent = {each.outbound_spi: each.sent for each in update.counters}
+            for key in context.record.keys:
+                if SHARED_FIRST <= key.ceiling < sent.get(key.outbound_spi, 0):
+                    # mark: rivals-numbers-passed
+                    self._go_above(context, key.outbound_spi, sent[key.outbound_spi], now_ns)
+
+    def use_known(self, case: ClientContext, now_ns: int) -> None:
+        """Give the kernel the new ranges once all replicas have acknowledged them or timed out (rule J2)."""
+        raising = case.installed.raising
+        if not raising:
+            return
+        is_known = len(case.owned.acknowledged_by()) == len(case.owned.copies)
+        for spi, (numbers, due_ns) in tuple(raising.items()):
+            if is_known or now_ns >= due_ns:
+                case.installed.ceiling_raised(spi)
+                self._move_numbers(case.record, spi, numbers)
+        if raising:
+            self._deadlines.set(Due.CEILING, case, min(due_ns for _, due_ns in raising.values()))
+        else:
+            self._deadlines.cancel(Due.CEILING, case)
+
+    def _go_above(self, context: ClientContext, outbound_spi: int, above: int, now_ns: int) -> bool:
+        """Raise a key's ceiling to the end of this instance's first range above `above`.
+
+        `use_known` later gives the range to the kernel. Return False if there is no such range.
+        """
+        record, raising = context.record, context.installed.raising or {}
+        if outbound_spi in raising:
+            return True
+        key = next(key for key in record.keys if key.outbound_spi == outbound_spi)
+        numbers = self._ledger.choose((record.client, key.outbound_spi, key.creator), above=above)
+        if numbers is None:
+            self._outbox.report("no-lane", client=record.client)
+            return False
+        self._replicator.raise_ceiling(record.client, outbound_spi, numbers)
+        context.installed.raise_ceiling(outbound_spi, numbers, due_ns=now_ns + _RAISE_WAIT_NS)
+        self._contexts.note_changed(context)
+        return True
+
+    def _move_numbers(self, record: ClientRecord, outbound_spi: int, numbers: NumberRange) -> None:
+        children = record.state.children
+        child = next((child for child in children if child.outbound_spi == outbound_spi), None)
+        # mark: removed-key-skipped
+        if child is None:
+            return
+        self._outbox.do(
+            MoveNumbers(
+                client=record.client,
+                state=record.state,
+                numbers=OutboundNumbers(
+                    outbound_spi=outbound_spi,
+                    inbound_spi=child.inbound_spi,
+                    sent=numbers.first - 1,
+                    packet_limit=numbers.last,
+                    received=0,
+                    window_bitmap=(),
+                ),
+            )
+        )
+
+    def _owner_of(self, outbound_spi: int, destination: IpAddress) -> ClientContext | None:
+        for context in self._contexts.all_ours():
+            state = context.record.state
+            if any(
+                child.outbound_spi == outbound_spi and ends_of(child, state.ike_sa)[1] == destination
+                for child in state.children
+            ):
+                return context
+        return None
+
+
+_IKE_REKEY_DELAY_NS = 60_000_000_000
+"""Delay before an IKE_SA from a ticket is rekeyed. The client may still retransmit a request that it sent to
+its former gateway, and that can be answered only on the old IKE_SA."""
+REKEY_REQUESTS_MAX = 3
+"""Rekey requests for one key. A request can be lost, so one is not enough."""
+REKEY_OVERDUE_NS = 60_000_000_000
+_WAKING_NS = 5_000_000_000
+"""Android checks liveness when it wakes up, and a rekey during that exchange costs the IKE_SA. If the request
+was lost in a move, Android repeats it within 4 s."""
+
+
+class PacedRekeys(FailoverComponent):
+    """Requests rekeys for one client at a time, in the order in which the clients were scheduled."""
+
+    def __init__(self, shared: FailoverDependencies) -> None:
+        super().__init__(shared)
+        self._waiting: dict[ClientId, int] = {}
+        """When each client's rekey is due, earliest first."""
+        self._next_ns = 0
+        self._requested: deque[tuple[int, ClientId, int]] = deque()
+        """Each key's first request, oldest first: when it is overdue, the client, and the outbound SPI."""
+        self._hurried: dict[ClientId, int] = {}
+        """Like `_waiting`, for the clients that go first."""
+        self.ask_presumed: Action = lambda context, now_ns: None
+        """Called instead of a rekey that cannot wait until a presumed client sends."""
+        self._deadlines.on(Due.NEW_IKE_SA, self._replace_ike_sa)
+
+    def schedule(self, client: ClientId, *, now_ns: int) -> None:
+        if self._settings.rekey_after_takeover:
+            self._waiting.setdefault(client, now_ns + self._settings.rekey_delay_ns)
+
+    def replace_keys(self, case: ClientContext, *, now_ns: int) -> None:
+        """Rekey the CHILD_SAs whose keys other gateways had, once the IKE daemon has the client.
+
+        Requests are counted from zero again, because an earlier IKE daemon may have died during the rekey.
+        Keys that block outbound traffic are rekeyed at once, and the others are scheduled.
+        """
+        case.installed.count_rekey_requests({})
+        if case.owned.is_presumed:
+            self._ask_if_short(case, now_ns)
+            return
+        for outbound_spi in sorted(case.installed.unusable):
+            self._outbox.do(_replacement(case.record, outbound_spi))
+        if self._replicator.keys_to_replace(case.record):
+            self.schedule(case.client, now_ns=now_ns)
+
+    def _ask_if_short(self, context: ClientContext, now_ns: int) -> None:
+        if context.installed.unusable or any(
+            map(context.owned.lacks_numbers, context.owned.acknowledged_by())
+        ):
+            self.ask_presumed(context, now_ns)
+
+    def hurry(self, client: ClientId, *, now_ns: int) -> None:
+        """Let a scheduled client that has just woken up go first."""
+        if self._waiting.pop(client, None) is not None:
+            self._hurried.setdefault(client, now_ns + _WAKING_NS)
+
+    def cancel(self, client: ClientId) -> None:
+        """Cancel the client's scheduled rekey."""
+        self._waiting.pop(client, None)
+        self._hurried.pop(client, None)
+
+    def _open_queues(self) -> list[dict[ClientId, int]]:
+        """A hung IKE daemon accepts no request, and keeps its keys when it resumes. So the rekeys wait."""
+        return [] if self._ike_daemon.is_hung else [each for each in (self._hurried, self._waiting) if each]
+
+    def _due_ns(self, queue: dict[ClientId, int]) -> int:
+        return max(self._next_ns, next(iter(queue.values())))
+
+    def tick(self, *, now_ns: int) -> None:
+        """Report overdue rekeys, and request the rekeys of at most one client."""
+        self._report_overdue(now_ns)
+        for queue in self._open_queues():
+            if queue and now_ns >= self._due_ns(queue):
+                client = next(iter(queue))
+                self.cancel(client)
+                self._next_ns = now_ns + self._settings.rekey_interval_ns
+                if (context := self._contexts.ours(client)) is not None:
+                    self._rekey(context, now_ns)
+
+    def _rekey(self, context: ClientContext, now_ns: int) -> None:
+        if context.owned.is_presumed:
+            self._ask_if_short(context, now_ns)
+            return
+        if (ids := context.window) is not None and context.is_asleep:
+            # The client cannot answer yet. The end of the repair requests the rekey.
+            ids.owes_rekey = True
+            return
+        self._request(context, now_ns)
+        if _has_ticket_ike_sa(context) and not self._deadlines.has(Due.NEW_IKE_SA, context):
+            self._deadlines.set(Due.NEW_IKE_SA, context, now_ns + _IKE_REKEY_DELAY_NS)
+
+    def next_deadline_ns(self) -> int | None:
+        overdue_ns = self._requested[0][0] if self._requested else None
+        return earliest(*map(self._due_ns, self._open_queues()), overdue_ns)
+
+    def _request(self, context: ClientContext, now_ns: int) -> None:
+        before = context.installed.rekeys_asked or {}
+        asked = {spi: before.get(spi, 0) + 1 for spi in self._replicator.keys_to_replace(context.record)}
+        context.installed.count_rekey_requests(asked)
+        if refuses_child_rekeys(context.ike_sa):
+            if asked.keys() - before.keys():
+                detail = (
+                    "Windows clients behind a NAT refuse a rekey by the gateway, so the client keeps its "
+                    "keys until it starts a rekey itself"
+                )
+                self._outbox.report("rekey-skipped", client=context.client, detail=detail)
+            return
+        for spi, times in asked.items():
+            if times == 1:
+                self._requested.append((now_ns + REKEY_OVERDUE_NS, context.client, spi))
+            if times <= REKEY_REQUESTS_MAX:
+                self._outbox.do(
+                    RekeyChild(client=context.client, state=context.record.state, outbound_spi=spi)
+                )
+
+    def _report_overdue(self, now_ns: int) -> None:
+        while self._requested and self._requested[0][0] <= now_ns:
+            _, client, spi = self._requested.popleft()
+            context = self._contexts.ours(client)
+            if context is None or spi not in (context.installed.rekeys_asked or ()):
+                continue
+            if any(key.outbound_spi == spi for key in context.record.keys) and not context.is_asleep:
+                detail = (
+                    f"CHILD_SA with outbound SPI {spi:08x} was not rekeyed within "
+                    f"{REKEY_OVERDUE_NS // 10**9} s. If the client refuses, charon's log shows why"
+                )
+                self._outbox.report("rekey-overdue", client=client, detail=detail)
+
+    def _replace_ike_sa(self, context: ClientContext, now_ns: int) -> None:
+        if not _has_ticket_ike_sa(context):
+            return
+        if context.has_question:
+            self._deadlines.set(Due.NEW_IKE_SA, context, now_ns + _IKE_REKEY_DELAY_NS)
+        else:
+            self._outbox.do(RekeyIkeSa(client=context.client, state=context.record.state))
+
+
+def _has_ticket_ike_sa(context: ClientContext) -> bool:
+    """True if the client still uses the IKE_SA from its ticket.
+
+    That IKE_SA must be replaced: the ticket has crossed the public network, and other gateways can decrypt
+    it.
+    """
+    taken = context.whereabouts.taken
+    return taken is not None and taken.is_brought and taken.state.ike_sa.spis == context.ike_sa.spis

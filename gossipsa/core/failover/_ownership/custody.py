@@ -1,0 +1,159 @@
+"""Keeps the record of a client without an owner replicated, until it answers or `hold_ns` has passed.
+
+Only an owner makes ordinary copies, and with a redirect or a routed address, ownership needs the client's
+answer. A standby that waits for a silent client therefore **entrusts** its copy to a further gateway when
+others are lost. It also gives it to the holder of the client's service address, which alone can reach the
+client. The receiver starts an ordinary takeover, so nothing here sends to a client or chooses numbers.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+
+import msgspec
+
+from gossipsa.core.failover._numbering.lane_sharing import LaneSharing
+from gossipsa.core.failover._state.client_context import ClientContext
+from gossipsa.core.failover._state.part import FailoverComponent, FailoverDependencies
+from gossipsa.core.failover._state.states import State
+from gossipsa.core.failover._takeover.announcer import Announcer
+from gossipsa.core.failover._takeover.sleepers import Sleepers
+from gossipsa.core.failover._takeover.takeovers import Takeovers
+from gossipsa.core.model.failover_messages import EntrustRecord
+from gossipsa.core.model.record import Version
+from gossipsa.core.model.replication_messages import RecordCopy
+from gossipsa.core.replication.packed_record import PackedRecord
+from gossipsa.identifiers import ClientId, GatewayInstance, IpAddress
+from gossipsa.wire._capabilities import Capability
+
+_S = 1_000_000_000
+_SILENT_NS = 2 * _S
+"""A client that is awake and reachable has answered by then."""
+_REVIEWED_AT_ONCE = 256
+
+
+class Custody(FailoverComponent):
+    """Sends and stores `EntrustRecord`.
+
+    Args:
+        holder_of: returns the other live instance that advertises a service address, if any.
+    """
+
+    def __init__(
+        self,
+        shared: FailoverDependencies,
+        *,
+        takeovers: Takeovers,
+        announcer: Announcer,
+        lanes: LaneSharing,
+        holder_of: Callable[[IpAddress], GatewayInstance | None],
+    ) -> None:
+        super().__init__(shared)
+        self._takeovers = takeovers
+        self._announcer = announcer
+        self._lanes = lanes
+        self._sleepers = Sleepers(shared)
+        self._holder_of = holder_of
+        self._other_copies = max(1, shared.settings.replication.replicas - 1)
+        self._round: list[ClientId] = []
+        self._without_lanes: list[tuple[GatewayInstance, ClientId]] = []
+        self._received: dict[ClientId, Version] = {}
+
+    def has(self, client: ClientId) -> bool:
+        """True for a copy that was entrusted to this gateway."""
+        return client in self._received
+
+    def hear(self, sender: GatewayInstance, message: EntrustRecord, *, now_ns: int) -> None:
+        record, client = message.record, message.record.client
+        if client in self._replicator:
+            self._announcer.tell(sender.gateway, client)
+            return
+        is_known = client in self._store or self._contexts.is_being_taken(client)
+        is_served = not message.is_released and self._peers.is_live(record.owner)
+        is_valid = self._me in record.replicas and self._store.has_room(record)
+        if is_known or is_served or not is_valid or record.epoch.boot == self._me.boot:
+            return
+        for twin in self._store.predecessors(record):
+            owner = GatewayInstance(twin.owner, twin.epoch.boot)
+            is_able = self._peers.holder(twin.owner) == owner and self._peers.can(
+                twin.owner, Capability.CUSTODY
+            )
+            if is_able and twin.state.shares_ike_sa(record.state) and sender == record.replicas[0]:
+                # That gateway has the IKE_SA under another client ID, and will end the takeovers.
+                self._outbox.send(twin.owner, message)
+        # mark: record-entrusted
+        self._store.put(RecordCopy(record=record))
+        self._received[client] = record.version
+        hold_ns = self._sleepers.hold_ns(record.state.ike_sa.local.address)
+        until_ns = now_ns + min(message.remaining_s * _S, hold_ns)
+        self._takeovers.join(record, is_released=message.is_released, until_ns=until_ns, now_ns=now_ns)
+
+    def review(self, *, now_ns: int) -> None:
+        """Review a batch of clients. Call once a second."""
+        # A gateway accepts lanes only for a record that it already has.
+        while self._without_lanes:
+            self._lanes.share_with(*self._without_lanes.pop())
+        if not self._round and self._replicator.keeps_copies:
+            silent = (each.client for each in self._contexts.takeovers() if _is_silent(each, now_ns))
+            self._round = list(dict.fromkeys((*self._received, *silent)))
+        for _ in range(min(len(self._round), _REVIEWED_AT_ONCE)):
+            self._review(self._round.pop(), now_ns)
+
+    def _review(self, client: ClientId, now_ns: int) -> None:
+        context, kept = self._contexts.single_takeover(client), self._store.peek(client)
+        if kept is None or kept.version != self._received.get(client):
+            self._received.pop(client, None)
+        elif context is None or now_ns >= (context.attempt.held_until_ns or 0):
+            # No owner knows of this copy, so none would have it dropped.
+            self._takeovers.drop_copy(client, kept.epoch, now_ns=now_ns)
+            return
+        if context is not None and kept is not None and _is_silent(context, now_ns):
+            self._entrust(context, kept, now_ns)
+
+    def _entrust(self, context: ClientContext, kept: PackedRecord, now_ns: int) -> None:
+        attempt, peers = context.attempt, self._peers
+        if not attempt.released and peers.is_live(kept.owner):
+            if context.state is State.REDIRECTING:
+                # A restarted owner has to adopt or release the client first, and did not get this record.
+                self._notices.remind_restarted_owner(kept.unpack())
+            return
+        known = dict.fromkeys(
+            (GatewayInstance(kept.owner, kept.epoch.boot), *kept.replicas, *attempt.entrusted)
+        )
+        keepers = [
+            each
+            for each in known
+            if each != self._me and peers.is_live(each.gateway) and peers.holder(each.gateway) == each
+        ]
+        if (added := self._next_keeper(keepers, kept.address)) is not None:
+            keepers.append(added)
+            attempt.entrusted[added] = now_ns
+            self._without_lanes.append((added, context.client))
+        for keeper in [each for each in keepers if attempt.entrusted.get(each, now_ns + 1) <= now_ns]:
+            attempt.entrusted[keeper] = now_ns + self._settings.hold_retry_ns
+            remaining_ns = attempt.hold(until_ns=now_ns + self._sleepers.hold_ns(kept.address)) - now_ns
+            record = msgspec.structs.replace(kept.unpack(), replicas=(self._me, *keepers))
+            self._outbox.send(
+                keeper.gateway, EntrustRecord(record, attempt.released, max(0, remaining_ns) // _S)
+            )
+
+    def _next_keeper(self, keepers: list[GatewayInstance], address: IpAddress) -> GatewayInstance | None:
+        peers, candidates = self._peers, [self._holder_of(address)]
+        if sum(not peers.is_draining(each.gateway) for each in keepers) < self._other_copies:
+            candidates += map(
+                peers.holder, sorted(filter(peers.takes_clients, peers.live()), key=peers.round_trip_ns)
+            )
+        others = (each for each in candidates if each and each != self._me and each not in keepers)
+        return next((each for each in others if peers.can(each.gateway, Capability.CUSTODY)), None)
+
+
+def _is_silent(context: ClientContext, now_ns: int) -> bool:
+    """True for a takeover that has to wait for its client, or for a service address that is elsewhere."""
+    attempt = context.attempt
+    if attempt.consented or attempt.is_brought or attempt.over or attempt.may_have_ended:
+        return False
+    if attempt.is_deferred:
+        # The peer is served here on another connection, which has probably replaced this one.
+        return False
+    is_unanswered = context.state is State.REDIRECTING and now_ns - attempt.redirecting.began_ns >= _SILENT_NS
+    return is_unanswered or attempt.held_until_ns is not None

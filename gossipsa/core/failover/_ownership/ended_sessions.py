@@ -1,0 +1,254 @@
+"""Decides whether a deleted IKE_SA ends its session everywhere, and keeps an ended session from returning.
+
+Every copy that is stored, and every takeover or ownership that begins, is checked against the known ends
+before the same run installs anything. So tickets, recovery and custody need no check of their own.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable
+from itertools import islice
+
+from gossipsa.core.failover._ownership.conflict import Conflicts
+from gossipsa.core.failover._ownership.farewells import Farewells
+from gossipsa.core.failover._state.client_context import ClientContext, Rival
+from gossipsa.core.failover._state.part import FailoverComponent, FailoverDependencies
+from gossipsa.core.failover._state.states import AT_TARGET, State
+from gossipsa.core.failover._takeover.takeovers import Takeovers
+from gossipsa.core.model._ends import EndKind, EndSessions, SessionEnd, TerminateClient
+from gossipsa.core.model.effects import RemoveClient
+from gossipsa.core.model.failover_messages import Ownership
+from gossipsa.core.model.inputs import Deletion
+from gossipsa.core.model.record import ClientRecord
+from gossipsa.core.model.replication_messages import in_parts
+from gossipsa.core.timers import BACKLOG_AT_ONCE, Timers
+from gossipsa.identifiers import ClientId, GatewayName
+from gossipsa.wire._capabilities import Capability
+
+ORDERED = "ended by gossipsa disconnect, or terminated on a former owner"
+_S = 1_000_000_000
+_TERMINATION_NS = 1 * _S
+"""How long the IKE daemon gets to end a session itself, with its scripts and its RADIUS accounting."""
+_REMOVAL_NS = 60 * _S
+"""The IKE daemon has let a former client go within this time."""
+_SHUTDOWN_NS = 10 * _S
+"""The IKE daemon exits within this time of deleting its clients."""
+_WITNESSES = 2
+"""How many gateways learn of an end if there is no replica. A ticket's standby asks all gateways."""
+_REPEATED_MAX = 1_024
+"""How many ends of a kind a returning gateway gets unasked."""
+
+
+class EndedSessions(FailoverComponent):
+    """Records, distributes and applies `SessionEnd`s.
+
+    Args:
+        is_lacking: True for an owned client that the IKE daemon does not have.
+        removed: called with an owned client that is ended without the IKE daemon.
+    """
+
+    def __init__(
+        self,
+        shared: FailoverDependencies,
+        *,
+        takeovers: Takeovers,
+        conflicts: Conflicts,
+        farewells: Farewells,
+        is_lacking: Callable[[ClientId], bool],
+        removed: Callable[[ClientId], None],
+    ) -> None:
+        super().__init__(shared)
+        self._ends = shared.ended
+        self._takeovers, self._conflicts, self._farewells = takeovers, conflicts, farewells
+        self._is_lacking, self._removed = is_lacking, removed
+        self._has_effects = False
+        self._unchecked: dict[ClientId, None] = {}
+        self._terminating: Timers[ClientId] = Timers()
+        self._untold: dict[GatewayName, list[SessionEnd]] = {}
+        self._departed: dict[ClientId, Ownership | None] = {}
+        """The last ownership of each client that has just left; None after a switchover."""
+        self._forced: dict[ClientId, None] = {}
+        """The last forced deletions, which may turn out to be a shutdown."""
+        self._departed_ns = self._forced_ns = 0
+
+    # The local IKE daemon and the operator
+
+    def restore(self, stored: tuple[SessionEnd, ...]) -> None:
+        self._has_effects = True
+        self._ends.restore(stored)
+        for client in (*self._store.clients(), *self._replicator.clients()):
+            self.check(client)
+
+    def order(self, clients: Iterable[ClientId]) -> None:
+        for client in clients:
+            self._publish(SessionEnd(client=client, kind=EndKind.ORDERED), self._peers.live())
+
+    def is_terminating(self, client: ClientId) -> bool:
+        """True if the IKE daemon has been told to end this session."""
+        return client in self._terminating
+
+    def departed(self, record: ClientRecord, now_ns: int, *, is_switchover: bool = False) -> None:
+        """Note a former client. Its removal from the IKE daemon can still bring a DELETE to light."""
+        self._departed[record.client] = None if is_switchover else Ownership.of(record)
+        self._departed_ns = now_ns
+
+    def deleted(self, client: ClientId, how: Deletion, *, is_stopping: bool, now_ns: int) -> None:
+        """Handle the IKE daemon's deletion of a client, before its record is dropped."""
+        self._terminating.cancel(client)
+        if (context := self._contexts.ours(client)) is None:
+            if how is Deletion.PENDING and client in self._departed and not self._is_cut_off(now_ns):
+                last = self._departed.pop(client)
+                kind = EndKind.TERMINATED if last else EndKind.ORDERED
+                self._publish(SessionEnd(client=client, kind=kind, last=last), self._peers.live())
+            return
+        record = context.record
+        kind = self._kind_of(context, how, is_stopping=is_stopping, now_ns=now_ns)
+        end = SessionEnd(
+            client=client, kind=kind, last=None if kind is EndKind.ORDERED else Ownership.of(record)
+        )
+        if how is Deletion.FORCED and self._misses_gateways():
+            self._forced[client], self._forced_ns = None, now_ns
+        if kind is EndKind.DOUBTFUL:
+            if how is Deletion.TIMEOUT or is_stopping:
+                self._leave_copies(client, now_ns)
+            if record.former_owners and record.presumed is None:
+                self._ends.add(end)
+            return
+        replicas = [each.gateway for each in record.replicas]
+        self._publish(end, (*(replicas or self._peers.live()[:_WITNESSES]), *context.owned.former))
+        if kind is not EndKind.CLOSED:
+            self._farewells.begin(record, may_be_ahead=False, now_ns=now_ns)
+
+    def _leave_copies(self, client: ClientId, now_ns: int) -> None:
+        """An isolated gateway has no copies dropped, because a standby may be waiting for the client."""
+        if self._misses_gateways() and (
+            self._is_cut_off(now_ns) or self._isolation.is_presumed(now_ns=now_ns)
+        ):
+            self._replicator.release(client)
+
+    def _kind_of(self, context: ClientContext, how: Deletion, *, is_stopping: bool, now_ns: int) -> EndKind:
+        # Recovery gives the first epoch to a client whose record has come from its new owner.
+        has_moved = context.installed.found_ns is not None and context.record.epoch.counter == 1
+        if has_moved or self._is_cut_off(now_ns):
+            return EndKind.DOUBTFUL
+        if how is Deletion.PENDING:
+            # The freeze of a switchover drops the DELETE, so the client confirms the target regardless.
+            return EndKind.ORDERED if context.state in AT_TARGET else EndKind.TERMINATED
+        if is_stopping or context.is_contested or (how is Deletion.TIMEOUT and self._misses_gateways()):
+            return EndKind.DOUBTFUL
+        if how is Deletion.FORCED:
+            return EndKind.TERMINATED
+        is_proven = self._advertised_addresses.is_proven(context.ike_sa.local.address)
+        return (
+            EndKind.CLOSED
+            if is_proven or not self._isolation.is_presumed(now_ns=now_ns)
+            else EndKind.DOUBTFUL
+        )
+
+    def _is_cut_off(self, now_ns: int) -> bool:
+        return self._isolation.was_cut_off(now_ns=now_ns)
+
+    def _misses_gateways(self) -> bool:
+        """True if an unreachable gateway may be serving this one's clients."""
+        return not all(map(self._peers.is_alive, self._isolation.last_failed))
+
+    def ike_daemon_exited(self, *, now_ns: int) -> None:
+        """Take back the ends that were part of a shutdown. This gateway may be only a former owner."""
+        for client in self._forced:
+            self._leave_copies(client, now_ns)
+            if (end := self._ends.get(client)) is not None and end.kind is EndKind.TERMINATED:
+                self._ends.retract(end)
+
+    # Other gateways
+
+    def hear(self, message: EndSessions, *, now_ns: int) -> None:
+        for end in message.ends:
+            if end.last is None or end.last.client == end.client:
+                self._ends.add(end)
+                self._apply(end.client, now_ns)
+
+    def mentioned(self, sender: GatewayName, clients: Iterable[ClientId]) -> None:
+        """Tell a gateway which of the clients in its message have ended, ahead of any other answer."""
+        ends = filter(None, map(self._ends.get, clients))
+        self._send(sender, [end for end in ends if end.kind is not EndKind.DOUBTFUL])
+
+    def gateway_returned(self, name: GatewayName) -> None:
+        """Repeat the ends whose clients may still be using their sessions."""
+        for kind in (EndKind.ORDERED, EndKind.TERMINATED):
+            self._send(name, list(islice(self._ends.newest(kind), _REPEATED_MAX))[::-1])
+
+    def _publish(self, end: SessionEnd, to: Iterable[GatewayName]) -> None:
+        self._ends.add(end)
+        self.check(end.client)
+        for name in dict.fromkeys(to):
+            self._untold.setdefault(name, []).append(end)
+
+    def _send(self, name: GatewayName, ends: list[SessionEnd]) -> None:
+        if ends and name != self._me.gateway and self._peers.can(name, Capability.SESSION_ENDS):
+            for some in in_parts(ends):
+                self._outbox.send(name, EndSessions(ends=some))
+
+    # Records here
+
+    def check(self, client: ClientId) -> None:
+        """Have this run compare a client's record with the known ends."""
+        if self._ends.get(client) is not None:
+            self._unchecked[client] = None
+
+    def finish(self, *, now_ns: int) -> None:
+        while self._unchecked:
+            self._apply(self._unchecked.popitem()[0], now_ns)
+        while self._untold:
+            name, ends = self._untold.popitem()
+            if self._peers.is_live(name):
+                self._send(name, ends)
+        if (unsaved := self._ends.take_unsaved()) is not None and self._has_effects:
+            self._outbox.do(unsaved)
+
+    def _apply(self, client: ClientId, now_ns: int, *, is_overdue: bool = False) -> None:
+        end, context = self._ends.get(client), self._contexts.ours(client)
+        record = context.record if context else self._store.get(client)
+        if end is None or record is None or client in self._terminating:
+            return
+        if not end.covers(record):
+            if end.last is not None and (record.presumed or record).epoch > end.last.epoch:
+                self._ends.retract(end)
+            return
+        if end.kind is not EndKind.CLOSED:
+            self._farewells.begin(record, may_be_ahead=end.kind is EndKind.ORDERED, now_ns=now_ns)
+        if context is None:
+            self._takeovers.drop_copy(client, record.epoch, now_ns=now_ns)
+        elif (last := end.last) is None or (end.kind is EndKind.TERMINATED and record.epoch >= last.epoch):
+            # mark: ended-session-removed
+            self._terminate(context, is_overdue=is_overdue, now_ns=now_ns)
+        elif end.kind is EndKind.TERMINATED or record.presumed is not None:
+            self._conflicts.give_up(context, Rival(last.owner, last.epoch), is_certain=True, now_ns=now_ns)
+        elif record.epoch == last.epoch:
+            # The driver has reported the client again.
+            self._ends.retract(end)
+
+    def _terminate(self, context: ClientContext, *, is_overdue: bool, now_ns: int) -> None:
+        client = context.client
+        can_ask = self._has_effects and self._ike_daemon.is_running and not self._is_lacking(client)
+        if context.state is State.ACTIVATING or (can_ask and not is_overdue):
+            self._terminating.set(client, now_ns + _TERMINATION_NS)
+            if can_ask:
+                self._outbox.do(TerminateClient(client=client))
+            return
+        self._removed(client)
+        record = self._contexts.disown(context)
+        self._outbox.report("client-gone", client=client, detail=ORDERED)
+        self._outbox.do(RemoveClient(client=client, epoch=record.epoch, state=record.state))
+
+    def next_deadline_ns(self, *, now_ns: int) -> int | None:
+        return now_ns if self._unchecked else self._terminating.next_deadline_ns()
+
+    def tick(self, *, now_ns: int) -> None:
+        for client in self._terminating.pop_due(now_ns, at_most=BACKLOG_AT_ONCE):
+            self._apply(client, now_ns, is_overdue=True)
+
+    def every_second(self, *, now_ns: int) -> None:
+        if now_ns > self._departed_ns + _REMOVAL_NS:
+            self._departed.clear()
+        if now_ns > self._forced_ns + _SHUTDOWN_NS:
+            self._forced.clear()

@@ -1,0 +1,136 @@
+"""Keeps gossipsa's own requests from ending the session of a client that sleeps.
+
+The IKE daemon deletes a client that leaves one of its requests unanswered. So a presumed client is not
+rekeyed until it has answered a request of gossipsa, which never times out. Any client may fall asleep just
+before its rekey. That rekey is then suspended, and repeated when the client is back.
+"""
+
+from __future__ import annotations
+
+from gossipsa.core.failover._numbering.numbers import PacedRekeys
+from gossipsa.core.failover._numbering.used_message_ids import UsedMessageIds
+from gossipsa.core.failover._state.attempt import TakeoverAttempt
+from gossipsa.core.failover._state.client_context import ClientContext
+from gossipsa.core.failover._state.client_contexts import Due
+from gossipsa.core.failover._state.contact import RECENT_NS
+from gossipsa.core.failover._state.part import FailoverComponent, FailoverDependencies
+from gossipsa.core.failover._state.states import State
+from gossipsa.core.failover._takeover.late_rekeys import LateRekeys
+
+_UNANSWERED_NS = 12_000_000_000
+"""By default charon has then sent its request three times, and gives up after 165 s."""
+_IDLE_NS = 3_000_000_000
+"""The IKE daemon's adapter has by then rekeyed the unknown CHILD_SAs of a client that sends."""
+_ASK_AGAIN_NS = 60_000_000_000
+_UPDATED_NS = 3_000_000_000
+"""A client that wakes up on another network has by then told the IKE daemon."""
+
+
+class QuietClients(FailoverComponent):
+    """Acts when an owned client falls silent or wakes up."""
+
+    def __init__(
+        self,
+        shared: FailoverDependencies,
+        *,
+        repair: UsedMessageIds,
+        rekeys: PacedRekeys,
+        late_rekeys: LateRekeys,
+    ) -> None:
+        super().__init__(shared)
+        self._repair = repair
+        self._rekeys = rekeys
+        self._late_rekeys = late_rekeys
+        self._deadlines.on(Due.ROAMED, self._follow)
+        self._deadlines.on(Due.OWN_REKEY, self._suspend_rekey)
+        self._deadlines.on(Due.UNKNOWN_KEYS, self._ask_for_keys)
+
+    def heard(self, context: ClientContext, now_ns: int) -> None:
+        """Continue what has waited for a client's authentic packet."""
+        ids = context.window
+        if ids is not None and ids.is_waiting and now_ns - context.whereabouts.heard_before_ns > RECENT_NS:
+            self._repair.begin_again(context, now_ns=now_ns)
+        self.ask(context, now_ns)
+
+    def ask(self, context: ClientContext, now_ns: int) -> None:
+        """Have a presumed client confirm this gateway. Its packets alone could be replays."""
+        if context.record.presumed is not None and context.state is State.OURS:
+            self._repair.confirm(context, now_ns=now_ns)
+
+    def confirmed(self, context: ClientContext, now_ns: int) -> None:
+        """Rekey a client that has ended its presumption. It goes first, because it may soon sleep again."""
+        self._outbox.report("client-confirmed", client=context.client)
+        if _is_elsewhere(context):
+            self._deadlines.set(Due.ROAMED, context, now_ns + _UPDATED_NS)
+        else:
+            self._follow(context, now_ns)
+
+    def _follow(self, context: ClientContext, now_ns: int) -> None:
+        """Rekey a confirmed client, or reinstall it if only its former owner got its address update."""
+        if not context.is_ours:
+            return
+        address = context.ike_sa.local.address
+        if not _is_elsewhere(context) or not self._advertised_addresses.is_address_here(address):
+            self._rekeys.replace_keys(context, now_ns=now_ns)
+            self._rekeys.hurry(context.client, now_ns=now_ns)
+        elif context.state is not State.OURS or context.is_contested:
+            self._deadlines.set(Due.ROAMED, context, now_ns + _UPDATED_NS)
+        else:
+            self._reinstall(context, "the client roamed with its former owner", now_ns)
+
+    def abort_ike_rekey(self, context: ClientContext, now_ns: int) -> None:
+        """Save a session whose IKE rekey gets no answer. Only an import takes an IKE_SA out of that state."""
+        if context.state is State.OURS and not context.is_contested:
+            self._reinstall(context, "the client has not answered a rekey of its IKE_SA", now_ns)
+
+    def _reinstall(self, context: ClientContext, why: str, now_ns: int) -> None:
+        self._outbox.report("client-ahead", client=context.client, detail=f"{why}, and is being reinstalled")
+        attempt, address = TakeoverAttempt.of(context.record), context.ike_sa.local.address
+        attempt.released = True
+        if self._advertised_addresses.is_address_here(address):
+            attempt.with_address = address
+        attempt.heard_at(context.remote)
+        self._late_rekeys.take_again(context, context.record, attempt, now_ns)
+
+    def rekey_requested(self, context: ClientContext, now_ns: int) -> None:
+        """Watch a rekey that a plain gateway would not have started."""
+        context.watch_message_ids()
+        if not self._deadlines.has(Due.OWN_REKEY, context):
+            self._deadlines.set(Due.OWN_REKEY, context, now_ns + _UNANSWERED_NS)
+
+    def lacks_keys(self, context: ClientContext, now_ns: int) -> None:
+        """Handle the IKE daemon's report of a client that has a CHILD_SA with unknown keys."""
+        ids = context.watch_message_ids()
+        if not self._deadlines.has(Due.UNKNOWN_KEYS, context):
+            self._deadlines.set(Due.UNKNOWN_KEYS, context, now_ns + _IDLE_NS)
+        if context.is_asked:
+            # The request is the adapter's rekey, or else DPD, which must not be put off more than once.
+            if not ids.has_suspended:
+                self.rekey_requested(context, now_ns)
+            if context.is_asleep:
+                self._repair.begin_again(context, now_ns=now_ns)
+
+    def _ask_for_keys(self, context: ClientContext, now_ns: int) -> None:
+        """Send an idle client a request that never times out. Its answer starts the rekey."""
+        if not context.is_ours or not context.record.state.lacks_keys:
+            return
+        # An unanswered request is suspended, which leads to the same repair.
+        is_busy = context.state is not State.OURS or context.is_asked
+        self._deadlines.set(Due.UNKNOWN_KEYS, context, now_ns + (_IDLE_NS if is_busy else _ASK_AGAIN_NS))
+        if not is_busy:
+            context.watch_message_ids().owes_rekey = True
+            self._repair.confirm(context, now_ns=now_ns)
+
+    def _suspend_rekey(self, context: ClientContext, now_ns: int) -> None:
+        if not context.is_ours or (ids := context.window) is None:
+            return
+        is_overdue = now_ns - ids.since_ns >= _UNANSWERED_NS // 2
+        if context.is_asked and is_overdue and not context.whereabouts.is_heard_since(now_ns - RECENT_NS):
+            # mark: rekey-suspended
+            self._repair.suspend(context, now_ns=now_ns)
+        elif context.is_asked:
+            self.rekey_requested(context, now_ns)
+
+
+def _is_elsewhere(context: ClientContext) -> bool:
+    return context.remote.address != context.ike_sa.remote.address

@@ -1,0 +1,12 @@
+"""Moves clients between gateways that both run: drains, failbacks and reclaims.
+
+The modules:
+
+    planned_moves          selects clients for a drain, a failback or a manual move
+    handovers              the owner's side of a switchover
+    freezes                keeps a client from rekeying during a planned move
+    exchanges              the IKE exchanges that a planned move waits for
+    targets                which replicas can be the target of a move
+    reclaim                brings back a client that another gateway may have redirected
+    stray_clients          notices clients that send to a replica while their owner is alive
+"""

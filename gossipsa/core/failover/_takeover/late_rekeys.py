@@ -1,0 +1,309 @@
+"""Recovers a client whose former owner answered a rekey that the new owner knows nothing of.
+
+A stalled gateway resumes with the client's rekey request in its receive queue, and its IKE daemon answers it.
+If the client accepts that answer, it has an IKE_SA that only the former owner knows. The new owner still
+forwards its ESP packets, but cannot exchange IKE messages with it.
+
+Without a service address the former owner reclaims the client itself (conflict.py). With one it cannot,
+because the address has moved. But it still replicates its record to the new owner, which therefore sends a
+request on the new IKE_SA. If the client answers, the new owner reinstalls it from that record. If the client
+does not answer, nothing changes.
+
+After such a rekey of a CHILD_SA, the client deletes the old one at its new owner, and sends under keys that
+only the former owner had. The IKE daemon cannot be told to create a CHILD_SA on a given IKE_SA. So the new
+owner reinstalls the deleted one with random keys, and rekeys it. The client answers CHILD_SA_NOT_FOUND, and
+the IKE daemon then creates a new CHILD_SA (RFC 7296 section 2.25). That would interrupt other CHILD_SAs, and
+the client may have closed this one on purpose, so it is done only if none is left.
+
+The former owner may also have answered an address update that took the client across a NAT. The client
+does not repeat it, so the new owner reinstalls the client with the encapsulation in that gateway's record.
+"""
+
+from __future__ import annotations
+
+import msgspec
+
+from gossipsa.core.failover._numbering.numbers import TakerNumbers
+from gossipsa.core.failover._state.attempt import TakeoverAttempt
+from gossipsa.core.failover._state.client_context import ClientContext
+from gossipsa.core.failover._state.client_contexts import Due
+from gossipsa.core.failover._state.contact import may_contact
+from gossipsa.core.failover._state.part import FailoverComponent, FailoverDependencies
+from gossipsa.core.failover._state.redirect import Redirect, with_endpoints
+from gossipsa.core.failover._state.states import Event, State
+from gossipsa.core.failover._takeover.installing import message_ids_for
+from gossipsa.core.model.effects import RemoveClient
+from gossipsa.core.model.record import ClientRecord
+from gossipsa.core.model.replication_messages import RecordCopy
+from gossipsa.errors import CallerError
+from gossipsa.identifiers import ClientId
+from gossipsa.ikev2._empty_messages import is_empty
+from gossipsa.ikev2.errors import IkeMessageError
+from gossipsa.ikev2.message import open_message, peek_header
+from gossipsa.ikev2.nat_detection import is_encapsulated
+from gossipsa.ikev2.payloads import Delete
+from gossipsa.ikev2.registry import ProtocolId
+from gossipsa.ikev2.rekey_support import refuses_child_rekeys
+from gossipsa.ikev2.sa_keys import ike_keys_of
+from gossipsa.ipsec.security_association import ChildSa, ClientState, IkeSa, IkeSpis
+
+_DELETION_NS = 1_000_000_000
+"""By then the IKE daemon has reported a deletion, and a client that disconnects has deleted its IKE_SA."""
+_YIELDED_NS = 300_000_000
+"""By then the former owner has heard of the new one. A client that is being reinstalled is not announced."""
+_NAT_CONDITIONS = 0b1111
+"""The bits of `IkeSa.conditions` that an address update sets: `NatCondition`, and their summary."""
+
+
+class _Probe(msgspec.Struct):
+    """A request on an IKE_SA that the client may have."""
+
+    record: ClientRecord
+    """The former owner's record, which has that IKE_SA."""
+    redirect: Redirect
+
+
+class LateRekeys(FailoverComponent):
+    """Probes the IKE_SAs that former owners negotiated late, at most one for each owned client."""
+
+    def __init__(self, shared: FailoverDependencies, *, numbers: TakerNumbers) -> None:
+        super().__init__(shared)
+        self._numbers = numbers
+        self._probes: dict[ClientId, _Probe] = {}
+        self._clients: dict[IkeSpis, ClientId] = {}
+        """The probed client, by the IKE_SA of its probe."""
+        self._deleted: dict[ClientId, tuple[ChildSa, ...]] = {}
+        """The inherited CHILD_SAs that each client has just asked to delete."""
+        self._updated: dict[ClientId, IkeSa] = {}
+        """The former owner's view of each client that is waiting for another encapsulation."""
+        self._deadlines.on(Due.LATE_REKEY, self._timed_out)
+        self._deadlines.on(Due.LATE_UPDATE, self._follow_update)
+
+    def hear_of_record(self, case: ClientContext, record: ClientRecord, *, now_ns: int) -> None:
+        """Look for an owned client's address update or IKE_SA rekey in a record with a lower epoch."""
+        local, spis = case.ike_sa.local, record.state.ike_sa.spis
+        if _has_missed_update(case, record.state.ike_sa):
+            self._updated[case.client] = record.state.ike_sa
+            self._deadlines.set(Due.LATE_UPDATE, case, now_ns + _YIELDED_NS)
+        if not _has_unknown_successor(case.record.state, record.state):
+            return
+        if not self._advertised_addresses.is_address_here(local.address):
+            return
+        probe = self._probes.get(case.client)
+        if probe is not None and probe.redirect.spis == spis:
+            probe.record = record
+        elif probe is None and spis not in self._clients:
+            try:
+                redirect = Redirect(
+                    with_endpoints(record.state, local=local, remote=case.remote),
+                    local=local,
+                    settings=self._settings,
+                    entropy=self._entropy,
+                    message_ids=message_ids_for(record, is_living=False),
+                    is_at_local=True,
+                    is_service_address=True,
+                    paths=self._advertised_addresses.paths_from(local.address),
+                )
+            except CallerError as error:
+                self._outbox.report("record-unusable", client=case.client, detail=str(error))
+                return
+            self._probes[case.client] = _Probe(record, redirect)
+            self._clients[spis] = case.client
+            self._send(case, now_ns)
+
+    def path_opened(self, spis: IkeSpis, *, now_ns: int) -> None:
+        """Send the probe on this IKE_SA, if one was waiting for the path to the client to open."""
+        if (context := self._contexts.ours(self._clients.get(spis))) is not None:
+            self._send(context, now_ns)
+
+    def ike_received(self, spis: IkeSpis, data: bytes, *, now_ns: int) -> None:
+        """Reinstall a client if the message is its response to a probe, and watch for deletions."""
+        owned = self._contexts.ours(self._replicator.index.with_ike_sa(spis))
+        if owned is not None and (children := _deleted_by(data, owned)):
+            self._deleted[owned.client] = tuple(children)
+            self._deadlines.set(Due.LATE_REKEY, owned, now_ns + _DELETION_NS)
+        context = self._contexts.ours(self._clients.get(spis))
+        if context is None or not self._probes[context.client].redirect.hear(data):
+            return
+        probe = self._end(context)
+        if context.in_takeover is None:
+            # mark: reinstalled-after-late-rekey
+            self._reinstall(context, probe, now_ns)
+
+    def _timed_out(self, context: ClientContext, now_ns: int) -> None:
+        deleted = self._deleted.pop(context.client, ())
+        if context.client in self._probes:
+            self._send(context, now_ns)
+        elif (
+            deleted
+            and context.state is State.OURS
+            and not (context.is_contested or context.record.state.children)
+        ):
+            self._recreate(context, deleted, now_ns)
+
+    def _send(self, context: ClientContext, now_ns: int) -> None:
+        if context.client not in self._probes:
+            return
+        redirect = self._probes[context.client].redirect
+        if context.is_ours:
+            if not may_contact(context, self._isolation, now_ns=now_ns):
+                self._deadlines.set(Due.LATE_REKEY, context, now_ns + self._settings.claim_retry_ns)
+                return
+            redirect.remote = context.remote
+        # Once the IKE daemon has that IKE_SA, its message IDs are no longer free to use.
+        is_needed = context.is_ours and context.ike_sa.spis != redirect.spis
+        sending = redirect.next_sending() if is_needed else None
+        if sending is None:
+            self._end(context)
+            return
+        requests, wait_ns = sending
+        for effect in redirect.as_effects(requests):
+            self._outbox.do(effect)
+        self._deadlines.set(Due.LATE_REKEY, context, now_ns + wait_ns)
+
+    def _end(self, context: ClientContext) -> _Probe:
+        probe = self._probes.pop(context.client)
+        del self._clients[probe.redirect.spis]
+        self._deleted.pop(context.client, None)
+        self._deadlines.cancel(Due.LATE_REKEY, context)
+        return probe
+
+    def _reinstall(self, context: ClientContext, probe: _Probe, now_ns: int) -> None:
+        """Release an owned client, and take it over again with the former owner's SAs.
+
+        Giving up ownership forfeits this instance's lanes, so the CHILD_SAs are rekeyed before any ESP is
+        sent. As in a switchover there is no claim: the former owner would refuse it.
+        """
+        self._outbox.report(
+            "client-ahead",
+            client=context.client,
+            gateway=probe.record.owner,
+            detail="the client rekeyed its IKE_SA with its former owner, and is being reinstalled",
+        )
+        record = _with_sas_of(context.record, probe)
+        self.take_again(context, record, TakeoverAttempt.after_late_rekey(record, probe.redirect), now_ns)
+
+    def _recreate(self, context: ClientContext, lost: tuple[ChildSa, ...], now_ns: int) -> None:
+        """Take an owned client over again, with placeholders that have no lanes and are rekeyed at once."""
+        detail = "the client rekeyed a CHILD_SA with its former owner, and is getting a new one"
+        self._outbox.report("client-ahead", client=context.client, detail=detail)
+        ours, ike_sa = context.record, context.ike_sa
+        placeholders = (
+            msgspec.structs.replace(each, ike_spis=ike_sa.spis, nonce_i=self._entropy(len(each.nonce_i)))
+            for each in lost
+        )
+        state = msgspec.structs.replace(ours.state, children=tuple(placeholders))
+        record = msgspec.structs.replace(ours, state=state, counters=())
+        record = msgspec.structs.replace(record, keys=record.as_brought().keys)
+        attempt = TakeoverAttempt.of(record)
+        attempt.released = True
+        if self._advertised_addresses.is_address_here(ike_sa.local.address):
+            attempt.with_address = ike_sa.local.address
+        self.take_again(context, record, attempt, now_ns)
+
+    def _follow_update(self, context: ClientContext, now_ns: int) -> None:
+        """Take an owned client over again, with the result of its address update at the former owner."""
+        theirs = self._updated.pop(context.client, None)
+        if theirs is None or not context.is_ours or not _has_missed_update(context, theirs):
+            return
+        ours, address = context.record, context.ike_sa.local.address
+        if not self._advertised_addresses.is_address_here(address):
+            return
+        if context.state is not State.OURS or context.is_contested or context.is_asked:
+            self._updated[context.client] = theirs
+            self._deadlines.set(Due.LATE_UPDATE, context, now_ns + _YIELDED_NS)
+            return
+        detail = "the client roamed across a NAT with its former owner, and is being reinstalled"
+        self._outbox.report("client-ahead", client=context.client, detail=detail)
+        nat = theirs.conditions & _NAT_CONDITIONS
+        ike_sas = tuple(
+            msgspec.structs.replace(each, conditions=each.conditions & ~_NAT_CONDITIONS | nat)
+            for each in ours.state.ike_sas
+        )
+        state = msgspec.structs.replace(ours.state, ike_sas=ike_sas)
+        if _is_ahead(theirs, state.ike_sa):
+            state = state.with_message_ids(
+                initiator=state.ike_sa.message_id_initiator, responder=theirs.message_id_responder
+            )
+        record = msgspec.structs.replace(ours, state=state)
+        attempt = TakeoverAttempt.of(record)
+        attempt.released, attempt.with_address = True, address
+        attempt.heard_at(context.remote)
+        self.take_again(context, record, attempt, now_ns)
+
+    def take_again(
+        self, context: ClientContext, record: ClientRecord, attempt: TakeoverAttempt, now_ns: int
+    ) -> None:
+        """Replace an owned client's SAs with those of `record`, by a takeover without a claim."""
+        if context.client in self._probes:
+            self._end(context)
+        ours = self._contexts.disown(context, is_released=True)
+        self._outbox.do(RemoveClient(client=ours.client, epoch=ours.epoch, state=ours.state))
+        self._store.put(RecordCopy(record=record))
+        self._numbers.choose(attempt, record)
+        self._contexts.begin_takeover(ours.client, attempt, now_ns=now_ns)
+        self._contexts.fire(context, Event.OWNER_CONSENTED, now_ns=now_ns)
+
+
+def _deleted_by(data: bytes, context: ClientContext) -> list[ChildSa]:
+    """Return the inherited CHILD_SAs that a client's request deletes, if an unseen rekey may precede it."""
+    taken, ike_sa = context.whereabouts.taken, context.ike_sa
+    if taken is None or refuses_child_rekeys(ike_sa):
+        return []
+    # The IKE daemon may report the deletion before the request gets here.
+    inherited = {each.outbound_spi: each for each in taken.state.children}
+    if any(each.outbound_spi not in inherited for each in context.record.state.children):
+        return []
+    try:
+        header = peek_header(data)
+        first = max(taken.state.ike_sa.message_id_responder + 1, ike_sa.message_id_responder - 1)
+        if header.is_response or header.message_id < first or is_empty(data):
+            return []
+        message = open_message(data, ike_keys_of(ike_sa))
+    except (IkeMessageError, CallerError):
+        return []
+    if message.is_initiator == ike_sa.we_initiated:
+        return []
+    deletes = (each for each in message.payloads if isinstance(each, Delete))
+    spis = {int.from_bytes(spi) for each in deletes if each.protocol == ProtocolId.ESP for spi in each.spis}
+    return [each for spi, each in inherited.items() if spi in spis]
+
+
+def _has_missed_update(context: ClientContext, theirs: IkeSa) -> bool:
+    """True if a former owner has negotiated another encapsulation for the client's present address.
+
+    A presumed owner yields to such a record instead (conflict.py).
+    """
+    taken, ours = context.whereabouts.taken, context.ike_sa
+    if taken is None or context.owned.is_presumed or not _is_ahead(theirs, taken.state.ike_sa):
+        return False
+    is_same_path = (theirs.local.address, theirs.remote.address) == (
+        ours.local.address,
+        context.remote.address,
+    )
+    return is_same_path and is_encapsulated(theirs) != is_encapsulated(ours) == is_encapsulated(
+        taken.state.ike_sa
+    )
+
+
+def _is_ahead(one: IkeSa, other: IkeSa) -> bool:
+    """True if `one` is the same IKE_SA as `other`, after further requests of the client."""
+    return one.spis == other.spis and one.message_id_responder > other.message_id_responder
+
+
+def _has_unknown_successor(ours: ClientState, theirs: ClientState) -> bool:
+    """True if both states are of one connection, and `ours` never had the current IKE_SA of `theirs`."""
+    return theirs.shares_ike_sa(ours) and all(each.spis != theirs.ike_sa.spis for each in ours.ike_sas)
+
+
+def _with_sas_of(ours: ClientRecord, probe: _Probe) -> ClientRecord:
+    """Return this gateway's record with the former owner's SAs, and the higher ceilings and counters."""
+    theirs, redirect = probe.record, probe.redirect
+    state = with_endpoints(theirs.state, local=redirect.local, remote=redirect.remote).with_message_ids(
+        initiator=redirect.next_message_id, responder=theirs.state.ike_sa.message_id_responder
+    )
+    merged = msgspec.structs.replace(
+        ours, state=state, keys=theirs.keys, last_redirect=redirect.answered, first_untaken=None
+    )
+    ceilings = {key.outbound_spi: key.ceiling for key in ours.keys}
+    return merged.with_ceilings(ceilings).with_counters(theirs.counters)

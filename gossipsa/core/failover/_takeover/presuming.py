@@ -1,0 +1,78 @@
+"""Decides when the holder of a service address owns a client that does not answer (rule R14).
+
+No other gateway can serve such a client, and a plain gateway would keep it. The ownership is **presumed**
+until the client confirms it (_quiet_clients.py), and loses to any newer state (_stale_copies.py).
+At a routed address, that needs the former owner's release: see sleepers.py.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+
+from gossipsa.core.failover._state.client_context import ClientContext
+from gossipsa.core.failover._state.part import FailoverComponent
+from gossipsa.core.model.record import ClientRecord
+from gossipsa.core.replication.peer_index import may_be_one
+from gossipsa.identifiers import GatewayInstance, GatewayName, IpAddress
+from gossipsa.wire._capabilities import Capability
+
+_UNHEARD_NS = 400_000_000
+"""How long to wait for any packet from the client. No message ID is used during that time."""
+_UNANSWERED_NS = 2_500_000_000
+"""How long to wait for the response once a request was sent: enough to try the likely message IDs."""
+
+
+class Presuming(FailoverComponent):
+    """The conditions for a commit without the client's response."""
+
+    def note_address(self, context: ClientContext, now_ns: int) -> None:
+        """Count a client's silence only from the time at which its packets could arrive here."""
+        address, phase = context.attempt.with_address, context.attempt.redirecting
+        if address is None or not self._advertised_addresses.is_held_alone(address):
+            phase.held_ns = None
+        elif phase.held_ns is None:
+            phase.held_ns = now_ns
+            if context.attempt.redirect is not None:
+                context.attempt.redirect.begin_again()
+
+    def is_due(self, context: ClientContext, now_ns: int) -> bool:
+        """True if a client in `redirecting` is to be committed now."""
+        attempt = context.attempt
+        address, record, redirect = attempt.with_address, attempt.record, attempt.redirect
+        if address is None or record is None or redirect is None or attempt.is_brought or attempt.consented:
+            return False
+        since_ns, is_asked = attempt.redirecting.held_ns, redirect.end_message_id or redirect.has_path
+        if since_ns is None or now_ns - since_ns < (_UNANSWERED_NS if is_asked else _UNHEARD_NS):
+            return False
+        if attempt.released:
+            is_allowed = self._advertised_addresses.may_serve_released(address)
+        else:
+            owner = GatewayInstance(attempt.owner, attempt.base.boot)
+            is_back = self._peers.is_live(owner.gateway) and self._peers.holder(owner.gateway) == owner
+            is_allowed = not is_back and self.is_allowed(address, owner.gateway, record.replicas)
+        return is_allowed and not attempt.may_have_ended and not self._may_be_replaced(record)
+
+    def is_allowed(self, address: IpAddress, owner: GatewayName, replicas: Iterable[GatewayInstance]) -> bool:
+        """True if silent clients of an owner that is declared dead may be served at the address.
+
+        That owner may be alive with newer keys. An older release would give them up for a higher epoch.
+        """
+        names = (owner, *(each.gateway for each in replicas))
+        return self._advertised_addresses.may_serve_unheard(address) and all(
+            self._peers.can(name, Capability.PRESUMPTION) for name in names
+        )
+
+    def _may_be_replaced(self, record: ClientRecord) -> bool:
+        """True if a connection that is served here, or was active later, has the same traffic.
+
+        The SAs that are installed last get that traffic, so only the client's answer can justify them.
+        """
+        index, store, state = self._replicator.index, self._store, record.state
+        served = (each.record for each in map(self._replicator.get, index.of_peer(state)) if each)
+        if any(may_be_one(each.state, state) for each in served):
+            return True
+        if index.with_any_address(record.virtual_addresses):
+            return True
+        rivals = [each for each in store.predecessors(record) if may_be_one(each.state, state)]
+        rivals += [each for address in record.virtual_addresses for each in store.of_address(address)]
+        return any(store.activity(each.client) > store.activity(record.client) for each in rivals)

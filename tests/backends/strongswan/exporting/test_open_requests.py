@@ -1,0 +1,108 @@
+"""A real charon's unanswered DELETE ends the session, and its rekey of the IKE_SA is never aborted."""
+
+# ruff: noqa: F811 - fixtures
+
+import hashlib
+import signal
+import socket
+from contextlib import asynccontextmanager
+
+import pytest
+import trio
+
+from gossipsa.backends.ike_daemon import ActivateIkeSa, ExpectRequest, ImportClient
+from gossipsa.core.model._ike_daemon import UNINTERRUPTIBLE
+from gossipsa.core.model.inputs import Deletion
+from tests.backends.strongswan.exporting.test_agreement import QUIET
+from tests.backends.strongswan.real_charon import connect, needs_charon
+from tests.backends.strongswan.test_real_charon import (  # noqa: F401 - fixtures
+    beside,
+    client,
+    gateway,
+    held_socket,
+    namespace,
+)
+
+pytestmark = needs_charon
+
+TERMINATE = ("terminate", {"ike": "rw", "timeout": "-1"})
+
+
+@asynccontextmanager
+async def with_sleeper(gateway, client):
+    await gateway.start()
+    async with beside(gateway) as follower:
+        follower.charon.follower.requests.is_followed = True
+        await connect(client, 0, QUIET)
+        name, _ = await follower.only_client()
+        client.freeze()
+        yield follower, name
+
+
+@pytest.mark.parametrize(
+    "earlier", [None, {"child": "net"}, {"ike": "rw"}], ids=["active", "queued", "rekeying"]
+)
+async def test_unanswered_delete_ends_the_session(gateway, client, earlier):
+    async with with_sleeper(gateway, client) as (follower, name):
+        if earlier:
+            await gateway.request("rekey", earlier)
+            await follower.until(lambda: "retransmit 1" in gateway.log)
+        await gateway.request(*TERMINATE)
+        await follower.until(lambda: bool(follower.deletions))
+        assert follower.deletions == {name: Deletion.PENDING}
+        assert "giving up" not in gateway.log
+
+
+async def test_delete_is_found_when_the_client_moves(gateway, client):
+    async with with_sleeper(gateway, client) as (follower, name):
+        await gateway.request(*TERMINATE)
+        await follower.until(lambda: follower.state.ike_sa.message_id_initiator > 0)
+        await follower.charon.forget_clients([name])
+        await follower.until(lambda: follower.deletions == {name: Deletion.PENDING})
+
+
+async def test_forced_termination_is_told_from_a_timeout(gateway, client):
+    async with with_sleeper(gateway, client) as (follower, name):
+        await follower.charon.terminate(name)
+        await follower.until(lambda: follower.deletions == {name: Deletion.FORCED})
+
+
+async def test_radius_disconnect_request_ends_a_sleepers_session(gateway, client):
+    gateway.plugins += " md5 eap-radius"
+    gateway.ha += "\neap-radius {\n dae {\n enable = yes\n listen = 127.0.0.1\n secret = shared\n }\n }"
+    async with with_sleeper(gateway, client) as (follower, name):
+        user = b"\x01\x10c0@example.org"
+        header = b"\x28\x01" + (20 + len(user)).to_bytes(2)
+        request = header + hashlib.md5(header + bytes(16) + user + b"shared").digest() + user
+        with trio.socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as server, trio.fail_after(10):
+            await server.sendto(request, ("127.0.0.1", 3799))
+            assert (await server.recv(4096))[0] == 41, "Disconnect-ACK"
+        await follower.until(lambda: follower.deletions == {name: Deletion.PENDING})
+
+
+async def test_rekey_of_the_ike_sa_completes_in_spite_of_a_repair(gateway, client):
+    async with with_sleeper(gateway, client) as (follower, name):
+        before = follower.state.ike_sa.spis
+        await gateway.request("rekey", {"ike": "rw"})
+        await follower.until(lambda: "retransmit 1" in gateway.log)
+        [answer] = await follower.charon.activate_clients(
+            [ActivateIkeSa(client=name, message_id_initiator=9)]
+        )
+        assert str(answer) == UNINTERRUPTIBLE
+        await follower.charon.expect_requests([ExpectRequest(client=name, message_id=9)])
+        client.process.send_signal(signal.SIGCONT)
+        await follower.until(lambda: follower.state.ike_sa.spis != before and "IKE_SA deleted" in gateway.log)
+        assert not follower.deletions
+
+
+async def test_only_session_that_ended_while_gossipsa_was_stopped_is_reported(gateway, client):
+    await gateway.start()
+    held = held_socket()
+    async with beside(gateway, inherited=held.dup()) as follower:
+        await connect(client, 0, QUIET)
+        name, state = await follower.only_client()
+    await gateway.request("terminate", {"ike": "rw"})
+    async with beside(gateway, inherited=held) as follower:
+        await trio.sleep(0.1)
+        assert await follower.charon.adopt_clients([ImportClient(client=name, state=state)]) == ()
+        assert name in follower.deletions

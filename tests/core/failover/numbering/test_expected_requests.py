@@ -1,0 +1,187 @@
+"""A client whose IKE daemon waits for an earlier request than it sends."""
+
+from __future__ import annotations
+
+from random import Random
+
+import msgspec
+import pytest
+
+from gossipsa.core.model.effects import Effect, ExpectRequest, RekeyChild
+from gossipsa.core.replication.replicator import CREATOR_CEILING
+from gossipsa.ikev2.message import Message, peek_header, seal_message
+from gossipsa.ikev2.registry import ExchangeType
+from gossipsa.ikev2.sa_keys import ike_keys_of
+from gossipsa.ipsec.security_association import ClientState, IkeSa
+from tests.core.failover.ownership.test_conflict import CLIENT, Owner
+
+EXPECTED = 4
+
+
+def with_expected(state: ClientState, message_id: int) -> ClientState:
+    ike_sa = msgspec.structs.replace(state.ike_sa, message_id_responder=message_id)
+    return msgspec.structs.replace(state, ike_sas=(*state.ike_sas[:-1], ike_sa))
+
+
+def request(ike_sa: IkeSa, message_id: int, *, is_response: bool = False) -> bytes:
+    """An empty INFORMATIONAL of the client, always the same bytes."""
+    message = Message(
+        spi_i=ike_sa.spis.initiator,
+        spi_r=ike_sa.spis.responder,
+        exchange=ExchangeType.INFORMATIONAL,
+        is_initiator=not ike_sa.we_initiated,
+        is_response=is_response,
+        message_id=message_id,
+        payloads=(),
+    )
+    return seal_message(message, ike_keys_of(ike_sa), iv=Random(message_id).randbytes(8))
+
+
+class Taker:
+    """Has taken a client over by a record that waits for request EXPECTED."""
+
+    def __init__(self) -> None:
+        owner = Owner()
+        self.outbox, self.replicator = owner.outbox, owner.replicator
+        self.state = with_expected(owner.owned().record.state, EXPECTED)
+        self.replicator.change(CLIENT, self.state)
+        self.cases, self.case = owner.cases, owner.case
+        self.windows, self.deadlines = owner.ike_windows, owner.deadlines
+        self.repair = owner.used_message_ids
+        self.windows.restoring(self.case, self.state.ike_sa)
+        self.windows.has(self.case)
+        self.now_ns = 10**9
+
+    def hear(self, *messages: bytes) -> None:
+        for message in messages:
+            self.repair.ike_received(self.case, peek_header(message), message, now_ns=self.now_ns)
+            self.windows.hear(self.case, peek_header(message), message, now_ns=self.now_ns)
+
+    def told(self, *, after_ns: int = 250_000_000) -> list[Effect]:
+        """What the IKE daemon is told some time later, reports left out."""
+        self.outbox.effects.clear()
+        self.now_ns += after_ns
+        self.deadlines.tick(now_ns=self.now_ns)
+        self.windows.finish(now_ns=self.now_ns)
+        return [effect for effect in self.outbox.effects if isinstance(effect, ExpectRequest)]
+
+
+@pytest.fixture
+def taker() -> Taker:
+    return Taker()
+
+
+def test_request_that_the_ike_daemon_does_not_take_is_expected(taker: Taker) -> None:
+    taker.hear(request(taker.state.ike_sa, EXPECTED + 2))
+    assert taker.told(after_ns=0) == []
+    assert taker.told() == [ExpectRequest(client=CLIENT, message_id=EXPECTED + 2)]
+    assert taker.told() == []
+
+
+def test_request_that_comes_again_is_told_again(taker: Taker) -> None:
+    """It may have crossed the first word to the IKE daemon."""
+    ahead = request(taker.state.ike_sa, EXPECTED + 2)
+    taker.hear(ahead, ahead)
+    assert len(taker.told()) == 1
+    taker.hear(ahead)
+    assert taker.told() == [ExpectRequest(client=CLIENT, message_id=EXPECTED + 2)]
+
+
+def test_request_that_the_ike_daemon_has_taken_meanwhile_is_its_own_affair(taker: Taker) -> None:
+    taker.hear(request(taker.state.ike_sa, EXPECTED + 1))
+    taker.replicator.change(CLIENT, with_expected(taker.state, EXPECTED + 2))
+    assert taker.told() == []
+
+
+def test_request_whose_answer_was_lost_with_the_former_gateway_is_taken_once_more(taker: Taker) -> None:
+    taker.hear(request(taker.state.ike_sa, EXPECTED - 1))
+    assert taker.told() == [ExpectRequest(client=CLIENT, message_id=EXPECTED - 1, is_repeated=True)]
+    taker.replicator.change(CLIENT, with_expected(taker.state, EXPECTED - 1))
+    taker.hear(request(taker.state.ike_sa, EXPECTED - 1))
+    assert taker.told() == []
+
+
+@pytest.mark.parametrize("message_id", [EXPECTED - 2, EXPECTED])
+def test_request_that_was_answered_long_ago_or_is_waited_for_is_the_ike_daemons_affair(
+    taker: Taker, message_id: int
+) -> None:
+    taker.hear(*[request(taker.state.ike_sa, message_id)] * 3)
+    assert taker.told() == []
+
+
+def test_ike_daemon_that_waits_for_an_answer_is_told_later(taker: Taker) -> None:
+    """charon would ask anew under the same message ID, and take the old answer for the new one."""
+    asking = taker.state.with_message_ids(initiator=4, responder=EXPECTED)
+    taker.replicator.change(CLIENT, asking)
+    taker.windows.changed(taker.case, now_ns=taker.now_ns)
+    taker.hear(request(taker.state.ike_sa, EXPECTED + 1))
+    assert taker.told() == []
+    taker.hear(request(taker.state.ike_sa, 3, is_response=True))
+    assert taker.told(after_ns=150_000_000) == []
+    assert taker.told() == [ExpectRequest(client=CLIENT, message_id=EXPECTED + 1)]
+
+
+def test_ike_daemon_that_is_about_to_ask_is_told_later(taker: Taker) -> None:
+    taker.hear(request(taker.state.ike_sa, EXPECTED + 1))
+    taker.now_ns += 150_000_000
+    taker.windows.asks(taker.case, now_ns=taker.now_ns)
+    assert taker.told(after_ns=100_000_000) == []
+    assert taker.told() == [ExpectRequest(client=CLIENT, message_id=EXPECTED + 1)]
+
+
+def test_response_says_nothing_of_requests(taker: Taker) -> None:
+    taker.hear(*[request(taker.state.ike_sa, EXPECTED + 1, is_response=True)] * 3)
+    assert taker.told() == []
+
+
+def test_forged_request_changes_nothing(taker: Taker) -> None:
+    genuine = request(taker.state.ike_sa, EXPECTED + 1)
+    forged = genuine[:-1] + bytes([genuine[-1] ^ 1])
+    taker.hear(forged, forged)
+    assert taker.told() == []
+    taker.hear(genuine, forged)
+    assert taker.told() == [ExpectRequest(client=CLIENT, message_id=EXPECTED + 1)]
+
+
+def test_client_whose_requests_were_taken_may_be_ahead_later(taker: Taker) -> None:
+    """A gateway that stood still finds a request that waited for it, and answers."""
+    taker.replicator.change(CLIENT, with_expected(taker.state, EXPECTED + 1))
+    taker.windows.changed(taker.case, now_ns=taker.now_ns)
+    taker.hear(request(taker.state.ike_sa, EXPECTED + 2))
+    assert taker.told() == [ExpectRequest(client=CLIENT, message_id=EXPECTED + 2)]
+
+
+def test_client_that_the_ike_daemon_has_by_itself_may_be_ahead(taker: Taker) -> None:
+    """Another gateway, that took ours for dead, had it for a moment and answered it."""
+    taker.case.ike_window = None
+    taker.hear(request(taker.state.ike_sa, EXPECTED + 1))
+    assert taker.told() == []
+    assert taker.told(after_ns=10**9) == [ExpectRequest(client=CLIENT, message_id=EXPECTED + 1)]
+
+
+def test_answer_that_the_ike_daemon_gave_is_repeated_by_it(taker: Taker) -> None:
+    taker.replicator.change(CLIENT, with_expected(taker.state, EXPECTED + 1))
+    taker.windows.changed(taker.case, now_ns=taker.now_ns)
+    taker.hear(request(taker.state.ike_sa, EXPECTED))
+    assert taker.told() == []
+
+
+def test_client_that_went_elsewhere_is_nobody_to_wait_for(taker: Taker) -> None:
+    taker.hear(*[request(taker.state.ike_sa, EXPECTED + 1)] * 3)
+    taker.cases.disown(taker.case)
+    assert taker.told() == []
+
+
+def test_ike_daemon_that_was_told_replaces_the_keys_that_others_had(taker: Taker) -> None:
+    """charon puts off what it is asking when it is told a message ID."""
+    owned = taker.replicator.get(CLIENT)
+    assert owned is not None
+    keys = tuple(msgspec.structs.replace(key, ceiling=CREATOR_CEILING + 1) for key in owned.record.keys)
+    owned.record = msgspec.structs.replace(owned.record, keys=keys)
+    taker.hear(request(taker.state.ike_sa, EXPECTED + 1))
+    assert taker.told() != []
+    taker.replicator.change(CLIENT, with_expected(taker.state, EXPECTED + 2))
+    taker.windows.changed(taker.case, now_ns=taker.now_ns)
+    assert [each.outbound_spi for each in taker.outbox.effects if isinstance(each, RekeyChild)] == [
+        key.outbound_spi for key in keys
+    ]

@@ -1,0 +1,29 @@
+"""An outbound SA that comes near its packet limit, or has stopped there."""
+
+from __future__ import annotations
+
+from random import Random
+
+import pytest
+
+from gossipsa.core.failover._numbering.numbers import RaisedCeilings
+from gossipsa.core.model.effects import RekeyChild
+from gossipsa.core.model.inputs import PacketLimitReached
+from gossipsa.identifiers import BootId, ClientId, GatewayInstance, GatewayName
+from tests.client_states import make_client_state
+from tests.core.failover.ownership.test_conflict import AllLive
+from tests.core.failover.shared import make_shared
+
+
+@pytest.mark.parametrize("hard", [False, True])
+def test_new_key_is_the_way_out_also_if_only_the_end_was_told(hard: bool) -> None:
+    """Many packets at once can pass both limits, and the kernel tells of the last alone."""
+    client, state = ClientId(bytes(16)), make_client_state(Random(1), message_id_initiator=3)
+    me = GatewayInstance(GatewayName("me"), BootId(bytes(16)))
+    shared = make_shared(me, peers=AllLive())
+    shared.cases.create(client, state)
+    ceilings = RaisedCeilings(shared)
+    spi = state.children[0].outbound_spi
+    reached = PacketLimitReached(outbound_spi=spi, destination=state.ike_sa.remote.address, hard=hard)
+    ceilings.packet_limit_reached(reached, now_ns=0)
+    assert RekeyChild(client=client, state=state, outbound_spi=spi) in shared.outbox.effects

@@ -1,0 +1,60 @@
+"""A client that was found with the IKE daemon, and that another gateway has under another id."""
+
+from __future__ import annotations
+
+from random import Random
+
+import msgspec
+import pytest
+
+from gossipsa.core.failover._ownership.conflict import FRESH_NS, PATIENCE_NS
+from gossipsa.core.failover._ownership.connections import Connections
+from gossipsa.core.failover._ownership.own_clients import OwnClients
+from gossipsa.core.failover._takeover.pinholes import NatPinholes
+from gossipsa.core.failover.coordinator import Coordinator
+from gossipsa.core.model.replication_messages import RecordVersion
+from gossipsa.identifiers import ClientId
+from tests.client_states import make_client_state
+from tests.core.failover.ownership.test_conflict import CLIENT, RIVAL, SPOKE_NS, Owner
+
+
+def test_silent_client_is_yielded_to_a_rival_with_the_same_ike_sa_and_not_asked() -> None:
+    """It would obey, and leave the gateway that serves it."""
+    owner = Owner()
+    connection = RecordVersion(client=ClientId(bytes([1]) * 16), epoch=RIVAL.epoch, sequence=1)
+    rival = msgspec.structs.replace(RIVAL, connection=connection, is_same=True)
+    assert not owner.meet(SPOKE_NS, rival)
+    owner.deadlines.tick(now_ns=SPOKE_NS + PATIENCE_NS + FRESH_NS)
+    assert owner.case.whereabouts.to_ask is None
+    assert CLIENT not in owner.replicator
+
+
+@pytest.mark.parametrize(("asked", "is_heard"), [(0, True), (1, False)])
+def test_client_is_heard_by_child_sas_that_it_made_and_not_by_those_it_was_asked_for(asked, is_heard):
+    """Charon tells of the IKE_SA first, of one that connects as of one that is found and rekeyed."""
+    owner = Owner()
+    shared, conflicts = owner.shared, owner.conflicts
+    coordinator = Coordinator(
+        shared,
+        announcer=owner.announcer,
+        calls_client_of=lambda _: None,
+        open_doors=NatPinholes(
+            store=shared.store,
+            replicator=owner.replicator,
+            takers=shared.told_addresses.of_takers,
+            outbox=owner.outbox,
+        ),
+    )
+    own = OwnClients(
+        shared,
+        coordinator=coordinator,
+        conflicts=conflicts,
+        connections=Connections(shared, takeovers=coordinator.takeovers, conflicts=conflicts),
+        leased=lambda _: None,
+    )
+    client, state = ClientId(bytes([2]) * 16), make_client_state(Random(2), message_id_initiator=asked)
+    own.changed(client, msgspec.structs.replace(state, children=()), now_ns=SPOKE_NS)
+    whereabouts = owner.cases.ours(client).whereabouts
+    assert whereabouts.heard_ns is None
+    own.changed(client, state, now_ns=SPOKE_NS)
+    assert (whereabouts.heard_ns == SPOKE_NS) == is_heard

@@ -1,0 +1,36 @@
+"""Whom a taker awaits."""
+
+from gossipsa.core.failover._numbering.numbers import TakerNumbers
+from gossipsa.core.failover._state.attempt import Claiming, TakeoverAttempt
+from gossipsa.core.failover._state.states import Event, State
+from gossipsa.core.failover._takeover import claims as module
+from gossipsa.core.failover._takeover.dead_gateways import DeadGateways
+from gossipsa.core.failover._takeover.priority import TakeoverPriority
+from gossipsa.core.model.failover_messages import AnswerClaims, Claim, ClaimAnswer, ClaimVerdict
+from gossipsa.identifiers import BootId, GatewayInstance, GatewayName
+from tests.core.failover.ownership.test_conflict import CLIENT, ME, OTHER, RIVAL, AllLive
+from tests.core.failover.shared import make_shared
+
+SECOND = 10**9
+BUSY = GatewayInstance(GatewayName("busy"), BootId(bytes([7]) * 16))
+
+
+def test_silent_holder_is_awaited_no_longer_than_one_that_is_at_work(monkeypatch):
+    monkeypatch.setattr(module, "SHARED_MIN", -1)
+    shared = make_shared(ME, peers=AllLive())
+    cases, epoch = shared.cases, RIVAL.epoch
+    asked = dict.fromkeys((BUSY.gateway, GatewayName("silent")))
+    case = cases.begin_takeover(
+        CLIENT, TakeoverAttempt(OTHER, epoch, epoch, epoch, False, phase=Claiming(asked)), now_ns=0
+    )
+    cases.fire(case, Event.TURN_CAME, now_ns=0)
+    cases.wait(case, until_ns=SECOND)
+    dead_gateways = DeadGateways(shared, turns=TakeoverPriority(shared))
+    claims = module.Claims(shared, numbers=TakerNumbers(shared), dead_gateways=dead_gateways)
+    claims.hear_claim(BUSY, Claim(owner=OTHER, claims=()), now_ns=0)
+    cases.deadlines.tick(now_ns=SECOND)
+    assert case.state is State.CLAIMING
+    granted = ClaimAnswer(client=CLIENT, claimed=epoch, verdict=ClaimVerdict.GRANTED, known=epoch)
+    claims.hear_answers(BUSY, AnswerClaims(answers=(granted,)), now_ns=SECOND)
+    cases.deadlines.tick(now_ns=2 * SECOND)
+    assert case.state is State.QUEUED
