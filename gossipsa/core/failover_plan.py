@@ -4,13 +4,16 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Callable, Iterator, Mapping, Sequence
+from functools import partial
 
 from msgspec.structs import replace
 
 from gossipsa.core._stop_plan import StopPlan
 from gossipsa.core.failover._protection.protection import OwnerChecks
 from gossipsa.core.mesh.mesh_view import MeshView
+from gossipsa.core.model._wiring import Unwired
 from gossipsa.core.model.ineligible_reasons import IneligibleReason
+from gossipsa.core.model.members import is_running
 from gossipsa.core.replication.owned_record import OwnedRecord
 from gossipsa.core.replication.packed_record import PackedRecord
 from gossipsa.core.replication.replicator import Replicator
@@ -46,8 +49,8 @@ class FailoverPlan:
         replicator: Replicator,
         store: RecordStore,
         protection: OwnerChecks | None = None,
-        is_checked: Callable[[ClientId], bool] = lambda _: True,
-        can_hold: Callable[[GatewayName, IpAddress], bool] = lambda _name, _address: True,
+        is_checked: Callable[[ClientId], bool] = Unwired("FailoverPlan.is_checked", True),
+        can_hold: Callable[[GatewayName, IpAddress], bool] = Unwired("FailoverPlan.can_hold", True),
     ) -> None:
         self._can_hold = can_hold
         self._protection = protection
@@ -67,7 +70,7 @@ class FailoverPlan:
 
     def _able(self, owned: OwnedRecord) -> list[GatewayInstance]:
         checked = [each for each in self._replicator.standbys(owned) if not owned.copies[each].is_unchecked]
-        return [each for each in owned.record.replicas if each in checked and self._is_live_instance(each)]
+        return [each for each in owned.record.replicas if each in checked and is_running(self._mesh, each)]
 
     def why_unprotected(self, owned: OwnedRecord) -> str:
         """Return why an own client would not fail over now, as `keyword: detail`; empty if it would."""
@@ -79,7 +82,7 @@ class FailoverPlan:
             if any(holder.gateway == standby and owned.is_endangered_at(holder) for holder in owned.copies):
                 return _NO_LANE
             return self._failed_drill(owned, standby) or self._narrowed(owned, standby)
-        return _NOT_CHECKED if any(map(self._is_live_instance, owned.takers())) else _NO_COPY
+        return _NOT_CHECKED if any(map(partial(is_running, self._mesh), owned.takers())) else _NO_COPY
 
     def _failed_drill(self, owned: OwnedRecord, standby: GatewayName) -> str:
         for drill, networks in self.failed_drills:
@@ -100,7 +103,7 @@ class FailoverPlan:
         copies = []
         for holder in owned.record.replicas:
             because = owned.refusals.get(holder, "")
-            if not because and not self._is_live_instance(holder):
+            if not because and not is_running(self._mesh, holder):
                 because = f"{NO_COPY}: the replica does not answer, or has restarted"
             elif not because and holder not in current:
                 because = f"{NO_COPY}: the replica has not yet acknowledged the client's latest state"
@@ -179,12 +182,9 @@ class FailoverPlan:
             if holder.gateway == self._own:
                 if not kept.obstacle:
                     return self._own
-            elif self._is_live_instance(holder):
+            elif is_running(self._mesh, holder):
                 return holder.gateway
         return None
-
-    def _is_live_instance(self, holder: GatewayInstance) -> bool:
-        return self._mesh.is_live(holder.gateway) and self._mesh.holder(holder.gateway) == holder
 
 
 def _rehearsal(

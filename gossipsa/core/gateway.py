@@ -27,6 +27,7 @@ from gossipsa.core.mesh.renewed_identities import IdentitiesGiven, PassIdentitie
 from gossipsa.core.mesh.trust_keeper import TrustKeeper
 from gossipsa.core.model import inputs
 from gossipsa.core.model._uplink import UplinkChecked
+from gossipsa.core.model._wiring import require_wired
 from gossipsa.core.model.effects import OPTIONAL_EFFECTS, Effect, Report, SendDatagram
 from gossipsa.core.model.outbox import Outbox
 from gossipsa.core.model.settings import GatewaySettings
@@ -216,6 +217,7 @@ class Gateway:
         """True if the current input involved only SWIM probes, so that the end-of-run work can be skipped."""
         self._is_about_clients = True
         """True if this run may concern clients. Most runs concern only the mesh, and change nothing in it."""
+        require_wired(self, package="gossipsa.core")
 
     def _schedule_housekeeping(self) -> Scheduler:
         """Return the table of the parts that deal with neither SWIM nor clients.

@@ -22,6 +22,7 @@ from gossipsa.core.model._ikev1 import Ikev1Peer
 from gossipsa.core.model.address_messages import HoldReason
 from gossipsa.core.model.effects import Report
 from gossipsa.core.model.ineligible_reasons import IneligibleReason
+from gossipsa.core.model.members import is_running
 from gossipsa.core.model.record import ClientRecord, Version
 from gossipsa.core.outages import TakeoverHistory, find_unserved
 from gossipsa.core.replication.packed_record import PackedRecord
@@ -272,7 +273,7 @@ class Inspection:
 
         def on_drop(copy: PackedRecord) -> None:
             owner = GatewayInstance(copy.owner, copy.epoch.boot)
-            if not self._mesh.is_live(copy.owner) or self._mesh.holder(copy.owner) != owner:
+            if not is_running(self._mesh, owner):
                 observer(copy)
 
         self._store.on_drop = on_drop
@@ -378,9 +379,7 @@ class Inspection:
 
         def is_first(replicas: tuple[GatewayInstance, ...]) -> bool:
             before = takewhile(lambda each: each.gateway != self.name, replicas)
-            return not any(
-                self._mesh.is_live(it.gateway) and self._mesh.holder(it.gateway) == it for it in before
-            )
+            return not any(is_running(self._mesh, it) for it in before)
 
         lists = Counter(copy.replicas for copy in copies if copy is not None)
         return sum(count for replicas, count in lists.items() if is_first(replicas))

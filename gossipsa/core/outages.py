@@ -12,6 +12,7 @@ from typing import TYPE_CHECKING
 from gossipsa.core.failover._state.states import State
 from gossipsa.core.model.effects import Report
 from gossipsa.core.model.ineligible_reasons import IneligibleReason
+from gossipsa.core.model.members import is_running
 from gossipsa.identifiers import ClientId, GatewayInstance, GatewayName
 from gossipsa.ikev2.identity_text import identity_text
 from gossipsa.status import ClientCourse, TakeoverAccount, TakeoverMoment, Unserved, UnservedClient
@@ -140,7 +141,7 @@ def find_unserved(
     moving: list[ClientId] = []
 
     def is_there(holder: GatewayInstance) -> bool:
-        return mesh.is_live(holder.gateway) and mesh.holder(holder.gateway) == holder
+        return is_running(mesh, holder)
 
     for client, state in tuple(takeovers):
         yield None

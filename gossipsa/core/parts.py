@@ -342,7 +342,7 @@ class Parts:
         self.store.on_change = self.cases.on_begin = self._record_changed
         self.store.on_amendment = self.eligibility.on_checked = arming.review
         self.store.on_counters = arming.note_counters
-        self.cases.armed_with_inbound_spi = arming.by_inbound_spi
+        self.cases.armed_with_inbound_spi = arming.by_inbound_spi.get
 
     def _record_changed(self, client: ClientId) -> None:
         self.arming.disarm(client)

@@ -23,6 +23,7 @@ from gossipsa.backends.kernel._buffers import Buffers
 from gossipsa.backends.kernel._sa_keys import KeyedSa, SaKey, keyed_sas
 from gossipsa.backends.kernel.backend import Answer, Kernel, KernelSa, SaId
 from gossipsa.backends.kernel.prefix import Prefix
+from gossipsa.core.model._wiring import Unwired
 from gossipsa.core.model.effects import OutboundNumbers, Report
 from gossipsa.core.model.inputs import Input
 from gossipsa.errors import KernelError
@@ -90,7 +91,7 @@ class Host:
         self.leftovers = Leftovers(self.scopes)
         self.ike_restarts = 0
         self.answers: list[Input] = []
-        self.on_reconfigured: Callable[[], None] = lambda: None
+        self.on_reconfigured: Callable[[], None] = Unwired("Host.on_reconfigured", None)
 
     def report_failures(self, event: str, batch: Batch, *, once_for: Step | None = None) -> None:
         """Report each client that has failed; with `once_for`, not again when that step is retried."""

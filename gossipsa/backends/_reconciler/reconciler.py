@@ -21,6 +21,7 @@ from gossipsa.backends._reconciler.sending import Sending
 from gossipsa.backends.ike_daemon import ImportClient
 from gossipsa.backends.kernel.backend import IkeDatagram, KernelSa, SaId
 from gossipsa.core.model import effects
+from gossipsa.core.model._wiring import require_wired
 from gossipsa.core.model.effects import AdoptClients, CheckClients, DeleteUnusedRoutes, KeepAddresses, Report
 from gossipsa.core.model.inputs import (
     CapabilitiesChanged,
@@ -76,6 +77,7 @@ class Reconciler:
         self._has_chore = Signal(host.runtime)
         self._ike_daemon_seen = host.runtime.new_event()
         self._adopted = host.runtime.new_event()
+        require_wired(self, package="gossipsa.backends._reconciler")
 
     async def run(self) -> None:
         """Work until cancelled. A step that has begun is finished first."""

@@ -56,6 +56,7 @@ from gossipsa.backends.strongswan.segments import segment_of
 from gossipsa.backends.strongswan.settings import CharonSettings
 from gossipsa.core.model._ike_daemon import UNINTERRUPTIBLE
 from gossipsa.core.model._ikev1 import Ikev1Peer
+from gossipsa.core.model._wiring import require_wired
 from gossipsa.core.model.ineligible_reasons import IneligibleReason
 from gossipsa.core.model.inputs import ClientDeleted, Deletion
 from gossipsa.errors import CallerError, ClientNotHeldError, IkeDaemonError
@@ -105,6 +106,7 @@ class Charon:
         )
         self._follower.resync.is_closed = self._pools.is_closed
         self.leases = LeaseWatcher()
+        require_wired(self, package="gossipsa.backends.strongswan")
 
     @classmethod
     def open(

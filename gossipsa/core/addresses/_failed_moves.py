@@ -5,6 +5,8 @@ from __future__ import annotations
 from collections.abc import Callable
 
 from gossipsa.core.addresses.part import AddressComponent, AddressDependencies
+from gossipsa.core.model._wiring import Unwired
+from gossipsa.core.model.members import is_current, is_responsive
 from gossipsa.identifiers import GatewayInstance, GatewayName, IpAddress
 
 
@@ -18,8 +20,10 @@ class FailedMoves(AddressComponent):
 
     def __init__(self, shared: AddressDependencies) -> None:
         super().__init__(shared)
-        self.has_departures: Callable[[IpAddress], bool] = lambda _: False
-        self.is_unfinished: Callable[[IpAddress, GatewayName], bool] = lambda address, sender: False
+        self.has_departures: Callable[[IpAddress], bool] = Unwired("FailedMoves.has_departures", False)
+        self.is_unfinished: Callable[[IpAddress, GatewayName], bool] = Unwired(
+            "FailedMoves.is_unfinished", False
+        )
         self._senders: dict[IpAddress, GatewayInstance] = {}
         self._kept_until_ns: dict[IpAddress, int] = {}
         self._avoided: dict[IpAddress, tuple[GatewayInstance, int]] = {}
@@ -41,15 +45,16 @@ class FailedMoves(AddressComponent):
     def avoided(self, address: IpAddress, now_ns: int) -> GatewayName | None:
         """The gateway to which a drain must not pass the address now."""
         sender, until_ns = self._avoided.get(address, (None, 0))
-        is_same = sender is not None and self._peers.holder(sender.gateway) == sender
+        is_same = sender is not None and is_current(self._peers, sender)
         return sender.gateway if sender and is_same and now_ns < until_ns else None
 
     def waiting_sender(self, address: IpAddress) -> GatewayName | None:
         """The gateway that passed us the address, if the move is unfinished and it could serve again."""
         sender = self._senders.get(address)
-        if sender is None or self._peers.holder(name := sender.gateway) != sender:
+        if sender is None or not is_responsive(self._peers, sender):
             return None
-        if not self._peers.is_alive(name) or self._clients.has_unchecked(address, name):
+        name = sender.gateway
+        if self._clients.has_unchecked(address, name):
             return None
         return (
             name if any(self.is_unfinished(each, name) for each in self._settings.members(address)) else None

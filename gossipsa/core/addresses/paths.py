@@ -15,6 +15,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable
 
+from gossipsa.core.model._wiring import Unwired
 from gossipsa.identifiers import IKE_SPI_BYTES, Endpoint, IpAddress
 from gossipsa.ikev2.header import Header
 from gossipsa.ikev2.liveness import (
@@ -82,7 +83,7 @@ class PathProbes:
         self._is_here = is_here
         self._is_nowhere_else = is_nowhere_else
         self._entropy = entropy
-        self.inbound_spis: Callable[[IkeSpis], Iterable[int]] = lambda _: ()
+        self.inbound_spis: Callable[[IkeSpis], Iterable[int]] = Unwired("PathProbes.inbound_spis", ())
         """Returns the inbound SPIs of an IKE_SA's client, if it may have roamed unnoticed."""
         self._sought: dict[IpAddress, list[int]] = {}
         self._tests: dict[Way, _Test] = {}

@@ -11,6 +11,7 @@ from gossipsa.core.addresses.priority import AddressPriority
 from gossipsa.core.addresses.states import OURS, AddressState
 from gossipsa.core.failover._takeover.dead_gateways import IkeVerdict
 from gossipsa.core.model.address_messages import HoldReason
+from gossipsa.core.model.members import is_running
 from gossipsa.identifiers import GatewayInstance, GatewayName, IpAddress
 
 _CONTESTED_NS = 1_000_000_000
@@ -183,7 +184,7 @@ class AddressPlaces(AddressComponent):
         if known is None or known.state in OURS or (name := known.holder) is None:
             return None
         holder = GatewayInstance(name, known.claims[name].epoch.boot)
-        return holder if self._peers.is_live(name) and self._peers.holder(name) == holder else None
+        return holder if is_running(self._peers, holder) else None
 
     def could_be_here(self, address: IpAddress) -> bool:
         """True for a service address that we would take if its holder died."""

@@ -8,7 +8,7 @@ from typing import Protocol
 
 import msgspec
 
-from gossipsa.core.model.members import Members
+from gossipsa.core.model.members import Members, is_current
 from gossipsa.core.model.settings import AddressSettings
 from gossipsa.core.replication.owned_record import OwnedRecord
 from gossipsa.identifiers import ClientId, GatewayInstance, GatewayName, IpAddress
@@ -107,7 +107,7 @@ class AddressClients:
                 if (count := self._counted.get(self._members(address)[0])) is not None:
                     count.clients += clients
                     count.waiting += clients
-                    living = (each.gateway for each in replicas if self._peers.holder(each.gateway) == each)
+                    living = (each.gateway for each in replicas if is_current(self._peers, each))
                     count.kept.update(dict.fromkeys(living, clients))
         return self._counted
 

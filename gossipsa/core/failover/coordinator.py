@@ -26,6 +26,7 @@ from gossipsa.core.failover._takeover.pinholes import NatPinholes
 from gossipsa.core.failover._takeover.priority import TakeoverPriority
 from gossipsa.core.failover._takeover.sleepers import Sleepers
 from gossipsa.core.failover._takeover.takeovers import Takeovers
+from gossipsa.core.model._wiring import Unwired
 from gossipsa.core.model.failover_messages import ClaimGroup, EndClaims, Offer, OfferClients, OfferOutcome
 from gossipsa.core.model.record import ClientRecord
 from gossipsa.core.model.replication_messages import CounterUpdate, RecordVersion
@@ -57,8 +58,8 @@ class Coordinator(FailoverComponent):
         announcer: Announcer,
         calls_client_of: Callable[[GatewayInstance], None],
         open_doors: NatPinholes,
-        awaits_clients_of: Callable[[GatewayName], bool] = lambda _: False,
-        is_checked: Callable[[ClientId], bool] = lambda _: True,
+        awaits_clients_of: Callable[[GatewayName], bool] = Unwired("Coordinator.awaits_clients_of", False),
+        is_checked: Callable[[ClientId], bool] = Unwired("Coordinator.is_checked", True),
     ) -> None:
         super().__init__(shared)
         self._announcer = announcer

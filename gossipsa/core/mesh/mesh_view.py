@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable
 
 from gossipsa.core.mesh.mesh_message import METADATA_DECODER, GatewayMetadata
+from gossipsa.core.model._wiring import Unwired
 from gossipsa.core.replication.placement import Candidate
 from gossipsa.core.swim.messages import MemberState
 from gossipsa.core.swim.outputs import Way
@@ -28,8 +29,8 @@ class MeshView:
         self._swim = swim
         self._keyring = keyring
         self._metadata: dict[GatewayName, tuple[bytes, GatewayMetadata | None]] = {}
-        self._level_of: Callable[[GatewayName], int] = lambda _: LEVEL
-        self._capabilities_of: Callable[[GatewayName], int] = lambda _: 0
+        self._level_of: Callable[[GatewayName], int] = Unwired("MeshView.level_of", LEVEL)
+        self._capabilities_of: Callable[[GatewayName], int] = Unwired("MeshView.capabilities_of", 0)
         self.drains_for_faults = 0
         """While failed checks drain this gateway, their number; otherwise 0."""
         self.failed_drills: frozenset[GatewayName] = frozenset()

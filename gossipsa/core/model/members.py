@@ -63,6 +63,24 @@ class Members(Protocol):
         """Return a gateway's current instance; None if the gateway is unknown."""
 
 
+# These queries are functions, so that they also work on the `Members` of a released driver.
+
+
+def is_current(peers: Members, instance: GatewayInstance) -> bool:
+    """True if an instance is the latest known one of its gateway. It may have failed or left."""
+    return peers.holder(instance.gateway) == instance
+
+
+def is_running(peers: Members, instance: GatewayInstance) -> bool:
+    """True unless an instance has failed, left or been replaced by a restart. It may be suspected."""
+    return peers.is_live(instance.gateway) and is_current(peers, instance)
+
+
+def is_responsive(peers: Members, instance: GatewayInstance) -> bool:
+    """True if an instance is running and not suspected."""
+    return peers.is_alive(instance.gateway) and is_current(peers, instance)
+
+
 def drops_traffic(peers: Members, name: GatewayName) -> bool:
     """`Members.drops_traffic`, which the membership of a released driver lacks."""
     return hasattr(peers, "drops_traffic") and peers.drops_traffic(name)

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections import OrderedDict
 from collections.abc import Callable
 
+from gossipsa.core.model._wiring import Unwired
 from gossipsa.core.replication.interning import Interned
 from gossipsa.identifiers import ClientId, GatewayInstance, GatewayName
 from gossipsa.ipsec.lanes import LaneBook, NumberRange, lanes_of
@@ -27,7 +28,7 @@ class LaneLedger:
 
     def __init__(self) -> None:
         self.keeps_spares = False
-        self.before_loss: Callable[[ClientId], None] = lambda _: None
+        self.before_loss: Callable[[ClientId], None] = Unwired("LaneLedger.before_loss", None)
         self._leftovers: list[tuple[KeyId, tuple[GatewayName, ...]]] = []
         self._books: dict[KeyId, LaneBook] = {}
         self._retired: OrderedDict[KeyId, LaneBook] = OrderedDict()

@@ -12,6 +12,7 @@ from collections.abc import Callable, Iterable, Iterator, Mapping, Set
 
 import msgspec
 
+from gossipsa.core.model._wiring import Unwired
 from gossipsa.core.model.attachments import Attachments
 from gossipsa.core.model.record import ROUTE_OFFSET_MAX, ClientRecord, KeyNumbers, received_by
 from gossipsa.core.model.replication_messages import (
@@ -87,7 +88,7 @@ class Replicator:
         me: GatewayInstance,
         settings: ReplicationSettings,
         ledger: LaneLedger,
-        level_of: Callable[[GatewayName], int] = lambda _: LEVEL,
+        level_of: Callable[[GatewayName], int] = Unwired("Replicator.level_of", LEVEL),
     ) -> None:
         self._me = me
         self._first_epoch = Epoch(1, me.boot)

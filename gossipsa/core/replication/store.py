@@ -6,6 +6,7 @@ from collections import Counter
 from collections.abc import Callable, Iterator, Mapping
 from itertools import chain
 
+from gossipsa.core.model._wiring import Unwired
 from gossipsa.core.model.record import ClientRecord, KeyNumbers, Version
 from gossipsa.core.model.replication_messages import Amendment, CounterUpdate, RecordCopy, RecordVersion
 from gossipsa.core.model.shards import shard_of
@@ -35,10 +36,6 @@ def key_ids(record: ClientRecord) -> tuple[KeyId, ...]:
     return tuple((record.client, key.outbound_spi, key.creator) for key in record.keys)
 
 
-def _ignore(_: ClientId) -> None:
-    """The default observer."""
-
-
 class RecordStore:
     """Copies of other gateways' records. The higher (epoch, sequence) wins; grants are accepted once."""
 
@@ -63,11 +60,11 @@ class RecordStore:
         """By the responder SPI of the current IKE_SA, which is enough to identify it."""
         self.on_drop: Callable[[PackedRecord], None] | None = None
         """Observes the records that `drop` removes."""
-        self.on_change: Callable[[ClientId], None] = _ignore
+        self.on_change: Callable[[ClientId], None] = Unwired("RecordStore.on_change", None)
         """Observes the copies that are stored, removed or found unfit, or get a rival or a higher ceiling."""
-        self.on_amendment: Callable[[ClientId], None] = _ignore
+        self.on_amendment: Callable[[ClientId], None] = Unwired("RecordStore.on_amendment", None)
         """Observes changes of a copy's replicas, or of the message ID of the gateway's next request."""
-        self.on_counters: Callable[[ClientId], None] = _ignore
+        self.on_counters: Callable[[ClientId], None] = Unwired("RecordStore.on_counters", None)
 
     def __len__(self) -> int:
         return len(self._records)

@@ -23,7 +23,7 @@ from gossipsa.core.failover.coordinator import Coordinator
 from gossipsa.core.mesh.rare_report import RareReport
 from gossipsa.core.model.effects import SendIke
 from gossipsa.core.model.inputs import Input
-from gossipsa.core.model.members import Members
+from gossipsa.core.model.members import Members, is_responsive
 from gossipsa.core.model.outbox import Outbox
 from gossipsa.core.model.pinhole_datagrams import PinholeKeepalive
 from gossipsa.core.model.record import BROUGHT, ClientRecord
@@ -47,7 +47,7 @@ from gossipsa.core.replication.store import RecordStore
 from gossipsa.core.tickets.given_keys import GivenKeys
 from gossipsa.core.tickets.standing_by import Standing, StandingBy, Where
 from gossipsa.core.timers import Timers
-from gossipsa.identifiers import ClientId, Endpoint, GatewayInstance, GatewayName
+from gossipsa.identifiers import BootId, ClientId, Endpoint, GatewayInstance, GatewayName
 
 RESUMES_A_SECOND_MAX = 800
 """Tickets decrypted per second: about 0.25 s of work."""
@@ -239,8 +239,7 @@ class BroughtTickets:
 
     def _is_served_by(self, owner: GatewayName, boot: bytes) -> bool:
         """True if this instance of the owner is alive."""
-        holder = self._peers.holder(owner)
-        return holder is not None and holder.boot == boot and self._peers.is_alive(owner)
+        return is_responsive(self._peers, GatewayInstance(owner, BootId(boot)))
 
     def _is_known(self, about: PinholeKeepalive) -> bool:
         """True if we serve the client or have its copy, so that its ticket is not needed."""

@@ -74,6 +74,7 @@ from gossipsa.backends.strongswan._vici.vici_codec import ViciMessage, text
 from gossipsa.backends.strongswan.errors import CharonRefusedError, CharonUnavailableError
 from gossipsa.backends.strongswan.segments import SEGMENTS_MAX, borrowed_address, segment_of
 from gossipsa.backends.strongswan.settings import CharonSettings
+from gossipsa.core.model._wiring import Unwired
 from gossipsa.errors import IkeDaemonError
 from gossipsa.identifiers import ClientId, Endpoint, IpAddress
 from gossipsa.ipsec.security_association import ClientState, IkeSpis, Uncarried
@@ -200,7 +201,9 @@ class CharonFollower:
         self._session: CharonSession | None = None
         self._last_process: CharonProcess | str | None = None
         self._from_dead_charon: tuple[ClientId, ...] = ()
-        self.forget_successor: Callable[[ClientId, IkeSpis], bool] = lambda client, replaced: False
+        self.forget_successor: Callable[[ClientId, IkeSpis], bool] = Unwired(
+            "CharonFollower.forget_successor", False
+        )
         """Gets a new client that has come from a rekey. Returns True if it is not to be reported."""
         self._owed: list[HaMessage] = []
         self._may_read = trio.Event()

@@ -20,6 +20,7 @@ from gossipsa.backends.strongswan._ha.ha_codec import HaMessage, IkeId, encode_i
 from gossipsa.backends.strongswan._importing.import_plan import segment_flip_messages
 from gossipsa.backends.strongswan._vici.sa_listing import PASSIVE, ListedIkeSa
 from gossipsa.backends.strongswan.segments import segment_of
+from gossipsa.core.model._wiring import Unwired
 from gossipsa.identifiers import IpAddress
 from gossipsa.ipsec.security_association import IkeSpis
 
@@ -44,7 +45,7 @@ class Resync:
         self.asked: dict[IkeSpis, ListedIkeSa] = {}
         self.due: set[int] = set()
         self.is_repeating = False
-        self.is_closed: Callable[[int], bool] = lambda _: False
+        self.is_closed: Callable[[int], bool] = Unwired("Resync.is_closed", False)
 
     def want_all(self) -> None:
         self.due.update(range(1, self._follower.segment_count + 1))

@@ -26,6 +26,7 @@ from gossipsa.core.failover._hot_standby.group_claims import GroupClaim
 from gossipsa.core.failover._numbering.numbers import TakerNumbers
 from gossipsa.core.failover._state.attempt import Exposure, TakeoverAttempt
 from gossipsa.core.failover._state.client_context import ClientContext
+from gossipsa.core.failover._state.contact import may_contact_clients_of
 from gossipsa.core.failover._state.part import FailoverComponent, FailoverDependencies
 from gossipsa.core.failover._state.states import Event, State
 from gossipsa.core.failover._takeover.pinholes import NatPinholes
@@ -382,9 +383,11 @@ class GroupTakeovers(FailoverComponent):
             or group.claim.is_refused
             or self._has_lost_address(group)
             or self._ike_daemon.is_stopped
-            or (
-                group.cause is Cause.DIED
-                and self._now_ns < self._isolation.paused_until_ns(group.cohort.owner)
+            or not may_contact_clients_of(
+                group.cohort.owner,
+                self._isolation,
+                are_released=group.cause is not Cause.DIED,
+                now_ns=self._now_ns,
             )
             or (group.waiting is not None and self._now_ns >= group.waiting.until_ns)
         )

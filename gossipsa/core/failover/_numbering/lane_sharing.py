@@ -21,6 +21,7 @@ import msgspec
 
 from gossipsa.core.failover._numbering.numbers import PacedRekeys
 from gossipsa.core.failover._state.part import FailoverComponent, FailoverDependencies
+from gossipsa.core.model.members import is_current
 from gossipsa.core.model.record import KeyNumbers
 from gossipsa.core.model.replication_messages import CLIENTS_A_MESSAGE_MAX, LaneShare, ShareLanes, in_parts
 from gossipsa.core.replication.lane_ledger import KeyId
@@ -130,7 +131,7 @@ class LaneSharing(FailoverComponent):
     def ask_again(self, *, now_ns: int) -> None:
         """Repeat some of each replica's unanswered questions, with pauses that double."""
         for replica, questions in tuple(self._questions.items()):
-            if not questions.clients or self._peers.holder(replica.gateway) != replica:
+            if not questions.clients or not is_current(self._peers, replica):
                 del self._questions[replica]
             elif now_ns >= questions.due_ns and not self._peers.is_draining(replica.gateway):
                 questions.wait_ns = min(2 * questions.wait_ns, _RETRY_MAX_NS)

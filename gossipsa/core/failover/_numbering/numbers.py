@@ -30,6 +30,7 @@ from gossipsa.core.failover._state.attempt import TakeoverAttempt
 from gossipsa.core.failover._state.client_context import ClientContext, OthersClaims
 from gossipsa.core.failover._state.client_contexts import Action, Due
 from gossipsa.core.failover._state.part import FailoverComponent, FailoverDependencies
+from gossipsa.core.model._wiring import Unwired
 from gossipsa.core.model.effects import MoveNumbers, OutboundNumbers, RekeyChild, RekeyIkeSa
 from gossipsa.core.model.failover_messages import ClientClaim, CloseWindows
 from gossipsa.core.model.inputs import PacketLimitReached
@@ -309,7 +310,7 @@ class PacedRekeys(FailoverComponent):
         """Each key's first request, oldest first: when it is overdue, the client, and the outbound SPI."""
         self._hurried: dict[ClientId, int] = {}
         """Like `_waiting`, for the clients that go first."""
-        self.ask_presumed: Action = lambda context, now_ns: None
+        self.ask_presumed: Action = Unwired("PacedRekeys.ask_presumed", None)
         """Called instead of a rekey that cannot wait until a presumed client sends."""
         self._deadlines.on(Due.NEW_IKE_SA, self._replace_ike_sa)
 

@@ -32,6 +32,7 @@ from gossipsa.core.failover._takeover.announcer import Announcer
 from gossipsa.core.failover._takeover.installing import Removals
 from gossipsa.core.failover._virtual_ips.route_generations import route_of
 from gossipsa.core.model._presumption import digest_of
+from gossipsa.core.model._wiring import Unwired
 from gossipsa.core.model.failover_messages import AnnounceOwnership, Ownership
 from gossipsa.core.model.record import ClientRecord
 from gossipsa.core.model.replication_messages import PutRecords, RecordCopy
@@ -103,7 +104,7 @@ class Conflicts(FailoverComponent):
         self._announcer = announcer
         self._rekeys = rekeys
         self._removals = removals
-        self.on_heard: Action = lambda context, now_ns: None
+        self.on_heard: Action = Unwired("Conflicts.on_heard", None)
         """Observes the authentic packets of owned clients."""
         self._deadlines.on(Due.CONTEST, self._yield_silent)
 

@@ -29,6 +29,7 @@ from gossipsa.core.failover._takeover.takeovers import Takeovers
 from gossipsa.core.failover._virtual_ips.route_generations import RouteGenerations
 from gossipsa.core.model.effects import NoteClientNetworks
 from gossipsa.core.model.failover_messages import AnnounceOwnership, Ownership
+from gossipsa.core.model.members import is_current, is_responsive
 from gossipsa.core.model.record import ClientRecord
 from gossipsa.core.model.replication_messages import RecordVersion
 from gossipsa.core.replication.packed_record import PackedRecord
@@ -305,7 +306,7 @@ class Connections(FailoverComponent):
 
     def _has_living_owner(self, record: ClientRecord) -> bool:
         owner = GatewayInstance(record.owner, record.epoch.boot)
-        return self._peers.holder(record.owner) == owner and self._peers.is_alive(record.owner)
+        return is_responsive(self._peers, owner)
 
     def _drop_replaced(self, old: ClientRecord, new: ClientRecord, now_ns: int) -> None:
         """Drop a replaced copy. If its replacement is owned here, tell the other replicas to do so too."""
@@ -317,7 +318,7 @@ class Connections(FailoverComponent):
             ownership = Ownership.under_another_id(RecordVersion.of(old), new)
             # An owner that has released the client keeps a copy too.
             for holder in (GatewayInstance(old.owner, old.epoch.boot), *old.replicas):
-                if holder != self._me and self._peers.holder(holder.gateway) == holder:
+                if holder != self._me and is_current(self._peers, holder):
                     self._outbox.send(holder.gateway, AnnounceOwnership(ownerships=(ownership,)))
 
     def _announce_replacement(self, old: ClientRecord, new: ClientRecord) -> None:

@@ -20,6 +20,7 @@ from gossipsa.core.failover._takeover.announcer import Announcer
 from gossipsa.core.failover._takeover.sleepers import Sleepers
 from gossipsa.core.failover._takeover.takeovers import Takeovers
 from gossipsa.core.model.failover_messages import EntrustRecord
+from gossipsa.core.model.members import is_current, is_running
 from gossipsa.core.model.record import Version
 from gossipsa.core.model.replication_messages import RecordCopy
 from gossipsa.core.replication.packed_record import PackedRecord
@@ -75,9 +76,7 @@ class Custody(FailoverComponent):
             return
         for twin in self._store.predecessors(record):
             owner = GatewayInstance(twin.owner, twin.epoch.boot)
-            is_able = self._peers.holder(twin.owner) == owner and self._peers.can(
-                twin.owner, Capability.CUSTODY
-            )
+            is_able = is_current(self._peers, owner) and self._peers.can(twin.owner, Capability.CUSTODY)
             if is_able and twin.state.shares_ike_sa(record.state) and sender == record.replicas[0]:
                 # That gateway has the IKE_SA under another client ID, and will end the takeovers.
                 self._outbox.send(twin.owner, message)
@@ -120,11 +119,7 @@ class Custody(FailoverComponent):
         known = dict.fromkeys(
             (GatewayInstance(kept.owner, kept.epoch.boot), *kept.replicas, *attempt.entrusted)
         )
-        keepers = [
-            each
-            for each in known
-            if each != self._me and peers.is_live(each.gateway) and peers.holder(each.gateway) == each
-        ]
+        keepers = [each for each in known if each != self._me and is_running(peers, each)]
         if (added := self._next_keeper(keepers, kept.address)) is not None:
             keepers.append(added)
             attempt.entrusted[added] = now_ns

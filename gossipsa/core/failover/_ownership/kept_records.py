@@ -13,6 +13,7 @@ from gossipsa.core.failover._state.states import AT_TARGET
 from gossipsa.core.failover._takeover.announcer import Announcer
 from gossipsa.core.failover._takeover.installing import Removals
 from gossipsa.core.failover._takeover.takeovers import Takeovers
+from gossipsa.core.model._wiring import Unwired
 from gossipsa.core.model.failover_messages import AcknowledgeOwnership, AnnounceOwnership, Ownership
 from gossipsa.core.model.replication_messages import (
     AcknowledgeCounters,
@@ -42,7 +43,7 @@ class KeptRecords(FailoverComponent):
         conflicts: Conflicts,
         removals: Removals,
         connections: Connections,
-        succeeded: Callable[[ClientId, Rival], None] = lambda client, owner: None,
+        succeeded: Callable[[ClientId, Rival], None] = Unwired("KeptRecords.succeeded", None),
     ) -> None:
         super().__init__(shared)
         self._takeovers = takeovers

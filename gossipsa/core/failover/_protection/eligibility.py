@@ -17,6 +17,7 @@ from itertools import islice
 from gossipsa.core.failover._protection.unchecked_copies import UncheckedCopies
 from gossipsa.core.failover._state.part import FailoverComponent, FailoverDependencies
 from gossipsa.core.failover._state.redirect import local_endpoint, with_endpoints
+from gossipsa.core.model._wiring import Unwired
 from gossipsa.core.model.effects import CheckClients
 from gossipsa.core.model.ineligible_reasons import IneligibleReason
 from gossipsa.core.model.inputs import ClientsChecked
@@ -67,7 +68,7 @@ class Eligibility(FailoverComponent):
         self._newly_eligible: dict[ClientId, None] = {}
         """Clients of dead owners that became eligible since the last call of `take_able`."""
         self._now_ns = 0
-        self.on_checked: Callable[[ClientId], None] = lambda _: None
+        self.on_checked: Callable[[ClientId], None] = Unwired("Eligibility.on_checked", None)
 
     def take_able(self) -> tuple[ClientId, ...]:
         """Clients of dead gateways that have become eligible for takeover since the last call."""

@@ -31,6 +31,7 @@ from gossipsa.core.failover._takeover.installing import Removals
 from gossipsa.core.failover._virtual_ips.route_generations import route_of
 from gossipsa.core.failover.coordinator import Coordinator
 from gossipsa.core.model._release_reasons import ADDRESS_MOVED, GONE_AT_START, MOVED_EARLIER, NOT_IN_CHARON
+from gossipsa.core.model._wiring import Unwired
 from gossipsa.core.model.effects import AdoptClients, RemoveClient
 from gossipsa.core.model.failover_messages import (
     AnnounceOwnership,
@@ -83,7 +84,7 @@ class Adoption(FailoverComponent):
         connections: Connections,
         used_message_ids: UsedMessageIds,
         rekeys: PacedRekeys,
-        released: Callable[[ClientRecord], None] = lambda _: None,
+        released: Callable[[ClientRecord], None] = Unwired("Adoption.released", None),
     ) -> None:
         super().__init__(shared)
         self._keyring = keyring

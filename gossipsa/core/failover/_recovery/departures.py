@@ -25,6 +25,7 @@ from gossipsa.core.failover._state.part import FailoverComponent, FailoverDepend
 from gossipsa.core.failover._state.states import State
 from gossipsa.core.failover._takeover.takeovers import Takeovers
 from gossipsa.core.model.failover_messages import AskImports, TellImports
+from gossipsa.core.model.members import is_running
 from gossipsa.core.model.record import ClientRecord
 from gossipsa.core.model.replication_messages import (
     AcknowledgeRecords,
@@ -243,7 +244,7 @@ class Departures(FailoverComponent):
     def _watch(self, departure: _Departure, successor: GatewayInstance, now_ns: int) -> list[GatewayName]:
         """Stand by again if the successor is lost. Return the gateways to ask about the client."""
         record = departure.record
-        if self._is_live(successor):
+        if is_running(self._peers, successor):
             if not self._reports(successor):
                 departure.ends_ns = min(departure.ends_ns, now_ns + _UNREPORTED_NS)
             return [successor.gateway]
@@ -276,7 +277,7 @@ class Departures(FailoverComponent):
         if holder not in record.replicas:
             # A lost instance may have sent in its lanes, and the client would drop lower numbers.
             ceilings = {key.outbound_spi: key.ceiling + ROUND_PACKETS for key in record.keys}
-            replicas = (holder, *filter(self._is_live, record.replicas))
+            replicas = (holder, *(each for each in record.replicas if is_running(self._peers, each)))
             record = self._store_with(record.with_ceilings(ceilings), replicas)
         departure.resent_to = holder
         return RecordCopy(record=record)
@@ -289,9 +290,6 @@ class Departures(FailoverComponent):
         record = replace(record, replicas=tuple(replicas), sequence=record.sequence + 1)
         self._store.put(RecordCopy(record=record))
         return record
-
-    def _is_live(self, instance: GatewayInstance) -> bool:
-        return self._peers.is_live(instance.gateway) and self._peers.holder(instance.gateway) == instance
 
     def _reports(self, instance: GatewayInstance) -> bool:
         return self._peers.can(instance.gateway, Capability.IMPORT_REPORTS)

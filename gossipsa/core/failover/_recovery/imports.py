@@ -49,7 +49,7 @@ class Imports(FailoverComponent):
         adoption: Adoption,
         last_resort: LastResort,
         has_departed: Callable[[ClientId], bool],
-        members: Callable[[IpAddress], tuple[IpAddress, ...]] = lambda address: (address,),
+        members: Callable[[IpAddress], tuple[IpAddress, ...]],
         give_address_away: Callable[[IpAddress, int], None],
     ) -> None:
         super().__init__(shared)

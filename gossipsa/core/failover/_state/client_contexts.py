@@ -7,7 +7,7 @@ context that changed.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Iterator, Mapping
+from collections.abc import Callable, Iterable, Iterator
 from enum import IntEnum, auto
 
 from gossipsa.core.failover._state.attempt import TakeoverAttempt
@@ -15,6 +15,7 @@ from gossipsa.core.failover._state.client_context import ClientContext
 from gossipsa.core.failover._state.move import Move
 from gossipsa.core.failover._state.redirect import with_endpoints
 from gossipsa.core.failover._state.states import IN_MOVE, IN_TAKEOVER, INSTALLED, TRANSITIONS, Event, State
+from gossipsa.core.model._wiring import Unwired
 from gossipsa.core.model.record import ClientRecord
 from gossipsa.core.replication.client_index import ClientIndex
 from gossipsa.core.replication.owned_record import OwnedRecord
@@ -128,8 +129,10 @@ class ClientContexts:
         self.deferred: dict[ClientId, Callable[[ClientId], None]] = {}
         """Clients that are being taken over in a group, here or elsewhere. They have no takeover context
         until `detach` calls their function."""
-        self.armed_with_inbound_spi: Mapping[int, ClientId] = {}
-        self.on_begin: Callable[[ClientId], None] = lambda _: None
+        self.armed_with_inbound_spi: Callable[[int], ClientId | None] = Unwired(
+            "ClientContexts.armed_with_inbound_spi", None
+        )
+        self.on_begin: Callable[[ClientId], None] = Unwired("ClientContexts.on_begin", None)
         """Observes the clients whose takeover or ownership begins."""
 
     def __iter__(self) -> Iterator[ClientContext]:

@@ -8,17 +8,25 @@ from __future__ import annotations
 
 from gossipsa.core.failover._state.client_context import ClientContext
 from gossipsa.core.failover._state.isolation import Isolation
+from gossipsa.identifiers import GatewayName
 
 RECENT_NS = 2_500_000_000
 """Traffic within this time shows that a client may still be here. Counters are read about once a second."""
+
+
+def may_contact_clients_of(
+    owner: GatewayName, isolation: Isolation, *, are_released: bool, now_ns: int
+) -> bool:
+    """`may_contact` for clients that are being taken over. Those in an armed group have no context."""
+    return are_released or now_ns >= isolation.paused_until_ns(owner)
 
 
 def may_contact(context: ClientContext, isolation: Isolation, *, now_ns: int) -> bool:
     """True unless another gateway may be serving a client that is owned or being taken over here."""
     if not context.is_ours:
         attempt = context.in_takeover
-        return attempt is not None and (
-            attempt.released or now_ns >= isolation.paused_until_ns(attempt.owner)
+        return attempt is not None and may_contact_clients_of(
+            attempt.owner, isolation, are_released=attempt.released, now_ns=now_ns
         )
     if context.whereabouts.is_heard_since(now_ns - RECENT_NS):
         return True

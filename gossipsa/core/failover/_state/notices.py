@@ -12,11 +12,11 @@ from gossipsa.core.model.failover_messages import (
     OfferAnswer,
     OfferOutcome,
 )
-from gossipsa.core.model.members import Members
+from gossipsa.core.model.members import Members, is_current
 from gossipsa.core.model.outbox import Outbox
 from gossipsa.core.model.record import ClientRecord
 from gossipsa.core.model.replication_messages import CounterUpdate, RecordVersion, ReturnRecords, in_parts
-from gossipsa.identifiers import ClientId, Epoch, GatewayName
+from gossipsa.identifiers import ClientId, Epoch, GatewayInstance, GatewayName
 
 
 class Notices:
@@ -87,8 +87,8 @@ class Notices:
         Returns:
             False, and sends nothing, if the instance that owns the record is still the current one.
         """
-        owner = self._peers.holder(record.owner)
-        if owner is not None and owner.boot == record.epoch.boot:
+        owner = GatewayInstance(record.owner, record.epoch.boot)
+        if is_current(self._peers, owner):
             return False
         self._outbox.send(record.owner, ReturnRecords(records=(record,), last=True))
         return True

@@ -26,6 +26,7 @@ from gossipsa.core.failover._state.client_context import ClientContext
 from gossipsa.core.failover._state.states import AT_TARGET
 from gossipsa.core.failover._switchover.exchanges import Exchanges
 from gossipsa.core.model._ike_daemon import IkeDaemon
+from gossipsa.core.model._wiring import Unwired
 from gossipsa.core.model.effects import FreezeIke
 from gossipsa.core.model.inputs import IkeFrozen
 from gossipsa.core.model.outbox import Outbox
@@ -87,7 +88,7 @@ class Freezes:
         self.is_urgent = False
         """True while this gateway cannot serve its clients. Moves then wait for no exchange."""
         self._frozen: dict[ClientContext | IpAddress, _Freeze] = {}
-        self.own_addresses: Callable[[], tuple[IpAddress, ...]] = tuple
+        self.own_addresses: Callable[[], tuple[IpAddress, ...]] = Unwired("Freezes.own_addresses", ())
         self._hidden_until_ns = 0
         self._number = 0
         self._has_changed = False

@@ -33,6 +33,7 @@ from gossipsa.core.failover._state.states import AT_TARGET, Event, State
 from gossipsa.core.failover._switchover.freezes import POLL_NS, Freezes, Readiness
 from gossipsa.core.failover._switchover.reclaim import Reclaim
 from gossipsa.core.failover._takeover.installing import Removals
+from gossipsa.core.model._wiring import Unwired
 from gossipsa.core.model.failover_messages import AnswerOffers, Offer, OfferAnswer, OfferClients, OfferOutcome
 from gossipsa.core.model.record import ClientRecord
 from gossipsa.core.model.replication_messages import in_parts
@@ -64,7 +65,7 @@ class Handovers(FailoverComponent):
         used_message_ids: UsedMessageIds,
         calls_back: Reclaim,
         freezes: Freezes | None = None,
-        handed_over: Callable[[ClientRecord, Rival, int], None] = lambda record, target, now_ns: None,
+        handed_over: Callable[[ClientRecord, Rival, int], None] = Unwired("Handovers.handed_over", None),
     ) -> None:
         super().__init__(shared)
         self._conflicts = conflicts

@@ -18,6 +18,7 @@ from gossipsa.core.failover._switchover.handovers import Handovers
 from gossipsa.core.failover._switchover.targets import is_target
 from gossipsa.core.failover._takeover.last_resort import LastResort
 from gossipsa.core.model._release_reasons import SILENT_AT_STOP
+from gossipsa.core.model._wiring import Unwired
 from gossipsa.core.model.inputs import Input
 from gossipsa.core.model.members import drops_traffic
 from gossipsa.core.model.record import ClientRecord
@@ -62,7 +63,7 @@ class PlannedMoves(FailoverComponent):
         *,
         handovers: Handovers,
         last_resort: LastResort | None = None,
-        has_unconfirmed: Callable[[], bool] = lambda: False,
+        has_unconfirmed: Callable[[], bool] = Unwired("PlannedMoves.has_unconfirmed", False),
     ) -> None:
         super().__init__(shared)
         self._handovers = handovers

@@ -33,6 +33,7 @@ from gossipsa.core.model.failover_messages import (
     OfferAnswer,
     OfferOutcome,
 )
+from gossipsa.core.model.members import is_running
 from gossipsa.identifiers import ClientId, Epoch, GatewayInstance, GatewayName
 from gossipsa.ikev2.nat_detection import NatCondition, is_encapsulated
 
@@ -317,8 +318,7 @@ class Reclaim(FailoverComponent):
         redirect = handover.phase.redirect if isinstance(handover.phase, Reclaiming) else None
         rival = handover.rival
         # A rival that restarted has lost the client too, and one that is cut off may have given it up.
-        name = handover.other.gateway
-        is_there = self._peers.holder(name) == handover.other and self._peers.is_live(name)
+        is_there = is_running(self._peers, handover.other)
         # The client may have ignored our message IDs. Its traffic still shows that it is here.
         is_heard = cause is Event.UNANSWERED and context.whereabouts.is_heard_since(now_ns - FRESH_NS)
         if rival is not None and cause is Event.UNANSWERED and is_there and not is_heard:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from gossipsa.core.model.members import Members
+from gossipsa.core.model.members import Members, is_current
 from gossipsa.identifiers import GatewayInstance
 from gossipsa.status import AddressStatus
 
@@ -10,7 +10,7 @@ from gossipsa.status import AddressStatus
 def is_target(peers: Members, standby: GatewayInstance) -> bool:
     """True if a planned move may go to this instance. A takeover asks less: it may be draining."""
     name = standby.gateway
-    return peers.takes_clients(name) and peers.is_healthy_enough(name) and peers.holder(name) == standby
+    return peers.takes_clients(name) and peers.is_healthy_enough(name) and is_current(peers, standby)
 
 
 def address_target(held: AddressStatus) -> str | None:

@@ -11,6 +11,7 @@ from collections.abc import Callable
 from gossipsa.core.failover._state.client_context import ClientContext
 from gossipsa.core.failover._state.client_contexts import Due
 from gossipsa.core.failover._state.part import FailoverComponent, FailoverDependencies
+from gossipsa.core.model._wiring import Unwired
 from gossipsa.core.model.effects import ActivateClient
 from gossipsa.identifiers import ClientId
 from gossipsa.ipsec.security_association import IkeSa
@@ -25,7 +26,7 @@ class ActivationRetries(FailoverComponent):
     def __init__(self, shared: FailoverDependencies) -> None:
         super().__init__(shared)
         self._deadlines.on(Due.ACTIVATION, self._retry)
-        self.on_active: Callable[[ClientId, int], None] = lambda client, now_ns: None
+        self.on_active: Callable[[ClientId, int], None] = Unwired("ActivationRetries.on_active", None)
         """Called for a client whose activation has timed out, and succeeded later."""
         self._postponed: dict[ClientId, None] = {}
         """While the IKE daemon is down or hangs, the clients that wait for it."""

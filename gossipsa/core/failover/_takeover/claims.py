@@ -20,6 +20,7 @@ from gossipsa.core.failover._state.part import FailoverComponent, FailoverDepend
 from gossipsa.core.failover._state.states import PAST_CLAIM, Event, State
 from gossipsa.core.failover._takeover.dead_gateways import DeadGateways
 from gossipsa.core.failover._takeover.priority import SHARED_MIN
+from gossipsa.core.model._wiring import Unwired
 from gossipsa.core.model.failover_messages import (
     AnswerClaims,
     CeilingClaim,
@@ -55,7 +56,7 @@ class Claims(FailoverComponent):
         """Each replica's last answer time. It lengthens the next wait, so a slow replica is not skipped."""
         self._busy_until_ns: dict[GatewayName, int] = {}
         """Until when each replica with many takeovers counts as busy."""
-        self.group_outbids: Callable[[ClientId, Epoch], Epoch | None] = lambda client, claimed: None
+        self.group_outbids: Callable[[ClientId, Epoch], Epoch | None] = Unwired("Claims.group_outbids", None)
         """See `GroupTakeovers.outbids`."""
         self._contexts.when_entered(State.CLAIMING, self._claim)
         self._contexts.when_waited(State.CLAIMING, self._claim_timed_out)

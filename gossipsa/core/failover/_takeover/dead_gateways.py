@@ -20,6 +20,7 @@ from enum import Enum
 from gossipsa.core.failover._state.part import FailoverComponent, FailoverDependencies
 from gossipsa.core.failover._takeover.priority import PendingTakeovers, Sift, TakeoverPriority
 from gossipsa.core.model._uplink import Uplink
+from gossipsa.core.model._wiring import Unwired
 from gossipsa.core.model.effects import ProbeIke
 from gossipsa.core.model.ineligible_reasons import IneligibleReason, summarise
 from gossipsa.core.model.settings import TakeoverSettings
@@ -60,7 +61,7 @@ class DeadGateways(FailoverComponent):
         shared: FailoverDependencies,
         *,
         turns: TakeoverPriority,
-        awaits_clients_of: Callable[[GatewayName], bool] = lambda _: False,
+        awaits_clients_of: Callable[[GatewayName], bool] = Unwired("DeadGateways.awaits_clients_of", False),
     ) -> None:
         super().__init__(shared)
         self._priority = turns

@@ -169,7 +169,7 @@ class Installs(FailoverComponent):
                 SAs is rekeyed.
         """
         for child in state.children:
-            if (armed := self._contexts.armed_with_inbound_spi.get(child.inbound_spi)) is not None:
+            if (armed := self._contexts.armed_with_inbound_spi(child.inbound_spi)) is not None:
                 self._contexts.detach(armed)
             for client, other in self._contexts.states_with_inbound_spi(child.inbound_spi):
                 if client != context.client and other.ike_sa.local.address == state.ike_sa.local.address:

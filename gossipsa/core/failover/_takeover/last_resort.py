@@ -24,6 +24,7 @@ from gossipsa.core.failover._state.part import FailoverComponent, FailoverDepend
 from gossipsa.core.failover._state.states import Event, State
 from gossipsa.core.failover._takeover.takeovers import Takeovers
 from gossipsa.core.model.effects import SendIke
+from gossipsa.core.model.members import is_responsive
 from gossipsa.core.model.record import ClientRecord
 from gossipsa.core.timers import Timers, earliest
 from gossipsa.errors import CallerError
@@ -216,7 +217,7 @@ class LastResort(FailoverComponent):
         ):
             return False
         others = (each for each in record.replicas if each != self._me)
-        if not all(peers.is_alive(each.gateway) and peers.holder(each.gateway) == each for each in others):
+        if not all(is_responsive(peers, each) for each in others):
             # That replica may have taken the client over without being able to say so.
             return False
         is_here = self._advertised_addresses.is_address_here(record.state.ike_sa.local.address)

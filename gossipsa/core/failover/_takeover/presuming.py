@@ -11,6 +11,7 @@ from collections.abc import Iterable
 
 from gossipsa.core.failover._state.client_context import ClientContext
 from gossipsa.core.failover._state.part import FailoverComponent
+from gossipsa.core.model.members import is_running
 from gossipsa.core.model.record import ClientRecord
 from gossipsa.core.replication.peer_index import may_be_one
 from gossipsa.identifiers import GatewayInstance, GatewayName, IpAddress
@@ -48,7 +49,7 @@ class Presuming(FailoverComponent):
             is_allowed = self._advertised_addresses.may_serve_released(address)
         else:
             owner = GatewayInstance(attempt.owner, attempt.base.boot)
-            is_back = self._peers.is_live(owner.gateway) and self._peers.holder(owner.gateway) == owner
+            is_back = is_running(self._peers, owner)
             is_allowed = not is_back and self.is_allowed(address, owner.gateway, record.replicas)
         return is_allowed and not attempt.may_have_ended and not self._may_be_replaced(record)
 

@@ -20,7 +20,7 @@ from collections.abc import Callable, Container, Iterable, Iterator
 from itertools import count
 
 from gossipsa.core.failover._state.part import FailoverComponent, FailoverDependencies
-from gossipsa.core.model.members import drops_traffic
+from gossipsa.core.model.members import drops_traffic, is_running
 from gossipsa.core.replication.packed_record import PackedRecord
 from gossipsa.core.replication.store import RecordStore
 from gossipsa.identifiers import ClientId, Epoch, GatewayInstance, GatewayName, IpAddress
@@ -67,7 +67,7 @@ class TakeoverPriority(FailoverComponent):
             holder
             for holder in replicas
             if holder == self._me
-            or (self._is_live(holder) and self._peers.round_trip_ns(holder.gateway) <= _NEAR_NS)
+            or (is_running(self._peers, holder) and self._peers.round_trip_ns(holder.gateway) <= _NEAR_NS)
             if not drops_traffic(self._peers, holder.gateway)
         ]
 
@@ -99,7 +99,7 @@ class TakeoverPriority(FailoverComponent):
             return False
         if self.is_back_at(kept.epoch, kept.address):
             return False
-        return any(map(self._is_live, kept.replicas))
+        return any(is_running(self._peers, each) for each in kept.replicas)
 
     def is_back_at(self, epoch: Epoch, address: IpAddress) -> bool:
         """True if an earlier instance served a client at our own address, which the client's NAT lets in."""
@@ -130,13 +130,9 @@ class TakeoverPriority(FailoverComponent):
         for holder in replicas:
             if holder == self._me:
                 break
-            if self._is_live(holder):
+            if is_running(self._peers, holder):
                 nearer.append(holder)
         return nearer
-
-    def _is_live(self, holder: GatewayInstance) -> bool:
-        """True if the gateway is live and still runs the instance that got the copy."""
-        return self._peers.is_live(holder.gateway) and self._peers.holder(holder.gateway) == holder
 
 
 Sift = Callable[[GatewayName, list[ClientId]], list[ClientId]]

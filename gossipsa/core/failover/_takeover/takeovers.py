@@ -28,8 +28,10 @@ from gossipsa.core.failover._takeover.presuming import Presuming
 from gossipsa.core.failover._takeover.priority import FORMER_OWNER_WAIT_NS, TakeoverPriority
 from gossipsa.core.failover._takeover.retries import TakeoverRetries
 from gossipsa.core.failover._takeover.slots import TakeoverSlots
+from gossipsa.core.model._wiring import Unwired
 from gossipsa.core.model.effects import RestoreClient
 from gossipsa.core.model.failover_messages import OfferOutcome
+from gossipsa.core.model.members import is_responsive
 from gossipsa.core.model.record import ClientRecord
 from gossipsa.core.model.replication_messages import RecordCopy, RecordVersion
 from gossipsa.core.replication.packed_record import PackedRecord
@@ -58,8 +60,8 @@ class Takeovers(FailoverComponent):
         numbers: TakerNumbers,
         calls_client_of: Callable[[GatewayInstance], None],
         open_doors: NatPinholes,
-        is_vetoed: Callable[[GatewayName], bool] = lambda _: False,
-        paused_until_ns: Callable[[GatewayName], int] = lambda _: 0,
+        is_vetoed: Callable[[GatewayName], bool] = Unwired("Takeovers.is_vetoed", False),
+        paused_until_ns: Callable[[GatewayName], int] = lambda _: 0,  # Released; `Isolation` replaces it.
     ) -> None:
         super().__init__(shared)
         self._priority = turns
@@ -72,10 +74,10 @@ class Takeovers(FailoverComponent):
         self._presuming = Presuming(shared)
         self._retries = TakeoverRetries(shared, priority=turns, installs=self._installs)
         self.late_rekeys = LateRekeys(shared, numbers=numbers)
-        self.on_late_commit: Action = lambda context, now_ns: None
+        self.on_late_commit: Action = Unwired("Takeovers.on_late_commit", None)
         """Called after the commit of a client that had answered in a burst, or is presumed."""
-        self.on_stand_by: Callable[[ClientRecord, int], None] = lambda record, now_ns: None
-        self.is_departing: Callable[[ClientId], bool] = lambda _: False
+        self.on_stand_by: Callable[[ClientRecord, int], None] = Unwired("Takeovers.on_stand_by", None)
+        self.is_departing: Callable[[ClientId], bool] = Unwired("Takeovers.is_departing", False)
         """True while a copy made by `stand_by` must be kept."""
         self._deferred: dict[ClientId, ClientContext] = {}
         """Takeovers whose installation is deferred: see `call_quietly`."""
@@ -454,7 +456,7 @@ class Takeovers(FailoverComponent):
             # The client has responded. If it does not echo cookies, it has already moved here.
             return False
         owner = GatewayInstance(attempt.owner, attempt.base.boot)
-        return self._peers.is_alive(attempt.owner) and self._peers.holder(attempt.owner) == owner
+        return is_responsive(self._peers, owner)
 
     def _commit(self, context: ClientContext, now_ns: int) -> None:
         """Enter `activating`: from now on this gateway owns the client, even if activation fails."""

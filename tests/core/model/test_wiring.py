@@ -1,0 +1,62 @@
+"""No rule is switched off by a callback that was never connected."""
+
+import ast
+from collections.abc import Iterator
+from pathlib import Path
+
+import pytest
+
+import gossipsa
+from gossipsa.core.failover._switchover.planned_moves import PlannedMoves
+from gossipsa.core.parts import Parts
+from tests.hostile.rig import Rig
+
+_PRODUCT = Path(gossipsa.__file__).parent
+_OPTIONAL = {
+    # A driver may supply these.
+    "self.has_traps",
+    "self._ikev1",
+    "self.stop_obstacle",
+    # An ignored parameter of a released constructor.
+    "paused_until_ns",
+    # SWIM is a layer below `Unwired`. Without this callback, gossip only takes longer.
+    "stream_only",
+}
+
+
+def test_gateway_does_not_start_without_an_assignment(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(Parts, "_connect_arming", lambda *_: None)
+    with pytest.raises(TypeError, match=r"LaneLedger\.before_loss, RecordStore\.on_amendment"):
+        Rig()
+
+
+def test_gateway_does_not_start_without_an_argument(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(
+        "gossipsa.core.parts.PlannedMoves",
+        lambda shared, has_unconfirmed, **others: PlannedMoves(shared, **others),
+    )
+    with pytest.raises(TypeError, match=r"callbacks: PlannedMoves\.has_unconfirmed$"):
+        Rig()
+
+
+def _defaults(tree: ast.AST) -> Iterator[tuple[str, ast.expr | None]]:
+    """Yield the annotated attributes and the optional parameters of constructors, with their values."""
+    for node in ast.walk(tree):
+        if isinstance(node, ast.AnnAssign):
+            yield ast.unparse(node.target), node.value
+        elif isinstance(node, ast.FunctionDef) and node.name == "__init__":
+            yield from zip((each.arg for each in node.args.kwonlyargs), node.args.kw_defaults, strict=True)
+            yield from zip(
+                (each.arg for each in node.args.args[::-1]), node.args.defaults[::-1], strict=False
+            )
+
+
+def test_core_has_no_silent_default_for_a_callback() -> None:
+    silent = {
+        name
+        for path in (_PRODUCT / "core").rglob("*.py")
+        for name, value in _defaults(ast.parse(path.read_text()))
+        if isinstance(value, ast.Lambda)
+        or getattr(value, "id", "") in ("tuple", "str", "bool", "dict", "list")
+    }
+    assert silent == _OPTIONAL, "use Unwired as the default"
