@@ -22,6 +22,7 @@ from gossipsa.ikev2.message import peek_header
 from gossipsa.ipsec.security_association import IkeSpis
 
 _DELETED = "closed by the client or by charon, whose log has the reason"
+_OF_A_SHUTDOWN = (inputs.Deletion.FORCED, inputs.Deletion.TIMEOUT)
 _STOPPED = "closed while strongSwan was being stopped; it had not moved"
 
 
@@ -61,8 +62,13 @@ class InputRouter:
                     if was_presumed and not ours.owned.is_presumed:
                         parts.quiet_clients.confirmed(ours, now_ns)
             case inputs.ClientDeleted(client=client):
-                parts.ownership_changes.deleted(client)
                 is_stopping = parts.planned_moves.is_stopping
+                if is_stopping and event.how in _OF_A_SHUTDOWN and client in parts.replicator:
+                    # The drain was cut short. The address's new holder may be serving the client already.
+                    parts.release_if_address_left(client, now_ns)
+                    if client not in parts.replicator:
+                        return
+                parts.ownership_changes.deleted(client)
                 why = ORDERED if parts.ended_sessions.is_terminating(client) else _DELETED
                 parts.ended_sessions.deleted(client, event.how, is_stopping=is_stopping, now_ns=now_ns)
                 parts.own_clients.deleted(client, _STOPPED if is_stopping else why)

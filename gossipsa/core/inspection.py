@@ -8,7 +8,7 @@ from itertools import takewhile
 
 from msgspec.structs import replace
 
-from gossipsa.core._stop_plan import ARRIVING, StopPlan, targets
+from gossipsa.core._stop_plan import ARRIVING, NO_COPY, StopPlan, targets
 from gossipsa.core.client_search import ClientSearch, names_of, numbers_of, traces_of
 from gossipsa.core.clients import Clients
 from gossipsa.core.drain import Drain, DrainReason
@@ -18,6 +18,7 @@ from gossipsa.core.history import History
 from gossipsa.core.mesh.mesh_port import MeshPort
 from gossipsa.core.mesh.mesh_view import MeshView
 from gossipsa.core.mesh.questions import AskGateway
+from gossipsa.core.model._ike_daemon import Unreported
 from gossipsa.core.model._ikev1 import Ikev1Peer
 from gossipsa.core.model.address_messages import HoldReason
 from gossipsa.core.model.effects import Report
@@ -96,6 +97,8 @@ class Inspection:
         self._ikev1: Callable[[], Sequence[Ikev1Peer]] = tuple
         self.stop_obstacle: Callable[[], str] = str
         """Set by the driver. Returns why a stop would not drain this gateway; empty if it would."""
+        self.unreported: Callable[[], Unreported] = Unreported
+        """Set by a driver whose inputs can lag behind the IKE daemon."""
         self._me = me
         self._keyring = keyring
         self._swim = swim
@@ -350,7 +353,16 @@ class Inspection:
         asleep = 0 if self.move_targets() else self.count_asleep().total()
         stop.at_risk[ARRIVING] = self.count_arriving() + asleep
         for each in self._plan.rehearse(self.name, stop):
-            yield each and replace(self._with_ikev1(each), stop=stop.cost(sees_all=not unseen))
+            if each is None:
+                yield None
+                continue
+            # Clients also connect while the others are being examined.
+            new = self.unreported().clients + max(0, len(self._replicator) - each.clients)
+            stop.at_risk[NO_COPY] += new
+            whole = _with_left(
+                _with_left(each, NO_COPY, new), IneligibleReason.IKEV1.value, len(self._ikev1())
+            )
+            yield replace(whole, stop=stop.cost(sees_all=not unseen))
 
     def move_targets(self) -> set[str]:
         """Return the gateways to which a drain could move clients now."""
@@ -404,13 +416,6 @@ class Inspection:
         checks = self._tracker.statuses() if self._tracker else ()
         return self._drain_state.is_faulty or any(each.has_failed for each in checks)
 
-    def _with_ikev1(self, rehearsal: Rehearsal) -> Rehearsal:
-        if not (count := len(self._ikev1())):
-            return rehearsal
-        left = {**rehearsal.left, IneligibleReason.IKEV1.value: count}
-        lost = rehearsal.lost_with_site + count if rehearsal.site else 0
-        return replace(rehearsal, clients=rehearsal.clients + count, left=left, lost_with_site=lost)
-
     def explain(self, text: str, *, now_ns: int) -> Iterator[ClientExplanation | None]:
         """Explain each client that matches a `ClientSearch`: own clients, then copies, then past clients.
 
@@ -453,7 +458,7 @@ class Inspection:
         elif self._rehearsal is not None and self._rehearsed_in != self._situation():
             self._rehearsal = replace(self._rehearsal, stop=None)
         lack = self._replicator.lack
-        return GatewayStatus(
+        status = GatewayStatus(
             name=self._me.gateway,
             boot=self._me.boot.hex(),
             identity=self._identity_status(),
@@ -482,6 +487,7 @@ class Inspection:
             address=str(self._swim.endpoint),
             tracked=self._tracker.statuses() if self._tracker else (),
         )
+        return _with_unreported(status, self.unreported())
 
     def _addresses(self, now_ns: int) -> tuple[AddressStatus, ...]:
         ikev1 = Counter(str(self._clients.service_addresses.members(peer.local)[0]) for peer in self._ikev1())
@@ -642,6 +648,32 @@ class Inspection:
             issued_s=own.not_before_s,
             refusal=refusal.value if refusal else "",
         )
+
+
+def _with_left(rehearsal: Rehearsal, reason: str, count: int) -> Rehearsal:
+    """Add clients that have no record, and so would not fail over."""
+    if not count:
+        return rehearsal
+    left = {**rehearsal.left, reason: rehearsal.left.get(reason, 0) + count}
+    lost = rehearsal.lost_with_site + count if rehearsal.site else 0
+    return replace(rehearsal, clients=rehearsal.clients + count, left=left, lost_with_site=lost)
+
+
+def _with_unreported(status: GatewayStatus, unreported: Unreported) -> GatewayStatus:
+    """Count these clients as own ones without a copy."""
+    count, since_s, rehearsal = unreported.clients, round(unreported.since_s, 3), status.rehearsal
+    if not count:
+        return status
+    if rehearsal is not None and rehearsal.stop is not None and rehearsal.stop.safe:
+        rehearsal = replace(rehearsal, stop=None)
+    return replace(
+        status,
+        copies={**status.copies, "0": status.copies.get("0", 0) + count},
+        copies_since_s={**status.copies_since_s, "0": max(status.copies_since_s.get("0", 0), since_s)},
+        short_since_s=max(status.short_since_s or 0, since_s),
+        roles={**status.roles, _OWNER_ROLE: status.roles.get(_OWNER_ROLE, 0) + count},
+        rehearsal=rehearsal,
+    )
 
 
 def _age_s(since_ns: int, now_ns: int) -> float:

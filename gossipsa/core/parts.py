@@ -14,6 +14,7 @@ from gossipsa.core.failover._numbering.lane_sharing import LaneSharing
 from gossipsa.core.failover._numbering.message_id_sync import MessageIdSync
 from gossipsa.core.failover._numbering.numbers import PacedRekeys, RaisedCeilings
 from gossipsa.core.failover._numbering.used_message_ids import UsedMessageIds
+from gossipsa.core.failover._ownership.confirmations import Confirmations
 from gossipsa.core.failover._ownership.conflict import Conflicts
 from gossipsa.core.failover._ownership.connections import Connections
 from gossipsa.core.failover._ownership.custody import Custody
@@ -224,6 +225,7 @@ class Parts:
         self.quiet_clients = QuietClients(
             shared, late_rekeys=takeovers.late_rekeys, repair=used, rekeys=self.rekeys
         )
+        self.confirmations = Confirmations(shared, repair=used)
         self.rekeys.ask_presumed = self.quiet_clients.ask
         conflicts.on_heard = self._heard
         self.message_id_sync = MessageIdSync(shared, used_message_ids=used)
@@ -360,10 +362,15 @@ class Parts:
         """Watch the message IDs of a client that has just been taken over."""
         assert context.attempt.redirect is not None
         self.used_message_ids.taken_over(context, context.attempt.redirect, now_ns=now_ns)
+        if context.is_put_off:
+            self.confirmations.add(context)
 
     def _heard(self, context: ClientContext, now_ns: int) -> None:
         self.service_addresses.prove(context.ike_sa.local.address)
-        self.quiet_clients.heard(context, now_ns)
+        if context.is_put_off:
+            self.confirmations.hurry(context)
+        else:
+            self.quiet_clients.heard(context, now_ns)
 
     def release_if_address_left(self, client: ClientId, now_ns: int) -> None:
         """Release a client whose service address has moved: its new holder takes over from the copy."""

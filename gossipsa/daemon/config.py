@@ -69,7 +69,7 @@ STATE_DIRECTORY = Path("/var/lib/gossipsa")
 IKE_PORT = 500
 IKE_NAT_PORT = 4500
 
-_DRAIN_ON_STOP_MS = 60_000
+_DRAIN_ON_STOP_MS = STOP_LIMIT_MAX_S * 1_000
 _METRICS_PORT = 7947
 _MS_PER_S = 1_000
 _HIGHEST_PORT = 65_535
@@ -247,8 +247,8 @@ class Configuration:
         ),
     )
     """How long a shutdown, or a stop or restart of strongSwan's unit, may wait for clients and service
-    addresses to move to other gateways; at most 80 s. With 0, nothing is moved, and charon disconnects its
-    clients."""
+    addresses to move to other gateways; at most 80 s, which the units' timeouts allow. A drain that makes no
+    progress ends earlier. With 0, nothing is moved, and charon disconnects its clients."""
 
     def keyring(self, *, unix_s: int) -> Keyring:
         """Reads private key, identity and trust list.

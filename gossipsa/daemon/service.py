@@ -48,6 +48,7 @@ from gossipsa.daemon._clients.ike_messages import IkeMessages
 from gossipsa.daemon._clients.ike_probe import IkeProber
 from gossipsa.daemon._clients.owned_clients import OwnedClients
 from gossipsa.daemon._clients.roaming import RoamingClients
+from gossipsa.daemon._clients.unreported import UnreportedClients
 from gossipsa.daemon._clients.upkeep import Upkeep
 from gossipsa.daemon._declarations import Family
 from gossipsa.daemon._effect_dispatch import EffectDispatch
@@ -224,6 +225,7 @@ class Service:
             report=log.report,
             tell=self._tell,
             hear=self._hear_client,
+            is_kept=self._installer.is_kept,
         )
         dispatch = EffectDispatch(
             mesh=self._mesh,
@@ -293,6 +295,7 @@ class Service:
             ask_mesh=lambda topic, subject: self._questions.ask_mesh(topic, subject=subject),
             is_moving_clients=self._is_moving_clients,
             waiting_effects=lambda: self._installer.waiting(),  # noqa: PLW0108 - built later
+            silence=self._freezer.silence,
             resources=resources,
         )
         return RunningFeatures(daemon)
@@ -355,6 +358,11 @@ class Service:
             arms=host.paths is not None,
         )
         self._owned.listen(self._installer.follow)
+        self._unreported = self.gateway.inspection.unreported = UnreportedClients(
+            self._ike,
+            known=host.table.entries.keys(),
+            waiting=lambda: self._loop.waiting(),  # noqa: PLW0108 - built later
+        )
         self._counters = CounterReader(
             self._installer,
             CreatorLimits(host),
@@ -504,6 +512,7 @@ class Service:
 
     async def _follow_ike_daemon(self, inputs: trio.MemorySendChannel[Input]) -> None:
         async for events in batches(self._ike.events()):
+            self._unreported.look()
             for event in events:
                 self._follow(event)
             for gathered in gather([self._features.guards.with_lessor(event) for event in events]):

@@ -2,7 +2,7 @@
 
     python -m tests.bench [TABLE ...] [--results DIRECTORY]
     python -m tests.bench failover [--real 1,50,500]
-    python -m tests.bench mass [--invented 1000,10000]
+    python -m tests.bench mass [--invented 1000,4000]
     python -m tests.bench mesh [--sizes 8,16,32] [--repetitions 5] [--quick]
     python -m tests.bench state [--records 100000]
     python -m tests.bench takeover [--clients 100,1000,10000] [--takers 1,2,4]

@@ -2,6 +2,7 @@
 
 from collections.abc import Callable, Iterator
 from pathlib import Path
+from statistics import median_low
 
 from rich.table import Table
 
@@ -9,7 +10,7 @@ from tests.bench.failover import run_once
 from tests.lab.scenarios.mass import FAULTS, Findings
 from tests.releases.earlier_release import FOURTH
 
-SIZES = (1_000, 10_000)
+SIZES = (1_000, 4_000)
 
 
 def mass_table(results: Path, clients: int) -> Iterator[Table]:
@@ -47,7 +48,10 @@ def _rows(run: Callable[[str], Findings], clients: int) -> Iterator[tuple]:
             yield "  longest second pause, s", found["pauses_s"][-1]
         yield "  all in charon, s", found["in_charon_s"], "charon alone", floors["charon_s"]
         yield "  longest wait for an IKE response, s", found["longest_wait_s"]
-        yield "  gossipsa's CPU a client, ms", 1e3 * found["taking_over"]["gossipsa of b"] / clients
+        cost_ms = 1e3 * found["taking_over"]["gossipsa of b"] / clients
+        unit_ms = 1e3 * found["connecting"]["charon of a"] / clients
+        yield "  gossipsa's CPU a client until then, ms", cost_ms, "charon connects it", unit_ms
+        yield "  longest stall while they connected, s", found["stall_s"]
         yield "  charon's timers a client", found["timers_a_client"]
     own, before, plain = map(run, ("day", "day_before", "day_plain"))
     for name, role in (("a", "owner"), ("b", "standby")):
@@ -56,6 +60,10 @@ def _rows(run: Callable[[str], Findings], clients: int) -> Iterator[tuple]:
         )
         yield f"{role}: CPU, %", now, "version 0.4.0", then
         yield "  memory a client, kB", own["bytes"][name] / 1e3, "version 0.4.0", before["bytes"][name] / 1e3
+        costs_ms = (1e3 * own["connecting"][it] / clients for it in (f"gossipsa of {name}", "charon of a"))
+        yield "  CPU a connection until it is armed, ms", next(costs_ms), "charon", next(costs_ms)
     now, then = (clients / it["connecting"]["elapsed"] for it in (own, plain))
-    yield "new connections a second", now, "plain strongSwan", then
-    yield "ESP, Mbit/s", own["throughput_bits"] / 1e6, "plain strongSwan", plain["throughput_bits"] / 1e6
+    yield "new connections a second, until armed", now, "plain strongSwan", then
+    for name, label in (("esp", "ESP"), ("esp_in_udp", "ESP in UDP")):
+        _, now, then = median_low((now / then, now / 1e6, then / 1e6) for now, then in run(name)["rates"])
+        yield f"{label}, Mbit/s of the median pair", now, "plain strongSwan", then

@@ -235,12 +235,13 @@ class RequestSocket(NetlinkSocket):
             NetlinkFormatError: by `decode`, or an answer is malformed.
         """
         answers: list[T | NetlinkRefusal] = [NetlinkRefusal(errno.ETIMEDOUT, "")] * len(requests)
-        await self._begin()
-        try:
-            for first, count in _batches(requests):
+        for first, count in _batches(requests):
+            # Changes for which clients are waiting may come between the batches.
+            await self._begin()
+            try:
                 await self._ask_batch(requests[first : first + count], first, answers, decode)
-        finally:
-            self._lock.release()
+            finally:
+                self._lock.release()
         return answers
 
     async def _begin(self) -> None:

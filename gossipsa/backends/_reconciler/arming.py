@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import math
 from collections.abc import Awaitable, Callable, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass
 
 from msgspec.structs import replace
 
@@ -47,7 +47,7 @@ class Armed:
     routes: tuple[ClientRoute, ...]
     history: KeyHistory
     """As it will be once the messages are sent, for a client that has never been here."""
-    phase: KernelOnly = field(default_factory=lambda: KernelOnly(HandOver()))
+    phase: KernelOnly
     counters: tuple[SaCounters, ...] = ()
     """The replay windows in the messages, if they are newer than the offer."""
 
@@ -140,7 +140,9 @@ class Arming:
                 self._review_s = min(self._review_s, host.runtime.now_s() + RETRY_S)
             else:
                 entry = Entry(offer.client, offer.state, KeyHistory())
-                self._armed[offer.client] = Armed(offer, buffer, entry, *facts)
+                self._armed[offer.client] = Armed(
+                    offer, buffer, entry, *facts, KernelOnly(HandOver(sent=buffer))
+                )
 
 
 def _can_arm(host: Host, offer: ArmedClient, needs: Needs) -> bool:

@@ -182,7 +182,7 @@ async def _install_directly(host: Host, paths: Buffers[Any], batch: Batch) -> No
     await host.calls.kernel(batch, paths.send, lambda entry: [buffers[entry]])
     for entry in batch.all:
         if entry not in batch.errors:
-            entry.phase = KernelOnly(HandOver())
+            entry.phase = KernelOnly(HandOver(sent=buffers[entry]))
         elif isinstance(batch.errors[entry], NotInstalledError):
             entry.history.note_unsent()
             del batch.errors[entry]

@@ -8,6 +8,7 @@ from enum import IntEnum, auto
 from typing import NamedTuple
 
 from gossipsa.backends._reconciler.numbers import KeyHistory
+from gossipsa.backends.kernel._buffers import Buffer
 from gossipsa.backends.kernel.backend import IkeDatagram, KernelSa, SaId
 from gossipsa.core.model.effects import Effect, OutboundNumbers
 from gossipsa.identifiers import ClientId, Epoch, IpAddress
@@ -58,6 +59,8 @@ class HandOver:
     refused_since_s: float | None = None
     is_reported: bool = False
     """True once the core knows that the import keeps failing."""
+    sent: Buffer | None = field(default=None, compare=False, repr=False)
+    """The messages with which this instance has installed the client."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -176,6 +179,8 @@ class Entry:
     """SAs that `state` no longer lists, and that must be deleted with the others."""
     lingering: tuple[tuple[SaId, IpAddress], ...] = ()
     """Inbound SAs that `state` no longer lists, and that the IKE daemon should delete, with their sources."""
+    sent: Buffer | None = field(default=None, repr=False)
+    """During a removal, the messages that have added all of the client's policies."""
 
     order: Order | None = None
     backlog: list[Effect] = field(default_factory=list)

@@ -122,7 +122,8 @@ async def _suspend(host: Host, group: Batch) -> None:
     """Stop traffic in both directions, and leave out the CHILD_SAs that have ended."""
     await host.blocks.add(group)
     await host.blocks.set_inbound(group, blocked=True)
-    sas = await host.calls.read(group)
+    # gossipsa's own only CHILD_SA cannot have been replaced.
+    sas = await host.calls.read(group.where(lambda e: _progress(e).restores or len(e.state.children) > 1))
     for entry in group:
         state, progress = entry.state, _progress(entry)
         children = [child for child in state.children if not is_replaced(state, child, sas)]

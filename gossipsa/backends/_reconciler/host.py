@@ -9,7 +9,7 @@ from typing import Any
 from gossipsa.backends._reconciler.blocks import Blocks
 from gossipsa.backends._reconciler.calls import Batch, Calls, known_keys
 from gossipsa.backends._reconciler.earlier_backends import completed
-from gossipsa.backends._reconciler.entry import Absent, Entry, Phase, Step
+from gossipsa.backends._reconciler.entry import Absent, Entry, KernelOnly, Phase, Step
 from gossipsa.backends._reconciler.leftovers import Leftovers
 from gossipsa.backends._reconciler.lingering import still_lingering
 from gossipsa.backends._reconciler.routes import Routes
@@ -128,6 +128,7 @@ class Host:
 
     def abandon(self, entry: Entry, phase: Phase) -> None:
         """Have a client removed from the host."""
+        entry.sent = entry.phase.hand_over.sent if isinstance(entry.phase, KernelOnly) else None
         entry.goal, entry.phase, entry.moves, entry.unusable = Absent(), phase, (), ()
         entry.retries.clear()
         self.served.leave(entry.client)

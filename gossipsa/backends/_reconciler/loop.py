@@ -126,7 +126,9 @@ class Loop:
     @property
     def is_taking_over(self) -> bool:
         """True while many clients are waiting for traffic or for the IKE daemon."""
-        return self._has_precedence or self._unsent > hand_over.BATCH_MAX
+        if self._has_precedence or self._unsent > hand_over.BATCH_MAX:
+            return True
+        return self._has_many and self.host.runtime.now_s() < self._arrived_s + _STALLED_S
 
     def waiting(self) -> int:
         """Return how much work is in progress or due now, roughly in clients."""
@@ -306,7 +308,7 @@ class Loop:
     def _is_awaited(self, running: list[Entry]) -> bool:
         """True if an impatient client waits for this round's activation, or for the next round."""
         askers = self._queues[Step.HAND_OVER, False].entries
-        return any(map(plan.is_impatient, (running[0], *islice(askers, 1))))
+        return any(map(plan.is_impatient, (*running, *islice(askers, 1))))
 
     def _begin_round(self) -> list[Entry]:
         self._round_began_s, size = self.host.runtime.now_s(), hand_over.BATCH_MAX

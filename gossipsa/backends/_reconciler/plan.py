@@ -91,7 +91,10 @@ def can_wait(entry: Entry, step: Step) -> bool:
 def is_impatient(entry: Entry) -> bool:
     """True if a client wants more than a liveness check. strongSwan gives up roaming after 27 s."""
     hand_over = entry.phase.hand_over if isinstance(entry.phase, KernelOnly | Passive) else None
-    return hand_over is not None and not all(is_empty(each.data) for each in hand_over.requests)
+    # The path probe of a roaming client is empty too, but comes from its new address.
+    return hand_over is not None and any(
+        each.source != entry.state.ike_sa.remote or not is_empty(each.data) for each in hand_over.requests
+    )
 
 
 def delays_answer(entry: Entry, step: Step | None) -> bool:

@@ -9,7 +9,7 @@ from functools import partial
 
 from gossipsa.backends._reconciler import adoption, repair
 from gossipsa.backends._reconciler.arming import Arming, ArmingEffect
-from gossipsa.backends._reconciler.entry import KernelOnly, Passive, Serving, Step, Suspended
+from gossipsa.backends._reconciler.entry import Entry, KernelOnly, Passive, Serving, Step, Suspended
 from gossipsa.backends._reconciler.lingering import still_lingering
 from gossipsa.backends._reconciler.loop import Loop
 from gossipsa.backends._reconciler.obstacles import Forecast
@@ -145,15 +145,7 @@ class Reconciler:
 
         The request is not authenticated here. A forged one only brings the hand-over forward.
         """
-        try:
-            header = decode_header(datagram.data)
-        except IkeMessageError:
-            return
-        entry = (
-            None
-            if header.is_response
-            else self._host.table.by_ike_sa.get(IkeSpis(header.spi_i, header.spi_r))
-        )
+        entry = self._asker(datagram)
         if entry is None or not isinstance(entry.phase, KernelOnly | Suspended | Passive):
             return
         if entry.phase.hand_over:
@@ -166,6 +158,27 @@ class Reconciler:
         if datagram not in requests and len(requests) < REQUESTS_MAX and size <= REQUEST_BYTES_MAX:
             requests.append(datagram)
             self._loop.replan(entry)
+
+    def is_kept(self, datagram: IkeDatagram) -> bool:
+        """True if a datagram only repeats a request that waits in a large takeover.
+
+        The core need not see it: it has committed the client, and sees the request again on its redelivery.
+        """
+        entry = self._asker(datagram) if self.is_taking_over else None
+        if entry is None or not isinstance(entry.goal, Serving):
+            return False
+        return isinstance(entry.phase, KernelOnly) and datagram in entry.phase.hand_over.requests
+
+    def _asker(self, datagram: IkeDatagram) -> Entry | None:
+        try:
+            header = decode_header(datagram.data)
+        except IkeMessageError:
+            return None
+        return (
+            None
+            if header.is_response
+            else self._host.table.by_ike_sa.get(IkeSpis(header.spi_i, header.spi_r))
+        )
 
     def suspect(self, ids: Iterable[SaId] | None) -> None:
         """Have the clients of these SAs inspected, because the kernel may have lost them. None means all."""

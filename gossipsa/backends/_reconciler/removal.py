@@ -45,6 +45,7 @@ async def clear(host: Host, batch: Batch) -> None:
     # An IKE daemon may have carried out an import after the cut-off, and then died.
     await host.withdraw(orphaned.where(lambda entry: entry.history.has_unconfirmed_import))
     await host.routes.delete(batch)
+    orphaned = await _delete_own_policies(host, orphaned)
     await calls.kernel(orphaned, kernel.delete_unused_policies, partial(_unshared_traffic, host), retry=True)
     await calls.kernel(orphaned, kernel.delete_ike_routes, partial(_unshared_traffic, host))
     for entry, error in asked.errors.items():
@@ -60,12 +61,27 @@ async def clear(host: Host, batch: Batch) -> None:
     batch.errors.update(unblocked.errors)
     _note_failures(host, batch, Step.CLEAR)
     for entry in entries:
-        entry.has_stale_routes = False
+        entry.has_stale_routes, entry.sent = False, None
         if entry.phase == CutOff(is_final=False):
             entry.phase = Unknown()
         elif entry not in batch.errors:
             entry.phase = Empty()
             host.scopes.forget(entry.state)
+
+
+async def _delete_own_policies(host: Host, batch: Batch) -> Batch:
+    """Delete the policies that only gossipsa has had. Return the clients that need a listing of all."""
+    if (delete := getattr(host.paths, "delete_policies", None)) is None:
+        return batch
+    known = Batch(
+        entry
+        for entry in batch
+        if entry.sent is not None and not entry.history.has_unconfirmed_import
+        if len(_unshared_traffic(host, entry)) == len(host.scopes.traffic(entry.state))
+    )
+    await host.calls.kernel(known, delete, lambda entry: [entry.sent])
+    done = set(known)
+    return batch.where(lambda entry: entry not in done)
 
 
 def _routes(entry: Entry) -> tuple[ClientRoute, ...]:

@@ -13,7 +13,7 @@ from gossipsa.backends._reconciler.entry import Entry, Step
 from gossipsa.backends._reconciler.host import Host
 from gossipsa.backends._reconciler.plan import REKEYS_MAX
 from gossipsa.backends._reconciler.requests import ask_each
-from gossipsa.backends.install.client_parts import Sas, children_in, outbound_id
+from gossipsa.backends.install.client_parts import Sas, children_in, outbound_id, sa_ids
 from gossipsa.core.model.effects import Report
 from gossipsa.errors import KernelError
 from gossipsa.ikev2.rekey_support import refuses_child_rekeys
@@ -21,6 +21,8 @@ from gossipsa.ipsec.security_association import ChildSa, ClientState
 
 GRACE_S = 0.3
 """The IKE daemon deletes SAs itself, and reports why within this time."""
+_POSTPONEMENTS_MAX = 7
+"""An inspection waits about half a minute for the core to follow the IKE daemon."""
 UNREPAIRED = (
     "a CHILD_SA has no usable SA in the kernel, and no rekey has replaced it; see charon's log, or end the "
     "session with `swanctl --terminate` so that the client reconnects"
@@ -37,7 +39,10 @@ async def inspect(host: Host, batch: Batch) -> None:
             if is_replaced(entry.state, child, sas):
                 host.ike.forget_child(entry.client, child)
     spis = {sa_id.spi for sa_id in sas}
-    if damaged := batch.where(lambda entry: set(_lost(entry.state, spis)) - set(entry.unusable)):
+    damaged = batch.where(lambda entry: set(_lost(entry.state, spis)) - set(entry.unusable))
+    # A busy core passes on the IKE daemon's report of a rekey or a new address late.
+    damaged.where(lambda entry: _is_outdated(host, entry)).fail_all("the IKE daemon has newer SAs")
+    if damaged:
         try:
             # The IKE daemon may have moved an SA to an address that it has not reported yet.
             spis = {sa_id.spi for sa_id in await host.calls.sas()}
@@ -98,6 +103,13 @@ def is_replaced(state: ClientState, child: ChildSa, sas: Sas) -> bool:
     return outbound_id(state, child) not in sas and any(
         successor in children_in(sas, state) for successor in _successors(state, child)
     )
+
+
+def _is_outdated(host: Host, entry: Entry) -> bool:
+    if entry.failures(Step.INSPECT) >= _POSTPONEMENTS_MAX:
+        return False
+    state = getattr(host.ike, "state_of", lambda _: None)(entry.client)
+    return state is not None and sa_ids(state) != sa_ids(entry.state)
 
 
 def _traffic(child: ChildSa) -> object:

@@ -47,6 +47,7 @@ from gossipsa.backends.strongswan._importing.import_plan import (
     remote_address_message,
 )
 from gossipsa.backends.strongswan._importing.importer import Importer
+from gossipsa.backends.strongswan._importing.listing import list_aside
 from gossipsa.backends.strongswan._importing.stand_ins import as_importable, stand_ins
 from gossipsa.backends.strongswan._importing.suitability import CharonMeans, check_client
 from gossipsa.backends.strongswan._pools.address_pools import AddressPools
@@ -328,7 +329,7 @@ class Charon:
         messages, undoing = [], []
         async with self._follower.changing:
             await self._requests.settle(each.client for each in requests)
-            self._follower.read_messages()
+            await self._follower.catch_up()
             for each in requests:
                 state = self._table.state(each.client)
                 answers.append(
@@ -456,7 +457,7 @@ class Charon:
             self._follower.start_reading()
             try:
                 session = self._follower.session
-                self._follower.read_messages()
+                await self._follower.catch_up()
                 before = self._table.ike_sas()
                 for spis in self._follower.deleted_unseen.intersection(
                     c.state.ike_sa.spis for c in clients if c.state.ike_sas
@@ -502,6 +503,9 @@ class Charon:
         await self._command_child("terminate", client, child, timeout="-1")
 
     async def _command_child(self, command: str, client: ClientId, child: ChildSa, **options: str) -> None:
+        if all(each.inbound_spi != child.inbound_spi for each in self._known(client).children):
+            # The client has rekeyed first. A search for the CHILD_SA would list all clients.
+            raise CharonRefusedError(f"charon has no CHILD_SA with inbound SPI {child.inbound_spi:08x}")
         await self._command_sa(
             command,
             self._known(client),
@@ -526,7 +530,7 @@ class Charon:
         if state.lacks_keys:
             self._follower.unknown_keys.ask_again(client)
             return
-        listed = (await session.listing.ike_sas(connection=state.ike_sa.connection)).get(state.ike_sa.spis)
+        listed = (await list_aside(self._settings, connection=state.ike_sa.connection)).get(state.ike_sa.spis)
         known = {child.inbound_spi for child in state.children}
         for child in listed.children if listed is not None else ():
             if child.inbound_spi not in known:
@@ -550,7 +554,11 @@ class Charon:
 
     def knows_all_clients(self) -> bool:
         """False while charon has listed clients that it has yet to report."""
-        return not self._follower.sweep.has_unknown
+        return not (self._follower.sweep.has_unknown or self._follower.unread.clients)
+
+    def state_of(self, client: ClientId) -> ClientState | None:
+        """Return what charon has last reported of a client. The core's record may be older."""
+        return self._table.state(client)
 
     def serves(self, client: ClientId) -> bool:
         """True if charon has the client, and answers its requests."""
@@ -629,7 +637,7 @@ class Charon:
             with suppress(CharonRefusedError):
                 await session.commands.request(command, {argument: number, **options})
                 return
-        await _ask_for_numbers(session, state.ike_sa.connection)
+        await _ask_for_numbers(session, state.ike_sa.connection, self._settings)
         number = number_in(session)
         if number is None:
             raise CharonRefusedError(f"charon has no {what}")
@@ -754,9 +762,9 @@ def _follow(each: ImportClient, take: Callable[[ClientId, ClientState], None]) -
     return None
 
 
-async def _ask_for_numbers(session: CharonSession, connection: str) -> None:
+async def _ask_for_numbers(session: CharonSession, connection: str, settings: CharonSettings) -> None:
     """Cache the unique IDs of a connection's SAs, so that the rekeys after a takeover share a listing."""
-    listed = await session.listing.ike_sas(connection=connection)
+    listed = await list_aside(settings, connection=connection)
     session.ike_sas = {sa.spis: sa.unique_id for sa in listed.values()}
     session.children = {child.inbound_spi: child.unique_id for sa in listed.values() for child in sa.children}
 

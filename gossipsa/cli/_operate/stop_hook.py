@@ -10,7 +10,7 @@ import msgspec
 from gossipsa.backends import services
 from gossipsa.cli._common.asking import CONFIG_FILE, admin_socket
 from gossipsa.daemon._admin.admin_client import DaemonUnreachableError, ask_daemon
-from gossipsa.daemon._features.stops.drain_progress import STOP_LIMIT_MAX_S, StopProgress
+from gossipsa.daemon._features.stops.drain_progress import OVERTIME_S, STOP_LIMIT_MAX_S, StopProgress
 from gossipsa.errors import GossipsaError
 from gossipsa.plain_text import plain, plural
 
@@ -26,7 +26,7 @@ def drain_for_stop(config: Path, *, as_json: bool) -> None:
         return
     socket = admin_socket(config)
     is_restarting = services.is_charon_restarting()
-    deadline_s = time.monotonic() + STOP_LIMIT_MAX_S + 1
+    deadline_s = time.monotonic() + STOP_LIMIT_MAX_S + OVERTIME_S + 3
     progress = StopProgress(done=False)
     while not progress.done:
         if time.monotonic() >= deadline_s:

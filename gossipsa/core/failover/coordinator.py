@@ -116,6 +116,8 @@ class Coordinator(FailoverComponent):
 
     def sleepers(self) -> dict[ClientId, State]:
         """Return the clients whose takeovers wait only for their packets or for another holder, by state."""
+        if self._advertised_addresses.is_in_one_place:
+            return {}
         found = {
             each.client: each.state for each in filter(self._sleepers.is_asleep, self._contexts.takeovers())
         }

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from enum import Enum, auto
+from typing import NamedTuple
 
 from gossipsa.core.model.inputs import Input
 
@@ -50,3 +51,11 @@ class IkeDaemon:
 
     def stopped(self, *, is_hung: bool = False) -> None:
         self.state = IkeDaemonState.HUNG if is_hung else IkeDaemonState.DOWN
+
+
+class Unreported(NamedTuple):
+    """The IKE daemon's new clients whose reports have not reached the core yet."""
+
+    clients: int = 0
+    since_s: float = 0.0
+    """How long reports have been waiting without interruption."""

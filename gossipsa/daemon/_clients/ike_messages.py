@@ -50,6 +50,7 @@ class IkeMessages:
         report: writes an event to the log.
         tell: passes an input to the core; may block.
         hear: is shown each IKE message that the core gets.
+        is_kept: True for the retransmission of a request that waits for its client's import.
     """
 
     def __init__(
@@ -61,8 +62,9 @@ class IkeMessages:
         report: Callable[[Report], None] = lambda _: None,
         tell: Callable[[Input], Awaitable[None]] | None = None,
         hear: Callable[[IkeDatagram], None] = lambda _: None,
+        is_kept: Callable[[IkeDatagram], bool] = lambda _: False,
     ) -> None:
-        self._hear = hear
+        self._hear, self._is_kept = hear, is_kept
         self._report = report
         self._tell = tell
         self._redirects: dict[ClientId, _Redirect] = {}
@@ -143,7 +145,7 @@ class IkeMessages:
             elif (datagram := peek_datagram(each.data)) is not None:
                 if datagram.is_from_client and self._admit_keepalive():
                     yield HeardOfTicket(source=each.source, destination=each.destination, datagram=datagram)
-            elif is_of_interest(each):
+            elif is_of_interest(each) and not self._is_kept(each):
                 self._hear(each)
                 yield IkeReceived(source=each.source, destination=each.destination, data=each.data)
 

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Awaitable, Callable, Mapping
+from collections.abc import Awaitable, Callable, Mapping, Sequence
 from contextlib import ExitStack
 from dataclasses import dataclass
 from typing import Any, NamedTuple
@@ -26,6 +26,7 @@ from gossipsa.daemon._clients.owned_clients import OwnedClients
 from gossipsa.daemon.config import Configuration
 from gossipsa.examination import Finding
 from gossipsa.identifiers import ClientId, GatewayName, IpAddress
+from gossipsa.ipsec.security_association import IkeSpis
 from gossipsa.status import GatewayStatus, Rehearsal
 
 EffectHandler = Callable[[Any], None]
@@ -56,6 +57,8 @@ class Daemon:
     is_moving_clients: Callable[[], bool]
     waiting_effects: Callable[[], int]
     """Returns how many changes of clients wait for the kernel or the IKE daemon."""
+    silence: Callable[[Sequence[IkeSpis], float], Awaitable[None]]
+    """Drops all messages of these IKE_SAs for so many seconds, or until the next call."""
     resources: ExitStack
     """Closed when the daemon stops."""
     findings: Callable[[], tuple[Finding, ...]] = tuple

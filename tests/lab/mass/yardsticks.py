@@ -1,8 +1,6 @@
-"""Measurements that need no gossipsa: charon's own time for an import, and a tunnel's throughput."""
+"""Measures charon's own time for an import, without gossipsa."""
 
-import socket
 import time
-from concurrent.futures import ThreadPoolExecutor
 from ipaddress import IPv4Address
 from pathlib import Path
 
@@ -20,8 +18,6 @@ from tests.lab import crowd, topology
 from tests.lab.gossipsa_node import ha_socket
 from tests.lab.mass.pair import Pair
 from tests.lab.namespaces import socket_in
-
-_TRANSFER_BYTES, _TRANSFERS = 8 << 20, 9
 
 
 def import_loop_s(pair: Pair, clients: int) -> float:
@@ -58,27 +54,3 @@ def import_loop_s(pair: Pair, clients: int) -> float:
     if (active := charon.established_children()) != clients:
         raise RuntimeError(f"the loop has imported {active} of {clients} clients")
     return took_s
-
-
-def throughput_bits(pair: Pair) -> float:
-    """The best of some TCP transfers through a real client's tunnel, whose link loses its delay."""
-    client = topology.CLIENT
-    for host, link in ((topology.ROUTER, topology.towards(client.name)), (client.name, client.wan)):
-        topology.in_namespace(host, ["tc", "qdisc", "delete", "dev", link, "root"])
-    server, source = (
-        (topology.SERVER_ADDRESS, 9),
-        (next(iter(pair.client_statuses().values())).virtual_address, 0),
-    )
-    sent, received, times_s = bytes(_TRANSFER_BYTES), bytearray(_TRANSFER_BYTES), []
-    with (
-        socket_in(topology.SERVER, lambda: socket.create_server(server)) as listener,
-        socket_in(client.name, lambda: socket.create_connection(server, 30, source)) as sender,
-        listener.accept()[0] as receiver,
-        ThreadPoolExecutor(1) as pool,
-    ):
-        for _ in range(_TRANSFERS):
-            began_s = time.monotonic()
-            pool.submit(sender.sendall, sent)
-            receiver.recv_into(received, 0, socket.MSG_WAITALL)
-            times_s.append(time.monotonic() - began_s)
-    return 8 * _TRANSFER_BYTES / min(times_s)

@@ -2,6 +2,8 @@
 
 import gc
 import os
+import re
+import signal
 import time
 from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
@@ -12,10 +14,12 @@ from typing import Any
 from tests.lab import topology
 from tests.lab.kernel_floor import floor_s
 from tests.lab.kernel_warnings import expect_earlier_release
+from tests.lab.mass.esp import paired_rates
 from tests.lab.mass.pair import REAL_CLIENTS, Pair
 from tests.lab.mass.population import Population
-from tests.lab.mass.yardsticks import import_loop_s, throughput_bits
+from tests.lab.mass.yardsticks import import_loop_s
 from tests.lab.scenarios.race import CLIENTS_VARIABLE
+from tests.lab.vrrp_pair import replace_in
 from tests.releases.earlier_release import FOURTH, ROOT
 
 Findings = dict[str, Any]
@@ -23,6 +27,10 @@ FAULTS = (
     "unanswered",
     "repeated",
     "false_failures",
+    "false_suspicions",
+    "not_drained",
+    "deleted_by_stop",
+    "false_safe",
     "real_lost",
     "not_rekeyed",
     "not_admitted",
@@ -47,12 +55,27 @@ def mass_reboot(results: Path) -> Findings:
     return _failover(results, _shut_down, has_address=True)
 
 
+def mass_hasty_reboot(results: Path) -> Findings:
+    """The same with a `drain_on_stop_ms` that is far too short."""
+    return _failover(results, _shut_down_hastily, has_address=True)
+
+
 def mass_floors(results: Path) -> Findings:
     """What the kernel and charon alone need for as many clients."""
     found = {"kernel_s": floor_s(_size())}
     with Pair(results, has_address=False) as pair:
         pair.start_gateways()
         return found | {"charon_s": import_loop_s(pair, _size())}
+
+
+def mass_esp(results: Path) -> Findings:
+    """One tunnel's throughput, with and without gossipsa."""
+    return {"rates": paired_rates(results, is_in_udp=False)}
+
+
+def mass_esp_in_udp(results: Path) -> Findings:
+    """The same with UDP encapsulation, whose packets pass the filter of gossipsa's raw socket."""
+    return {"rates": paired_rates(results, is_in_udp=True)}
 
 
 def mass_day(results: Path) -> Findings:
@@ -78,9 +101,8 @@ def _day(results: Path, release: Path | None) -> Findings:
             with chdir(release):
                 pair.start_daemons(reserves_leases=release is ROOT)
         pair.connect_clients()
-        found = {"throughput_bits": throughput_bits(pair)}
         with closing(Population(_size(), pair.address, all_follow=False)) as crowd:
-            return found | _connect(pair, crowd) | _stay(pair, crowd)
+            return _connect(pair, crowd) | _stay(pair, crowd)
 
 
 def _size() -> int:
@@ -97,6 +119,10 @@ def _failover(results: Path, fault: Callable[[Pair, Population], Findings], *, h
             for step in (_connect, _stay, lambda *both: _take_over(*both, fault), _call_roll):
                 print(figures := step(pair, crowd), flush=True)
                 found |= figures
+        down_ns = found.pop("down_ns")
+        for key, event in (("false_failures", "gateway-failed"), ("false_suspicions", "gateway-suspected")):
+            of_owner = [each for each in pair.nodes["b"].reports(event) if each.wall_ns < down_ns]
+            found[key] = pair.nodes["a"].count_logged(event) + len(of_owner)
     return found
 
 
@@ -115,13 +141,31 @@ def _connect(pair: Pair, crowd: Population) -> Findings:
     before, size = {name: pair.memory_bytes(name) for name in pair.nodes}, len(crowd.clients)
     # A collection would stop the clients for seconds.
     gc.disable()
+    began_ns = time.time_ns()
+    # A connection's cost runs until its copy is armed.
     with _costs(pair) as costs:
         crowd.connect(crowd.clients)
-    if pair.nodes:
-        crowd.wait(lambda: pair.ask("b")["armed"].get("a", 0) >= size + REAL_CLIENTS, "arming", interval_s=2)
-    return {
+        found = {"connected_s": (time.time_ns() - began_ns) / 1e9}
+        if pair.nodes:
+            found |= _ask_while_copies_lag(pair, size + REAL_CLIENTS)
+            crowd.wait(lambda: pair.ask("b")["armed"].get("a", 0) >= size + REAL_CLIENTS, "arming")
+    stalls = (it for node in pair.nodes.values() for it in node.reports("stalled") if it.wall_ns > began_ns)
+    return found | {
         "connecting": costs,
+        "stall_s": max((int(re.search(r"(\d+) ms", each.detail)[1]) for each in stalls), default=0) / 1e3,
         "bytes": {name: (pair.memory_bytes(name) - it) // size for name, it in before.items()},
+    }
+
+
+def _ask_while_copies_lag(pair: Pair, connected: int) -> Findings:
+    owner = pair.ask("a")
+    # The standby is asked later, so it can only have more.
+    lacking = connected - pair.ask("b")["roles"].get("replica", 0)
+    is_safe = ((owner.get("rehearsal") or {}).get("stop") or {}).get("safe", False)
+    return {
+        "uncopied": lacking,
+        "uncopied_in_status": owner["copies"].get("0", 0),
+        "false_safe": is_safe and lacking > 0,
     }
 
 
@@ -142,6 +186,7 @@ def _cut_power(pair: Pair, crowd: Population) -> Findings:
     after_s = time.time() + 0.2
     crowd.wait(lambda: all(crowd.first_reply_s(each, after_s) for each in crowd.sample), "traffic")
     return {
+        "down_ns": cut_ns,
         "detected_s": pair.detection_s("a", cut_ns),
         "sampled_s": max(crowd.first_reply_s(each, after_s) for each in crowd.sample) - cut_ns / 1e9,
     }
@@ -150,9 +195,24 @@ def _cut_power(pair: Pair, crowd: Population) -> Findings:
 def _shut_down(pair: Pair, crowd: Population) -> Findings:
     began_s = time.time()
     crowd.wait(lambda: pair.ask("a", "drain-for-stop")["done"], "the drain")
-    drained_s = time.time() - began_s
+    drained_s, outcome, down_ns = time.time() - began_s, pair.ask("a", "drain-for-stop"), time.time_ns()
     pair.stop_gateway("a")
-    return {"drained_s": drained_s}
+    return {
+        "drained_s": drained_s,
+        "down_ns": down_ns,
+        "not_drained": outcome["clients"] + len(outcome["addresses"]),
+        "drain_detail": outcome["detail"],
+        "deleted_by_stop": pair.gateways["a"].log.read_text().count("sending DELETE for IKE_SA roadwarriors"),
+        "stop_incomplete": pair.nodes["a"].count_logged("stop-incomplete"),
+    }
+
+
+def _shut_down_hastily(pair: Pair, crowd: Population) -> Findings:
+    node = pair.nodes["a"]
+    replace_in(node.configuration, {"[gateway]": "[gateway]\ndrain_on_stop_ms = 3000"})
+    os.kill(node.pid, signal.SIGHUP)
+    time.sleep(1)
+    return _shut_down(pair, crowd)
 
 
 def _take_over(pair: Pair, crowd: Population, fault: Callable[[Pair, Population], Findings]) -> Findings:
@@ -211,5 +271,4 @@ def _call_roll(pair: Pair, crowd: Population) -> Findings:
         "unanswered": crowd.roll_call(),
         "repeated": sum(each.repeated_numbers for each in crowd.clients),
         "rekeys": sum(each.rekeys for each in crowd.clients),
-        "false_failures": pair.nodes["a"].count_logged("gateway-failed"),
     }

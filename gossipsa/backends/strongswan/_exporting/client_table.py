@@ -182,8 +182,8 @@ class ClientTable:
         return frozenset(self._by_spis)
 
     def remote_addresses(self, *, without: Collection[ClientId]) -> Iterator[IpAddress]:
-        """Yield the remote address of every client that is not in `without`."""
-        for client in self._clients.values():
+        """Yield the remote address of every client that is not in `without`, the newest first."""
+        for client in reversed(self._clients.values()):
             if client.id not in without:
                 yield client.sas[client.current].remote.address
 

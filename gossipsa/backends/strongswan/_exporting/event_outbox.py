@@ -23,6 +23,11 @@ class EventOutbox:
         self._numbers = count()
         self._wake = trio.Event()
 
+    @property
+    def is_behind(self) -> bool:
+        """True if events are waiting for room in the channel."""
+        return bool(self._pending)
+
     def put(self, event: IkeDaemonEvent) -> None:
         """Append an event, dropping any queued event of the same client."""
         key: ClientId | int | type[CapabilitiesChanged]

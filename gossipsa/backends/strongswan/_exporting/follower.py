@@ -32,6 +32,7 @@ from gossipsa.backends.strongswan._exporting.open_requests import OpenRequests
 from gossipsa.backends.strongswan._exporting.resync import Resync
 from gossipsa.backends.strongswan._exporting.sweep import Sweep
 from gossipsa.backends.strongswan._exporting.unknown_keys import UnknownKeys
+from gossipsa.backends.strongswan._exporting.unread import UnreadClients
 from gossipsa.backends.strongswan._files.configuration_file import read_settings
 from gossipsa.backends.strongswan._ha.ha_attributes import (
     Attribute,
@@ -49,7 +50,7 @@ from gossipsa.backends.strongswan._ha.ha_codec import (
 )
 from gossipsa.backends.strongswan._ha.ha_peer import HaPeer
 from gossipsa.backends.strongswan._ha.ha_sender import HaSender
-from gossipsa.backends.strongswan._ha.ha_socket import BATCH_DATAGRAMS_MAX, HaSocket
+from gossipsa.backends.strongswan._ha.ha_socket import HaSocket
 from gossipsa.backends.strongswan._ha.lease_messages import is_placeholder
 from gossipsa.backends.strongswan._ha.receive_queue import ReceiveQueue
 from gossipsa.backends.strongswan._ha.sa_translation import spis_of, uncarried_child
@@ -87,7 +88,7 @@ CLIENTS_A_TURN = 512
 
 _RECONNECT_S = 0.05
 _EXPIRE_S = 0.25
-_LISTED_A_TURN = 64
+_READ_A_TURN = _LISTED_A_TURN = 64
 _MESSAGE_IDS = (MessageType.IKE_MID_INITIATOR, MessageType.IKE_MID_RESPONDER)
 _REKEYS_SINCE = (5, 5, 2)
 """The first strongSwan release with the VICI command `rekey`."""
@@ -212,6 +213,7 @@ class CharonFollower:
         self.passive: set[ClientId] = set()
         self.moved_in_flip: dict[ClientId, bool] = {}
         self.unknown_keys = UnknownKeys(table)
+        self.unread = UnreadClients(self)
         self.resync = Resync(self)
         self.sweep = Sweep(self, settings)
         self.requests = OpenRequests(self, settings)
@@ -229,6 +231,7 @@ class CharonFollower:
             nursery.start_soon(self._expire)
             nursery.start_soon(self.ikev1.run)
             nursery.start_soon(self.sweep.run)
+            nursery.start_soon(self.unread.run)
             nursery.start_soon(self.requests.run)
             nursery.start_soon(self._watch_configuration)
             nursery.start_soon(self._watch_pulse)
@@ -252,8 +255,13 @@ class CharonFollower:
 
     def read_messages(self) -> None:
         """Process all HA messages that are waiting in the socket."""
-        while self._read_batch() == BATCH_DATAGRAMS_MAX:
+        while self._read_batch() == _READ_A_TURN:
             pass
+
+    async def catch_up(self) -> None:
+        """Like `read_messages`, but lets the daemon answer the mesh's probes if there is a backlog."""
+        while self._read_batch() == _READ_A_TURN:
+            await trio.lowlevel.checkpoint()
 
     def take(self, message: HaMessage) -> None:
         """Apply an HA message to the table, as if charon had sent it."""
@@ -281,7 +289,7 @@ class CharonFollower:
 
     async def take_listing(self, listed: Mapping[IkeSpis, ListedIkeSa], *, revision: int) -> None:
         """Correct the clients that are unchanged since the listing began, at this revision of the table."""
-        self.read_messages()
+        await self.catch_up()
         async for some in in_turns(tuple(listed.values()), _LISTED_A_TURN):
             for sa in some:
                 self.ikev1.notice(sa)
@@ -359,18 +367,19 @@ class CharonFollower:
             # Messages from a newly started charon can be decoded only once its release is known.
             await self._has_session.wait()
             await self._socket.wait_readable()
-            self._read_batch()
-            await trio.lowlevel.checkpoint()
+            await self.catch_up()
 
     def _read_batch(self) -> int:
         session = self._session
         if session is None:
             return 0
-        batch = self._socket.receive_batch()
+        batch = self._socket.receive_batch(_READ_A_TURN)
+        self.unread.note_reading(is_complete=len(batch) < _READ_A_TURN)
         if batch and (refusal := self.peer.refusal()):
             self.counters["ha_untrusted"] += len(batch)
             self._warn_sparingly(f"HA messages are discarded: {refusal}", times=len(batch))
             return len(batch)
+        now_ns = _now_ns()
         for data in batch:
             try:
                 wire_format = format_of(data, session.readable_formats)
@@ -384,20 +393,20 @@ class CharonFollower:
                 self._note_segments(message)
                 session.has_named_segments = True
             if not is_placeholder(spis_of(message)):
-                self._take_reported(message)
-        self._is_catching_up &= len(batch) == BATCH_DATAGRAMS_MAX
+                self._take_reported(message, now_ns)
+        self._is_catching_up &= len(batch) == _READ_A_TURN
         if self._socket.overflow_count != self._overflow_seen:
             self._overflow_seen = self._socket.overflow_count
             logger.warning("HA messages from charon were lost, because gossipsa's receive buffer was full")
             self.want_resync()
         return len(batch)
 
-    def _take_reported(self, message: HaMessage) -> None:
+    def _take_reported(self, message: HaMessage, now_ns: int) -> None:
         if self._is_catching_up and message.type is MessageType.IKE_DELETE and (spis := spis_of(message)):
             self.deleted_unseen.add(spis)
         is_update = message.type is MessageType.IKE_UPDATE
         replaced = self.table.unknown_predecessor(spis_of(message)) if is_update else None
-        events = self.table.handle(message, now_ns=_now_ns())
+        events = self.table.handle(message, now_ns=now_ns)
         if replaced is not None and events and self.forget_successor(events[0].client, replaced):
             return
         self._emit(events)
@@ -507,7 +516,7 @@ class CharonFollower:
         sas = list((await listing.ike_sas(connection=UNNAMED)).values())
         if len(sas) < count:
             sas += await attempts(session.commands, session.connections or {})
-        self.read_messages()
+        await self.catch_up()
         begun = (sa.remote.address for sa in sas if sa.remote is not None)
         return (*begun, *self.table.half_open_addresses())
 
@@ -519,6 +528,7 @@ class CharonFollower:
             except IkeDaemonError as error:
                 if self._session is not None:
                     silence = self._session.silence
+                    await self.catch_up()
                     self._stopped(silence or error, is_hung=silence is not None)
                 elif str(error) != complaint:
                     complaint = str(error)
@@ -541,7 +551,7 @@ class CharonFollower:
                     )
             await self._started(commands, events)
             while True:
-                self._take_vici(*await events.next_event())
+                await self._take_vici(*await events.next_event())
         finally:
             events.close()
             commands.close()
@@ -610,14 +620,14 @@ class CharonFollower:
         self._from_dead_charon = self.table.clients()
         self.outbox.put(IkeDaemonStopped(is_hung=is_hung))
 
-    def _take_vici(self, name: str, message: ViciMessage) -> None:
+    async def _take_vici(self, name: str, message: ViciMessage) -> None:
         local, remote = endpoint(message, "local"), endpoint(message, "remote")
         for sa in ike_sas_in(message):
             self.ikev1.notice(sa)
             if name == "ike-update" and local is not None and remote is not None:
                 # The HA messages that announce this IKE_SA may still be in the socket.
                 if self._may_read.is_set():
-                    self.read_messages()
+                    await self.catch_up()
                 # The section has the old addresses, but the new NAT conditions.
                 self._emit(self.table.endpoints_changed(sa.spis, local=local, remote=remote, nat=sa.nat))
                 signs = (sa.state == PASSIVE, self._is_borrowed(sa.remote))
@@ -627,7 +637,7 @@ class CharonFollower:
                 # This event is the only notification that a passive IKE_SA was deleted. The HA message
                 # about a DELETE must be read first.
                 if self._may_read.is_set():
-                    self.read_messages()
+                    await self.catch_up()
                 self.ike_sa_lost(sa.spis)
             elif name == "ike-updown":
                 if (
@@ -635,18 +645,18 @@ class CharonFollower:
                     or sa.has_interface_id
                     or (sa.reauth_in_s and self._may_read.is_set())
                 ):
-                    self.read_messages()
+                    await self.catch_up()
                 if sa.has_interface_id:
                     self._emit(self.table.cannot_be_carried(sa.spis, CONNECTION_IF_ID))
                 self._take_particulars(sa)
             elif name == "child-updown":
-                self._take_per_cpu(sa, is_up=text(message, "up") == "yes")
+                await self._take_per_cpu(sa, is_up=text(message, "up") == "yes")
 
-    def _take_per_cpu(self, sa: ListedIkeSa, *, is_up: bool) -> None:
+    async def _take_per_cpu(self, sa: ListedIkeSa, *, is_up: bool) -> None:
         """Track per-CPU CHILD_SAs, which HA messages do not report and which cannot fail over."""
         for child in sa.children:
             if child.is_per_cpu and is_up:
-                self.read_messages()
+                await self.catch_up()
                 part = uncarried_child(child.name, child.inbound_spi, "is a per-CPU SA")
                 self._emit(self.table.cannot_be_carried(sa.spis, part))
             elif child.is_per_cpu:

@@ -105,7 +105,7 @@ class OpenRequests:
             and self._follower.is_up
             and (held := list(filter(self._table.ike_sa_of, clients)))
         ):
-            self._follower.read_messages()
+            await self._follower.catch_up()
             with trio.move_on_after(_SETTLE_S):
                 await self._list(held, may_list_all=self._table.client_count <= _FEW_CLIENTS)
 
@@ -149,7 +149,7 @@ class OpenRequests:
     async def _take(
         self, client: ClientId, request: _Request, sa: ListedIkeSa | None, commands: ViciCommands
     ) -> None:
-        self._follower.read_messages()
+        await self._follower.catch_up()
         if self._open.get(client) is not request:
             return
         if sa is None or sa.spis != self._table.ike_sa_of(client) or not (sa.is_asking or sa.is_deleting):

@@ -95,7 +95,7 @@ class Resync:
             with trio.CancelScope(shield=True):
                 await follower.sender.send_until_read(encode_in_each(messages, session.wire_formats))
             self.due.discard(segment)
-            follower.read_messages()
+            await follower.catch_up()
         finally:
             self.is_repeating = False
 

@@ -10,7 +10,6 @@ from __future__ import annotations
 import logging
 import math
 from collections.abc import Mapping
-from contextlib import closing
 from typing import TYPE_CHECKING
 
 import trio
@@ -19,9 +18,8 @@ from msgspec.structs import replace
 from gossipsa.backends.batches import in_turns
 from gossipsa.backends.kernel.backend import KernelSa, SaId
 from gossipsa.backends.strongswan._exporting.comparison import OTHER_PATH, on_other_path
-from gossipsa.backends.strongswan._importing.listing import CharonListing
+from gossipsa.backends.strongswan._importing.listing import list_aside
 from gossipsa.backends.strongswan._vici.sa_listing import ESTABLISHED, ListedIkeSa
-from gossipsa.backends.strongswan._vici.vici import ViciCommands
 from gossipsa.backends.strongswan.settings import CharonSettings
 from gossipsa.errors import IkeDaemonError
 from gossipsa.ipsec.security_association import IkeSpis, Uncarried
@@ -67,8 +65,8 @@ class Sweep:
         follower = self._follower
         while True:
             await trio.sleep(_TICK_S)
-            if follower.changing.locked() and math.isfinite(self._due_s):
-                # A routine listing waits for the end of a takeover.
+            if (follower.changing.locked() or follower.unread.is_behind) and math.isfinite(self._due_s):
+                # A routine listing waits for the end of a takeover, or of a burst of connections.
                 self._due_s = max(self._due_s, trio.current_time() + _AFTER_IMPORTS_S)
             try:
                 if follower.is_up and trio.current_time() >= max(self._due_s, self._earliest_s):
@@ -103,7 +101,7 @@ class Sweep:
     async def _sweep(self, session: CharonSession) -> None:
         follower, table = self._follower, self._table
         async with follower.changing:
-            follower.read_messages()
+            await follower.catch_up()
             revision, known = table.revision, table.ike_sas()
         listed = await self._list()
         async with follower.changing:
@@ -129,8 +127,7 @@ class Sweep:
         """List without the lock, and on a connection of its own, so that no takeover queues behind it."""
         settings, began_s = self._settings, trio.current_time()
         self._due_s = self._earliest_s = began_s + ROUTINE_S
-        with closing(ViciCommands(settings.vici_path, timeout_ns=settings.command_timeout_ns)) as commands:
-            listed = await CharonListing(commands, listing_sas_max=0).ike_sas()
+        listed = await list_aside(settings)
         now_s = trio.current_time()
         # A stall of the host says nothing about the cost of a listing.
         took_s = min(now_s - began_s, len(listed) / 1_000)

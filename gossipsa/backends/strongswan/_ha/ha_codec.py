@@ -96,8 +96,10 @@ class HaMessage:
 
     def value(self, attribute: Attribute, kind: builtins.type[_T]) -> _T | None:
         """Return the last value of an attribute, as charon's own reader does, or None."""
-        values = self.values(attribute, kind)
-        return values[-1] if values else None
+        for name, value in reversed(self.attributes):
+            if name is attribute and isinstance(value, kind):
+                return value
+        return None
 
     def number(self, attribute: Attribute) -> int | None:
         """Return the last value of a numeric attribute, or None."""

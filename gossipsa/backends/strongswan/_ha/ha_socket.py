@@ -65,10 +65,10 @@ class HaSocket:
     async def wait_readable(self) -> None:
         await trio.lowlevel.wait_readable(self._socket)
 
-    def receive_batch(self) -> list[bytes]:
-        """Return up to BATCH_DATAGRAMS_MAX queued datagrams, in order, without blocking."""
+    def receive_batch(self, at_most: int = BATCH_DATAGRAMS_MAX) -> list[bytes]:
+        """Return up to `at_most` queued datagrams, in order, without blocking."""
         batch: list[bytes] = []
-        while len(batch) < BATCH_DATAGRAMS_MAX:
+        while len(batch) < at_most:
             try:
                 # O_NONBLOCK is shared with the supervisor, which may clear it.
                 data, ancillary, _, source = self._socket.recvmsg(

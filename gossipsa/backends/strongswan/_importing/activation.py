@@ -43,8 +43,8 @@ logger = logging.getLogger(__name__)
 
 _FLIPS_MAX = 3
 _BLIND_REPEATS = 2
-_SAMPLE = 256
-"""Clients sampled to find a quiet segment, for each one that is activated."""
+_SAMPLE = 512
+"""Clients sampled to find a quiet segment."""
 SET_UPS_WAIT_S = 1.0
 """How long to wait for a segment without half-open IKE_SAs. With 16 segments there is nearly always one."""
 SET_UPS_POLL_S = 0.005
@@ -98,7 +98,7 @@ class Activator:
         sas = [each.sa for each in activations if each.is_passive]
         if not sas:
             return {}
-        clients = tuple(islice(other_clients, _SAMPLE * len(sas)))
+        clients = tuple(islice(other_clients, _SAMPLE))
         for _ in range(_FLIPS_MAX):
             await self._flip_only(
                 sas,

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from contextlib import closing
+
 from gossipsa.backends.strongswan._ha.lease_messages import CONNECTION
 from gossipsa.backends.strongswan._importing.stand_ins import PREFIX
 from gossipsa.backends.strongswan._vici.sa_listing import (
@@ -14,6 +16,7 @@ from gossipsa.backends.strongswan._vici.sa_listing import (
 from gossipsa.backends.strongswan._vici.vici import ViciCommands, message_of
 from gossipsa.backends.strongswan._vici.vici_codec import subsections, text
 from gossipsa.backends.strongswan.errors import CharonRefusedError
+from gossipsa.backends.strongswan.settings import CharonSettings
 from gossipsa.ipsec.security_association import IkeSpis
 
 # A unique ID that matches no IKE_SA: charon counts up from 1 and never reaches it.
@@ -67,6 +70,12 @@ class CharonListing:
         count = text(stats.get("ikesas", {}), "half-open")
         return int(count) if count.isdecimal() else 0
 
+    async def established_count(self) -> int:
+        """Count the IKE_SAs that are not half-open."""
+        counts = subsections(await self._commands.request("stats")).get("ikesas", {})
+        total, half_open = text(counts, "total"), text(counts, "half-open")
+        return int(total) - int(half_open) if total.isdecimal() and half_open.isdecimal() else 0
+
     async def started_at(self) -> str:
         """Return charon's start time as it reports it, with a resolution of one second."""
         stats = subsections(await self._commands.request("stats"))
@@ -107,3 +116,11 @@ class CharonListing:
             for name, connection in listed.items()
             if not name.startswith((PREFIX, CONNECTION))
         }
+
+
+async def list_aside(
+    settings: CharonSettings, *, connection: str | None = None
+) -> dict[IkeSpis, ListedIkeSa]:
+    """Like `CharonListing.ike_sas`, on a VICI connection of its own, so that no import queues behind it."""
+    with closing(ViciCommands(settings.vici_path, timeout_ns=settings.command_timeout_ns)) as commands:
+        return await CharonListing(commands, listing_sas_max=0).ike_sas(connection=connection)

@@ -24,7 +24,8 @@ from gossipsa.backends.strongswan._vici.vici_codec import (
 )
 from gossipsa.backends.strongswan.errors import CharonRefusedError, CharonUnavailableError
 
-_RECEIVE_BYTES = 64 * 1024
+_RECEIVE_BYTES = 16 * 1024
+"""About a dozen IKE_SAs, which are decoded without yielding to other tasks."""
 _ANOTHER_USER = (
     "; if charon runs as a user other than root (charon.user), add charon's group to SupplementaryGroups= "
     "with `systemctl edit gossipsa`"

@@ -28,6 +28,7 @@ from gossipsa.core.failover._state.attempt import Exposure, TakeoverAttempt
 from gossipsa.core.failover._state.client_context import ClientContext
 from gossipsa.core.failover._state.contact import may_contact_clients_of
 from gossipsa.core.failover._state.part import FailoverComponent, FailoverDependencies
+from gossipsa.core.failover._state.redirect import is_initiated_here
 from gossipsa.core.failover._state.states import Event, State
 from gossipsa.core.failover._takeover.pinholes import NatPinholes
 from gossipsa.core.failover._takeover.presuming import Presuming
@@ -93,6 +94,7 @@ class _Group(msgspec.Struct, eq=False):
     unreleased: set[ClientId]
     """Contacting these would start a conflict with their owner, so that waits until `releasing_ns`."""
     releasing_ns: int
+    is_large: bool
     forwarded: list[ClientId] = []
     """Clients with traffic that are not yet reported."""
     held_back: dict[ClientId, None] = {}
@@ -245,6 +247,7 @@ class GroupTakeovers(FailoverComponent):
             waiting=_Waiting(list(clients.values()), now_ns + _PATIENCE_NS),
             unreleased=set(clients if cause is Cause.PASSED else ()),
             releasing_ns=now_ns + _RELEASING_NS,
+            is_large=len(clients) + len(self._group_of) > _LARGE,
         )
         self._now_ns = now_ns
         self._groups.append(group)
@@ -491,10 +494,10 @@ class GroupTakeovers(FailoverComponent):
         """True if a client is to be detached now. One with traffic yields to the imports."""
         if (client := next(iter(self._to_detach), None)) is None or self._asking:
             return False
-        return (
-            not self._ike_daemon.is_importing
-            or self._group_of[client].clients[client].stage is not Stage.FORWARDED
-        )
+        if self._group_of[client].clients[client].stage is not Stage.FORWARDED:
+            return True
+        # A client costs nothing while it waits in its group.
+        return not self._ike_daemon.is_importing and self._contexts.counts[State.READY] < _LARGE
 
     def _detach_some(self) -> None:
         for group in self._groups:
@@ -532,6 +535,7 @@ class GroupTakeovers(FailoverComponent):
         attempt.epoch = attempt.promised = group.claim.epoch
         attempt.with_address, attempt.ranges = group.address, armed.ranges
         attempt.released = group.cause is not Cause.DIED and client not in group.unreleased
+        attempt.is_in_crowd = stage in _SENT and _is_in_crowd(armed, group)
         group.unreleased.discard(client)
         if stage >= Stage.CALLED and armed.exchange is not None:
             attempt.redirect, attempt.exposure = armed.exchange[0], Exposure.REDIRECT
@@ -583,3 +587,11 @@ class GroupTakeovers(FailoverComponent):
             self._takeovers.await_turn(context, now_ns)
             for name in group.claim.asked:
                 self._notices.end_claim(name, context.client, attempt.ended_claim)
+
+
+def _is_in_crowd(armed: Armed, group: _Group) -> bool:
+    """True if a client with traffic is contacted only after its import (confirmations.py)."""
+    if group.needs_answer or not group.is_large:
+        return False
+    # A gateway replaces a tunnel that it has initiated, unless the peer confirms it soon.
+    return not is_initiated_here(armed.state.ike_sa)

@@ -108,6 +108,9 @@ class MessageIdSync(FailoverComponent):
             case.watch_message_ids().ignored = header.message_id
             if not self._deadlines.has(Due.IGNORED, case):
                 self._deadlines.set(Due.IGNORED, case, now_ns + _REPORT_DELAY_NS)
+        if case.is_put_off:
+            # The client has had no request that it could have ignored.
+            return
         if case.window and not case.window.is_in_sync and is_recent_request(header, data, case.ike_sa):
             self._repair.leap(case, now_ns=now_ns)
 

@@ -71,6 +71,7 @@ class UsedMessageIds(FailoverComponent):
             # The client is presumed, so its former owner's estimate remains.
             ids.position, ids.is_certain = first.message_id, False
         ids.passed, ids.redirect = ids.reported, redirect
+        ids.is_put_off = case.in_takeover is not None and case.attempt.is_in_crowd
         self.begin_again(case, now_ns=now_ns)
 
     def confirm(self, case: ClientContext, *, now_ns: int) -> None:
@@ -79,6 +80,13 @@ class UsedMessageIds(FailoverComponent):
         if ids.is_in_sync:
             ids.want(ids.position + (1 if ids.is_certain else _NEAR))
             self.begin_again(case, now_ns=now_ns)
+        elif ids.is_put_off:
+            self.resume(case, now_ns=now_ns)
+
+    def resume(self, case: ClientContext, *, now_ns: int) -> None:
+        """Start a repair that was put off."""
+        case.watch_message_ids().is_put_off = False
+        self.begin_again(case, now_ns=now_ns)
 
     def suspend(self, case: ClientContext, *, now_ns: int) -> None:
         """Abort the IKE daemon's request before it times out. The end of the repair repeats the rekeys."""
@@ -225,9 +233,13 @@ class UsedMessageIds(FailoverComponent):
     # The repair
 
     def review(self, case: ClientContext, *, now_ns: int) -> bool:
-        """Start or end the repair after a change. Returns True while the client is out of sync."""
+        """Start or end the repair after a change. Returns True while it runs."""
         ids = case.window
         self._replicate(case)
+        if ids is not None and ids.is_put_off:
+            if _can_wait(case, ids):
+                return False
+            ids.is_put_off = False
         if ids is not None and not ids.is_in_sync:
             if not self._deadlines.has(Due.UNTAKEN, case):
                 ids.since_ns, ids.rounds = now_ns, 0
@@ -250,7 +262,7 @@ class UsedMessageIds(FailoverComponent):
     def send(self, case: ClientContext, now_ns: int) -> None:
         """Run one round, and schedule the next. A silent client is retried unless it is presumed."""
         ids = case.window
-        if ids is None or ids.is_in_sync:
+        if ids is None or ids.is_in_sync or ids.is_put_off:
             return
         if not may_contact(case, self._isolation, now_ns=now_ns):
             ids.since_ns = now_ns
@@ -362,6 +374,18 @@ class UsedMessageIds(FailoverComponent):
         if ids is not None and (ids.has_gap or (ids.redirect and not ids.is_certain and not ids.is_in_sync)):
             first = SentRequest(spis=ids.spis, message_id=ids.position)
         self._replicator.note_untaken(context.client, first)
+
+
+def _can_wait(context: ClientContext, ids: MessageIds) -> bool:
+    """True if nothing depends on the answer of a client that has not been contacted yet."""
+    if context.is_asked:
+        # The client ignores the IKE daemon's request until the gap is filled.
+        return False
+    if ids.is_reclaim or ids.wanted > ids.passed:
+        # A reclaim, a switchover or an urgent rekey is waiting for the repair.
+        return False
+    # A client that has rekeyed by itself is no longer presumed, so nothing would ask it later.
+    return context.owned.is_presumed
 
 
 def _candidates(ids: MessageIds) -> list[int]:

@@ -8,6 +8,7 @@ The modules:
     connections            one peer has several connections, or has reconnected
     stale_copies           corrects a presumed owner whose copy is outdated
     quiet_clients          confirms a client that wakes up, and suspends the rekey of one that sleeps
+    confirmations          contacts the clients of a large group after their imports
     custody                keeps a record replicated while its client has no owner
     relays                 finds a client that roamed while it had no owner
     ended_sessions         keeps an ended session from returning

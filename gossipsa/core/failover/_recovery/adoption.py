@@ -507,7 +507,17 @@ class Adoption(FailoverComponent):
                 self._outbox.send(name, AnnounceOwnership(ownerships=told))
         for name, versions in released.items():
             for part in in_parts(versions) if name in self._keyring else ():
-                self._outbox.send(name, ReleaseRecords(versions=part))
+                self._send_release(name, part)
+
+    def _send_release(self, name: GatewayName, versions: tuple[RecordVersion, ...]) -> None:
+        """Extend this run's last message if possible, so that an address's clients leave in batches."""
+        messages = self._outbox.messages
+        at = next((at for at in reversed(range(len(messages))) if messages[at][0] == name), None)
+        if at is not None and isinstance(last := messages[at][1], ReleaseRecords):
+            del messages[at]
+            versions = last.versions + versions
+        for part in in_parts(versions):
+            self._outbox.send(name, ReleaseRecords(versions=part))
 
     def _holders(self, record: ClientRecord) -> tuple[GatewayName, ...]:
         """The gateways that returned the record, and the replicas that the record lists."""

@@ -103,6 +103,8 @@ class TakeoverAttempt:
     """The instances that were given the copy (_custody.py), and when each is sent it again."""
     may_have_ended: bool = False
     """True if the client left the local IKE daemon while gossipsa was not running. It has to answer."""
+    is_in_crowd: bool = False
+    """True if the client may be presumed without being contacted first (confirmations.py)."""
 
     @property
     def claiming(self) -> Claiming:

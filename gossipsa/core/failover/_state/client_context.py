@@ -281,6 +281,8 @@ class MessageIds(msgspec.Struct, gc=False):
     """True if this repair has aborted a request of the IKE daemon."""
     declined_ns: int | None = None
     """Since when the driver has declined to skip, because the IKE daemon is rekeying the IKE_SA."""
+    is_put_off: bool = False
+    """True until the client's turn (confirmations.py), or until its answer is needed."""
 
     @property
     def end(self) -> int:
@@ -389,6 +391,12 @@ class ClientContext(msgspec.Struct, eq=False, gc=False):
         """True if the IKE daemon is known to be waiting for a response from the client."""
         window = self.window
         return window is not None and self.ike_sa.message_id_initiator > max(window.position, window.passed)
+
+    @property
+    def is_put_off(self) -> bool:
+        """True for a presumed client that has not been contacted yet."""
+        window = self.window
+        return window is not None and window.is_put_off
 
     @property
     def is_asleep(self) -> bool:

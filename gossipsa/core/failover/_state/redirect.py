@@ -58,7 +58,7 @@ from gossipsa.ikev2.notify import (
 )
 from gossipsa.ikev2.registry import ExchangeType, NotifyType, describe
 from gossipsa.ikev2.sa_keys import ike_keys_of
-from gossipsa.ipsec.security_association import ClientState, IkeSpis, is_of_mobile_node
+from gossipsa.ipsec.security_association import ClientState, IkeSa, IkeSpis, is_of_mobile_node
 
 COOKIE_BYTES = 16
 _AHEAD_MAX = 16
@@ -79,6 +79,11 @@ _FATAL_ERRORS = frozenset(
     }
 )
 """After these, the client may no longer have the IKE_SA (RFC 7296 section 2.21)."""
+
+
+def is_initiated_here(ike_sa: IkeSa) -> bool:
+    """True if a gateway, and not its peer, has initiated the connection."""
+    return bool(ike_sa.conditions & _ORIGINAL_INITIATOR)
 
 
 def local_endpoint(remote: Endpoint, address: IpAddress, *, ike_port: int) -> Endpoint:
@@ -185,7 +190,7 @@ class Redirect:
         may_have_left = may_have_left or (again is not None and again.local != local)
         self._updates = (
             not self._keeps_address
-            or bool(ike_sa.conditions & _ORIGINAL_INITIATOR)
+            or is_initiated_here(ike_sa)
             or (may_have_left and not is_encapsulated(ike_sa))
         )
         self._paths = paths

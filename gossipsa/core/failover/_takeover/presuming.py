@@ -43,7 +43,8 @@ class Presuming(FailoverComponent):
         if address is None or record is None or redirect is None or attempt.is_brought or attempt.consented:
             return False
         since_ns, is_asked = attempt.redirecting.held_ns, redirect.end_message_id or redirect.has_path
-        if since_ns is None or now_ns - since_ns < (_UNANSWERED_NS if is_asked else _UNHEARD_NS):
+        wait_ns = 0 if attempt.is_in_crowd else _UNANSWERED_NS if is_asked else _UNHEARD_NS
+        if since_ns is None or now_ns - since_ns < wait_ns:
             return False
         if attempt.released:
             is_allowed = self._advertised_addresses.may_serve_released(address)

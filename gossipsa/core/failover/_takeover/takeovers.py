@@ -390,14 +390,32 @@ class Takeovers(FailoverComponent):
             self._report_burst(context)
             self._contexts.fire(context, Event.ANSWERED, now_ns=now_ns)
             self.on_late_commit(context, now_ns)
-        elif attempt.redirect is not None or self._installs.prepare_redirect(context):
-            self._redirect(context, now_ns)
-        else:
+        elif attempt.redirect is None and not self._installs.prepare_redirect(context):
             self._contexts.fire(context, Event.FAILED, now_ns=now_ns)
+        elif not (attempt.is_in_crowd and self._presume_at_once(context, now_ns)):
+            self._redirect(context, now_ns)
+
+    def _presume_at_once(self, context: ClientContext, now_ns: int) -> bool:
+        """Commit a client of a crowd without an exchange. Return False if rule R14 needs its answer."""
+        attempt = context.attempt
+        attempt.redirect_began(now_ns)
+        if not may_contact(context, self._isolation, now_ns=now_ns) or not self._is_presumed(context, now_ns):
+            return False
+        if attempt.remote and attempt.redirect and (newest := self._store.get(context.client)):
+            # The IKE daemon gets the request of a client that roams, and moves its SAs by itself.
+            attempt.redirect.remote = newest.state.ike_sa.remote
+        self._contexts.fire(context, Event.PRESUMED, now_ns=now_ns)
+        self.on_late_commit(context, now_ns)
+        return True
+
+    def _is_presumed(self, context: ClientContext, now_ns: int) -> bool:
+        self._presuming.note_address(context, now_ns)
+        return self._presuming.is_due(context, now_ns) and not self._retries.is_outdated(context)
 
     def _redirect(self, context: ClientContext, now_ns: int) -> None:
         """Enter `redirecting`: send the first redirect."""
         attempt = context.attempt
+        attempt.is_in_crowd = False
         attempt.redirect_began(now_ns)
         self._slots.redirected(context, now_ns)
         if not attempt.is_owner_aware and attempt.owner != self._me.gateway:
@@ -412,8 +430,7 @@ class Takeovers(FailoverComponent):
         if not may_contact(context, self._isolation, now_ns=now_ns):
             self._contexts.wait(context, until_ns=now_ns + self._settings.claim_retry_ns)
             return
-        self._presuming.note_address(context, now_ns)
-        if self._presuming.is_due(context, now_ns) and not self._retries.is_outdated(context):
+        if self._is_presumed(context, now_ns):
             self._contexts.fire(context, Event.PRESUMED, now_ns=now_ns)
             self.on_late_commit(context, now_ns)
             return

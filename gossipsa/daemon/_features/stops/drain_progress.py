@@ -8,6 +8,8 @@ from gossipsa.status import AddressStatus, GatewayStatus
 
 STOP_LIMIT_MAX_S = 80
 """The longest drain before a stop. It must end before `TimeoutStopSec` of the units that wait for it."""
+OVERTIME_S = 5.0
+"""How long the removal of clients may continue after the time limit."""
 
 
 class StopProgress(msgspec.Struct, frozen=True, kw_only=True):

@@ -20,8 +20,10 @@ _EVENTS = (
         "stop-incomplete",
         "warning",
         "stops strongSwan although clients are left",
-        "The drain before a stop has ended, and `count` clients have not moved. The detail gives the reason.",
-        action="The clients have to reconnect. Run `gossipsa status --safe-to-stop` before the next stop.",
+        "The drain before a stop has ended, and `count` clients are not known to have moved. The detail "
+        "gives the reason.",
+        action="Clients that are still here have to reconnect. Those that have left stay with their new "
+        "owner. Run `gossipsa status --safe-to-stop` before the next stop.",
     ),
 )
 _OPERATIONS = {

@@ -26,7 +26,12 @@ from gossipsa.core.model.inputs import (
     IkeDaemonStopped,
     Input,
 )
-from gossipsa.daemon._features.stops.drain_progress import StopProgress, addresses_in_transit, held_addresses
+from gossipsa.daemon._features.stops.drain_progress import (
+    OVERTIME_S,
+    StopProgress,
+    addresses_in_transit,
+    held_addresses,
+)
 from gossipsa.daemon._features.stops.stop_notices import Phase, StopNotices
 from gossipsa.identifiers import GatewayName
 from gossipsa.status import GatewayStatus, Rehearsal
@@ -41,8 +46,6 @@ _STALLED_S = 10.0
 """How long to wait without progress: for a turn, for copies, or for clients to move."""
 _COPYING_S = 3.0
 """How long an address waits without progress for the copies of its remaining clients."""
-_OVERTIME_S = 5.0
-"""How long the removal of clients may continue after the time limit."""
 _SAME_STOP_S = 5.0
 """Requests this soon after the end belong to the same stop. At shutdown, two units ask."""
 _KEPT_S = 90.0
@@ -63,6 +66,7 @@ class StopDrain:
         limit_s: returns the time limit; 0 turns the drain off.
         tell: passes an input to the core.
         waiting_effects: returns how many changes of clients wait for the kernel or charon.
+        silence_departed: keeps charon for so many seconds from sending to the clients that have left.
     """
 
     def __init__(
@@ -74,8 +78,10 @@ class StopDrain:
         limit_s: Callable[[], float],
         tell: Callable[[Input], Awaitable[None]],
         waiting_effects: Callable[[], int],
+        silence_departed: Callable[[float], Awaitable[None]],
         report: Callable[[Report], None] = lambda _: None,
     ) -> None:
+        self._silence_departed = silence_departed
         self._report = report
         self.notices = StopNotices(inspection, tell=tell)
         self._inspection = inspection
@@ -132,7 +138,8 @@ class StopDrain:
             elif trio.current_time() >= self._ended_s + _KEPT_S:
                 await self._drain(draining=False)
             if self.notices:
-                self._standbys(self._status())
+                # Not `_standbys`: a status visits each client that is arriving from the sender.
+                self.notices.expire(in_service=self._inspection.move_targets())
 
     async def _prepare_stop(self) -> StopProgress:
         obstacle = f"the time limit of {self._limit_s():g} s has passed (`[gateway] drain_on_stop_ms`)"
@@ -141,8 +148,10 @@ class StopDrain:
         if limit.cancelled_caught and not self._standbys(self._status()):
             obstacle += f", and {_NO_STANDBY}"
         if self._is_draining:
-            with trio.move_on_at(limit.deadline + _OVERTIME_S):
+            with trio.move_on_at(limit.deadline + OVERTIME_S):
                 await self._await_removals()
+            # charon sends a DELETE to each client that it still has, also if another gateway serves it.
+            await self._silence_departed(_KEPT_S)
         if self._has_charon and not self._charon_obstacle:
             # Take nothing more. The restart that first loads charon's plugins leaves the addresses here.
             await self._drain(draining=True)
@@ -203,6 +212,9 @@ class StopDrain:
 
     async def _has_copies(self, status: GatewayStatus) -> bool:
         """False while a standby that has just started lacks copies, lanes, charon or its connections."""
+        if self._inspection.unreported().clients:
+            # A burst of connections has not reached the core yet.
+            return False
         if status.owned and status.copies.get("0") == status.owned:
             # A mesh without replicas lacks nothing: the drain makes its own copies.
             return status.short_since_s is None and not status.immovable
@@ -229,6 +241,7 @@ class StopDrain:
         """Wait until other gateways serve all clients and addresses. Returns why they do not."""
         self._show("moving clients and service addresses")
         least, most_kept, progress_s = math.inf, 0, trio.current_time()
+        unowned = 0
         left = 0
         while True:
             await trio.sleep(_STEP_S + min(left * _STEP_A_CLIENT_S, 2.0))
@@ -241,7 +254,9 @@ class StopDrain:
             # An owned client has two steps to go: its release, and the new owner's confirmation.
             left = 2 * status.owned + status.unconfirmed
             kept = sum(max(each.kept.values(), default=0) for each in held)
-            if left < least or kept > most_kept or in_transit:
+            # The new owner commits all clients of a large move before it imports them.
+            before, unowned = unowned, _in_takeover(status)
+            if left < least or unowned < before or kept > most_kept or in_transit:
                 least, most_kept, progress_s = min(left, least), max(kept, most_kept), now_s
             elif now_s - progress_s >= _STALLED_S:
                 return f"no client has moved for {_STALLED_S:g} s"
@@ -282,6 +297,7 @@ class StopDrain:
 
     async def _drain(self, *, draining: bool) -> None:
         if draining != self._is_draining:
+            await self._silence_departed(0)
             await self._tell(StopDrainRequested(draining=draining))
             self._is_draining = draining
 
@@ -290,9 +306,14 @@ class StopDrain:
 
     def _outcome(self, obstacle: str) -> StopProgress:
         status = self._status()
-        if status.served:
+        if status.unconfirmed:
+            note = f"{status.unconfirmed} have left, but their new owner has not confirmed their import yet"
+            obstacle = f"{obstacle}; {note}" if obstacle else note
+        if status.served or status.unconfirmed:
             detail = obstacle or ("IKEv1 peers cannot move" if status.ikev1 else "new clients have connected")
-            self._report(Report(event="stop-incomplete", count=status.served, detail=detail))
+            self._report(
+                Report(event="stop-incomplete", count=status.served + status.unconfirmed, detail=detail)
+            )
         return StopProgress(
             done=True,
             detail=obstacle,
@@ -305,8 +326,12 @@ class StopDrain:
 
 def _pending_clients(status: GatewayStatus) -> bool:
     """True if clients are here, are leaving, or are arriving."""
-    is_taking_over = any(role not in _IDLE_ROLES for role in status.roles)
-    return bool(status.owned or status.moving or status.unconfirmed or is_taking_over)
+    return bool(status.owned or status.moving or status.unconfirmed or _in_takeover(status))
+
+
+def _in_takeover(status: GatewayStatus) -> int:
+    """Count the clients that are arriving, or that were released and have no new owner yet."""
+    return sum(count for role, count in status.roles.items() if role not in _IDLE_ROLES)
 
 
 def _is_empty(status: GatewayStatus) -> bool:

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from functools import partial
+
 import trio
 
 from gossipsa.backends.ike_daemon import IkeDaemonEvent
@@ -23,6 +25,7 @@ class StopsTask(Task):
             limit_s=lambda: daemon.configuration().drain_on_stop_s,
             tell=daemon.tell,
             waiting_effects=daemon.waiting_effects,
+            silence_departed=partial(_silence_departed, daemon),
             report=daemon.report,
         )
         daemon.inspection.stop_obstacle = lambda: self._drain.obstacle() or missing_hook(daemon.findings())
@@ -37,3 +40,18 @@ class StopsTask(Task):
 
     async def _request(self, request: Request) -> StopProgress:
         return self._drain.request(request.restarting)
+
+
+async def _silence_departed(daemon: Daemon, duration_s: float) -> None:
+    """Drop the IKE messages of charon's clients that another gateway owns, or whose address it holds."""
+    # Only charon's adapter has one.
+    if (follower := getattr(daemon.ike, "follower", None)) is None:
+        return
+    own, holders = daemon.inspection.name, daemon.inspection.address_holders()
+    departed = [
+        state.ike_sa.spis
+        for client in (follower.table.clients() if duration_s else ())
+        if (state := follower.table.state(client)) is not None
+        if daemon.owned.record(client) is None or holders.get(state.ike_sa.local.address, own) != own
+    ]
+    await daemon.silence(departed, duration_s)

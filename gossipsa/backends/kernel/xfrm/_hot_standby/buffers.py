@@ -153,6 +153,12 @@ class XfrmBuffers:
                 sending.errors[buffer] = kind(str(error), errno=error.errno)
         return tuple(map(sending.errors.get, buffers))
 
+    async def delete_policies(self, buffers: Sequence[ClientBuffer]) -> tuple[Answer, ...]:
+        """Delete the policies that `send` has added. A refusal fails all these clients."""
+        policies = [one for each in buffers for one in (*each.outbound_policies, *each.inbound_policies)]
+        refusal = next(filter(None, await self._delete_policies(policies)), None)
+        return (refusal.to_error("cannot delete the client's policies") if refusal else None,) * len(buffers)
+
     async def own_traffic(self) -> tuple[OwnPolicy, ...]:
         request = encode(XfrmMessageType.GETPOLICY, UserPolicyId())
         found = await self._requests.dump(request, decode_own_traffic, what="cannot list policies")

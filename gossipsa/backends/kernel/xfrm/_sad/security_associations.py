@@ -194,7 +194,7 @@ class SecurityAssociations:
         def encode_one(sa: NewSa) -> bytearray:
             return encode_new_sa(sa, window_packets=self._window_packets, now_s=now_s)
 
-        answers = _Answers([f"cannot add {describe(sa.id)}" for sa in sas])
+        answers = _Answers("cannot add", [sa.id for sa in sas])
         async for index, sa in paced(enumerate(sas)):
             answers.try_to_encode(index, encode_one, sa)
         return await answers.execute(self._requests)
@@ -212,7 +212,7 @@ class SecurityAssociations:
     async def _replace(
         self, sas: Sequence[KeyedSa], found: Sequence[SaCopy | NetlinkRefusal]
     ) -> tuple[Answer, ...]:
-        answers = _Answers([f"cannot set the keys of {describe(sa.id)}" for sa in sas])
+        answers = _Answers("cannot set the keys of", [sa.id for sa in sas])
         fences = {}
         for index, (sa, present) in enumerate(zip(sas, found, strict=True)):
             if isinstance(present, NetlinkRefusal):
@@ -257,7 +257,7 @@ class SecurityAssociations:
     async def _delete(self, ids: Sequence[SaId]) -> tuple[tuple[Answer, ...], list[SaId]]:
         """Return the answers, and the SAs that existed until this call deleted them."""
         deleted: list[SaId] = []
-        answers = _Answers([f"cannot delete {describe(sa_id)}" for sa_id in ids])
+        answers = _Answers("cannot delete", ids)
         for sa_id in ids:
             self._added.pop(sa_id, None)
             self._fences.pop(sa_id, None)
@@ -296,7 +296,7 @@ class SecurityAssociations:
         what: str,
     ) -> tuple[Answer, ...]:
         """Look up each SA, and send the message that `encode_change` builds from it."""
-        answers = _Answers([f"{what} {describe(sa_id)}" for sa_id in ids])
+        answers = _Answers(what, ids)
         async for index, found in paced(enumerate(await self._look_up(ids, decode_sa_record))):
             if isinstance(found, NetlinkRefusal):
                 answers.refuse(index, found)
@@ -382,19 +382,22 @@ def _present(found: Sequence[T | NetlinkRefusal]) -> list[T]:
 class _Answers:
     """Collects a batch's messages and answers. An item that fails early has an answer but no message."""
 
-    def __init__(self, labels: Sequence[str]) -> None:
-        self._labels = labels
-        self.answers: list[Answer] = [None] * len(labels)
+    def __init__(self, what: str, ids: Sequence[SaId]) -> None:
+        self._what, self._ids = what, ids
+        self.answers: list[Answer] = [None] * len(ids)
         self.messages: list[tuple[int, bytearray]] = []
 
+    def _label(self, index: int) -> str:
+        return f"{self._what} {describe(self._ids[index])}"
+
     def refuse(self, index: int, refusal: NetlinkRefusal) -> None:
-        self.answers[index] = refusal.to_error(self._labels[index])
+        self.answers[index] = refusal.to_error(self._label(index))
 
     def try_to_encode(self, index: int, encoder: Callable[..., bytearray], *arguments: Any) -> None:
         try:
             self.messages.append((index, encoder(*arguments)))
         except KernelError as error:
-            self.answers[index] = KernelError(f"{self._labels[index]}: {error}", errno=error.errno)
+            self.answers[index] = KernelError(f"{self._label(index)}: {error}", errno=error.errno)
 
     async def execute(self, requests: RequestSocket) -> tuple[Answer, ...]:
         refusals = await requests.execute([message for _, message in self.messages])
