@@ -1,12 +1,18 @@
-"""Encodes and sends nftables transactions. The numbers are those of linux/netfilter/nf_tables.h."""
+"""Encodes and sends nftables transactions. The names are those of linux/netfilter/nf_tables.h.
+
+pyroute2 encodes tables, sets and rules. That takes milliseconds, so callers keep the result. It is imported
+on first use, as in rtnl.py. Set elements are packed directly, because their number grows with the clients.
+"""
 
 from __future__ import annotations
 
 import errno
+import os
 import socket
 import struct
 from collections.abc import Iterable
 from contextlib import suppress
+from functools import cache
 from typing import NamedTuple
 
 from gossipsa.backends._netlink.blocking import exchange
@@ -15,6 +21,7 @@ from gossipsa.backends._netlink.framing import (
     NLA_F_NESTED,
     NLM_F_CREATE,
     NLM_F_DUMP,
+    NLM_F_REQUEST,
     NetlinkRefusal,
     encode_request,
     pack_attributes,
@@ -27,22 +34,23 @@ INET, NETDEV = 1, 5
 INPUT, OUTPUT, EGRESS = 1, 3, 1
 NETWORK, TRANSPORT = 1, 2
 META_ETHERTYPE, META_PRIORITY, META_SKUID, META_NFPROTO, META_L4PROTO = 1, 2, 10, 15, 16
-TIMEOUTS, DYNAMIC = 0x10, 0x20
+TIMEOUTS, DYNAMIC = "NFT_SET_TIMEOUT", "NFT_SET_EVAL"
 ELEMENTS_AT_ONCE = 1_024
-"""An attribute has at most 64 KiB."""
+"""An attribute has at most 64 KiB, and a transaction must fit into the socket's buffer of 208 KiB."""
 _NFTABLES, _BATCH_BEGIN, _BATCH_END = 10, 16, 17
-_NEW_TABLE, _DELETE_TABLE, _NEW_CHAIN, _NEW_RULE, _DELETE_RULES = 0, 2, 3, 6, 8
-_NEW_SET, _NEW_ELEMENTS, _GET_ELEMENTS, _DELETE_ELEMENTS = 9, 12, 13, 14
-_REGISTER = 1
-_APPEND = 0x800
-_FLAGS = {_DELETE_TABLE: 0, _DELETE_RULES: 0, _DELETE_ELEMENTS: 0, _GET_ELEMENTS: NLM_F_DUMP}
+_NEW_ELEMENTS, _GET_ELEMENTS, _DELETE_ELEMENTS = 12, 13, 14
+_LIST_TABLE, _LIST_SET, _LIST_ELEMENTS = 1, 2, 3
+_LIST_ELEM, _ELEM_KEY, _ELEM_TIMEOUT, _DATA_VALUE = 1, 1, 4, 1
+_VERDICT_REGISTER, _REGISTER = 0, 1
+_NF_DROP, _NF_ACCEPT = 0, 1
+_CMP_EQ, _CMP_NEQ = 0, 1
+_DYNSET_UPDATE, _DYNSET_DELETE = 1, 2
+_NLM_F_APPEND = 0x800
 _TIMEOUT_S = 5.0
 
-Value = int | str | bytes | dict[int, "Value"] | list["Value"]
-"""The value of an attribute. A dictionary holds further attributes by type."""
-Rule = list[Value]
-DROP: Value = {1: "immediate", 2: {1: 0, 2: {2: {1: 0}}}}
-ACCEPT: Value = {1: "immediate", 2: {1: 0, 2: {2: {1: 1}}}}
+Attributes = dict[str, list[tuple[str, object]]]
+"""Nested attributes, in pyroute2's form."""
+Rule = list[Attributes]
 
 
 class KeyType(NamedTuple):
@@ -66,40 +74,97 @@ class Table(NamedTuple):
         return f"the nftables table {'inet' if self.family == INET else 'netdev'} {self.name}"
 
     def create(self) -> bytes:
-        return self.message(_NEW_TABLE, {2: 0})
+        return self._message("NEW", "table", name=self.name, flags=0)
 
+    @cache  # noqa: B019 - tables are constants
     def delete(self) -> bytes:
         """Delete the table, if there is one."""
-        return self.message(_NEW_TABLE, {}) + self.message(_DELETE_TABLE, {})
+        return self._message("NEW", "table", name=self.name) + self._message("DEL", "table", name=self.name)
 
-    def new_set(self, name: str, key: KeyType, flags: int = 0) -> bytes:
-        notes = {13: _type_of_spis()} if key == IKE_SPIS else {}
-        return self.message(_NEW_SET, {2: name, 3: flags, 4: key.number, 5: key.length, 10: 0, **notes})
-
-    def add(self, name: str, elements: list[Value]) -> bytes:
-        return self.message(_NEW_ELEMENTS, {2: name, 3: elements})
-
-    def remove(self, name: str, elements: list[Value]) -> bytes:
-        return self.message(_DELETE_ELEMENTS, {2: name, 3: elements})
-
-    def flush(self, name: str) -> bytes:
-        return self.message(_DELETE_ELEMENTS, {2: name})
-
-    def chain(self, name: str, hook: int, rules: Iterable[Rule], *, device: str = "") -> bytes:
-        """Create a base chain, or replace its rules."""
-        place: dict[int, Value] = {1: hook, 2: 0, 3: device} if device else {1: hook, 2: 0}
-        return (
-            self.message(_NEW_CHAIN, {3: name, 4: place, 7: "filter"})
-            + self.message(_DELETE_RULES, {2: name})
-            + b"".join(self.message(_NEW_RULE, {2: name, 4: rule}) for rule in rules)
+    def new_set(self, name: str, key: KeyType, *flags: str) -> bytes:
+        notes = _type_of_spis() if key == IKE_SPIS else None
+        return self._message(
+            "NEW",
+            "set",
+            table=self.name,
+            name=name,
+            flags=frozenset(flags),
+            key_type=key.number,
+            key_len=key.length,
+            id=0,
+            userdata=notes,
         )
 
-    def message(self, kind: int, attributes: dict[int, Value]) -> bytes:
-        """Attribute 1 names the table in every kind of message."""
-        body = struct.pack("!BBH", self.family, 0, 0)
-        body += b"".join(_attribute(*each) for each in {1: self.name, **attributes}.items())
-        flags = _FLAGS.get(kind, NLM_F_CREATE | _APPEND)
-        return bytes(encode_request(_NFTABLES << 8 | kind, body, flags=flags))
+    def chain(self, name: str, hook: int, rules: Iterable[Rule], *, device: str | None = None) -> bytes:
+        """Create a base chain, or replace its rules."""
+        place = _attributes("hook", hooknum=hook, priority=0, dev=device)
+        return (
+            self._message("NEW", "chain", table=self.name, name=name, hook=place, type="filter")
+            + self._message("DEL", "rule", table=self.name, chain=name)
+            + b"".join(
+                self._message("NEW", "rule", table=self.name, chain=name, expressions=each) for each in rules
+            )
+        )
+
+    def add(self, name: str, elements: Iterable[bytes]) -> bytes:
+        """Add elements to a set. It is no error if the set has them."""
+        return self._about_elements(_NEW_ELEMENTS, name, elements, flags=NLM_F_CREATE)
+
+    def remove(self, name: str, elements: Iterable[bytes]) -> bytes:
+        """Remove elements from a set. The transaction fails if one is missing."""
+        return self._about_elements(_DELETE_ELEMENTS, name, elements)
+
+    def flush(self, name: str) -> bytes:
+        return self._about_elements(_DELETE_ELEMENTS, name, None)
+
+    def dump(self, name: str) -> bytes:
+        return self._about_elements(_GET_ELEMENTS, name, None, flags=NLM_F_DUMP)
+
+    def _about_elements(
+        self, kind: int, name: str, elements: Iterable[bytes] | None, *, flags: int = 0
+    ) -> bytes:
+        attributes = [(_LIST_TABLE, self.name.encode() + b"\0"), (_LIST_SET, name.encode() + b"\0")]
+        if elements is not None:
+            attributes.append((_LIST_ELEMENTS | NLA_F_NESTED, b"".join(elements)))
+        header = struct.pack("!BBH", self.family, 0, 0)
+        return bytes(encode_request(_NFTABLES << 8 | kind, header, attributes, flags))
+
+    def _message(self, verb: str, subject: str, /, **values: object) -> bytes:
+        """Encode a message such as NFT_MSG_NEWRULE, for "NEW" and "rule"."""
+        from pyroute2.netlink.nfnetlink import nftsocket  # noqa: PLC0415
+
+        message = getattr(nftsocket, f"nft_{subject}_msg")()
+        message["header"]["type"] = _NFTABLES << 8 | getattr(nftsocket, f"NFT_MSG_{verb}{subject.upper()}")
+        message["header"]["flags"] = NLM_F_REQUEST | (NLM_F_CREATE | _NLM_F_APPEND if verb == "NEW" else 0)
+        message["nfgen_family"] = self.family
+        message.update(_attributes(subject, **values))
+        message.encode()
+        return bytes(message.data)
+
+
+class Version:
+    """A random element of the set `version`, which each transaction replaces.
+
+    That fails if another program has flushed the table or has restored an older copy of it. So a writer can
+    send only its changes, and learns when it must send everything again.
+    """
+
+    _SET = "version"
+
+    def __init__(self, table: Table) -> None:
+        self._table = table
+        self._new_set = table.new_set(self._SET, MARK)
+        self._element = element(os.urandom(MARK.length))
+
+    def reset(self) -> bytes:
+        return self._new_set + self._table.flush(self._SET) + self._add_next()
+
+    def advance(self) -> bytes:
+        return self._table.remove(self._SET, [self._element]) + self._add_next()
+
+    def _add_next(self) -> bytes:
+        self._element = element(os.urandom(MARK.length))
+        return self._table.add(self._SET, [self._element])
 
 
 class Connection:
@@ -138,10 +203,10 @@ class Connection:
 
 def list_keys(table: Table, name: str) -> list[bytes]:
     """Return the keys in a set; none if the kernel has no such set. Blocks, and raises KernelError."""
-    request = bytearray(table.message(_GET_ELEMENTS, {2: name}))
+    request = bytearray(table.dump(name))
     answers = exchange(NETLINK_NETFILTER, request, timeout_s=_TIMEOUT_S, what=f"cannot read {table}")
     found = [] if isinstance(answers, NetlinkRefusal) else [each[4:] for each in answers]
-    for wanted in (3, 1, 1, 1):  # The list, an element, its key, and the key's value
+    for wanted in (_LIST_ELEMENTS, _LIST_ELEM, _ELEM_KEY, _DATA_VALUE):
         found = [
             each[start:end]
             for each in found
@@ -151,71 +216,91 @@ def list_keys(table: Table, name: str) -> list[bytes]:
     return found
 
 
-def element(key: bytes, timeout_ns: int | None = None) -> Value:
-    if timeout_ns is None:
-        return {1: {1: key}}
-    # An element whose timeout rounds to no kernel tick would never expire.
-    return {1: {1: key}, 4: max(timeout_ns // 1_000_000, 20).to_bytes(8, "big")}
+def element(key: bytes, timeout_ns: int | None = None) -> bytes:
+    attributes = [(_ELEM_KEY | NLA_F_NESTED, pack_attributes([(_DATA_VALUE, key)]))]
+    if timeout_ns is not None:
+        # An element whose timeout rounds to no kernel tick would never expire.
+        attributes.append((_ELEM_TIMEOUT, max(timeout_ns // 1_000_000, 20).to_bytes(8, "big")))
+    return pack_attributes([(_LIST_ELEM | NLA_F_NESTED, pack_attributes(attributes))])
 
 
-def meta(key: int) -> Value:
-    return {1: "meta", 2: {1: _REGISTER, 2: key}}
+def _attributes(prefix: str, /, **values: object) -> Attributes:
+    """Name each value NFTA_<PREFIX>_<KEYWORD>. None is left out."""
+    return {
+        "attrs": [
+            (f"NFTA_{prefix}_{name}".upper(), each) for name, each in values.items() if each is not None
+        ]
+    }
 
 
-def load(header: int, offset: int, length: int) -> Value:
-    return {1: "payload", 2: {1: _REGISTER, 2: header, 3: offset, 4: length}}
+def _expression(name: str, /, **values: object) -> Attributes:
+    return _attributes("expr", name=name, data=_attributes(name, **values))
 
 
-def mask(bits: int) -> Value:
-    return {1: "bitwise", 2: {1: _REGISTER, 2: _REGISTER, 3: 1, 4: {1: bytes((bits,))}, 5: {1: b"\0"}}}
+def _data(value: bytes) -> Attributes:
+    return _attributes("data", value=value)
 
 
-def equals(value: bytes) -> Value:
-    return {1: "cmp", 2: {1: _REGISTER, 2: 0, 3: {1: value}}}
+def _verdict(code: int) -> Attributes:
+    verdict = _attributes("data", verdict=_attributes("verdict", code=code))
+    return _expression("immediate", dreg=_VERDICT_REGISTER, data=verdict)
 
 
-def differs(value: bytes) -> Value:
-    return {1: "cmp", 2: {1: _REGISTER, 2: 1, 3: {1: value}}}
+DROP, ACCEPT = _verdict(_NF_DROP), _verdict(_NF_ACCEPT)
 
 
-def is_in(name: str) -> Value:
-    return {1: "lookup", 2: {1: name, 2: _REGISTER}}
+def meta(key: int) -> Attributes:
+    return _expression("meta", dreg=_REGISTER, key=key)
 
 
-def is_not_in(name: str) -> Value:
-    return {1: "lookup", 2: {1: name, 2: _REGISTER, 5: 1}}
+def load(header: int, offset: int, length: int) -> Attributes:
+    return _expression("payload", dreg=_REGISTER, base=header, offset=offset, len=length)
 
 
-def update(name: str, timeout_ms: int) -> Value:
+def mask(bits: int) -> Attributes:
+    return _expression(
+        "bitwise", sreg=_REGISTER, dreg=_REGISTER, len=1, mask=_data(bytes((bits,))), xor=_data(b"\0")
+    )
+
+
+def equals(value: bytes) -> Attributes:
+    return _expression("cmp", sreg=_REGISTER, op=_CMP_EQ, data=_data(value))
+
+
+def differs(value: bytes) -> Attributes:
+    return _expression("cmp", sreg=_REGISTER, op=_CMP_NEQ, data=_data(value))
+
+
+def is_in(name: str) -> Attributes:
+    return _expression("lookup", set=name, sreg=_REGISTER)
+
+
+def is_not_in(name: str) -> Attributes:
+    return _expression("lookup", set=name, sreg=_REGISTER, flags=frozenset({"NFT_LOOKUP_F_INV"}))
+
+
+def update(name: str, timeout_ms: int) -> Attributes:
     """Add the loaded value to a dynamic set, or restart its timeout."""
-    return {1: "dynset", 2: {1: name, 3: 1, 4: _REGISTER, 6: timeout_ms.to_bytes(8, "big")}}
+    return _expression("dynset", set_name=name, op=_DYNSET_UPDATE, sreg_key=_REGISTER, timeout=timeout_ms)
 
 
-def delete_from(name: str) -> Value:
-    return {1: "dynset", 2: {1: name, 3: 2, 4: _REGISTER}}
+def delete_from(name: str) -> Attributes:
+    return _expression("dynset", set_name=name, op=_DYNSET_DELETE, sreg_key=_REGISTER)
 
 
-def _type_of_spis() -> bytes:
+def _type_of_spis() -> tuple[tuple[str, bytes], ...]:
     """nft's note for `typeof @th,96,128`. Without it, a saved `nft list ruleset` cannot be loaded."""
 
-    def numbers(*values: int) -> bytes:
-        return b"".join(struct.pack("=BBI", kind, 4, value) for kind, value in enumerate(values))
+    def fields(*values: int | bytes) -> bytes:
+        packed = (struct.pack("=I", each) if isinstance(each, int) else each for each in values)
+        return b"".join(bytes((kind, len(each))) + each for kind, each in enumerate(packed))
 
-    payload = numbers(0, 0, 3, 96, 128)
-    expression = numbers(7) + bytes((1, len(payload))) + payload
-    return numbers(2) + bytes((3, len(expression))) + expression
-
-
-def _attribute(kind: int, value: Value) -> bytes:
-    match value:
-        case bytes():
-            data = value
-        case int():
-            data = value.to_bytes(4, "big")
-        case str():
-            data = value.encode() + b"\0"
-        case dict():
-            kind, data = kind | NLA_F_NESTED, b"".join(_attribute(*each) for each in value.items())
-        case list():
-            kind, data = kind | NLA_F_NESTED, b"".join(_attribute(1, each) for each in value)
-    return pack_attributes([(kind, data)])
+    # These numbers are internal to the program nft.
+    big_endian, payload_expression, raw, transport_header = 2, 7, 0, 3
+    return (
+        ("NFTNL_UDATA_SET_KEYBYTEORDER", struct.pack("=I", big_endian)),
+        (
+            "NFTNL_UDATA_SET_KEY_TYPEOF",
+            fields(payload_expression, fields(raw, raw, transport_header, 96, 128)),
+        ),
+    )

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import struct
 from collections.abc import Collection
+from functools import lru_cache
 
 from gossipsa.backends._netlink import nftables as nft
 from gossipsa.backends.kernel._leased_table import RUNNING, LeasedTable
@@ -45,11 +46,14 @@ class ArpFilter:
 
     def write(self, addresses: frozenset[bytes], interfaces: Collection[tuple[int, str]]) -> None:
         """Drop the replies for `LEASE_S`, on interfaces that are given by index and name."""
-        if not addresses:
-            self._table.delete()
-            return
-        chains = (_TABLE.chain(f"link{at}", nft.EGRESS, _RULES, device=name) for at, name in interfaces)
-        self._table.write(_TABLE.new_set(_DEPARTED, nft.IPV4) + b"".join(chains), {_DEPARTED: addresses})
+        changes = {key: key in addresses for key in addresses ^ self._table.sets.get(_DEPARTED, set())}
+        self._table.change(_layout(tuple(interfaces)), {_DEPARTED: changes})
 
     def suspend(self) -> None:
         self._table.suspend()
+
+
+@lru_cache(maxsize=16)
+def _layout(interfaces: tuple[tuple[int, str], ...]) -> bytes:
+    chains = (_TABLE.chain(f"link{at}", nft.EGRESS, _RULES, device=name) for at, name in interfaces)
+    return _TABLE.new_set(_DEPARTED, nft.IPV4) + b"".join(chains)

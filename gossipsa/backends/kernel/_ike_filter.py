@@ -1,16 +1,19 @@
 """Drops the IKE messages of frozen clients, with an nftables table whose set elements expire.
 
-Each change writes the whole table in one transaction, so it does not matter what another program has done to
-it. `nft list table inet gossipsa-freeze` shows it.
+Each change writes the rules, and the elements that differ. If another program has replaced the table, all
+elements are written again. `nft list table inet gossipsa-freeze` shows them.
 """
 
 from __future__ import annotations
 
 import socket
 from collections.abc import Iterator, Sequence
+from contextlib import suppress
 from functools import cache
+from time import monotonic_ns
 
 from gossipsa.backends._netlink import nftables as nft
+from gossipsa.errors import KernelError
 from gossipsa.identifiers import IpAddress
 from gossipsa.ikev2.registry import ExchangeType
 from gossipsa.ipsec.security_association import IkeSpis
@@ -24,6 +27,11 @@ _SETS = {
     "hidden4": nft.IPV4,
     "hidden6": nft.IPV6,
 }
+_MARGIN = 0.02
+"""An element outlasts its freeze by this share, so that a list that arrives late need not renew it."""
+
+_Entry = tuple[IkeSpis | IpAddress, bool]
+"""What an element stands for, and True if that is a hidden address."""
 
 
 class IkeFilter:
@@ -31,6 +39,10 @@ class IkeFilter:
 
     def __init__(self) -> None:
         self._connection = nft.Connection(_TABLE)
+        self._version = nft.Version(_TABLE)
+        self._layout = _layout()
+        self._expiries_ns: dict[_Entry, int] = {}
+        """The earliest time at which the kernel ends each element. Empty if the table's state is unknown."""
 
     def close(self) -> None:
         self._connection.close()
@@ -39,33 +51,58 @@ class IkeFilter:
         self, frozen: Sequence[tuple[IkeSpis | IpAddress, int]], hidden: Sequence[tuple[IpAddress, int]] = ()
     ) -> None:
         """Write the lists of a `FreezeIke`. Raises KernelError."""
-        elements: dict[str, list[nft.Value]] = {}
-        for index, (subject, left_ns) in enumerate((*frozen, *hidden)):
-            if isinstance(subject, IkeSpis):
-                name, key = "ike_sas", subject.initiator + subject.responder
-            else:
-                name, key = f"{'ipv' if index < len(frozen) else 'hidden'}{subject.version}", subject.packed
-            elements.setdefault(name, []).append(nft.element(key, left_ns))
-        additions = (
-            _TABLE.add(name, found[at : at + nft.ELEMENTS_AT_ONCE])
-            for name, found in elements.items()
-            for at in range(0, len(found), nft.ELEMENTS_AT_ONCE)
-        )
-        self._connection.commit(_empty_table() + b"".join(additions))
+        now_ns = monotonic_ns()
+        wanted = {(subject, False): left_ns for subject, left_ns in frozen}
+        wanted.update(((address, True), left_ns) for address, left_ns in hidden)
+        written, self._expiries_ns = self._expiries_ns, {}
+        if written:
+            with suppress(KernelError):
+                self._write(b"", wanted, written, now_ns)
+                return
+        self._write(self._version.reset() + b"".join(map(_TABLE.flush, _SETS)), wanted, {}, now_ns)
 
     def delete(self) -> None:
         """Delete the table, if there is one. Raises KernelError."""
+        self._expiries_ns = {}
         self._connection.commit(_TABLE.delete())
+
+    def _write(
+        self, reset: bytes, wanted: dict[_Entry, int], written: dict[_Entry, int], now_ns: int
+    ) -> None:
+        changed = [entry for entry, left_ns in wanted.items() if written.get(entry, 0) < now_ns + left_ns]
+        changed += written.keys() - wanted.keys()
+        start = self._layout + reset
+        for at in range(0, max(len(changed), 1), nft.ELEMENTS_AT_ONCE):
+            old: dict[str, list[bytes]] = {}
+            new: dict[str, list[bytes]] = {}
+            for entry in changed[at : at + nft.ELEMENTS_AT_ONCE]:
+                name, key = _set_and_key(*entry)
+                if written.pop(entry, None) is not None:
+                    old.setdefault(name, []).append(nft.element(key))
+                if entry in wanted:
+                    timeout_ns = int(wanted[entry] * (1 + _MARGIN))
+                    new.setdefault(name, []).append(nft.element(key, timeout_ns))
+                    written[entry] = now_ns + timeout_ns
+            # An old element may have expired. Adding it first keeps its removal from failing.
+            removals = b"".join(_TABLE.add(*each) + _TABLE.remove(*each) for each in old.items())
+            additions = b"".join(_TABLE.add(*each) for each in new.items())
+            self._connection.commit(start + self._version.advance() + removals + additions)
+            start = b""
+        self._expiries_ns = written
+
+
+def _set_and_key(subject: IkeSpis | IpAddress, is_hidden: bool) -> tuple[str, bytes]:
+    if isinstance(subject, IkeSpis):
+        return "ike_sas", subject.initiator + subject.responder
+    return f"{'hidden' if is_hidden else 'ipv'}{subject.version}", subject.packed
 
 
 @cache
-def _empty_table() -> bytes:
-    """The messages that create or reset the table, with its rules and empty sets."""
+def _layout() -> bytes:
+    """The messages that create the table and its sets, and replace its rules."""
     return (
         _TABLE.create()
-        + b"".join(
-            _TABLE.new_set(name, key, nft.TIMEOUTS) + _TABLE.flush(name) for name, key in _SETS.items()
-        )
+        + b"".join(_TABLE.new_set(name, key, nft.TIMEOUTS) for name, key in _SETS.items())
         + _TABLE.chain("input", nft.INPUT, _rules(is_input=True))
         + _TABLE.chain("output", nft.OUTPUT, _rules(is_input=False))
     )

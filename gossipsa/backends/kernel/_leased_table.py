@@ -1,22 +1,19 @@
 """An nftables table with large sets, whose rules apply only while this process renews a lease.
 
-The lease is the one element of the set `running`, and the kernel expires it. Each transaction also replaces a
-random element of the set `version`. That fails if another program has flushed the table or has restored an
-older copy of it, and the table is then written again.
+The lease is the one element of the set `running`, and the kernel expires it.
 """
 
 from __future__ import annotations
 
-import os
-from collections.abc import Iterator, Mapping
+from collections.abc import Callable, Iterator, Mapping
 from contextlib import suppress
 
 from gossipsa.backends._netlink import nftables as nft
 from gossipsa.errors import KernelError
 
 RUNNING = "running"
-_VERSION = "version"
-Sets = Mapping[str, frozenset[bytes]]
+Changes = Mapping[str, Mapping[bytes, bool]]
+"""By set: True for each key to add, and False for each key to remove."""
 
 
 class LeasedTable:
@@ -29,29 +26,43 @@ class LeasedTable:
     def __init__(self, table: nft.Table, *, key_type: nft.KeyType, key: bytes, lease_s: float) -> None:
         self._table = table
         self._connection = nft.Connection(table)
-        self._own_sets = table.new_set(RUNNING, key_type, nft.TIMEOUTS) + table.new_set(_VERSION, nft.MARK)
+        self._lease_set = table.new_set(RUNNING, key_type, nft.TIMEOUTS)
         self._renewal = table.flush(RUNNING) + table.add(RUNNING, [nft.element(key, int(lease_s * 1e9))])
-        self._version = b""
+        self._version = nft.Version(table)
         self._layout: bytes | None = None
         """What the kernel has: empty for no table, and None if that is unknown."""
-        self._sets: Sets = {}
+        self.sets: dict[str, set[bytes]] = {}
+        """The keys that the table should have."""
 
-    def write(self, layout: bytes, sets: Sets) -> None:
-        """Write what has changed, and renew the lease. Raises KernelError.
+    def change(self, layout: bytes, changes: Changes) -> None:
+        """Send changes and renew the lease, or delete the table if no key is left.
 
         Args:
             layout: the messages that create the sets and chains.
+
+        Raises:
+            KernelError: the changes are kept, and the next call writes the whole table.
         """
-        known, self._layout = self._layout, None
-        if layout == known:
+        added, removed = {}, {}
+        for name, keys in changes.items():
+            known = self.sets.setdefault(name, set())
+            added[name] = {key for key, is_wanted in keys.items() if is_wanted and key not in known}
+            removed[name] = {key for key, is_wanted in keys.items() if not is_wanted and key in known}
+            known |= added[name]
+            known -= removed[name]
+        if not any(self.sets.values()):
+            self.delete()
+            return
+        table, written, self._layout = self._table, self._layout, None
+        if layout == written:
             with suppress(KernelError):
-                self._update(sets)
+                self._commit([*_messages(table.remove, removed), *_messages(table.add, added)])
                 self._layout = layout
                 return
-        table, self._sets, self._version = self._table, {}, os.urandom(4)
-        version = table.add(_VERSION, [nft.element(self._version)])
-        self._connection.commit(table.delete() + table.create() + self._own_sets + layout + version)
-        self._update(sets)
+        self._connection.commit(
+            table.delete() + table.create() + self._lease_set + self._version.reset() + layout
+        )
+        self._commit(list(_messages(table.add, self.sets)))
         self._layout = layout
 
     def delete(self) -> None:
@@ -69,23 +80,14 @@ class LeasedTable:
                 self._connection.commit(self._table.flush(RUNNING))
         self._connection.close()
 
-    def _update(self, sets: Sets) -> None:
-        table = self._table
-        for change in list(self._changes(sets)) or [b""]:
-            old, self._version = self._version, os.urandom(4)
-            self._connection.commit(
-                table.remove(_VERSION, [nft.element(old)])
-                + table.add(_VERSION, [nft.element(self._version)])
-                + change
-                + self._renewal
-            )
-        self._sets = sets
+    def _commit(self, messages: list[bytes]) -> None:
+        for message in messages or [b""]:
+            self._connection.commit(self._version.advance() + message + self._renewal)
 
-    def _changes(self, sets: Sets) -> Iterator[bytes]:
-        """Yield messages that each fit into the socket's buffer."""
-        for name, keys in sets.items():
-            known = self._sets.get(name, frozenset())
-            for encode, changed in ((self._table.remove, known - keys), (self._table.add, keys - known)):
-                elements = [nft.element(key) for key in changed]
-                for at in range(0, len(elements), nft.ELEMENTS_AT_ONCE):
-                    yield encode(name, elements[at : at + nft.ELEMENTS_AT_ONCE])
+
+def _messages(encode: Callable[[str, list[bytes]], bytes], sets: Mapping[str, set[bytes]]) -> Iterator[bytes]:
+    """Yield messages that each fit into the socket's buffer."""
+    for name, keys in sets.items():
+        elements = [nft.element(key) for key in keys]
+        for at in range(0, len(elements), nft.ELEMENTS_AT_ONCE):
+            yield encode(name, elements[at : at + nft.ELEMENTS_AT_ONCE])

@@ -38,14 +38,19 @@ class RoamingFilter:
         self._table = LeasedTable(
             _TABLE, key_type=nft.IP_PROTOCOL, key=bytes((socket.IPPROTO_UDP,)), lease_s=LEASE_S
         )
+        self._sets: dict[Group, str] = {}
 
-    def write(self, ike_sas: Mapping[Group, frozenset[bytes]]) -> None:
-        """Keep IKE_SAs, each given by both SPIs, at their groups for `LEASE_S`. Raises KernelError."""
-        if any(ike_sas.values()):
-            sets = {_set_of(number): each for number, each in enumerate(ike_sas.values())}
-            self._table.write(_layout(tuple(ike_sas)), sets)
-        else:
-            self.delete()
+    def write(self, changes: Mapping[Group, Mapping[bytes, bool]]) -> None:
+        """Add (True) or remove IKE_SAs, each given by both SPIs, and keep all at their groups for `LEASE_S`.
+
+        Raises:
+            KernelError: the next call writes these changes too.
+        """
+        for group in changes:
+            self._sets.setdefault(group, _set_of(len(self._sets)))
+        self._table.change(
+            _layout(tuple(self._sets)), {self._sets[group]: each for group, each in changes.items()}
+        )
 
     def delete(self) -> None:
         self._table.delete()
@@ -57,7 +62,7 @@ def _set_of(group: int) -> str:
 
 @lru_cache(maxsize=1)
 def _layout(groups: tuple[Group, ...]) -> bytes:
-    sets = [_TABLE.new_set(name, nft.IKE_SPIS, nft.TIMEOUTS | nft.DYNAMIC) for name in ("probing", "delayed")]
+    sets = [_TABLE.new_set(name, nft.IKE_SPIS, nft.TIMEOUTS, nft.DYNAMIC) for name in ("probing", "delayed")]
     sets += (_TABLE.new_set(_set_of(number), nft.IKE_SPIS) for number in range(len(groups)))
     return b"".join(sets) + _TABLE.chain("input", nft.INPUT, _rules(groups))
 

@@ -31,7 +31,7 @@ class Freezer:
 
     async def run(self) -> None:
         """Run until cancelled. Freezes outlast that, because their targets may still complete the moves."""
-        with closing(IkeFilter()) as kernel:
+        with closing(await trio.to_thread.run_sync(IkeFilter)) as kernel:
             while True:
                 if not self._changed.is_set() and not (self._wanted.frozen or self._wanted.hidden):
                     # A table that stays behind drops nothing once its elements have expired.

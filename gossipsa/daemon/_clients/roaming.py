@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Callable
 
 import trio
@@ -16,6 +17,8 @@ from gossipsa.identifiers import ClientId
 
 _PAUSE_S = 0.2
 """Lets changes gather."""
+_PREPARED_MAX = 8
+"""The rules for so many configured groups are encoded at startup, rather than during a takeover."""
 
 
 class RoamingClients:
@@ -27,7 +30,12 @@ class RoamingClients:
         self._settings = settings
         self._owned = owned
         self._report = report
-        self._ike_sas: dict[Group, dict[ClientId, bytes]] = {}
+        self._ike_sas: dict[ClientId, tuple[Group, bytes]] = {}
+        self._users: Counter[tuple[Group, bytes]] = Counter()
+        """After a restart, two client IDs can briefly have the same IKE_SA."""
+        self._changes: dict[Group, dict[bytes, bool]] = {
+            settings.addresses.members(each): {} for each in settings.addresses.named[:_PREPARED_MAX]
+        }
         self._changed = trio.Event()
 
     async def run(self) -> None:
@@ -39,9 +47,9 @@ class RoamingClients:
         try:
             while True:
                 self._changed = trio.Event()
-                wanted = {group: frozenset(each.values()) for group, each in self._ike_sas.items()}
+                changes, self._changes = self._changes, {}
                 try:
-                    await trio.to_thread.run_sync(kernel.write, wanted)
+                    await trio.to_thread.run_sync(kernel.write, changes)
                 except KernelError as error:
                     if str(error) != problem:
                         problem = str(error)
@@ -58,15 +66,22 @@ class RoamingClients:
             old, new = change.before.state.ike_sa, change.after.state.ike_sa
             if (old.spis, old.local) == (new.spis, new.local):
                 return
-        for clients in self._ike_sas.values():
-            if clients.pop(change.client, None):
-                self._changed.set()
+        if (listed := self._ike_sas.pop(change.client, None)) is not None:
+            self._count(listed, -1)
         if change.after is not None:
             self._add(change.after)
 
     def _add(self, record: ClientRecord) -> None:
         settings, spis, local = self._settings, record.state.ike_sa.spis, record.state.ike_sa.local.address
         if settings.addresses.can_hold(local) and local not in settings.local_ike_addresses:
-            clients = self._ike_sas.setdefault(settings.addresses.members(local), {})
-            clients[record.client] = spis.initiator + spis.responder
-            self._changed.set()
+            listed = (settings.addresses.members(local), spis.initiator + spis.responder)
+            self._ike_sas[record.client] = listed
+            self._count(listed, 1)
+
+    def _count(self, listed: tuple[Group, bytes], users: int) -> None:
+        self._users[listed] += users
+        if not self._users[listed]:
+            del self._users[listed]
+        group, spis = listed
+        self._changes.setdefault(group, {})[spis] = listed in self._users
+        self._changed.set()

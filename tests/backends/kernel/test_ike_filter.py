@@ -8,9 +8,12 @@ import subprocess
 import sys
 import time
 from ipaddress import ip_address
+from unittest.mock import patch
 
 import pytest
 
+from gossipsa.backends._netlink.nftables import Connection
+from gossipsa.backends.kernel import _ike_filter
 from gossipsa.backends.kernel._ike_filter import IkeFilter
 from gossipsa.errors import KernelError
 from gossipsa.ipsec.security_association import IkeSpis
@@ -49,7 +52,7 @@ def nft(*arguments, text=None):
 
 
 def ike_sa_is_frozen_among_thousands(kernel):
-    many = [IkeSpis(os.urandom(8), os.urandom(8)) for _ in range(2_048)]
+    many = [IkeSpis(os.urandom(8), os.urandom(8)) for _ in range(20_000)]
     for _ in range(2):
         kernel.replace([(each, MINUTE_NS) for each in (*many, FROZEN)])
     for path in PATHS:
@@ -58,6 +61,42 @@ def ike_sa_is_frozen_among_thousands(kernel):
     assert passes(PATHS[1], FROZEN, marker=b"ESP!") == BOTH_WAYS
     kernel.replace([(OTHER, MINUTE_NS)])
     assert passes(PATHS[1], FROZEN) == BOTH_WAYS
+
+
+def bytes_sent(change):
+    with patch.object(Connection, "commit", autospec=True, side_effect=Connection.commit) as commit:
+        change()
+    return sum(len(call.args[1]) for call in commit.call_args_list)
+
+
+def change_of_one_ike_sa_sends_no_others(kernel):
+    _ike_filter.monotonic_ns = lambda: 0
+    many = [(IkeSpis(os.urandom(8), os.urandom(8)), MINUTE_NS) for _ in range(10_000)]
+    rules = bytes_sent(lambda: kernel.replace([]))
+    kernel.replace([*many, (OTHER, 1)])
+    time.sleep(0.05)
+    _ike_filter.monotonic_ns = lambda: 50_000_000
+    assert bytes_sent(lambda: kernel.replace([*many, (FROZEN, MINUTE_NS)])) <= rules
+    assert passes(PATHS[1], FROZEN) == passes(PATHS[1], many[0][0]) == NEITHER
+    kernel.replace([(spis, 2 * MINUTE_NS) for spis, _ in many])
+    assert (passes(PATHS[1], FROZEN), passes(PATHS[1], many[-1][0])) == (BOTH_WAYS, NEITHER)
+
+
+def renewed_freeze_gets_its_new_timeout(kernel):
+    kernel.replace([(FROZEN, 100_000_000), (OTHER, 100_000_000)])
+    kernel.replace([(FROZEN, MINUTE_NS), (OTHER, 150_000_000)])
+    time.sleep(0.25)
+    assert (passes(PATHS[1], FROZEN), passes(PATHS[1], OTHER)) == (NEITHER, BOTH_WAYS)
+
+
+def older_copy_of_the_table_is_replaced(kernel):
+    kernel.replace([(OTHER, MINUTE_NS)])
+    saved = nft("list", "ruleset")
+    kernel.replace([(FROZEN, MINUTE_NS)])
+    for damage in (f"flush ruleset\n{saved}", "flush table inet gossipsa-freeze", "flush ruleset"):
+        nft("-f", "-", text=damage)
+        kernel.replace([(FROZEN, MINUTE_NS // 2)])
+        assert (passes(PATHS[1], FROZEN), passes(PATHS[1], OTHER)) == (NEITHER, BOTH_WAYS)
 
 
 def address_loses_only_rekey_requests(kernel):
@@ -109,6 +148,9 @@ def refusal_is_reported(kernel):
         address_loses_only_rekey_requests,
         hidden_address_loses_only_incoming_informational_requests,
         kernel_ends_the_freeze,
+        change_of_one_ike_sa_sends_no_others,
+        renewed_freeze_gets_its_new_timeout,
+        older_copy_of_the_table_is_replaced,
         operator_can_save_and_flush_the_rules,
         refusal_is_reported,
     ],
