@@ -278,7 +278,10 @@ class InputRouter:
             parts.message_id_sync.hear_from(case, header, data, source, now_ns=now_ns)
             parts.message_id_sync.hear(case, header, data, now_ns=now_ns)
             parts.awaited_keys.ike_received(case, header, data, now_ns=now_ns)
-            if was_presumed and is_authentic(data, case.ike_sa):
+            if case.is_put_off and case.remote == case.ike_sa.remote:
+                # A forged message only changes the order, so it is not worth a key derivation.
+                parts.confirmations.hurry(case)
+            elif was_presumed and is_authentic(data, case.ike_sa):
                 parts.conflicts.hear(case, now_ns=now_ns)
                 if not case.owned.is_presumed:
                     case.note_heard_at(source)

@@ -56,6 +56,8 @@ class HandOver:
     """Set if an IKE daemon had the client and has died. Its policies are still in the kernel."""
     requests: list[IkeDatagram] = field(default_factory=list)
     """The IKE requests that the IKE daemon has ignored meanwhile."""
+    asked_s: float = field(default=math.inf, compare=False, kw_only=True)
+    """When the first of them arrived."""
     refused_since_s: float | None = None
     is_reported: bool = False
     """True once the core knows that the import keeps failing."""

@@ -99,7 +99,7 @@ async def close_windows(host: Host, batch: Batch) -> None:
         effect = effect_of(entry, CloseWindow)
         pairs = {pair[1].spi: pair for pair in sa_pairs(effect.state)}
         for seen in effect.counters:
-            if (pair := pairs.get(seen.inbound_spi)) is None:
+            if (pair := pairs.get(seen.inbound_spi)) is None or not seen.received:
                 continue
             if isinstance(entry.phase, Suspended):
                 entry.history.note_received(pair, seen.received, seen.window_bitmap)
@@ -145,8 +145,12 @@ async def _write_windows(host: Host, waiting: dict[SaId, SetNumbers]) -> dict[Sa
 
 
 def _lies_behind(change: SetNumbers, sas: Sas) -> bool:
-    sa = sas.get(change.id)
-    return sa is not None and sa.received >= (change.received or 0) + len(sa.window_bitmap) * _WORD_BITS
+    """True if the SA already rejects all that the change names. That is usual after a planned move."""
+    if (sa := sas.get(change.id)) is None:
+        return False
+    if (sa.received, sa.window_bitmap) == (change.received, change.window_bitmap):
+        return True
+    return sa.received >= (change.received or 0) + len(sa.window_bitmap) * _WORD_BITS
 
 
 def _arrivals(sa_id: SaId, before: Sas, after: Sas) -> int:

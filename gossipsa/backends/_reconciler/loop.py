@@ -50,8 +50,8 @@ _ACTIVATION_DELAY_S = 1.0
 """How long activations yield to clients without traffic. Clients retransmit IKE requests after seconds."""
 _READY_PER_STAGED = 4
 """They stop waiting for redirected clients once this many are ready for each, because some never answer."""
-_ASKERS_A_ROUND, _GATHERING_S = 64, 1.0
-"""In a large takeover, clients with a request wait this long for that many others."""
+_GATHERING_S, _HURRIED_S = 3.0, 1.0
+"""While a large takeover is being committed, liveness checks wait this long, and other requests that long."""
 _STALLED_S, _COMMITS_MAX_S = 2.0, 90.0
 """The same as `Loop.quiet_s` and `hand_over_wait_s`, while a large takeover is being committed."""
 PRECEDENCE_MAX_S = 5.0
@@ -116,7 +116,7 @@ class Loop:
         self._changed = Signal(host.runtime)
         self._has_started = False
         self._install_size = _FIRST_INSTALLS
-        self._arrived_s = self._round_began_s = -math.inf
+        self._arrived_s = self._round_began_s = self._round_ended_s = -math.inf
         self._goes_last: Callable[[ClientState], bool] = getattr(
             host.ike, "is_imported_last", lambda _: False
         )
@@ -285,8 +285,8 @@ class Loop:
         ):
             if self._unsent:
                 return queue.since_s + PRECEDENCE_MAX_S
-            if len(queue.entries) < _ASKERS_A_ROUND and not self._others_are_due:
-                return queue.since_s + _GATHERING_S
+            if not self._others_are_due:
+                return self._askers_due_s(queue)
         if not queue.can_wait or (queue.step is Step.HAND_OVER and self.host.has_few_arrivals):
             return -math.inf
         if queue.step is Step.HAND_OVER and self.host.table.unconfirmed and self._has_many:
@@ -300,6 +300,13 @@ class Loop:
         is_early = self._is_installing or coming * _READY_PER_STAGED > len(queue.entries)
         return queue.since_s + _ACTIVATION_DELAY_S if is_early else -math.inf
 
+    def _askers_due_s(self, askers: _Queue) -> float:
+        """The core commits only between rounds. It needs that time even if requests never stop coming."""
+        is_hurried = len(askers.entries) >= hand_over.BATCH_MAX or plan.is_impatient(
+            next(iter(askers.entries))
+        )
+        return max(askers.since_s, self._round_ended_s) + (_HURRIED_S if is_hurried else _GATHERING_S)
+
     @property
     def _others_are_due(self) -> bool:
         others = self._queues[Step.HAND_OVER, True]
@@ -312,7 +319,10 @@ class Loop:
 
     def _begin_round(self) -> list[Entry]:
         self._round_began_s, size = self.host.runtime.now_s(), hand_over.BATCH_MAX
-        entries, others = self._queues[Step.HAND_OVER, False].take(size), self._queues[Step.HAND_OVER, True]
+        askers, others = self._queues[Step.HAND_OVER, False], self._queues[Step.HAND_OVER, True]
+        # A round that has ended early has put its remaining clients at the end.
+        askers.entries = OrderedDict.fromkeys(sorted(askers.entries, key=plan.urgency))
+        entries = askers.take(size)
         self._is_askers_round = not self._others_are_due and bool(self.host.table.unconfirmed)
         if self._is_askers_round:
             return entries
@@ -339,7 +349,8 @@ class Loop:
         self._running[step] -= 1
         if step is Step.ACTIVATE and self._is_askers_round:
             # The core has paused, so its silence means nothing.
-            self._arrived_s, self._is_askers_round = self.host.runtime.now_s(), False
+            self._arrived_s = self._round_ended_s = self.host.runtime.now_s()
+            self._is_askers_round = False
         for entry in batch.all:
             entry.running = None
             if entry.order is not None and entry.order.request is step:

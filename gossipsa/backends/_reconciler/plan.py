@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import math
 from collections.abc import Iterator
 from itertools import product
 
@@ -95,6 +96,14 @@ def is_impatient(entry: Entry) -> bool:
     return hand_over is not None and any(
         each.source != entry.state.ike_sa.remote or not is_empty(each.data) for each in hand_over.requests
     )
+
+
+def urgency(entry: Entry) -> tuple[bool, float]:
+    """Sorts hand-overs: impatient clients first, and then those that have waited longest."""
+    if not isinstance(entry.phase, KernelOnly) or entry.unusable:
+        # The client has no traffic.
+        return False, -math.inf
+    return not is_impatient(entry), entry.phase.hand_over.asked_s
 
 
 def delays_answer(entry: Entry, step: Step | None) -> bool:

@@ -149,7 +149,11 @@ class Reconciler:
         if entry is None or not isinstance(entry.phase, KernelOnly | Suspended | Passive):
             return
         if entry.phase.hand_over:
-            requests = entry.phase.hand_over.requests
+            hand_over = entry.phase.hand_over
+            requests, hand_over.asked_s = (
+                hand_over.requests,
+                min(hand_over.asked_s, self._host.runtime.now_s()),
+            )
         elif isinstance(entry.phase, Passive) and isinstance(entry.goal, Serving):
             requests = entry.phase.requests
         else:

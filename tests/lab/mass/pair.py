@@ -22,9 +22,9 @@ from tests.lab.client_kind import ClientKind
 from tests.lab.inner_routes import InnerRoutes
 from tests.lab.laboratory import Laboratory
 from tests.lab.mass import client
+from tests.lab.mass.priorities import prioritise
 from tests.lab.vrrp_pair import replace_in
 
-_UNIT = Path(__file__).parents[3] / "examples" / "gossipsa.service"
 POOL = ip_network("10.99.128.0/18")
 REAL_CLIENTS, NEWCOMERS = 20, 6
 
@@ -65,9 +65,8 @@ class Pair(Laboratory):
 
     def start_daemons(self, *, reserves_leases: bool = True) -> None:
         self.start_gossipsa(replicas=1, without=["c"], ike="reserve_leases = true\n" * reserves_leases)
-        niceness = int(re.search("^Nice=(.*)", _UNIT.read_text(), re.MULTILINE)[1])
-        for node in self.nodes.values():
-            os.setpriority(os.PRIO_PROCESS, node.pid, niceness)
+        for name, node in self.nodes.items():
+            prioritise(name, gossipsa=node.pid, charon=self.gateways[name].pid)
 
     def ask(self, name: str, operation: str = "summary") -> dict[str, Any]:
         return ask_daemon(admin_socket(self.nodes[name].configuration), {"op": operation})

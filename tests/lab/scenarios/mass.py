@@ -272,3 +272,7 @@ def _call_roll(pair: Pair, crowd: Population) -> Findings:
         "repeated": sum(each.repeated_numbers for each in crowd.clients),
         "rekeys": sum(each.rekeys for each in crowd.clients),
     }
+
+
+for _each in (mass_power_cut, mass_redirect, mass_reboot, mass_hasty_reboot, mass_day, mass_day_before):
+    _each.needs_own_kernel = True

@@ -368,13 +368,14 @@ class CharonFollower:
             await self._has_session.wait()
             await self._socket.wait_readable()
             await self.catch_up()
+            await self.unread.gather()
 
     def _read_batch(self) -> int:
         session = self._session
         if session is None:
             return 0
         batch = self._socket.receive_batch(_READ_A_TURN)
-        self.unread.note_reading(is_complete=len(batch) < _READ_A_TURN)
+        self.unread.note_reading(len(batch), is_complete=len(batch) < _READ_A_TURN)
         if batch and (refusal := self.peer.refusal()):
             self.counters["ha_untrusted"] += len(batch)
             self._warn_sparingly(f"HA messages are discarded: {refusal}", times=len(batch))

@@ -1,7 +1,8 @@
-"""Estimates how many new clients wait in the HA socket, while charon writes faster than gossipsa reads."""
+"""The HA socket during a burst of connections: when to read it, and how many new clients wait there."""
 
 from __future__ import annotations
 
+import math
 from contextlib import suppress
 from typing import TYPE_CHECKING
 
@@ -13,6 +14,8 @@ if TYPE_CHECKING:
     from gossipsa.backends.strongswan._exporting.follower import CharonFollower
 
 _INTERVAL_S = 0.5
+_BURST_MESSAGES, _BURST_S, _GATHERING_S = 100, 1.0, 0.015
+"""After so many messages within that time, the reader pauses between readings."""
 
 
 class UnreadClients:
@@ -21,7 +24,8 @@ class UnreadClients:
     def __init__(self, follower: CharonFollower) -> None:
         self._follower = follower
         self._behind = trio.Event()
-        self._established = 0
+        self._established = self._messages = 0
+        self._counted_s = self._burst_until_s = -math.inf
 
     @property
     def is_behind(self) -> bool:
@@ -32,11 +36,21 @@ class UnreadClients:
         known = self._follower.table.client_count + len(self._follower.ikev1.peers)
         return max(0, self._established - known)
 
-    def note_reading(self, *, is_complete: bool) -> None:
+    def note_reading(self, messages: int, *, is_complete: bool) -> None:
+        self._messages += messages
         if not is_complete:
             self._behind.set()
         elif self.is_behind:
             self._behind, self._established = trio.Event(), 0
+
+    async def gather(self) -> None:
+        """Pause in a burst. Each of a connection's messages would otherwise be replicated by itself."""
+        now_s = trio.current_time()
+        if self._messages >= _BURST_MESSAGES:
+            self._burst_until_s = self._counted_s + _BURST_S
+            self._messages, self._counted_s = 0, now_s
+        if now_s < self._burst_until_s:
+            await trio.sleep(_GATHERING_S)
 
     async def run(self) -> None:
         while True:

@@ -2,7 +2,10 @@
 
 from __future__ import annotations
 
+import math
 from contextlib import closing
+
+import trio
 
 from gossipsa.backends.strongswan._ha.lease_messages import CONNECTION
 from gossipsa.backends.strongswan._importing.stand_ins import PREFIX
@@ -21,6 +24,8 @@ from gossipsa.ipsec.security_association import IkeSpis
 
 # A unique ID that matches no IKE_SA: charon counts up from 1 and never reaches it.
 _NO_UNIQUE_ID = str(2**32 - 1)
+_LONG_FOR_S = 5.0
+"""How long a large count is trusted. Each group of an import would otherwise wait for it without traffic."""
 
 
 class CharonListing:
@@ -32,6 +37,7 @@ class CharonListing:
     def __init__(self, commands: ViciCommands, *, listing_sas_max: int) -> None:
         self._commands = commands
         self._listing_sas_max = listing_sas_max
+        self._long_until_s = -math.inf
         self._connections: dict[bytes, dict[str, ListedConnection]] = {}
         """Cache of decoded connections, by raw message. They rarely change and are slow to decode.
         """
@@ -88,7 +94,12 @@ class CharonListing:
 
     async def is_short(self) -> bool:
         """True if charon has so few IKE_SAs that listing all of them is cheap."""
-        return await self.ike_sa_count() <= self._listing_sas_max
+        if trio.current_time() < self._long_until_s:
+            return False
+        if await self.ike_sa_count() <= self._listing_sas_max:
+            return True
+        self._long_until_s = trio.current_time() + _LONG_FOR_S
+        return False
 
     async def algorithms(self) -> frozenset[str]:
         """Return the names of charon's encryption, integrity and PRF algorithms; empty if not reported."""

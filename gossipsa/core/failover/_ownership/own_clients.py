@@ -85,12 +85,13 @@ class OwnClients(FailoverComponent):
             is_found = not added <= new_keys
         if self._replicator.change(client, state, is_found=is_found) is None:
             return
+        # The gateway has sent no request, so the client created this CHILD_SA: it has just connected, and
+        # charon reported the IKE_SA first.
+        is_first = before.state.is_bare and not state.is_bare and not state.ike_sa.message_id_initiator
         if has_spoken(before.state, state):
             self._conflicts.hear(context, now_ns=now_ns)
             self._connections.spoke(context, now_ns=now_ns)
-        elif before.state.is_bare and not state.is_bare and not state.ike_sa.message_id_initiator:
-            # The gateway has sent no request, so the client created this CHILD_SA: it has just connected, and
-            # charon reported the IKE_SA first.
+        elif is_first:
             self._conflicts.hear(context, now_ns=now_ns)
         if context.installed.unusable and _has_replaced(context.installed.unusable, state):
             self._unblock(context)
@@ -99,7 +100,7 @@ class OwnClients(FailoverComponent):
             and before.virtual_addresses == context.record.virtual_addresses
         ):
             return
-        if added:
+        if added and not is_first:
             self._outbox.report("client-rekeyed", client=client)
         if before.virtual_addresses != context.record.virtual_addresses:
             # charon reports the virtual IPs after the IKE_SA.

@@ -219,7 +219,14 @@ class LeaseHost(LeaseWatcher):
         return bits_of(pool.offsets((*owned, *copied)))
 
     def in_charon(self, pool: Range) -> Bits:
-        return bits_of(pool.offsets(each.packed for each in self._follower.table.virtual_addresses()))
+        """Leaves out new leases that `note` has yet to see. They would look like another gateway's."""
+        present = {each.packed for each in self._follower.table.virtual_addresses()}
+        if new := present.difference(*self._inspection.virtual_addresses()):
+            new.difference_update(each.packed for brought in self._imported.values() for each in brought)
+        unseen = bits_of(pool.offsets(new))
+        for ledger in (each.ledger for each in self.keepers.values() if each.ledger.range == pool):
+            unseen &= ~ledger.leased & ~ledger.held
+        return bits_of(pool.offsets(present)) & ~unseen
 
     async def ask(self, gateways: Collection[GatewayName], pool: Range) -> Mapping[GatewayName, Share]:
         return await self.exchange.ask(gateways, pool)

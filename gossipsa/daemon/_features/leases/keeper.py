@@ -161,12 +161,14 @@ class Keeper:
         return self._unanswered.keys() <= silent
 
     async def _look(self) -> Plan:
-        ledger = self.ledger
+        ledger, leased = self.ledger, self.ledger.leased
         counts = await self._host.count(self.pool)
         self._online = counts[0] if counts else None
         if counts:
             # A lease counts twice during a reauthentication.
-            ledger.top = min(sum(counts), ledger.range.size)
+            counted = min(sum(counts), ledger.range.size)
+            # A client that has connected since the count must not make the holder skip addresses.
+            ledger.top = max(counted, (ledger.leased & ~leased).bit_length())
             if counts[0] < ledger.held.bit_count():
                 ledger.held, ledger.is_unsure = 0, True
                 raise IkeDaemonError("charon has released addresses that gossipsa had reserved")
