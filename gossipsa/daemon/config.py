@@ -247,8 +247,9 @@ class Configuration:
         ),
     )
     """How long a shutdown, or a stop or restart of strongSwan's unit, may wait for clients and service
-    addresses to move to other gateways; at most 80 s, which the units' timeouts allow. A drain that makes no
-    progress ends earlier. With 0, nothing is moved, and charon disconnects its clients."""
+    addresses to move to other gateways; at most 170 s, which the units' timeouts allow. Only a drain that
+    keeps making progress takes more than 80 s. With 0, nothing is moved, and charon disconnects its
+    clients."""
 
     def keyring(self, *, unix_s: int) -> Keyring:
         """Reads private key, identity and trust list.

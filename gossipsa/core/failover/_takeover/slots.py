@@ -17,6 +17,7 @@ from gossipsa.identifiers import ClientId
 
 _BEGUN_AT_ONCE = 16
 """Clients claimed or installed in one run, about 5 ms of work, so that other work is not delayed."""
+_ACTIVATING_MAX = 128
 _CLAIMS_PER_SLOT = 2
 """Clients claimed ahead for each slot. This keeps the queue filled while further claims are in flight.
 Claiming all clients at once would make the first wait for the claims of the last."""
@@ -164,6 +165,9 @@ class TakeoverSlots(FailoverComponent):
             or self._ike_daemon.is_importing
             or self._used >= self._settings.installs_at_once_max
         ):
+            return False
+        if self._contexts.counts[State.ACTIVATING] >= _ACTIVATING_MAX:
+            # A crowd needs no responses. Its commits would fill the queues in which clients' requests wait.
             return False
         return not self._has_arrivals and not self._contexts.counts[State.INSTALLING]
 

@@ -6,7 +6,7 @@ import msgspec
 
 from gossipsa.status import AddressStatus, GatewayStatus
 
-STOP_LIMIT_MAX_S = 80
+STOP_LIMIT_MAX_S = 170
 """The longest drain before a stop. It must end before `TimeoutStopSec` of the units that wait for it."""
 OVERTIME_S = 5.0
 """How long the removal of clients may continue after the time limit."""

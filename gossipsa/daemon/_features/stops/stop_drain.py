@@ -44,6 +44,10 @@ _JOINING_S = 5.0
 """A daemon younger than this may not have found charon and its standbys yet."""
 _STALLED_S = 10.0
 """How long to wait without progress: for a turn, for copies, or for clients to move."""
+_ROUND_A_CLIENT_S = 0.04
+"""A busy new owner confirms a whole round of imports at once, so that it seems to stall in between."""
+_WAITING_S = 80.0
+"""Only progress extends a drain beyond this time. Waiting for a standby to return does not."""
 _COPYING_S = 3.0
 """How long an address waits without progress for the copies of its remaining clients."""
 _SAME_STOP_S = 5.0
@@ -99,6 +103,8 @@ class StopDrain:
         self._ended_s = -math.inf
         """When the last drain finished; minus infinity once charon has restarted."""
         self._wake = trio.Event()
+        self._limit, self._latest_s = trio.CancelScope(), math.inf
+        """The time limit of the running drain, and how far progress may extend it."""
 
     def request(self, restarting: bool) -> StopProgress:
         """Start the drain unless this stop already has one, and return its progress."""
@@ -142,13 +148,16 @@ class StopDrain:
                 self.notices.expire(in_service=self._inspection.move_targets())
 
     async def _prepare_stop(self) -> StopProgress:
-        obstacle = f"the time limit of {self._limit_s():g} s has passed (`[gateway] drain_on_stop_ms`)"
-        with trio.move_on_after(self._limit_s()) as limit:
+        began_s, obstacle = trio.current_time(), ""
+        self._latest_s = began_s + self._limit_s()
+        with trio.move_on_at(began_s + self._waiting_s) as self._limit:
             obstacle = await self._switch_over()
-        if limit.cancelled_caught and not self._standbys(self._status()):
-            obstacle += f", and {_NO_STANDBY}"
+        if self._limit.cancelled_caught:
+            limit_s = round(self._limit.deadline - began_s, 3)
+            obstacle = f"the time limit of {limit_s:g} s has passed (`[gateway] drain_on_stop_ms`)"
+            obstacle += "" if self._standbys(self._status()) else f", and {_NO_STANDBY}"
         if self._is_draining:
-            with trio.move_on_at(limit.deadline + OVERTIME_S):
+            with trio.move_on_at(self._latest_s + OVERTIME_S):
                 await self._await_removals()
             # charon sends a DELETE to each client that it still has, also if another gateway serves it.
             await self._silence_departed(_KEPT_S)
@@ -201,7 +210,7 @@ class StopDrain:
                 ready_s = now_s
                 self._show(f"waiting for {', '.join(sorted(returning)) or 'a standby'} to return")
             elif returning - standbys and not all(each.takers for each in held_addresses(status)):
-                if now_s - ready_s >= self._limit_s() / 2:
+                if now_s - ready_s >= self._waiting_s / 2:
                     return ""
                 self._show("waiting for the standby of a service address to return")
             elif now_s - ready_s >= self._patience_s or await self._has_copies(status):
@@ -253,13 +262,16 @@ class StopDrain:
                 return _NO_STANDBY
             # An owned client has two steps to go: its release, and the new owner's confirmation.
             left = 2 * status.owned + status.unconfirmed
+            stalled_s = _STALLED_S + min(status.unconfirmed * _ROUND_A_CLIENT_S, _STALLED_S)
             kept = sum(max(each.kept.values(), default=0) for each in held)
             # The new owner commits all clients of a large move before it imports them.
             before, unowned = unowned, _in_takeover(status)
-            if left < least or unowned < before or kept > most_kept or in_transit:
+            if has_progress := left < least or unowned < before or kept > most_kept:
+                self._limit.deadline = min(self._latest_s, max(self._limit.deadline, now_s + 2 * stalled_s))
+            if has_progress or in_transit:
                 least, most_kept, progress_s = min(left, least), max(kept, most_kept), now_s
-            elif now_s - progress_s >= _STALLED_S:
-                return f"no client has moved for {_STALLED_S:g} s"
+            elif now_s - progress_s >= stalled_s:
+                return f"no client has moved for {stalled_s:.0f} s"
             await self._move_addresses(status, is_overdue=now_s - progress_s >= self._copying_s)
 
     async def _move_addresses(self, status: GatewayStatus, *, is_overdue: bool) -> None:
@@ -271,6 +283,10 @@ class StopDrain:
                 await self._tell(
                     AddressRequested(address=address, action=AddressAction.MOVE, to=GatewayName(to))
                 )
+
+    @property
+    def _waiting_s(self) -> float:
+        return min(self._limit_s(), _WAITING_S)
 
     @property
     def _patience_s(self) -> float:
