@@ -363,7 +363,7 @@ class Parts:
         assert context.attempt.redirect is not None
         self.used_message_ids.taken_over(context, context.attempt.redirect, now_ns=now_ns)
         if context.is_put_off:
-            self.confirmations.add(context)
+            self.confirmations.add(context, now_ns)
 
     def _heard(self, context: ClientContext, now_ns: int) -> None:
         self.service_addresses.prove(context.ike_sa.local.address)

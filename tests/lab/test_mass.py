@@ -12,3 +12,12 @@ def test_no_client_is_harmed(run_scenario, fault):
     found = run_scenario(f"mass_{fault}", timeout_s=600)
     assert not {key: found[key] for key in FAULTS if found.get(key)}
     assert found["rekeys"]
+
+
+def test_a_stop_that_cannot_finish_its_drain_says_so_and_ends_no_session(run_scenario):
+    found = run_scenario("mass_hasty_reboot", timeout_s=600)
+    assert found.pop("not_drained")
+    assert found["stop_incomplete"]
+    # Those DELETEs are dropped.
+    del found["deleted_by_stop"]
+    assert not {key: found[key] for key in FAULTS if found.get(key)}

@@ -285,7 +285,7 @@ class Loop:
         ):
             if self._unsent:
                 return queue.since_s + PRECEDENCE_MAX_S
-            if not self._others_are_due:
+            if self.host.table.unconfirmed and not self._others_are_due:
                 return self._askers_due_s(queue)
         if not queue.can_wait or (queue.step is Step.HAND_OVER and self.host.has_few_arrivals):
             return -math.inf

@@ -51,6 +51,7 @@ _ANSWER_WAIT_NS = 5_000 * _MS
 _RECORDS_A_QUESTION_MAX = 1_024
 """Hashing this many records takes 2 ms. Building their cells, if very many differ, takes 8 ms."""
 _DIFFERENCE_COST_FACTOR = 4
+_MANY_RELEASED, _MOVING_NS = 256, 10_000 * _MS
 _AUDITS_MAX = 64
 """Limit on outstanding audit requests."""
 _CELLS_PER_SYMBOL = 1.6
@@ -95,7 +96,7 @@ class Auditor:
         self._audits: dict[bytes, _Audit] = {}
         self._round_ns: int | None = None
         self._step_ns = 0
-        self._differing = 0
+        self._differing = self._released = 0
 
     def compare_all(self, holder: GatewayInstance) -> None:
         """Queue an audit of all shards on a replica, starting with the next tick."""
@@ -127,7 +128,15 @@ class Auditor:
         if not self._waiting or now_ns < self._step_ns:
             return []
         self._step_ns = now_ns + _STEP_NS
+        if self._is_moving_many():
+            self._step_ns = now_ns + _MOVING_NS
+            return []
         return self._ask(now_ns)
+
+    def _is_moving_many(self) -> bool:
+        """True while many released clients are being taken over. Each would be a difference to decode."""
+        before, self._released = self._released, self._replicator.released_count
+        return before != self._released > _MANY_RELEASED
 
     def next_deadline_ns(self) -> int | None:
         """Return when `tick` is next due, or None before the first tick."""

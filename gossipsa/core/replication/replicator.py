@@ -476,6 +476,11 @@ class Replicator:
         has_released, self._has_released = self._has_released, False
         return has_released
 
+    @property
+    def released_count(self) -> int:
+        """How many released clients have no known new owner."""
+        return len(self._released)
+
     def is_released(self, client: ClientId) -> bool:
         """Return True for a released client until a new owner is known."""
         return client in self._released

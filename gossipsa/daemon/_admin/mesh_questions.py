@@ -44,7 +44,7 @@ T = TypeVar("T")
 
 _PATIENCE_S = 2.0
 """The timeout for answers, many times what a live gateway needs."""
-_LOOKED_AT_AT_ONCE = 256
+_LOOKED_AT_AT_ONCE = 64
 """Items examined between two checkpoints; about 1 ms of work."""
 _REHEARSAL_INTERVAL_S = 5.0
 _REST = 50

@@ -10,6 +10,7 @@ from gossipsa.core.model._ike_daemon import ImportsRunning
 from gossipsa.core.model.effects import ExpectRequest
 from gossipsa.core.model.inputs import ClientImported
 from gossipsa.daemon._clients.counters import POSTPONED_MAX_S
+from gossipsa.identifiers import Endpoint
 from tests.backends.reconciler.test_counters import _reader
 from tests.backends.reconciler.test_hand_over import _carried, _request
 from tests.daemon.recorders import activate_of, install_of, make_client
@@ -100,3 +101,40 @@ async def test_a_roaming_client_does_not_wait_for_slow_rounds(bench, autojump_cl
     assert ClientImported(client=roaming) in await bench.wait(2 * (ROUND_S + 1))
     await bench.wait(60)
     assert len(told(bench, ClientImported)) == CLIENTS
+
+
+async def test_an_empty_probe_from_another_address_is_a_roaming_client(bench, autojump_clock):
+    clients = await carried(bench, import_s=0.01)
+    *others, (roaming, state) = clients.items()
+    for _, other in others:
+        bench.reconciler.hear(request_of(other, EMPTY))
+    elsewhere = Endpoint(state.ike_sa.remote.address + 1, 4500)
+    bench.reconciler.hear(replace(request_of(state, EMPTY), source=elsewhere))
+    await bench.wait(1)
+    assert told(bench, ClientImported)[0].client == roaming
+
+
+async def test_clients_keep_their_place_when_a_round_ends_early(bench, autojump_clock):
+    clients = await carried(bench, import_s=1)
+    earlier = [*clients][:100]
+    for client in earlier:
+        bench.reconciler.hear(request_of(clients[client], EMPTY))
+    await bench.wait(1)
+    *_, later, roaming = clients
+    bench.reconciler.hear(request_of(clients[later], EMPTY))
+    bench.reconciler.hear(request_of(clients[roaming], NOTIFY))
+    await bench.wait(60)
+    order = [each.client for each in told(bench, ClientImported)]
+    assert order.index(roaming) < max(map(order.index, earlier)) < order.index(later)
+
+
+async def test_only_the_retransmission_of_a_waiting_request_is_kept_from_the_core(bench, autojump_clock):
+    *_, state = (await carried(bench, import_s=0.01)).values()
+    request = request_of(state, EMPTY)
+    assert not bench.reconciler.is_kept(request)
+    bench.reconciler.hear(request)
+    assert bench.reconciler.is_kept(request)
+    assert not bench.reconciler.is_kept(request_of(state, NOTIFY))
+    await bench.wait(1)
+    assert bench.paths.redelivered == [request]
+    assert not bench.reconciler.is_kept(request)

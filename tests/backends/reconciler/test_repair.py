@@ -81,3 +81,21 @@ async def test_session_that_the_operator_terminates_is_not_repaired(
 
     assert rekeys == bench.events == []
     assert bench.sad.sas() == bench.sad.routes() == ()
+
+
+@pytest.mark.parametrize("core_follows", [True, False])
+async def test_a_rekey_that_a_busy_core_has_not_passed_on_is_no_loss(
+    bench, autojump_clock, rekeys, core_follows
+):
+    client, state = await bench.taken_over(1)
+    _, rekeyed = with_same_traffic(state)
+    await bench.ike.offer(client, rekeyed)
+    bench.ike.state_of = lambda _: rekeyed
+    bench.sad.delete_sas(sa_ids(state))
+    bench.reconciler.suspect(sa_ids(state))
+    await bench.wait(10)
+    assert not rekeys
+    if core_follows:
+        await bench.do(Changed(client, rekeyed))
+    await bench.wait(60)
+    assert bool(rekeys) != core_follows

@@ -240,8 +240,8 @@ async def test_window_that_stays_open_under_traffic_is_reported(bench, autojump_
     monkeypatch.setattr("gossipsa.backends._reconciler.live_sas._GIVE_UP_S", 0.02)
     client, state = bench.client(1)
     await bench.connect(client, state)
-    BusyClient(bench, state, arrivals=[1] * 20, between=0)
-    await bench.do(close_of(client, state, 0))
+    BusyClient(bench, state, arrivals=[1] * 20, between=0).send()
+    await bench.do(close_of(client, state, 1))
     assert bench.events == ["window-open"]
 
 

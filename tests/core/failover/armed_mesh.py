@@ -69,6 +69,12 @@ class ArmedMesh(LinkedCores):
         """Run until a core emits this kind of effect, and return its name."""
         return next(s.name for s in self.run(for_ns=9 * SECOND) if kind in map(type, s.effects))
 
+    def roam(self, endpoint):
+        """Return another endpoint at which the same client answers."""
+        elsewhere = Endpoint(endpoint.address + 2**16, endpoint.port)
+        self._at[elsewhere] = self._at[endpoint]
+        return elsewhere
+
     def status(self, name):
         return self.cores[name].status(now_ns=self.now_ns)
 

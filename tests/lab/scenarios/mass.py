@@ -209,7 +209,7 @@ def _shut_down(pair: Pair, crowd: Population) -> Findings:
 
 def _shut_down_hastily(pair: Pair, crowd: Population) -> Findings:
     node = pair.nodes["a"]
-    replace_in(node.configuration, {"[gateway]": "[gateway]\ndrain_on_stop_ms = 3000"})
+    replace_in(node.configuration, {"[gateway]": "[gateway]\ndrain_on_stop_ms = 2000"})
     os.kill(node.pid, signal.SIGHUP)
     time.sleep(1)
     return _shut_down(pair, crowd)

@@ -19,6 +19,8 @@ from gossipsa.identifiers import ClientId
 
 _AT_ONCE, _INTERVAL_NS = 16, 250_000_000
 """About three times the default pace of the rekeys that follow."""
+_IMPORTING_NS = 1_000_000_000
+"""The driver has announced its imports this long after the last commit."""
 
 
 class Confirmations(FailoverComponent):
@@ -31,8 +33,9 @@ class Confirmations(FailoverComponent):
         self._silent: OrderedDict[ClientId, None] = OrderedDict()
         self._due_ns = 0
 
-    def add(self, context: ClientContext) -> None:
+    def add(self, context: ClientContext, now_ns: int) -> None:
         self._silent[context.client] = None
+        self._due_ns = now_ns + _IMPORTING_NS
 
     def hurry(self, context: ClientContext) -> None:
         """Let a client that sends go first, because its packets can be replayed until the rekey."""

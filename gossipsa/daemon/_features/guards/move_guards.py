@@ -21,7 +21,7 @@ from gossipsa.ipsec.security_association import ClientState
 if TYPE_CHECKING:
     from gossipsa.backends.kernel.xfrm._routing.absence_guards import AbsenceGuards
 
-_REVIEW_S = 30.0
+_REVIEW_S, _MANY = 30.0, 256
 _PAUSE_PER_CLIENT_S = 0.0005
 """An update looks at every client. This pause keeps updates from slowing a large failover."""
 
@@ -64,10 +64,17 @@ class MoveGuards:
 
     def client_changed(self, change: OwnedClientChanged) -> None:
         """Learn from the record of a client that this gateway owns. Never blocks."""
-        if change.after is not None:
+        if change.after is not None and change.cause is OwnershipCause.TAKEN_OVER and self._may_linger:
+            self._clients.note(change.client, traffic_of(change.after.state), is_served=True)
+        elif change.after is not None:
             self._note(change.client, change.after.state, is_served=True)
         elif change.before is not None and change.cause is OwnershipCause.MOVED:
             self._note(change.client, change.before.state, is_served=False)
+
+    @property
+    def _may_linger(self) -> bool:
+        """True if the guard of a client that has got its own route is left to the next review."""
+        return self._guards is not None and len(self._clients) > _MANY and not self._guards.has_policies
 
     def _note(self, client: ClientId, state: ClientState, *, is_served: bool) -> None:
         if self._guards is not None and self._clients.note(client, traffic_of(state), is_served=is_served):

@@ -43,12 +43,11 @@ def fail_over(mesh, seconds=4):
 def test_each_client_is_forwarded_and_moved_once(method):
     mesh = ArmedMesh(method, 300)
     assert [mesh.status(name).armed for name in STANDBYS] == [{OWNER: 300}] * 2
-    fail_over(mesh)
+    fail_over(mesh, 8)
     assert sorted(mesh.named_in(ForwardArmed)) == sorted(mesh.states)
     assert not mesh.named_in(InstallClient)
-    assert [mesh.events()[each] for each in ("redirect-sent", "client-moved", "client-activated")] == [
-        300
-    ] * 3
+    contacted = "client-confirmed" if method == "lan" else "redirect-sent"
+    assert [mesh.events()[each] for each in (contacted, "client-moved", "client-activated")] == [300] * 3
 
 
 @pytest.mark.parametrize("is_planned", [False, True])

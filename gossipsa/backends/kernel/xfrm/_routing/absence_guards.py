@@ -61,6 +61,11 @@ class AbsenceGuards:
         self._policies = set(self.inherited)
         self._used: set[_Group] = set()
 
+    @property
+    def has_policies(self) -> bool:
+        """False if all guards are routes, which yield to a client's own route."""
+        return bool(self._policies)
+
     def give_up_inherited(self) -> None:
         """Let `replace` delete the policies and routes of an earlier instance."""
         self.inherited.clear()

@@ -126,3 +126,14 @@ async def test_site_gets_no_route_to_a_network_that_the_host_has_joined_since(ri
         assert await encoded(rig, SITE) is None
     finally:
         run("ip link delete joined")
+
+
+async def test_policies_are_deleted_by_their_messages(rig: XfrmRig) -> None:
+    before, buffer = run("ip xfrm policy"), await encoded(rig)
+    await rig.kernel.buffers.send([buffer])
+    await rig.kernel.delete_sas([OUTBOUND, INBOUND])
+    await rig.kernel.delete_routes([INNER])
+    assert run("ip xfrm policy") != before
+    for _ in range(2):
+        assert await rig.kernel.buffers.delete_policies([buffer]) == (None,)
+        assert run("ip xfrm policy") == before
