@@ -12,7 +12,8 @@ from gossipsa.wire.levels import LEVEL
 class KnownMembers(Members):
     """At first, all gateways are alive, healthy and of the current version."""
 
-    def __init__(self, *instances: GatewayInstance) -> None:
+    def __init__(self, *instances: GatewayInstance, own: GatewayInstance | None = None) -> None:
+        self._own = own
         self.instances = {each.gateway: each for each in instances}
         self.states = dict.fromkeys(self.instances, MemberState.ALIVE)
         self.draining: set[GatewayName] = set()
@@ -39,7 +40,9 @@ class KnownMembers(Members):
         return self.states.get(name) is MemberState.LEFT
 
     def live(self) -> tuple[GatewayName, ...]:
-        return tuple(filter(self.is_live, self.states))
+        return tuple(
+            name for name, each in self.instances.items() if each != self._own and self.is_live(name)
+        )
 
     def is_draining(self, name: GatewayName) -> bool:
         return name in self.draining

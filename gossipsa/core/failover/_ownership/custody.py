@@ -69,10 +69,7 @@ class Custody(FailoverComponent):
         if client in self._replicator:
             self._announcer.tell(sender.gateway, client)
             return
-        is_known = client in self._store or self._contexts.is_being_taken(client)
-        is_served = not message.is_released and self._peers.is_live(record.owner)
-        is_valid = self._me in record.replicas and self._store.has_room(record)
-        if is_known or is_served or not is_valid or record.epoch.boot == self._me.boot:
+        if not self._may_keep(message):
             return
         for twin in self._store.predecessors(record):
             owner = GatewayInstance(twin.owner, twin.epoch.boot)
@@ -86,6 +83,22 @@ class Custody(FailoverComponent):
         hold_ns = self._sleepers.hold_ns(record.state.ike_sa.local.address)
         until_ns = now_ns + min(message.remaining_s * _S, hold_ns)
         self._takeovers.join(record, is_released=message.is_released, until_ns=until_ns, now_ns=now_ns)
+
+    def _may_keep(self, message: EntrustRecord) -> bool:
+        record = message.record
+        if record.client in self._store or self._contexts.is_being_taken(record.client):
+            # A second takeover would forget what the first has installed or sent.
+            return False
+        if not message.is_released and self._peers.is_live(record.owner):
+            # Only the sender has lost the owner, which still serves the client.
+            return False
+        if record.epoch.boot == self._me.boot:
+            # This instance has given the client up, and the sender has not heard of that.
+            return False
+        if self._me not in record.replicas:
+            # The message was meant for an earlier instance of this gateway.
+            return False
+        return self._store.has_room(record)
 
     def review(self, *, now_ns: int) -> None:
         """Review a batch of clients. Call once a second."""

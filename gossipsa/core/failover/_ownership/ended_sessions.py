@@ -127,23 +127,30 @@ class EndedSessions(FailoverComponent):
             self._replicator.release(client)
 
     def _kind_of(self, context: ClientContext, how: Deletion, *, is_stopping: bool, now_ns: int) -> EndKind:
-        # Recovery gives the first epoch to a client whose record has come from its new owner.
-        has_moved = context.installed.found_ns is not None and context.record.epoch.counter == 1
-        if has_moved or self._is_cut_off(now_ns):
+        if context.installed.found_ns is not None and context.record.epoch.counter == 1:
+            # Recovery gives the first epoch to a client whose record has come from its new owner.
+            return EndKind.DOUBTFUL
+        if self._is_cut_off(now_ns):
+            # The client has probably failed over, and only its stale IKE_SA has ended here.
             return EndKind.DOUBTFUL
         if how is Deletion.PENDING:
             # The freeze of a switchover drops the DELETE, so the client confirms the target regardless.
             return EndKind.ORDERED if context.state in AT_TARGET else EndKind.TERMINATED
-        if is_stopping or context.is_contested or (how is Deletion.TIMEOUT and self._misses_gateways()):
+        if is_stopping:
+            # A shutdown deletes every IKE_SA, also those whose clients a standby will serve.
+            return EndKind.DOUBTFUL
+        if context.is_contested:
+            # The session may live on at the rival.
+            return EndKind.DOUBTFUL
+        if how is Deletion.TIMEOUT and self._misses_gateways():
+            # The client may be silent because a gateway behind a partition has taken it over.
             return EndKind.DOUBTFUL
         if how is Deletion.FORCED:
             return EndKind.TERMINATED
-        is_proven = self._advertised_addresses.is_proven(context.ike_sa.local.address)
-        return (
-            EndKind.CLOSED
-            if is_proven or not self._isolation.is_presumed(now_ns=now_ns)
-            else EndKind.DOUBTFUL
-        )
+        if self._advertised_addresses.is_proven(context.ike_sa.local.address):
+            # The survivor of a pair looks isolated too, but clients have reached its address.
+            return EndKind.CLOSED
+        return EndKind.DOUBTFUL if self._isolation.is_presumed(now_ns=now_ns) else EndKind.CLOSED
 
     def _is_cut_off(self, now_ns: int) -> bool:
         return self._isolation.was_cut_off(now_ns=now_ns)

@@ -238,8 +238,13 @@ class Departures(FailoverComponent):
 
     def _is_over(self, departure: _Departure, now_ns: int) -> bool:
         client = departure.record.client
-        is_dropped = departure.successor is None and client not in self._store
-        return is_dropped or client in self._replicator or now_ns >= departure.ends_ns
+        if client in self._replicator:
+            # The client is back.
+            return True
+        if departure.successor is None and client not in self._store:
+            # The copy was dropped, so keeping the record could revive an ended session.
+            return True
+        return now_ns >= departure.ends_ns
 
     def _watch(self, departure: _Departure, successor: GatewayInstance, now_ns: int) -> list[GatewayName]:
         """Stand by again if the successor is lost. Return the gateways to ask about the client."""

@@ -125,13 +125,19 @@ class Imports(FailoverComponent):
     def _return_if_stuck(self, context: ClientContext, former: GatewayInstance) -> None:
         """Release a client if this gateway's evacuation has no target, because the former owner drains."""
         standbys = self._standbys(context)
-        if (
-            self._peers.is_draining(self._me.gateway)
-            and former in standbys
-            and not any(self._peers.takes_clients(each.gateway) for each in standbys)
-            and not self._advertised_addresses.is_service_address(context.ike_sa.local.address)
-        ):
-            self._adoption.lost(context.client, context.record.epoch)
+        if not self._peers.is_draining(self._me.gateway):
+            # The IKE daemon may only be restarting.
+            return
+        if former not in standbys:
+            # The client would lose its SAs here, and the former owner could not install them.
+            return
+        if any(self._peers.takes_clients(each.gateway) for each in standbys):
+            # A switchover to that standby keeps the client's traffic.
+            return
+        if self._advertised_addresses.is_service_address(context.ike_sa.local.address):
+            # The client can only return together with its address.
+            return
+        self._adoption.lost(context.client, context.record.epoch)
 
     # Failing imports
 

@@ -1,7 +1,7 @@
 """Decides when the holder of a service address owns a client that does not answer (rule R14).
 
 No other gateway can serve such a client, and a plain gateway would keep it. The ownership is **presumed**
-until the client confirms it (_quiet_clients.py), and loses to any newer state (_stale_copies.py).
+until the client confirms it (quiet_clients.py), and loses to any newer state (stale_copies.py).
 At a routed address, that needs the former owner's release: see sleepers.py.
 """
 
@@ -9,6 +9,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 
+from gossipsa.core.failover._state.attempt import TakeoverAttempt
 from gossipsa.core.failover._state.client_context import ClientContext
 from gossipsa.core.failover._state.part import FailoverComponent
 from gossipsa.core.model.members import is_running
@@ -40,18 +41,33 @@ class Presuming(FailoverComponent):
         """True if a client in `redirecting` is to be committed now."""
         attempt = context.attempt
         address, record, redirect = attempt.with_address, attempt.record, attempt.redirect
-        if address is None or record is None or redirect is None or attempt.is_brought or attempt.consented:
+        if address is None or record is None or redirect is None:
+            # Only the answer to a redirect shows that the client sends to this gateway's own address.
             return False
-        since_ns, is_asked = attempt.redirecting.held_ns, redirect.end_message_id or redirect.has_path
-        if since_ns is None or now_ns - since_ns < (_UNANSWERED_NS if is_asked else _UNHEARD_NS):
+        if attempt.is_brought:
+            # A ticket can be replayed, and its record needs a rekey before any traffic.
             return False
+        if attempt.consented:
+            # In a switchover, the owner serves the client until it has answered.
+            return False
+        if attempt.may_have_ended:
+            # The client left charon while gossipsa was stopped, so this would revive a closed session.
+            return False
+        if (held_ns := attempt.redirecting.held_ns) is None:
+            # The client's packets may be going to another holder.
+            return False
+        is_asked = redirect.end_message_id or redirect.has_path
+        if now_ns - held_ns < (_UNANSWERED_NS if is_asked else _UNHEARD_NS):
+            return False
+        return self._is_without_owner(attempt, address, record) and not self._may_be_replaced(record)
+
+    def _is_without_owner(self, attempt: TakeoverAttempt, address: IpAddress, record: ClientRecord) -> bool:
         if attempt.released:
-            is_allowed = self._advertised_addresses.may_serve_released(address)
-        else:
-            owner = GatewayInstance(attempt.owner, attempt.base.boot)
-            is_back = is_running(self._peers, owner)
-            is_allowed = not is_back and self.is_allowed(address, owner.gateway, record.replicas)
-        return is_allowed and not attempt.may_have_ended and not self._may_be_replaced(record)
+            return self._advertised_addresses.may_serve_released(address)
+        if is_running(self._peers, GatewayInstance(attempt.owner, attempt.base.boot)):
+            # The owner was only cut off. It may have newer keys, and will release the client with them.
+            return False
+        return self.is_allowed(address, attempt.owner, record.replicas)
 
     def is_allowed(self, address: IpAddress, owner: GatewayName, replicas: Iterable[GatewayInstance]) -> bool:
         """True if silent clients of an owner that is declared dead may be served at the address.

@@ -1,0 +1,282 @@
+"""Which deletion ends a session everywhere, who learns of it, and which records it removes."""
+
+import pytest
+from msgspec.structs import replace
+
+from gossipsa.core.failover._state.client_context import Rival
+from gossipsa.core.failover._state.states import State
+from gossipsa.core.model._ends import EndKind, EndSessions, RememberEnds, SessionEnd, TerminateClient
+from gossipsa.core.model.effects import RemoveClient, Report
+from gossipsa.core.model.failover_messages import Ownership
+from gossipsa.core.model.inputs import Deletion
+from gossipsa.core.model.sent_request import SentRequest
+from gossipsa.identifiers import Epoch
+from gossipsa.wire._capabilities import Capability
+from tests.core.failover.one_gateway import (
+    CLIENT,
+    ME,
+    NOW,
+    OTHER,
+    OWNER,
+    REPLICA,
+    SPARE,
+    STATE,
+    OneGateway,
+    S,
+    presumed,
+    record_of,
+    state_of,
+)
+
+DOUBTFUL, CLOSED, TERMINATED, ORDERED = EndKind
+MOVED = record_of(ME, 3, former_owners=(OWNER.gateway,))
+
+
+@pytest.fixture
+def gateway():
+    gateway = OneGateway()
+    gateway.ended_sessions.restore(())
+    return gateway
+
+
+def end_of(kind, last=None, client=CLIENT):
+    return SessionEnd(client, kind, None if kind is ORDERED else Ownership.of(last or record_of()))
+
+
+def hear(gateway, end):
+    gateway.ended_sessions.hear(EndSessions(ends=(end,)), now_ns=NOW)
+
+
+def delete(gateway, how, *, is_stopping=False):
+    gateway.ended_sessions.deleted(CLIENT, how, is_stopping=is_stopping, now_ns=NOW)
+    if context := gateway.cases.ours(CLIENT):
+        gateway.cases.disown(context)
+    gateway.ended_sessions.finish(now_ns=NOW)
+    return gateway.ended.get(CLIENT)
+
+
+def arrange(gateway, situation):
+    context = gateway.own(MOVED, copies=(REPLICA,))
+    if "missing" in situation or "isolated" in situation:
+        gateway.peers.fail(SPARE)
+        live = () if "isolated" in situation else (OWNER.gateway, REPLICA.gateway)
+        gateway.isolation.gateway_failed(SPARE.gateway, live=live, now_ns=NOW - 5 * S)
+    if "cut off" in situation:
+        gateway.pull_cable()
+    if "contested" in situation:
+        context.whereabouts.contest_with(Rival(OWNER.gateway, record_of().epoch), NOW)
+    if "moving" in situation:
+        context.state = State.MOVING
+    if "adopted" in situation:
+        context.installed.found_ns = NOW
+    if "first epoch" in situation:
+        context.owned.record = replace(context.record, epoch=Epoch(1, ME.boot))
+    gateway.address.is_proven = "proven" in situation
+    return context
+
+
+@pytest.mark.parametrize(
+    ("how", "situation", "kind"),
+    [
+        (Deletion.CLOSED, "", CLOSED),
+        (Deletion.CLOSED, "missing", CLOSED),
+        (Deletion.CLOSED, "isolated", DOUBTFUL),
+        (Deletion.CLOSED, "isolated, proven", CLOSED),
+        (Deletion.CLOSED, "contested", DOUBTFUL),
+        (Deletion.CLOSED, "adopted", CLOSED),
+        (Deletion.CLOSED, "first epoch", CLOSED),
+        (Deletion.CLOSED, "adopted, first epoch", DOUBTFUL),
+        (Deletion.TIMEOUT, "", CLOSED),
+        (Deletion.TIMEOUT, "missing", DOUBTFUL),
+        (Deletion.FORCED, "", TERMINATED),
+        (Deletion.FORCED, "stopping", DOUBTFUL),
+        (Deletion.PENDING, "stopping", TERMINATED),
+        (Deletion.PENDING, "moving", ORDERED),
+        (Deletion.PENDING, "cut off", DOUBTFUL),
+    ],
+)
+def test_end_is_stored_and_announced_as_far_as_it_is_certain(gateway, how, situation, kind):
+    end = end_of(kind, arrange(gateway, situation).record)
+    assert delete(gateway, how, is_stopping="stopping" in situation) == end
+    assert gateway.done(RememberEnds) == [RememberEnds(ends=(end,))]
+    assert gateway.sent(EndSessions) == dict.fromkeys(
+        () if kind is DOUBTFUL else (REPLICA, OWNER), EndSessions(ends=(end,))
+    )
+    assert (gateway.farewells.next_deadline_ns() is not None) == (kind >= TERMINATED)
+    gateway.ended_sessions.finish(now_ns=NOW)
+    assert not gateway.outbox.effects
+
+
+@pytest.mark.parametrize(
+    ("how", "situation", "is_released"),
+    [
+        (Deletion.TIMEOUT, "isolated", True),
+        (Deletion.TIMEOUT, "missing, cut off", True),
+        (Deletion.FORCED, "isolated, stopping", True),
+        (Deletion.TIMEOUT, "missing", False),
+        (Deletion.TIMEOUT, "cut off", False),
+        (Deletion.CLOSED, "isolated", False),
+    ],
+)
+def test_isolated_gateway_leaves_the_copies_to_the_standbys(gateway, how, situation, is_released):
+    arrange(gateway, situation)
+    delete(gateway, how, is_stopping="stopping" in situation)
+    assert gateway.replicator.is_released(CLIENT) == is_released
+
+
+@pytest.mark.parametrize("record", [record_of(ME), replace(presumed(), former_owners=(OWNER.gateway,))])
+def test_doubtful_end_is_kept_only_as_evidence_against_a_former_owner(gateway, record):
+    gateway.own(record)
+    assert delete(gateway, Deletion.CLOSED, is_stopping=True) is None
+
+
+def test_end_without_replicas_gets_two_witnesses(gateway):
+    gateway.own()
+    delete(gateway, Deletion.CLOSED)
+    assert set(gateway.sent(EndSessions)) == {OWNER, REPLICA}
+
+
+@pytest.mark.parametrize(
+    ("how", "situation", "after_s", "stays"),
+    [
+        (Deletion.FORCED, "isolated", 10, False),
+        (Deletion.FORCED, "isolated", 11, True),
+        (Deletion.FORCED, "", 1, True),
+        (Deletion.FORCED, "missing, contested", 1, True),
+        (Deletion.PENDING, "isolated", 1, True),
+    ],
+)
+def test_shutdown_behind_a_partition_terminates_no_session(gateway, how, situation, after_s, stays):
+    arrange(gateway, situation)
+    delete(gateway, how)
+    gateway.ended_sessions.every_second(now_ns=NOW + after_s * S)
+    for _ in range(2):
+        gateway.ended_sessions.ike_daemon_exited(now_ns=NOW + after_s * S)
+    assert (gateway.ended.get(CLIENT) is not None) == stays
+    assert gateway.replicator.is_released(CLIENT) != stays
+
+
+@pytest.mark.parametrize("kind", [TERMINATED, ORDERED])
+def test_pending_delete_follows_a_client_that_has_just_left(gateway, kind):
+    if kind is ORDERED:
+        gateway._handed_over(MOVED, Rival(SPARE.gateway, Epoch(4, SPARE.boot)), NOW)
+    else:
+        gateway.takeovers.on_stand_by(MOVED, NOW)
+    gateway.ended_sessions.every_second(now_ns=NOW + 60 * S)
+    assert delete(gateway, Deletion.FORCED) is None
+    assert delete(gateway, Deletion.PENDING) == end_of(kind, MOVED)
+    assert set(gateway.sent(EndSessions)) == {OWNER, REPLICA, SPARE}
+
+
+@pytest.mark.parametrize(
+    "change",
+    [OneGateway.pull_cable, lambda gateway: gateway.ended_sessions.every_second(now_ns=NOW + 61 * S)],
+)
+def test_late_or_isolated_former_owner_ends_nothing(gateway, change):
+    gateway.ended_sessions.departed(MOVED, NOW)
+    change(gateway)
+    assert delete(gateway, Deletion.PENDING) is None
+
+
+@pytest.mark.parametrize("is_end_first", [False, True])
+@pytest.mark.parametrize(
+    ("kind", "record", "is_dropped"),
+    [
+        (DOUBTFUL, record_of(), False),
+        (DOUBTFUL, presumed(REPLICA), False),
+        (CLOSED, record_of(), True),
+        (CLOSED, presumed(REPLICA), True),
+        (TERMINATED, record_of(), True),
+        (TERMINATED, record_of(last_redirect=SentRequest(spis=STATE.ike_sa.spis, message_id=5)), False),
+        (ORDERED, record_of(REPLICA, 9), True),
+    ],
+)
+def test_copy_of_an_ended_session_is_dropped(gateway, kind, record, is_dropped, is_end_first):
+    if is_end_first:
+        hear(gateway, end_of(kind))
+        gateway.keep(record)
+        assert gateway.ended_sessions.next_deadline_ns(now_ns=NOW) == NOW
+        gateway.ended_sessions.finish(now_ns=NOW)
+    else:
+        gateway.keep(record)
+        assert gateway.ended_sessions.next_deadline_ns(now_ns=NOW) is None
+        hear(gateway, end_of(kind))
+    assert (CLIENT not in gateway.store) == is_dropped
+    assert gateway.ended.get(CLIENT) == end_of(kind)
+    assert (gateway.farewells.next_deadline_ns() is not None) == (is_dropped and kind >= TERMINATED)
+
+
+@pytest.mark.parametrize(
+    ("end", "ours", "effect", "is_remembered"),
+    [
+        (end_of(ORDERED), MOVED, TerminateClient, True),
+        (end_of(TERMINATED), presumed(), TerminateClient, True),
+        (end_of(TERMINATED, MOVED), MOVED, TerminateClient, True),
+        (end_of(TERMINATED), record_of(ME, 1), RemoveClient, True),
+        (end_of(TERMINATED), MOVED, None, False),
+        (end_of(CLOSED), presumed(), RemoveClient, True),
+        (end_of(CLOSED), record_of(ME, 1), None, True),
+        (end_of(CLOSED, MOVED), MOVED, None, False),
+        (end_of(TERMINATED, record_of(client=OTHER)), presumed(), None, False),
+        (SessionEnd(CLIENT, TERMINATED), MOVED, None, True),
+    ],
+)
+def test_owned_client_ends_unless_it_has_outlived_the_end(gateway, end, ours, effect, is_remembered):
+    gateway.own(ours)
+    for _ in range(2):
+        hear(gateway, end)
+    assert [type(each) for each in gateway.done(TerminateClient | RemoveClient)] == (
+        [effect] if effect else []
+    )
+    assert (gateway.ended.get(CLIENT) is not None) == is_remembered
+
+
+def test_stored_ends_apply_to_the_records_that_came_first():
+    gateway = OneGateway()
+    gateway.own()
+    gateway.keep(record_of(client=OTHER, state=state_of(2)))
+    gateway.ended_sessions.restore((end_of(ORDERED), end_of(ORDERED, client=OTHER)))
+    gateway.ended_sessions.finish(now_ns=NOW)
+    assert gateway.outbox.effects == [TerminateClient(client=CLIENT)]
+    assert OTHER not in gateway.store
+    delete(gateway, Deletion.FORCED)
+    assert not gateway.ended_sessions.is_terminating(CLIENT)
+
+
+@pytest.mark.parametrize("obstacle", ["no answer", "no charon", "not imported", "released driver"])
+def test_session_ends_without_charon_if_need_be(obstacle):
+    gateway, removed = OneGateway(), []
+    gateway.ended_sessions._removed = removed.append
+    context = gateway.own()
+    if obstacle != "released driver":
+        gateway.ended_sessions.restore(())
+    if obstacle == "no charon":
+        gateway.ike_daemon.stopped()
+    elif obstacle == "not imported":
+        gateway.imports.awaited([CLIENT])
+    gateway.ended_sessions.order([CLIENT])
+    gateway.ended_sessions.finish(now_ns=NOW)
+    assert set(gateway.sent(EndSessions)) == {OWNER, REPLICA, SPARE}
+    assert context.is_ours == (obstacle == "no answer")
+    gateway.ended_sessions.tick(now_ns=NOW + S)
+    assert [each.client for each in gateway.done(RemoveClient)] == removed == [CLIENT]
+    assert [each.event for each in gateway.done(Report)] == ["client-gone"]
+    assert bool(gateway.done(RememberEnds)) == (obstacle != "released driver")
+
+
+def test_activation_finishes_before_the_session_ends(gateway):
+    gateway.own().state = State.ACTIVATING
+    hear(gateway, end_of(ORDERED))
+    assert not gateway.outbox.effects
+    assert gateway.ended_sessions.next_deadline_ns(now_ns=NOW) == NOW + S
+
+
+@pytest.mark.parametrize("kind", EndKind)
+def test_end_is_repeated_to_gateways_that_have_missed_it(gateway, kind):
+    hear(gateway, end_of(kind))
+    gateway.peers.lacking[SPARE.gateway].add(Capability.SESSION_ENDS)
+    for each in (OWNER, SPARE):
+        gateway.ended_sessions.mentioned(each.gateway, [CLIENT, OTHER])
+    assert list(gateway.sent(EndSessions)) == [OWNER] * (kind >= CLOSED)
+    gateway.ended_sessions.gateway_returned(OWNER.gateway)
+    assert list(gateway.sent(EndSessions)) == [OWNER] * (kind >= TERMINATED)
