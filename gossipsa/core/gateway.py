@@ -26,6 +26,7 @@ from gossipsa.core.mesh.questions import HeardFromGateway, Question, SayToGatewa
 from gossipsa.core.mesh.renewed_identities import IdentitiesGiven, PassIdentities, RenewedIdentities
 from gossipsa.core.mesh.trust_keeper import TrustKeeper
 from gossipsa.core.model import inputs
+from gossipsa.core.model._batches import batched
 from gossipsa.core.model._uplink import UplinkChecked
 from gossipsa.core.model._wiring import require_wired
 from gossipsa.core.model.effects import OPTIONAL_EFFECTS, Effect, Report, SendDatagram
@@ -569,7 +570,7 @@ class Gateway:
     def _send_messages(self, *, now_ns: int) -> None:
         if self._outbox.messages:
             messages, self._outbox.messages = self._outbox.messages, []
-            for to, message in messages:
+            for to, message in batched(messages):
                 self._port.seal(to, message, Channel.STREAM, now_ns=now_ns)
 
     def _send_trust(self, *, now_ns: int) -> None:

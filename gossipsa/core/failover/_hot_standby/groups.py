@@ -53,7 +53,7 @@ _MS = 1_000_000
 _FORWARDED_AT_ONCE = 2_048
 _DETACHED_AT_ONCE = 64
 _ASKERS_AT_ONCE = 16
-_LARGE = 256
+_LARGE = _CROWD_ABOVE = 256
 _SENT = (Stage.SENT, Stage.FORWARDED)
 _PATIENCE_NS = 15_000 * _MS
 """How long a group waits for its address and for a packet there."""
@@ -247,7 +247,7 @@ class GroupTakeovers(FailoverComponent):
             waiting=_Waiting(list(clients.values()), now_ns + _PATIENCE_NS),
             unreleased=set(clients if cause is Cause.PASSED else ()),
             releasing_ns=now_ns + _RELEASING_NS,
-            is_large=len(clients) + len(self._group_of) > _LARGE,
+            is_large=len(clients) + len(self._group_of) > _CROWD_ABOVE,
         )
         self._now_ns = now_ns
         self._groups.append(group)

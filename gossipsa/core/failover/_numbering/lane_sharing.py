@@ -3,7 +3,7 @@
 Grants flow only from an owner to new replicas, and shrink with every move. A rekey renews them, but some
 clients refuse it. So an owner evens out its lanes with each replica, which limits what one crash can lose.
 A gateway hands on all its lanes when the record has left it, or when it leaves the mesh. A former owner
-holds a few back for as long as it may have to take the client back (_departures.py).
+holds a few back for as long as it may have to take the client back (departures.py).
 
 Nothing is shared for a key that is still with its creator, unless the client is known to refuse rekeys.
 

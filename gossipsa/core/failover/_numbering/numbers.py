@@ -19,7 +19,7 @@ replica.
 A client may refuse the rekey. charon does not report that. It retries every 6 to 15 s until the CHILD_SA is
 gone, once for each request that it got, and has no command to stop. So a client that is known to refuse is
 not asked, the requests for one key are limited, and a key that is still in use after a minute is reported.
-Such a key lives on shared lanes (_lane_sharing.py). If it has no numbers left, its CHILD_SA is deleted.
+Such a key lives on shared lanes (lane_sharing.py). If it has no numbers left, its CHILD_SA is deleted.
 """
 
 from __future__ import annotations

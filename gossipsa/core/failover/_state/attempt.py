@@ -41,7 +41,7 @@ class Exposure(IntEnum):
     EARLIER_ESP = auto()
     """SAs that are now deleted could send, so the client may have advanced its replay window."""
     ESP = auto()
-    """The installed SAs can send ahead of the commit (_groups.py)."""
+    """The installed SAs can send ahead of the commit (groups.py)."""
 
 
 @dataclass(eq=False)
@@ -100,7 +100,7 @@ class TakeoverAttempt:
     has_failed: bool = False
     """True once the client has been in the state `held` here."""
     entrusted: dict[GatewayInstance, int] = field(default_factory=dict)
-    """The instances that were given the copy (_custody.py), and when each is sent it again."""
+    """The instances that were given the copy (custody.py), and when each is sent it again."""
     may_have_ended: bool = False
     """True if the client left the local IKE daemon while gossipsa was not running. It has to answer."""
     is_in_crowd: bool = False

@@ -60,11 +60,11 @@ class Due(IntEnum):
     ACTIVATION = auto()
     """activation_retries.py: ask the IKE daemon again to activate the client."""
     UNKNOWN_KEYS = auto()
-    """_quiet_clients.py: find out whether a client with unknown keys is awake."""
+    """quiet_clients.py: find out whether a client with unknown keys is awake."""
     ROAMED = auto()
     """A presumed client has answered from an address that the IKE daemon does not know."""
     OWN_REKEY = auto()
-    """_quiet_clients.py: suspend a rekey that the client has not answered."""
+    """quiet_clients.py: suspend a rekey that the client has not answered."""
     LATE_UPDATE = auto()
     """late_rekeys.py: reinstall a client with the encapsulation that its former owner negotiated."""
 

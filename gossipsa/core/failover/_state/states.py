@@ -10,7 +10,7 @@ This gateway is taking the client over (takeovers.py, claims.py, slots.py, retri
     claiming     the other replicas have been asked for consent
     queued       the claim is won, and the client waits for an installation slot
     installing   the IKE daemon and the kernel receive the SAs, with outbound traffic blocked
-    ready        an armed client has traffic (_groups.py), and waits for a slot in which to become ours
+    ready        an armed client has traffic (groups.py), and waits for a slot in which to become ours
     redirecting  the redirect is retransmitted until the client answers
     activating   the client has answered and is owned here; the route is added and the block removed
     yielded      another replica is taking the client over

@@ -6,12 +6,12 @@ replica. Both can therefore have the SAs at once without reusing a number, whene
 failed switchover needs no rollback.
 
 As in every takeover, the client's answer is the commit point. When the owner learns of it, it gives up
-ownership, and sets its lanes aside for sharing (_lane_sharing.py). Its SAs keep forwarding
+ownership, and sets its lanes aside for sharing (lane_sharing.py). Its SAs keep forwarding
 until the target reports that it serves the client, or for a short time without such a report. The owner then
 blocks and deletes the SAs without sending a DELETE. It sends the target the last sequence numbers that its
 kernel received, which close the target's replay windows.
 
-The owner freezes the client's IKE_SA before the offer (_freezes.py), so the target gets the final keys. If
+The owner freezes the client's IKE_SA before the offer (freezes.py), so the target gets the final keys. If
 the target gives up, stops responding or outlasts the freeze, the owner reclaims the client (reclaim.py).
 
 On a host that cannot freeze, a rekey can still collide with the switchover. Our IKE daemon must then also

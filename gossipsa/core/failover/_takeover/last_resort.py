@@ -4,7 +4,7 @@ That ends the session, so it needs proof that no gateway serves the client, or t
 
 - An owned client has no usable sequence numbers, and is not rekeyed (core/tickets/awaited_keys.py).
 - A takeover keeps failing, and the owner has released the client, or its service address is here.
-- The IKE daemon cannot import an owned client, and no replica can take it over (_imports.py).
+- The IKE daemon cannot import an owned client, and no replica can take it over (imports.py).
 - A drain cannot move the client, and was started with `--reconnect` (planned_moves.py).
 
 An owner that is declared dead is no proof: it may be serving the client behind a partition. Nor is a silent

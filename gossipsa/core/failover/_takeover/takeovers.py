@@ -107,7 +107,7 @@ class Takeovers(FailoverComponent):
         return context
 
     def join(self, record: ClientRecord, *, is_released: bool, until_ns: int, now_ns: int) -> None:
-        """Begin the takeover of a client for which other standbys are already waiting (_custody.py)."""
+        """Begin the takeover of a client for which other standbys are already waiting (custody.py)."""
         attempt = TakeoverAttempt.of(record)
         attempt.released, attempt.held_until_ns = is_released, until_ns
         context = self._contexts.begin_takeover(record.client, attempt, now_ns=now_ns)
@@ -137,7 +137,7 @@ class Takeovers(FailoverComponent):
         """Make this gateway the last standby of a client that it has released.
 
         The replicas may die before one of them has taken the client over, and its address may come back. The
-        copy is dropped when a new owner announces itself, or when its departure has ended (_departures.py).
+        copy is dropped when a new owner announces itself, or when its departure has ended (departures.py).
         A takeover from it uses the lanes that were set aside, or else rekeys before any ESP.
 
         A client that is stranded or has no replica is taken over at once.

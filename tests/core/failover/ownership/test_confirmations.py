@@ -19,7 +19,7 @@ both_ways = pytest.mark.parametrize("is_planned", [False, True], ids=["failure",
 
 @pytest.fixture(autouse=True)
 def _small_crowds(monkeypatch):
-    monkeypatch.setattr(groups, "_LARGE", CLIENTS - 1)
+    monkeypatch.setattr(groups, "_CROWD_ABOVE", CLIENTS - 1)
 
 
 def committed(*, is_planned=False, method="lan", clients=CLIENTS):

@@ -1,0 +1,22 @@
+"""The kept schedules with service addresses also hold if every group is committed as a crowd."""
+
+import pytest
+
+from gossipsa.core.failover._hot_standby import groups
+from sim.kept import kept_schedules
+from sim.standard import run_schedule
+from sim.standby import with_standby
+
+SCHEDULES = [each for each in kept_schedules() if " service " in str(each.schedule)]
+
+
+@pytest.mark.parametrize(
+    "kept",
+    [
+        pytest.param(each, id=each.path.stem, marks=pytest.mark.long if number % 4 else pytest.mark.slow)
+        for number, each in enumerate(SCHEDULES)
+    ],
+)
+def test_no_promise_is_broken(kept, monkeypatch):
+    monkeypatch.setattr(groups, "_CROWD_ABOVE", 0)
+    assert not run_schedule(with_standby(kept.schedule, armed=True), kept.seed).problem
