@@ -16,6 +16,7 @@ _NAT = {"192.0.2.101": ["192.0.2.111"]}
 _WITHOUT_DAEMON = f"""#!/bin/sh
 case $1 in
     init) more="--vici $HOST/none";;
+    restart) exit;;
     join) more=--no-start;;
     status) echo '{{"members": []}}'; echo not ready >&2; exit 1;;
 esac
@@ -40,7 +41,7 @@ def test_role_passes_the_strictest_profile(tmp_path):
     assert done.returncode == 0, done.stdout + done.stderr
 
 
-def _play(top, *, host, authority, tasks_from="main"):
+def _play(top, *, host, authority, tasks_from="main", **overrides):
     """Run the role on this machine, with a directory below `top` for each gateway's files."""
     (top / "gossipsa").write_text(_WITHOUT_DAEMON)
     (top / "gossipsa").chmod(0o755)
@@ -55,6 +56,7 @@ def _play(top, *, host, authority, tasks_from="main"):
         "gossipsa_service_addresses": list(_NAT),
         "gossipsa_address_method": "route",
         "gossipsa_settings": {"addresses.nat": _NAT},
+        **overrides,
     }
     hosts = {"north": {"gossipsa_listen": "127.0.9.1"}, "south": {"gossipsa_listen": "127.0.9.2"}}
     on_host = {"PATH": f"{top}:/usr/bin:/bin", "HOST": str(top / host), "STRONGSWAN_CONF": str(top / "none")}
@@ -95,7 +97,9 @@ def _play(top, *, host, authority, tasks_from="main"):
 def test_role_creates_one_authority_and_passes_tables(tmp_path):
     first = _play(tmp_path, host="north", authority="first")
     assert first.returncode == 0, first.stdout + first.stderr
-    assert tomllib.loads((tmp_path / "north/gossipsa.toml").read_text())["addresses"]["nat"] == _NAT
+    settings = tomllib.loads((tmp_path / "north/gossipsa.toml").read_text())
+    assert settings["addresses"]["nat"] == _NAT
+    assert settings["ike"]["reserve_leases"]
 
     assert "A mesh exists on north" in _play(tmp_path, host="south", authority="second").stdout
     assert not (tmp_path / "second").exists()
@@ -104,6 +108,21 @@ def test_role_creates_one_authority_and_passes_tables(tmp_path):
     alone = _play(tmp_path, host="south", authority="first")
     assert (tmp_path / "south/identity").exists()
     assert '"msg": "not ready"' in alone.stdout, "only the first gateway may be alone"
+
+
+@pytest.mark.slow
+@pytest.mark.skipif(find_spec("ansible") is None, reason="needs ansible-core")
+def test_a_rerun_keeps_ha_pools_even_if_the_inventory_no_longer_names_them(tmp_path):
+    first = _play(tmp_path, host="north", authority="first", gossipsa_pools={"staff": "10.99.1.0/24"})
+    assert first.returncode == 0, first.stdout + first.stderr
+    file = tmp_path / "north/gossipsa.toml"
+    written = file.read_text()
+    assert tomllib.loads(written)["ike"]["address_pools"] == ["10.99.1.0/24"]
+    assert "reserve_leases" not in tomllib.loads(written)["ike"]
+
+    again = _play(tmp_path, host="north", authority="first", tasks_from="configure")
+    assert again.returncode == 0, again.stdout + again.stderr
+    assert file.read_text() == written
 
 
 @pytest.mark.slow

@@ -1,18 +1,16 @@
 ---
 # Three gateways on one LAN. Clients connect to 192.0.2.100, and the inner router sends 10.99.0.0/16 to 10.0.0.100.
+# All three have the same swanctl.conf, which also defines their pool.
 gateways:
   hosts:
     alpha:
       ansible_host: 192.0.2.10
-      gossipsa_pools: {staff: 10.99.1.0/24}
       gossipsa_service_addresses: [192.0.2.100]
       gossipsa_standby_for: []
     beta:
       ansible_host: 192.0.2.20
-      gossipsa_pools: {staff: 10.99.2.0/24}
     gamma:
       ansible_host: 192.0.2.30
-      gossipsa_pools: {staff: 10.99.3.0/24}
   vars:
     gossipsa_package: gossipsa_0.5.0-1_amd64.deb
     gossipsa_mesh: example

@@ -1,6 +1,7 @@
 #cloud-config
-# Enrols a host whose image has strongSwan, its connections, and the gossipsa package, but no /etc/gossipsa.
-# The gateway takes its name from the host name. Each gateway needs its own pool. See docs/deployments/fleet.md.
+# Enrols a host whose image has strongSwan, its connections and pools, and the gossipsa package, but no /etc/gossipsa.
+# The gateway takes its name from the host name. See docs/deployments/fleet.md.
+# In a mesh with pools of the ha plugin, replace `--set ike.reserve_leases=true` with this host's own `--pool NAME=NETWORK`.
 #
 # Never put the enrolment key here: user data stays readable on the host. This example fetches the key from
 # AWS Secrets Manager. For another secret store, replace the `aws` command with one that prints the key.
@@ -11,5 +12,5 @@ bootcmd:
 runcmd:
   - >-
     aws secretsmanager get-secret-value --secret-id gossipsa-enrolment --query SecretString --output text
-    | gossipsa enrol - --site office --pool staff=10.99.4.0/24
+    | gossipsa enrol - --site office --set ike.reserve_leases=true
     --standby-for 192.0.2.100 --linked-address 192.0.2.100=10.0.0.100 --restart-charon

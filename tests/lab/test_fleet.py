@@ -116,6 +116,14 @@ def test_second_run_changes_nothing(found):
     assert found["repeat"]["changed"] == dict.fromkeys(GATEWAYS, 0)
 
 
+def test_all_gateways_share_the_pool_of_swanctl_conf(found):
+    for settings in found["ike_settings"]:
+        assert settings["reserve_leases"]
+        assert not settings.get("address_pools")
+    at_alpha, at_delta = found["virtual_ips"]
+    assert at_alpha != at_delta
+
+
 def test_upgrade_reaches_every_gateway_and_loses_no_packet(found):
     assert found["versions"] == [NEXT_VERSION] * 3
     assert found["traffic"]["sent"] > 10

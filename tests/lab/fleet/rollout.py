@@ -10,6 +10,7 @@ import re
 import shutil
 import subprocess
 import sys
+import tomllib
 from pathlib import Path
 
 from tests.lab.acceptance import credentials
@@ -58,6 +59,11 @@ _SWANCTL = f"""connections {{
             eap_id = %any
         }}
         children {{ net {{ local_ts = 10.0.0.0/16 }} }}
+    }}
+}}
+pools {{
+    staff {{
+        addrs = 10.99.0.0/22
     }}
 }}
 include conf.d/*.conf
@@ -171,6 +177,10 @@ class Rollout:
         host, phone = self._newcomer, self._connect(_PHONE, 2)
         wait_until(lambda: self._status(host)["health"]["protected"], timeout_s=60, what="a protected client")
         self.findings["members"] = {each["name"]: each["state"] for each in self._status(host)["members"]}
+        self.findings["virtual_ips"] = [self._laptop.address, phone.address]
+        self.findings["ike_settings"] = [
+            tomllib.loads(each.run("cat /etc/gossipsa/gossipsa.toml").stdout)["ike"] for each in self.hosts
+        ]
         self.findings["enrolled"] = self._operator.type("alpha", "gossipsa enrolled").stdout
         self.findings["doctor"] = self._operator.type("alpha", "gossipsa doctor 2>&1").stdout
         say(f"{host.name} loses its power")

@@ -18,12 +18,14 @@ gossipsa_site: ""
 gossipsa_zone: ""
 gossipsa_listen: ""
 gossipsa_advertise: ""
-gossipsa_pools: {}  # such as {staff: 10.99.1.0/24}
 gossipsa_service_addresses: []
 gossipsa_standby_for: []
 gossipsa_linked_addresses: {}  # such as {192.0.2.100: 10.0.0.100}
 gossipsa_address_method: ""
 gossipsa_address_command: ""
+# Only for a mesh with pools of the ha plugin: this gateway's own networks, such as {staff: 10.99.1.0/24}.
+# Without them, a new gateway gets `ike.reserve_leases`, and shares the pools in strongSwan's files. See docs/pools.md.
+gossipsa_pools: {}
 # Any other settings of gossipsa.toml, such as {replication.replicas: 3, log.level: debug}.
 gossipsa_settings: {}
 

@@ -18,11 +18,13 @@ gossipsa_init_options: >-
   {%- set _ = options.append('--' ~ option ~ '=' ~ value) -%}
   {%- endfor -%}
   {%- endfor -%}
-  {%- for key, value in ({'mesh.seeds': gossipsa_seeds} | combine(gossipsa_settings)).items() -%}
+  {%- for key, value in ({'mesh.seeds': gossipsa_seeds} | combine(gossipsa_pool_settings, gossipsa_settings)).items() -%}
   {#- With `=` for `:`, the JSON of a mapping is a TOML inline table. -#}
   {%- set _ = options.append('--set=' ~ key ~ '=' ~ (value | to_json(separators=[', ', ' = ']))) -%}
   {%- endfor -%}
   {{ options }}
+# A gateway that is already in a mesh keeps its pools as they are.
+gossipsa_pool_settings: "{{ {} if gossipsa_identity.stat.exists or gossipsa_pools else {'ike.reserve_leases': true} }}"
 gossipsa_join_options: "{{ ['--no-wait'] + (['--restart-charon'] if gossipsa_restart_charon | bool else []) }}"
 gossipsa_authority_options:
   - --key={{ gossipsa_authority_directory }}/authority.key
