@@ -52,16 +52,25 @@ def test_the_chains_play_each_cell_once(layout):
     assert sorted(each.arguments[0] for each in steps if each.verb == "fault") == sorted(cells_of(layout))
 
 
+def faults_by_row():
+    """Return the names of the faults that test each row of docs/faults.md, by the row's bold words."""
+    page = (DOCS / "internals/chaos.md").read_text()
+    section = page.partition("\n## The fault matrix\n")[2].partition("\n## ")[0]
+    rows = re.findall(r"^\| ([^|]+) \| (`.+) \|$", section, re.MULTILINE)
+    return {row: re.findall(r"`([a-z-]+)`", names) for row, names in rows}
+
+
 def test_the_manual_has_a_row_for_each_fault():
-    names = re.findall(r"\| `([a-z-]+)` \|$", (DOCS / "faults.md").read_text(), re.MULTILINE)
-    assert names == [fault.name for fault in FAULTS]
+    names = [name for names in faults_by_row().values() for name in names]
+    assert sorted(names) == sorted(fault.name for fault in FAULTS)
 
 
 def test_the_manual_has_the_limit_of_each_fault():
-    limits = re.findall(
-        r"\| (\d+|none) \| (?:all|both|pair|sites|routed|pair, routed) \|", (DOCS / "faults.md").read_text()
-    )
-    assert limits == ["none" if fault.is_unsafe else f"{fault.outage_max_s:g}" for fault in FAULTS]
+    rows = re.findall(r"^\| \*\*(.+?):?\*\*.* \| (\w+) \|$", (DOCS / "faults.md").read_text(), re.MULTILINE)
+    names = faults_by_row()
+    assert {name: limit for row, limit in rows for name in names[row]} == {
+        fault.name: "none" if fault.is_unsafe else f"{fault.outage_max_s:g}" for fault in FAULTS
+    }
 
 
 def test_an_excerpt_keeps_the_faults_and_what_its_clients_did():

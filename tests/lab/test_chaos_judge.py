@@ -210,8 +210,8 @@ def test_a_receiver_may_wait_only_for_its_next_packet_after_a_failure(fault, is_
 
 
 @pytest.mark.parametrize("limit", LIMITS)
-def test_the_readme_states_each_limit(limit):
-    assert limit in (REPOSITORY / "README.md").read_text()
+def test_the_manual_states_each_limit(limit):
+    assert limit in (REPOSITORY / "docs/limits.md").read_text()
 
 
 def _mistake(lag, **answers):

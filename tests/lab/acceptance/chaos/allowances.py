@@ -1,4 +1,4 @@
-"""How far a client may fall behind its twin, and when a limit that the README states applies."""
+"""How far a client may fall behind its twin, and when a limit that docs/limits.md states applies."""
 
 from collections.abc import Iterator
 
@@ -18,16 +18,16 @@ _ADOPTION_S, _NEXT_REDIRECT_S = 4.0, 32.0
 _ROUND_TRIP_S = 0.15
 _ABRUPT = ("power-cut", "pause")
 
-UNREPLICATED = "A client that connected or rekeyed in the last round trip before the failure"
-HANDSHAKE = "An unfinished handshake"
+UNREPLICATED = "It connected, rekeyed or roamed across a NAT within one round trip before the failure"
+HANDSHAKE = "Its handshake was unfinished"
 RESTART = "If gossipsa crashes on the target of a move"
 SLEEPER = "A client that sleeps through a redirect"
 RETRANSMITTED = "An IKE request that meets a move"
 LIBRESWAN = "Libreswan can lose a packet"
-HA_POOLS = "With the pools that version 0.4.0 has set up"
+HA_POOLS = "With pools of the `ha` plugin"
 RECEIVER = "After a failure at a routed address, a client that only receives"
 LIMITS = (UNREPLICATED, HANDSHAKE, RESTART, SLEEPER, RECEIVER, RETRANSMITTED, LIBRESWAN, HA_POOLS)
-"""As the README words them."""
+"""As docs/limits.md words them."""
 
 
 def allowance(lag: Lag, record: Record) -> tuple[float, Played | None]:

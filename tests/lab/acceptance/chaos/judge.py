@@ -29,7 +29,7 @@ class Finding:
     text: str
     clients: Sequence[str] = ()
     limit: str = ""
-    """The limit in the README that explains it. Without one, it is a violation."""
+    """The limit in docs/limits.md that explains it. Without one, it is a violation."""
     is_missed_time: bool = False
 
 
@@ -38,7 +38,7 @@ def violations(record: Record) -> list[Finding]:
 
 
 def exceptions(record: Record) -> Counter[str]:
-    """Count the clients that met each of the README's limits."""
+    """Count the clients that met each of the documented limits."""
     return Counter(
         limit
         for limit, _ in {

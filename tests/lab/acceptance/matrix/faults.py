@@ -1,4 +1,4 @@
-"""The rows of the matrix. To add a fault, add a row here and in docs/faults.md."""
+"""The rows of the matrix. To add a fault, add a row here, and name it in docs/internals/chaos.md."""
 
 import dataclasses
 from collections.abc import Sequence
