@@ -82,6 +82,6 @@ def test_other_programs_and_paths_are_refused(command: str) -> None:
 def test_every_reason_for_an_unprotected_client_has_a_remedy() -> None:
     page = (DOCS / "troubleshooting.md").read_text()
     section = page.partition("\n## Unprotected clients\n")[2].partition("\n## ")[0]
-    rows = re.findall(r"^\| (`[^|]+) \| [^|]+ \| [^|]+ \|$", section, re.MULTILINE)
+    rows = re.findall(r"^\| (`[^|]+) \| [^|]+ \|$", section, re.MULTILINE)
     explained = {word for row in rows for word in re.findall(r"`([a-z0-9-]+)`", row)}
     assert explained == {"no-copy", *(obstacle.value for obstacle in IneligibleReason)}
