@@ -20,7 +20,7 @@ from tests.lab.acceptance.deployment import INTERNET
 from tests.lab.acceptance.drill import FINDINGS_FILE
 from tests.lab.acceptance.gateway import Gateway, require_no_incidents
 from tests.lab.acceptance.network import shell
-from tests.lab.acceptance.one_lan import SERVICE_ADDRESS, GatewayPair, _gateway
+from tests.lab.acceptance.one_lan import SERVICE_ADDRESS, GatewayPair, gateway_node
 from tests.lab.acceptance.testbed import BYTECODE
 from tests.lab.acceptance.traffic import Flow, Traffic
 from tests.lab.certificates import CertificateAuthority
@@ -28,7 +28,9 @@ from tests.lab.kernel import SCRATCH_ENVIRONMENT_NAME
 from tests.lab.scenario_job import REPOSITORY
 from tests.lab.waiting import wait_until
 
-_NODES = [_gateway(name, 10 * number) for number, name in enumerate(("alpha", "beta", "gamma", "delta"), 1)]
+_NODES = [
+    gateway_node(name, 10 * number) for number, name in enumerate(("alpha", "beta", "gamma", "delta"), 1)
+]
 _LAPTOP = User(name="laptop", server=SERVICE_ADDRESS, is_behind_nat=True)
 _PHONE = User(name="phone", server="192.0.2.40")
 _PASSPHRASE = "correct horse"
