@@ -10,6 +10,7 @@ import re
 import shutil
 import subprocess
 import sys
+import tomllib
 from pathlib import Path
 
 from tests.lab.acceptance import credentials
@@ -19,7 +20,7 @@ from tests.lab.acceptance.deployment import INTERNET
 from tests.lab.acceptance.drill import FINDINGS_FILE
 from tests.lab.acceptance.gateway import Gateway, require_no_incidents
 from tests.lab.acceptance.network import shell
-from tests.lab.acceptance.one_lan import SERVICE_ADDRESS, GatewayPair, _gateway
+from tests.lab.acceptance.one_lan import SERVICE_ADDRESS, GatewayPair, gateway_node
 from tests.lab.acceptance.testbed import BYTECODE
 from tests.lab.acceptance.traffic import Flow, Traffic
 from tests.lab.certificates import CertificateAuthority
@@ -27,7 +28,9 @@ from tests.lab.kernel import SCRATCH_ENVIRONMENT_NAME
 from tests.lab.scenario_job import REPOSITORY
 from tests.lab.waiting import wait_until
 
-_NODES = [_gateway(name, 10 * number) for number, name in enumerate(("alpha", "beta", "gamma", "delta"), 1)]
+_NODES = [
+    gateway_node(name, 10 * number) for number, name in enumerate(("alpha", "beta", "gamma", "delta"), 1)
+]
 _LAPTOP = User(name="laptop", server=SERVICE_ADDRESS, is_behind_nat=True)
 _PHONE = User(name="phone", server="192.0.2.40")
 _PASSPHRASE = "correct horse"
@@ -58,6 +61,11 @@ _SWANCTL = f"""connections {{
             eap_id = %any
         }}
         children {{ net {{ local_ts = 10.0.0.0/16 }} }}
+    }}
+}}
+pools {{
+    staff {{
+        addrs = 10.99.0.0/22
     }}
 }}
 include conf.d/*.conf
@@ -171,6 +179,10 @@ class Rollout:
         host, phone = self._newcomer, self._connect(_PHONE, 2)
         wait_until(lambda: self._status(host)["health"]["protected"], timeout_s=60, what="a protected client")
         self.findings["members"] = {each["name"]: each["state"] for each in self._status(host)["members"]}
+        self.findings["virtual_ips"] = [self._laptop.address, phone.address]
+        self.findings["ike_settings"] = [
+            tomllib.loads(each.run("cat /etc/gossipsa/gossipsa.toml").stdout)["ike"] for each in self.hosts
+        ]
         self.findings["enrolled"] = self._operator.type("alpha", "gossipsa enrolled").stdout
         self.findings["doctor"] = self._operator.type("alpha", "gossipsa doctor 2>&1").stdout
         say(f"{host.name} loses its power")
