@@ -238,7 +238,14 @@ def mirror() -> str | None:
         return chosen
     ask = ["apt-get", "indextargets", "--format", "$(REPO_URI)", "Created-By: Packages"]
     listed = subprocess.run(ask, capture_output=True, text=True, check=False).stdout.split()
-    return next((uri for uri in listed if uri.rstrip("/").endswith("/debian")), None)
+    uris = (uri for each in listed for uri in _resolved(each))
+    return next((uri for uri in uris if uri.rstrip("/").endswith("/debian")), None)
+
+
+def _resolved(uri: str) -> list[str]:
+    """Return the mirrors behind a package source. Debian's cloud images list theirs in a file."""
+    scheme, _, path = uri.partition(":")
+    return re.findall(r"(?m)^\w\S*", Path(path).read_text()) if scheme == "mirror+file" else [uri]
 
 
 @contextlib.contextmanager

@@ -12,6 +12,7 @@ from tests.lab.debian_root import (
     MIRROR_ENVIRONMENT_NAME,
     DebianRoot,
     RootUnavailableError,
+    _resolved,
 )
 
 ROOT = DebianRoot(name="tried", suite="trixie", packages=("busybox",), has_python=False)
@@ -47,3 +48,8 @@ def test_root_of_another_recipe_is_another_directory(cache: Path) -> None:
     other = dataclasses.replace(ROOT, packages=("busybox", "kmod"))
     assert ROOT.path.parent == other.path.parent == cache
     assert ROOT.path != other.path
+
+
+def test_mirrors_of_a_cloud_image_are_read_from_their_file(cache: Path) -> None:
+    (cache / "debian.list").write_text("# nearest first\nhttps://example.org/debian\tpriority:1\n")
+    assert _resolved(f"mirror+file:{cache}/debian.list/") == ["https://example.org/debian"]
