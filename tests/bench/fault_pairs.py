@@ -4,6 +4,7 @@ Without gossipsa, keepalived moves the addresses and clients reconnect. Both are
 """
 
 import argparse
+import dataclasses
 import json
 import time
 from pathlib import Path
@@ -18,6 +19,13 @@ from tests.lab.acceptance.traffic import ANY_SOURCE, Flow, Traffic
 from tests.lab.vrrp_pair import replace_in
 
 _PATIENCE_S, _AFTER_REPAIR_S = 60.0, 2.0
+ADVERTISEMENT_S, DPD_DELAY_S = 0.1, 2
+_TRIES, _BASE = 3, 1.4
+_RETRANSMISSION = f"retransmit_tries = {_TRIES}\nretransmit_timeout = 1\nretransmit_base = {_BASE}"
+GIVES_UP_S = sum(_BASE**attempt for attempt in range(_TRIES + 1))
+"""How long a client waits for the response to a request."""
+_STOP_ORDER = "[Unit]\nBefore=strongswan.service\n"
+"""In a shutdown, charon stops first. It still has the address, so its DELETEs make the clients reconnect."""
 _INSTANCE = "vrrp_instance vpn {\n"
 _TUNED = """global_defs {
     script_user root
@@ -32,14 +40,14 @@ vrrp_script charon {
 vrrp_instance vpn {
     state BACKUP
     nopreempt
-    advert_int 0.1
+    advert_int INTERVAL
     track_interface {
         eth1
     }
     track_script {
         charon
     }
-"""
+""".replace("INTERVAL", str(ADVERTISEMENT_S))
 """01F4 is charon's port 500."""
 
 
@@ -52,7 +60,21 @@ class Pair(Layout, OneLan):
     )
 
 
+class ReconnectingClient(LabClient):
+    """Notices a dead gateway within seconds instead of minutes, and then reconnects."""
+
+    def __init__(self, user: User, number: int, *, scratch: Path, ca_certificates: Path) -> None:
+        tuned = dataclasses.replace(user, dpd_delay_s=DPD_DELAY_S, settings=_RETRANSMISSION)
+        super().__init__(tuned, number, scratch=scratch, ca_certificates=ca_certificates)
+        replace_in(
+            self.charon.swanctl_directory / "swanctl.conf",
+            {"vpn {": "vpn {\nkeyingtries = 0", "net {": "net {\ndpd_action = restart\nclose_action = start"},
+        )
+
+
 class KeepalivedPair(Mesh):
+    client_type = ReconnectingClient
+
     def start_traffic(self) -> Traffic:
         """Only clients ping, because one that reconnects can get another virtual IP."""
         flows = [
@@ -68,25 +90,9 @@ class KeepalivedPair(Mesh):
             Edit(each.name, "/etc/keepalived/keepalived.conf", ((_INSTANCE, _TUNED),))
             for each in self.gateways
         ]
+        for gateway in self.gateways:
+            gateway.write("/etc/systemd/system/keepalived.service.d/order.conf", _STOP_ORDER)
         self._start_without_gossipsa()
-
-    def _start_client(self, user: User) -> LabClient:
-        client = super()._start_client(user)
-        if user in self.layout.users:
-            charon = client.charon
-            charon.stop()
-            replace_in(
-                charon.swanctl_directory / "swanctl.conf",
-                {
-                    "vpn {": "vpn {\ndpd_delay = 2\nkeyingtries = 0",
-                    "net {": "net {\ndpd_action = restart\nclose_action = start",
-                },
-            )
-            retransmission = "charon {\nretransmit_tries = 3\nretransmit_timeout = 1\nretransmit_base = 1.4"
-            replace_in(charon.directory / "strongswan.conf", {"charon {": retransmission})
-            charon.start()
-            charon.wait_ready()
-        return client
 
 
 PAIRS = {"keepalived": KeepalivedPair, "gossipsa": Mesh}
