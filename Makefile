@@ -9,11 +9,16 @@ DEMO_STAMP := $(VENV)/.installed-demo
 # Container images often set this. Every pytest process would then compile all tests again.
 unexport PYTHONDONTWRITEBYTECODE
 
-.PHONY: demo playground check collect test test-all test-full test-release test-long pins lab lab-sid chaos endurance browser bench package deb lint reference sim campaign fuzz model clean
+.PHONY: demo showcase playground check collect test test-all test-full test-release test-long pins lab lab-sid chaos endurance browser bench package deb lint reference sim campaign fuzz model clean
 
 demo: $(DEMO_STAMP)
 	$(BIN)/gossipsa demo --out out/demo --format png
 	@echo "To kill, pause and cut off gateways yourself, in a browser: make playground"
+
+# Real strongSwan through a power cut and a reboot, with gossipsa and with keepalived. Needs root.
+# It does not use .venv, which would then belong to root.
+showcase:
+	@tests/showcase/run
 
 # A local mesh with its web page, where you can kill, pause and isolate gateways.
 playground: $(DEMO_STAMP)

@@ -81,6 +81,14 @@ class Traffic:
                     silent.append(flow.name)
         return silent
 
+    def replies(self) -> dict[str, list[float]]:
+        """Return when each flow's replies arrived, by the wall clock. Call this after `stop`."""
+        return {
+            flow.name: sorted(received / 1e6 for _, received in log if received)
+            for flows, pinger in self._senders
+            for flow, log in zip(flows, pinger.log, strict=True)
+        }
+
     def losses(self) -> Iterator[Loss]:
         """Call this after `stop`. A stall of the whole lab loses no ping, and is therefore no loss."""
         for flows, pinger in self._senders:

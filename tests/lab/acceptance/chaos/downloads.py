@@ -5,7 +5,7 @@ import socket
 import struct
 import time
 
-from tests.lab.acceptance.chaos.devices import Device
+from tests.lab.acceptance.clients import Client
 from tests.lab.namespaces import socket_in
 
 _CHUNK = bytes(3000)
@@ -15,7 +15,7 @@ _STALL_S = 60.0
 
 
 class Download:
-    def __init__(self, device: Device, server: str) -> None:
+    def __init__(self, device: Client, server: str) -> None:
         """Raises OSError if it cannot connect."""
         family = socket.AF_INET6 if device.user.is_ipv6 else socket.AF_INET
         with socket_in("server", lambda: socket.create_server((server, 0), family=family)) as listener:
@@ -31,16 +31,16 @@ class Download:
             # Otherwise the server would retransmit to a client that has left.
             each.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack("ii", 1, 0))
         self.is_broken = False
-        self._received_s = time.monotonic()
+        self.received_s = time.monotonic()
 
     def advance(self) -> None:
         try:
             with contextlib.suppress(BlockingIOError):
                 self._sender.send(_CHUNK)
             if self._receiver.recv(1 << 16):
-                self._received_s = time.monotonic()
+                self.received_s = time.monotonic()
         except BlockingIOError:
-            self.is_broken |= time.monotonic() > self._received_s + _STALL_S
+            self.is_broken |= time.monotonic() > self.received_s + _STALL_S
         except OSError:
             self.is_broken = True
 
