@@ -1,4 +1,4 @@
-"""The demo's second part: two gateways share a service address, through a reboot and a power cut."""
+"""The demo's first part: two gateways share a service address, through a reboot and a power cut."""
 
 from __future__ import annotations
 
@@ -36,13 +36,14 @@ def show_pair(options: DemoOptions) -> None:
 
 
 async def run_pair(options: DemoOptions, terminal: Terminal) -> None:
-    """Run with as many clients as one gateway of the first part had. Raises GossipsaError."""
+    """Run with as many clients as one gateway of the second part has. Raises GossipsaError."""
     step = partial(terminal.say, indent=_INDENT)
     count = options.clients // options.gateways
     addresses = LoopbackAddresses(os.urandom)
     terminal.say(
-        "Those clients followed a redirect to another address. Clients behind a NAT or without MOBIKE need a "
-        "service address instead: a floating IP that moves together with its clients' SAs."
+        "Part 1: a pair. Two gossipsa daemons on the loopback interface share a service address: a floating "
+        "IP that moves together with its clients' SAs. This also protects clients that are behind a NAT or "
+        "lack MOBIKE. The clients and the kernel are simulated."
     )
     with tempfile.TemporaryDirectory(prefix="gossipsa-demo-") as directory, ClientSockets() as sockets:
         places = write_new_mesh(Path(directory), count=2, addresses=addresses)
@@ -54,7 +55,7 @@ async def run_pair(options: DemoOptions, terminal: Terminal) -> None:
         ]
         clients = [PathTestedClient(client=client, state=state) for client, state in states]
         step(
-            f"5. Starting a pair of gateways, with {plural(count, 'client')} on the service address "
+            f"1. Starting a pair of gateways, with {plural(count, 'client')} on the service address "
             f"{service.address}."
         )
         async with run_gateways(places) as (home, standby), trio.open_nursery() as nursery:
@@ -63,14 +64,14 @@ async def run_pair(options: DemoOptions, terminal: Terminal) -> None:
             nursery.start_soon(exchange_packets, clients, sockets.sockets, 1 / options.packets_a_second)
             await _await_protection(clients, home, standby)
 
-            step(f"6. Rebooting {home.files.name}, which holds the address. It drains before it shuts down.")
+            step(f"2. Rebooting {home.files.name}, which holds the address. It drains before it shuts down.")
             async with _checked_move(clients, home, standby, terminal):
                 await home.shut_down()
             async with run_gateways(places[:1]) as (rebooted,):
                 await _await_protection(clients, standby, rebooted)
                 terminal.print(f"{_INDENT}{home.files.name} is back, and is now the standby.")
 
-                step(f"7. Killing {standby.files.name} without warning, as in a power cut.")
+                step(f"3. Killing {standby.files.name} without warning, as in a power cut.")
                 async with _checked_move(clients, standby, rebooted, terminal):
                     standby.kill()
             nursery.cancel_scope.cancel()

@@ -19,10 +19,10 @@ from gossipsa.errors import GossipsaError
 def add_demo(parser: argparse.ArgumentParser) -> None:
     describe(
         parser,
-        "The demo starts real gossipsa daemons and simulated clients on loopback, kills one gateway, and "
-        "checks that its clients fail over. Then it moves a service address between two gateways, by a "
-        "reboot and by a power cut. It touches no configuration and no running daemon. The exit status is 1 "
-        "if a check fails.",
+        "The demo starts real gossipsa daemons and simulated clients on loopback. It moves a service "
+        "address between two gateways, by a reboot and by a power cut. Then it kills one gateway of a mesh, "
+        "and checks that its clients fail over. It touches no configuration and no running daemon. The exit "
+        "status is 1 if a check fails.",
         examples=[
             ("Run the demo in the terminal", "gossipsa demo"),
             ("Also save a picture of the failover", "gossipsa demo --out ."),
@@ -56,9 +56,10 @@ def _demo(parser: argparse.ArgumentParser, options: argparse.Namespace) -> None:
     if options.out is None and options.format != parser.get_default("format"):
         parser.error("--format requires --out")
     chosen = demo_options(parser, options)
+    show_pair(chosen)
+    print("\nPart 2: a mesh without a shared address, which redirects its clients.")
     if not run_until_interrupted(chosen).is_success:
         raise GossipsaError(
             "the demo's checks failed. An overloaded machine can cause this: try again with fewer --clients"
         )
-    show_pair(chosen)
     print("\nNext: `gossipsa demo --web` lets you kill, reboot and disconnect gateways in a browser.")
