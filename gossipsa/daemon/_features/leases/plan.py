@@ -157,16 +157,25 @@ class Plan:
     def _next_top(self) -> int:
         """Where charon's unused addresses should begin."""
         top, size, reserve = self._ledger.top, self._ledger.range.size, self._reserve
+        if top >= min(size, WINDOW):
+            # No unused address is left, or none that is managed.
+            return top
         taken = self.foreign | _union(each.claimed for each in self._all)
         # Distant addresses are passed early too, because gossipsa may be stopped when charon gets there.
         end = max(top, (taken & below(_AFFORDABLE + 4 * self.used.bit_count())).bit_length())
-        near = taken | self._claims([*self._seniors, *self._silent])
-        if top >= min(size, WINDOW) or (end == top and not near & between(top, top + reserve // 2 + 1)):
+        # If two gateways would lease the same addresses next, the junior moves. A silent one cannot.
+        avoided = taken | self._claims([*self._seniors, *self._silent])
+        if end == top and not avoided & between(top, top + reserve // 2 + 1):
             return top
+        # Pass every gateway's next addresses, so that this move does not force another one.
         taken |= self._claims(self._all)
         while ahead := taken & between(end, end + 2 * reserve):
             end = ahead.bit_length()
-        return min(WINDOW, end + reserve if end + 2 * reserve <= size else size)
+        if end + 2 * reserve > size:
+            # The rest is too small for a gap and a reserve. From now on, gateways claim single addresses.
+            return min(WINDOW, size)
+        # The gap lets the gateway below go on leasing during a partition.
+        return min(WINDOW, end + reserve)
 
     def _claims(self, shares: Iterable[Share]) -> Bits:
         """What these gateways have leased or may lease, with the unused addresses that come next there."""

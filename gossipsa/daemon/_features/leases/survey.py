@@ -61,9 +61,9 @@ class Survey:
         self.pools = [pool for pool in pools if pool.bounds and pool.size > 1]
         self.written = {pool.name: pool for pool in written if pool.source is Source.SWANCTL}
         self.expects_pools = any(pool.size > 1 and pool.source is not Source.HA for pool in written)
-        self.is_loaded = bool(connections) and {each.name for each in written} <= {
-            each.name for each in pools
-        }
+        # `pools` also has those that a connection only names, as between `--load-conns` and `--load-pools`.
+        present = {each.name for each in pools} - (self.written.keys() - loaded.keys())
+        self.is_loaded = bool(connections) and all(each.name in present for each in written)
         self._seen = loaded, connections
         self._due_s = began_s + max(_FILES_FRESH_S, (trio.current_time() - began_s) / _READING_SHARE)
 

@@ -116,6 +116,8 @@ class LeasesTask(Task):
     def _notice_restart(self) -> None:
         if self._host.charon_started():
             self._is_ready, self._failures, self._starved_s = False, 0, {}
+            # The new charon gets these clients back, without the request to disconnect them.
+            self._losers, self._clashing_s = {}, {}
             self._host.gate.forget()
 
     async def _pause(self, seconds: float) -> None:
@@ -219,19 +221,27 @@ class LeasesTask(Task):
         self._exposed_s = {
             name: self._exposed_s.get(name, now_s) for name, plan in plans.items() if plan.is_exposed
         }
-        # A disconnected client would get its address again, until gossipsa has leased that.
-        is_ending = any(
-            now_s < self._clashing_s.get(client, -math.inf) + 2 * _CLASH_S for client in self._losers
-        )
         self._is_ready = self._is_ready or is_loaded
         self._starved_s = {
             name: self._starved_s.get(name, now_s) for name, plan in plans.items() if plan.is_starved
         }
         if session is self._charon.follower.session:
-            is_early = host.gate.is_needed and not self._is_ready
-            await host.gate.set(is_closed=is_early or bool(self._exposed_s or self._starved_s) or is_ending)
+            await host.gate.set(is_closed=self._must_delay_new_clients(now_s))
         if errors:
             raise IkeDaemonError(errors[0])
+
+    def _must_delay_new_clients(self, now_s: float) -> bool:
+        if self._host.gate.is_needed and not self._is_ready:
+            # charon is about to load a pool in which nothing is reserved yet.
+            return True
+        if self._exposed_s:
+            # A new client could get an address that is in use.
+            return True
+        if self._starved_s:
+            # charon would refuse a client for which an address is on its way.
+            return True
+        # A disconnected client would get its address again, until gossipsa has leased that.
+        return any(now_s < self._clashing_s.get(client, -math.inf) + 2 * _CLASH_S for client in self._losers)
 
     async def _date_newcomers(self) -> None:
         peers = [share for each in self._host.keepers.values() for share in each.peers.values()]
@@ -258,7 +268,7 @@ class LeasesTask(Task):
         }
         self._clashing_s = {client: self._clashing_s.get(client, now_s) for client in losers}
         for client, record in losers.items():
-            if now_s >= self._clashing_s[client] + _CLASH_S and client not in self._losers:
+            if now_s >= self._clashing_s.get(client, now_s) + _CLASH_S and client not in self._losers:
                 logger.warning(
                     "disconnecting client %s, because an older client has its virtual IP", client.hex()
                 )
