@@ -190,3 +190,18 @@ def test_record_is_forwarded_once_to_the_owner_of_its_twin(obstacle):
     record = record_of(state=state_of(**user), replicas=(REPLICA, ME))
     assert entrust(gateway, record, sender=OWNER if obstacle == "forwarded" else REPLICA)
     assert list(gateway.sent(EntrustRecord)) == ([] if obstacle else [SPARE])
+
+
+def test_entrusted_copy_of_a_replaced_connection_is_not_passed_on():
+    gateway = OneGateway()
+    entrust(gateway, record_of(replicas=(ME,)))
+    gateway.peers.fail(OWNER)
+    gateway.cases.single_takeover(CLIENT).attempt.defer_install(NOW)
+    assert not review(gateway)
+
+
+def test_every_client_gets_its_turn(monkeypatch):
+    monkeypatch.setattr("gossipsa.core.failover._ownership.custody._REVIEWED_AT_ONCE", 1)
+    gateway, _ = last_replica()
+    gateway.redirect(record_of(client=OTHER, state=state_of(2)))
+    assert {review(gateway)[SPARE].record.client for _ in range(2)} == {CLIENT, OTHER}

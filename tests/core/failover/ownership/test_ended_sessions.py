@@ -56,11 +56,11 @@ def delete(gateway, how, *, is_stopping=False):
 
 
 def arrange(gateway, situation):
-    context = gateway.own(MOVED, copies=(REPLICA,))
+    context = gateway.own(MOVED, copies=(SPARE,))
     if "missing" in situation or "isolated" in situation:
-        gateway.peers.fail(SPARE)
-        live = () if "isolated" in situation else (OWNER.gateway, REPLICA.gateway)
-        gateway.isolation.gateway_failed(SPARE.gateway, live=live, now_ns=NOW - 5 * S)
+        gateway.peers.fail(REPLICA)
+        live = () if "isolated" in situation else (OWNER.gateway, SPARE.gateway)
+        gateway.isolation.gateway_failed(REPLICA.gateway, live=live, now_ns=NOW - 5 * S)
     if "cut off" in situation:
         gateway.pull_cable()
     if "contested" in situation:
@@ -100,7 +100,7 @@ def test_end_is_stored_and_announced_as_far_as_it_is_certain(gateway, how, situa
     assert delete(gateway, how, is_stopping="stopping" in situation) == end
     assert gateway.done(RememberEnds) == [RememberEnds(ends=(end,))]
     assert gateway.sent(EndSessions) == dict.fromkeys(
-        () if kind is DOUBTFUL else (REPLICA, OWNER), EndSessions(ends=(end,))
+        () if kind is DOUBTFUL else (SPARE, OWNER), EndSessions(ends=(end,))
     )
     assert (gateway.farewells.next_deadline_ns() is not None) == (kind >= TERMINATED)
     gateway.ended_sessions.finish(now_ns=NOW)
@@ -280,3 +280,11 @@ def test_end_is_repeated_to_gateways_that_have_missed_it(gateway, kind):
     assert list(gateway.sent(EndSessions)) == [OWNER] * (kind >= CLOSED)
     gateway.ended_sessions.gateway_returned(OWNER.gateway)
     assert list(gateway.sent(EndSessions)) == [OWNER] * (kind >= TERMINATED)
+
+
+def test_end_that_is_taken_back_in_the_same_run_removes_nothing(gateway):
+    hear(gateway, end_of(CLOSED))
+    gateway.keep(record_of())
+    gateway.ended.retract(end_of(CLOSED))
+    gateway.ended_sessions.finish(now_ns=NOW)
+    assert CLIENT in gateway.store

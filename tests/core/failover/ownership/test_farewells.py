@@ -1,12 +1,16 @@
 """The DELETE of a terminated session reaches its client, and no client that lives on elsewhere."""
 
+from ipaddress import ip_address
+
 import pytest
 
+from gossipsa.core.failover._state.attempt import TakeoverAttempt
 from gossipsa.core.model._ends import EndKind, EndSessions, SessionEnd
 from gossipsa.core.model.effects import SendIke
 from gossipsa.core.model.failover_messages import Ownership
 from gossipsa.core.model.inputs import Deletion
 from gossipsa.core.model.sent_request import SentRequest
+from gossipsa.identifiers import Endpoint
 from gossipsa.ikev2.message import Message, open_message, peek_header, seal_message
 from gossipsa.ikev2.payloads import Delete
 from gossipsa.ikev2.registry import ProtocolId
@@ -135,3 +139,14 @@ def test_farewells_are_paced_and_limited(monkeypatch):
     assert sent(gateway)
     assert gateway.farewells.next_deadline_ns() > NOW + S
     assert [at for at in (1, 2, 3) if sent(gateway, at)] == [2]
+
+
+def test_replica_without_an_address_of_the_clients_family_sends_nothing():
+    gateway, record = (
+        OneGateway(""),
+        record_of(state=state_of(remote=Endpoint(ip_address("2001:db8::9"), 4500))),
+    )
+    gateway.keep(record)
+    gateway.cases.begin_takeover(CLIENT, TakeoverAttempt.of(record), now_ns=NOW)
+    end(gateway)
+    assert not sent(gateway)

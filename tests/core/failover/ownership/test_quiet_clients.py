@@ -135,6 +135,7 @@ def test_unanswered_ike_rekey_ends_in_a_reinstallation():
     context = gateway.own()
     gateway.quiet_clients.abort_ike_rekey(context, NOW)
     assert (context.state, context.attempt.with_address) == (State.QUEUED, None)
+    assert gateway.done(Report)[0].event == "client-ahead"
 
 
 def test_unanswered_rekey_is_suspended_although_more_are_requested(gateway):

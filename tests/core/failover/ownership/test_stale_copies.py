@@ -5,7 +5,7 @@ from msgspec.structs import replace
 
 from gossipsa.core.failover._state.states import State
 from gossipsa.core.model._ends import EndKind, SessionEnd
-from gossipsa.core.model.effects import RemoveClient
+from gossipsa.core.model.effects import RemoveClient, Report
 from gossipsa.core.model.failover_messages import AnnounceOwnership, CorrectPresumption, Ownership
 from gossipsa.identifiers import Endpoint, Epoch
 from gossipsa.ipsec.lanes import SHARED_FIRST
@@ -138,6 +138,7 @@ def test_newer_copy_is_installed_above_the_numbers_that_were_used_here():
     expected = replace(context.record, state=newer.state, sequence=2, presumed=newer.as_source())
     correct(gateway, newer)
     assert gateway.store.get(CLIENT) == expected
+    assert gateway.done(Report)[0].event == "client-ahead"
     assert (context.state, context.attempt.released, context.attempt.with_address) == (
         State.QUEUED,
         True,

@@ -270,3 +270,13 @@ def test_every_departure_gets_its_turn(monkeypatch):
         replace(OURS, client=OTHER), Rival(SPARE.gateway, Epoch(3, SPARE.boot)), NOW
     )
     assert [list(review(gateway, after_s)) for after_s in (0.1, 1, 6, 6.5)] == [[], [REPLICA], [SPARE], []]
+
+
+def test_older_holder_gets_its_time_again_in_the_next_move():
+    gateway = released("lan")
+    gateway.peers.lacking[SPARE.gateway].add(Capability.IMPORT_REPORTS)
+    review(gateway)
+    gateway.departures.end_all()
+    gateway.departures.begin(OURS, NOW + 9 * S)
+    review(gateway, 10)
+    assert not gateway.sent(PutRecords)

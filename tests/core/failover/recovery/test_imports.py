@@ -187,3 +187,20 @@ def test_address_moves_on_only_if_charon_has_no_client_of_its_group(served_at):
     gateway.imports.review(now_ns=NOW)
     assert context.is_ours
     assert given == ([] if served_at else [ADDRESS])
+
+
+def test_client_that_is_told_to_reconnect_is_not_moved_too():
+    gateway = settled()
+    gateway.peers.ike_addresses = lambda _: (ADDRESS,)
+    context = gateway.own(record_of(ME, state=state_of(extensions=REDIRECT_SUPPORTED)), copies=(REPLICA,))
+    fail(gateway, context)
+    gateway.imports.review(now_ns=NOW + 60 * S)
+    assert context.is_ours
+
+
+def test_oldest_refusal_is_forgotten_first(monkeypatch):
+    monkeypatch.setattr("gossipsa.core.failover._recovery.imports.REMEMBERED_MAX", 1)
+    gateway = settled()
+    for record in (record_of(ME), record_of(ME, client=OTHER, state=state_of(2))):
+        fail(gateway, gateway.own(record))
+    assert [gateway.imports.was_refused(each) for each in (CLIENT, OTHER)] == [False, True]

@@ -3,6 +3,7 @@
 import pytest
 from msgspec.structs import replace
 
+from gossipsa.core.failover._state.states import State
 from gossipsa.core.swim.messages import MemberState
 from gossipsa.ipsec.security_association import Identity
 from gossipsa.wire._capabilities import Capability
@@ -73,9 +74,10 @@ def test_silence_counts_only_while_the_address_has_no_other_holder():
         gateway.tick(second * S)
     gateway.address.claims.clear()
     assert not is_due(gateway, context)
+    while context.attempt.redirect.next_sending():
+        pass
     gateway.tick(5 * S)
-    assert not context.is_ours
-    assert gateway.cases.deadlines.next_deadline_ns() < NOW + 5_500 * MS
+    assert context.state is State.REDIRECTING
 
 
 @pytest.mark.parametrize("state", [MemberState.ALIVE, MemberState.SUSPECT])
