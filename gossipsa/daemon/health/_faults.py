@@ -105,9 +105,12 @@ def _lacking(status: GatewayStatus, targets: set[str]) -> Iterator[str]:
     Other differences are normal while a change is rolled out with one restart after the other.
     """
     for each in status.drift.differences if status.drift else ():
-        if each.check is not Check.POOLS and status.name not in each.lacking:
-            is_other_secret = (
-                each.check is Check.SECRETS and not each.lacking and status.name in each.gateways
-            )
-            if targets.intersection(each.gateways if is_other_secret else each.lacking):
-                yield f"{each.item} {each.detail}"
+        if each.check is Check.POOLS:
+            # A client keeps its virtual IP, whichever pools the target has.
+            continue
+        if status.name in each.lacking:
+            # No client of this gateway can depend on it.
+            continue
+        is_other_secret = each.check is Check.SECRETS and not each.lacking and status.name in each.gateways
+        if targets.intersection(each.gateways if is_other_secret else each.lacking):
+            yield f"{each.item} {each.detail}"

@@ -1,16 +1,28 @@
 """The routes for the pools of routed service addresses, and what `doctor` says about them."""
 
+import errno
+import json
+import os
+import subprocess
+from contextlib import closing
 from ipaddress import ip_address, ip_network
 from pathlib import Path
 from types import SimpleNamespace
 
 import pytest
+import trio
+import trio.testing
 
 from gossipsa.backends._netlink.routes import TableRoute
+from gossipsa.backends.addresses.host import METRIC_FIRST, HostAddresses
+from gossipsa.backends.kernel.xfrm.kernel import XfrmKernel
 from gossipsa.backends.strongswan._files.charon_configuration import read_charon_configuration
 from gossipsa.daemon._features.routed.checks import check_routing
 from gossipsa.daemon._features.routed.pool_routes import pools_in, wanted_routes
+from gossipsa.daemon._features.routed.task import RoutedTask
 from gossipsa.daemon.config import load_configuration
+from gossipsa.errors import KernelError
+from tests.backends.strongswan.real_charon import network_namespace
 
 ONE, TWO = map(ip_address, ("198.51.100.1", "198.51.100.2"))
 POOL = ip_network("10.99.1.0/24")
@@ -68,3 +80,63 @@ def test_doctor_names_the_settings_that_an_upgraded_gateway_lacks(tmp_path, text
     remedies = [each.remedy for each in check_routing(load_configuration(tmp_path / "gossipsa.toml"))]
     assert len(remedies) == len(named)
     assert all(setting in remedy for setting, remedy in zip(named, remedies, strict=True))
+
+
+async def test_pools_stay_guarded_through_an_unreadable_file_and_a_refusal(tmp_path, monkeypatch):
+    guarded, reports, file = [], [], tmp_path / "swanctl.conf"
+
+    class Kernel(XfrmKernel):
+        def __init__(self):
+            self.refusals = 2
+
+        async def guard_pools(self, pools):
+            self.refusals -= 1
+            if self.refusals >= 0:
+                raise KernelError("refused", errno=errno.EPERM)
+            guarded.append(pools)
+
+    monkeypatch.setenv("STRONGSWAN_CONF", str(tmp_path / "strongswan.conf"))
+    monkeypatch.setenv("SWANCTL_DIR", str(tmp_path))
+    file.write_text(f"connections {{ c {{ pools = p }} }}\npools {{ p {{ addrs = {POOL} }} }}")
+    task = RoutedTask(SimpleNamespace(kernel=Kernel(), report=reports.append))
+    await task._follow_pools()
+    file.write_text("connections {")
+    for _ in range(3):
+        await task._follow_pools()
+    file.write_text("")
+    await task._follow_pools()
+    assert (guarded, [each.event for each in reports]) == ([(POOL,), ()], ["guard-refused"])
+
+
+@pytest.mark.skipif(os.geteuid() != 0, reason="needs root")
+def test_pool_route_follows_the_address_and_spares_other_routes():
+    def ip(command):
+        return subprocess.check_output(["ip", *command.split()], text=True)
+
+    async def route():
+        with closing(HostAddresses()) as host:
+            await task._route(host)
+
+    def routes():
+        trio.run(route)
+        return {(each["dst"], each["metric"]) for each in json.loads(ip("-json route show table 7"))}
+
+    method = SimpleNamespace(interface="held", announce_pools=True)
+    configuration = SimpleNamespace(
+        address_means=method, xfrm=SimpleNamespace(routing_table=7, routing_protocol=99)
+    )
+    task = RoutedTask(SimpleNamespace(configuration=lambda: configuration))
+    task._pools = {POOL: None}
+    others = {(str(TWO), METRIC_FIRST), ("10.99.1.5", 1)}
+    with network_namespace():
+        ip("link add held up type veth peer name other")
+        ip("address add 203.0.113.1/32 dev held")
+        ip(f"address add {TWO}/32 dev other metric {METRIC_FIRST}")
+        for destination, metric in others:
+            ip(f"route add {destination} dev held table 7 proto 99 metric {metric}")
+        assert routes() == others
+        for metric in (METRIC_FIRST, METRIC_FIRST - 1):
+            ip(f"address replace {ONE}/32 dev held metric {metric}")
+            assert routes() == others | {(str(POOL), metric)}
+        method.announce_pools = False
+        assert routes() == others

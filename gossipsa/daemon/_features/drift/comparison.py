@@ -177,15 +177,28 @@ class _Pair:
         only = first - second, second - first
         hosts = self._identities if kind == SECRET else self._hosts
         if len(only[0]) == len(only[1]) and only[0] <= hosts[0] and only[1] <= hosts[1]:
+            # Each gateway names its own address or identity in the same place.
             return False
         if key == "local_addrs":
+            # Clients only move with the service addresses, so other addresses may differ.
             return self._served(one) != self._served(other)
-        if key.startswith("local") and key.endswith((".id", ".certs")):
-            return key.endswith(".id") and bool(self._served(one))
+        if key.startswith("local") and key.endswith(".certs"):
+            # Each gateway may have its own certificate for the same identity.
+            return False
+        if key.startswith("local") and key.endswith(".id"):
+            # A client of a service address expects the same identity from every holder.
+            return bool(self._served(one))
         if key in ("pools", "addrs"):
-            return self._share_pools or (bool(self._addresses) and _overlap(first, second))
+            if self._share_pools:
+                return True
+            # Other sites have pools of their own, but a partial overlap would lease addresses twice.
+            return bool(self._addresses) and _overlap(first, second)
+        if kind == POOL and one.get("addrs") == other.get("addrs"):
+            # The clients of one pool need the same attributes, wherever they log in.
+            return True
         if kind in (POOL, PLUGIN) or key == "dns":
-            return self._share_site or (kind == POOL and one.get("addrs") == other.get("addrs"))
+            # Each site may have its own DNS and DHCP servers.
+            return self._share_site
         return True
 
     def _served(self, connection: Settings) -> set[str]:

@@ -6,6 +6,7 @@ from ipaddress import ip_address, ip_network
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st
+from msgspec.structs import replace
 
 from gossipsa.backends.kernel.xfrm._codec.uapi import Mark
 from gossipsa.backends.strongswan._files.charon_configuration import read_charon_configuration
@@ -109,14 +110,14 @@ def _seen(stage, interface="wan", *, probe=SMALL, address=CLIENT, obstacle=Obsta
     )
 
 
-def _diagnose(standby, *, owner=(), answered=(), has_updown=False, accepts_relay=False):
+def _diagnose(standby, *, owner=(), answered=(), has_updown=False, accepts_relay=False, is_floating=False):
     return diagnose(
         Evidence(
             subject=DrillResult(owner="a", standby="b", pool="10.99.1.0/24"),
             address=CLIENT,
             targets=[Endpoint(SERVER, 0)],
             standby_endpoint=Endpoint(ip_address("192.0.2.20"), 4500),
-            has_service_addresses=False,
+            has_service_addresses=is_floating,
             has_updown=has_updown,
             accepts_relay=accepts_relay,
             replies=Replies(answered=set(answered), received=Counter(each.is_large for each in answered)),
@@ -183,3 +184,32 @@ def test_a_drill_works_only_if_every_reply_came_through_the_tunnel(standby, owne
     assert (result.outcome == "works") == (answered == {SMALL, LARGE})
     assert (result.outcome == "works") != bool(result.step and result.cause and result.remedy)
     assert (result.step == "mtu") == (answered == {SMALL})
+
+
+@pytest.mark.parametrize(
+    ("standby", "dropped_by"),
+    [
+        ([], ""),
+        (DECRYPTED[:1], "b"),
+        (DECRYPTED, "b"),
+        ([_seen(Stage.REQUEST_IN, obstacle=Obstacle.FORWARDING_OFF)], "b"),
+        ([_seen(Stage.REQUEST_IN, obstacle=Obstacle.REVERSE_PATH)], "b"),
+        ([_seen(Stage.REQUEST_IN, obstacle=Obstacle.NO_NEIGHBOUR)], ""),
+        (FORWARDED, ""),
+        ([*FORWARDED, _seen(Stage.REPLY_IN, obstacle=Obstacle.NO_NEIGHBOUR)], "b"),
+    ],
+)
+def test_only_a_loss_inside_the_standby_counts_against_it_by_itself(standby, dropped_by):
+    assert _diagnose(standby).dropped_by == dropped_by
+
+
+def test_a_firewall_that_may_admit_only_the_service_address_is_no_failure():
+    assert _diagnose(DECRYPTED[:1], is_floating=True).outcome == "not-checked"
+
+
+@pytest.mark.parametrize(("next_hop", "is_unproven"), [(None, True), (SERVER, False)])
+def test_a_passed_on_reply_proves_the_route_only_with_its_next_hop(next_hop, is_unproven):
+    result = _diagnose(
+        FORWARDED, owner=[replace(_seen(Stage.PASSED_ON), next_hop=next_hop)], answered=[SMALL, LARGE]
+    )
+    assert result.passed_on == bool(result.notes) == is_unproven

@@ -117,3 +117,88 @@ def _through_c(result, **changes):
 )
 def test_a_failure_counts_against_a_gateway_only_if_another_got_further(results, blamed):
     assert [each.dropped_by for each in with_blame(results)] == blamed
+
+
+def test_gateway_that_has_just_started_is_not_hurried():
+    schedule = after()
+    schedule.hurry(["b"], 0)
+    assert next_s(schedule) == SETTLE_S
+
+
+@pytest.mark.parametrize(("at_s", "due_s"), [(200, 200), (10**6, 100 + SETTINGS.interval_s)])
+def test_trigger_waits_for_the_network_and_delays_nothing(at_s, due_s):
+    schedule = after(WORKS)
+    schedule.follow({"b": b"1"}, SETTINGS, 100)
+    schedule.hurry_all(at_s, gap_s=GAP_S)
+    schedule.hurry_all(at_s + 50, gap_s=LOST_MAX_S)
+    assert next_s(schedule) == due_s
+
+
+@pytest.mark.parametrize(
+    ("results", "pause_s"), [([DROPPED] * 2, 20), ([SILENT] * 9, 300), ([SILENT] * 9 + [DROPPED], 10)]
+)
+def test_repeated_result_backs_off_until_something_changes(results, pause_s):
+    schedule = after(*results)
+    assert next_s(schedule) == 100 + pause_s
+    schedule.hurry_lost(100)
+    assert next_s(schedule) == 100 + GAP_S
+
+
+def test_passed_drill_is_not_repeated_for_the_recovery_of_another():
+    schedule = after(WORKS)
+    schedule.hurry_lost(100)
+    assert not schedule.due(["b"], 200)
+    assert not after().has_passed("b")
+
+
+def test_pass_expires_but_a_failure_does_not():
+    late_s = 101 + SETTINGS.age_max_s
+    assert [next(after(each).results(["b"], late_s)).outcome for each in (WORKS, DROPPED)] == [
+        "not-checked",
+        "failed",
+    ]
+
+
+def test_results_end_with_the_targets():
+    schedule = after(DROPPED)
+    schedule.follow({"b": b"1"}, VerifySettings(), 100)
+    schedule.forget("b")
+    assert not schedule.keep("b", [DROPPED], 100, has_address=False)
+    assert not schedule.has_result("b")
+    assert not schedule.due(["b"], 10_000)
+
+
+def test_drill_that_ran_replaces_a_failure_even_if_it_proves_nothing():
+    lost_outside = replace(SILENT, step="tunnel")
+    assert standing(after(DROPPED, lost_outside)).outcome == "not-checked"
+
+
+@pytest.mark.parametrize("earlier", [[DROPPED], [replace(ASTRAY, outcome="not-checked")], [ASTRAY, WORKS]])
+def test_relayed_reply_ends_any_other_failure(earlier):
+    schedule = after(*earlier, has_address=True)
+    for result in (*[ASTRAY] * (WORKS in earlier), replace(WORKS, passed_on=True)):
+        schedule.keep("b", [result], 100, has_address=False)
+    assert schedule.has_passed("b")
+
+
+def test_gateway_that_loses_only_large_packets_got_further():
+    results = [replace(UNANSWERED, target="two"), _through_c(UNANSWERED, step="mtu")]
+    assert [each.dropped_by for each in with_blame(results)] == ["b", ""]
+
+
+def test_drill_that_proves_nothing_neither_accuses_nor_excuses():
+    for results in ([DROPPED, _through_c(SILENT)], [SILENT, _through_c(WORKS)]):
+        assert with_blame(results) == results
+
+
+def test_wrong_route_counts_only_if_the_gateway_had_the_address_in_that_drill():
+    schedule = after(ASTRAY)
+    schedule.keep("b", [replace(WORKS, passed_on=True)], 100, has_address=True)
+    assert schedule.has_passed("b")
+
+
+def test_wrong_route_of_one_pool_prolongs_no_failure_of_another():
+    schedule = after()
+    for result in (DROPPED, replace(WORKS, passed_on=True)):
+        schedule.keep("b", [result, replace(ASTRAY, pool="q")], 100, has_address=True)
+    assert [each.outcome for each in schedule.results(["b"], 100)] == ["works", "failed"]
