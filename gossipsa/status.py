@@ -201,7 +201,7 @@ class ClientStatus(msgspec.Struct, frozen=True, kw_only=True):
     redirect_unproven: bool = False
     """On the owner: the client is protected only if it follows a redirect, which it is not known to do."""
     presumed: bool = False
-    """True if the client has moved with its service address, and has been silent since."""
+    """True if the client has moved with its service address, and has not answered its new owner yet."""
 
 
 class DrillResult(msgspec.Struct, frozen=True, kw_only=True):

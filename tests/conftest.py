@@ -60,7 +60,10 @@ _SLOW_NAMES = {
     *("operator_pages", "renewal", "second_implementation_takeover", "setup_mesh", "twin_daemons"),
 }
 """Further slow files, by their name in any directory."""
-_QUICK = ("core/failover/", "core/mesh/", "core/test_", "ikev2/", "ipsec/", "wire/")
+_QUICK = (
+    *("core/failover/", "core/mesh/", "core/test_", "ikev2/", "ipsec/", "wire/"),
+    *("backends/reconciler/", "daemon/features/leases/", "daemon/health/"),
+)
 """Paths that `make check` runs."""
 _FOR_RELEASES = (
     *("tests/lab/test_fleet.py", "tests/lab/test_release_upgrade.py", "tests/lab/test_kubernetes.py"),

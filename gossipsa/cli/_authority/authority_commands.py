@@ -130,7 +130,7 @@ def _init(options: argparse.Namespace) -> None:
     )
     advise_steps(
         [
-            "On each gateway:\n  gossipsa init",
+            "On each gateway:\n  gossipsa init --set ike.reserve_leases=true",
             "Here, with the request that `init` prints:\n"
             f"  gossipsa authority admit{_files(options)} 'gossipsa-request:...'",
         ]

@@ -56,7 +56,7 @@ def particulars(client: FoundClient, *, with_values: bool = True) -> Iterator[tu
             ("Remote address", status.remote),
             ("Connection", f"{status.connection or 'unnamed'}, {plural(status.children, 'CHILD_SA')}"),
             ("IKE SPIs", status.ike_spis),
-            ("Activity", "silent since it moved; rekeyed when it next sends" if status.presumed else ""),
+            ("Activity", "has not answered since it moved; rekeyed when it does" if status.presumed else ""),
         ]
     rows.append(("Client ID", client.client))
     rows += [("Attachment", _attachment_text(each, with_value=with_values)) for each in client.attachments]

@@ -2,7 +2,7 @@
 
 The sender is authenticated, but may be faulty or compromised. An accepted answer has the types of its topic,
 numbers that can be computed with, and names no gateway but the sender as its author. Its texts are unchanged:
-`cli/asking.py` escapes them for the terminal.
+`cli/_common/asking.py` escapes them for the terminal.
 """
 
 from __future__ import annotations

@@ -747,9 +747,9 @@ async def test_child_sas_of_one_processor_keep_a_client_where_it_is(
                 "child-sas": {"net-9": child},
             }
         }
-        follower.charon._follower._take_vici("child-updown", {"up": "yes", **event})
+        await follower.charon._follower._take_vici("child-updown", {"up": "yes", **event})
         await follower.until(lambda: [part.inbound_spi for part in follower.state.uncarried] == [0xC0000009])
-        follower.charon._follower._take_vici("child-updown", event)
+        await follower.charon._follower._take_vici("child-updown", event)
         await follower.until(lambda: follower.state.uncarried == ())
         assert follower.state.children == state.children
 

@@ -177,7 +177,7 @@ async def test_new_port_during_the_flip_is_kept(
             section |= {"state": listed.state, "remote-host": str(listed.remote.address), "remote-port": "1"}
             event = {"local-host": str(sa.local.address), "local-port": str(sa.local.port)}
             event |= {"remote-host": str(new.address), "remote-port": str(new.port)}
-            follower.charon._follower._take_vici("ike-update", {**event, "rw": section})
+            await follower.charon._follower._take_vici("ike-update", {**event, "rw": section})
             await flip(activator, segment, formats)
 
         async def is_active_at_new_port() -> bool:

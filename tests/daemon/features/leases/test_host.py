@@ -57,6 +57,34 @@ async def test_imported_client_has_a_lease_only_if_its_own_was_parked(gateway, r
     assert gateway.ledger.parked == {0: user(1)}
 
 
+async def test_client_that_is_not_reported_yet_does_not_count_as_another_gateways(gateway, autojump_clock):
+    new = client(1, gateway.charon.pools["staff"].acquire(user(1)))
+    gateway.charon.states[new.client] = new.state
+    assert not gateway.host.in_charon(POOL)
+    gateway.host.note(new.client, new.state)
+    assert gateway.host.in_charon(POOL) == 1
+
+
+async def test_client_that_is_being_imported_has_its_address_at_once(gateway, autojump_clock):
+    arrived = client(1, 0)
+    gateway.host.importing(arrived.client, arrived.state)
+    gateway.charon.states[arrived.client] = arrived.state
+    assert gateway.host.in_charon(POOL) == 1
+
+
+async def test_client_that_connects_during_a_count_makes_the_pool_skip_nothing(gateway, autojump_clock):
+    count = gateway.host.count
+
+    async def count_and_connect(pool):
+        gateway.host.count, counted = count, await count(pool)
+        gateway.connect(1)
+        return counted
+
+    gateway.host.count = count_and_connect
+    await gateway.host.keepers["staff"]._look()
+    assert gateway.ledger.top == gateway.charon.pools["staff"].unused == 1
+
+
 async def test_parked_lease_lasts_as_long_as_its_client(gateway, autojump_clock):
     record = gateway.connect(1)
     gateway.host.leaving(record.client, gateway.charon.states.pop(record.client))
