@@ -41,10 +41,12 @@ from gossipsa.backends.strongswan._ha.ha_socket import HaSocket
 from gossipsa.backends.strongswan._ha.lease_messages import LeaseWatcher, keeping_messages
 from gossipsa.backends.strongswan._importing.activation import Activation, Activator
 from gossipsa.backends.strongswan._importing.import_plan import (
+    NO_OPERATION,
     delete_messages,
     expected_request_message,
     message_id_message,
     remote_address_message,
+    with_barrier,
 )
 from gossipsa.backends.strongswan._importing.importer import Importer
 from gossipsa.backends.strongswan._importing.listing import list_aside
@@ -74,8 +76,6 @@ _CONNECTIONS_POLL_S = 0.05
 _MOVED_POLL_S = 0.25
 _CHECKS_A_TURN = 50
 """How many clients to check before yielding to other tasks, at about 50 us each."""
-_NO_IKE_SA = IkeId(version=2, spis=IkeSpis(initiator=b"gossipsa", responder=b"no-such."), we_initiated=False)
-_NO_OPERATION = HaMessage(MessageType.IKE_DELETE, ((Attribute.IKE_ID, _NO_IKE_SA),))
 
 
 class Charon:
@@ -351,7 +351,7 @@ class Charon:
                         )
                         undoing.append(expected_request_message(state.ike_sa, expected))
             try:
-                datagrams = encode_in_each(messages, self._follower.session.wire_formats)
+                datagrams = encode_in_each(with_barrier(messages), self._follower.session.wire_formats)
                 await self._follower.sender.send_until_read(datagrams)
             except CharonUnavailableError as error:
                 for message in undoing:
@@ -744,7 +744,7 @@ class Charon:
 
         charon reads a message only after it has processed the previous one.
         """
-        datagrams = encode_in_each((_NO_OPERATION,), session.wire_formats)
+        datagrams = encode_in_each((NO_OPERATION,), session.wire_formats)
         return await self._follower.sender.send_until_read(datagrams) is HaDelivery.READ
 
     def _report(self, what: str, counter: CounterName, answers: Sequence[Answer]) -> None:

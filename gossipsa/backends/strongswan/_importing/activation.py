@@ -30,6 +30,7 @@ from gossipsa.backends.strongswan._importing.import_plan import (
     message_id_message,
     remote_address_message,
     segment_flip_messages,
+    with_barrier,
 )
 from gossipsa.backends.strongswan._importing.listing import CharonListing
 from gossipsa.backends.strongswan._vici.sa_listing import PASSIVE
@@ -186,7 +187,8 @@ class Activator:
                 await self._sender.send(encode_in_each((drop,), wire_formats) * _BLIND_REPEATS)
 
     async def _send(self, messages: Sequence[HaMessage], wire_formats: Sequence[WireFormat]) -> None:
-        await self._sender.send_until_read(encode_in_each(messages, wire_formats))
+        # The core uses skipped message IDs at once. A response that came first would end the IKE_SA.
+        await self._sender.send_until_read(encode_in_each(with_barrier(messages), wire_formats))
 
 
 def quietest_segment(

@@ -5,7 +5,7 @@ Source: strongSwan, src/libcharon/plugins/ha/ha_dispatcher.c.
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 
 import msgspec
 
@@ -19,6 +19,8 @@ _Attributes = list[tuple[Attribute, HaValue]]
 
 MESSAGE_BYTES_MAX = 2048
 """charon discards longer datagrams, unless charon.plugins.ha.buflen is raised."""
+_NO_IKE_SA = IkeId(version=2, spis=IkeSpis(initiator=b"gossipsa", responder=b"no-such."), we_initiated=False)
+NO_OPERATION = HaMessage(MessageType.IKE_DELETE, ((Attribute.IKE_ID, _NO_IKE_SA),))
 
 
 def import_stages(
@@ -68,6 +70,14 @@ def message_id_message(sa: IkeSa, message_id_initiator: int) -> HaMessage:
     """Return the message that sets the message ID of the next request that the gateway starts."""
     attributes = (_ike_id(sa.spis, we_initiated=sa.we_initiated), (Attribute.MID, message_id_initiator))
     return HaMessage(MessageType.IKE_MID_INITIATOR, attributes)
+
+
+def with_barrier(messages: Sequence[HaMessage]) -> tuple[HaMessage, ...]:
+    """Append a message without effect. Once charon has read that, it has applied the others.
+
+    charon can wait long for a lock between reading a message and applying it, as during a listing.
+    """
+    return (*messages, NO_OPERATION) if messages else ()
 
 
 def expected_request_message(sa: IkeSa, message_id: int) -> HaMessage:

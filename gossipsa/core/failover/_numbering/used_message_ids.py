@@ -81,9 +81,9 @@ class UsedMessageIds(FailoverComponent):
             ids.want(ids.position + (1 if ids.is_certain else _NEAR))
             self.begin_again(case, now_ns=now_ns)
         elif ids.is_put_off:
-            self.resume(case, now_ns=now_ns)
+            self.take_up(case, now_ns=now_ns)
 
-    def resume(self, case: ClientContext, *, now_ns: int) -> None:
+    def take_up(self, case: ClientContext, *, now_ns: int) -> None:
         """Start a repair that was put off."""
         case.watch_message_ids().is_put_off = False
         self.begin_again(case, now_ns=now_ns)
@@ -271,6 +271,9 @@ class UsedMessageIds(FailoverComponent):
         self._skip(case, ids)
         if ids.skipping is None:
             self._fill(case, ids, _candidates(ids))
+        if case.owned.is_presumed and self._has_only_path_tests(case, ids):
+            # The client owes no response. A leap would have it rekeyed in the moment in which it wakes up.
+            ids.since_ns = now_ns
         waits_ns = self._settings.redirect_retransmit_ns
         wait_ns = waits_ns[ids.rounds] if ids.rounds < len(waits_ns) else self._settings.hold_retry_ns
         ids.rounds += 1
@@ -359,6 +362,11 @@ class UsedMessageIds(FailoverComponent):
             tests = None if self._needs_no_path_test(context) else redirect.way_tests()
             for effect in redirect.as_effects(map(redirect.request, message_ids) if tests is None else tests):
                 self._outbox.do(effect)
+
+    def _has_only_path_tests(self, context: ClientContext, ids: MessageIds) -> bool:
+        if ids.redirect is None or ids.redirect.has_path:
+            return False
+        return not (ids.is_reclaim or context.is_asked or self._needs_no_path_test(context))
 
     def _needs_no_path_test(self, context: ClientContext) -> bool:
         """True if waiting for the client's packet would cost its session, traffic or protection.

@@ -61,7 +61,7 @@ class Confirmations(FailoverComponent):
         if is_heard and context.state is State.OURS:
             self._repair.confirm(context, now_ns=now_ns)
             return
-        self._repair.resume(context, now_ns=now_ns)
+        self._repair.take_up(context, now_ns=now_ns)
         # A client that answers the path test, or sends a keepalive, is then asked to confirm.
         ike_sa = context.ike_sa
         paths = self._advertised_addresses.paths_from(ike_sa.local.address)

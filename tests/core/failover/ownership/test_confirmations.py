@@ -104,3 +104,18 @@ def test_a_client_that_roams_before_its_commit_is_left_to_charon():
     mesh.give(holder, IkeReceived(mesh.roam(sa.remote), sa.local, liveness_check(sa).data))
     mesh.wait(0.5)
     assert (mesh.named_in(ActivateClient), mesh.named_in(InstallClient)) == ([client], [])
+
+
+@pytest.mark.parametrize("silent_s", [3, 6, 8])
+def test_a_client_that_has_had_only_path_tests_is_not_rekeyed_as_it_wakes(silent_s):
+    mesh, holder = committed()
+    (client, state), *_ = mesh.states.items()
+    mesh.silent.add(client)
+    mesh.give(holder, ImportsRunning(False))
+    mesh.wait(silent_s)
+    mesh.silent.clear()
+    mesh.give(holder, liveness_check(state.ike_sa))
+    mesh.wait(4)
+    assert client not in mesh.named_in(RekeyChild)
+    mesh.wait(8)
+    assert client in mesh.named_in(RekeyChild)
