@@ -72,6 +72,8 @@ class _Run:
                 what="all sessions to be closed",
                 interval_s=1,
             )
+        # The server can close a row before gossipsa's log has the event.
+        time.sleep(2)
         nodes = self.lab.nodes.values()
         files = [file for node in nodes for file in (node.log, *node.configuration.parent.glob("state/*"))]
         return {
