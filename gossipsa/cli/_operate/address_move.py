@@ -2,9 +2,11 @@
 
 from __future__ import annotations
 
+import math
 import sys
 import time
 from collections.abc import Callable
+from functools import partial
 from pathlib import Path
 
 import msgspec
@@ -19,6 +21,8 @@ from gossipsa.status import AddressStatus, GatewayStatus
 _POLL_S = 0.2
 _TIMEOUT_S = 10.0
 """How long to wait without any progress."""
+_SETTLED_S = 3.0
+"""Counts that have not changed for this long are current, although a daemon caches large ones."""
 _TAKING_S = 120.0
 """How long the new holder may take to add the address, which can involve a cloud's API."""
 _WITHOUT_REQUESTS = ("0.1.", "0.2.", "0.3.", "0.4.")
@@ -31,17 +35,13 @@ def move(config: Path, before: AddressStatus, to: str) -> None:
         GossipsaError: it did not move, or clients were lost whose loss `before` did not predict.
     """
     address, clients, kept = before.address, before.clients or 0, before.kept.get(to, 0)
+    is_confirmed = _watch_departures(partial(_own_status, config))
     ask(config, "address", address=address, action="move", to=to)
     _wait_until_held(config, address, to)
-
-    def look() -> GatewayStatus | None:
-        answer = ask(config, "members")["answers"].get(to)
-        return None if answer is None else msgspec.convert(answer, GatewayStatus)
-
-    waiting = before.waiting or 0
+    look, served = partial(_status_of, config, to), kept - (before.waiting or 0)
     if clients:
         try:
-            _wait_for_clients(look, address, to, expected=kept - waiting, excused=clients - kept + waiting)
+            _wait_for_clients(look, address, to, is_confirmed, expected=served, excused=clients - served)
         except DaemonRefusedError as error:
             print(warning(f"not checked whether the clients arrived: {error}"), file=sys.stderr)
     print(f"Moved {address} to {to}.")
@@ -55,9 +55,8 @@ def can_be_asked(status: GatewayStatus) -> bool:
 def seen_by_holder(config: Path, address: AddressStatus) -> AddressStatus:
     """The argument `before` of `fetch`. Raises GossipsaError if the holder would not pass the address on."""
     holder, there = address.holder, "Run this command on that gateway"
-    if (answer := ask(config, "members")["answers"].get(holder)) is None:
+    if (status := _status_of(config, holder)) is None:
         raise GossipsaError(f"{address.address} is held by {holder}, which does not answer. {there}")
-    status = msgspec.convert(answer, GatewayStatus)
     found = _address_in(status, address.address)
     if not can_be_asked(status):
         raise GossipsaError(f"{address.address} is held by {holder}, which runs an older version. {there}")
@@ -71,10 +70,13 @@ def seen_by_holder(config: Path, address: AddressStatus) -> AddressStatus:
 def fetch(config: Path, before: AddressStatus, own: str) -> None:
     """Like `move`, but from another gateway to this one. `before` is that gateway's view of the address."""
     address, served = before.address, before.kept.get(own, 0) - (before.waiting or 0)
+    is_confirmed = _watch_departures(partial(_status_of, config, before.holder))
     ask(config, "request-address", address=address)
     _wait_until_held(config, address, own)
     excused = (before.clients or 0) - served
-    _wait_for_clients(lambda: _own_status(config), address, own, expected=served, excused=excused)
+    _wait_for_clients(
+        lambda: _own_status(config), address, own, is_confirmed, expected=served, excused=excused
+    )
     print(f"Moved {address} to {own}.")
 
 
@@ -90,6 +92,39 @@ def take(config: Path, before: AddressStatus, own: str) -> None:
     _wait_until_held(config, address, own)
     served = _wait_for_clients(lambda: _own_status(config), address, own, expected=0, excused=0)
     print(f"Moved {address} to {own}, which serves {plural(served, 'client')} there.")
+
+
+def await_copies(look: Callable[[], AddressStatus], status: AddressStatus, to: str) -> AddressStatus:
+    """Wait while a standby gets the copies of clients that have just connected or moved."""
+    least, progress_s = _lacking(status, to), time.monotonic()
+    while least and time.monotonic() - progress_s < _SETTLED_S:
+        time.sleep(_POLL_S)
+        status = look()
+        if _lacking(status, to) < least:
+            least, progress_s = _lacking(status, to), time.monotonic()
+    return status
+
+
+def _lacking(status: AddressStatus, to: str) -> int:
+    return (status.clients or 0) - status.kept.get(to, 0)
+
+
+def _watch_departures(look: Callable[[], GatewayStatus | None]) -> Callable[[], bool]:
+    """Return a test of whether the former holder knows that each client was imported or has logged off."""
+    before = look()
+
+    def is_confirmed() -> bool:
+        now = look()
+        if before is None or now is None or now.boot != before.boot or not can_be_asked(now):
+            return False
+        return not now.unconfirmed
+
+    return is_confirmed
+
+
+def _status_of(config: Path, gateway: str) -> GatewayStatus | None:
+    answer = ask(config, "members")["answers"].get(gateway)
+    return None if answer is None else msgspec.convert(answer, GatewayStatus)
 
 
 def _own_status(config: Path) -> GatewayStatus:
@@ -117,17 +152,24 @@ def _wait_until_held(config: Path, address: str, to: str) -> None:
 
 
 def _wait_for_clients(
-    look: Callable[[], GatewayStatus | None], address: str, to: str, *, expected: int, excused: int
+    look: Callable[[], GatewayStatus | None],
+    address: str,
+    to: str,
+    is_confirmed: Callable[[], bool] = lambda: False,
+    *,
+    expected: int,
+    excused: int,
 ) -> int:
     """Wait for as long as the new holder makes progress, and return how many clients it serves.
 
     Args:
         look: returns the new holder's status; None if it does not answer.
-        expected: how many clients must arrive.
+        is_confirmed: see `_watch_departures`.
+        expected: how many clients must arrive, unless their sessions end meanwhile.
         excused: how many may stay without service.
     """
     failure = f"{to} does not answer, so it is unknown whether the clients of {address} arrived"
-    least: tuple[int, int] | None = None
+    least, most = math.inf, 0
     progress_s = time.monotonic()
     while time.monotonic() - progress_s < _TIMEOUT_S:
         time.sleep(_POLL_S)
@@ -146,11 +188,17 @@ def _wait_for_clients(
         # charon may still refuse a client that only the kernel carries.
         if not lost and not status.kernel_only:
             return served
+        is_over = waiting <= excused and not status.kernel_only
+        if is_over and time.monotonic() - progress_s >= _SETTLED_S and is_confirmed():
+            print(f"{plural(lost, 'session')} ended during the move. `gossipsa events` shows why.")
+            return served
         failure = f"{address} moved to {to}, but " + (
             f"{plural(lost, 'client has', 'clients have')} no service there"
             if lost
             else f"charon has not imported {plural(status.kernel_only, 'client')}"
         )
-        if least is None or (lost, status.kernel_only) < least:
-            least, progress_s = (lost, status.kernel_only), time.monotonic()
+        # A client has two steps to go: its takeover and its import. Logging off is no step back.
+        left, known = 2 * waiting + status.kernel_only, min(found.clients, expected)
+        if left < least or known > most:
+            least, most, progress_s = left, max(most, known), time.monotonic()
     raise GossipsaError(f"{failure}. Run `gossipsa status` and `gossipsa events` on {to} for the cause")

@@ -11,7 +11,7 @@ import msgspec
 from gossipsa._input.spellings import host_address
 from gossipsa.cli._common.asking import add_config, add_json, ask, ask_summary, print_json
 from gossipsa.cli._common.text_table import print_table
-from gossipsa.cli._operate.address_move import fetch, move, seen_by_holder, take
+from gossipsa.cli._operate.address_move import await_copies, fetch, move, seen_by_holder, take
 from gossipsa.cli.command_parser import describe
 from gossipsa.errors import GossipsaError
 from gossipsa.plain_text import plain, plural
@@ -102,10 +102,7 @@ def _addresses(options: argparse.Namespace) -> None:
     if is_to_here and status.holder == known.name:
         print(f"{known.name} already holds {status.address}.")
         return
-    if is_to_here and known.is_live(status.holder):
-        status = seen_by_holder(options.config, status)
-    else:
-        _require_holder(known, status)
+    status = _holders_view(options, known, is_to_here=is_to_here)
     if options.action in ("pin", "unpin"):
         ask(options.config, "address", address=status.address, action=options.action)
         if options.action == "pin":
@@ -119,6 +116,10 @@ def _addresses(options: argparse.Namespace) -> None:
         raise GossipsaError(
             f"{to} cannot place all of the group {status.address} ({status.incomplete[to]}). Repair that, or "
             "use --force to move the rest"
+        )
+    if not options.force:
+        status = await_copies(
+            lambda: _holders_view(options, _ask(options.config), is_to_here=is_to_here), status, to
         )
     clients = status.clients or 0
     lost = clients - status.kept.get(to, 0)
@@ -134,10 +135,18 @@ def _addresses(options: argparse.Namespace) -> None:
         return
     if not moves:
         raise GossipsaError(
-            f"{status.address} was not moved, because {plural(lost, 'client')} would have to reconnect. Use "
-            "--force to move it anyway"
+            f"{status.address} was not moved, because {plural(lost, 'client')} would have to reconnect. If "
+            "many have just connected or moved, try again in a minute. Use --force to move it anyway"
         )
     (fetch if is_to_here else move)(options.config, status, to)
+
+
+def _holders_view(options: argparse.Namespace, known: _Known, *, is_to_here: bool) -> AddressStatus:
+    status = _find(known, options.address)
+    if is_to_here and known.is_live(status.holder):
+        return seen_by_holder(options.config, status)
+    _require_holder(known, status)
+    return status
 
 
 def _ask(config: Path) -> _Known:

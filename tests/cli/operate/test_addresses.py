@@ -49,7 +49,19 @@ def arrivals():
 
 
 @pytest.fixture
-def daemon(tmp_path, arrivals):
+def afterwards():
+    """What changes in the former holder's status with the move."""
+    return {}
+
+
+@pytest.fixture(autouse=True)
+def _short_waits(monkeypatch):
+    monkeypatch.setattr(_address_move, "_POLL_S", 0.01)
+    monkeypatch.setattr(_address_move, "_SETTLED_S", 0.2)
+
+
+@pytest.fixture
+def daemon(tmp_path, arrivals, afterwards):
     """Its configuration, and what it was asked for."""
     (tmp_path / "gossipsa.toml").write_text('[admin]\nsocket = "a.sock"\n')
     asked, ready, stop, token = [], threading.Event(), trio.Event(), []
@@ -59,7 +71,7 @@ def daemon(tmp_path, arrivals):
         asked.append(words)
         if words[1] == "move":
             moved = msgspec.structs.replace(HELD, holder=words[2])
-            status[0] = msgspec.structs.replace(STATUS, addresses=(moved, FAR))
+            status[0] = msgspec.structs.replace(STATUS, addresses=(moved, FAR), **afterwards)
         if words[1] == "take":
             taken = msgspec.structs.replace(ORPHAN, holder="a", state="held", clients=2, waiting=0)
             status[0] = msgspec.structs.replace(STATUS, addresses=(HELD, FAR, taken))
@@ -155,7 +167,25 @@ def test_move_waits_for_the_clients(daemon, arrivals, capsys):
     assert capsys.readouterr().out.startswith("Moving 198.51.100.1 to b with 3 of its 3 clients.")
 
 
-@pytest.mark.parametrize("arrivals", [[(3, 2)], [(1, 0)]])
+@pytest.mark.parametrize(("arrivals", "afterwards"), [([(3, 2), (1, 0)], {})])
+def test_clients_may_log_off_during_a_move(daemon, capsys):
+    assert main(["addresses", "move", "198.51.100.1", *daemon[0]]) == 0
+    assert "2 sessions ended during the move" in capsys.readouterr().out
+
+
+def test_a_move_waits_for_copies_that_are_on_their_way():
+    views = (msgspec.structs.replace(HELD, kept={"b": copies}) for copies in range(4))
+    assert _address_move.await_copies(views.__next__, next(views), "b").kept == {"b": 3}
+
+
+@pytest.mark.parametrize(
+    ("arrivals", "afterwards"),
+    [
+        ([(3, 2)], {}),
+        ([(1, 0)], {"unconfirmed": 2}),
+        ([(1, 0)], {"boot": "01"}),
+    ],
+)
 def test_move_that_loses_clients_fails(daemon, capsys, monkeypatch):
     monkeypatch.setattr(_address_move, "_TIMEOUT_S", 0.3)
     assert main(["addresses", "move", "198.51.100.1", "--force", *daemon[0]]) == 1
