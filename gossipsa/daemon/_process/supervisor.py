@@ -9,6 +9,7 @@ from collections.abc import Callable, Mapping, MutableMapping
 HA_SOCKET_NAME = "ha"
 _FIRST_DESCRIPTOR = 3
 _DESCRIPTORS_MAX = 16
+_FEEDING_S = 1.0
 
 
 def inherited_sockets(environment: MutableMapping[str, str], *, pid: int) -> dict[str, socket.socket]:
@@ -78,4 +79,5 @@ async def feed_watchdog(
     while True:
         if is_well(interval_s / 2):
             notify_supervisor(environment, "WATCHDOG=1")
-        await trio.sleep(interval_s / 4)
+        # Often, because a pause of the whole host counts against the timeout too.
+        await trio.sleep(min(interval_s / 4, _FEEDING_S))

@@ -94,7 +94,7 @@ async def test_watchdog_hears_nothing_while_the_core_stands_still(
         supervisor.bind(str(path))
         supervisor.setblocking(False)
         for is_well, beats in ((True, 4), (False, 0)):
-            with trio.move_on_after(19):
+            with trio.move_on_after(3.5):
                 await feed_watchdog(told, pid=1, is_well=lambda within_s, is_well=is_well: is_well)
             heard = [supervisor.recv(100) for _ in range(beats)]
             assert heard == beats * [b"WATCHDOG=1"]
