@@ -6,6 +6,7 @@ from collections.abc import Iterable, Iterator, Mapping
 
 from msgspec.structs import replace
 
+from gossipsa.core._stop_plan import ARRIVING
 from gossipsa.core.model.ineligible_reasons import IneligibleReason
 from gossipsa.daemon._features.feature import MeshFacts
 from gossipsa.daemon._features.registry import FEATURES
@@ -70,6 +71,10 @@ def _as_faults(reasons: Iterable[Reason], *, by: str) -> Iterator[Fault]:
 
 def judged_stop(stop: StopCost, status: GatewayStatus) -> StopCost:
     """Add what the health summary knows about the gateways that would get the clients and addresses."""
+    if status.kernel_only:
+        # A second move would interrupt the imports, and prolong the wait of these clients' IKE requests.
+        arriving = max(stop.at_risk.get(ARRIVING, 0), status.kernel_only)
+        stop = replace(stop, safe=False, at_risk=stop.at_risk | {ARRIVING: arriving})
     targets = stop.targets
     if IneligibleReason.DRILL_FAILED in stop.at_risk:
         targets |= {each.standby for each in status.drills if each.outcome == "failed"} - {status.name}

@@ -146,3 +146,8 @@ async def test_all_gateways_show_a_standbys_fault_until_it_ends(tmp_path, capsys
         hidden.rename(identity)
         await until(is_safe)
         await until(is_healthy)
+
+
+def test_a_stop_is_not_safe_while_charon_imports_clients():
+    stop = judged_stop(STOP, replace(STATUS, kernel_only=7))
+    assert (stop.safe, stop.at_risk) == (False, {"arriving": 7})
