@@ -23,6 +23,7 @@ from gossipsa.backends._reconciler.entry import (
 from gossipsa.backends._reconciler.host import Host, as_import
 from gossipsa.backends._reconciler.obstacles import Needs, needs_of, why_in_use, why_unfit
 from gossipsa.backends._reconciler.plan import may_unblock
+from gossipsa.backends._reconciler.requests import redeliver
 from gossipsa.backends.ike_daemon import ActivateIkeSa
 from gossipsa.backends.install.client_parts import client_networks, client_routes
 from gossipsa.backends.kernel._buffers import Blueprint, Buffers, UndoneError
@@ -107,9 +108,9 @@ async def activate(host: Host, batch: Batch) -> None:
     for entry in batch:
         assert isinstance(entry.phase, Passive)
         client, hand_over, error = entry.client, entry.phase.hand_over, asked.errors.get(entry)
-        if error is None:
-            missed += (hand_over or entry.phase).requests
-        entry.phase = Active(entry.phase.imported_by)
+        requests = (hand_over or entry.phase).requests if error is None else []
+        missed += requests
+        entry.phase = Active(entry.phase.imported_by, requests)
         if hand_over is None:
             if error is not None:
                 entry.fail_order(str(error))
@@ -121,11 +122,7 @@ async def activate(host: Host, batch: Batch) -> None:
         if error is not None:
             host.report(Report(event="activation-failed", client=client, detail=str(error)))
             host.answers.append(ClientLeftPassive(client=client))
-    if host.paths is not None:
-        for request in missed:
-            # If this fails, the client retransmits.
-            with suppress(KernelError):
-                await host.paths.redeliver(request)
+    await redeliver(host, missed)
 
 
 def _activation(entry: Entry) -> ActivateIkeSa:

@@ -105,6 +105,8 @@ class Active:
 
     imported_by: int | None = None
     """As in `Passive`. None if the client connected here, or was adopted."""
+    requests: list[IkeDatagram] = field(default_factory=list, compare=False)
+    """The IKE requests that it was given at the activation. It ignores one with an unexpected message ID."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Awaitable, Callable
+from collections.abc import Awaitable, Callable, Iterable
+from contextlib import suppress
 from typing import TypeVar
 
 import trio
@@ -12,9 +13,10 @@ from gossipsa.backends._reconciler.entry import Active, Entry
 from gossipsa.backends._reconciler.host import Host
 from gossipsa.backends.ike_daemon import ActivateIkeSa
 from gossipsa.backends.install.client_parts import inbound_id
-from gossipsa.backends.kernel.backend import SaId
+from gossipsa.backends.kernel.backend import IkeDatagram, SaId
 from gossipsa.core.model.effects import ActivateClient, Effect, ExpectRequest, RekeyChild, RekeyIkeSa
-from gossipsa.errors import GossipsaError, IkeDaemonUnavailableError
+from gossipsa.errors import GossipsaError, IkeDaemonUnavailableError, KernelError
+from gossipsa.ikev2.header import decode_header
 from gossipsa.ipsec.security_association import ChildSa
 
 E = TypeVar("E", bound=Effect)
@@ -50,6 +52,20 @@ async def expect_requests(host: Host, batch: Batch) -> None:
     idle = _held(batch).where(lambda entry: entry.rekey_asked_s < known_s)
     await host.calls.ike(idle, host.ike.expect_requests, lambda e: effect_of(e, ExpectRequest))
     host.report_failures("request-unexpected", batch)
+    for entry in idle:
+        # After a long wait for the import, the client's next retransmission is a minute away.
+        assert isinstance(entry.phase, Active)
+        expected, kept = effect_of(entry, ExpectRequest).message_id, entry.phase.requests
+        entry.phase = Active(entry.phase.imported_by)
+        await redeliver(host, (each for each in kept if decode_header(each.data).message_id == expected))
+
+
+async def redeliver(host: Host, requests: Iterable[IkeDatagram]) -> None:
+    """Give the IKE daemon requests that it has ignored. If that fails, their clients retransmit."""
+    if host.paths is not None:
+        for request in requests:
+            with suppress(KernelError):
+                await host.paths.redeliver(request)
 
 
 async def rekey(host: Host, batch: Batch) -> None:

@@ -84,6 +84,17 @@ async def test_a_client_that_is_ahead_is_imported_with_the_id_of_its_request(ben
     assert [each.state.ike_sa.message_id_responder for each in imported] == [ahead]
 
 
+async def test_a_request_whose_response_was_lost_needs_no_further_retransmission(bench, autojump_clock):
+    client, state = await _carried(bench)
+    old, request = _request(state, 1), _request(state, 2)
+    bench.reconciler.hear(old)
+    bench.reconciler.hear(request)
+    await bench.wait(1)
+    bench.paths.redelivered.clear()
+    await bench.do(*[ExpectRequest(client=client, message_id=2, is_repeated=True)] * 2)
+    assert bench.paths.redelivered == [request]
+
+
 async def test_a_roaming_client_goes_before_liveness_checks(bench, autojump_clock):
     clients = await carried(bench, import_s=0.01)
     *_, roaming = clients
