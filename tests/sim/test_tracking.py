@@ -55,6 +55,7 @@ def test_planted_bug_is_found(bug: Mutation) -> None:
 
 
 @pytest.mark.long
+@pytest.mark.installs_singly  # A random fault can strike before a standby is armed.
 @pytest.mark.parametrize("seed", range(8))
 def test_a_seed_of_the_campaign_breaks_no_promise(seed: int) -> None:
     outcome = run_schedule(draw_tracking_schedule(seed), seed)
