@@ -45,3 +45,12 @@ def test_new_owner_adopts_the_ike_sa_that_the_former_owner_negotiated_late(seed:
 
 def test_new_owner_keeps_its_ike_sa_if_the_late_answer_never_reached_the_client() -> None:
     assert not was_reinstalled(run(f"{LATE_REKEY}; 1600 oneway g1 c1 ike +2000", 1))
+
+
+@pytest.mark.installs_singly
+@pytest.mark.parametrize("standbys", [["g2"], ["g2", "g3"]])
+def test_standbys_that_cannot_add_the_address_retry_every_five_seconds(standbys) -> None:
+    refusals = "".join(f"0 deny {name} +8000; " for name in standbys)
+    cluster = run(f"g{len(standbys) + 1} c1; 0 service lan; {refusals}100 crash g1 +13000", 1)
+    assert cluster.trace.counts["address-failed"] == 2 * len(standbys)
+    assert cluster.gateway_of(cluster.clients["c1"]).name in standbys

@@ -35,6 +35,7 @@ class ServiceAddress:
         "promised",
         "questions",
         "reason",
+        "retry_ns",
         "returns",
         "rival",
         "since_ns",
@@ -64,6 +65,8 @@ class ServiceAddress:
         """True once the mesh has declared `doubted` dead."""
         self.turn_ns = 0
         """When our turn starts, after the standbys with higher priority have had theirs."""
+        self.retry_ns = 0
+        """After our host has failed to add the address: the earliest time for the next attempt."""
         self.liveness: IkeLiveness | None = None
         self.is_silent = False
         """True once our liveness probes have timed out, since we asked the other standbys."""

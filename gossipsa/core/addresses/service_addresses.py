@@ -76,7 +76,7 @@ _REVIEW_NS = 1 * _S
 _TAKING_NS = 15 * _S
 """How long another standby has to take an address before we watch it again."""
 _FAILED_NS = 30 * _S
-"""Delay before retrying after our own host failed to add an address."""
+"""Delay before retrying after our own host failed to add an address, unless the next standby fails too."""
 _LEAVE_AGAIN_NS = 1 * _S
 _RETRY_NS = 5 * _S
 _DRAIN_REVIEW_NS = 100 * _MS
@@ -589,9 +589,10 @@ class ServiceAddresses(AddressComponent):
     def _yield(self, known: ServiceAddress, event: AddressEvent, now_ns: int) -> None:
         wait_ns = _TAKING_NS
         if event is AddressEvent.FAILED:
-            # Retry sooner if the address has no holder, because then no other standby is next in turn.
+            known.retry_ns = now_ns + _RETRY_NS
+            is_anothers_turn = known.holder is not None and self._election.other_takers(known)
             # mark: unheld-address-retried
-            wait_ns = _RETRY_NS if known.holder is None else _FAILED_NS
+            wait_ns = _FAILED_NS if is_anothers_turn else _RETRY_NS
         elif (
             event is AddressEvent.LEFT
             and known.is_cut_off
@@ -665,7 +666,11 @@ class ServiceAddresses(AddressComponent):
         if known.state is AddressState.HELD:
             self._announce_again(known)
         elif sender.gateway in (known.rival, known.passed_to):
-            self._fire(known, AddressEvent.DUE, now_ns)
+            if known.state is AddressState.YIELDED and now_ns < known.retry_ns:
+                # Standbys whose cloud API is down would otherwise take turns without a pause.
+                self._timers.set(known.address, known.retry_ns)
+            else:
+                self._fire(known, AddressEvent.DUE, now_ns)
 
     def _announce_again(self, known: ServiceAddress) -> None:
         """Announce the address again. The network may last have learned it from a former holder."""
