@@ -1,4 +1,4 @@
-"""Regression schedules whose fix has no mark, because it is outside the core or added no statement."""
+"""Regression schedules without a mark: the fix is outside the core, is no statement, or has its own test."""
 
 from __future__ import annotations
 
@@ -256,6 +256,23 @@ RUNS = {
         "g1,c2,c1,c5|g2,g3,c3,c4 +1713; 5669 rekey c3 esp; 6402 kill g2 +4217; 7940 oneway g3 g2,g1,c1,c2 "
         "all +6278; 8042 divide g1,c3,c4|g2,g3,c1,c2,c5 +7698; 8464 kill g1 +4642; 9641 roam c3; 10060 kill "
         "g1 +2254; 10844 divide g1,c2,c5|g2,g3,c1,c3,c4 +4277; 11503 crash g2 +533; 11993 drain g1 +4377",
+    ),
+    "cached response does not confirm another address": (
+        1,
+        "g2 c1; 0 timers short; 0 share off; 0 defer off; 0 service route; 0 deny g2 +13000; 0 oneway c1 g2 "
+        "ike +14000; 100 crash g1 +25000",
+    ),
+    "client that roamed before it was released is redirected where it is": (
+        10357,
+        "g5 c5; 0 timers short; 0 share off; 0 defer off; 0 service route; 0 oneway g4,g3,g2,g1 g4,c1 all "
+        "+6304; 1784 cutoff g1 mesh,stream +5467; 5950 roam c1",
+    ),
+    "roamed client is redirected at once when it speaks to its address": (
+        5117,
+        "g5 c2; 0 timers short; 0 share off; 0 defer off; 0 service route; 0 weather late=30 late_ms=500 "
+        "corrupt=5 +3572; 1325 return 1000; 1550 kill g3 +1905; 2873 divide g1,g3,c2|g2,g4,g5,c1 +2698; "
+        "2927 crash g4 +2326; 5560 roam c2; 5824 leave g4 +4522; 6189 replay c1; 10028 charon g4 +690; "
+        "11968 oneway g5,g3 g1,c2,g5,g4 ike +4581",
     ),
 }
 

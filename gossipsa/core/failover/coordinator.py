@@ -532,7 +532,6 @@ class Coordinator(FailoverComponent):
         spis = record.state.ike_sa.spis
         context.installed.unheard = SentRequest(spis=spis, message_id=header.message_id)
         self._contexts.fire(context, Event.CLIENT_SPOKE, now_ns=now_ns)
-        # mark: roamed-client-redirected
         if is_elsewhere and attempt.with_address is not None:
             assert attempt.redirect is not None
             # The transmissions so far went to the old address, and must not count.

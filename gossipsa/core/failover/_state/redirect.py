@@ -209,7 +209,6 @@ class Redirect:
                 self._cookie, self._requests = again._cookie, again._requests
             else:
                 # A cached response with the earlier cookie would not show that the client has moved here.
-                # mark: new-cookie-for-another-address
                 self._requests = {message_id: {} for message_id in again._requests}
             self.next_message_id = again.next_message_id
             if again._is_told and again._message_ids[0] >= min(self._message_ids):

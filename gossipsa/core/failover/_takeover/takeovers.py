@@ -555,7 +555,6 @@ class Takeovers(FailoverComponent):
         attempt.released = True
         if is_new and case.state is State.REDIRECTING and attempt.redirect is not None:
             called, newest = attempt.record, self._store.get(case.client)
-            # mark: released-client-roamed
             if called and newest and newest.state.ike_sa.remote != called.state.ike_sa.remote:
                 # The client roamed during the redirect, and updated its address with the owner.
                 attempt.redirect.remote = attempt.remote or newest.state.ike_sa.remote

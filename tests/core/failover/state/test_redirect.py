@@ -224,6 +224,15 @@ def test_message_id_that_a_cached_answer_told_is_kept_when_the_client_is_told_ag
     assert open_message(data, client.keys).message_id == 4
 
 
+@pytest.mark.parametrize("local", [TAKER, Endpoint(IPv4Address("10.0.3.3"), 4500)])
+def test_cached_response_confirms_only_the_address_that_has_asked(state, redirect, local):
+    (request,) = next(rounds(redirect))
+    response = Client(state, expects=state.ike_sa.message_id_initiator).hear(request)
+    again = Redirect(state, local=local, settings=SETTINGS, entropy=Random(3).randbytes, earlier=redirect)
+    next(rounds(again))
+    assert again.hear(response) == (local == TAKER)
+
+
 def test_what_was_learnt_of_another_ike_sa_does_not_count(redirect: Redirect) -> None:
     sendings(redirect)
     rekeyed = make_client_state(Random(5), message_id_initiator=0)
