@@ -122,7 +122,9 @@ def _drain_among_rekeys(lab: Laboratory) -> None:
 
 def _kill_during_freeze(lab: Laboratory, owner: str) -> None:
     """The clients' charon stands still meanwhile, so that the move cannot end before the kill."""
-    sa = _by_spi(lab.gateways[owner])[next(iter(_by_spi(lab.client_host)))]
+    # Redirected clients may be spread over both standbys.
+    of_clients = _by_spi(lab.client_host)
+    sa = next(each for spi, each in _by_spi(lab.gateways[owner]).items() if spi in of_clients)
     os.kill(lab.client_host.pid, signal.SIGSTOP)
     if lab.kind.service:
         # A frozen address waits for the answer to this request.
