@@ -20,6 +20,7 @@ from tests.lab.mass.population import Population
 from tests.lab.mass.yardsticks import import_loop_s
 from tests.lab.scenarios.race import CLIENTS_VARIABLE
 from tests.lab.vrrp_pair import replace_in
+from tests.lab.waiting import wait_until
 from tests.releases.earlier_release import FOURTH, ROOT
 
 Findings = dict[str, Any]
@@ -261,6 +262,13 @@ def _act_as_real_clients(pair: Pair) -> Findings:
     found = {"not_rekeyed": len(names) - len(pair.rekey_children(names, timeout_s=165))}
     found["rekeyed_s"] = time.time() - began_s
     if pair.kind.service:
+        # A rekey ends with a DELETE. strongSwan would retransmit that from its old address until it gives up,
+        # also at a plain gateway.
+        wait_until(
+            lambda: not any("tasks-active" in sa for _, sa in pair.client_host.sas()),
+            timeout_s=165,
+            what="the end of the rekeys",
+        )
         topology.change_address(topology.CLIENT, topology.SECOND_ADDRESS)
         found["not_admitted"] = sum(not pair.connect_newcomer(each.name) for each in pair.newcomers)
     return found
