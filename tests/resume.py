@@ -46,8 +46,12 @@ def pytest_configure(config: pytest.Config) -> None:
     if file is None and config.getoption("resume"):
         raise pytest.UsageError("--resume needs the earlier run's file: add --record=FILE")
     if file is not None and not hasattr(config, "workerinput"):
-        file.parent.mkdir(parents=True, exist_ok=True)
-        file.touch()
+        try:
+            file.parent.mkdir(parents=True, exist_ok=True)
+            file.touch()
+        except OSError as error:
+            remedy = "If a run as root has created it, use: sudo chown -R $USER out"
+            raise pytest.UsageError(f"cannot write {file}: {error.strerror}. {remedy}") from None
         config.pluginmanager.register(_Recorder(file, resumes=config.getoption("resume")))
 
 
@@ -91,6 +95,11 @@ def _file_of(test: str) -> str:
     return test.partition("::")[0]
 
 
+def _unfinished(record: Path) -> Path:
+    """This file exists until a run has collected all its tests and reached its end."""
+    return record.with_name(f"{record.name}.unfinished")
+
+
 class _Recorder:
     def __init__(self, file: Path, *, resumes: bool) -> None:
         self._file = file
@@ -100,6 +109,15 @@ class _Recorder:
         self._failures = file.with_name(f"{file.name}.failures")
         """pytest itself explains failures only at the end, which may be hours away."""
         self._reports: dict[str, list[pytest.TestReport]] = {}
+        self._has_collected_all = True
+
+    def pytest_collectreport(self, report: pytest.CollectReport) -> None:
+        if report.failed:
+            self._has_collected_all = False
+            _unfinished(self._file).touch()
+
+    def pytest_runtest_logstart(self) -> None:
+        _unfinished(self._file).touch()
 
     def pytest_runtest_logreport(self, report: pytest.TestReport) -> None:
         if not self._keeps_files:
@@ -127,12 +145,17 @@ class _Recorder:
     def pytest_sessionfinish(self, session: pytest.Session) -> None:
         if session.exitstatus == pytest.ExitCode.NO_TESTS_COLLECTED and self._is_resumed:
             session.exitstatus = pytest.ExitCode.OK
+        has_ended = session.exitstatus in (pytest.ExitCode.OK, pytest.ExitCode.TESTS_FAILED)
+        is_cut_short = session.shouldfail or session.config.getoption("collectonly")
+        if has_ended and self._has_collected_all and not is_cut_short:
+            _unfinished(self._file).unlink(missing_ok=True)
 
 
 def summary(file: Path) -> str:
     results = read(file)
     counts = Counter(each.outcome for each in results.values())
     outcomes = ", ".join(f"{counts[each]} {each}" for each in ("passed", "failed", "skipped"))
+    outcomes += ", NOT FINISHED" * _unfinished(file).exists()
     minutes = sum(each.seconds for each in results.values()) / 60
     commits = ", ".join(dict.fromkeys(each.commit for each in results.values()))
     failed = (f"  FAILED {test}" for test, each in results.items() if each.outcome == "failed")

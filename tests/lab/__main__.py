@@ -30,7 +30,9 @@ def main() -> int:
     parser.add_argument("--timeout-s", type=float, default=_TIMEOUT_S)
     arguments = parser.parse_args()
     # As an exception it ends the kernel too.
-    signal.signal(signal.SIGTERM, lambda *_: sys.exit("ended by SIGTERM"))
+    for each in (signal.SIGTERM, signal.SIGHUP):
+        if signal.getsignal(each) is not signal.SIG_IGN:
+            signal.signal(each, lambda number, _: sys.exit(f"ended by {signal.Signals(number).name}"))
     system = systems.system(arguments.system)
     kept = arguments.scenario if system == systems.own() else f"{arguments.scenario}-{system.name}"
     results = (arguments.results or REPOSITORY / "out" / "lab" / kept).resolve()

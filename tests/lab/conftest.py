@@ -42,6 +42,7 @@ def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item
     """
     asked_for = "lab" in str(config.getoption("markexpr")) or os.environ.get(LAB_ENVIRONMENT_NAME)
     skip = pytest.mark.skip(reason=f"the lab runs with -m lab or {LAB_ENVIRONMENT_NAME}=1")
+    config.hook.pytest_deselected(items=[item for item in items if not _is_on_its_system(item)])
     items[:] = filter(_is_on_its_system, items)
     for item in items:
         if item.get_closest_marker("lab"):

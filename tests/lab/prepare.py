@@ -3,6 +3,7 @@
 The tests build them on demand too. Building them in advance keeps the lab's kernels from waiting for it.
 """
 
+import sys
 import tempfile
 from pathlib import Path
 
@@ -31,4 +32,7 @@ def main() -> None:
 
 
 if __name__ == "__main__":
-    main()
+    try:
+        main()
+    except kernel.KernelUnavailableError as error:
+        sys.exit(f"the lab cannot be prepared: {error}")

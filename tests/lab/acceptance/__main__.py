@@ -22,7 +22,9 @@ def main() -> int:
     parser.add_argument("--system", choices=systems.NAMES, default=systems.own().name)
     options = parser.parse_args()
     # As an exception, the signal also ends the kernel.
-    signal.signal(signal.SIGTERM, lambda *_: sys.exit("ended by SIGTERM"))
+    for each in (signal.SIGTERM, signal.SIGHUP):
+        if signal.getsignal(each) is not signal.SIG_IGN:
+            signal.signal(each, lambda number, _: sys.exit(f"ended by {signal.Signals(number).name}"))
     system = systems.system(options.system)
     results = REPOSITORY / "out" / "acceptance" / f"{options.deployment}-{system.name}"
     with tempfile.TemporaryDirectory() as directory:
