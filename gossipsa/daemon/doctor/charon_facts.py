@@ -183,12 +183,15 @@ async def read_charon(path: Path) -> CharonFacts:
 
 
 async def addresses_with_clients(path: Path) -> frozenset[IpAddress]:
-    """The local addresses of charon's IKE_SAs. Raises CharonUnavailableError."""
+    """The local addresses of charon's sessions. Raises CharonUnavailableError."""
     commands = ViciCommands(path, timeout_ns=_TIMEOUT_NS)
     found: set[IpAddress] = set()
 
     def note(body: bytes) -> None:
-        found.update(each.local.address for each in ike_sas_in(message_of(body)) if each.local is not None)
+        for each in ike_sas_in(message_of(body)):
+            # A scanner or a wrong password leaves a half-open IKE_SA.
+            if each.local is not None and (each.we_initiated or each.state not in ("CREATED", "CONNECTING")):
+                found.add(each.local.address)
 
     try:
         await commands.stream("list-sas", "list-sa", {"noblock": "yes"}, note)
