@@ -6,9 +6,11 @@ The working tree is tested against every one. After a release, add its commit to
 from __future__ import annotations
 
 import contextlib
+import os
 import subprocess
 import sys
 import tempfile
+import zlib
 from collections.abc import Callable
 from dataclasses import dataclass
 from pathlib import Path
@@ -47,8 +49,9 @@ class Release:
 
     @property
     def program(self) -> Path:
-        """Its `gossipsa`, once `source` was called."""
-        return self.directory / "bin" / "gossipsa"
+        """Its `gossipsa` for this interpreter. Another one, since deleted, may have extracted the source."""
+        name = f"bin-{zlib.crc32(os.fsencode(sys.executable)):08x}"
+        return made_once(self.source() / name, self._write_program) / "gossipsa"
 
     def source(self) -> Path:
         """A directory with `gossipsa` as it was released: run there, `python -m gossipsa` is that release.
@@ -71,8 +74,9 @@ class Release:
         self.unpack(directory, "gossipsa")
         named = ("-s", directory, "-p", self.directory)
         subprocess.run([sys.executable, "-m", "compileall", "-q", *named, directory], check=True)
-        program = directory / self.program.relative_to(self.directory)
-        program.parent.mkdir()
+
+    def _write_program(self, directory: Path) -> None:
+        program = directory / "gossipsa"
         program.write_text(_PROGRAM.format(python=sys.executable, source=str(self.directory)))
         program.chmod(0o755)
 
