@@ -2,7 +2,7 @@
 
     python -m tests.bench [TABLE ...] [--results DIRECTORY]
     python -m tests.bench failover [--real 1,50,500]
-    python -m tests.bench mass [--invented 1000,4000]
+    python -m tests.bench mass [--invented 1000,4000] [--slowdown 3]
     python -m tests.bench mesh [--sizes 8,16,32] [--repetitions 5] [--quick]
     python -m tests.bench state [--records 100000]
     python -m tests.bench takeover [--clients 100,1000,10000] [--takers 1,2,4]
@@ -87,9 +87,9 @@ def _parser() -> argparse.ArgumentParser:
     parser.add_argument("--results", type=output_directory, default="out/bench")
     race = parser.add_argument_group("failover")
     race.add_argument("--real", type=_counts, default=failover.REAL, metavar="N,N,...")
-    parser.add_argument_group("mass").add_argument(
-        "--invented", type=_counts, default=mass.SIZES, metavar="N,N,..."
-    )
+    many = parser.add_argument_group("mass")
+    many.add_argument("--invented", type=_counts, default=mass.SIZES, metavar="N,N,...")
+    many.add_argument("--slowdown", type=int, choices=range(1, 5), default=1, help="as on a faster processor")
     mesh = parser.add_argument_group("mesh")
     mesh.add_argument("--quick", action="store_true", help="some minutes, for the shape")
     mesh.add_argument("--sizes", type=_sizes, metavar="N,N,...", help="numbers of agents")
@@ -119,8 +119,13 @@ def _failover(options: argparse.Namespace) -> Iterator[Table]:
 
 
 def _mass(options: argparse.Namespace) -> Iterator[Table]:
+    use_real_clock(options.slowdown)
     for clients in options.invented:
-        yield from mass.mass_table(options.results.resolve(), clients)
+        for table in mass.mass_table(options.results.resolve(), clients):
+            if options.slowdown > 1:
+                table.title = f"{table.title}, as if {options.slowdown} times as fast"
+            yield table
+    use_real_clock()
 
 
 def _faults(options: argparse.Namespace) -> Iterator[Table]:

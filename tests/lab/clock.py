@@ -46,9 +46,9 @@ def chosen() -> Clock:
     return Clock(is_virtual, int(slowdown))
 
 
-def use_real_clock() -> None:
-    """Run all later jobs of this process on the real clock at full speed."""
-    os.environ.update({CLOCK_VARIABLE: "real", SLOWDOWN_VARIABLE: "1"})
+def use_real_clock(slowdown: int = 1) -> None:
+    """Run all later jobs of this process on the real clock, by default at full speed."""
+    os.environ.update({CLOCK_VARIABLE: "real", SLOWDOWN_VARIABLE: str(slowdown)})
 
 
 @functools.cache
