@@ -18,12 +18,14 @@ _CAUSES = {
     "renumber": "0 oneway g2,g3 c1 ike +6000; 100 drain g1 +6000",
 }
 """Faults that make a procedure run."""
+_STEPS = {**PROCEDURES, "import": PROCEDURES["import"] - 1}
+"""The import of a client with one CHILD_SA does not read its SAs first."""
 _QUICK = {
-    ("import", 7, "charon"),
+    ("import", 6, "charon"),
     ("restore", 8, "kill"),
     ("install", 4, "charon"),
     ("install", 2, "hang"),
-    ("import", 5, "hang"),
+    ("import", 4, "hang"),
     ("restore", 8, "fail"),
     ("renumber", 4, "fail"),
     ("activate", 3, "fail"),
@@ -32,7 +34,7 @@ _QUICK = {
 _CASES = [
     pytest.param(name, step, fault, marks=() if (name, step, fault) in _QUICK else pytest.mark.long)
     for name in _CAUSES
-    for step in range(1, PROCEDURES[name] + 1)
+    for step in range(1, _STEPS[name] + 1)
     for fault in ("kill", "charon", "crash", "stall", "hang", "fail")
 ]
 
@@ -65,7 +67,7 @@ def test_fault_while_an_armed_site_is_installed_breaks_no_invariant(
 @pytest.mark.parametrize(
     "faults",
     [
-        "0 interrupt any import 7 kill +3000; 0 defer 1000; 100 crash g1 +4000",
+        "0 interrupt any import 6 kill +3000; 0 defer 1000; 100 crash g1 +4000",
         pytest.param("0 interrupt any restore 8 kill +3000; 100 charon g1 +100", marks=pytest.mark.long),
         pytest.param(
             "0 service lan; 0 defer off; 0 interrupt any install 4 kill +3000; 100 crash g1 +4000",
