@@ -13,7 +13,7 @@ from gossipsa.backends._reconciler.entry import Entry, KernelOnly, Passive, Serv
 from gossipsa.backends._reconciler.lingering import still_lingering
 from gossipsa.backends._reconciler.loop import Loop
 from gossipsa.backends._reconciler.obstacles import Forecast
-from gossipsa.backends._reconciler.orders import Changed, ClientEffect
+from gossipsa.backends._reconciler.orders import Changed, ClientEffect, Found
 from gossipsa.backends._reconciler.requests import NOT_HELD
 from gossipsa.backends._reconciler.runtime import Signal
 from gossipsa.backends._reconciler.sa_table import SaTable
@@ -76,6 +76,8 @@ class Reconciler:
         }
         self._has_chore = Signal(host.runtime)
         self._ike_daemon_seen = host.runtime.new_event()
+        self._removed: set[ClientId] | None = None
+        """During an adoption, the clients that the core has given up since it began."""
         self._adopted = host.runtime.new_event()
         require_wired(self, package="gossipsa.backends._reconciler")
 
@@ -98,6 +100,13 @@ class Reconciler:
     def submit(self, effect: HostEffect) -> Input | None:
         """Take an effect. Return its failure if too many are waiting."""
         host = self._host
+        if self._removed is not None:
+            match effect:
+                case effects.RemoveClient(client=client) | effects.RouteClient(client=client, present=False):
+                    self._removed.add(client)
+                case Found(client=client) if client in self._removed:
+                    # The listing is older than the removal.
+                    return None
         if isinstance(effect, Chore):
             chores = self._chores[type(effect)]
             if chores and not isinstance(effect, CheckClients):
@@ -264,7 +273,10 @@ class Reconciler:
     async def do_chore(self, chore: Chore) -> None:
         match chore:
             case AdoptClients():
-                for answer in await adoption.adopt(self._host, chore, self.submit):
+                self._removed = set()
+                answers = await adoption.adopt(self._host, chore, self.submit)
+                self._removed = None
+                for answer in answers:
                     await self._loop.answer([answer])
                 self._adopted.set()
             case CheckClients():

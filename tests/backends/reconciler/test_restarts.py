@@ -7,6 +7,7 @@ import itertools
 from collections.abc import Sequence
 
 import pytest
+import trio
 from msgspec.structs import replace
 
 from gossipsa.backends._reconciler.hand_over import REFUSED_MAX_S
@@ -24,6 +25,7 @@ from gossipsa.core.model.effects import (
     AdoptClients,
     DeleteUnusedRoutes,
     ExpectRequest,
+    RemoveClient,
     Report,
 )
 from gossipsa.core.model.inputs import (
@@ -373,3 +375,21 @@ async def test_client_that_confirms_after_the_ike_daemon_restarted_is_imported_a
 
     assert client in bench.ike.active
     assert bench.has_traffic(state)
+
+
+async def test_a_client_that_is_removed_during_the_search_is_not_adopted(bench, autojump_clock):
+    client, state = await bench.taken_over()
+    await bench.start()
+    adopt = bench.ike.adopt_clients
+
+    async def adopt_slowly(clients):
+        held = await adopt(clients)
+        assert client in held
+        bench.reconciler.submit(RemoveClient(client=client, epoch=EPOCH, state=state))
+        await trio.sleep(1)
+        return held
+
+    bench.ike.adopt_clients = adopt_slowly
+    await bench.do(AdoptClients(clients=((client, state),)))
+    await bench.wait(2)
+    assert not bench.host.table.entries
