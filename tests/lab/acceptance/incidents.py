@@ -23,9 +23,12 @@ class Expected:
     unit: str
     since_s: float
     until_s: float = math.inf
+    by_watchdog: bool = False
+    """True also excuses the stack that Python prints on SIGABRT."""
 
     def explains(self, at_s: float, text: str) -> bool:
         is_concerned = not self.unit or text.startswith(f"systemd[1]: {self.unit}.service: ")
+        is_concerned |= self.by_watchdog and text.endswith("Fatal Python error: Aborted")
         return is_concerned and self.since_s <= at_s <= self.until_s
 
 
