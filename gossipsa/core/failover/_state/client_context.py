@@ -70,6 +70,8 @@ class OwnershipEvidence(msgspec.Struct, gc=False):
     """The previous `heard_ns`. A reading of the counters shows only that packets arrived since then."""
     reclaimed_ns: int = 0
     """When the client last answered a reclaim."""
+    failed_moves: int = 0
+    """How often the client has stayed here since the last drain began."""
 
     def hear(self, now_ns: int) -> None:
         self.heard_before_ns, self.heard_ns = self.heard_ns or 0, now_ns

@@ -49,6 +49,8 @@ _TARGET_TIMEOUT_NS = 60_000 * _MS
 """How long to wait for the target without a freeze: longer than any redirect takes by default."""
 _UNOFFERED_NS = 5_000 * _MS
 """How long the target has to acknowledge the record. The client ignores our IKE daemon meanwhile."""
+_EVACUATION_RETRY_NS = 2_000 * _MS
+"""A client of a faulty gateway may have no traffic. The wait grows by this much with each failure."""
 _LEAVING_NS = 2_000 * _MS
 """How long our SAs stay after the client's answer: longer than the target needs to start serving."""
 
@@ -105,7 +107,10 @@ class Handovers(FailoverComponent):
         stayed_ns = context.whereabouts.stayed_ns
         if stayed_ns is None or stayed_ns < self._forgotten_ns:
             return True
-        return now_ns - stayed_ns >= self._settings.hold_retry_ns
+        wait_ns = self._settings.hold_retry_ns
+        if self._peers.is_evacuating():
+            wait_ns = min(wait_ns, _EVACUATION_RETRY_NS * context.whereabouts.failed_moves)
+        return now_ns - stayed_ns >= wait_ns
 
     def forget_failures(self, *, now_ns: int) -> None:
         """Let every client be tried again at once. The drain before a stop cannot wait for a retry."""
@@ -116,6 +121,8 @@ class Handovers(FailoverComponent):
         """Queue a switchover unless one is in progress. False if the client cannot be moved yet."""
         context = self._contexts.open(client)
         if context.state is State.OURS and not context.record.awaits_keys:
+            if (context.whereabouts.stayed_ns or 0) < self._forgotten_ns:
+                context.whereabouts.failed_moves = 0
             self._chosen[client] = context
             self._contexts.begin_move(context, Move(target), Event.MOVE_WANTED, now_ns=now_ns)
         return context.in_move is not None

@@ -330,6 +330,7 @@ class Reclaim(FailoverComponent):
         was_asleep = cause is Event.ANSWERED and sendings > self._sendings_max(handover)
         if cause is not Event.CANCELLED and not is_repeat and not was_asleep:
             context.whereabouts.stayed_ns = now_ns
+            context.whereabouts.failed_moves += 1
         if redirect is not None:
             # mark: reclaim-after-failed-check
             if handover.is_called or cause is Event.ANSWERED:
