@@ -176,6 +176,16 @@ class RealCharon:
         finally:
             commands.close()
 
+    async def rekey_ike_sa(self, connection: str) -> None:
+        """Wait for the old IKE_SA's deletion: HA messages announce the new one before the peer has it."""
+        old = {each.spis for each in await self.ike_sas() if each.connection == connection}
+        await self.request("rekey", {"ike": connection})
+
+        async def is_replaced() -> bool:
+            return old.isdisjoint(each.spis for each in await self.ike_sas())
+
+        await eventually(is_replaced)
+
     def _configuration(self) -> str:
         return f"""
 charon {{

@@ -207,7 +207,7 @@ async def test_rekeys_by_both_sides_stay_one_client(gateway: RealCharon, client:
         await connect(client, 0)
         name, first = await follower.only_client()
 
-        await client.request("rekey", {"ike": "c0"})
+        await client.rekey_ike_sa("c0")
         await follower.until(lambda: follower.state.ike_sa.spis != first.ike_sa.spis)
         rekeyed = follower.states[name]
         assert [sa.spis for sa in rekeyed.ike_sas] == [first.ike_sa.spis, rekeyed.ike_sa.spis]
@@ -255,7 +255,7 @@ async def test_a_killed_charon_takes_its_clients_back_and_they_rekey(
         await connect(client, 0)
         name, _ = await follower.only_client()
         # Two generations: the CHILD_SA hangs on the SK_d of an IKE_SA that is gone.
-        await client.request("rekey", {"ike": "c0"})
+        await client.rekey_ike_sa("c0")
         await follower.until(lambda: len(follower.state.ike_sas) == 2)
         await follower.until(lambda: follower.state.ike_sa.virtual_addresses != ())
 
@@ -290,7 +290,7 @@ async def test_a_killed_charon_takes_its_clients_back_and_they_rekey(
         await follower.charon.rekey_child(name, follower.state.children[0])
         before = follower.state.children
         await follower.until(lambda: len(follower.state.children) == 1 and follower.state.children != before)
-        await client.request("rekey", {"ike": "c0"})
+        await client.rekey_ike_sa("c0")
         await follower.until(lambda: follower.state.ike_sa.spis != state.ike_sa.spis)
         assert list(follower.states) == [name]
 
@@ -374,7 +374,7 @@ async def test_generations_are_imported_even_if_charons_queue_cannot_be_seen(
         name, _ = await follower.only_client()
         seen = {follower.state.ike_sa.spis}
         for _ in range(2):
-            await client.request("rekey", {"ike": "c0"})
+            await client.rekey_ike_sa("c0")
             await follower.until(lambda: follower.state.ike_sa.spis not in seen)
             seen.add(follower.state.ike_sa.spis)
         state = follower.states[name]
@@ -669,7 +669,7 @@ async def test_a_client_with_a_ppk_can_be_moved_once_everything_was_rekeyed(
             return None if answer is None else IneligibleReason.of(str(answer))
 
         assert await obstacle() is IneligibleReason.PPK
-        await client.request("rekey", {"ike": "c0"})
+        await client.rekey_ike_sa("c0")
         await follower.until(lambda: follower.state.ike_sa.spis != state.ike_sa.spis)
         # Its CHILD_SA has its keys from the first IKE_SA.
         assert await obstacle() is IneligibleReason.PPK
@@ -704,7 +704,7 @@ async def test_keys_of_additional_key_exchanges_are_those_that_charon_has(
         before = follower.state.ike_sa
         assert before.additional_key_exchanges == (19,)
         for _ in range(2):
-            await client.request("rekey", {"ike": "c0"})
+            await client.rekey_ike_sa("c0")
             await follower.until(lambda former=before.spis: follower.state.ike_sa.spis != former)
             # Charon tells the SK_d that it had before with each rekey.
             assert follower.state.ike_sa.old_sk_d == ike_keys_of(before).sk_d
@@ -726,7 +726,7 @@ async def test_keys_of_additional_key_exchanges_are_those_that_charon_has(
         assert await follower.charon.import_clients([ImportClient(client=name, state=state)]) == (None,)
         activation = ActivateIkeSa(client=name, message_id_initiator=state.ike_sa.message_id_initiator)
         assert await follower.charon.activate_clients([activation]) == (None,)
-        await client.request("rekey", {"ike": "c0"})
+        await client.rekey_ike_sa("c0")
         await follower.until(lambda: follower.state.ike_sa.spis != state.ike_sa.spis)
 
 

@@ -55,7 +55,7 @@ async def test_resync_asks_a_client_only_once_it_sends(gateway: RealCharon, clie
     async with beside(gateway) as follower:
         await connect(client, 0, QUIET)
         _, first = await follower.only_client()
-        await client.request("rekey", {"ike": "c0"})
+        await client.rekey_ike_sa("c0")
         await follower.until(lambda: follower.state.ike_sa.spis != first.ike_sa.spis)
         await connect(client, 1, QUIET)
         await follower.until(lambda: [len(each.children) for each in follower.states.values()] == [1, 1])

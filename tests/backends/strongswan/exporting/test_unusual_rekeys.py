@@ -28,13 +28,13 @@ async def test_old_prf_derives_the_keys_of_a_rekeyed_ike_sa(gateway: RealCharon,
         await connect(client, 0, {"proposals": [sha256, sha512]})
         await follower.only_client()
         first = follower.state.ike_sa
-        await gateway.request("rekey", {"ike": "rw"})
+        await gateway.rekey_ike_sa("rw")
         await follower.until(lambda: follower.state.ike_sa.spis != first.spis)
         second = follower.state.ike_sa
         assert second.old_prf == first.prf != second.prf
 
         # With the next rekey charon sends the SK_d that it derived for the second IKE_SA.
-        await client.request("rekey", {"ike": "c0"})
+        await client.rekey_ike_sa("c0")
         await follower.until(lambda: follower.state.ike_sa.spis != second.spis)
         assert follower.state.ike_sa.old_sk_d == ike_keys_of(second).sk_d
         assert (
