@@ -226,7 +226,7 @@ class History:
                 bool(cell and cell.fault.predicted_as),
                 "after `predict`, write a stop or power cut without `while`",
             )
-        if verb in ("failback", "upgrade", "predict", "mistake"):
+        if verb in ("failback", "upgrade", "roll-back", "predict", "mistake"):
             _require(not self.open_faults, "this needs a healthy mesh; write `repair` first")
         match verb, arguments:
             case "wait", [seconds] if re.fullmatch(r"\d+(\.\d+)?", seconds):
@@ -235,7 +235,7 @@ class History:
                 pass
             case "failback", []:
                 _require(self.layout != "sites", "this layout has no service address to move back")
-            case "upgrade", [gateway]:
+            case "upgrade" | "roll-back", [gateway]:
                 _require(gateway in self.previous, "name the gateway in a line `previous` first")
             case "mistake", [name] | [name, "anyway"]:
                 names = playable_mistakes(self.layout)
@@ -262,7 +262,7 @@ class History:
             case _:
                 raise HistoryError(
                     "write wait SECONDS, fault CELL [while ACTION CLIENTS], repair, mistake NAME [anyway], "
-                    f"check, reload, failback, predict, newcomer, upgrade GATEWAY, "
+                    f"check, reload, failback, predict, newcomer, upgrade GATEWAY, roll-back GATEWAY, "
                     f"or clients after {', '.join(ACTIONS)}"
                 )
         return Step(verb, tuple(arguments))

@@ -103,7 +103,7 @@ class Player:
         """A fault strikes only a healthy mesh, so the history ends early if the mesh does not recover."""
         self._take(Step("connect", tuple(self._clients)))
         for step in self._history.steps:
-            if step.verb in ("fault", "mistake", "failback", "upgrade") and not self._faults:
+            if step.verb in ("fault", "mistake", "failback", "upgrade", "roll-back") and not self._faults:
                 self._check(_SETTLE_S)
             if self._is_stuck:
                 break
@@ -139,9 +139,9 @@ class Player:
             case "failback":
                 self._lab.fail_back()
                 self._check()
-            case "upgrade":
+            case "upgrade" | "roll-back":
                 gateway = next(each for each in self._lab.gateways if each.name in step.arguments)
-                self._lab.upgrade(gateway)
+                (self._lab.upgrade if step.verb == "upgrade" else self._lab.roll_back)(gateway)
                 self._check()
             case "fault":
                 self._strike(played)
