@@ -355,7 +355,7 @@ class IkeSession:
         self._abort()
         self._set_current(message_id_initiator=message_id_initiator)
 
-    def expect(self, message_id: int, *, is_repeated: bool) -> None:
+    def expect(self, message_id: int, *, is_repeated: bool, undelivered_spi: int = 0) -> None:
         """Set the message ID of the peer's next request: a later one, or the last one if `is_repeated`."""
         under_way = self._in_flight
         self._abort()
@@ -364,6 +364,9 @@ class IkeSession:
             self._set_current(message_id_initiator=under_way.message_id)
         expected = self.state.ike_sa.message_id_responder
         if message_id > expected or (is_repeated and message_id == expected - 1):
+            for child in self.state.children:
+                if is_repeated and child.inbound_spi == undelivered_spi:
+                    self._remove_child(child.outbound_spi)
             self._set_current(message_id_responder=message_id)
             self._report()
 

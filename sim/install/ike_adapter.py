@@ -92,7 +92,11 @@ class SimulatedIkeAdapter:
             known = self._settled(request.client)
             answers.append(IkeDaemonError(_NOT_HELD) if known is None else None)
             if known is not None and not known.session.is_rekeying_ike_sa:
-                known.session.expect(request.message_id, is_repeated=request.is_repeated)
+                known.session.expect(
+                    request.message_id,
+                    is_repeated=request.is_repeated,
+                    undelivered_spi=request.undelivered_spi,
+                )
         return tuple(answers)
 
     async def forget_clients(self, clients: Sequence[ClientId]) -> tuple[Answer, ...]:

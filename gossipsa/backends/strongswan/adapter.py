@@ -42,6 +42,7 @@ from gossipsa.backends.strongswan._ha.lease_messages import LeaseWatcher, keepin
 from gossipsa.backends.strongswan._importing.activation import Activation, Activator
 from gossipsa.backends.strongswan._importing.import_plan import (
     NO_OPERATION,
+    child_delete_message,
     delete_messages,
     expected_request_message,
     message_id_message,
@@ -341,6 +342,8 @@ class Charon:
                     continue
                 expected = state.ike_sa.message_id_responder
                 if expected < each.message_id or (each.is_repeated and expected == each.message_id + 1):
+                    if each.is_repeated and each.undelivered_spi:
+                        messages.append(child_delete_message(state.ike_sa, each.undelivered_spi))
                     messages.append(expected_request_message(state.ike_sa, each.message_id))
                     if each.message_id < expected:
                         # Messages only raise the table's IDs. The core must see this one fall, or it would

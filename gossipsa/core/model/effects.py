@@ -458,6 +458,9 @@ class ExpectRequest(Effect, frozen=True):
     is_repeated: bool = False
     """True if the IKE daemon counts this request as answered, but the response was lost with a former
     owner."""
+    undelivered_spi: int = 0
+    """The inbound SPI of a CHILD_SA that the lost response created. It is removed without a DELETE, because
+    its replacement will have the same outbound SPI."""
 
 
 class Report(Effect, frozen=True):

@@ -345,7 +345,8 @@ async def test_a_client_whose_answer_was_lost_with_its_former_gateway_gets_one(
         next_id = state.ike_sa.message_id_responder
         await follower.charon.forget_clients([name])
         answered = msgspec.structs.replace(state.ike_sa, message_id_responder=next_id + 1)
-        record = msgspec.structs.replace(state, ike_sas=(answered,))
+        undelivered = msgspec.structs.replace(state.children[0], inbound_spi=0xC001, outbound_spi=0xC002)
+        record = msgspec.structs.replace(state, ike_sas=(answered,), children=(*state.children, undelivered))
         assert await follower.charon.import_clients([ImportClient(client=name, state=record)]) == (None,)
         activation = ActivateIkeSa(client=name, message_id_initiator=state.ike_sa.message_id_initiator)
         assert await follower.charon.activate_clients([activation]) == (None,)
@@ -356,13 +357,15 @@ async def test_a_client_whose_answer_was_lost_with_its_former_gateway_gets_one(
             return f"received message ID {next_id}, expected {next_id + 1}, ignored" in gateway.log
 
         await eventually(is_ignored)
-        expected = ExpectRequest(client=name, message_id=next_id, is_repeated=True)
+        expected = ExpectRequest(client=name, message_id=next_id, is_repeated=True, undelivered_spi=0xC001)
         await follower.charon.expect_requests([ExpectRequest(client=name, message_id=next_id)])
         assert follower.charon.follower.table.state(name).ike_sa.message_id_responder == next_id + 1
         assert await follower.charon.expect_requests([expected]) == (None,)
         # Otherwise the core would set the ID back again, after charon has answered.
         assert follower.charon.follower.table.state(name).ike_sa.message_id_responder == next_id
-        await follower.until(lambda: follower.state.children[-1] != state.children[-1])
+        await follower.until(lambda: follower.state.children[-1] not in record.children)
+        [listed] = await gateway.ike_sas()
+        assert 0xC001 not in [each.inbound_spi for each in (*listed.children, *follower.state.children)]
 
 
 async def test_generations_are_imported_even_if_charons_queue_cannot_be_seen(

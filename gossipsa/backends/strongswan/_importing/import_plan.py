@@ -66,6 +66,12 @@ def delete_messages(state: ClientState) -> tuple[HaMessage, ...]:
     )
 
 
+def child_delete_message(sa: IkeSa, inbound_spi: int) -> HaMessage:
+    """Return the message that deletes one CHILD_SA, without notifying the client."""
+    attributes = (_ike_id(sa.spis, we_initiated=sa.we_initiated), (Attribute.INBOUND_SPI, inbound_spi))
+    return HaMessage(MessageType.CHILD_DELETE, attributes)
+
+
 def message_id_message(sa: IkeSa, message_id_initiator: int) -> HaMessage:
     """Return the message that sets the message ID of the next request that the gateway starts."""
     attributes = (_ike_id(sa.spis, we_initiated=sa.we_initiated), (Attribute.MID, message_id_initiator))

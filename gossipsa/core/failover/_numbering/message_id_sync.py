@@ -15,9 +15,14 @@ from gossipsa.core.failover._state.client_context import ClientContext
 from gossipsa.core.failover._state.client_contexts import Due
 from gossipsa.core.failover._state.part import FailoverComponent, FailoverDependencies
 from gossipsa.core.model.effects import ExpectRequest
+from gossipsa.core.model.record import ClientRecord
 from gossipsa.identifiers import Endpoint
 from gossipsa.ikev2.authenticity import is_authentic, is_recent_request
 from gossipsa.ikev2.header import Header
+from gossipsa.ikev2.message import open_message
+from gossipsa.ikev2.payloads import RawPayload
+from gossipsa.ikev2.registry import PayloadType
+from gossipsa.ikev2.sa_keys import ike_keys_of
 from gossipsa.ipsec.security_association import IkeSa
 
 _ANSWER_NS = 1_000_000_000
@@ -105,7 +110,8 @@ class MessageIdSync(FailoverComponent):
             if case.window is None:
                 # The IKE daemon may be waiting for a response.
                 case.watch_message_ids().quiet_ns = now_ns + _ANSWER_NS
-            case.watch_message_ids().ignored = header.message_id
+            ids = case.watch_message_ids()
+            ids.ignored, ids.undelivered_spi = header.message_id, _undelivered_spi(case.record, data)
             if not self._deadlines.has(Due.IGNORED, case):
                 self._deadlines.set(Due.IGNORED, case, now_ns + _REPORT_DELAY_NS)
         if case.is_put_off:
@@ -145,7 +151,27 @@ class MessageIdSync(FailoverComponent):
             # mark: client-ahead-reported
             self._outbox.report("answer-lost" if is_repeated else "client-ahead", client=client)
             # mark: ignored-request-expected
-            self._outbox.do(ExpectRequest(client=client, message_id=ids.ignored, is_repeated=is_repeated))
+            self._outbox.do(
+                ExpectRequest(
+                    client=client,
+                    message_id=ids.ignored,
+                    is_repeated=is_repeated,
+                    undelivered_spi=ids.undelivered_spi,
+                )
+            )
+
+
+def _undelivered_spi(record: ClientRecord, request: bytes) -> int:
+    """Return the inbound SPI of the unused CHILD_SA that an authentic request has created before, or 0."""
+    payloads = open_message(request, ike_keys_of(record.state.ike_sa)).payloads
+    nonces = [
+        it.body for it in payloads if isinstance(it, RawPayload) and it.payload_type == PayloadType.NONCE
+    ]
+    for child in record.state.children:
+        counters = record.counters_of(child.outbound_spi)
+        if child.nonce_i in nonces and not (counters and counters.received):
+            return child.inbound_spi
+    return 0
 
 
 def _is_ignored(context: ClientContext, message_id: int) -> bool:
