@@ -18,7 +18,7 @@ import sys
 import time
 
 from sim.addresses.campaign import draw_service_schedule, draw_sites_schedule
-from sim.campaign import campaign, shrink_seed
+from sim.campaign import Draw, campaign, shrink_seed
 from sim.grid.runner import run_grid
 from sim.grid.schedules import CLIENTS, FAULTS, METHODS, ROWS
 from sim.kept import draw_near_kept, kept_schedules, look_through
@@ -90,6 +90,9 @@ def _add_campaign(parser: argparse.ArgumentParser) -> None:
     parser.add_argument(
         "--without", metavar="MARK", help="skip the marked statement, to see which schedules depend on it"
     )
+    parser.add_argument(
+        "--record", type=output_file, metavar="FILE", help="append a summary for tests.report"
+    )
     parser.set_defaults(run=_run_campaign)
 
 
@@ -144,13 +147,14 @@ def _add_scenario(parser: argparse.ArgumentParser) -> None:
 
 
 def _run_campaign(options: argparse.Namespace) -> int:
-    draw = draw_ticket_schedule if options.tickets else draw_schedule
-    if options.service_addresses:
-        draw = draw_service_schedule
-    if options.sites:
-        draw = draw_sites_schedule
-    if options.tracking:
-        draw = draw_tracking_schedule
+    draws: dict[str, Draw] = {
+        "near_kept": draw_near_kept,
+        "tracking": draw_tracking_schedule,
+        "sites": draw_sites_schedule,
+        "service_addresses": draw_service_schedule,
+        "tickets": draw_ticket_schedule,
+    }
+    kind = next((each for each in draws if getattr(options, each)), "standard")
     failed = campaign(
         options.seeds,
         jobs=options.jobs,
@@ -158,7 +162,9 @@ def _run_campaign(options: argparse.Namespace) -> int:
         shrunk_max=options.shrink,
         keep=options.keep,
         without=options.without,
-        draw=draw_near_kept if options.near_kept else draw,
+        draw=draws.get(kind, draw_schedule),
+        kind=kind.replace("_", " ") + (f" without {options.without}" if options.without else ""),
+        record=options.record,
     )
     return 1 if failed else 0
 

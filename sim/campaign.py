@@ -16,6 +16,7 @@ from sim.fates import Fate, summarise
 from sim.marks import watched
 from sim.play import judge
 from sim.reach import Cause
+from sim.results import CampaignSummary, Source
 from sim.schedule import Schedule
 from sim.shrink import shrink
 from sim.standard import draw_schedule
@@ -123,6 +124,8 @@ def campaign(
     draw: Draw = draw_schedule,
     without: str | None = None,
     say: Callable[[str], None] = _say,
+    kind: str = "standard",
+    record: Path | None = None,
 ) -> int:
     """Run a campaign and print its progress.
 
@@ -130,17 +133,19 @@ def campaign(
         shrunk_max: how many failing seeds to shrink.
         keep: a directory for the shrunk schedules, in the format of `tests/sim/test_kept.py`.
         without: a mark whose statement is skipped: see marks.py.
+        record: a file to which the summary is appended.
 
     Returns:
         The number of failed seeds.
     """
     started_s = time.monotonic()
-    count = simulated_ns = 0
+    source, simulated_ns = Source.current(), 0
+    done: list[int] = []
     failed: list[Result] = []
     fates: list[Fate] = []
     causes: list[Cause] = []
     for result in run_seeds(seeds, jobs=jobs, seconds_max=seconds_max, draw=draw, without=without):
-        count += 1
+        done.append(result.seed)
         simulated_ns += result.simulated_ns
         fates += result.fates.values()
         causes += result.causes.values()
@@ -152,13 +157,23 @@ def campaign(
     took_s = time.monotonic() - started_s
     speed = simulated_ns / SECOND_NS / max(took_s, 1e-9)
     say(
-        f"standard campaign: {count} seeds, {len(failed)} violations, {took_s:.1f} s on {jobs} of "
+        f"{kind} campaign: {len(done)} seeds, {len(failed)} violations, {took_s:.1f} s on {jobs} of "
         f"{os.cpu_count()} cores, {simulated_ns / SECOND_NS:.0f} s simulated ({speed:.0f} a second)"
     )
     say(summarise(fates) + (", without those of runs that were cut short" if failed else ""))
     for cause in Cause:
         say(f"  {causes.count(cause)} broken: {cause}")
     failed.sort(key=lambda result: result.seed)
+    if record is not None and done:
+        CampaignSummary(
+            source=source,
+            kind=kind,
+            first_seed=min(done),
+            seeds=len(done),
+            violations={each.seed: str(each.checker) for each in failed},
+            clients=len(fates),
+            excused=len(causes) - causes.count(Cause.RACE),
+        ).append_to(record)
     for result in failed[:shrunk_max]:
         with watched((), without=without):
             say("\n".join(_explained(result, draw(result.seed), keep)))

@@ -95,7 +95,7 @@ def _file_of(test: str) -> str:
     return test.partition("::")[0]
 
 
-def _unfinished(record: Path) -> Path:
+def unfinished(record: Path) -> Path:
     """This file exists until a run has collected all its tests and reached its end."""
     return record.with_name(f"{record.name}.unfinished")
 
@@ -114,10 +114,10 @@ class _Recorder:
     def pytest_collectreport(self, report: pytest.CollectReport) -> None:
         if report.failed:
             self._has_collected_all = False
-            _unfinished(self._file).touch()
+            unfinished(self._file).touch()
 
     def pytest_runtest_logstart(self) -> None:
-        _unfinished(self._file).touch()
+        unfinished(self._file).touch()
 
     def pytest_runtest_logreport(self, report: pytest.TestReport) -> None:
         if not self._keeps_files:
@@ -148,14 +148,14 @@ class _Recorder:
         has_ended = session.exitstatus in (pytest.ExitCode.OK, pytest.ExitCode.TESTS_FAILED)
         is_cut_short = session.shouldfail or session.config.getoption("collectonly")
         if has_ended and self._has_collected_all and not is_cut_short:
-            _unfinished(self._file).unlink(missing_ok=True)
+            unfinished(self._file).unlink(missing_ok=True)
 
 
 def summary(file: Path) -> str:
     results = read(file)
     counts = Counter(each.outcome for each in results.values())
     outcomes = ", ".join(f"{counts[each]} {each}" for each in ("passed", "failed", "skipped"))
-    outcomes += ", NOT FINISHED" * _unfinished(file).exists()
+    outcomes += ", NOT FINISHED" * unfinished(file).exists()
     minutes = sum(each.seconds for each in results.values()) / 60
     commits = ", ".join(dict.fromkeys(each.commit for each in results.values()))
     failed = (f"  FAILED {test}" for test, each in results.items() if each.outcome == "failed")

@@ -1,0 +1,1 @@
+"""Makes the figures of docs/testing.md from recorded results."""

@@ -1,0 +1,49 @@
+"""The page says what was recorded, and a repeated run cannot hide a failed history."""
+
+import subprocess
+import sys
+
+import pytest
+from msgspec.structs import replace
+
+from sim.results import Source
+from tests.lab.acceptance.chaos.history import History
+from tests.lab.acceptance.chaos.summary import summarise
+from tests.report.ledger import LEDGER, merged, read
+from tests.report.page import PAGE, clean_seeds, filled
+
+
+def history(seed, *, product="a", fails=False):
+    failed = summarise(f"seed-{seed}", History("client pc"), None, Source("c", product))
+    return replace(failed, ended_s=int(fails), violations=failed.violations * fails)
+
+
+def test_the_page_has_the_recorded_figures():
+    page = PAGE.read_text()
+    assert page == filled(page, read(LEDGER)), "run python -m tests.report"
+
+
+@pytest.mark.parametrize(
+    ("runs", "count"),
+    [
+        ([history(1), history(2)], 2),
+        ([history(1), history(2, fails=True), history(2), history(3)], 1),
+        ([history(1), history(2, product="b")], 1),
+        ([history(1, product="a-dirty")], 0),
+    ],
+)
+def test_a_failure_or_a_change_ends_a_row_of_seeds(runs, count):
+    assert len(clean_seeds(merged(runs * 2))) == count
+
+
+def test_an_unfinished_suite_is_shown_as_such(tmp_path):
+    (tmp_path / "lab.results").write_text("passed 1.0 abc one\nfailed 2.0 def two\n")
+    (tmp_path / "lab.results.unfinished").touch()
+    page = filled(PAGE.read_text(), read(tmp_path / "lab.results"))
+    assert "| `lab` (not finished) | 1 | 1 | 0 | abc, def |" in page
+
+
+def test_a_campaign_is_recorded(tmp_path):
+    command = ["campaign", "--tickets", "--seeds", "7103002..7103002", "--record", tmp_path / "any-name"]
+    subprocess.run([sys.executable, "-m", "sim", *command], cwd=PAGE.parents[1], check=False)
+    assert "| tickets | 7103002 | 1 | " in filled(PAGE.read_text(), read(tmp_path / "any-name"))
