@@ -295,8 +295,10 @@ class TicketKeeper:
         before = kept.issued
         if before is not None and before.ticket and issued.edition == before.edition and not issued.ticket:
             issued = msgspec.structs.replace(issued, ticket=before.ticket)
-        kept.issued = issued
-        kept.until_ns = now_ns + issued.lifetime_s * _S
+        # A gateway whose gossipsa has just restarted lacks ticket keys, and the old ticket is still valid.
+        if issued.ticket or not kept.has_ticket or kept.refused >= _REFUSED_AT_FIRST:
+            kept.issued = issued
+            kept.until_ns = now_ns + issued.lifetime_s * _S
         # The serving gateway is alive, so stop trying others.
         kept.forget_trials()
         kept.refused = 0 if issued.ticket else kept.refused + 1
@@ -365,5 +367,5 @@ def _take_outcome(kept: _TicketState, trial: _Trial, result: int, now_ns: int) -
     kept.trial = None
     if result == Result.BUSY:
         kept.asking.setdefault(trial.gateway, trial.asked)
-    elif result != Result.BAD_COOKIE:
+    elif result not in (Result.BAD_COOKIE, Result.OWNER_LIVES):
         kept.not_before_ns[trial.gateway] = now_ns + _REFUSED_NS
