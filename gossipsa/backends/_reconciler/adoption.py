@@ -128,7 +128,14 @@ async def lift_inherited_blocks(host: Host, *, replan: Callable[[], None]) -> No
         except KernelError:
             continue
         if not at_zero:
+            # A blocked SA of gossipsa's own may belong to a client that has never answered.
+            await _delete_leftovers(host)
             await blocks.remove_unclaimed()
+
+
+async def _delete_leftovers(host: Host) -> None:
+    ids, host.leftovers = tuple(host.leftovers.ids), Leftovers(host.scopes)
+    await host.calls.kernel_items(host.kernel.delete_sas, ids, retry=True)
 
 
 async def delete_unclaimed(host: Host) -> None:
@@ -138,8 +145,7 @@ async def delete_unclaimed(host: Host) -> None:
         answers = await host.routes.delete_unused()
         if host.paths is not None:
             policies = await calls.in_time(host.paths.own_traffic())
-            ids, host.leftovers = tuple(host.leftovers.ids), Leftovers(host.scopes)
-            await calls.kernel_items(kernel.delete_sas, ids, retry=True)
+            await _delete_leftovers(host)
             blocked = host.blocks.networks()
             unused = [
                 each.block()

@@ -41,6 +41,15 @@ async def left_in_the_kernel(bench, *, is_confirmed=True):
     return client, state
 
 
+async def test_sas_without_a_record_are_deleted_before_their_block_is_lifted(bench, autojump_clock):
+    _, state = await left_in_the_kernel(bench, is_confirmed=False)
+    bench.sad.delete_sas([bench.inbound(state).id])  # an SA at zero would keep all blocks
+    await bench.do(AdoptClients(clients=()))
+    await bench.wait(2 * RECORDS_WAIT_S)
+    assert not bench.sad.blocked_traffic()
+    assert not list(bench.sad.sas())
+
+
 async def test_cleanup_spares_an_adopted_client(bench, autojump_clock):
     client, state = await left_in_the_kernel(bench)
     (answer,) = await bench.do(AdoptClients(clients=((client, state),)))
