@@ -28,7 +28,9 @@ def judge(schedule: Schedule, seed: int, **planted: Any) -> tuple[Outcome, dict[
     with reach.tapped():
         outcome = with_fates(run_schedule(schedule, seed, **planted))
     cluster, fates = outcome.cluster, outcome.fates
-    causes = {name: reach.cause(cluster.clients[name]) for name, fate in fates.items() if fate.is_broken}
+    # A client that was told to reconnect is judged by the first session that it lost.
+    clients = cluster.clients | {each.name: each for each in reversed(cluster.told_to_reconnect)}
+    causes = {name: reach.cause(clients[name]) for name, fate in fates.items() if fate.is_broken}
     lost = [name for name, cause in causes.items() if cause is Cause.RACE or fates[name] is Fate.REVIVED]
     if lost:
         text = ", ".join(f"{name}: {fates[name]}" for name in lost)

@@ -1,7 +1,8 @@
 """Records which daemons have ever received a client's keys and address, to explain why it was lost.
 
 It taps what arrives at the daemons, and forgets nothing. So a daemon that receives a record and then refuses
-or drops it still counts as having it, until it dies.
+or drops it still counts as having it, until it dies. The exception is a copy that its owner has withdrawn
+before the first fault, while the mesh was forming: `KeyHoldersAreFew` requires that.
 """
 
 from __future__ import annotations
@@ -14,11 +15,11 @@ from typing import Any, NamedTuple
 
 from gossipsa.core.gateway import Gateway
 from gossipsa.core.mesh import mesh_port
-from gossipsa.core.model.replication_messages import PutRecords, ReturnRecords
+from gossipsa.core.model.replication_messages import DropRecords, PutRecords, ReturnRecords
 from gossipsa.core.model.ticket import TicketBody, TicketKey
 from gossipsa.core.model.ticket_messages import GiveTicketKey
 from gossipsa.core.tickets import issuing
-from gossipsa.identifiers import Endpoint, IpAddress
+from gossipsa.identifiers import ClientId, Endpoint, IpAddress
 from gossipsa.ikev2.nat_detection import is_encapsulated
 from gossipsa.ipsec.security_association import ClientState, IkeSpis
 from sim.addresses.service_cluster import SERVICE_NETWORK
@@ -28,6 +29,8 @@ from sim.host import Host
 from sim.ike_daemon import DaemonSession
 from sim.mutations.mutation import patched
 from sim.process import Process
+from sim.scenarios.scenario import WARM_UP_NS
+from sim.virtual_clock import SECOND_NS
 
 Fact = IkeSpis | int | IpAddress | tuple[IkeSpis, bool] | bytes
 """An IKE_SA, a CHILD_SA by the gateway's inbound SPI, a client's address, an IKE_SA with whether its ESP
@@ -58,6 +61,10 @@ class Reach:
         self._by_core: dict[object, _Holder] = {}
         self._in_run: list[Fact] = []
         """The facts of the core that is handling an input."""
+        self._copies_in_run: list[tuple[ClientId, tuple[Fact, ...]]] = []
+        """The same for the copies of the warm-up. One without facts is withdrawn."""
+        self._first_copies: dict[tuple[_Holder, ClientId], tuple[Fact, ...]] = {}
+        self._cluster: Cluster
 
     @contextmanager
     def tapped(self) -> Iterator[None]:
@@ -78,7 +85,7 @@ class Reach:
 
     def has_survived(self, fact: Fact) -> bool:
         """Return whether the fact has reached a host that has kept its power since."""
-        return any(each.host.is_up and each.host.kernel is each.kernel for each in self._holders[fact])
+        return any(each.host.is_up and each.host.kernel is each.kernel for each in self._holders_of(fact))
 
     def cause(self, client: Client) -> Cause:
         """Classify a broken client."""
@@ -88,22 +95,37 @@ class Reach:
         return Cause.RACE if all(map(self._is_with_a_daemon, facts)) else Cause.RESTARTS
 
     def _is_with_a_daemon(self, fact: Fact) -> bool:
-        return any(each.daemon in (each.host.process, each.host.ike_daemon) for each in self._holders[fact])
+        return any(
+            each.daemon in (each.host.process, each.host.ike_daemon) for each in self._holders_of(fact)
+        )
+
+    def _holders_of(self, fact: Fact) -> set[_Holder]:
+        first = {holder for (holder, _), facts in self._first_copies.items() if fact in facts}
+        return self._holders[fact] | first
 
     def _add(self, facts: Iterable[Fact], *holders: _Holder) -> None:
         for fact in facts:
             self._holders[fact].update(holders)
 
-    def _note_start(self, process: Process, _: Cluster, host: Host, *__: object) -> None:
+    def _note_start(self, process: Process, cluster: Cluster, host: Host, *_: object) -> None:
+        self._cluster = cluster
         self._by_core[process.core] = _Holder(host, host.kernel, process)
 
     def _note_run(self, _: object, core: Gateway, *__: object) -> None:
         if self._in_run:
             self._add(self._in_run, self._by_core[core])
             self._in_run.clear()
+        for client, facts in self._copies_in_run:
+            self._first_copies[self._by_core[core], client] = facts
+        self._copies_in_run.clear()
 
     def _note_received(self, decoded: tuple[object, int], *_: object) -> None:
+        is_warming_up = self._cluster.clock.now_ns < SECOND_NS + WARM_UP_NS
         match decoded[0]:
+            case PutRecords(copies=copies) if is_warming_up:
+                self._copies_in_run += ((each.record.client, _facts(each.record.state)) for each in copies)
+            case DropRecords(versions=versions) if is_warming_up:
+                self._copies_in_run += ((each.client, ()) for each in versions)
             case PutRecords(copies=copies):
                 self._in_run += (fact for copy in copies for fact in _facts(copy.record.state))
             case ReturnRecords(records=records):
@@ -125,7 +147,7 @@ class Reach:
     def _note_session(self, _: None, host: Host, known: DaemonSession) -> None:
         self._add(_facts(known.state), _Holder(host, host.kernel, host.ike_daemon))
         if host.process is not None and known.follower == host.process.boot:
-            self._add(_facts(known.state), _Holder(host, host.kernel, host.process))
+            self._add(_facts(known.state_told), _Holder(host, host.kernel, host.process))
 
 
 def newest_facts(client: Client) -> set[Fact]:

@@ -28,6 +28,9 @@ class KeysAreReplaced(Checker):
             self._moved.pop(observation.client, None)
         elif isinstance(observation, ClientMoved):
             children = self.cluster.clients[observation.client].session.state.children
+            if len(children) > 1 and not children[-1].we_initiated:
+                # The new gateway's rekey can be the first sign of a quiet client's move.
+                children = children[:-1]
             if children:
                 self._moved[observation.client] = (observation, children[-1].outbound_spi)
 
