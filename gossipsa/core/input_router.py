@@ -277,6 +277,8 @@ class InputRouter:
             parts.reclaim.ike_received(case, data, now_ns=now_ns)
             parts.message_id_sync.hear_from(case, header, data, source, now_ns=now_ns)
             parts.message_id_sync.hear(case, header, data, now_ns=now_ns)
+            if case.has_question and not was_presumed:
+                parts.quiet_clients.found_ahead(case, now_ns)
             parts.awaited_keys.ike_received(case, header, data, now_ns=now_ns)
             if case.is_put_off and case.remote == case.ike_sa.remote:
                 # A forged message only changes the order, so it is not worth a key derivation.

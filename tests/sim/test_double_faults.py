@@ -2,6 +2,7 @@
 
 import pytest
 
+from sim.fates import Fate
 from sim.play import play
 
 
@@ -9,3 +10,27 @@ from sim.play import play
 def test_a_rekey_whose_response_was_lost_is_repeated_at_the_next_owner(fault):
     lost = "400 oneway g1 c1 ike +300; 500 rekey c1 esp"
     assert not play(f"g2 c1; 0 service lan; 0 quirk c1 windows; {lost}; 800 {fault}").problem
+
+
+@pytest.mark.parametrize("at_ms", [4200, 6500])
+def test_a_ticket_works_soon_after_a_restart_of_gossipsa(at_ms):
+    assert not play(f"g2 c1; 0 tickets 0; 500 kill g1 +3200; {at_ms} crash g1 +9000").problem
+
+
+def test_a_site_that_refuses_the_rekey_after_its_ticket_creates_a_child_sa():
+    assert not play("g3 c2; 0 tickets 0; 0 quirk c2 no-rekey; 5574 cutoff g3 all +3340", 62653041).problem
+
+
+def test_a_rebooted_gateway_takes_back_a_client_that_is_busy_roaming():
+    assert not play("g2 c1; 0 quirk c1 android; 500 crash g1 +9000; 600 roam c1").problem
+
+
+@pytest.mark.parametrize(("method", "down_ms"), [("route", 700), ("lan", 9000)])
+def test_a_resumed_owner_follows_a_client_that_roamed_at_its_lost_successor(method, down_ms):
+    faults = f"500 pause g1 +5000; 3000 roam c1; 3500 crash g2 +{down_ms}"
+    assert not play(f"g2 c1; 0 service {method}; {faults}").problem
+
+
+def test_a_client_that_fails_over_without_its_keys_is_told_to_reconnect():
+    faults = "0 sleep c1 +15000; 500 kill g1 +500; 500 kill g2 +500; 5000 crash g1 +4000"
+    assert play(f"g2 c1; 0 service lan; {faults}").fates == {"c1": Fate.LOST_SESSION}

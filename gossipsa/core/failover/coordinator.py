@@ -513,7 +513,7 @@ class Coordinator(FailoverComponent):
             if not header.is_response:
                 self._handle_request(context, header, data, source, now_ns)
             elif context.state is State.REDIRECTING and redirect is not None:
-                if redirect.hear(data):
+                if redirect.hear(data, has_asked=context.attempt.remote is not None):
                     redirect.remote = source
                     self._contexts.fire(context, Event.ANSWERED, now_ns=now_ns)
                     answered.append(context)

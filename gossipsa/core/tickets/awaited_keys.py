@@ -5,6 +5,8 @@ daemon would wait a long time before retrying. A client that keeps refusing is t
 or has its CHILD_SA deleted if it does not support that.
 
 The IKE daemon does not report a refusal, but the client's response shows it. Waiting is then pointless.
+So it is for a client that has moved without any CHILD_SA, because gossipsa had missed their keys. Its
+liveness checks are answered, so it would not notice.
 """
 
 from __future__ import annotations
@@ -45,8 +47,8 @@ class AwaitedKeys(FailoverComponent):
 
     def asked(self, case: ClientContext, *, now_ns: int) -> None:
         """Schedule the first reminder after a rekey was requested, if the client has unusable keys."""
-        if case.installed.unusable:
-            case.installed.rekey_wait_ns = _FIRST_NS
+        if case.installed.unusable or _lacks_child(case):
+            case.installed.rekey_wait_ns = _LONGEST_NS if _lacks_child(case) else _FIRST_NS
             self._deadlines.set(Due.NEW_KEYS, case, now_ns + _FIRST_NS)
 
     def ike_received(self, case: ClientContext, header: Header, data: bytes, *, now_ns: int) -> None:
@@ -57,9 +59,10 @@ class AwaitedKeys(FailoverComponent):
         if _is_refusal(header, data, case.ike_sa):
             installed.rekey_wait_ns = _LONGEST_NS
             self._deadlines.set(Due.NEW_KEYS, case, now_ns + _FIRST_NS)
-            # The client keeps its session if it creates a new CHILD_SA in time. A site without CHILD_SAs is
-            # no longer blocked, and would miss the last resort.
-            if case.record.virtual_addresses:
+            # The client keeps its session if it creates a new CHILD_SA in time.
+            # A site with several would not be told to reconnect if it replaced only some.
+            if case.record.virtual_addresses or len(case.record.keys) == 1:
+                installed.owes_child = True
                 self._replace(case, by_deletion=True)
 
     def _replace(self, context: ClientContext, *, by_deletion: bool) -> None:
@@ -69,15 +72,18 @@ class AwaitedKeys(FailoverComponent):
 
     def _ask_again(self, context: ClientContext, now_ns: int) -> None:
         installed = context.installed
-        if not installed.unusable or not (context.record.keys or installed.rekey_wait_ns >= _LONGEST_NS):
+        has_unusable = installed.unusable and (context.record.keys or installed.rekey_wait_ns >= _LONGEST_NS)
+        if not has_unusable and not _lacks_child(context):
             return
-        if context.owned.is_presumed or context.is_asleep:
-            # Silence is no refusal.
+        if context.owned.is_presumed or context.is_asleep or (_lacks_child(context) and context.has_question):
+            # Silence is no refusal. Nor can a client ask for a CHILD_SA while another request is pending.
             self.asked(context, now_ns=now_ns)
             return
         installed.rekey_wait_ns = 2 * installed.rekey_wait_ns
         is_last = installed.rekey_wait_ns > _LONGEST_NS
         why = "it has no sequence numbers left, and was not rekeyed. charon's log shows why the rekey failed"
+        if not has_unusable:
+            why = "its CHILD_SAs could not be moved, and it has created no new one"
         if (
             is_last
             and self._last_resort
@@ -116,4 +122,9 @@ def _is_refusal(header: Header, data: bytes, ike_sa: IkeSa) -> bool:
 
 def _is_blocked(context: ClientContext) -> bool:
     """True for an owned client without usable keys, unless another gateway may be serving it."""
-    return context.is_ours and bool(context.installed.unusable) and not context.is_contested
+    lacks_keys = bool(context.installed.unusable) or _lacks_child(context)
+    return context.is_ours and lacks_keys and not context.is_contested
+
+
+def _lacks_child(context: ClientContext) -> bool:
+    return context.installed.owes_child and not context.record.state.children

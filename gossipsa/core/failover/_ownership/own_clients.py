@@ -100,6 +100,7 @@ class OwnClients(FailoverComponent):
             and before.virtual_addresses == context.record.virtual_addresses
         ):
             return
+        context.installed.owes_child &= not added
         if added and not is_first:
             self._outbox.report("client-rekeyed", client=client)
         if before.virtual_addresses != context.record.virtual_addresses:
@@ -151,6 +152,7 @@ class OwnClients(FailoverComponent):
         context = self._contexts.ours(client)
         if context is not None:
             record = context.record
+            context.installed.owes_child |= record.state.lacks_keys and record.state.is_bare
             self._outbox.do(RestoreClient(client=client, epoch=record.epoch, state=record.state))
 
     def hear_claim(self, sender: GatewayInstance, message: Claim, *, now_ns: int) -> None:

@@ -65,6 +65,13 @@ class QuietClients(FailoverComponent):
         else:
             self._follow(context, now_ns)
 
+    def found_ahead(self, context: ClientContext, now_ns: int) -> None:
+        """Handle a request whose predecessor another gateway has answered. That may have been an update."""
+        if _is_elsewhere(context) and self._advertised_addresses.is_address_here(
+            context.ike_sa.local.address
+        ):
+            self._deadlines.set(Due.ROAMED, context, now_ns + _UPDATED_NS)
+
     def _follow(self, context: ClientContext, now_ns: int) -> None:
         """Rekey a confirmed client, or reinstall it if only its former owner got its address update."""
         if not context.is_ours:
@@ -73,7 +80,7 @@ class QuietClients(FailoverComponent):
         if not _is_elsewhere(context) or not self._advertised_addresses.is_address_here(address):
             self._rekeys.replace_keys(context, now_ns=now_ns)
             self._rekeys.hurry(context.client, now_ns=now_ns)
-        elif context.state is not State.OURS or context.is_contested:
+        elif context.state is not State.OURS or context.is_contested or context.has_question:
             self._deadlines.set(Due.ROAMED, context, now_ns + _UPDATED_NS)
         else:
             self._reinstall(context, "the client roamed with its former owner", now_ns)

@@ -191,6 +191,8 @@ class Installed(msgspec.Struct, gc=False):
 
     unheard: SentRequest | None = None
     """The client's last request that arrived during a takeover, before the IKE daemon could answer it."""
+    owes_child: bool = False
+    """True if a move costs the client its CHILD_SAs. It must reconnect unless it creates a new one."""
 
     def install(self, state: ClientState) -> None:
         self.provisional, self.lost_by_ike_daemon = state, False
@@ -211,7 +213,7 @@ class Installed(msgspec.Struct, gc=False):
 
     def end_ownership(self) -> None:
         self.found_ns = self.raising = None
-        self.is_lost, self.unusable = False, frozenset()
+        self.is_lost, self.owes_child, self.unusable = False, False, frozenset()
         self.activated()
 
     def activation_failed(self, ike_sa: IkeSa) -> int:

@@ -303,8 +303,13 @@ class Redirect:
         for data in requests:
             yield SendIke(source=self.local, destination=self.remote, data=data)
 
-    def hear(self, data: bytes) -> bool:
-        """Process a received IKE message. Returns True if it confirms the redirect."""
+    def hear(self, data: bytes, *, has_asked: bool = False) -> bool:
+        """Process a received IKE message. Returns True if it confirms the redirect.
+
+        Args:
+            has_asked: a request of the client has arrived. If that needs no new gateway address, as after a
+                reboot, the client is treated like one at a service address.
+        """
         try:
             message = open_message(data, self._keys)
         except IkeMessageError:
@@ -326,7 +331,7 @@ class Redirect:
             self._plain_answer = message.message_id
             self._expect(self.next_message_id)
             return False
-        self.refusal = _error_in(message, only_fatal=self._keeps_address)
+        self.refusal = _error_in(message, only_fatal=self._keeps_address or (has_asked and self._is_at_local))
         is_enough = self._is_at_local or (cookie is not None and self._settings._cookie_confirms_redirect)
         if self.refusal is None and not (is_enough or _has_nat_detection(message)):
             self.refusal = STAYS

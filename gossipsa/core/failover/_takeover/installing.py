@@ -216,6 +216,7 @@ class Installs(FailoverComponent):
         case.installed.unusable = frozenset(
             key.outbound_spi for key in record.keys if key.outbound_spi not in attempt.ranges
         )
+        case.installed.owes_child = record.state.lacks_keys and record.state.is_bare
         case.whereabouts.taken_over(record, now_ns)
         if taken.presumed is not None:
             case.whereabouts.heard_ns = None
