@@ -23,6 +23,7 @@ _FAILBACK_NS = 3 * SECOND_NS
 """How long a failback takes at most, during which its target may fail again."""
 _SEARCH_NS = 1_200 * MILLISECOND_NS
 """An owner looks at the home gateways of its clients once a second."""
+_GOSSIP_NS = 200 * MILLISECOND_NS
 _LONG_AGO_NS = -3_600 * SECOND_NS
 
 
@@ -102,18 +103,27 @@ class ClientsDoNotBounce(Checker):
     def sample(self) -> None:
         hosts, return_ns = self.cluster.hosts.values(), self.cluster.settings.takeover.return_after_ns
         for source, target in permutations(hosts, 2):
-            if source.is_drained or len(_broken(source)) > len(_broken(target)):
+            # A fast check of the source can fail before a slow one of the target has had a result.
+            failed = sum(self._broken_ns(source, it) > CHECKS[it].down_delay_ns for it in _broken(source))
+            known = sum(
+                it in _broken(source) or self._broken_ns(target, it) > CHECKS[it].notice_max_ns + _GOSSIP_NS
+                for it in _broken(target)
+            )
+            if source.is_drained or len(_broken(source)) > len(_broken(target)) or failed > known:
                 self._reason_ns[source.name, target.name] = self.now_ns
         for host in hosts:
             for name, timing in CHECKS.items():
                 if name not in _broken(host):
                     self._passed_ns[host.name, name] = self.now_ns
-                elif self.now_ns - self._passed_ns[host.name, name] > _surely_failed_ns(name):
+                elif self._broken_ns(host, name) > _surely_failed_ns(name):
                     before_ns = self._recovers_ns.get(host.name, _LONG_AGO_NS)
                     self._recovers_ns[host.name] = max(before_ns, self.now_ns + timing.up_delay_ns)
             well_ns = self.now_ns - self._recovers_ns.get(host.name, _LONG_AGO_NS)
             if return_ns and well_ns >= return_ns - _SEARCH_NS:
                 self._fit_ns[host.name] = self.now_ns
+
+    def _broken_ns(self, host: Host, check: str) -> int:
+        return self.now_ns - self._passed_ns[host.name, check]
 
     def observe(self, observation: Observation) -> None:
         assert isinstance(observation, ClientMoved)
@@ -129,4 +139,4 @@ class ClientsDoNotBounce(Checker):
 
 
 def _surely_failed_ns(name: str) -> int:
-    return CHECKS[name].notice_max_ns + CHECKS[name].down_delay_ns + 200 * MILLISECOND_NS
+    return CHECKS[name].notice_max_ns + CHECKS[name].down_delay_ns + _GOSSIP_NS
