@@ -1,4 +1,4 @@
-"""Failures of the campaigns, reduced to the one or two faults that cause them."""
+"""Failures of the campaigns, most of them reduced to the one or two faults that cause them."""
 
 import pytest
 
@@ -34,3 +34,22 @@ def test_a_resumed_owner_follows_a_client_that_roamed_at_its_lost_successor(meth
 def test_a_client_that_fails_over_without_its_keys_is_told_to_reconnect():
     faults = "0 sleep c1 +15000; 500 kill g1 +500; 500 kill g2 +500; 5000 crash g1 +4000"
     assert play(f"g2 c1; 0 service lan; {faults}").fates == {"c1": Fate.LOST_SESSION}
+
+
+def test_a_new_holder_gets_the_copy_that_only_another_replica_has_received():
+    faults = "0 oneway g1 g2 stream +3000; 100 reconnect c1 g1; 1200 crash g1 +9000"
+    assert not play(f"g3 c1; 0 service lan; {faults}").problem
+
+
+def test_an_entrusted_copy_outlasts_the_reboot_of_its_owner():
+    site = "; ".join(f"1546 crash g{number} +4188" for number in (1, 2, 3))
+    outcome = play(f"g6 c4; 0 service sites; 0 converge 12000; {site}", 7102051)
+    assert not outcome.problem
+    moved = next(each for each in outcome.cluster.trace.notes if each.text.startswith("client-moved"))
+    assert moved.at_ns < 20 * 10**9
+
+
+def test_a_failed_switchover_is_soon_repeated_while_a_check_fails():
+    faults = "380 drain g3 +8949; 1980 flap g1,g4,g2 ping 1500 +4038; 2373 break g4,g5,g2 ping +4559"
+    faults += "; 6551 break g1 link +37874; 9171 break g4 ping +8254; 9634 break g5,g1,g3,g4 ping +2008"
+    assert not play(f"g5 c5; {faults}", 7104000).problem

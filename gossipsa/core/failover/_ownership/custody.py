@@ -30,6 +30,7 @@ from gossipsa.wire._capabilities import Capability
 _S = 1_000_000_000
 _SILENT_NS = 2 * _S
 """A client that is awake and reachable has answered by then."""
+_UNCLAIMED_NS = 5 * _S
 _REVIEWED_AT_ONCE = 256
 
 
@@ -58,7 +59,8 @@ class Custody(FailoverComponent):
         self._other_copies = max(1, shared.settings.replication.replicas - 1)
         self._round: list[ClientId] = []
         self._without_lanes: list[tuple[GatewayInstance, ClientId]] = []
-        self._received: dict[ClientId, Version] = {}
+        self._received: dict[ClientId, tuple[Version, int]] = {}
+        """The entrusted copies, and when each expires. A restart of its owner begins a new takeover."""
 
     def has(self, client: ClientId) -> bool:
         """True for a copy that was entrusted to this gateway."""
@@ -79,9 +81,9 @@ class Custody(FailoverComponent):
                 self._outbox.send(twin.owner, message)
         # mark: record-entrusted
         self._store.put(RecordCopy(record=record))
-        self._received[client] = record.version
         hold_ns = self._sleepers.hold_ns(record.state.ike_sa.local.address)
         until_ns = now_ns + min(message.remaining_s * _S, hold_ns)
+        self._received[client] = (record.version, until_ns)
         self._takeovers.join(record, is_released=message.is_released, until_ns=until_ns, now_ns=now_ns)
 
     def _may_keep(self, message: EntrustRecord) -> bool:
@@ -113,9 +115,10 @@ class Custody(FailoverComponent):
 
     def _review(self, client: ClientId, now_ns: int) -> None:
         context, kept = self._contexts.single_takeover(client), self._store.peek(client)
-        if kept is None or kept.version != self._received.get(client):
+        version, until_ns = self._received.get(client, (None, 0))
+        if kept is None or kept.version != version:
             self._received.pop(client, None)
-        elif context is None or now_ns >= (context.attempt.held_until_ns or 0):
+        elif context is None or now_ns >= until_ns:
             # No owner knows of this copy, so none would have it dropped.
             self._takeovers.drop_copy(client, kept.epoch, now_ns=now_ns)
             return
@@ -137,6 +140,11 @@ class Custody(FailoverComponent):
             keepers.append(added)
             attempt.entrusted[added] = now_ns
             self._without_lanes.append((added, context.client))
+        holder = self._holder_of(kept.address)
+        is_unclaimed = context.state is State.WAITING and attempt.promised == kept.epoch
+        if holder and is_unclaimed and peers.can(holder.gateway, Capability.CUSTODY):
+            # A listed replica may never have got its copy. One that has it claims the client by then.
+            attempt.entrusted.setdefault(holder, now_ns + _UNCLAIMED_NS)
         for keeper in [each for each in keepers if attempt.entrusted.get(each, now_ns + 1) <= now_ns]:
             attempt.entrusted[keeper] = now_ns + self._settings.hold_retry_ns
             remaining_ns = attempt.hold(until_ns=now_ns + self._sleepers.hold_ns(kept.address)) - now_ns
