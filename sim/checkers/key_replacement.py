@@ -21,18 +21,26 @@ class KeysAreReplaced(Checker):
     def __init__(self, cluster: Cluster, patience: Patience) -> None:
         super().__init__(cluster, patience)
         self._moved: dict[str, tuple[ClientMoved, int]] = {}
-        """By client: its last move, and the outbound SPI of its newest CHILD_SA at that time."""
+        """By client: its last move, and the outbound SPI of the newest CHILD_SA that it had before."""
+        self._had: set[tuple[str, int]] = set()
+        """Each gateway's inbound SPIs. A quiet client may rekey with its new owner before its move shows."""
+
+    def sample(self) -> None:
+        for host in self.cluster.hosts.values():
+            for known in host.ike_daemon or ():
+                self._had.update((host.name, child.inbound_spi) for child in known.state.children)
 
     def observe(self, observation: Observation) -> None:
         if isinstance(observation, ClientConnected):
             self._moved.pop(observation.client, None)
         elif isinstance(observation, ClientMoved):
             children = self.cluster.clients[observation.client].session.state.children
-            if len(children) > 1 and not children[-1].we_initiated:
-                # The new gateway's rekey can be the first sign of a quiet client's move.
-                children = children[:-1]
-            if children:
-                self._moved[observation.client] = (observation, children[-1].outbound_spi)
+            self._moved.pop(observation.client, None)
+            for spi in (child.outbound_spi for child in children):
+                if any(
+                    (name, spi) in self._had for name in self.cluster.hosts.keys() - {observation.destination}
+                ):
+                    self._moved[observation.client] = (observation, spi)
 
     def settle(self) -> None:
         for name, (move, outbound_spi) in self._moved.items():
