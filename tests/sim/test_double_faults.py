@@ -53,3 +53,14 @@ def test_a_failed_switchover_is_soon_repeated_while_a_check_fails():
     faults = "380 drain g3 +8949; 1980 flap g1,g4,g2 ping 1500 +4038; 2373 break g4,g5,g2 ping +4559"
     faults += "; 6551 break g1 link +37874; 9171 break g4 ping +8254; 9634 break g5,g1,g3,g4 ping +2008"
     assert not play(f"g5 c5; {faults}", 7104000).problem
+
+
+def test_a_sleeper_that_echoes_no_cookie_confirms_with_a_few_responses():
+    outcome = play("g2 c1; 0 service lan; 0 quirk c1 no-cookie; 0 sleep c1 +5000; 500 crash g1 +4000")
+    assert not outcome.problem
+    assert outcome.cluster.clients["c1"].session.state.ike_sa.message_id_responder < 20
+
+
+def test_a_repeated_activation_does_not_undo_a_skip_of_message_ids():
+    faults = "0 deny g2 +3000; 0 interrupt any activate 2 hang +3124; 500 crash g1 +6000"
+    assert not play(f"g3 c1; 0 service lan; 0 defer off; {faults}").problem

@@ -249,7 +249,9 @@ class UsedMessageIds(FailoverComponent):
         if ids is not None:
             if ids.has_leapt or ids.owes_rekey:
                 self.repeat_rekeys(case, (key.outbound_spi for key in case.record.keys))
-            ids.redirect = None
+            if not case.owned.is_presumed:
+                # A client that echoes no cookie confirms only with its second response to one redirect.
+                ids.redirect = None
             ids.is_reclaim = ids.has_leapt = ids.is_waiting = ids.owes_rekey = ids.has_suspended = False
         return False
 

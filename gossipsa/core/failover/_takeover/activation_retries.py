@@ -52,7 +52,8 @@ class ActivationRetries(FailoverComponent):
         if not _is_passive(installed.passive, context.ike_sa):
             # mark: late-activation-noticed
             self.on_active(context.client, now_ns)
-        else:
+        # A skip activates too, and this would set the IKE daemon's message ID back after it.
+        elif not context.is_skipping:
             record = context.record
             # mark: activation-repeated
             self._outbox.do(
