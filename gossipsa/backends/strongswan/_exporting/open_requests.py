@@ -24,6 +24,7 @@ from gossipsa.core.model.inputs import Deletion
 from gossipsa.errors import IkeDaemonError
 from gossipsa.identifiers import ClientId
 from gossipsa.ikev2.header import Header
+from gossipsa.ikev2.registry import ExchangeType
 from gossipsa.ipsec.security_association import IkeSpis
 
 if TYPE_CHECKING:
@@ -33,6 +34,8 @@ logger = logging.getLogger(__name__)
 
 OVERDUE_S = 0.5
 """A client that is awake answers within this time. It is also the shortest interval between listings."""
+_READ_S = 2.0
+"""Even a busy charon has read a response by then."""
 _SHARE = 0.02
 """The largest share of time that these listings may take."""
 _SETTLE_S, _FEW_CLIENTS = 0.5, 256
@@ -56,6 +59,8 @@ class OpenRequests:
         self._open: dict[ClientId, _Request] = {}
         self._early: dict[ClientId, tuple[IkeSpis, int]] = {}
         """Responses that have overtaken the report of their request."""
+        self._rekeying: dict[ClientId, _Request] = {}
+        """Rekeys that were just answered, with that time. gossipsa can see a response before charon does."""
         self._numbers: dict[ClientId, str] = {}
         """charon's unique IDs, by which single IKE_SAs are listed. A rekey outdates them."""
         self.is_followed = False
@@ -70,10 +75,12 @@ class OpenRequests:
             self._open[client] = _Request(spis, message_id, trio.current_time())
 
     def hear(self, header: Header) -> None:
-        """A forged response can only postpone the listing until the next sweep."""
+        """A forged response can only postpone the listing, or a change of the message IDs."""
         spis = IkeSpis(header.spi_i, header.spi_r)
         if header.is_response and (client := self._table.client_of(spis)) is not None:
             request = self._open.get(client)
+            if header.exchange == ExchangeType.CREATE_CHILD_SA:
+                self._rekeying[client] = _Request(spis, header.message_id, trio.current_time())
             if request is None or (request.spis, request.message_id) != (spis, header.message_id):
                 self._early[client] = (spis, header.message_id)
             elif not request.is_deleting:
@@ -96,6 +103,12 @@ class OpenRequests:
 
     def is_uninterruptible(self, client: ClientId) -> bool:
         """True if setting a message ID would leave the IKE_SA unusable. Call `settle` first."""
+        rekey = self._rekeying.get(client)
+        if rekey and trio.current_time() - rekey.sent_s < _READ_S and (state := self._table.state(client)):
+            ike_sa = state.ike_sa
+            # A completed rekey changes the IKE_SA, or is followed by a DELETE.
+            if (ike_sa.spis, ike_sa.message_id_initiator) == (rekey.spis, rekey.message_id + 1):
+                return True
         return client in self._open and self._open[client].is_uninterruptible
 
     async def settle(self, clients: Iterable[ClientId]) -> None:
@@ -115,6 +128,7 @@ class OpenRequests:
             await trio.sleep(pause_s)
             self._early.clear()
             began_s = trio.current_time()
+            self._rekeying = {c: it for c, it in self._rekeying.items() if began_s - it.sent_s < _READ_S}
             if self._follower.is_up:
                 # A DELETE can be queued behind an unanswered request at any time, without any report.
                 overdue = [c for c, each in self._open.items() if began_s - each.sent_s >= OVERDUE_S]

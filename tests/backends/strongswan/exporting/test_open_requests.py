@@ -13,6 +13,7 @@ import trio
 from gossipsa.backends.ike_daemon import ActivateIkeSa, ExpectRequest, ImportClient
 from gossipsa.core.model._ike_daemon import UNINTERRUPTIBLE
 from gossipsa.core.model.inputs import Deletion
+from gossipsa.ikev2.header import decode_header
 from tests.backends.strongswan.exporting.test_agreement import QUIET
 from tests.backends.strongswan.real_charon import connect, needs_charon
 from tests.backends.strongswan.test_real_charon import (  # noqa: F401 - fixtures
@@ -80,11 +81,15 @@ async def test_radius_disconnect_request_ends_a_sleepers_session(gateway, client
         await follower.until(lambda: follower.deletions == {name: Deletion.PENDING})
 
 
-async def test_rekey_of_the_ike_sa_completes_in_spite_of_a_repair(gateway, client):
+@pytest.mark.parametrize("sees_response_first", [False, True])
+async def test_rekey_of_the_ike_sa_completes_in_spite_of_a_repair(gateway, client, sees_response_first):
     async with with_sleeper(gateway, client) as (follower, name):
         before = follower.state.ike_sa.spis
         await gateway.request("rekey", {"ike": "rw"})
         await follower.until(lambda: "retransmit 1" in gateway.log)
+        if sees_response_first:
+            response = before.initiator + before.responder + bytes.fromhex("2e202428 00000000 0000001c")
+            follower.charon.follower.requests.hear(decode_header(response))
         [answer] = await follower.charon.activate_clients(
             [ActivateIkeSa(client=name, message_id_initiator=9)]
         )
