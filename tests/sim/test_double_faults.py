@@ -64,3 +64,14 @@ def test_a_sleeper_that_echoes_no_cookie_confirms_with_a_few_responses():
 def test_a_repeated_activation_does_not_undo_a_skip_of_message_ids():
     faults = "0 deny g2 +3000; 0 interrupt any activate 2 hang +3124; 500 crash g1 +6000"
     assert not play(f"g3 c1; 0 service lan; 0 defer off; {faults}").problem
+
+
+def test_a_client_that_rekeyed_in_a_partition_keeps_its_traffic_when_that_heals():
+    quirks = "; ".join(f"0 quirk {each}" for each in ("c1 android", "c2 android", "c3 windows"))
+    nats = "; ".join(f"0 quirk c{number} nat" for number in range(1, 5))
+    faults = "2099 divide g1,g2|g3,g4 +12614; 6817 sleep c4 +2528; 7816 receive c2 +4829; 8273 rekey c3 esp"
+    outcome = play(f"g4 c4; 0 service sites; {quirks}; {nats}; {faults}; 9797 sleep c1 +18357", 7202000)
+    assert not outcome.problem
+    assert any(
+        "rekeyed a CHILD_SA with its former owner" in each.text for each in outcome.cluster.trace.notes
+    )

@@ -62,8 +62,8 @@ class OwnedRecord(msgspec.Struct, gc=False):
     tried."""
     in_use: Mapping[int, NumberRange] = _NONE_IN_USE
     """ESP sequence numbers in the shared region that we may have sent, by outbound SPI."""
-    crossed_nat: int = 0
-    """The record sequence in which the client's encapsulation last changed; 0 if it has not."""
+    esp_changed: int = 0
+    """The record sequence in which the client's ESP keys or encapsulation last changed, or 0."""
 
     @property
     def is_presumed(self) -> bool:

@@ -338,8 +338,9 @@ class Replicator:
             self._to_place[owned.placed_in] = None
         if owned.in_use:
             owned.in_use = {spi: numbers for spi, numbers in owned.in_use.items() if spi in spis}
-        if is_encapsulated(current) != is_encapsulated(owned.record.state.ike_sa):
-            owned.crossed_nat = owned.record.sequence + 1
+        has_crossed_nat = is_encapsulated(current) != is_encapsulated(owned.record.state.ike_sa)
+        if has_crossed_nat or record.keys != owned.record.keys:
+            owned.esp_changed = owned.record.sequence + 1
         self._bump(owned, record.with_counters(()))
         if placed_in != owned.placed_in:
             # The new state shows that the client has the same peer as another owned client.

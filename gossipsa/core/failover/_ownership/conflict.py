@@ -243,7 +243,7 @@ class Conflicts(FailoverComponent):
         # A request from this gateway that is still in flight could also bring the client back here.
         if not is_certain or case.record.first_untaken is not None:
             self._notices.leave_to(case.record, successor.gateway, successor.connection)
-        self._pass_encapsulation(case, successor)
+        self._pass_last_record(case, successor)
         if case.state is State.ACTIVATING:
             # The takeover is still running, and removes its own SAs.
             self._report_yielded(case)
@@ -252,13 +252,13 @@ class Conflicts(FailoverComponent):
         else:
             self._removals.take_out(case, self.disown(case, successor, now_ns=now_ns), successor)
 
-    def _pass_encapsulation(self, context: ClientContext, successor: Rival) -> None:
-        """Send a last record, without lanes, if the successor may lack its encapsulation (late_rekeys.py)."""
+    def _pass_last_record(self, context: ClientContext, successor: Rival) -> None:
+        """Send a last record, without lanes, if the successor may lack its ESP SAs (late_rekeys.py)."""
         owned, record = context.owned, context.record
         if successor.connection is not None or successor.epoch <= record.epoch:
             return
         copy = owned.copies.get(successor.holder)
-        is_missed = owned.crossed_nat > (copy.acknowledged if copy is not None else 0)
+        is_missed = owned.esp_changed > (copy.acknowledged if copy is not None else 0)
         if is_missed and self._advertised_addresses.is_service_address(context.ike_sa.local.address):
             last = msgspec.structs.replace(record, replicas=(successor.holder,))
             self._outbox.send(successor.gateway, PutRecords(copies=(RecordCopy(record=last),)))

@@ -17,6 +17,7 @@ the client may have closed this one on purpose, so it is done only if none is le
 
 The former owner may also have answered an address update that took the client across a NAT. The client
 does not repeat it, so the new owner reinstalls the client with the encapsulation in that gateway's record.
+It does the same with the CHILD_SAs from a rekey that was completed there, as during a partition.
 """
 
 from __future__ import annotations
@@ -74,16 +75,16 @@ class LateRekeys(FailoverComponent):
         """The probed client, by the IKE_SA of its probe."""
         self._deleted: dict[ClientId, tuple[ChildSa, ...]] = {}
         """The inherited CHILD_SAs that each client has just asked to delete."""
-        self._updated: dict[ClientId, IkeSa] = {}
-        """The former owner's view of each client that is waiting for another encapsulation."""
+        self._updated: dict[ClientId, ClientRecord] = {}
+        """The former owner's record of each client that awaits another encapsulation or other keys."""
         self._deadlines.on(Due.LATE_REKEY, self._timed_out)
         self._deadlines.on(Due.LATE_UPDATE, self._follow_update)
 
     def hear_of_record(self, case: ClientContext, record: ClientRecord, *, now_ns: int) -> None:
         """Look for an owned client's address update or IKE_SA rekey in a record with a lower epoch."""
         local, spis = case.ike_sa.local, record.state.ike_sa.spis
-        if _has_missed_update(case, record.state.ike_sa):
-            self._updated[case.client] = record.state.ike_sa
+        if _has_missed_update(case, record.state.ike_sa) or _has_missed_rekey(case, record.state):
+            self._updated[case.client] = record
             self._deadlines.set(Due.LATE_UPDATE, case, now_ns + _YIELDED_NS)
         if not _has_unknown_successor(case.record.state, record.state):
             return
@@ -202,20 +203,27 @@ class LateRekeys(FailoverComponent):
         self.take_again(context, record, attempt, now_ns)
 
     def _follow_update(self, context: ClientContext, now_ns: int) -> None:
-        """Take an owned client over again, with the result of its address update at the former owner."""
-        theirs = self._updated.pop(context.client, None)
-        if theirs is None or not context.is_ours or not _has_missed_update(context, theirs):
+        """Take an owned client over again, with the result of its last exchanges at the former owner."""
+        last = self._updated.pop(context.client, None)
+        if last is None or not context.is_ours:
+            return
+        theirs, has_rekeyed = last.state.ike_sa, _has_missed_rekey(context, last.state)
+        if not (has_roamed := _has_missed_update(context, theirs)) and not has_rekeyed:
             return
         ours, address = context.record, context.ike_sa.local.address
         if not self._advertised_addresses.is_address_here(address):
             return
         if context.state is not State.OURS or context.is_contested or context.is_asked:
-            self._updated[context.client] = theirs
+            self._updated[context.client] = last
             self._deadlines.set(Due.LATE_UPDATE, context, now_ns + _YIELDED_NS)
             return
-        detail = "the client roamed across a NAT with its former owner, and is being reinstalled"
+        what = "roamed across a NAT" if has_roamed else "rekeyed a CHILD_SA"
+        detail = f"the client {what} with its former owner, and is being reinstalled"
         self._outbox.report("client-ahead", client=context.client, detail=detail)
-        nat = theirs.conditions & _NAT_CONDITIONS
+        if has_rekeyed:
+            state = msgspec.structs.replace(ours.state, children=last.state.children)
+            ours = msgspec.structs.replace(ours, state=state, keys=last.keys, counters=last.counters)
+        nat = (theirs if has_roamed else context.ike_sa).conditions & _NAT_CONDITIONS
         ike_sas = tuple(
             msgspec.structs.replace(each, conditions=each.conditions & ~_NAT_CONDITIONS | nat)
             for each in ours.state.ike_sas
@@ -284,6 +292,19 @@ def _has_missed_update(context: ClientContext, theirs: IkeSa) -> bool:
     return is_same_path and is_encapsulated(theirs) != is_encapsulated(ours) == is_encapsulated(
         taken.state.ike_sa
     )
+
+
+def _has_missed_rekey(context: ClientContext, theirs: ClientState) -> bool:
+    """True if a former owner has replaced all the CHILD_SAs that the client was taken over with."""
+    taken, ours = context.whereabouts.taken, context.record.state
+    if taken is None or context.owned.is_presumed or ours.ike_sa.spis != theirs.ike_sa.spis:
+        return False
+    inherited, current, newer = (
+        {it.inbound_spi for it in each.children} for each in (taken.state, ours, theirs)
+    )
+    is_replaced = bool(newer) and current == inherited and newer.isdisjoint(current)
+    has_parent = all(each.ike_spis == ours.ike_sa.spis for each in theirs.children)
+    return is_replaced and has_parent and _is_ahead(theirs.ike_sa, taken.state.ike_sa)
 
 
 def _is_ahead(one: IkeSa, other: IkeSa) -> bool:
