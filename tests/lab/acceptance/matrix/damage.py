@@ -11,7 +11,7 @@ from ipaddress import ip_interface
 from tests.lab.acceptance.clients import Client
 from tests.lab.acceptance.gateway import Gateway
 from tests.lab.acceptance.matrix.injections import OUTER, Injection, dropped
-from tests.lab.acceptance.matrix.mesh import Mesh, comes_true
+from tests.lab.acceptance.matrix.mesh import Mesh, ask_status, comes_true
 from tests.lab.acceptance.network import ip, shell
 from tests.lab.vici_client import Message, ViciClient
 
@@ -31,12 +31,20 @@ def after_a_move(injection: Injection) -> Injection:
 
     def inject(mesh: Mesh, victim: Gateway) -> Iterator[None]:
         _move_away(mesh, victim)
-        before = _routes(*mesh.gateways)
+        clients, before = _clients(mesh), _routes(*mesh.gateways)
+
+        def has_routes() -> bool:
+            """A history's clients may log off or reconnect meanwhile, and each takes its route along."""
+            missing = before - _routes(*mesh.gateways)
+            ended = [clients[each] for each in clients.keys() - _clients(mesh).keys()]
+            sites = ended.count(())
+            return len(missing.difference(*ended)) <= sites
+
         _require(lambda: bool(before), 0, "no client has a route")
         for _ in injection(mesh, max(mesh.gateways, key=lambda each: len(_routes(each)))):
-            _require(lambda: _routes(*mesh.gateways) >= before, _REPAIR_S, "client routes are missing")
+            _require(has_routes, _REPAIR_S, "client routes are missing")
             yield
-            _require(lambda: _routes(*mesh.gateways) >= before, 0, "client routes are missing again")
+            _require(has_routes, 0, "client routes are missing again")
 
     return inject
 
@@ -154,6 +162,12 @@ def roam_in_power_cut(mesh: Mesh, victim: Gateway) -> Iterator[None]:
 def _move_away(mesh: Mesh, gateway: Gateway) -> None:
     mesh.type(gateway, "gossipsa drain --wait && gossipsa undrain")
     mesh.wait_ready()
+
+
+def _clients(mesh: Mesh) -> dict[str, tuple[str, ...]]:
+    """Return the virtual IPs by client ID."""
+    statuses = filter(None, map(ask_status, mesh.gateways))
+    return {it.client: it.virtual_addresses for each in statuses for it in each.clients if it.role == "owner"}
 
 
 def _routes(*gateways: Gateway) -> set[str]:
