@@ -40,11 +40,13 @@ def read(file: Path) -> list[Entry]:
 
 
 def merged(entries: Iterable[Entry]) -> list[Entry]:
-    """A later suite or campaign replaces an earlier one. Every run of a history counts."""
+    """A repeated suite or campaign replaces its earlier result. Every run of a history counts."""
 
     def key(entry: Entry) -> tuple[object, ...]:
         if isinstance(entry, HistorySummary):
             return entry.name, entry.ended_s
-        return type(entry), entry.name if isinstance(entry, SuiteSummary) else entry.kind
+        return (
+            (entry.name,) if isinstance(entry, SuiteSummary) else (entry.kind, entry.first_seed, entry.seeds)
+        )
 
     return list({key(each): each for each in entries}.values())

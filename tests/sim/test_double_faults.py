@@ -75,3 +75,10 @@ def test_a_client_that_rekeyed_in_a_partition_keeps_its_traffic_when_that_heals(
     assert any(
         "rekeyed a CHILD_SA with its former owner" in each.text for each in outcome.cluster.trace.notes
     )
+
+
+def test_the_older_keys_of_an_earlier_owner_are_not_installed():
+    faults = "300 oneway g1 g2,g3 stream +12000; 400 roam c1; 700 pause g1 +12000; 12000 drain g2 +9000"
+    outcome = play(f"g3 c1; 0 service lan; 0 quirk c1 no-dpd; {faults}", 0)
+    assert not outcome.problem
+    assert not any("rekeyed a CHILD_SA" in each.text for each in outcome.cluster.trace.notes)

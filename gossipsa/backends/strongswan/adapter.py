@@ -287,6 +287,7 @@ class Charon:
             if active := [each.client for each in clients if each.client not in self._passive]:
                 await self._requests.settle(active)
             busy = set(filter(self._requests.is_uninterruptible, active))
+            busy.update(filter(self._requests.has_unread_rekey, active))
             states = [None if each.client in busy else self._table.state(each.client) for each in clients]
             rekeyed = {
                 each.client

@@ -127,4 +127,4 @@ def _is_blocked(context: ClientContext) -> bool:
 
 
 def _lacks_child(context: ClientContext) -> bool:
-    return context.installed.owes_child and not context.record.state.children
+    return context.installed.owes_child and context.record.state.is_bare

@@ -103,13 +103,16 @@ class OpenRequests:
 
     def is_uninterruptible(self, client: ClientId) -> bool:
         """True if setting a message ID would leave the IKE_SA unusable. Call `settle` first."""
+        return client in self._open and self._open[client].is_uninterruptible
+
+    def has_unread_rekey(self, client: ClientId) -> bool:
+        """True if charon may have yet to read the response to its rekey. A skip would make it ignore that."""
         rekey = self._rekeying.get(client)
         if rekey and trio.current_time() - rekey.sent_s < _READ_S and (state := self._table.state(client)):
             ike_sa = state.ike_sa
             # A completed rekey changes the IKE_SA, or is followed by a DELETE.
-            if (ike_sa.spis, ike_sa.message_id_initiator) == (rekey.spis, rekey.message_id + 1):
-                return True
-        return client in self._open and self._open[client].is_uninterruptible
+            return (ike_sa.spis, ike_sa.message_id_initiator) == (rekey.spis, rekey.message_id + 1)
+        return False
 
     async def settle(self, clients: Iterable[ClientId]) -> None:
         """Look at the open requests of clients that are about to be changed, if charon answers."""

@@ -67,9 +67,10 @@ class QuietClients(FailoverComponent):
 
     def found_ahead(self, context: ClientContext, now_ns: int) -> None:
         """Handle a request whose predecessor another gateway has answered. That may have been an update."""
-        if _is_elsewhere(context) and self._advertised_addresses.is_address_here(
-            context.ike_sa.local.address
-        ):
+        taken, address = context.whereabouts.taken, context.ike_sa.local.address
+        # A missing former owner may still send its record, which has the encapsulation too (late_rekeys.py).
+        may_hear = taken is not None and not self._peers.is_alive(taken.owner)
+        if _is_elsewhere(context) and self._advertised_addresses.is_address_here(address) and not may_hear:
             self._deadlines.set(Due.ROAMED, context, now_ns + _UPDATED_NS)
 
     def _follow(self, context: ClientContext, now_ns: int) -> None:

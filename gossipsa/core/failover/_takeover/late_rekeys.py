@@ -83,7 +83,7 @@ class LateRekeys(FailoverComponent):
     def hear_of_record(self, case: ClientContext, record: ClientRecord, *, now_ns: int) -> None:
         """Look for an owned client's address update or IKE_SA rekey in a record with a lower epoch."""
         local, spis = case.ike_sa.local, record.state.ike_sa.spis
-        if _has_missed_update(case, record.state.ike_sa) or _has_missed_rekey(case, record.state):
+        if _has_missed_update(case, record.state.ike_sa) or _has_missed_rekey(case, record):
             self._updated[case.client] = record
             self._deadlines.set(Due.LATE_UPDATE, case, now_ns + _YIELDED_NS)
         if not _has_unknown_successor(case.record.state, record.state):
@@ -207,7 +207,7 @@ class LateRekeys(FailoverComponent):
         last = self._updated.pop(context.client, None)
         if last is None or not context.is_ours:
             return
-        theirs, has_rekeyed = last.state.ike_sa, _has_missed_rekey(context, last.state)
+        theirs, has_rekeyed = last.state.ike_sa, _has_missed_rekey(context, last)
         if not (has_roamed := _has_missed_update(context, theirs)) and not has_rekeyed:
             return
         ours, address = context.record, context.ike_sa.local.address
@@ -294,10 +294,13 @@ def _has_missed_update(context: ClientContext, theirs: IkeSa) -> bool:
     )
 
 
-def _has_missed_rekey(context: ClientContext, theirs: ClientState) -> bool:
+def _has_missed_rekey(context: ClientContext, last: ClientRecord) -> bool:
     """True if a former owner has replaced all the CHILD_SAs that the client was taken over with."""
-    taken, ours = context.whereabouts.taken, context.record.state
-    if taken is None or context.owned.is_presumed or ours.ike_sa.spis != theirs.ike_sa.spis:
+    taken, ours, theirs = context.whereabouts.taken, context.record.state, last.state
+    if taken is None or last.version <= taken.version:
+        # A still earlier owner has other keys too, but older ones.
+        return False
+    if context.owned.is_presumed or ours.ike_sa.spis != theirs.ike_sa.spis:
         return False
     inherited, current, newer = (
         {it.inbound_spi for it in each.children} for each in (taken.state, ours, theirs)

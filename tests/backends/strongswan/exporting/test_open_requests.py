@@ -94,7 +94,8 @@ async def test_rekey_of_the_ike_sa_completes_in_spite_of_a_repair(gateway, clien
             [ActivateIkeSa(client=name, message_id_initiator=9)]
         )
         assert str(answer) == UNINTERRUPTIBLE
-        await follower.charon.expect_requests([ExpectRequest(client=name, message_id=9)])
+        if not sees_response_first:  # After a response, the core itself waits with this.
+            await follower.charon.expect_requests([ExpectRequest(client=name, message_id=9)])
         client.process.send_signal(signal.SIGCONT)
         await follower.until(lambda: follower.state.ike_sa.spis != before and "IKE_SA deleted" in gateway.log)
         assert not follower.deletions
