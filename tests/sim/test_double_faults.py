@@ -2,6 +2,8 @@
 
 import pytest
 
+from gossipsa.core.failover._takeover.installing import Installs
+from gossipsa.core.model.effects import RemoveClient
 from sim.fates import Fate
 from sim.play import play
 
@@ -82,3 +84,16 @@ def test_the_older_keys_of_an_earlier_owner_are_not_installed():
     outcome = play(f"g3 c1; 0 service lan; 0 quirk c1 no-dpd; {faults}", 0)
     assert not outcome.problem
     assert not any("rekeyed a CHILD_SA" in each.text for each in outcome.cluster.trace.notes)
+
+
+def test_a_client_whose_sas_are_removed_before_its_activation_is_installed_again(monkeypatch):
+    commit = Installs.commit
+
+    def remove_once(installs, case, *, now_ns):
+        monkeypatch.undo()
+        state = case.installed.provisional
+        installs._outbox.do(RemoveClient(client=case.client, epoch=case.attempt.epoch, state=state))
+        commit(installs, case, now_ns=now_ns)
+
+    monkeypatch.setattr(Installs, "commit", remove_once)
+    assert not play("g2 c1; 0 service lan; 500 crash g1 +15000").problem

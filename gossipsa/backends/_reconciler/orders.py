@@ -27,6 +27,7 @@ from gossipsa.backends._reconciler.lingering import set_state
 from gossipsa.backends._reconciler.repair import note_rekeys
 from gossipsa.backends.install.client_parts import sa_ids
 from gossipsa.core.model import effects, inputs
+from gossipsa.core.model._ike_daemon import NOT_INSTALLED
 from gossipsa.core.model.effects import Effect
 from gossipsa.identifiers import ClientId
 from gossipsa.ipsec.security_association import ClientState
@@ -173,6 +174,8 @@ def _activate(host: Host, entry: Entry, order: Order, effect: effects.ActivateCl
         entry.retries.clear()
         if isinstance(entry.phase, Passive) and entry.phase.imported_by != host.ike_restarts:
             entry.phase = KernelOnly(HandOver(restores=effect.epoch))
+    elif isinstance(entry.goal, Absent):
+        entry.fail_order(NOT_INSTALLED)
     else:
         order.request = Step.SET_MESSAGE_ID
     if not isinstance(entry.phase, Active):
@@ -183,7 +186,7 @@ def _activate(host: Host, entry: Entry, order: Order, effect: effects.ActivateCl
 def _restore(host: Host, entry: Entry, effect: effects.RestoreClient) -> None:
     match entry.goal, entry.phase:
         case Absent(), _:
-            entry.fail_order("the client is no longer installed on this gateway")
+            entry.fail_order(NOT_INSTALLED)
         case _, KernelOnly(hand_over) | Suspended(hand_over):
             hand_over.restores = hand_over.restores and effect.epoch
             hand_over.refused_since_s = None

@@ -26,6 +26,7 @@ from gossipsa.core.failover._takeover.pinholes import NatPinholes
 from gossipsa.core.failover._takeover.priority import TakeoverPriority
 from gossipsa.core.failover._takeover.sleepers import Sleepers
 from gossipsa.core.failover._takeover.takeovers import Takeovers
+from gossipsa.core.model._ike_daemon import NOT_INSTALLED
 from gossipsa.core.model._wiring import Unwired
 from gossipsa.core.model.failover_messages import ClaimGroup, EndClaims, Offer, OfferClients, OfferOutcome
 from gossipsa.core.model.record import ClientRecord
@@ -476,12 +477,14 @@ class Coordinator(FailoverComponent):
         """Handle a failed effect, which may belong to a takeover.
 
         Returns:
-            True if the client has already answered, but its late installation has not completed.
+            True if the client has already answered, but its SAs are not installed.
         """
         context = self._in_flight(client, epoch)
         if context is None:
             return False
-        is_missing = context.installed.is_late and context.state is State.ACTIVATING
+        is_missing = (
+            context.installed.is_late or reason == NOT_INSTALLED
+        ) and context.state is State.ACTIVATING
         self.takeovers.failed(context, reason, now_ns=now_ns)
         return is_missing
 

@@ -9,6 +9,8 @@ from gossipsa.core.model.inputs import Input
 
 UNINTERRUPTIBLE = "the IKE daemon is replacing the IKE_SA, and could not resume that"
 """The reason with which a driver declines to set a message ID."""
+NOT_INSTALLED = "the client is no longer installed on this gateway"
+"""The reason with which it reports that neither the IKE daemon nor the kernel has a client."""
 
 
 class ImportsRunning(Input, frozen=True):

@@ -471,7 +471,8 @@ class Adoption(FailoverComponent):
 
         The previous instance cannot have left any SAs then, or installing them would have failed.
         """
-        context = self._contexts.get(client)
+        # A client of a group has no context yet, but may already have its SAs.
+        context = self._contexts.detach(client) or self._contexts.get(client)
         return context is not None and (context.state in INSTALLED or context.is_leaving)
 
     def _release(self, records: Iterable[ClientRecord], why: str = GONE_AT_START) -> None:

@@ -245,3 +245,19 @@ def test_replica_that_skips_group_claims_gets_single_ones(monkeypatch):
     mesh.wait_for(ForwardArmed)
     assert sorted(claimed) == sorted(mesh.named_in(ForwardArmed)) == sorted(mesh.states)
     assert not mesh.events()["claim-unanswered"]
+
+
+def test_a_returned_record_does_not_remove_the_sas_of_a_group():
+    mesh = ArmedMesh("lan", 3)
+    mesh.give(OWNER, inputs.AddressRequested(ADDRESS, inputs.AddressAction.MOVE))
+    holder = mesh.wait_for(ForwardArmed)
+    parts = mesh.cores[holder]._clients._parts
+    # A gateway that was briefly thought dead returns these records to a former owner, which looks for them.
+    for client in mesh.states:
+        parts.adoption._unsettled[client] = parts.recovery_source._as_served_by(
+            holder, parts.store.get(client)
+        )
+    mesh.give(holder, inputs.ClientsAdopted(clients=(), absent=tuple(mesh.states), counters=()))
+    mesh.wait(4)
+    assert not [each for name, each in mesh.effects if name == holder and isinstance(each, RemoveClient)]
+    assert mesh.status(holder).roles == {"owner": 3}
