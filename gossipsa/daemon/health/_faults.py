@@ -25,6 +25,7 @@ _SHARED = (
 _BREAKING = (*_SHARED, Condition.TRACK_FAILED)
 """Failed checks of `[track]` reach the other gateways by gossip."""
 _FULL_HERE = (Condition.POOL_EXHAUSTED, True)
+_SECOND_MANAGER = "both gossipsa and keepalived manage"
 _TEXT_MAX = 1_024
 _NO_TARGETS = "whether {} would carry the clients' traffic: drills need `[verify] targets`"
 
@@ -90,6 +91,8 @@ def judged_stop(stop: StopCost, status: GatewayStatus) -> StopCost:
     ]
     drills = [each for each in status.drills if each.standby in targets]
     faults += (f"{it.standby}: {it.cause}" for it in drills if it.outcome == "failed" and not it.dropped_by)
+    # This gateway's own faults stay behind, but its keepalived would take the address back.
+    faults += (f"{status.name}: {it.cause}" for it in status.findings if it.cause.startswith(_SECOND_MANAGER))
     faults += _lacking(status, targets)
     gaps = [f"{each.standby}: {each.cause}" for each in drills if each.outcome == "not-checked"]
     gaps += (note.removeprefix("not checked: ") for each in drills for note in each.notes)

@@ -1,12 +1,17 @@
 """A stop is judged by the gateways that would get the clients, and by no others."""
 
+from ipaddress import ip_address
+
 import pytest
 from msgspec.structs import replace
 
 from gossipsa.core.model.ineligible_reasons import IneligibleReason
+from gossipsa.daemon.doctor.keepalived import Keepalived, VrrpAddress
+from gossipsa.daemon.doctor.keepalived_checks import check_keepalived
 from gossipsa.daemon.health._faults import judged_stop, own_faults
 from gossipsa.examination import Check, warning
 from gossipsa.status import Difference, DriftStatus, Fault, StopCost
+from tests.daemon.doctor.test_examination import configured
 from tests.daemon.health.test_faults import DROPPED, OTHER, OWN, STATUS, STOP, WORKS, differing
 
 
@@ -70,3 +75,9 @@ def test_gateway_passes_on_only_what_no_other_can_see():
     faults = (firewall, replace(firewall, by=OTHER), replace(firewall, check=Check.POOLS))
     findings = (warning(Check.CLOCK, "no NTP", ""),)
     assert own_faults(replace(STATUS, faults=faults, findings=findings)) == (firewall,)
+
+
+def test_keepalived_that_would_take_the_address_back_makes_a_stop_unsafe(tmp_path):
+    running = Keepalived(addresses=(VrrpAddress(address=ip_address("192.0.2.100")),), is_running=True)
+    configuration = configured(tmp_path, '[addresses]\nown = ["192.0.2.100"]')
+    assert not judged(findings=tuple(check_keepalived(running, configuration, used_by_clients=()))).safe
