@@ -274,8 +274,6 @@ class MessageIds(msgspec.Struct, gc=False):
     """The request that the IKE daemon counts as answered, although it has no response to repeat."""
     ignored: int | None = None
     """The last request that the IKE daemon ignored, until it is accepted."""
-    undelivered_spi: int = 0
-    """The inbound SPI of the CHILD_SA from a lost response to that request, if any."""
     quiet_ns: int = 0
     """The time by which the IKE daemon will have reported any request that it is sending now."""
 
@@ -289,6 +287,8 @@ class MessageIds(msgspec.Struct, gc=False):
     """Since when the driver has declined to skip, because the IKE daemon is rekeying the IKE_SA."""
     is_put_off: bool = False
     """True until the client's turn (confirmations.py), or until its answer is needed."""
+    undelivered_spi: int = 0
+    """The inbound SPI of the CHILD_SA from a lost response to `ignored`, if any."""
 
     @property
     def end(self) -> int:
