@@ -81,9 +81,7 @@ def _parser() -> argparse.ArgumentParser:
         description=__doc__,
         formatter_class=argparse.RawDescriptionHelpFormatter,
     )
-    parser.add_argument(
-        "tables", nargs="*", metavar="TABLE", choices=[*_TABLES], help="all of them by default"
-    )
+    parser.add_argument("tables", nargs="*", metavar="TABLE", type=_table, help="all of them by default")
     parser.add_argument("--results", type=output_directory, default="out/bench")
     race = parser.add_argument_group("failover")
     race.add_argument("--real", type=_counts, default=failover.REAL, metavar="N,N,...")
@@ -209,6 +207,13 @@ _TABLES: dict[str, Callable[[argparse.Namespace], Iterator[Table]]] = {
     "simmesh": _simulated_mesh,
     "compiled": _compiled,
 }
+
+
+def _table(name: str) -> str:
+    # With `choices`, Python 3.11 refuses an empty list.
+    if name not in _TABLES:
+        raise argparse.ArgumentTypeError(f"choose from {', '.join(_TABLES)}")
+    return name
 
 
 def _sizes(text: str) -> tuple[int, ...]:
