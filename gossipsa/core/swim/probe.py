@@ -13,7 +13,7 @@ import msgspec
 
 from gossipsa.core.swim.messages import IndirectAck, Message, Nack, Ping, PingRequest, StreamPing
 from gossipsa.core.swim.reachability import Transport
-from gossipsa.core.swim.settings import SwimSettings
+from gossipsa.core.swim.settings import NEVER_NS, SwimSettings
 from gossipsa.identifiers import BootId, GatewayName
 
 OUTSTANDING_MAX = 8_192
@@ -71,6 +71,8 @@ class _Outstanding(msgspec.Struct, frozen=True, kw_only=True):
     """The target itself, or a relay."""
     sent_ns: int
     transport: Transport = Transport.DATAGRAM
+    tests_stream: bool = False
+    """True for a test of the TCP path, as opposed to a probe's fallback to TCP."""
 
 
 class Prober:
@@ -89,6 +91,8 @@ class Prober:
         """The sequence number of the last unanswered TCP ping, by target."""
         self._vouchers: dict[GatewayName, GatewayName] = {}
         """By target, the relay whose IndirectAck ended the last probe."""
+        self._answered_ns: dict[GatewayName, int] = {}
+        """By target, when the newest answered UDP ping was sent."""
         self._sequence = 0
 
     def __contains__(self, target: GatewayName) -> bool:
@@ -109,7 +113,10 @@ class Prober:
 
     def stream_ping(self, target: GatewayName, *, now_ns: int) -> Post:
         """Return a single ping to send over TCP."""
-        sequence = self._expect(target, target, now_ns, Transport.STREAM)
+        return self._stream_ping(target, now_ns, tests_stream=True)
+
+    def _stream_ping(self, target: GatewayName, now_ns: int, *, tests_stream: bool) -> Post:
+        sequence = self._expect(target, target, now_ns, Transport.STREAM, tests_stream=tests_stream)
         self._streams_tried[target] = sequence
         return (target, StreamPing(sequence=sequence))
 
@@ -206,6 +213,8 @@ class Prober:
         ):
             return None, []
         self._forget(sequence)
+        if transport is Transport.DATAGRAM:
+            self._answered_ns[sender] = max(asked.sent_ns, self._answered_ns.get(sender, NEVER_NS))
         self._vouchers.pop(sender, None)
         probe = self.probes.pop(sender, None)
         posts: list[Post] = []
@@ -249,6 +258,7 @@ class Prober:
     def cancel(self, target: GatewayName) -> None:
         """Stop the probe of a target, if there is one."""
         self.probes.pop(target, None)
+        self._answered_ns.pop(target, None)
 
     def restart(self, *, now_ns: int) -> None:
         """Restart the probes in progress after a local stall, because answers may be waiting unread."""
@@ -306,7 +316,7 @@ class Prober:
         probe.next_step_ns = now_ns + (probe.ack_wait_ns if patient else probe.gap_ns)
         posts: list[Post] = [self.ping(probe.target, now_ns=now_ns, locate=probe.locate)]
         if probe.attempts == probe.stream_attempt:
-            posts.append(self.stream_ping(probe.target, now_ns=now_ns))
+            posts.append(self._stream_ping(probe.target, now_ns, tests_stream=False))
         return posts
 
     def _ask_relays(self, probe: Probe, relays: list[GatewayName], now_ns: int) -> list[Post]:
@@ -322,12 +332,14 @@ class Prober:
         asked: GatewayName,
         now_ns: int,
         transport: Transport = Transport.DATAGRAM,
+        *,
+        tests_stream: bool = False,
     ) -> int:
         self._sequence = (self._sequence + 1) % (1 << 32)
         if len(self._outstanding) >= OUTSTANDING_MAX:
             self._forget(next(iter(self._outstanding)))
         self._outstanding[self._sequence] = _Outstanding(
-            target=target, asked=asked, sent_ns=now_ns, transport=transport
+            target=target, asked=asked, sent_ns=now_ns, transport=transport, tests_stream=tests_stream
         )
         return self._sequence
 
@@ -343,5 +355,7 @@ class Prober:
             if now_ns - oldest.sent_ns <= self._settings.late_ack_ns:
                 return
             self._forget(sequence)
-            if oldest.asked == oldest.target:
+            # The pings of a brief outage time out after its end, when they say nothing about the path.
+            is_outdated = oldest.sent_ns < self._answered_ns.get(oldest.target, NEVER_NS)
+            if oldest.asked == oldest.target and (oldest.tests_stream or not is_outdated):
                 self._lapsed.append((oldest.target, oldest.transport))

@@ -345,6 +345,29 @@ def test_the_tenth_restart_is_like_the_first() -> None:
         assert network.run(5 * SECOND_NS, until=network.agreed) <= SECOND_NS // 2
 
 
+@pytest.mark.parametrize("down_ms", [300, 600, 900, 1500])
+def test_pings_to_a_dead_process_close_no_path_to_its_successor(down_ms: int) -> None:
+    network = settled(2, seed=1, watched=1)
+    name = network.names[0]
+    for _ in range(6):
+        network.kill(name)
+        network.run(down_ms * MILLISECOND_NS)
+        network.start(name)
+        network.run(3 * SECOND_NS)
+    assert network.count(MemberHalfDead) == 0
+
+
+@pytest.mark.parametrize("down_ms", [600, 900, 1500])
+def test_brief_partition_closes_no_path_after_its_end(down_ms: int) -> None:
+    network = settled(2, seed=1, watched=1)
+    for _ in range(6):
+        network.partition(network.names[:1], network.names[1:])
+        network.run(down_ms * MILLISECOND_NS)
+        network.heal()
+        network.run(3 * SECOND_NS)
+    assert network.count(MemberHalfDead) == 0
+
+
 def test_goodbye_is_no_failure_and_is_remembered() -> None:
     network = settled(16, seed=1, watched=2)
     name = network.names[0]
