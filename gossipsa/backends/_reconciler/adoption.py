@@ -127,15 +127,20 @@ async def lift_inherited_blocks(host: Host, *, replan: Callable[[], None]) -> No
             at_zero = [sa.id for sa in (await host.calls.sas(at_zero)).values() if sa.sent == sa.packets == 0]
         except KernelError:
             continue
-        if not at_zero:
-            # A blocked SA of gossipsa's own may belong to a client that has never answered.
-            await _delete_leftovers(host)
+        # A blocked SA of gossipsa's own may belong to a client that has never answered.
+        if not at_zero and await _delete_leftovers(host):
             await blocks.remove_unclaimed()
 
 
-async def _delete_leftovers(host: Host) -> None:
-    ids, host.leftovers = tuple(host.leftovers.ids), Leftovers(host.scopes)
-    await host.calls.kernel_items(host.kernel.delete_sas, ids, retry=True)
+async def _delete_leftovers(host: Host) -> bool:
+    """Return True if all are gone. No client can claim them meanwhile."""
+    leftovers, host.leftovers = host.leftovers, Leftovers(host.scopes)
+    ids = tuple(leftovers.ids)
+    answers = await host.calls.kernel_items(host.kernel.delete_sas, ids, retry=True)
+    leftovers.forget(sa_id for sa_id, refusal in zip(ids, answers, strict=True) if refusal is None)
+    if leftovers.ids:
+        host.leftovers = leftovers
+    return not leftovers.ids
 
 
 async def delete_unclaimed(host: Host) -> None:

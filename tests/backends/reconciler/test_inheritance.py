@@ -45,7 +45,8 @@ async def test_sas_without_a_record_are_deleted_before_their_block_is_lifted(ben
     _, state = await left_in_the_kernel(bench, is_confirmed=False)
     bench.sad.delete_sas([bench.inbound(state).id])  # an SA at zero would keep all blocks
     await bench.do(AdoptClients(clients=()))
-    await bench.wait(2 * RECORDS_WAIT_S)
+    bench.sad.refuse_next(Operation.DELETE_SAS, errno.EINVAL)
+    await bench.wait(3 * RECORDS_WAIT_S)
     assert not bench.sad.blocked_traffic()
     assert not list(bench.sad.sas())
 
