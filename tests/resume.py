@@ -4,7 +4,6 @@
 """
 
 import re
-import subprocess
 import sys
 from collections import Counter
 from collections.abc import Iterator
@@ -12,6 +11,8 @@ from pathlib import Path
 from typing import NamedTuple
 
 import pytest
+
+from sim.results import Source
 
 _LINE = re.compile(r"^(passed|failed|skipped|removed) ([\d.]+) (\S+) (.+)\n", re.MULTILINE)
 
@@ -104,8 +105,7 @@ class _Recorder:
     def __init__(self, file: Path, *, resumes: bool) -> None:
         self._file = file
         self._is_resumed = self._keeps_files = resumes and bool(file.read_text())
-        describe = "git describe --always --dirty --abbrev=8 2>/dev/null || echo unknown"
-        self._commit = subprocess.getoutput(describe)
+        self._commit = Source.current().commit
         self._failures = file.with_name(f"{file.name}.failures")
         """pytest itself explains failures only at the end, which may be hours away."""
         self._reports: dict[str, list[pytest.TestReport]] = {}

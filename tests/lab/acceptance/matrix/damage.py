@@ -36,6 +36,8 @@ def after_a_move(injection: Injection) -> Injection:
         def has_routes() -> bool:
             """A history's clients may log off or reconnect meanwhile, and each takes its route along."""
             missing = before - _routes(*mesh.gateways)
+            if missing and not all(map(ask_status, mesh.gateways)):
+                return False
             ended = [clients[each] for each in clients.keys() - _clients(mesh).keys()]
             sites = ended.count(())
             return len(missing.difference(*ended)) <= sites
