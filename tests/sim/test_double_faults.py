@@ -14,6 +14,12 @@ def test_a_rekey_whose_response_was_lost_is_repeated_at_the_next_owner(fault):
     assert not play(f"g2 c1; 0 service lan; 0 quirk c1 windows; {lost}; 800 {fault}").problem
 
 
+@pytest.mark.parametrize("fault", ["crash g1 +4000", "drain g1 +9000", "charon g1 +500"])
+def test_an_ike_sa_that_the_client_never_received_is_negotiated_again(fault):
+    lost = "400 oneway g1 c1 ike +300; 500 rekey c1 ike"
+    assert not play(f"g2 c1; 0 service lan; {lost}; 800 {fault}").problem
+
+
 @pytest.mark.parametrize("at_ms", [4200, 6500])
 def test_a_ticket_works_soon_after_a_restart_of_gossipsa(at_ms):
     assert not play(f"g2 c1; 0 tickets 0; 500 kill g1 +3200; {at_ms} crash g1 +9000").problem

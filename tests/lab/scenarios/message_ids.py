@@ -16,6 +16,7 @@ from gossipsa.ikev2.registry import ExchangeType
 from gossipsa.ikev2.sa_keys import ike_keys_of
 from gossipsa.ipsec.security_association import IkeSa
 from tests.lab import topology
+from tests.lab.client_kind import ClientKind
 from tests.lab.gossipsa_node import HA_PORT
 from tests.lab.laboratory import Laboratory
 from tests.lab.namespaces import socket_in
@@ -74,6 +75,48 @@ def message_ids(results: Path) -> dict[str, Any]:
                 sa["initiator-spi"] for each in (charon, lab.client_host) for _, sa in each.sas()
             ],
         }
+
+
+def undelivered_ike_sa(results: Path) -> dict[str, Any]:
+    """The response to a client's IKE_SA rekey is lost: before charon dies, and then before a power cut."""
+    with Laboratory(results, clients=1, bystanders=0, kind=ClientKind(service="lan")) as lab:
+        lab.start_gateways()
+        lab.start_gossipsa()
+        lab.connect_clients()
+        client = lab.client_host
+        pings = lab.ping_clients(interval_ms=200)
+
+        def ike_sas(daemon: Charon) -> set[tuple[str, str]]:
+            return {(sa["initiator-spi"], sa["responder-spi"]) for _, sa in daemon.sas()}
+
+        def restart(name: str) -> None:
+            lab.gateways[name].kill()
+            lab.gateways[name].start()
+            lab.gateways[name].wait_ready()
+
+        outcomes = []
+        for fault in (restart, lab.power_cut):
+            ((owner, charon),) = (each for each in lab.gateways.items() if each[1].sas())
+            # Raises the gateway's message ID, and ties the CHILD_SA to the current IKE_SA.
+            _rekey(charon)
+            time.sleep(7)
+            lab.wait_replicated(copies=2)
+            old = ike_sas(client)
+            _blackhole("add")
+            with client.vici() as vici:
+                vici.request("rekey", {"ike-id": client.sas()[0][1]["uniqueid"]})
+            time.sleep(1)
+            (lost,) = ike_sas(charon) - old
+            fault(owner)
+            _blackhole("delete")
+            wait_until(lambda old=old: not old & ike_sas(client), timeout_s=_TIMEOUT_S, what="the rekey")
+            (new,) = ike_sas(client)
+            receiving = lab.wait_until_receiving(list(lab.client_statuses()), timeout_s=10)
+            outcomes.append(
+                {"is_answered_anew": new[0] == lost[0] and new != lost, "receiving": len(receiving)}
+            )
+        pings.stop()
+        return {"outcomes": outcomes}
 
 
 def _blackhole(action: str) -> None:

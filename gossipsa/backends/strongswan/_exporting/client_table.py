@@ -116,9 +116,12 @@ class _Client:
 
     def state(self) -> ClientState:
         alive = {child.ike_spis for child in self.children.values()}
-        # A replaced IKE_SA carries no more messages, so its message IDs are irrelevant.
+        # A replaced IKE_SA carries no more requests, unless the client misses the response to its rekey.
+        is_ours = self.sas[self.current].we_initiated
         older = tuple(
-            msgspec.structs.replace(sa, message_id_initiator=0, message_id_responder=0)
+            msgspec.structs.replace(
+                sa, message_id_initiator=0 if is_ours else sa.message_id_initiator, message_id_responder=0
+            )
             for spis, sa in self.sas.items()
             if spis in alive and spis != self.current
         )

@@ -17,12 +17,9 @@ from gossipsa.core.failover._state.part import FailoverComponent, FailoverDepend
 from gossipsa.core.model.effects import ExpectRequest
 from gossipsa.core.model.record import ClientRecord
 from gossipsa.identifiers import Endpoint
+from gossipsa.ikev2._rekey_requests import rekey_nonces
 from gossipsa.ikev2.authenticity import is_authentic, is_recent_request
 from gossipsa.ikev2.header import Header
-from gossipsa.ikev2.message import open_message
-from gossipsa.ikev2.payloads import RawPayload
-from gossipsa.ikev2.registry import PayloadType
-from gossipsa.ikev2.sa_keys import ike_keys_of
 from gossipsa.ipsec.security_association import IkeSa
 
 _ANSWER_NS = 1_000_000_000
@@ -163,10 +160,7 @@ class MessageIdSync(FailoverComponent):
 
 def _undelivered_spi(record: ClientRecord, request: bytes) -> int:
     """Return the inbound SPI of the unused CHILD_SA that an authentic request has created before, or 0."""
-    payloads = open_message(request, ike_keys_of(record.state.ike_sa)).payloads
-    nonces = [
-        it.body for it in payloads if isinstance(it, RawPayload) and it.payload_type == PayloadType.NONCE
-    ]
+    nonces = rekey_nonces(request, record.state.ike_sa)
     for child in record.state.children:
         counters = record.counters_of(child.outbound_spi)
         if child.nonce_i in nonces and not (counters and counters.received):

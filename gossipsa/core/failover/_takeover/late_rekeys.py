@@ -9,6 +9,9 @@ because the address has moved. But it still replicates its record to the new own
 request on the new IKE_SA. If the client answers, the new owner reinstalls it from that record. If the client
 does not answer, nothing changes.
 
+The reverse happens if the response was lost: only the record has the new IKE_SA. The client's retransmission
+could be a replay, so it only starts such a probe, on the old IKE_SA. The IKE daemon then answers it anew.
+
 After such a rekey of a CHILD_SA, the client deletes the old one at its new owner, and sends under keys that
 only the former owner had. The IKE daemon cannot be told to create a CHILD_SA on a given IKE_SA. So the new
 owner reinstalls the deleted one with random keys, and rekeys it. The client answers CHILD_SA_NOT_FOUND, and
@@ -39,6 +42,7 @@ from gossipsa.core.model.replication_messages import RecordCopy
 from gossipsa.errors import CallerError
 from gossipsa.identifiers import ClientId
 from gossipsa.ikev2._empty_messages import is_empty
+from gossipsa.ikev2._rekey_requests import rekey_nonces
 from gossipsa.ikev2.errors import IkeMessageError
 from gossipsa.ikev2.message import open_message, peek_header
 from gossipsa.ikev2.nat_detection import is_encapsulated
@@ -60,7 +64,7 @@ class _Probe(msgspec.Struct):
     """A request on an IKE_SA that the client may have."""
 
     record: ClientRecord
-    """The former owner's record, which has that IKE_SA."""
+    """A record whose current IKE_SA is that one."""
     redirect: Redirect
 
 
@@ -82,12 +86,14 @@ class LateRekeys(FailoverComponent):
 
     def hear_of_record(self, case: ClientContext, record: ClientRecord, *, now_ns: int) -> None:
         """Look for an owned client's address update or IKE_SA rekey in a record with a lower epoch."""
-        local, spis = case.ike_sa.local, record.state.ike_sa.spis
         if _has_missed_update(case, record.state.ike_sa) or _has_missed_rekey(case, record):
             self._updated[case.client] = record
             self._deadlines.set(Due.LATE_UPDATE, case, now_ns + _YIELDED_NS)
-        if not _has_unknown_successor(case.record.state, record.state):
-            return
+        if _has_unknown_successor(case.record.state, record.state):
+            self._probe(case, record, now_ns)
+
+    def _probe(self, case: ClientContext, record: ClientRecord, now_ns: int) -> None:
+        local, spis = case.ike_sa.local, record.state.ike_sa.spis
         if not self._advertised_addresses.is_address_here(local.address):
             return
         probe = self._probes.get(case.client)
@@ -123,6 +129,8 @@ class LateRekeys(FailoverComponent):
         if owned is not None and (children := _deleted_by(data, owned)):
             self._deleted[owned.client] = tuple(children)
             self._deadlines.set(Due.LATE_REKEY, owned, now_ns + _DELETION_NS)
+        if owned is not None and (earlier := _before_undelivered_rekey(spis, data, owned)):
+            self._probe(owned, earlier, now_ns)
         context = self._contexts.ours(self._clients.get(spis))
         if context is None or not self._probes[context.client].redirect.hear(data):
             return
@@ -175,12 +183,14 @@ class LateRekeys(FailoverComponent):
         Giving up ownership forfeits this instance's lanes, so the CHILD_SAs are rekeyed before any ESP is
         sent. As in a switchover there is no claim: the former owner would refuse it.
         """
-        self._outbox.report(
-            "client-ahead",
-            client=context.client,
-            gateway=probe.record.owner,
-            detail="the client rekeyed its IKE_SA with its former owner, and is being reinstalled",
-        )
+        if _has_unknown_successor(context.record.state, probe.record.state):
+            detail = "the client rekeyed its IKE_SA with its former owner, and is being reinstalled"
+            self._outbox.report(
+                "client-ahead", client=context.client, gateway=probe.record.owner, detail=detail
+            )
+        else:
+            detail = "the client is being reinstalled with the IKE_SA from before its rekey"
+            self._outbox.report("answer-lost", client=context.client, detail=detail)
         record = _with_sas_of(context.record, probe)
         self.take_again(context, record, TakeoverAttempt.after_late_rekey(record, probe.redirect), now_ns)
 
@@ -251,6 +261,26 @@ class LateRekeys(FailoverComponent):
         self._numbers.choose(attempt, record)
         self._contexts.begin_takeover(ours.client, attempt, now_ns=now_ns)
         self._contexts.fire(context, Event.OWNER_CONSENTED, now_ns=now_ns)
+
+
+def _before_undelivered_rekey(spis: IkeSpis, data: bytes, context: ClientContext) -> ClientRecord | None:
+    """Return the record without its newest IKE_SA, if the client still repeats the request for that."""
+    record, state = context.record, context.record.state
+    if len(state.ike_sas) < 2 or state.ike_sas[-2].spis != spis:
+        return None
+    ids, newest = context.window, state.ike_sa
+    if not context.owned.is_presumed and (ids is None or (ids.is_certain and ids.position)):
+        # The IKE daemon still has its response, or the client has answered on the new IKE_SA.
+        return None
+    if newest.message_id_responder or any(each.ike_spis == newest.spis for each in state.children):
+        return None
+    state = msgspec.structs.replace(state, ike_sas=state.ike_sas[:-1])
+    if newest.nonce_i not in rekey_nonces(data, state.ike_sa):
+        return None
+    state = state.with_message_ids(
+        initiator=state.ike_sa.message_id_initiator, responder=peek_header(data).message_id
+    )
+    return msgspec.structs.replace(record, state=state)
 
 
 def _deleted_by(data: bytes, context: ClientContext) -> list[ChildSa]:
