@@ -250,6 +250,9 @@ class KeptRecords(FailoverComponent):
 
     def _succeeded(self, client: ClientId, owner: Rival) -> None:
         """Record a client's new owner, in case this gateway has released that client."""
-        self._replicator.succeeded(client, owner.gateway)
+        kept = self._store.peek(client)
+        if kept is None or kept.epoch <= owner.epoch:
+            # After an earlier owner's delayed announcement, the next audit would drop the last copies.
+            self._replicator.succeeded(client, owner.gateway)
         self._removals.succeeded(client, owner)
         self._note_successor(client, owner)

@@ -5,7 +5,7 @@ from msgspec.structs import replace
 
 from gossipsa.core.failover._state.client_context import Rival
 from gossipsa.core.failover._state.states import State
-from gossipsa.core.model.failover_messages import AskImports, TellImports
+from gossipsa.core.model.failover_messages import AnnounceOwnership, AskImports, Ownership, TellImports
 from gossipsa.core.model.replication_messages import (
     AcknowledgeRecords,
     DropRecords,
@@ -91,6 +91,14 @@ def test_only_the_successor_itself_can_say_that_the_session_is_over():
     assert CLIENT in gateway.store
     answer(gateway, SPARE, unknown=ASKED)
     assert not gateway.departures
+
+
+@pytest.mark.parametrize(("counter", "is_released"), [(1, True), (3, False)])
+def test_only_a_later_owners_announcement_ends_a_release(counter, is_released):
+    gateway = released()
+    announcement = AnnounceOwnership(ownerships=(Ownership.of(record_of(SPARE, counter)),))
+    gateway.kept_records.hear_announcement(SPARE, announcement, now_ns=NOW)
+    assert gateway.replicator.is_released(CLIENT) == is_released
 
 
 def test_earlier_owner_is_no_successor():
