@@ -76,10 +76,9 @@ class StrayClients(FailoverComponent):
     def _may_be_answered(self, record: ClientRecord, data: bytes, source: Endpoint) -> bool:
         """True for a roaming client's first path probes, which go to all gateways that it knows.
 
-        One behind a partition may be serving the client. A reclaim would bring it back to outdated keys.
+        If a reclaim overtakes the owner's response, strongSwan omits its address update, and the owner never
+        learns of a new NAT. And a client that is served behind a partition would return to outdated keys.
         """
-        if all(map(self._peers.is_live, self._isolation.last_failed)):
-            return False
         ike_sa = record.state.ike_sa
         if source == ike_sa.remote or (probe := open_message(data, ike_keys_of(ike_sa))).payloads:
             return False
