@@ -56,6 +56,7 @@ class Gate:
         self._port = nat_port
         self._is_closed: bool | None = None
         self._is_stored: bool | None = None
+        self._set_s = 0.0
         self._lock = trio.Lock()
         self.is_needed = os.path.exists(self._file)
         self.problem = ""
@@ -77,6 +78,11 @@ class Gate:
         """Make the next `set` act: charon's unit may have closed the gate, or it may have expired."""
         self._is_closed = None
 
+    def extend(self) -> None:
+        """Make the next `set` act if half of the gate's time is over."""
+        if self._is_closed and trio.current_time() > self._set_s + POOL_FALLBACK_S / 2:
+            self.forget()
+
     async def close_for_next_start(self) -> None:
         """Close the gate, and extend its time unless a charon that gossipsa cannot reach is serving."""
         ports = {each.port for each in udp_listeners()}
@@ -88,7 +94,7 @@ class Gate:
         """Closing a closed gate does not extend its time, so that no fault keeps clients out for long."""
         async with self._lock:
             if is_closed != self._is_closed:
-                self._is_closed = is_closed
+                self._is_closed, self._set_s = is_closed, trio.current_time()
                 problem = await _load(self._rules if is_closed else _REMOVAL)
                 self.problem = problem if is_closed else self.problem or problem
 

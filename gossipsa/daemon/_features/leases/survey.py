@@ -34,13 +34,14 @@ class Survey:
         written: the pools of swanctl.conf, which may not be loaded yet.
         expects_pools: the files name a pool in which leases would be reserved.
         is_loaded: charon has all pools that its files name.
+        is_empty: charon has neither a connection nor a pool.
     """
 
     def __init__(self) -> None:
         self.files = CharonConfiguration()
         self.pools: list[Pool] = []
         self.written: dict[str, Pool] = {}
-        self.expects_pools = self.is_loaded = False
+        self.expects_pools = self.is_loaded = self.is_empty = False
         self._seen: object = None
         self._due_s = -math.inf
 
@@ -64,6 +65,7 @@ class Survey:
         # `pools` also has those that a connection only names, as between `--load-conns` and `--load-pools`.
         present = {each.name for each in pools} - (self.written.keys() - loaded.keys())
         self.is_loaded = bool(connections) and all(each.name in present for each in written)
+        self.is_empty = not connections and not loaded
         self._seen = loaded, connections
         self._due_s = began_s + max(_FILES_FRESH_S, (trio.current_time() - began_s) / _READING_SHARE)
 

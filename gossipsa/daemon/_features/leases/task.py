@@ -61,7 +61,7 @@ class LeasesTask(Task):
         self._host = charon.leases = LeaseHost(daemon, charon.follower, settings)
         self.topics[MESSAGES] = self._host.exchange.hear
         self._wake, self._in_round = trio.Event(), trio.Semaphore(1)
-        self._settled_s = math.inf
+        self._settled_s, self._empty_s = math.inf, -math.inf
         self._is_ready = bool(self._host.keepers)
         """The running charon may take new clients."""
         self._failures, self._failure = 0, ""
@@ -179,7 +179,8 @@ class LeasesTask(Task):
                 idle_s = (_ROUND_S + sum(self._used.values()) / _CLIENTS_A_SECOND) * SystemRandom().uniform(
                     0.5, 1
                 )
-                await self._pause(idle_s if self._is_ready else _URGENT_S)
+                is_late = self._empty_s > session.began_s + POOL_FALLBACK_S
+                await self._pause(idle_s if self._is_ready or is_late else _URGENT_S)
 
     def _failed(self, cause: str) -> None:
         self._failures, self._failure = self._failures + 1, cause
@@ -199,9 +200,12 @@ class LeasesTask(Task):
             return
         if self._daemon.owned.has_settled:
             self._settled_s = min(self._settled_s, now_s)
-        is_loaded = (
-            host.survey.is_loaded or now_s > session.began_s + self._settings.connections_wait_ns / 1e9
-        )
+        if host.survey.is_empty and not self._is_ready:
+            # Such a charon refuses all clients, and would lease used addresses as soon as it is loaded.
+            self._empty_s = now_s
+            host.gate.extend()
+        waited_s = now_s - max(session.began_s, self._empty_s)
+        is_loaded = host.survey.is_loaded or waited_s > self._settings.connections_wait_ns / 1e9
         if now_s < self._settled_s + _HEARING_S * (not self._is_ready):
             return
         await host.follow_pools(session, is_loaded=is_loaded)

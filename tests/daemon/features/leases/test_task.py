@@ -65,13 +65,28 @@ async def test_without_reservations_pools_are_only_watched(new, nursery, autojum
 
 @pytest.mark.parametrize("evidence", ["files", "earlier run", ""])
 async def test_gate_waits_for_expected_pools_but_not_for_long(new, evidence, autojump_clock):
-    new.charon.pools, new.charon.connections = {}, {}
+    connections, new.charon.pools, new.charon.connections = new.charon.connections, {}, {}
     new.write(SWANCTL * (evidence == "files"))
     new.host.gate.is_needed = evidence == "earlier run"
     await new.settle()
     assert new.is_closed == bool(evidence)
-    await new.round(4)
+    new.charon.connections = {"other": next(iter(connections.values()))}
+    await new.round(6)
     assert (new.is_closed, new.host.gate.is_needed) == (False, False)
+
+
+async def test_gate_stays_closed_until_a_late_configuration_has_its_reservations(gateway, autojump_clock):
+    gateway.keep_copy(2, 0)
+    gateway.restart_charon()
+    charon = gateway.charon
+    loaded, (charon.pools, charon.connections) = (charon.pools, charon.connections), ({}, {})
+    for _ in range(3):
+        gateway.rules.clear()
+        await gateway.round(POOL_FALLBACK_S - 5)
+        assert gateway.is_closed
+    charon.pools, charon.connections = loaded
+    await gateway.round()
+    assert (gateway.is_closed, charon.pools["staff"].online[0]) == (False, PLACEHOLDER)
 
 
 @pytest.mark.parametrize("is_restart", [False, True])
