@@ -28,6 +28,8 @@ AWAKE_S = 3.0
 _WAKING_S = 1.0
 """Android checks liveness when it wakes up, and a rekey during that exchange costs the IKE_SA."""
 _ASK_AGAIN_S = 60.0
+_PROMPT_ASKS = 3
+"""Later pauses double. charon repeats each refused request for ever, so the requests add up."""
 
 
 @dataclass(slots=True)
@@ -38,6 +40,7 @@ class _Waiting:
     """The sum of the inbound SAs' sequence numbers."""
     heard_s: float = -math.inf
     asked_s: float = -math.inf
+    asks: int = 0
 
 
 class UnknownKeys:
@@ -80,7 +83,8 @@ class UnknownKeys:
     def ask_again(self, client: ClientId) -> None:
         """Note that the client has answered gossipsa. charon has put off any rekey that was in flight."""
         if (waiting := self._waiting.get(client)) is not None:
-            waiting.asked_s = -math.inf
+            if waiting.asks < _PROMPT_ASKS:
+                waiting.asked_s = -math.inf
             self.heard(client)
 
     async def rekey(self, commands: ViciCommands) -> bool:
@@ -96,9 +100,10 @@ class UnknownKeys:
                 waiting
                 and state
                 and now_s - waiting.heard_s <= AWAKE_S
-                and now_s - waiting.asked_s >= _ASK_AGAIN_S
+                and now_s - waiting.asked_s >= _ASK_AGAIN_S * 2 ** max(0, waiting.asks - _PROMPT_ASKS)
             ):
                 waiting.asked_s = self._asked_s = now_s
+                waiting.asks += 1
                 # Such a client creates a new CHILD_SA for its next packet.
                 command = "terminate" if refuses_child_rekeys(state.ike_sa) else "rekey"
                 for child in [
