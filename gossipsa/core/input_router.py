@@ -204,7 +204,7 @@ class InputRouter:
                     for address in owned.record.virtual_addresses
                 )
                 if not resumed and parts.own_clients.has_seen_ike_daemon:
-                    parts.imports.awaited(parts.replicator.clients())
+                    parts.imports.ike_daemon_restarted(now_ns=now_ns)
                 parts.own_clients.ike_daemon_started(resumed=resumed, now_ns=now_ns)
                 parts.used_message_ids.repeat_missed(resumed=resumed, now_ns=now_ns)
                 parts.eligibility.ike_daemon_changed()

@@ -303,6 +303,7 @@ class Parts:
             has_departed=self.departures.has,
             members=self.service_addresses.members,
             give_address_away=self.service_addresses.give_away,
+            evacuate_address=self.service_addresses.pass_to_heir,
         )
         self.service_addresses.failed_moves.has_departures = self.departures.has_any_at
         self.service_addresses.failed_moves.is_unfinished = self.imports.lacks_any

@@ -454,6 +454,13 @@ class ServiceAddresses(AddressComponent):
             if to is not None:
                 self.pass_on(address, to, now_ns=now_ns)
 
+    def pass_to_heir(self, address: IpAddress, now_ns: int) -> None:
+        """Pass on an address because the IKE daemon has restarted without its clients."""
+        known = self._known[address]
+        may_move = not known.is_pinned and known.address not in self._passing
+        if may_move and (to := self._planned.heir(known, now_ns)) is not None:
+            self.pass_on(known.address, to, now_ns=now_ns)
+
     def _pass_when_idle(self, known: ServiceAddress, now_ns: int) -> None:
         address = known.address
         if known.passed_to is None or not self._peers.is_live(known.passed_to):

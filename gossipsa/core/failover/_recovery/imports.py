@@ -39,7 +39,8 @@ class Imports(FailoverComponent):
 
     Args:
         has_departed: True for a former client whose record is kept outside the store.
-        give_address_away: passes a service address to a gateway that may do better.
+        give_address_away: passes a service address to a gateway that may do better, once.
+        evacuate_address: passes it to a standby that can serve all its clients.
     """
 
     def __init__(
@@ -51,6 +52,7 @@ class Imports(FailoverComponent):
         has_departed: Callable[[ClientId], bool],
         members: Callable[[IpAddress], tuple[IpAddress, ...]],
         give_address_away: Callable[[IpAddress, int], None],
+        evacuate_address: Callable[[IpAddress, int], None],
     ) -> None:
         super().__init__(shared)
         self._adoption = adoption
@@ -58,9 +60,12 @@ class Imports(FailoverComponent):
         self._has_departed = has_departed
         self._members = members
         self._give_address_away = give_address_away
+        self._evacuate_address = evacuate_address
         self._kernel_only: set[ClientId] = set()
         self._failures: dict[ClientId, _Failure] = {}
         self._refused: dict[ClientId, None] = {}
+        self._empty_since_ns: int | None = None
+        """When the IKE daemon has restarted, until it has its first client."""
 
     def is_lacking(self, client: ClientId) -> bool:
         """True unless the client is owned, and the IKE daemon was last known to answer it."""
@@ -87,7 +92,12 @@ class Imports(FailoverComponent):
         """Note clients that only the kernel carries."""
         self._kernel_only.update(clients)
 
+    def ike_daemon_restarted(self, *, now_ns: int) -> None:
+        self.awaited(self._replicator.clients())
+        self._empty_since_ns = now_ns
+
     def imported(self, client: ClientId) -> None:
+        self._empty_since_ns = None
         self.removed(client)
         self._refused.pop(client, None)
 
@@ -144,6 +154,8 @@ class Imports(FailoverComponent):
     def review(self, *, now_ns: int) -> None:
         """Take the next step for a batch of failing imports. Call once a second."""
         addresses = dict.fromkeys(self._last_resort.failing_addresses(now_ns=now_ns))
+        for address in dict.fromkeys(self._unrestored_addresses(now_ns)):
+            self._evacuate_address(address, now_ns)
         for client in tuple(islice(self._failures, _REVIEWED_AT_ONCE)):
             failure = self._failures.pop(client)
             if (context := self._contexts.ours(client)) is None:
@@ -163,6 +175,20 @@ class Imports(FailoverComponent):
             group = map(self._replicator.index.at, self._members(address))
             if all(self.is_lacking(client) for clients in group for client in clients):
                 self._give_address_away(address, now_ns)
+
+    def _unrestored_addresses(self, now_ns: int) -> Iterable[IpAddress]:
+        """An IKE daemon that has restarted without its configuration serves no better than a dead one."""
+        if not self._kernel_only:
+            self._empty_since_ns = None
+        since_ns, limit_ns = self._empty_since_ns, self._settings.ike_daemon_absence_ns
+        if since_ns is None or not 0 < limit_ns <= now_ns - since_ns:
+            return ()
+        contexts = filter(
+            None, map(self._contexts.ours, islice(self._replicator.clients(), _REVIEWED_AT_ONCE))
+        )
+        return filter(
+            self._advertised_addresses.is_address_here, (it.ike_sa.local.address for it in contexts)
+        )
 
     def is_failing(self, context: ClientContext) -> bool:
         return context.is_ours and context.client in self._failures

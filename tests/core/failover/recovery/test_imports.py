@@ -189,6 +189,21 @@ def test_address_moves_on_only_if_charon_has_no_client_of_its_group(served_at):
     assert given == ([] if served_at else [ADDRESS])
 
 
+@pytest.mark.parametrize(
+    ("after_s", "has_one", "moves"), [(2, False, False), (3, False, True), (3, True, False)]
+)
+def test_address_leaves_a_restarted_charon_that_accepts_no_client(after_s, has_one, moves):
+    gateway, given = settled("lan"), []
+    gateway.imports._evacuate_address = lambda address, _: given.append(address)
+    gateway.own(copies=(REPLICA,))
+    gateway.own(record_of(ME, client=OTHER, state=state_of(2)))
+    gateway.imports.ike_daemon_restarted(now_ns=NOW)
+    if has_one:
+        gateway.imports.imported(OTHER)
+    gateway.imports.review(now_ns=NOW + after_s * S)
+    assert (ADDRESS in given) == moves
+
+
 def test_client_that_is_told_to_reconnect_is_not_moved_too():
     gateway = settled()
     gateway.peers.ike_addresses = lambda _: (ADDRESS,)
