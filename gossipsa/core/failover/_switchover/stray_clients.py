@@ -80,6 +80,10 @@ class StrayClients(FailoverComponent):
         learns of a new NAT. And a client that is served behind a partition would return to outdated keys.
         """
         ike_sa = record.state.ike_sa
+        is_whole = all(map(self._peers.is_live, self._isolation.last_failed))
+        if is_whole and not self._advertised_addresses.binds_clients(ike_sa.local.address):
+            # This gateway may have redirected the client, whose probes would soon time out.
+            return False
         if source == ike_sa.remote or (probe := open_message(data, ike_keys_of(ike_sa))).payloads:
             return False
         last, count = self._probes.pop(record.client, (0, 0))

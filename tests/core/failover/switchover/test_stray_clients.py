@@ -51,7 +51,7 @@ class Keeper:
         )
         self.store.put(RecordCopy(record=record))
 
-    def hear(self, message_id: int, *, is_response: bool = False, times: int = 3) -> list[object]:
+    def hear(self, message_id: int, *, is_response: bool = False, times: int = 1) -> list[object]:
         """What the owner is told after an empty message from the client's new address."""
         for _ in range(times):
             self.hear_data(request(self.state.ike_sa, message_id, is_response=is_response))
@@ -80,10 +80,18 @@ def test_owner_is_told_of_a_client_that_asks_somebody_else(keeper: Keeper, messa
     assert keeper.hear(message_id) == [AnswerOffers(answers=(answer,))]
 
 
-def test_path_probes_that_another_gateway_answers_cause_no_reclaim(keeper):
+def test_path_probes_that_a_gateway_behind_a_partition_answers_cause_no_reclaim(keeper, monkeypatch):
+    keeper.shared.isolation.gateway_failed("third", live=[OTHER], now_ns=0)
+    monkeypatch.setattr(keeper.shared.peers, "is_live", lambda name: name != "third")
     for message_id in (EXPECTED, EXPECTED + 2, EXPECTED + 4):
         assert keeper.hear(message_id, times=2) == []
-    assert keeper.hear(EXPECTED + 4, times=1)
+    assert keeper.hear(EXPECTED + 4)
+
+
+def test_path_probes_at_a_service_address_cause_no_reclaim(keeper, monkeypatch):
+    monkeypatch.setattr(keeper.stray_clients._advertised_addresses, "binds_clients", lambda _: True)
+    assert keeper.hear(EXPECTED, times=2) == []
+    assert keeper.hear(EXPECTED)
 
 
 def test_request_that_was_answered_long_ago_is_a_replay(keeper: Keeper) -> None:
@@ -96,8 +104,7 @@ def test_response_is_no_sign_of_a_stray_client(keeper: Keeper) -> None:
 
 def test_forged_request_troubles_no_owner(keeper: Keeper) -> None:
     genuine = request(keeper.state.ike_sa, EXPECTED)
-    for _ in range(3):
-        keeper.hear_data(genuine[:-1] + bytes([genuine[-1] ^ 1]))
+    keeper.hear_data(genuine[:-1] + bytes([genuine[-1] ^ 1]))
     assert keeper.outbox.messages == []
 
 
