@@ -42,6 +42,8 @@ class Probes:
         self._gateways = gateways if any(each.client.user.is_transport for each in clients.values()) else ()
         self._applications: dict[Gateway, tuple[int, socket.socket]] = {}
         """Each with the inode of its namespace, which a reboot replaces."""
+        self._unaware: dict[str, list[Gateway]] = {}
+        """By client in transport mode: the further holders of its address, which missed its connection."""
         self.connected: set[str] = set()
         """The clients to probe."""
         self._clients, self._server, self._interval_s = clients, server, interval_s
@@ -127,7 +129,15 @@ class Probes:
         for number in itertools.count():
             self._rounds_s.append(time.time())
             self._run_applications()
-            for name in sorted(self.connected):
+            connected = sorted(self.connected)
+            self._unaware = {
+                each.name: [
+                    it for it in self._unaware.get(each.name, self._gateways) if _is_unaware(it, each)
+                ]
+                for each in (self._clients[name].client for name in connected)
+                if each.user.is_transport
+            }
+            for name in connected:
                 self._send(self._clients[name], number)
             with self._lock:
                 for download in list(self._downloads.values()):
@@ -168,7 +178,7 @@ class Probes:
         """The kernel refuses a source address that the gateway does not have."""
         source = socket.inet_pton(socket.AF_INET6, _endpoint(device.user.server)[0]) + bytes(4)
         for gateway, (_, application) in self._applications.items():
-            if gateway.is_up:
+            if gateway.is_up and gateway not in self._unaware.get(device.name, ()):
                 with contextlib.suppress(OSError):
                     ancillary = [(socket.IPPROTO_IPV6, socket.IPV6_PKTINFO, source)]
                     application.sendmsg([probe], ancillary, 0, _endpoint(device.address))
@@ -209,6 +219,19 @@ def missed_spans(
 
 def _endpoint(address: str) -> tuple[str, int]:
     return f"::ffff:{address}" if "." in address else address, _PORT
+
+
+def _is_unaware(gateway: Gateway, device: Device) -> bool:
+    """Tell whether a gateway holds a client's server address, but has no policy for it."""
+    script = (
+        f"ip -o address | grep -qF ' {device.user.server}/' "
+        f"&& ! ip xfrm policy | grep -qF ' {device.address}/' && echo yes || true"
+    )
+    try:
+        return "yes" in shell(script, namespace=gateway.name)
+    except OSError:
+        # A boot replaces the namespace.
+        return False
 
 
 def _listen(address: str) -> socket.socket:
