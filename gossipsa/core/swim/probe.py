@@ -91,8 +91,8 @@ class Prober:
         """The sequence number of the last unanswered TCP ping, by target."""
         self._vouchers: dict[GatewayName, GatewayName] = {}
         """By target, the relay whose IndirectAck ended the last probe."""
-        self._answered_ns: dict[GatewayName, int] = {}
-        """By target, when the newest answered UDP ping was sent."""
+        self._outdated_ns: dict[GatewayName, int] = {}
+        """By target: pings from before this time were followed by an answer over UDP, or by a verdict."""
         self._sequence = 0
 
     def __contains__(self, target: GatewayName) -> bool:
@@ -214,7 +214,7 @@ class Prober:
             return None, []
         self._forget(sequence)
         if transport is Transport.DATAGRAM:
-            self._answered_ns[sender] = max(asked.sent_ns, self._answered_ns.get(sender, NEVER_NS))
+            self._outdate(sender, asked.sent_ns)
         self._vouchers.pop(sender, None)
         probe = self.probes.pop(sender, None)
         posts: list[Post] = []
@@ -258,7 +258,13 @@ class Prober:
     def cancel(self, target: GatewayName) -> None:
         """Stop the probe of a target, if there is one."""
         self.probes.pop(target, None)
-        self._answered_ns.pop(target, None)
+        if self._outstanding:
+            self._outdate(target, next(reversed(self._outstanding.values())).sent_ns)
+
+    def _outdate(self, target: GatewayName, before_ns: int) -> None:
+        self._outdated_ns[target] = max(before_ns, self._outdated_ns.get(target, NEVER_NS))
+        if len(self._outdated_ns) > self._settings.members_max:
+            del self._outdated_ns[next(iter(self._outdated_ns))]
 
     def restart(self, *, now_ns: int) -> None:
         """Restart the probes in progress after a local stall, because answers may be waiting unread."""
@@ -356,6 +362,6 @@ class Prober:
                 return
             self._forget(sequence)
             # The pings of a brief outage time out after its end, when they say nothing about the path.
-            is_outdated = oldest.sent_ns < self._answered_ns.get(oldest.target, NEVER_NS)
+            is_outdated = oldest.sent_ns < self._outdated_ns.get(oldest.target, NEVER_NS)
             if oldest.asked == oldest.target and (oldest.tests_stream or not is_outdated):
                 self._lapsed.append((oldest.target, oldest.transport))

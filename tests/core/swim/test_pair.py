@@ -46,12 +46,14 @@ def test_stalls_mislead_a_pair_no_more_often_than_three() -> None:
 
 @pytest.mark.slow
 def test_loss_misleads_a_pair_no_more_often_than_three() -> None:
-    def errs(count: int, percent: int) -> bool:
-        network = settled(count, seed=percent, watched=2)
+    def errs(count: int, percent: int, run: int) -> bool:
+        network = settled(count, seed=100 * run + percent, watched=2)
         network.loss = percent / 100
         return until_declared_ns(network) < 5 * SECOND_NS
 
-    pair, three = ([each for each in range(40, 85) if errs(count, each)] for count in (2, 3))
+    pair, three = (
+        [each for each in range(40, 85) for run in range(6) if errs(count, each, run)] for count in (2, 3)
+    )
     assert 0 < len(pair) <= len(three)
     assert all(percent > 50 for percent in pair)
 
