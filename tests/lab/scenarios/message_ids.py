@@ -113,7 +113,7 @@ def undelivered_ike_sa(results: Path) -> dict[str, Any]:
             (new,) = ike_sas(client)
             receiving = lab.wait_until_receiving(list(lab.client_statuses()), timeout_s=10)
             outcomes.append(
-                {"is_answered_anew": new[0] == lost[0] and new != lost, "receiving": len(receiving)}
+                {"has_new_response": new[0] == lost[0] and new != lost, "receiving": len(receiving)}
             )
         pings.stop()
         return {"outcomes": outcomes}

@@ -154,7 +154,7 @@ class Imports(FailoverComponent):
     def review(self, *, now_ns: int) -> None:
         """Take the next step for a batch of failing imports. Call once a second."""
         addresses = dict.fromkeys(self._last_resort.failing_addresses(now_ns=now_ns))
-        for address in dict.fromkeys(self._unrestored_addresses(now_ns)):
+        for address in filter(self._lacks_all, dict.fromkeys(self._unrestored_addresses(now_ns))):
             self._evacuate_address(address, now_ns)
         for client in tuple(islice(self._failures, _REVIEWED_AT_ONCE)):
             failure = self._failures.pop(client)
@@ -171,10 +171,12 @@ class Imports(FailoverComponent):
                 addresses[address] = None
             elif self._standbys(context) or not self._replicator.keeps_copies:
                 self._adoption.lost(client, context.record.epoch, is_here=True)
-        for address in addresses:
-            group = map(self._replicator.index.at, self._members(address))
-            if all(self.is_lacking(client) for clients in group for client in clients):
-                self._give_address_away(address, now_ns)
+        for address in filter(self._lacks_all, addresses):
+            self._give_address_away(address, now_ns)
+
+    def _lacks_all(self, address: IpAddress) -> bool:
+        group = map(self._replicator.index.at, self._members(address))
+        return all(self.is_lacking(client) for clients in group for client in clients)
 
     def _unrestored_addresses(self, now_ns: int) -> Iterable[IpAddress]:
         """An IKE daemon that has restarted without its configuration serves no better than a dead one."""

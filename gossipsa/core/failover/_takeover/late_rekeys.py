@@ -10,7 +10,8 @@ request on the new IKE_SA. If the client answers, the new owner reinstalls it fr
 does not answer, nothing changes.
 
 The reverse happens if the response was lost: only the record has the new IKE_SA. The client's retransmission
-could be a replay, so it only starts such a probe, on the old IKE_SA. The IKE daemon then answers it anew.
+could be a replay, so the owner first probes the old IKE_SA. If the client answers there, the owner reinstalls
+that IKE_SA, and the IKE daemon processes the next retransmission as a new rekey.
 
 After such a rekey of a CHILD_SA, the client deletes the old one at its new owner, and sends under keys that
 only the former owner had. The IKE daemon cannot be told to create a CHILD_SA on a given IKE_SA. So the new

@@ -204,6 +204,16 @@ def test_address_leaves_a_restarted_charon_that_accepts_no_client(after_s, has_o
     assert (ADDRESS in given) == moves
 
 
+def test_address_stays_with_a_restarted_charon_that_serves_a_new_client():
+    gateway, given = settled("lan"), []
+    gateway.imports._evacuate_address = lambda address, _: given.append(address)
+    gateway.own(copies=(REPLICA,))
+    gateway.imports.ike_daemon_restarted(now_ns=NOW)
+    gateway.own(record_of(ME, client=OTHER, state=state_of(2, local=Endpoint(ADDRESS, 4500))))
+    gateway.imports.review(now_ns=NOW + 3 * S)
+    assert not given
+
+
 def test_client_that_is_told_to_reconnect_is_not_moved_too():
     gateway = settled()
     gateway.peers.ike_addresses = lambda _: (ADDRESS,)
