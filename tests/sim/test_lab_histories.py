@@ -45,6 +45,12 @@ def test_a_sleeper_leaves_a_faulty_gateway_soon_after_it_wakes(wakes_s):
     assert cluster.gateway_of(cluster.clients["c1"]).name == "g2"
 
 
+def test_a_sleeper_that_just_misses_its_last_redirect_waits_for_one_retry_interval():
+    cluster = after(42, f"g2 c1; {QUIET}; 0 sleep c1 +11500; 500 crash g1 +60000")
+    assert cluster.trace.counts["client-held"] == 1
+    assert cluster.gateway_of(cluster.clients["c1"]).name == "g2"
+
+
 @pytest.mark.slow
 def test_a_session_that_ended_at_an_earlier_release_stays_ended_when_that_gateway_dies():
     def make_core(**arguments):

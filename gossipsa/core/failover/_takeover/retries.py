@@ -107,6 +107,9 @@ class TakeoverRetries(FailoverComponent):
         if context.cause is Event.REMOVED and self.is_outdated(context):
             wait_ns = 0
         is_unanswered = context.cause is Event.REMOVED and not attempt.failure
+        if is_unanswered and attempt.with_address is None:
+            # Only the next redirect finds a client that wakes up, so count from the last transmission.
+            wait_ns -= min(self._settings.redirect_retransmit_ns[-1], wait_ns // 2)
         if is_unanswered and attempt.redirect and attempt.redirect.await_path():
             # The path opened while the SAs were being removed.
             wait_ns = 0
