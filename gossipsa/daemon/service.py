@@ -183,6 +183,7 @@ class Service:
             report=log.report,
             suspect=lambda ids: self._installer.suspect(ids),  # noqa: PLW0108 - built later
             unrepaired_clients=lambda: self._installer.unrepaired(),  # noqa: PLW0108 - built later
+            absent_clients=lambda: self._installer.absent(each.client for each in self._owned.records()),
         )
         self._questions = MeshQuestions(
             self.gateway.inspection,

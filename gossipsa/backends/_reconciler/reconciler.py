@@ -237,6 +237,10 @@ class Reconciler:
         """Return the number of served clients that the IKE daemon does not have."""
         return len(self._host.table.not_imported)
 
+    def absent(self, clients: Iterable[ClientId]) -> set[ClientId]:
+        """Return those of the clients that are neither on this host nor on their way to it."""
+        return set(clients) - self._host.table.entries.keys()
+
     def unrepaired(self) -> dict[ClientId, str]:
         """Return the clients that the first rekey has not repaired, with the reason."""
         unusable = self._host.table.unusable

@@ -29,6 +29,7 @@ SWEEP_S = 60.0
 RETRY_S = 0.5
 OVERDUE_S = 2.0
 """A repair that has failed for this long is reported."""
+AUDIT_S = 10.0
 _PAUSE_S = 0.05
 _PAUSE_MAX_S = 1.0
 
@@ -46,6 +47,7 @@ class Upkeep:
         served: returns the clients of this gateway.
         suspect: is given the SAs that another program may have deleted; None for all of them.
         unrepaired_clients: returns the clients whose lost SAs have not been replaced, with the reasons.
+        absent_clients: returns the clients that the core owns, but the reconciler does not have.
     """
 
     def __init__(
@@ -56,6 +58,7 @@ class Upkeep:
         report: Callable[[Report], None],
         suspect: Callable[[Iterable[SaId] | None], None] = lambda _: None,
         unrepaired_clients: Callable[[], Mapping[ClientId, str]] = dict,
+        absent_clients: Callable[[], set[ClientId]] = set,
     ) -> None:
         # No other program can change the in-memory kernel.
         self._kept: KeptObjects | None = getattr(kernel, "kept", None)
@@ -63,6 +66,7 @@ class Upkeep:
         self._report = report
         self._suspect = suspect
         self._unrepaired_clients = unrepaired_clients
+        self._absent_clients = absent_clients
         self._problems: dict[str, _Problem] = {}
 
     def unrepaired(self) -> tuple[str, ...]:
@@ -77,9 +81,23 @@ class Upkeep:
         if self._kept is None:
             return
         async with trio.open_nursery() as nursery:
+            nursery.start_soon(self.audit_clients)
             nursery.start_soon(self._keep_policies, self._kept)
             nursery.start_soon(self.keep, "guard rules and routes", self._kept.guard_tables.repair)
             nursery.start_soon(self.keep, "client routes", self._kept.client_routes.repair)
+
+    async def audit_clients(self) -> None:
+        """Report the clients that stay absent, whose SAs no repair would miss. Runs until cancelled."""
+        absent: set[ClientId] = set()
+        while True:
+            await trio.sleep(AUDIT_S)
+            before, absent = absent, self._absent_clients()
+            known = self._problems.pop("clients", None)
+            if lost := before & absent:
+                text = f"SAs of {plural(len(lost), 'client')}: owned, but not installed; restart gossipsa"
+                self._problems["clients"] = _Problem(trio.current_time(), text)
+                if known is None:
+                    self._report(Report(event="repair-failed", client=min(lost), detail=text))
 
     async def keep(self, kind: str, repair: Repair) -> None:
         """Keep one kind of routes, rules or addresses until cancelled. Raises KernelError."""

@@ -9,6 +9,8 @@ from gossipsa.backends._reconciler.plan import REKEYS_MAX
 from gossipsa.backends.install.client_parts import (
     sa_ids,
 )
+from gossipsa.core.model.effects import RemoveClient
+from gossipsa.daemon._clients.upkeep import AUDIT_S, Upkeep
 from gossipsa.identifiers import ClientId
 from tests.backends.reconciler.bench import Bench, route_of, with_same_traffic
 
@@ -50,6 +52,27 @@ async def test_lost_sa_is_rekeyed_and_never_written_again(
     assert bench.events == ["host-repaired"]
     assert bench.has_traffic(rekeyed)
     assert not bench.reconciler.unrepaired()
+
+
+async def test_a_client_that_only_the_core_still_has_is_reported(bench: Bench, autojump_clock, nursery):
+    client, state = await bench.taken_over(1)
+    owned, reports = [client, (await bench.taken_over(2))[0]], []
+    upkeep = Upkeep(
+        bench.kernel,
+        served=list,
+        report=reports.append,
+        absent_clients=lambda: bench.reconciler.absent(owned),
+    )
+    nursery.start_soon(upkeep.audit_clients)
+    await bench.do(RemoveClient(client=client, epoch=1, state=state))
+    await bench.wait(1.5 * AUDIT_S)
+    assert not upkeep.unrepaired()
+    await bench.wait(2 * AUDIT_S)
+    assert "SAs of 1 client" in upkeep.unrepaired()[0]
+    assert [each.client for each in reports] == [client]
+    owned.remove(client)
+    await bench.wait(AUDIT_S)
+    assert not upkeep.unrepaired()
 
 
 async def test_failed_repair_is_reported_until_the_client_is_gone(
