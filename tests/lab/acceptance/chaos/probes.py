@@ -131,9 +131,7 @@ class Probes:
             self._run_applications()
             connected = sorted(self.connected)
             self._unaware = {
-                each.name: [
-                    it for it in self._unaware.get(each.name, self._gateways) if _is_unaware(it, each)
-                ]
+                each.name: self._unaware_of(each)
                 for each in (self._clients[name].client for name in connected)
                 if each.user.is_transport
             }
@@ -146,6 +144,15 @@ class Probes:
                 self._receive(name)
             if self._stopping.wait(max(0.0, self._rounds_s[-1] + self._interval_s - time.time())):
                 return
+
+    def _unaware_of(self, device: Device) -> list[Gateway]:
+        """Return the holders that have had no policy for a client since it connected to another gateway."""
+        is_new = device.name not in self._unaware
+        if is_new and not any(_is_true(_has_policy(device), each) for each in self._gateways):
+            return []
+        holds = f"ip -o address | grep -qF ' {device.user.server}/'"
+        candidates = self._unaware.get(device.name, self._gateways)
+        return [each for each in candidates if _is_true(f"{holds} && ! {_has_policy(device)}", each)]
 
     def _run_applications(self) -> None:
         for gateway in (each for each in self._gateways if each.is_up):
@@ -221,14 +228,13 @@ def _endpoint(address: str) -> tuple[str, int]:
     return f"::ffff:{address}" if "." in address else address, _PORT
 
 
-def _is_unaware(gateway: Gateway, device: Device) -> bool:
-    """Tell whether a gateway holds a client's server address, but has no policy for it."""
-    script = (
-        f"ip -o address | grep -qF ' {device.user.server}/' "
-        f"&& ! ip xfrm policy | grep -qF ' {device.address}/' && echo yes || true"
-    )
+def _has_policy(device: Device) -> str:
+    return f"ip xfrm policy | grep -qF ' {device.address}/'"
+
+
+def _is_true(condition: str, gateway: Gateway) -> bool:
     try:
-        return "yes" in shell(script, namespace=gateway.name)
+        return "yes" in shell(f"{condition} && echo yes || true", namespace=gateway.name)
     except OSError:
         # A boot replaces the namespace.
         return False
