@@ -2,21 +2,26 @@
 
 from __future__ import annotations
 
-from contextlib import suppress
+from contextlib import closing, suppress
 
 import trio
 
 from gossipsa.backends._netlink.links import LinkState, decode_link_state, encode_link_query
+from gossipsa.backends._netlink.neighbours import NUD_INCOMPLETE, list_neighbours
 from gossipsa.backends._netlink.sockets import RequestSocket
 from gossipsa.backends._packets.link import has_neighbour_discovery
 from gossipsa.backends._packets.router_probe import Router, RouterProbe
+from gossipsa.backends.addresses.host import interface_index
 from gossipsa.core.model._uplink import FAILURES_FOR_DOWN
+from gossipsa.daemon._addresses.filtered_link import probe_for
 from gossipsa.daemon._features.tracking.links import link_problem
 from gossipsa.daemon._features.tracking.service_links import works_without_answers
 from gossipsa.errors import KernelError
 
 INTERVAL_S = 0.2
 """The time between two checks, and how long a router has to answer."""
+_RESOLVED_MAX = 3
+"""Switches with ARP inspection allow about 15 packets a second."""
 
 
 class LinkCheck:
@@ -64,11 +69,21 @@ class LinkCheck:
             if isinstance(link, LinkState):
                 self.has_bounced = self._carrier_changes not in (None, link.carrier_changes)
                 self._carrier_changes = link.carrier_changes
-            problem = link_problem(link)
+            problem, was_down = link_problem(link), self.has_bounced or bool(self.problem)
             self.failures = 0 if not problem and await self._passes_frames(kernel) else self.failures + 1
             if not problem and self.failures >= FAILURES_FOR_DOWN:
                 problem = f"no answer from router {' or '.join(str(each.address) for each in self._routers)}"
             self.problem = problem
+            if was_down and not self.failures:
+                await self._resolve_neighbours(kernel)
+
+    async def _resolve_neighbours(self, kernel: RequestSocket) -> None:
+        """Repeat the ARP requests that an outage has swallowed. The kernel would wait for up to a second."""
+        interface = interface_index(self._interface)
+        waiting = [each for each in await list_neighbours(kernel, interface) if each.state == NUD_INCOMPLETE]
+        for each in waiting[:_RESOLVED_MAX]:
+            with suppress(OSError), closing(probe_for(each.address, interface)) as probe:
+                await probe.ask(timeout_s=0)
 
     async def _passes_frames(self, kernel: RequestSocket) -> bool:
         answered = []

@@ -1,6 +1,7 @@
 """The links of a gateway are found and checked, against routers in a second network namespace."""
 
 import os
+import socket
 import subprocess
 import sys
 from contextlib import closing
@@ -107,6 +108,22 @@ async def test_inside_a_lost_carrier_between_two_checks_is_reported_once(router,
         await watch.check_first()
         await watch.run(tell, note)
     assert bounces == [False, True, False]
+
+
+@inside
+async def test_inside_a_peer_is_resolved_as_soon_as_the_link_is_back(router, tmp_path):
+    configuration = configured(tmp_path)
+    ip("ntable change name arp_cache dev outer retrans 600000")
+    with closing(LinkWatch(lambda: configuration)) as watch, socket.socket(type=socket.SOCK_DGRAM) as mesh:
+        await watch.check_first()
+        router("address add 192.0.2.20/24 dev outer", "link set outer down")
+        await expect(watch, works=False, outer="has no carrier")
+        await trio.sleep(1.1)  # The kernel may empty its cache a second late.
+        mesh.sendto(b"", ("192.0.2.20", 7946))
+        assert "INCOMPLETE" in ip("neighbour show 192.0.2.20")
+        router("link set outer up")
+        await expect(watch, works=True)
+        assert "lladdr" in ip("neighbour show 192.0.2.20")
 
 
 @inside
