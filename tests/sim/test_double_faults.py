@@ -20,6 +20,10 @@ def test_an_ike_sa_that_the_client_never_received_is_negotiated_again(fault):
     assert not play(f"g2 c1; 0 service lan; {lost}; 800 {fault}").problem
 
 
+def test_an_ike_sa_stays_if_the_ike_daemon_can_repeat_its_lost_response():
+    assert not play("g3 c1; 0 service route; 500 switch +2000; 470 rekey c1 ike", 303).problem
+
+
 @pytest.mark.parametrize("at_ms", [4200, 6500])
 def test_a_ticket_works_soon_after_a_restart_of_gossipsa(at_ms):
     assert not play(f"g2 c1; 0 tickets 0; 500 kill g1 +3200; {at_ms} crash g1 +9000").problem

@@ -44,6 +44,7 @@ class MessageIdSync(FailoverComponent):
         """Watch a client that a restarted IKE daemon continues above its predecessor's last request."""
         # mark: last-request-may-be-missed
         case.watch_message_ids().passed = ike_sa.message_id_initiator
+        case.watch_message_ids().is_restored = True
 
     def found(self, case: ClientContext, *, now_ns: int) -> None:
         """Watch a new client that predates this instance: the IKE daemon rekeys its unknown CHILD_SAs."""

@@ -289,6 +289,8 @@ class MessageIds(msgspec.Struct, gc=False):
     """True until the client's turn (confirmations.py), or until its answer is needed."""
     undelivered_spi: int = 0
     """The inbound SPI of the CHILD_SA from a lost response to `ignored`, if any."""
+    is_restored: bool = False
+    """True if the IKE daemon has restarted since this IKE_SA was negotiated."""
 
     @property
     def end(self) -> int:

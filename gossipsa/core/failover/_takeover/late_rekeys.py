@@ -269,9 +269,12 @@ def _before_undelivered_rekey(spis: IkeSpis, data: bytes, context: ClientContext
     record, state = context.record, context.record.state
     if len(state.ike_sas) < 2 or state.ike_sas[-2].spis != spis:
         return None
-    ids, newest = context.window, state.ike_sa
+    ids, newest, taken = context.window, state.ike_sa, context.whereabouts.taken
+    if not (ids and ids.is_restored) and (taken is None or taken.state.ike_sa.spis != newest.spis):
+        # The IKE daemon repeats its response, and the client would answer the probe all the same.
+        return None
     if not context.owned.is_presumed and (ids is None or (ids.is_certain and ids.position)):
-        # The IKE daemon still has its response, or the client has answered on the new IKE_SA.
+        # The client has answered on the new IKE_SA.
         return None
     if newest.message_id_responder or any(each.ike_spis == newest.spis for each in state.children):
         return None
