@@ -2,6 +2,7 @@
 
 import pytest
 
+from gossipsa.core.addresses.priority import AddressPriority
 from gossipsa.core.failover._takeover.retries import TakeoverRetries
 from gossipsa.core.failover.coordinator import Coordinator
 from gossipsa.core.model.effects import Report
@@ -63,6 +64,18 @@ def receives(cluster, name):
 
 def test_clients_survive_a_site_with_more_gateways_than_copies():
     assert max(outages_s(f"g6 c2; {SITES}; {phone('c1')}; {site_lost(3, 6000)}").values()) < 3
+
+
+@pytest.mark.parametrize("at_a_site", [2, 3])
+def test_the_standby_with_the_copies_gets_the_address_although_its_turn_is_late(monkeypatch, at_a_site):
+    """After a stall, a gateway overestimates the round trips that its turn is made of."""
+    wait_ns = AddressPriority.wait_ns
+
+    def late_ns(priority, known):
+        return wait_ns(priority, known) + 2 * SECOND_NS * (len(priority._before_us(known)) == 1)
+
+    monkeypatch.setattr(AddressPriority, "wait_ns", late_ns)
+    assert outages_s(f"g{2 * at_a_site} c1; {SITES}; {phone('c1')}; {site_lost(at_a_site, 9000)}")["c1"] < 3
 
 
 def test_another_zone_at_the_same_site_does_not_count_as_outside(monkeypatch):

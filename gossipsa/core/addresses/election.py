@@ -159,7 +159,9 @@ class Election(AddressComponent):
             self._reply(name, known, epoch, AddressVerdict.OUTBID)
 
     def _is_due(self, known: ServiceAddress, now_ns: int) -> bool:
-        return known.is_dead and now_ns >= known.turn_ns and self._can_take(known)
+        # Turns rest on each gateway's own estimates. A later standby that asks first may have no copies.
+        is_overtaken = bool(known.questions) and known.doubted != self._me.gateway
+        return known.is_dead and (is_overtaken or now_ns >= known.turn_ns) and self._can_take(known)
 
     def _deadline_ns(self, known: ServiceAddress, now_ns: int) -> int | None:
         if known.liveness is None or known.doubted is None:
@@ -181,7 +183,11 @@ class Election(AddressComponent):
         known.epoch = Epoch.above(known.highest.counter, self._me.boot)
         is_home = known.doubted == self._me.gateway and known.address in self._settings.own
         known.reason = HoldReason.HOME if is_home else HoldReason.TAKEN
-        known.asked = dict.fromkeys(self.other_takers(known)[:_WITNESSES])
+        others = self.other_takers(known)
+        if len(others) > _WITNESSES:
+            # The first standbys have the copies, and must be able to object.
+            others.sort(key=[*self._priority.takers_of(known), *others].index)
+        known.asked = dict.fromkeys(others[:_WITNESSES])
         known.is_silent = False
         question = AskForAddress(address=known.address, epoch=known.epoch, holder=known.doubted)
         for name in known.asked:
