@@ -223,7 +223,7 @@ RUNS = {
         "g2,g3,c1,c2|g1,c3 +7113; 11464 rekey c2 ike",
     ),
     "client heard at a new address gets every retransmission": (
-        20000069,
+        20000070,
         "g5 c15; 0 timers short; 0 share off; 0 defer off; 0 service lan; 0 cutoff g2 stream +7835; 0 "
         "forward 2; 848 divide g4,c2|g1,g2,g3,g5,c1,c3,c4 +6828; 2412 weather loss=8 late=10 late_ms=500 "
         "corrupt=1 +2889; 4694 interrupt any remove 6 stall +3138; 5751 oneway g2,g1,g5,g4 g1,c1,g4 all "
