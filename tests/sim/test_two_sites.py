@@ -3,6 +3,7 @@
 import pytest
 
 from gossipsa.core.addresses.priority import AddressPriority
+from gossipsa.core.addresses.service_addresses import ServiceAddresses
 from gossipsa.core.failover._takeover.retries import TakeoverRetries
 from gossipsa.core.failover.coordinator import Coordinator
 from gossipsa.core.model.effects import Report
@@ -76,6 +77,23 @@ def test_the_standby_with_the_copies_gets_the_address_although_its_turn_is_late(
 
     monkeypatch.setattr(AddressPriority, "wait_ns", late_ns)
     assert outages_s(f"g{2 * at_a_site} c1; {SITES}; {phone('c1')}; {site_lost(at_a_site, 9000)}")["c1"] < 3
+
+
+def test_the_standby_with_the_copies_gets_the_address_although_its_verdict_is_late(monkeypatch):
+    failed = ServiceAddresses.gateway_failed
+
+    def not_at_the_replica(addresses, name, *, now_ns):
+        if addresses._me.gateway != "g4":
+            failed(addresses, name, now_ns=now_ns)
+
+    monkeypatch.setattr(ServiceAddresses, "gateway_failed", not_at_the_replica)
+    cluster = after(5, f"g4 c1; {SITES}; {phone('c1')}; {site_lost(2, 9000)}")
+    assert cluster.gateway_of(cluster.clients["c1"]).name == "g4"
+
+
+@pytest.mark.parametrize("absence", ["500 stall g4 +5000", "0 charon g4 +20000"])
+def test_a_holder_without_copies_gets_them_from_a_replica_at_once(absence):
+    assert outages_s(f"g4 c1; {SITES}; {phone('c1')}; {site_lost(2, 20000)}; {absence}")["c1"] < 8
 
 
 def test_another_zone_at_the_same_site_does_not_count_as_outside(monkeypatch):

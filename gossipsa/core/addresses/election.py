@@ -159,9 +159,9 @@ class Election(AddressComponent):
             self._reply(name, known, epoch, AddressVerdict.OUTBID)
 
     def _is_due(self, known: ServiceAddress, now_ns: int) -> bool:
-        # Turns rest on each gateway's own estimates. A later standby that asks first may have no copies.
-        is_overtaken = bool(known.questions) and known.doubted != self._me.gateway
-        return known.is_dead and (is_overtaken or now_ns >= known.turn_ns) and self._can_take(known)
+        # Each gateway has its own verdicts and turns. A later standby that asks first may have no copies.
+        is_overtaken = bool(known.questions) and known.doubted not in (self._me.gateway, *known.questions)
+        return (is_overtaken or (known.is_dead and now_ns >= known.turn_ns)) and self._can_take(known)
 
     def _deadline_ns(self, known: ServiceAddress, now_ns: int) -> int | None:
         if known.liveness is None or known.doubted is None:

@@ -321,6 +321,7 @@ class Coordinator(FailoverComponent):
 
         They cannot reach the client, and the address's next holder would have to wait for them.
         """
+        self._dead_gateways.order_anew()
         for context in self._contexts.takeovers():
             redirect = context.attempt.redirect
             source = redirect.local.address if redirect else context.attempt.with_address

@@ -100,7 +100,7 @@ class TakeoverSettings(msgspec.Struct, frozen=True, kw_only=True):
     """How many times a redirect is sent with the most likely IKE message ID before other message IDs are
     tried too; 1 to 16."""
     hold_retry_ns: int = 30_000 * _MS
-    """How long a standby waits before it tries again to take over a client that did not answer; 1 s to 1
+    """How long a standby waits after its last request to a silent client before it tries again; 1 s to 1
     h."""
     hold_ns: int = 3_600_000 * _MS
     """How long a standby keeps the state of a client that does not answer, or whose gateway has left the

@@ -86,6 +86,10 @@ class TakeoverPriority(FailoverComponent):
             wait_ns += 2 * self._peers.round_trip_ns(holder.gateway) + _TURN_MARGIN_NS + jitter_ns
         return wait_ns
 
+    def is_to_entrust(self, kept: PackedRecord) -> bool:
+        """True if waiting is useless, because the address's holder first needs our copy (custody.py)."""
+        return self._advertised_addresses.is_held_without_copies(kept.address, kept.replicas)
+
     def former_owner_wait_ns(self, address: IpAddress) -> int:
         """Return how long to leave a released client to its replicas, or 0 if its service address is back."""
         return 0 if self._advertised_addresses.is_address_here(address) else FORMER_OWNER_WAIT_NS
@@ -287,6 +291,8 @@ class PendingTakeovers:
         There is one group for each sharing replica if the number of `clients` is large, and otherwise one.
         """
         replicas, address = kept.replicas, kept.address
+        if self._priority.is_to_entrust(kept):
+            return [ours]
         sharing = self._priority.sharing(replicas, address) if clients > SHARED_MIN else []
         shares = []
         for order in [tuple(dict.fromkeys((first, *replicas))) for first in sharing] or [replicas]:
