@@ -5,10 +5,16 @@ from __future__ import annotations
 from collections.abc import Callable
 
 import pytest
+from msgspec.structs import replace
 
+from gossipsa.core.failover._state.move import Rival
+from gossipsa.core.model.replication_messages import RecordVersion
+from gossipsa.identifiers import Epoch
 from sim.checkers import Patience, watch
 from sim.cluster import Cluster, ClusterSettings
 from sim.faults import Faults
+from sim.habits import Lull
+from sim.marks import watched
 from sim.schedule import parse_schedule
 from sim.standard import run_schedule
 from sim.virtual_clock import MILLISECOND_NS, SECOND_NS
@@ -109,3 +115,47 @@ def test_site_with_a_connection_at_each_of_two_gateways_keeps_both(seed: int) ->
     asserted = [line for line in cluster.trace.lines() if "asserted" in line]
     # Each says once that it hears the site.
     assert len(asserted) <= 2, asserted
+
+
+def _site(connections):
+    cluster = Cluster(
+        ClusterSettings(gateways=2, clients=connections, connections_a_peer=connections), seed=1
+    )
+    watch(cluster, Patience(may_lose_clients=True))
+    cluster.start()
+    cluster.run_for(5 * SECOND_NS)
+    return cluster, Faults(cluster)
+
+
+@pytest.mark.installs_singly
+def test_traffic_on_one_connection_of_a_site_does_not_end_its_silent_ones(monkeypatch):
+    # As with parallel tunnels, the networks do not show which connection the new one replaces.
+    monkeypatch.setattr("gossipsa.core.failover._ownership.connections.may_be_one", lambda *_: True)
+    cluster, faults = _site(3)
+    faults.lull("c1", Lull.SLEEP, 4 * SECOND_NS)
+    faults.lull("c2", Lull.SLEEP, 4 * SECOND_NS)
+    faults.crash_host("g1")
+    faults.reconnect("c3", "g2")
+    with watched(["several-records-checked"]) as reached:
+        cluster.run_for(15 * SECOND_NS)
+    assert reached
+    assert {cluster.gateway_of(client).name for client in cluster.clients.values()} == {"g2"}
+
+
+def test_a_contest_ends_when_the_rival_no_longer_has_its_connection():
+    cluster, _ = _site(1)
+    parts = cluster.hosts["g1"].process.core._clients._parts
+    (owned,) = parts.replicator.owned()
+    context = parts.cases.ours(owned.record.client)
+    epoch = Epoch.above(owned.record.epoch.counter, cluster.hosts["g2"].process.boot)
+    ended = replace(RecordVersion.of(owned.record), client=bytes(16), epoch=epoch)
+    rival = Rival("g2", epoch, connection=ended)
+    parts.conflicts.meet(context, rival, now_ns=context.whereabouts.heard_ns)
+    assert context.is_contested
+    parts.conflicts._announce_under_rival_id(context, rival)
+    with watched(["rival-without-client"]) as reached:
+        cluster.run_for(500 * MILLISECOND_NS)
+    assert reached
+    assert not context.is_contested
+    cluster.run_for(10 * SECOND_NS)
+    _is_served_at("g1", cluster)

@@ -9,6 +9,15 @@ from sim.standard import run_schedule
 from sim.standby import is_armed, with_standby
 
 RUNS = {
+    "contests after three partitions and restarts": (
+        200074,
+        "g3 c5; 0 timers short; 0 share off; 0 defer off; 0 noreport; 0 quirk c5 named; 0 rekey c1 ike; 0 "
+        "rekey c2 ike; 0 rekey c3 ike; 0 rekey c4 ike; 0 rekey c5 ike; 2000 refuse g2 limits ENOMEM 1; 4593"
+        " suspend g3 +1430; 5534 divide g1,c2,c1,c5|g2,g3,c3,c4 +1713; 5669 rekey c3 esp; 6402 kill g2 "
+        "+4217; 7940 oneway g3 g2,g1,c1,c2 all +6278; 8042 divide g1,c3,c4|g2,g3,c1,c2,c5 +7698; 8464 kill "
+        "g1 +4642; 9641 roam c3; 10060 kill g1 +2254; 10844 divide g1,c2,c5|g2,g3,c1,c3,c4 +4277; 11503 "
+        "crash g2 +533; 11993 drain g1 +4377",
+    ),
     "failed import keeps the replay window": (
         23000679,
         "g3 c2; 0 timers short; 0 share off; 0 arm off; 0 service route; 0 steps 3000 +8736; 0 defer 100; "
