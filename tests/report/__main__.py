@@ -5,22 +5,25 @@ from pathlib import Path
 
 import msgspec
 
-from tests.report.ledger import LEDGER, merged, read
+from tests.report.ledger import FILES, LEDGER, check, merged, read
 from tests.report.page import PAGE, filled
-
-_FILES = "files of `pytest --record` or `sim campaign --record`, or out/chaos/summaries.jsonl"
 
 
 def main() -> None:
     parser = argparse.ArgumentParser(prog="python -m tests.report", description=__doc__)
-    parser.add_argument("files", nargs="*", type=Path, metavar="FILE", help=_FILES)
-    entries = []
+    parser.add_argument("files", nargs="*", type=Path, metavar="FILE", help=FILES)
+    kept, added = [], []
     for file in [LEDGER] * LEDGER.exists() + parser.parse_args().files:
         try:
-            entries += read(file)
-        except (OSError, ValueError, msgspec.DecodeError) as error:
-            parser.error(f"cannot read {file}: {error}. Name {_FILES}")
-    entries = merged(entries)
+            if file == LEDGER:
+                kept = read(file)
+                continue
+            for entry in read(file):
+                check(entry, kept=kept, added=added)
+                added.append(entry)
+        except (OSError, ValueError) as error:
+            parser.error(f"cannot use {file}: {error}")
+    entries = merged(kept + added)
     PAGE.write_text(filled(PAGE.read_text(), entries))
     LEDGER.write_bytes(msgspec.json.Encoder().encode_lines(entries))
     for earlier in set(LEDGER.parent.glob("*.*.*.jsonl")) - {LEDGER}:

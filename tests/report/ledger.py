@@ -1,7 +1,10 @@
 """The results of this version. They are committed, so that runs on several machines and days add up."""
 
+import re
+import subprocess
 from collections import Counter
 from collections.abc import Iterable
+from functools import cache
 from pathlib import Path
 
 import msgspec
@@ -12,6 +15,7 @@ from tests import resume
 from tests.lab.acceptance.chaos.summary import HistorySummary
 
 LEDGER = Path(__file__).with_name(f"{__version__}.jsonl")
+FILES = "files of `pytest --record` or `sim campaign --record`, or out/chaos/summaries.jsonl"
 
 
 class SuiteSummary(Summary):
@@ -20,6 +24,10 @@ class SuiteSummary(Summary):
     outcomes: dict[str, int]
     is_finished: bool
 
+    @property
+    def tests(self) -> int:
+        return sum(self.outcomes.values())
+
 
 Entry = SuiteSummary | CampaignSummary | HistorySummary
 
@@ -27,9 +35,10 @@ Entry = SuiteSummary | CampaignSummary | HistorySummary
 def read(file: Path) -> list[Entry]:
     """Read summaries, or a file of `pytest --record`. Raises OSError or ValueError."""
     if file.suffix == ".jsonl" or file.read_bytes().startswith(b"{"):
-        return msgspec.json.Decoder(Entry).decode_lines(file.read_bytes())
-    if not (results := resume.read(file).values()):
-        raise ValueError("it has no results")
+        lines = enumerate(file.read_bytes().splitlines(), 1)
+        return [_decode(line, number) for number, line in lines if line.strip()]
+    if not (results := resume.read(file).values()) and not resume.unfinished(file).exists():
+        raise ValueError(f"it has no results. Name {FILES}")
     suite = SuiteSummary(
         name=file.stem,
         commits=list(dict.fromkeys(each.commit for each in results)),
@@ -37,6 +46,37 @@ def read(file: Path) -> list[Entry]:
         is_finished=not resume.unfinished(file).exists(),
     )
     return [suite]
+
+
+def _decode(line: bytes, number: int) -> Entry:
+    try:
+        return msgspec.json.decode(line, type=Entry)
+    except msgspec.DecodeError as error:
+        raise ValueError(f"{error}. Repair or delete line {number}") from None
+
+
+def check(entry: Entry, *, kept: Iterable[Entry], added: Iterable[Entry]) -> None:
+    """Raise ValueError if a result is of another version, or would replace a suite by a part of it."""
+    for commit in entry.commits if isinstance(entry, SuiteSummary) else [entry.source.commit]:
+        if (version := _version_at(commit)) not in (None, __version__):
+            raise ValueError(f"commit {commit} is version {version}. Delete its results from the file")
+    if not isinstance(entry, SuiteSummary):
+        return
+    if any(isinstance(it, SuiteSummary) and it.name == entry.name and it != entry for it in added):
+        raise ValueError("another file has the same name. Join the two with cat")
+    for it in kept:
+        if isinstance(it, SuiteSummary) and it.name == entry.name and it.tests > entry.tests:
+            raise ValueError(
+                f"its {entry.tests} tests would replace {it.tests}. "
+                f"Complete the run, or delete the line of `{it.name}` in {LEDGER}"
+            )
+
+
+@cache
+def _version_at(commit: str) -> str | None:
+    command = ["git", "show", f"{commit.removesuffix('-dirty')}:gossipsa/__init__.py"]
+    shown = subprocess.run(command, cwd=LEDGER.parent, capture_output=True, text=True, check=False)
+    return found[1] if (found := re.search(r'__version__ = "(.+)"', shown.stdout)) else None
 
 
 def merged(entries: Iterable[Entry]) -> list[Entry]:

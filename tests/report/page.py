@@ -3,6 +3,7 @@
 import re
 from collections import Counter
 from collections.abc import Iterable, Sequence
+from itertools import groupby
 from pathlib import Path
 
 from gossipsa import __version__
@@ -73,13 +74,20 @@ def _histories(histories: Sequence[HistorySummary]) -> str:
         )
         rows.append((mesh, *map(sum, zip(*counts, strict=True))))
     clean = clean_seeds(histories)
-    kinds = {fault for each in histories for fault in each.faults}
+    kinds = {fault.partition(".")[0] for each in histories for fault in each.faults}
     return (
         _table(("Mesh", "Histories", "Clients", "Faults", "Failed histories", "Missed times"), rows)
         + f"\n\n- Kinds of fault: {len(kinds)}\n"
-        + f"- Fresh seeds in a row without a failure, on unchanged product code: {len(clean)}"
-        + (f" (commit {clean[0].source.product})" if clean else "")
+        + f"- Seeds: {_seeds(histories)}\n"
+        + f"- Latest fresh seeds in a row without a failure: {len(clean)}"
+        + (f", on the product code of commit {clean[0].source.product}" if clean else "")
     )
+
+
+def _seeds(histories: Iterable[HistorySummary]) -> str:
+    seeds = sorted({int(it[1]) for each in histories if (it := re.fullmatch(r"seed-(\d+)", each.name))})
+    runs = ([seed for _, seed in run] for _, run in groupby(enumerate(seeds), lambda it: it[1] - it[0]))
+    return ", ".join(f"{run[0]} to {run[-1]}" if run[1:] else str(run[0]) for run in runs) or "none"
 
 
 def _limits(histories: Iterable[HistorySummary]) -> str:

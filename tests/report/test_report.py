@@ -9,7 +9,7 @@ from msgspec.structs import replace
 from sim.results import Source
 from tests.lab.acceptance.chaos.history import History
 from tests.lab.acceptance.chaos.summary import summarise
-from tests.report.ledger import LEDGER, merged, read
+from tests.report.ledger import LEDGER, SuiteSummary, check, merged, read
 from tests.report.page import PAGE, clean_seeds, filled
 
 
@@ -41,6 +41,28 @@ def test_an_unfinished_suite_is_shown_as_such(tmp_path):
     (tmp_path / "lab.results.unfinished").touch()
     page = filled(PAGE.read_text(), read(tmp_path / "lab.results"))
     assert "| `lab` (not finished) | 1 | 1 | 0 | abc, def |" in page
+
+
+def test_a_part_of_a_suite_does_not_replace_it():
+    whole = SuiteSummary(name="lab", commits=[], outcomes={"passed": 9, "failed": 1}, is_finished=True)
+    part = replace(whole, outcomes={"passed": 1})
+    check(whole, kept=[part], added=[])
+    with pytest.raises(ValueError, match="would replace 10"):
+        check(part, kept=[whole], added=[])
+    with pytest.raises(ValueError, match="same name"):
+        check(whole, kept=[], added=[part])
+
+
+@pytest.mark.skipif(not (PAGE.parents[1] / ".git").exists(), reason="needs a git checkout")
+def test_results_of_the_previous_version_are_refused(monkeypatch):
+    monkeypatch.setattr("tests.report.ledger.__version__", "99.0.0")
+    with pytest.raises(ValueError, match="is version"):
+        check(replace(history(1), source=Source("HEAD", "a")), kept=[], added=[])
+
+
+def test_seeds_are_listed_and_a_fault_counts_once_for_all_its_targets():
+    runs = [replace(history(seed), faults=["reboot.owner", "reboot.standby"]) for seed in (7, 1, 2, 3)]
+    assert "Kinds of fault: 1\n- Seeds: 1 to 3, 7\n" in filled(PAGE.read_text(), runs)
 
 
 def test_a_campaign_is_recorded(tmp_path):
