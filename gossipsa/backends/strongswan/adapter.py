@@ -202,9 +202,17 @@ class Charon:
                 connections = await self._follower.look_at_configuration(session)
                 if session.connections is None:
                     raise CharonUnavailableError("charon has not loaded its connections yet")
+            answers = await self._check(clients, self._means(session, connections))
+            if any(answers) and not self._follower.recent_configuration(session):
+                # charon does not announce a reload, which may have brought what the clients need.
+                loaded = await self._follower.look_at_configuration(session)
+                if loaded != connections:
+                    answers = await self._check(clients, self._means(session, loaded))
         except IkeDaemonError as error:
             return (error,) * len(clients)
-        means = self._means(session, connections)
+        return answers
+
+    async def _check(self, clients: Sequence[ImportClient], means: CharonMeans) -> tuple[Answer, ...]:
         answers: list[Answer] = []
         for number, each in enumerate(clients):
             if number % _CHECKS_A_TURN == 0:

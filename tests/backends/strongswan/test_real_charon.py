@@ -640,6 +640,18 @@ async def test_what_could_be_taken_over_follows_the_configuration(
         await eventually(is_suitable)
 
 
+async def test_a_client_of_a_newly_loaded_connection_is_accepted(gateway, client):
+    await gateway.start()
+    async with beside(gateway) as follower:
+        await connect(client, 0)
+        _, state = await follower.only_client()
+        # The last periodic listing was made before the connection was loaded.
+        session = follower.charon._follower.session
+        session.connections = {"other": session.connections["rw"]}
+        session.listed_s -= 3
+        assert await follower.charon.check_clients(copies(state, 1)) == (None,)
+
+
 async def test_an_interface_id_of_the_connection_keeps_a_client_where_it_is(
     gateway: RealCharon, client: RealCharon
 ) -> None:

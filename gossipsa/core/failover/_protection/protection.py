@@ -110,6 +110,12 @@ class OwnerChecks:
             )
         return _BEHIND_NAT
 
+    def refusal_of_next_holder(self, owned: OwnedRecord) -> str:
+        """Why the gateway that would get a local client's service address refuses the client, if it does."""
+        standby = self._first_standby(owned.record.state.ike_sa.local.address) if owned.refusals else None
+        refusals = (reason for holder, reason in owned.refusals.items() if holder.gateway == standby)
+        return next(refusals, "") if standby and standby not in self._able(owned) else ""
+
     @staticmethod
     def hear_verdict(owned: OwnedRecord | None, sender: GatewayInstance, verdict: EligibilityVerdict) -> None:
         """Note whether a replica has checked its copy of a local client."""

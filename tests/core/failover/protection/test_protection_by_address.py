@@ -87,6 +87,12 @@ def test_the_standby_of_the_address_must_accept_a_client_behind_nat(refused_by, 
     assert ("near" in client.unprotected_because) == bool(reason)
 
 
+def test_a_later_standby_of_the_address_does_not_protect_a_client_that_the_first_refuses(monkeypatch):
+    monkeypatch.setitem(ADDRESSES, "far", ADDRESSES["near"])
+    reasons = [client_status(refused_by=name, conditions=0).unprotected_because for name in ("near", "far")]
+    assert sorted(reasons) == ["", "no-connection: it has another name"]
+
+
 def test_without_any_live_standby_the_nat_is_not_blamed():
     client = client_status(refused_by="", conditions=NatCondition.CLIENT_BEHIND_NAT, dead=("near", "far"))
     assert client.unprotected_because.startswith("no-copy: no live standby")
