@@ -64,6 +64,9 @@ class LeasesTask(Task):
         self._settled_s, self._empty_s = math.inf, -math.inf
         self._is_ready = bool(self._host.keepers)
         """The running charon may take new clients."""
+        self._has_seen_charon = self._knows_pools = False
+        self._is_first_restart = False
+        """charon has stopped before any pool had a keeper, as when a joining gateway loads the ha plugin."""
         self._failures, self._failure = 0, ""
         self._used: dict[str, int] = {}
         self._scanned: dict[Range, int] = {}
@@ -100,8 +103,11 @@ class LeasesTask(Task):
             case ClientDeleted(client=client) if client in self._losers:
                 self._host.ended(client, self._losers.pop(client).state)
             case IkeDaemonStarted():
+                self._has_seen_charon = True
                 self._notice_restart()
-            case IkeDaemonStopped() | CapabilitiesChanged():
+            case IkeDaemonStopped():
+                self._is_first_restart = self._has_seen_charon and not self._knows_pools
+            case CapabilitiesChanged():
                 pass
             case _:
                 return
@@ -154,9 +160,13 @@ class LeasesTask(Task):
         await self._pause(_ROUND_S)
         while True:
             if not follower.is_up:
-                if host.keepers:
+                if host.keepers or self._is_first_restart:
                     await host.gate.close_for_next_start()
                 await self._pause(POOL_FALLBACK_S / 2)
+                continue
+            if self._is_first_restart:
+                self._is_first_restart = False
+                await host.delay_new_clients()
                 continue
             session, self._round_began_s = follower.session, trio.current_time()
             with RequestBoundary("reservation of leases", self._daemon.report) as boundary:
@@ -209,6 +219,7 @@ class LeasesTask(Task):
         if now_s < self._settled_s + _HEARING_S * (not self._is_ready):
             return
         await host.follow_pools(session, is_loaded=is_loaded)
+        self._knows_pools = True
         awaits_pools = not is_loaded and (host.survey.expects_pools or host.gate.is_needed)
         host.gate.is_needed = bool(host.keepers) or awaits_pools
         await self._date_newcomers()

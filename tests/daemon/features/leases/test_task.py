@@ -52,6 +52,19 @@ async def test_start_of_gossipsa_alone_delays_no_client(new, nursery, is_restart
     assert (new.directory / "leases").is_symlink()
 
 
+async def test_gate_closes_when_a_joining_gateway_restarts_charon(new, nursery, autojump_clock):
+    await new.task.start(nursery)
+    new.task.follow(IkeDaemonStarted(resumed=False))
+    new.keep_copy(2, 0)
+    await trio.sleep(0.5)
+    new.task.follow(IkeDaemonStopped())
+    new.restart_charon()
+    await trio.sleep(0.3)
+    assert new.is_closed
+    await trio.sleep(2)
+    assert (new.is_closed, new.charon.pools["staff"].online[0]) == (False, PLACEHOLDER)
+
+
 async def test_without_reservations_pools_are_only_watched(new, nursery, autojump_clock):
     new.write("", FILE_NAME)
     new.start(reserve_leases=False)
