@@ -19,6 +19,11 @@ while not Path("resumed").exists():
     longest, before = max(longest, time.monotonic() - before), time.monotonic()
 print("longest", longest)
 """
+LOSES_A_SIGNAL = """
+#include <signal.h>
+#include <unistd.h>
+int raise(int number) { static int calls; return ++calls == 100 ? 0 : kill(getpid(), number); }
+"""
 VIRTUAL = clock.Clock(is_virtual=True, slowdown=1)
 needs_virtual = pytest.mark.skipif(not clock.can_be_virtual(), reason="this machine has only the real clock")
 
@@ -56,6 +61,25 @@ def test_idle_time_is_skipped_unless_the_job_is_paused(where):
             paused_s = job.time_s()
             time.sleep(1)
             assert job.time_s() < paused_s + 5
+
+
+@pytest.mark.lab
+@needs_virtual
+def test_the_clock_survives_a_lost_timer_interrupt(where, tmp_path, monkeypatch):
+    (tmp_path / "lossy.c").write_text(LOSES_A_SIGNAL)
+    monkeypatch.setattr(kernel, "UML_PRELOADED", (*kernel.UML_PRELOADED, tmp_path / "lossy.c"))
+    assert kernel.run_job(["sleep", "300"], timeout_s=10_000, clock=VIRTUAL, **where).exit_status == 0
+
+
+@pytest.mark.lab
+@needs_virtual
+def test_a_kernel_that_hangs_is_told_from_a_slow_job(where, monkeypatch):
+    with kernel.started_job(["sleep", "infinity"], clock=VIRTUAL, **where) as job:
+        job.wait(1000, until=lambda: job.time_s() > 0)
+        job.process.send_signal(signal.SIGSTOP)
+        monkeypatch.setattr(kernel, "_STALL_POLLS", 3)
+        with pytest.raises(kernel.JobTimeoutError, match=rf"(?s)kernel hangs.*{job.process.pid} T"):
+            job.wait(10_000)
 
 
 @pytest.mark.lab

@@ -117,12 +117,23 @@ int clock_gettime(clockid_t clock, struct timespec *now)
     return 0;
 }
 
+/* Only a timer interrupt sets the next one, so a lost signal would stop the guest for good. A spare one is harmless. */
+static void start_spare_timer(void)
+{
+    static int is_started;
+    timer_t spare;
+
+    if (!is_started && (is_started = !timer_create(CLOCK_MONOTONIC, NULL, &spare)))
+        real_settime(spare, 0, &(struct itimerspec){.it_interval.tv_sec = 1, .it_value.tv_sec = 1}, NULL);
+}
+
 /* On a busy machine the timer fires early by the guest's clock. The guest then just sets it again. */
 int timer_settime(timer_t timer, int flags, const struct itimerspec *wanted, struct itimerspec *old)
 {
     long long first = nanoseconds(&wanted->it_value), interval = nanoseconds(&wanted->it_interval);
     struct itimerspec slower = {.it_interval = time_of(interval * SLOWDOWN), .it_value = time_of(first * SLOWDOWN)};
 
+    start_spare_timer();
     guest_timer = timer;
     alarm_at = first && !interval ? guest_time(0) + first : 0;
     return real_settime(timer, flags, &slower, old);
