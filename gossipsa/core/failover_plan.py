@@ -78,11 +78,11 @@ class FailoverPlan:
             return next(owned.refusals[each] for each in owned.record.replicas if each in owned.copies)
         if self._protection is not None and (reason := self._protection.obstacle(owned)):
             return reason
-        if self._protection is not None and (reason := self._protection.refusal_of_next_holder(owned)):
+        if self._protection is not None and (unable := self._protection.unable_next_holder(owned)):
             # The address's other standbys leave its clients to its holder.
             address = owned.record.state.ike_sa.local.address
             if all(self._can_hold(each.gateway, address) for each in self._able(owned)):
-                return reason
+                return owned.refusals.get(unable, _NOT_CHECKED)
         if (standby := self.taker(owned)) is not None:
             if any(holder.gateway == standby and owned.is_endangered_at(holder) for holder in owned.copies):
                 return _NO_LANE

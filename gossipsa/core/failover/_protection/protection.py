@@ -110,11 +110,13 @@ class OwnerChecks:
             )
         return _BEHIND_NAT
 
-    def refusal_of_next_holder(self, owned: OwnedRecord) -> str:
-        """Why the gateway that would get a local client's service address refuses the client, if it does."""
-        standby = self._first_standby(owned.record.state.ike_sa.local.address) if owned.refusals else None
-        refusals = (reason for holder, reason in owned.refusals.items() if holder.gateway == standby)
-        return next(refusals, "") if standby and standby not in self._able(owned) else ""
+    def unable_next_holder(self, owned: OwnedRecord) -> GatewayInstance | None:
+        """The gateway that would get a client's address, if it refuses the client or has not checked it."""
+        unable = [*owned.refusals, *(holder for holder, copy in owned.copies.items() if copy.is_unchecked)]
+        standby = self._first_standby(owned.record.state.ike_sa.local.address) if unable else None
+        if standby is None or standby in self._able(owned):
+            return None
+        return next((holder for holder in unable if holder.gateway == standby), None)
 
     @staticmethod
     def hear_verdict(owned: OwnedRecord | None, sender: GatewayInstance, verdict: EligibilityVerdict) -> None:

@@ -23,13 +23,13 @@ ADDRESSES = {
 }
 
 
-def connected(*, refused_by, conditions, dead=(), drained=()):
+def connected(*, refused_by, conditions, dead=(), drained=(), unchecked_by=""):
     """Connect a client to the service address. Only `near` can take that address; `far` cannot."""
     cores = LinkedCores(("owner", "near", "far"), cost_ns=50_000, addresses=ADDRESSES)
 
     def carry_out(step):
         for effect in step.effects:
-            if isinstance(effect, CheckClients):
+            if isinstance(effect, CheckClients) and step.name != unchecked_by:
                 reason = "no-connection: it has another name" if step.name == refused_by else ""
                 reasons = tuple((client, reason) for client, _ in effect.clients)
                 carry_out(cores.give(step.name, inputs.ClientsChecked(reasons=reasons)))
@@ -57,7 +57,7 @@ def connected(*, refused_by, conditions, dead=(), drained=()):
         state, ike_sas=(msgspec.structs.replace(state.ike_sa, conditions=conditions),)
     )
     carry_out(cores.give("owner", inputs.ClientChanged(client=ClientId(b"a" * 16), state=state)))
-    wait(2)
+    wait(30 if unchecked_by else 2)
     for name in dead:
         cores.kill(name)
         wait(30)
@@ -91,6 +91,12 @@ def test_a_later_standby_of_the_address_does_not_protect_a_client_that_the_first
     monkeypatch.setitem(ADDRESSES, "far", ADDRESSES["near"])
     reasons = [client_status(refused_by=name, conditions=0).unprotected_because for name in ("near", "far")]
     assert sorted(reasons) == ["", "no-connection: it has another name"]
+
+
+def test_a_later_standby_does_not_protect_a_client_that_the_first_has_not_checked(monkeypatch):
+    monkeypatch.setitem(ADDRESSES, "far", ADDRESSES["near"])
+    clients = [client_status(refused_by="", unchecked_by=name, conditions=0) for name in ("near", "far")]
+    assert sorted(each.unprotected_because.partition(":")[0] for each in clients) == ["", "not-checked"]
 
 
 def test_without_any_live_standby_the_nat_is_not_blamed():
