@@ -9,7 +9,7 @@ from tests.lab import kernel, systems
 from tests.lab.acceptance.chaos import cells
 from tests.lab.acceptance.chaos.draw import draw
 from tests.lab.acceptance.chaos.history import FIXED, History
-from tests.lab.acceptance.chaos.job import run_history
+from tests.lab.acceptance.chaos.job import run_and_summarise
 from tests.lab.acceptance.chaos.judge import timeline, violations
 from tests.lab.acceptance.matrix.faults import cells_of
 from tests.lab.conftest import LAB_ENVIRONMENT_NAME
@@ -45,6 +45,8 @@ def test_no_client_fares_worse_than_its_twin(history, system_name, tmp_path):
     if (reason := kernel.why_unavailable(system)) and os.environ.get(LAB_ENVIRONMENT_NAME) != "required":
         pytest.skip(f"the lab cannot run on {system.name}: {reason}")
     results = Path(os.environ.get("GOSSIPSA_LAB_RESULTS") or tmp_path).resolve() / f"{history}-{system.name}"
-    record = run_history(HISTORIES[history], system=system, results=results, show=lambda text: None)
+    record = run_and_summarise(
+        history, HISTORIES[history], system=system, results=results, show=lambda text: None
+    )
     if violations(record):
         pytest.fail(f"{timeline(record)}\nlogs are in {results}", pytrace=False)

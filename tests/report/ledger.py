@@ -15,7 +15,7 @@ from tests import resume
 from tests.lab.acceptance.chaos.summary import HistorySummary
 
 LEDGER = Path(__file__).with_name(f"{__version__}.jsonl")
-FILES = "files of `pytest --record` or `sim campaign --record`, or out/chaos/summaries.jsonl"
+FILES = "files of `pytest --record` or `sim campaign --record`, or the lab's summaries.jsonl"
 
 
 class SuiteSummary(Summary):

@@ -6,12 +6,10 @@ from collections import Counter
 from collections.abc import Mapping
 from pathlib import Path
 
-from sim.results import Source
 from tests.lab.acceptance.chaos.history import History
-from tests.lab.acceptance.chaos.job import NotPlayedError, run_history
+from tests.lab.acceptance.chaos.job import NotPlayedError, run_and_summarise
 from tests.lab.acceptance.chaos.judge import exceptions, violations
 from tests.lab.acceptance.chaos.record import HISTORY_FILE, SHORT_FILE
-from tests.lab.acceptance.chaos.summary import SUMMARIES_FILE, summarise
 from tests.lab.kernel import JobTimeoutError, KernelUnavailableError
 from tests.lab.systems import System
 from tests.releases.earlier_release import NoHistoryError
@@ -23,9 +21,9 @@ def play_all(histories: Mapping[str, History], system: System, results: Path) ->
     signal.signal(signal.SIGTERM, lambda *_: sys.exit("ended by SIGTERM"))
     records = {}
     for name, history in histories.items():
-        source = Source.current()
         try:
-            records[name] = run_history(
+            records[name] = run_and_summarise(
+                name,
                 history,
                 system=system,
                 results=results / name,
@@ -35,7 +33,6 @@ def play_all(histories: Mapping[str, History], system: System, results: Path) ->
             sys.exit(f"the lab cannot run on {system.name}: {error}")
         except (JobTimeoutError, NotPlayedError) as error:
             print(f"FAIL {name}: {error}")
-        summarise(name, history, records.get(name), source).append_to(results / SUMMARIES_FILE)
     failed = [name for name in histories if name not in records or violations(records[name])]
     print(
         f"{len(histories) - len(failed)} of {len(histories)} histories passed; timelines and logs: {results}"
