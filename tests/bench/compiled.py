@@ -100,7 +100,7 @@ def _run(command, tree):
     if done.returncode:
         header = Path(sysconfig.get_path("include"), "Python.h")
         needs = "" if header.exists() else f" (it needs a C compiler and {header}: Debian's python3-dev)"
-        raise RuntimeError(f"{done.stderr[-2000:]}\nthe core was not built or did not run{needs}")
+        raise RuntimeError(f"{(done.stdout + done.stderr)[-2000:]}\nthe core was not built or did not run{needs}")
     return done.stdout
 
 
