@@ -2,6 +2,7 @@
 
 import json
 import os
+import re
 import shutil
 import subprocess
 import sys
@@ -14,25 +15,13 @@ import msgspec
 from rich.table import Table
 
 _REPOSITORY = Path(__file__).parents[2]
-_PARTS = (
-    "addresses",
-    "calls",
-    "core",
-    "ikev2",
-    "ipsec",
-    "leases",
-    "mesh",
-    "message_ids",
-    "movability",
-    "moves",
-    "replication",
-    "restart",
-    "swim",
-    "takeover",
-    "tickets",
-)
-_NOT_COMPILED = {"gossipsa/ipsec/replay_window.py", "gossipsa/ipsec/crypto.py"}
-"""They make objects without their constructor, and load modules by name: mypyc refuses both."""
+_PARTS = ("core", "ikev2", "ipsec")
+_NOT_COMPILED = {
+    "gossipsa/ipsec/replay_window.py",
+    "gossipsa/ipsec/crypto.py",
+    "gossipsa/core/model/_wiring.py",
+}
+"""mypyc fails on objects made without their constructor, modules loaded by name, and a generic dataclass."""
 _SEEDS = range(1, 17)
 _BUILD = """
 import os, sys
@@ -51,8 +40,7 @@ def compiled_table():
         for part in ("gossipsa", "sim", "tests/bench"):
             shutil.copytree(_REPOSITORY / part, tree / part, ignore=shutil.ignore_patterns("__pycache__"))
         shutil.copy(_REPOSITORY / "tests/__init__.py", tree / "tests")
-        sources = _sources(tree)
-        _run([sys.executable, "-c", _BUILD, *sources], tree)
+        sources = _build(_sources(tree), tree)
         plain, compiled = _measured_in(_REPOSITORY), _measured_in(tree)
     if plain["traces"] != compiled["traces"]:
         raise RuntimeError("the compiled core did something else than its source")
@@ -63,6 +51,20 @@ def compiled_table():
         ratio = plain[key] / compiled[key]
         table.add_row(what, f"{plain[key]:.1f}", f"{compiled[key]:.1f}", f"{ratio:.1f}")
     return table
+
+
+def _build(sources, tree):
+    """Compile the modules that mypyc accepts, and return them. It supports only a part of Python."""
+    while True:
+        try:
+            _run([sys.executable, "-c", _BUILD, *sources], tree)
+            return sources
+        except RuntimeError as error:
+            refused = set(re.findall(r"(?m)^(\S+\.py):\d+: \w*[Ee]rror", str(error))) & set(sources)
+            if not refused:
+                raise
+            print("mypyc refuses", *sorted(refused), file=sys.stderr)
+            sources = [each for each in sources if each not in refused]
 
 
 def _sources(tree):
@@ -100,7 +102,9 @@ def _run(command, tree):
     if done.returncode:
         header = Path(sysconfig.get_path("include"), "Python.h")
         needs = "" if header.exists() else f" (it needs a C compiler and {header}: Debian's python3-dev)"
-        raise RuntimeError(f"{(done.stdout + done.stderr)[-2000:]}\nthe core was not built or did not run{needs}")
+        raise RuntimeError(
+            f"{(done.stdout + done.stderr)[-8000:]}\nthe core was not built or did not run{needs}"
+        )
     return done.stdout
 
 
