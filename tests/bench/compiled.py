@@ -122,6 +122,9 @@ class _TimedCore:
     def handle(self, event, *, now_ns):
         return self._timed(lambda: tuple(self._core.handle(event, now_ns=now_ns)))
 
+    def handle_all(self, events, *, now_ns):
+        return self._timed(lambda: self._core.handle_all(events, now_ns=now_ns))
+
     def next_deadline_ns(self):
         return self._timed(self._core.next_deadline_ns)
 
@@ -142,6 +145,7 @@ def _measure():
     def make_timed(self, *arguments, **named):
         make(self, *arguments, **named)
         self.core = _TimedCore(self.core)
+        self._handle_all = self._handle_all and _TimedCore.handle_all
 
     Process.__init__ = make_timed
     started_s = time.process_time()
