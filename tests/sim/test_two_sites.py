@@ -91,6 +91,11 @@ def test_the_standby_with_the_copies_gets_the_address_although_its_verdict_is_la
     assert cluster.gateway_of(cluster.clients["c1"]).name == "g4"
 
 
+@pytest.mark.parametrize("stall", ["0 stall g3 +1500", "500 stall g4 +1500"])
+def test_a_witness_that_has_stalled_soon_probes_at_its_usual_pace(stall):
+    assert outages_s(f"g4 c1; {SITES}; {phone('c1')}; {site_lost(2, 20000)}; {stall}")["c1"] < 5
+
+
 @pytest.mark.parametrize("absence", ["500 stall g4 +5000", "0 charon g4 +20000"])
 def test_a_holder_without_copies_gets_them_from_a_replica_at_once(absence):
     assert outages_s(f"g4 c1; {SITES}; {phone('c1')}; {site_lost(2, 20000)}; {absence}")["c1"] < 8

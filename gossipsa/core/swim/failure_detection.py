@@ -121,7 +121,7 @@ class FailureDetector:
             return
         posts = self._prober.start(
             member.name,
-            ack_wait_ns=member.round_trip.ack_wait_ns(self._settings) + self._health.patience_ns,
+            ack_wait_ns=member.round_trip.ack_wait_ns(self._settings),
             multiplier=self._health.multiplier,
             accuse=accuse,
             now_ns=now_ns,
@@ -200,7 +200,7 @@ class FailureDetector:
             target.name,
             requester=sender,
             sequence=request.sequence,
-            ack_wait_ns=target.round_trip.ack_wait_ns(self._settings) + self._health.patience_ns,
+            ack_wait_ns=target.round_trip.ack_wait_ns(self._settings),
             multiplier=self._health.multiplier,
             now_ns=now_ns,
         )

@@ -54,6 +54,10 @@ class Probe(msgspec.Struct, kw_only=True):
     """The members that requested this probe, with the sequence numbers of their requests."""
     nack_ns: int | None = None
     """When to send the requesters a Nack if the target has not answered."""
+    multiplier: int = 1
+    """The local health multiplier by which the waits were stretched."""
+    patience_ns: int = 0
+    """The local lag that `ack_wait_ns` allows for."""
 
 
 class ProbeAnswer(msgspec.Struct, frozen=True, kw_only=True):
@@ -94,6 +98,7 @@ class Prober:
         self._outdated_ns: dict[GatewayName, int] = {}
         """By target: pings from before this time were followed by an answer over UDP, or by a verdict."""
         self._sequence = 0
+        self._patience_ns = 0
 
     def __contains__(self, target: GatewayName) -> bool:
         return target in self.probes
@@ -159,11 +164,13 @@ class Prober:
             return []
         probe = Probe(
             target=target,
-            ack_wait_ns=ack_wait_ns * multiplier,
+            ack_wait_ns=(ack_wait_ns + self._patience_ns) * multiplier,
             gap_ns=self._settings.ping_gap_ns * multiplier,
             accuse=accuse,
             locate=locate,
             stream_attempt=stream_attempt,
+            multiplier=multiplier,
+            patience_ns=self._patience_ns,
         )
         self.probes[target] = probe
         return self._attempt(probe, now_ns)
@@ -266,6 +273,20 @@ class Prober:
         if len(self._outdated_ns) > self._settings.members_max:
             del self._outdated_ns[next(iter(self._outdated_ns))]
 
+    def allow_for_lag(self, patience_ns: int) -> None:
+        """Set the local lag that waits allow for. Those in progress shrink too, as a stall's effect fades."""
+        self._patience_ns = patience_ns
+        for probe in self.probes.values():
+            if patience_ns < probe.patience_ns:
+                excess_ns = (probe.patience_ns - patience_ns) * probe.multiplier
+                probe.patience_ns = patience_ns
+                probe.ack_wait_ns -= excess_ns
+                if self._awaits_ack(probe):
+                    probe.next_step_ns -= excess_ns
+
+    def _awaits_ack(self, probe: Probe) -> bool:
+        return probe.attempts in (1, self._settings.ping_attempts)
+
     def restart(self, *, now_ns: int) -> None:
         """Restart the probes in progress after a local stall, because answers may be waiting unread."""
         for probe in self.probes.values():
@@ -318,8 +339,7 @@ class Prober:
 
     def _attempt(self, probe: Probe, now_ns: int) -> list[Post]:
         probe.attempts += 1
-        patient = probe.attempts in (1, self._settings.ping_attempts)
-        probe.next_step_ns = now_ns + (probe.ack_wait_ns if patient else probe.gap_ns)
+        probe.next_step_ns = now_ns + (probe.ack_wait_ns if self._awaits_ack(probe) else probe.gap_ns)
         posts: list[Post] = [self.ping(probe.target, now_ns=now_ns, locate=probe.locate)]
         if probe.attempts == probe.stream_attempt:
             posts.append(self._stream_ping(probe.target, now_ns, tests_stream=False))

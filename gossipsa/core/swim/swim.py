@@ -254,6 +254,7 @@ class Swim:
         self._begin(now_ns)
         if self._settings.stall_ns:
             self._health.late(max(0, self._now_ns - self._due_ns), now_ns=self._now_ns)
+            self._node.prober.allow_for_lag(self._health.patience_ns)
         self._due_ns = self._now_ns
         if not self._own.left:
             self._step()
