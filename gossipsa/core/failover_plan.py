@@ -82,7 +82,8 @@ class FailoverPlan:
             # The address's other standbys leave its clients to its holder.
             address = owned.record.state.ike_sa.local.address
             if all(self._can_hold(each.gateway, address) for each in self._able(owned)):
-                return owned.refusals.get(unable, _NOT_CHECKED)
+                refusals = (why for holder, why in owned.refusals.items() if holder.gateway == unable)
+                return next(refusals, _NOT_CHECKED)
         if (standby := self.taker(owned)) is not None:
             if any(holder.gateway == standby and owned.is_endangered_at(holder) for holder in owned.copies):
                 return _NO_LANE

@@ -75,6 +75,8 @@ class LinkedCores:
         self.cost_ns = cost_ns
         self.frame_delay_ns = 0
         """How long frames wait in streams and queues; may be raised."""
+        self.without_streams: set[str] = set()
+        """The gateways that receive no frames."""
         self.now_ns = 1_000_000_000
         self._random = Random(7)
         self._endpoints = {
@@ -145,6 +147,8 @@ class LinkedCores:
             case SendDatagram(destination=destination, data=data) if destination in self._names:
                 received = DatagramReceived(source=self._endpoints[name], data=data)
                 self._put(self._names[destination], received, at_ns)
+            case SendFrame(destination=destination) if self._names.get(destination) in self.without_streams:
+                pass
             case SendFrame(destination=destination, data=data) if destination in self._names:
                 self._put(self._names[destination], FrameReceived(data=data), at_ns + self.frame_delay_ns)
             case AdoptClients():

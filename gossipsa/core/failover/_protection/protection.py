@@ -94,9 +94,7 @@ class OwnerChecks:
                 f"the client is connected to {address}, which gossipsa neither probes nor moves; make it a "
                 "service address if it floats (keepalived), or else add it to `[ike] addresses`"
             )
-        standby = self._first_standby(address) if _is_behind_nat(owned.record) else None
-        able = self._able(owned)
-        if standby is not None and able and standby not in able:
+        if _is_behind_nat(owned.record) and (standby := self.unable_next_holder(owned)):
             return IneligibleReason.BEHIND_NAT.because(
                 f"only {standby}, which would get {address}, can reach the client through its NAT, but "
                 f"{standby} has no usable copy; `gossipsa explain` shows why"
@@ -110,13 +108,11 @@ class OwnerChecks:
             )
         return _BEHIND_NAT
 
-    def unable_next_holder(self, owned: OwnedRecord) -> GatewayInstance | None:
-        """The gateway that would get a client's address, if it refuses the client or has not checked it."""
-        unable = [*owned.refusals, *(holder for holder, copy in owned.copies.items() if copy.is_unchecked)]
-        standby = self._first_standby(owned.record.state.ike_sa.local.address) if unable else None
-        if standby is None or standby in self._able(owned):
-            return None
-        return next((holder for holder in unable if holder.gateway == standby), None)
+    def unable_next_holder(self, owned: OwnedRecord) -> GatewayName | None:
+        """The gateway that would get a client's address, if only other standbys have a usable copy."""
+        standby = self._first_standby(owned.record.state.ike_sa.local.address)
+        able = self._able(owned) if standby else []
+        return standby if able and standby not in able else None
 
     @staticmethod
     def hear_verdict(owned: OwnedRecord | None, sender: GatewayInstance, verdict: EligibilityVerdict) -> None:

@@ -23,7 +23,7 @@ ADDRESSES = {
 }
 
 
-def connected(*, refused_by, conditions, dead=(), drained=(), unchecked_by=""):
+def connected(*, refused_by, conditions, dead=(), drained=(), unchecked_by="", unreached=""):
     """Connect a client to the service address. Only `near` can take that address; `far` cannot."""
     cores = LinkedCores(("owner", "near", "far"), cost_ns=50_000, addresses=ADDRESSES)
 
@@ -51,6 +51,7 @@ def connected(*, refused_by, conditions, dead=(), drained=(), unchecked_by=""):
             )
         )
     wait(10)
+    cores.without_streams = {unreached}
     state = make_client_state(Random(1))
     state = with_endpoints(state, local=Endpoint(FLOATING, 4500), remote=state.ike_sa.remote)
     state = msgspec.structs.replace(
@@ -96,6 +97,12 @@ def test_a_later_standby_of_the_address_does_not_protect_a_client_that_the_first
 def test_a_later_standby_does_not_protect_a_client_that_the_first_has_not_checked(monkeypatch):
     monkeypatch.setitem(ADDRESSES, "far", ADDRESSES["near"])
     clients = [client_status(refused_by="", unchecked_by=name, conditions=0) for name in ("near", "far")]
+    assert sorted(each.unprotected_because.partition(":")[0] for each in clients) == ["", "not-checked"]
+
+
+def test_a_later_standby_does_not_protect_a_client_of_which_the_first_has_no_copy(monkeypatch):
+    monkeypatch.setitem(ADDRESSES, "far", ADDRESSES["near"])
+    clients = [client_status(refused_by="", unreached=name, conditions=0) for name in ("near", "far")]
     assert sorted(each.unprotected_because.partition(":")[0] for each in clients) == ["", "not-checked"]
 
 
