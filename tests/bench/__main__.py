@@ -166,7 +166,10 @@ def _state(options: argparse.Namespace) -> Iterator[Table]:
 
 
 def _takeover(options: argparse.Namespace) -> Iterator[Table]:
-    yield takeover_table(takeover.measure(options.clients, options.takers, options.results.resolve()))
+    found = takeover.measure(options.clients, options.takers, options.results.resolve())
+    yield takeover_table(found)
+    if lost := sum(each.lost for each in found):
+        raise takeover.BenchError(f"{lost} clients were not served after their move")
 
 
 def _connections(options: argparse.Namespace) -> Iterator[Table]:

@@ -32,6 +32,7 @@ class ClientKind:
         has_ipv4: gateways have IPv4 outside, also where clients do not need it.
         has_mobike: all of them follow their gateway to another address; else every second one does not.
         installs_routes: the gateways' charons make routes to clients, as they do by default.
+        has_large_pools: the gateways' charons have the routing settings that `setup` writes for large pools.
     """
 
     outside: int = 4
@@ -44,6 +45,7 @@ class ClientKind:
     has_ipv4: bool = True
     has_mobike: bool = True
     installs_routes: bool = True
+    has_large_pools: bool = False
 
     @property
     def has_ipv6(self) -> bool:

@@ -7,7 +7,7 @@ import subprocess
 from collections.abc import Sequence
 from pathlib import Path
 
-from gossipsa.backends.strongswan.settings import IKE_SA_TABLE_SIZE, POLICY_HASHING
+from gossipsa.backends.strongswan.settings import IKE_SA_TABLE_SIZE, POLICY_HASHING, UNUSED_MARK
 from tests.lab import topology
 from tests.lab.certificates import CertificateAuthority
 from tests.lab.client_kind import Authentication, ClientKind
@@ -207,10 +207,12 @@ def gateway_charon(
         }}
         kernel-netlink {{
 {POLICY_HASHING}
+            {f"fwmark = {UNUSED_MARK}" if kind.has_large_pools else ""}
             roam_events = {"yes" if kind.service is None else "no"}
         }}""",
         # Gateways forward; what leads to clients are the routes that gossipsa adds.
-        daemon=f"""install_routes = {"yes" if kind.installs_routes else "no"}""",
+        daemon=f"""install_routes = {"yes" if kind.installs_routes else "no"}
+    process_route = {"no" if kind.has_large_pools else "yes"}""",
     )
     pool = gateway.pool if len(clients) <= _POOL_ADDRESSES else gateway.large_pool
     pools = {4: ("leases", pool), 6: ("leases-6", gateway.pool_6)}

@@ -35,9 +35,10 @@ _OWN_CLIENTS = 20
 _OWN_PACKETS_A_SECOND = 10
 _START_TIMEOUT_S = 60.0
 _COPIES_TIMEOUT_S = 120.0
-_TAKEOVER_TIMEOUT_S = 60.0
-_DRAIN_A_CLIENT_S = 0.03
+_STANDSTILL_S = 60.0
+"""A run ends when no further client has moved for this long."""
 _ASKED_EVERY_S = 0.5
+_COUNTED_EVERY_S = 0.1
 _BEFORE_S = 4.0
 _AFTER_S = 4.0
 _TICKS_A_SECOND = os.sysconf("SC_CLK_TCK")
@@ -194,13 +195,19 @@ async def _kill(
     else:
         victim.kill()
 
-    async def have_moved() -> bool:
-        return int(await crowd.ask(f"moved {victim.files.ike}")) == clients
+    moved = 0
+
+    async def more_have_moved() -> bool:
+        nonlocal moved
+        await trio.sleep(_COUNTED_EVERY_S)
+        before, moved = moved, int(await crowd.ask(f"moved {victim.files.ike}"))
+        return moved > before
 
     answers_s = [0.0]
     async with trio.open_nursery() as nursery:
         nursery.start_soon(_ask_on, living[0], answers_s)
-        await comes_true(have_moved, _TAKEOVER_TIMEOUT_S + is_drain * clients * _DRAIN_A_CLIENT_S)
+        while moved < clients and await comes_true(more_have_moved, _STANDSTILL_S):
+            pass
         nursery.cancel_scope.cancel()
     moved_at_ns = time.monotonic_ns()
     cpu_moved_s = [cpu_s(gateway.pid) for gateway in living]

@@ -10,6 +10,7 @@ from gossipsa.cli._common.asking import admin_socket
 from gossipsa.daemon._admin.admin_client import ask_daemon
 from tests.bench.takeover import timed_gateway
 from tests.lab import topology
+from tests.lab.client_kind import ClientKind
 from tests.lab.crowd import Crowd
 from tests.lab.laboratory import Laboratory
 from tests.lab.waiting import wait_until
@@ -73,7 +74,7 @@ _STEPS: tuple[tuple[str, Begin, str], ...] = (
 
 def _keep_up(results: Path, *, clients: int) -> dict[str, Any]:
     with (
-        Laboratory(results, clients=0, bystanders=0) as lab,
+        Laboratory(results, clients=0, bystanders=0, kind=ClientKind(has_large_pools=True)) as lab,
         Crowd(clients, of=topology.GATEWAY["a"]) as crowd,
     ):
         lab.start_gateways()
