@@ -259,3 +259,8 @@ def test_rehearsal_counts_the_clients_without_a_copy_outside_the_site(fault, los
     cluster = after(5, f"g4 c2; {SITES}; {phone('c1')}{fault}")
     *_, rehearsal = cluster.hosts["g1"].process.core.inspection.rehearse("g1")
     assert (rehearsal.site, rehearsal.carried, rehearsal.lost_with_site) == ("a", {"g2": 2}, lost)
+
+
+def test_a_reclaimed_phone_is_not_rekeyed_while_it_repeats_the_liveness_check_of_its_waking():
+    faults = "0 converge 12000; 500 pause g1 +7000; 2000 sleep c1 +16000"
+    assert not play(f"g2 c1; {SITES}; {phone('c1')}; {faults}", 1).problem

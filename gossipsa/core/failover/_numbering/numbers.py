@@ -29,6 +29,7 @@ from collections import deque
 from gossipsa.core.failover._state.attempt import TakeoverAttempt
 from gossipsa.core.failover._state.client_context import ClientContext, OthersClaims
 from gossipsa.core.failover._state.client_contexts import Action, Due
+from gossipsa.core.failover._state.contact import WAKING_NS
 from gossipsa.core.failover._state.part import FailoverComponent, FailoverDependencies
 from gossipsa.core.model._wiring import Unwired
 from gossipsa.core.model.effects import MoveNumbers, OutboundNumbers, RekeyChild, RekeyIkeSa
@@ -293,9 +294,6 @@ its former gateway, and that can be answered only on the old IKE_SA."""
 REKEY_REQUESTS_MAX = 3
 """Rekey requests for one key. A request can be lost, so one is not enough."""
 REKEY_OVERDUE_NS = 60_000_000_000
-_WAKING_NS = 5_000_000_000
-"""Android checks liveness when it wakes up, and a rekey during that exchange costs the IKE_SA. If the request
-was lost in a move, Android repeats it within 4 s."""
 
 
 class PacedRekeys(FailoverComponent):
@@ -342,7 +340,7 @@ class PacedRekeys(FailoverComponent):
     def hurry(self, client: ClientId, *, now_ns: int) -> None:
         """Let a scheduled client that has just woken up go first."""
         if self._waiting.pop(client, None) is not None:
-            self._hurried.setdefault(client, now_ns + _WAKING_NS)
+            self._hurried.setdefault(client, now_ns + WAKING_NS)
 
     def cancel(self, client: ClientId) -> None:
         """Cancel the client's scheduled rekey."""

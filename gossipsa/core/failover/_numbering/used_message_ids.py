@@ -21,7 +21,7 @@ from collections.abc import Iterable, Sequence
 
 from gossipsa.core.failover._state.client_context import ClientContext, MessageIds
 from gossipsa.core.failover._state.client_contexts import Due
-from gossipsa.core.failover._state.contact import RECENT_NS, may_contact
+from gossipsa.core.failover._state.contact import RECENT_NS, WAKING_NS, may_contact
 from gossipsa.core.failover._state.part import FailoverComponent, FailoverDependencies
 from gossipsa.core.failover._state.redirect import Redirect
 from gossipsa.core.failover._state.states import AT_TARGET, State
@@ -57,6 +57,7 @@ class UsedMessageIds(FailoverComponent):
         super().__init__(shared)
         self._second = self._rounds = 0
         self._deadlines.on(Due.UNTAKEN, self._retransmit)
+        self._deadlines.on(Due.WOKEN, self._rekey_woken)
         self._missed: dict[ClientId, tuple[MessageIds, int]] = {}
         """The clients whose skip a hung IKE daemon has missed, with the ID that it has really passed."""
 
@@ -248,7 +249,11 @@ class UsedMessageIds(FailoverComponent):
         self._deadlines.cancel(Due.UNTAKEN, case)
         if ids is not None:
             if ids.has_leapt or ids.owes_rekey:
-                self.repeat_rekeys(case, (key.outbound_spi for key in case.record.keys))
+                state = case.record.state
+                if ids.is_waiting and not (case.installed.unusable or state.is_bare or state.lacks_keys):
+                    self._deadlines.set(Due.WOKEN, case, now_ns + WAKING_NS)
+                else:
+                    self.repeat_rekeys(case, (key.outbound_spi for key in case.record.keys))
             if not case.owned.is_presumed:
                 # A client that echoes no cookie confirms only with its second response to one redirect.
                 ids.redirect = None
@@ -315,6 +320,11 @@ class UsedMessageIds(FailoverComponent):
             self._outbox.do(RekeyUnknownChildren(client=client))
         for outbound_spi in () if refuses_child_rekeys(state.ike_sa) else outbound_spis:
             self._outbox.do(RekeyChild(client=client, state=state, outbound_spi=outbound_spi))
+
+    def _rekey_woken(self, context: ClientContext, now_ns: int) -> None:
+        if context.is_ours:
+            context.watch_message_ids().owes_rekey = True
+            self.review(context, now_ns=now_ns)
 
     def _retransmit(self, context: ClientContext, now_ns: int) -> None:
         if (ids := context.window) is None:

@@ -67,6 +67,8 @@ class Due(IntEnum):
     """quiet_clients.py: suspend a rekey that the client has not answered."""
     LATE_UPDATE = auto()
     """late_rekeys.py: reinstall a client with the encapsulation that its former owner negotiated."""
+    WOKEN = auto()
+    """used_message_ids.py: request the rekeys that have waited for a sleeping client."""
 
 
 class Deadlines:

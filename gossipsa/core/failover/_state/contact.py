@@ -12,6 +12,9 @@ from gossipsa.identifiers import GatewayName
 
 RECENT_NS = 2_500_000_000
 """Traffic within this time shows that a client may still be here. Counters are read about once a second."""
+WAKING_NS = 5_000_000_000
+"""Android checks liveness when it wakes up, and a rekey during that exchange costs the IKE_SA. If the request
+was lost in a move, Android repeats it within 4 s."""
 
 
 def may_contact_clients_of(
