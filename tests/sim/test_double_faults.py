@@ -20,6 +20,11 @@ def test_an_ike_sa_that_the_client_never_received_is_negotiated_again(fault):
     assert not play(f"g2 c1; 0 service lan; {lost}; 800 {fault}").problem
 
 
+@pytest.mark.parametrize("down_ms", [500, 9000])
+def test_a_restarted_ike_daemon_negotiates_it_again_without_a_service_address(down_ms):
+    assert not play(f"g2 c1; 400 oneway g1 c1 ike +300; 500 rekey c1 ike; 800 charon g1 +{down_ms}").problem
+
+
 def test_an_ike_sa_stays_if_the_ike_daemon_can_repeat_its_lost_response():
     assert not play("g3 c1; 0 service route; 500 switch +2000; 470 rekey c1 ike", 303).problem
 

@@ -79,7 +79,16 @@ def message_ids(results: Path) -> dict[str, Any]:
 
 def undelivered_ike_sa(results: Path) -> dict[str, Any]:
     """The response to a client's IKE_SA rekey is lost: before charon dies, and then before a power cut."""
-    with Laboratory(results, clients=1, bystanders=0, kind=ClientKind(service="lan")) as lab:
+    return _lose_ike_rekeys(results, service="lan")
+
+
+def undelivered_ike_sa_at_own_address(results: Path) -> dict[str, Any]:
+    """The response to a client's IKE_SA rekey is lost before charon dies, without a service address."""
+    return _lose_ike_rekeys(results, service=None)
+
+
+def _lose_ike_rekeys(results: Path, *, service: str | None) -> dict[str, Any]:
+    with Laboratory(results, clients=1, bystanders=0, kind=ClientKind(service=service)) as lab:
         lab.start_gateways()
         lab.start_gossipsa()
         lab.connect_clients()
@@ -95,7 +104,7 @@ def undelivered_ike_sa(results: Path) -> dict[str, Any]:
             lab.gateways[name].wait_ready()
 
         outcomes = []
-        for fault in (restart, lab.power_cut):
+        for fault in (restart, lab.power_cut) if service else (restart,):
             ((owner, charon),) = (each for each in lab.gateways.items() if each[1].sas())
             # Raises the gateway's message ID, and ties the CHILD_SA to the current IKE_SA.
             _rekey(charon)

@@ -90,12 +90,14 @@ class LateRekeys(FailoverComponent):
         if _has_missed_update(case, record.state.ike_sa) or _has_missed_rekey(case, record):
             self._updated[case.client] = record
             self._deadlines.set(Due.LATE_UPDATE, case, now_ns + _YIELDED_NS)
-        if _has_unknown_successor(case.record.state, record.state):
+        is_here = self._advertised_addresses.is_address_here(case.ike_sa.local.address)
+        if is_here and _has_unknown_successor(case.record.state, record.state):
             self._probe(case, record, now_ns)
 
     def _probe(self, case: ClientContext, record: ClientRecord, now_ns: int) -> None:
         local, spis = case.ike_sa.local, record.state.ike_sa.spis
-        if not self._advertised_addresses.is_address_here(local.address):
+        addresses = self._advertised_addresses
+        if addresses.is_service_address(local.address) and not addresses.is_address_here(local.address):
             return
         probe = self._probes.get(case.client)
         if probe is not None and probe.redirect.spis == spis:
@@ -110,7 +112,7 @@ class LateRekeys(FailoverComponent):
                     message_ids=message_ids_for(record, is_living=False),
                     is_at_local=True,
                     is_service_address=True,
-                    paths=self._advertised_addresses.paths_from(local.address),
+                    paths=addresses.paths_from(local.address),
                 )
             except CallerError as error:
                 self._outbox.report("record-unusable", client=case.client, detail=str(error))
@@ -193,7 +195,10 @@ class LateRekeys(FailoverComponent):
             detail = "the client is being reinstalled with the IKE_SA from before its rekey"
             self._outbox.report("answer-lost", client=context.client, detail=detail)
         record = _with_sas_of(context.record, probe)
-        self.take_again(context, record, TakeoverAttempt.after_late_rekey(record, probe.redirect), now_ns)
+        attempt = TakeoverAttempt.after_late_rekey(record, probe.redirect)
+        if not self._advertised_addresses.is_service_address(probe.redirect.local.address):
+            attempt.with_address = None
+        self.take_again(context, record, attempt, now_ns)
 
     def _recreate(self, context: ClientContext, lost: tuple[ChildSa, ...], now_ns: int) -> None:
         """Take an owned client over again, with placeholders that have no lanes and are rekeyed at once."""
