@@ -105,6 +105,8 @@ class TakeoverAttempt:
     """True if the client left the local IKE daemon while gossipsa was not running. It has to answer."""
     is_in_crowd: bool = False
     """True if the client may be presumed without being contacted first (confirmations.py)."""
+    may_be_replaced: bool = False
+    """True if the same device has connected again (reconnections.py). It has to answer."""
 
     @property
     def claiming(self) -> Claiming:

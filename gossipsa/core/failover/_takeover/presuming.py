@@ -53,6 +53,8 @@ class Presuming(FailoverComponent):
         if attempt.may_have_ended:
             # The client left charon while gossipsa was stopped, so this would revive a closed session.
             return False
+        if attempt.may_be_replaced:
+            return False
         if (held_ns := attempt.redirecting.held_ns) is None:
             # The client's packets may be going to another holder.
             return False
