@@ -53,7 +53,7 @@ class InputRouter:
                 if (ours := parts.cases.ours(client)) is not None:
                     if is_new:
                         parts.message_id_sync.found(ours, now_ns=now_ns)
-                        parts.connections.reconnections.connected(ours.record)
+                        parts.reconnections.connected(ours.record)
                         for redirector in parts.adoption.callers_of(ours, now_ns=now_ns):
                             # mark: found-client-reclaimed
                             parts.reclaim.left_to_us(client, redirector, now_ns=now_ns)

@@ -116,6 +116,7 @@ def schedule_parts(p: Parts) -> Scheduler:
         Entry(p.rekeys, {Step.TIMER: p.rekeys.tick}, priority=Priority.AFTER_IMPORTS),
         Entry(p.custody, {Step.EVERY_SECOND: p.custody.review}),
         Entry(p.connections, {Step.TIMER: p.connections.tick}),
+        Entry(p.reconnections, {Step.TIMER: p.reconnections.tick}),
         Entry(p.pinholes, {Step.EVERY_SECOND: p.pinholes.forget_closed}),
         Entry(p.relays, {Step.EVERY_SECOND: p.relays.every_second}),
         # Reads the changed clients, which the rules then take.

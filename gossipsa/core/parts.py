@@ -23,6 +23,7 @@ from gossipsa.core.failover._ownership.farewells import Farewells
 from gossipsa.core.failover._ownership.kept_records import KeptRecords
 from gossipsa.core.failover._ownership.own_clients import OwnClients
 from gossipsa.core.failover._ownership.quiet_clients import QuietClients
+from gossipsa.core.failover._ownership.reconnections import Reconnections
 from gossipsa.core.failover._ownership.relays import Relays
 from gossipsa.core.failover._protection.eligibility import Eligibility
 from gossipsa.core.failover._protection.eligibility_reports import EligibilityReports
@@ -324,6 +325,7 @@ class Parts:
             is_lacking=self.imports.is_lacking,
             removed=self.ownership_changes.deleted,
         )
+        self.reconnections = Reconnections(shared, takeovers=takeovers, ends=self.ended_sessions)
         self.rules = JointRules(
             shared,
             adoption=self.adoption,

@@ -5,14 +5,13 @@ from dataclasses import replace
 
 import pytest
 
-from sim.checkers.checker import Checker, Patience
 from sim.habits import draw_habits
 from sim.play import play
 
 
 def sessions_after(monkeypatch, faults, identity):
     """Return the most sessions that a gateway owns or has copies of, after c1 is back under `identity`."""
-    drawn, clusters = Counter(), []
+    drawn = Counter()
 
     def with_next_address(random, number, **shares):
         drawn[number] += 1
@@ -20,25 +19,24 @@ def sessions_after(monkeypatch, faults, identity):
             return draw_habits(random, number, **shares)
         return replace(draw_habits(random, number + 100, **shares), identity=identity)
 
-    def watch(cluster):
-        clusters.append(cluster)
-        return Checker(cluster, Patience())
-
     monkeypatch.setattr("sim.cluster.draw_habits", with_next_address)
-    schedule = f"g3 c1; 0 service sites; 0 quirk c1 android; 0 quirk c1 nat; {faults}"
-    assert not play(schedule, make_watchers=(watch,)).problem
-    (cluster,) = clusters
+    schedule = f"g4 c1; 0 service sites; 0 quirk c1 android; 0 quirk c1 nat; {faults}"
+    outcome = play(schedule)
+    assert not outcome.problem
+    cluster = outcome.cluster
     statuses = [host.process.core.status(now_ns=cluster.clock.now_ns) for host in cluster.hosts.values()]
     return max(len(each.clients) for each in statuses)
 
 
-def reconnection(at_ms):
-    return f"200 sleep c1 +{at_ms}; 1000 crash g1 +{at_ms + 1000}; {at_ms} reconnect c1 g2"
+def reconnection(at_ms, back_ms=1000):
+    site_lost = f"1000 crash g1 +{at_ms + back_ms}; 1000 crash g2 +{at_ms + back_ms}"
+    return f"200 sleep c1 +{at_ms}; {site_lost}; {at_ms} reconnect c1 g4"
 
 
 @pytest.mark.parametrize("at_ms", [5000, 20000], ids=["installed", "held"])
-def test_the_old_session_is_not_revived_when_its_owner_returns(monkeypatch, at_ms):
-    assert sessions_after(monkeypatch, reconnection(at_ms), identity="c1") == 1
+@pytest.mark.parametrize("back_ms", [1000, 15000])
+def test_the_old_session_is_not_revived_when_its_owner_returns(monkeypatch, at_ms, back_ms):
+    assert sessions_after(monkeypatch, reconnection(at_ms, back_ms), identity="c1") == 1
 
 
 def test_another_user_who_gets_the_nat_port_ends_no_session(monkeypatch):

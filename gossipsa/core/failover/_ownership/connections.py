@@ -23,7 +23,6 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from gossipsa.core.failover._ownership.conflict import FRESH_NS, Conflicts
-from gossipsa.core.failover._ownership.reconnections import Reconnections
 from gossipsa.core.failover._state.client_context import ClientContext, Rival
 from gossipsa.core.failover._state.part import FailoverComponent, FailoverDependencies
 from gossipsa.core.failover._takeover.takeovers import Takeovers
@@ -71,7 +70,6 @@ class Connections(FailoverComponent):
         self._conflicts = conflicts
         self._checked_ns = 0
         self.route_generations = RouteGenerations(shared)
-        self.reconnections = Reconnections(shared, takeovers=takeovers)
 
     def served_here(self, record: ClientRecord) -> Iterator[ClientContext]:
         """Yield the owned clients that may have replaced `record`'s connection, or been replaced by it."""
@@ -124,8 +122,6 @@ class Connections(FailoverComponent):
         if now_ns < self._checked_ns + _INTERVAL_NS:
             return
         self._checked_ns = now_ns
-        for old, new in self.reconnections.take_replaced(now_ns=now_ns):
-            self._drop_replaced(old, new, now_ns)
         for client, since_ns in self._takeovers.called_quietly():
             record = self._store.get(client)
             # mark: several-records-checked

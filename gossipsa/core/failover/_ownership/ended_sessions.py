@@ -83,6 +83,11 @@ class EndedSessions(FailoverComponent):
         for client in clients:
             self._publish(SessionEnd(client=client, kind=EndKind.ORDERED), self._peers.live())
 
+    def abandoned(self, copy: ClientRecord) -> None:
+        """End a session without an owner. Any gateway may have been entrusted with its record."""
+        end = SessionEnd(client=copy.client, kind=EndKind.CLOSED, last=Ownership.of(copy))
+        self._publish(end, self._peers.live())
+
     def is_terminating(self, client: ClientId) -> bool:
         """True if the IKE daemon has been told to end this session."""
         return client in self._terminating

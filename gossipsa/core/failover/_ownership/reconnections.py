@@ -7,43 +7,41 @@ answer on the old IKE_SA if it still had that.
 
 from __future__ import annotations
 
-from collections.abc import Iterator
-
+from gossipsa.core.failover._ownership.ended_sessions import EndedSessions
 from gossipsa.core.failover._state.client_context import ClientContext
+from gossipsa.core.failover._state.client_contexts import Due
 from gossipsa.core.failover._state.part import FailoverComponent, FailoverDependencies
 from gossipsa.core.failover._takeover.takeovers import Takeovers
 from gossipsa.core.model.record import ClientRecord
-from gossipsa.identifiers import ClientId, Endpoint
+from gossipsa.identifiers import Endpoint
 
+_INTERVAL_NS = 200_000_000
 _UNANSWERED_NS = 5_000_000_000
 """By then each likely message ID has been sent more than once."""
 
 
 class Reconnections(FailoverComponent):
-    """Matches new connections with takeovers, in one pass for all that have arrived."""
+    """Matches new connections with takeovers, and ends the old sessions that do not answer."""
 
-    def __init__(self, shared: FailoverDependencies, *, takeovers: Takeovers) -> None:
+    def __init__(self, shared: FailoverDependencies, *, takeovers: Takeovers, ends: EndedSessions) -> None:
         super().__init__(shared)
-        self._takeovers = takeovers
+        self._takeovers, self._ends = takeovers, ends
         self._newcomers: dict[Endpoint, ClientRecord] = {}
-        self._asked: dict[ClientId, tuple[int, ClientRecord]] = {}
-        """By old session: when its response is overdue, and the new connection."""
+        self._matched_ns = 0
+        self._deadlines.on(Due.REPLACED, self._end)
 
     def connected(self, record: ClientRecord) -> None:
         if self._contexts.has_takeovers:
             self._newcomers[record.state.ike_sa.remote] = record
 
-    def take_replaced(self, *, now_ns: int) -> Iterator[tuple[ClientRecord, ClientRecord]]:
-        """Yield each old session that has not answered, with its replacement."""
-        newcomers, self._newcomers = self._newcomers, {}
-        for context in self._contexts.takeovers() if newcomers else ():
+    def tick(self, *, now_ns: int) -> None:
+        """Pass over the takeovers once for all connections that have arrived meanwhile."""
+        if not self._newcomers or now_ns < self._matched_ns + _INTERVAL_NS:
+            return
+        newcomers, self._newcomers, self._matched_ns = self._newcomers, {}, now_ns
+        for context in self._contexts.takeovers():
             if (redirect := context.attempt.redirect) and (new := newcomers.get(redirect.remote)):
                 self._ask(context, new, now_ns)
-        for client in [client for client, (due_ns, _) in self._asked.items() if now_ns >= due_ns]:
-            _, new = self._asked.pop(client)
-            takeover, old = self._contexts.single_takeover(client), self._store.get(client)
-            if takeover and old and takeover.attempt.may_be_replaced and not takeover.attempt.failure:
-                yield old, new
 
     def _ask(self, context: ClientContext, new: ClientRecord, now_ns: int) -> None:
         attempt, old = context.attempt, self._store.get(context.client)
@@ -53,11 +51,17 @@ class Reconnections(FailoverComponent):
             # Its networks show whether it was replaced: see connections.py.
             return
         attempt.may_be_replaced = True
-        self._asked.setdefault(context.client, (now_ns + _UNANSWERED_NS, new))
+        self._deadlines.set(Due.REPLACED, context, now_ns + _UNANSWERED_NS)
         # The IKE daemon may have deleted what the takeover has installed.
         self._takeovers.call_quietly(context, now_ns=now_ns)
         attempt.redirect.begin_again()
         self._takeovers.call_now(attempt.redirect.spis, now_ns=now_ns)
+
+    def _end(self, context: ClientContext, _: int) -> None:
+        takeover, old = self._contexts.single_takeover(context.client), self._store.get(context.client)
+        if takeover and old and takeover.attempt.may_be_replaced and not takeover.attempt.failure:
+            self._outbox.report("client-replaced", client=old.client, gateway=old.owner)
+            self._ends.abandoned(old)
 
 
 def _peer(record: ClientRecord) -> tuple[object, ...]:

@@ -69,6 +69,8 @@ class Due(IntEnum):
     """late_rekeys.py: reinstall a client with the encapsulation that its former owner negotiated."""
     WOKEN = auto()
     """used_message_ids.py: request the rekeys that have waited for a sleeping client."""
+    REPLACED = auto()
+    """reconnections.py: end a session on which a device has not answered since it has reconnected."""
 
 
 class Deadlines:

@@ -44,7 +44,7 @@ class Sleepers(FailoverComponent):
         kept, addresses = self._store.peek(context.client), self._advertised_addresses
         if kept is None or not addresses.is_routed(kept.address):
             return False
-        if kept.address in addresses.answering():
+        if kept.address in addresses.answering() or context.attempt.may_be_replaced:
             return True
         if context.state is State.WAITING:
             has_waited = context.attempt.held_until_ns is not None
