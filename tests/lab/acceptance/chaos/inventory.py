@@ -16,6 +16,8 @@ from tests.lab.acceptance.network import ip, shell
 from tests.lab.vici_client import Message, ViciClient
 
 _KERNEL = "ip -o xfrm state list nokeys; ip -o xfrm policy; ip route show table all proto 118"
+_RESERVATION = re.compile(r"spi 0x(?!0{8})\w{8} reqid 0 (?!.*\b(aead|enc) )")
+RESERVED_SPIS = "reserved SPIs"
 
 
 def vici_of(gateway: Gateway) -> ViciClient:
@@ -67,8 +69,10 @@ def leftovers(gateway: Gateway) -> dict[str, int]:
     """
     lines = shell(_KERNEL, namespace=gateway.name).splitlines()
     status = ask_status(gateway)
+    reserved = sum("replay-window" in each and bool(_RESERVATION.search(each)) for each in lines)
     counts = {
-        "SAs": sum("replay-window" in each for each in lines),
+        "SAs": sum("replay-window" in each for each in lines) - reserved,
+        RESERVED_SPIS: reserved,
         "policies": sum("tmpl" in each for each in lines),
         "routes": sum(not each.startswith("src ") and " dev gossipsa" not in each for each in lines),
         "IKE_SAs": sum(map(len, ike_sas([gateway]).values())),

@@ -37,6 +37,8 @@ _MEETING_S = 0.4
 _SETTLE_S = 15.0
 """How long the mesh may take to be healthy after actions without a fault."""
 _CLEAN_UP_S = 20.0
+_RESERVATION_S = 165.0
+"""A charon that is killed during a rekey leaves an SPI without keys, which the kernel frees in this time."""
 _HISTORY_S = 2.0
 """How long a healthy mesh may take to complete its failover history."""
 _ERRORS = (RuntimeError, OSError, subprocess.SubprocessError, GossipsaError, ViciError)
@@ -313,6 +315,8 @@ class Player:
             self._act("terminate", names)
         if not comes_true(is_clean, _CLEAN_UP_S, interval_s=1):
             self._keep_state()
+            if all(each.startswith(inventory.RESERVED_SPIS) for each in self._record.leftovers):
+                comes_true(is_clean, _RESERVATION_S, interval_s=5)
 
     def _keep_state(self) -> None:
         running = [each for each in (*self._lab.gateways, self._lab.control) if each.is_up]
