@@ -272,6 +272,8 @@ class InputRouter:
         case = parts.cases.ours(parts.replicator.index.with_ike_sa(IkeSpis(header.spi_i, header.spi_r)))
         if case is not None:
             note_rekey(case, header, data)
+            if not header.is_response and source.address != case.ike_sa.remote.address:
+                parts.freezes.exchanges.roams(case.ike_sa, now_ns=now_ns)
             was_presumed = case.owned.is_presumed
             if parts.used_message_ids.ike_received(case, header, data, now_ns=now_ns):
                 parts.reclaim.answered_late(case, now_ns=now_ns)
