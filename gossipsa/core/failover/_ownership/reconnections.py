@@ -11,6 +11,7 @@ from gossipsa.core.failover._ownership.ended_sessions import EndedSessions
 from gossipsa.core.failover._state.client_context import ClientContext
 from gossipsa.core.failover._state.client_contexts import Due
 from gossipsa.core.failover._state.part import FailoverComponent, FailoverDependencies
+from gossipsa.core.failover._state.states import State
 from gossipsa.core.failover._takeover.takeovers import Takeovers
 from gossipsa.core.model.record import ClientRecord
 from gossipsa.identifiers import Endpoint
@@ -18,6 +19,7 @@ from gossipsa.identifiers import Endpoint
 _INTERVAL_NS = 200_000_000
 _UNANSWERED_NS = 5_000_000_000
 """By then each likely message ID has been sent more than once."""
+_SENDINGS_MIN = 4
 
 
 class Reconnections(FailoverComponent):
@@ -57,9 +59,14 @@ class Reconnections(FailoverComponent):
         attempt.redirect.begin_again()
         self._takeovers.call_now(attempt.redirect.spis, now_ns=now_ns)
 
-    def _end(self, context: ClientContext, _: int) -> None:
+    def _end(self, context: ClientContext, now_ns: int) -> None:
         takeover, old = self._contexts.single_takeover(context.client), self._store.get(context.client)
-        if takeover and old and takeover.attempt.may_be_replaced and not takeover.attempt.failure:
+        if takeover is None or old is None or not takeover.attempt.may_be_replaced:
+            return
+        if takeover.state is not State.REDIRECTING or takeover.attempt.redirecting.sendings < _SENDINGS_MIN:
+            # The client has not been asked yet, for example for want of a slot.
+            self._deadlines.set(Due.REPLACED, takeover, now_ns + _UNANSWERED_NS)
+        else:
             self._outbox.report("client-replaced", client=old.client, gateway=old.owner)
             self._ends.abandoned(old)
 

@@ -44,7 +44,9 @@ class Sleepers(FailoverComponent):
         kept, addresses = self._store.peek(context.client), self._advertised_addresses
         if kept is None or not addresses.is_routed(kept.address):
             return False
-        if kept.address in addresses.answering() or context.attempt.may_be_replaced:
+        if kept.address in addresses.answering():
+            return True
+        if context.attempt.may_be_replaced and not context.attempt.failure:
             return True
         if context.state is State.WAITING:
             has_waited = context.attempt.held_until_ns is not None
