@@ -204,6 +204,21 @@ class ClientStatus(msgspec.Struct, frozen=True, kw_only=True):
     """True if the client has moved with its service address, and has not answered its new owner yet."""
 
 
+class DrillPacket(msgspec.Struct, frozen=True, kw_only=True):
+    """What a gateway did with one packet of a drill."""
+
+    protocol: str
+    """`ping`, `TCP` or `UDP`."""
+    target: str
+    """The packet's destination, with its port."""
+    link: str
+    """Where it left: `outer` for the tunnel's own link, or `inner`. Empty if it was dropped."""
+    translated: bool
+    """True if it left with another source address."""
+    answered: bool
+    """True if a reply reached the synthetic client."""
+
+
 class DrillResult(msgspec.Struct, frozen=True, kw_only=True):
     """The result of one failover drill: a synthetic client from an owner's pool, served by one standby."""
 
@@ -239,6 +254,22 @@ class DrillResult(msgspec.Struct, frozen=True, kw_only=True):
     """Whether the standby's charon answered a liveness probe; None if none was sent."""
     passed_on: bool = False
     """True if an address's holder gave the replies to the standby, so that their route was not checked."""
+    code: str = ""
+    """`no-reply` if only a target's answer was missing, `updown` if a script may permit what was lost,
+    `dropped-by-all` if no gateway forwards it, or `untestable` if no drill can run. Otherwise empty."""
+    packets: tuple[DrillPacket, ...] = ()
+    """What the standby did with each packet."""
+    compared: bool = False
+    """True if the standby has forwarded TCP and UDP as the owner does."""
+    owner_fault: str = ""
+    """Names a packet that the standby has forwarded, and the owner has dropped; otherwise empty."""
+
+    @property
+    def answering(self) -> set[str]:
+        """The targets that have answered."""
+        if self.outcome == "works":
+            return set(self.targets)
+        return {each.target for each in self.packets if each.answered}.intersection(self.targets)
 
     @property
     def verdict(self) -> str:
@@ -278,6 +309,8 @@ class StopCost(msgspec.Struct, frozen=True, kw_only=True):
     """What is known to break traffic or logins on the gateways that would get the clients and addresses."""
     not_checked: tuple[str, ...] = ()
     """What no drill has shown about those gateways. This does not make the stop unsafe."""
+    tested: tuple[str, ...] = ()
+    """What drills have shown about those gateways."""
 
     @property
     def targets(self) -> set[str]:
@@ -472,6 +505,8 @@ class Fault(msgspec.Struct, frozen=True, kw_only=True):
     """What to do; may be empty."""
     by: str
     """The gateway that found it."""
+    code: str = ""
+    """The `code` of the finding behind it; may be empty."""
 
 
 class GatewayStatus(msgspec.Struct, frozen=True, kw_only=True):
@@ -663,6 +698,16 @@ class TrackedConnections(msgspec.Struct, frozen=True, kw_only=True):
     """The first 20 entries."""
 
 
+class TakeoverWait(msgspec.Struct, frozen=True, kw_only=True):
+    """Why a standby does not serve a client yet."""
+
+    code: str
+    """The reason for programs, such as `owner-answers`, `address-elsewhere`, `awaiting-answer` or `asleep`. A
+    newer version may use other codes."""
+    cause: str
+    """The reason for people."""
+
+
 class ClientExplanation(msgspec.Struct, frozen=True, kw_only=True):
     """What one gateway knows about a client."""
 
@@ -685,6 +730,8 @@ class ClientExplanation(msgspec.Struct, frozen=True, kw_only=True):
     """The attachments in this gateway's record or copy of the client."""
     connections: TrackedConnections | None = None
     """The client's connections; None if this gateway does not replicate connections."""
+    wait: TakeoverWait | None = None
+    """What keeps this gateway from taking the client over now, after its owner has failed or released it."""
 
 
 class UnservedClient(msgspec.Struct, frozen=True, kw_only=True):

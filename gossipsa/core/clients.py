@@ -12,6 +12,7 @@ from collections.abc import Callable, Iterator
 from random import Random
 
 from gossipsa.core.failover._state.states import State
+from gossipsa.core.failover._takeover.serving import Reason
 from gossipsa.core.input_router import InputRouter
 from gossipsa.core.message_router import route_message
 from gossipsa.core.model import inputs
@@ -114,6 +115,10 @@ class Clients:
     def takeover_state(self, client: ClientId) -> State | None:
         """Return the state of a client's takeover, or None if it is not being taken over."""
         return self._parts.coordinator.state_of(client)
+
+    def why_not_served(self, client: ClientId, *, now_ns: int) -> Reason | None:
+        """Return what keeps a client's takeover from its next step, if anything."""
+        return self._parts.coordinator.why_not_served(client, now_ns=now_ns)
 
     def takeover_states(self) -> Iterator[tuple[ClientId, State]]:
         """Return every client that is being taken over, with its state."""

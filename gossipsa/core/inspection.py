@@ -20,6 +20,7 @@ from gossipsa.core.mesh.mesh_view import MeshView
 from gossipsa.core.mesh.questions import AskGateway
 from gossipsa.core.model._ike_daemon import Unreported
 from gossipsa.core.model._ikev1 import Ikev1Peer
+from gossipsa.core.model._wiring import Unwired
 from gossipsa.core.model.address_messages import HoldReason
 from gossipsa.core.model.effects import Report
 from gossipsa.core.model.ineligible_reasons import IneligibleReason
@@ -48,6 +49,7 @@ from gossipsa.status import (
     MemberStatus,
     Rehearsal,
     TakeoverAccount,
+    TakeoverWait,
     Unserved,
 )
 from gossipsa.wire.keyring import Keyring
@@ -94,10 +96,12 @@ class Inspection:
         clients: Clients,
         tracker: Tracker | None = None,
     ) -> None:
-        self._ikev1: Callable[[], Sequence[Ikev1Peer]] = tuple
-        self.stop_obstacle: Callable[[], str] = str
+        self._ikev1: Callable[[], Sequence[Ikev1Peer]] = Unwired("Inspection.ikev1", (), by_driver=True)
+        self.stop_obstacle: Callable[[], str] = Unwired("Inspection.stop_obstacle", "", by_driver=True)
         """Set by the driver. Returns why a stop would not drain this gateway; empty if it would."""
-        self.unreported: Callable[[], Unreported] = Unreported
+        self.unreported: Callable[[], Unreported] = Unwired(
+            "Inspection.unreported", Unreported(), by_driver=True
+        )
         """Set by a driver whose inputs can lag behind the IKE daemon."""
         self._me = me
         self._keyring = keyring
@@ -524,8 +528,10 @@ class Inspection:
         owned = self._replicator.get(client)
         since_ns = self._history.served_since_ns(client) if owned is not None else None
         record = owned.record if owned is not None else self._store.get(client)
+        reason = self._clients.why_not_served(client, now_ns=now_ns)
         return ClientExplanation(
             own=self._me.gateway,
+            wait=None if reason is None else TakeoverWait(code=reason.code, cause=reason.value),
             names=names,
             status=self._client_status(client),
             since_s=None if since_ns is None else _age_s(since_ns, now_ns),

@@ -81,6 +81,7 @@ def _attachment_text(attachment: AttachmentStatus, *, with_value: bool) -> str:
 def prospects(client: FoundClient) -> Iterator[Remark]:
     """Takeovers in progress, or what would happen if the client's owner failed now."""
     in_progress = {own: _TAKEOVERS[role] for own, role in client.roles.items() if role in _TAKEOVERS}
+    in_progress |= {own: f"has not taken over the client: {each.cause}" for own, each in client.waits.items()}
     yield from (Remark(f"{own} {what}.") for own, what in in_progress.items())
     if not client.owner_answers or client.status is None:
         if client.status is not None and not in_progress:

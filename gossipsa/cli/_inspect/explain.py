@@ -9,7 +9,7 @@ from pathlib import Path
 
 import msgspec
 
-from gossipsa.cli._common.asking import add_config, add_json, ask, print_json
+from gossipsa.cli._common.asking import add_config, add_json, ask, ask_summary, print_json
 from gossipsa.cli._common.mesh_answers import MeshAnswers
 from gossipsa.cli._common.text_table import table, warning
 from gossipsa.cli._common.times import local_time
@@ -68,6 +68,9 @@ def _explain(options: argparse.Namespace) -> None:
                 print(line)
         for line in answers.gaps():
             print(line, file=sys.stderr)
+        members = ask_summary(options.config)["members"]
+        if absent := sorted(each["name"] for each in members if each["state"] == "failed"):
+            print(warning(f"not asked, because down or cut off: {', '.join(absent)}"), file=sys.stderr)
     if not found:
         raise ClientUnknownError(
             f"no current or recent client matches '{plain(options.client)}' "

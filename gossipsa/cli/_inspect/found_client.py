@@ -12,6 +12,7 @@ from gossipsa.status import (
     ClientStatus,
     CopyStatus,
     Happening,
+    TakeoverWait,
     TrackedConnections,
 )
 
@@ -66,6 +67,8 @@ class FoundClient(msgspec.Struct, frozen=True, kw_only=True):
     """The gateways whose copy has none of these attachments, usually because they run an older version."""
     connections: dict[str, TrackedConnections] = {}
     """The client's connection tracking entries, by each gateway that replicates them."""
+    waits: dict[str, TakeoverWait] = {}
+    """By standby, what keeps it from taking the client over now."""
 
 
 def put_together(answers: MeshAnswers) -> tuple[FoundClient, ...]:
@@ -109,6 +112,7 @@ def _join(client: str, described: list[ClientExplanation]) -> FoundClient:
             each.own for each, _ in known if explanation.attachments and not each.attachments
         ),
         connections={each.own: each.connections for each, _ in known if each.connections is not None},
+        waits={each.own: each.wait for each, _ in known if each.wait is not None},
         history=tuple(
             sorted(
                 (_past(event, now) for each in described for event in each.history),

@@ -4,7 +4,9 @@ docs/internals/failover.md explains the design and defines the rule labels (R0 t
 cite. This package does no IO. Its components receive inputs and the current time, and put effects, mesh
 messages and events into the `Outbox`. `core/parts.py` constructs them.
 
-Start with `_state/states.py`. Each client has a state machine, whose data is a `ClientContext`. A component
+Start with `_takeover/serving.py`, which decides whether this gateway may serve a client now.
+
+Then read `_state/states.py`. Each client has a state machine, whose data is a `ClientContext`. A component
 calls `ClientContexts.fire(context, event)`. `states.TRANSITIONS` gives the next state, and the method that a
 component has bound to that state with `when_entered` runs next.
 
@@ -16,7 +18,7 @@ The takeover of an armed client, with the event that each step logs:
     ask the other replicas          GroupClaim
     send the SAs to the kernel      GroupTakeovers._forward       clients-forwarding
     contact the client              Takeovers._redirect_ready     redirect-sent
-    it answers, or is presumed      Coordinator.ike_received, Presuming.is_due
+    it answers, or is presumed      Coordinator.ike_received, why_not_serve
     become the owner                Installs.commit               client-moved, client-presumed
     import it into charon           the reconciler                client-imported
     rekey the CHILD_SAs             PacedRekeys.tick, OwnClients  client-rekeyed

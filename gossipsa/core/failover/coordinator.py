@@ -24,6 +24,8 @@ from gossipsa.core.failover._takeover.dead_gateways import DeadGateways
 from gossipsa.core.failover._takeover.installing import Installs
 from gossipsa.core.failover._takeover.pinholes import NatPinholes
 from gossipsa.core.failover._takeover.priority import TakeoverPriority
+from gossipsa.core.failover._takeover.serving import Reason, why_not_serve, why_wait_is_normal
+from gossipsa.core.failover._takeover.serving_facts import ClientFacts, Step
 from gossipsa.core.failover._takeover.sleepers import Sleepers
 from gossipsa.core.failover._takeover.takeovers import Takeovers
 from gossipsa.core.model._ike_daemon import NOT_INSTALLED
@@ -114,6 +116,18 @@ class Coordinator(FailoverComponent):
         for client in self._dead_gateways:
             if not self._contexts.is_being_taken(client):
                 yield client, State.WAITING
+
+    def why_not_served(self, client: ClientId, *, now_ns: int) -> Reason | None:
+        """Return what keeps a client's takeover from its next step, for `gossipsa explain`."""
+        context, kept = self._contexts.single_takeover(client), self._store.peek(client)
+        if context is not None:
+            if context.state in (State.READY, State.ACTIVATING):
+                return None
+            facts = ClientFacts(self._shared, context, Step.after(context.state), now_ns)
+            return why_wait_is_normal(facts) or why_not_serve(facts)
+        if kept is not None and self._dead_gateways.is_vetoed(kept.owner):
+            return Reason.OWNER_ANSWERS
+        return self.groups.why_not_served(client)
 
     def sleepers(self) -> dict[ClientId, State]:
         """Return the clients whose takeovers wait only for their packets or for another holder, by state."""

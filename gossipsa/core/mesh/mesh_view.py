@@ -90,6 +90,9 @@ class MeshView:
         rtt_ns = self._swim.rtt_ns(name)
         return self._estimate_ns(name) if rtt_ns is None else rtt_ns
 
+    def path_delay_ns(self, name: GatewayName) -> int:
+        return self._swim.path_rtt_ns(name) or self.round_trip_ns(name)
+
     def ike_addresses(self, name: GatewayName) -> tuple[IpAddress, ...]:
         metadata = self.metadata(name)
         return metadata.ike_addresses if metadata else ()
@@ -138,7 +141,7 @@ class MeshView:
                 Candidate(
                     holder=holder,
                     # Prefer the path's own delay, or copies would move just when gateways are busiest.
-                    round_trip_ns=self._swim.path_rtt_ns(name) or self.round_trip_ns(name),
+                    round_trip_ns=self.path_delay_ns(name),
                     site=identity.site if identity else "",
                     zone=identity.zone if identity else "",
                     capacity=metadata.capacity,

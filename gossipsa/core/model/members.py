@@ -84,3 +84,9 @@ def is_responsive(peers: Members, instance: GatewayInstance) -> bool:
 def drops_traffic(peers: Members, name: GatewayName) -> bool:
     """`Members.drops_traffic`, which the membership of a released driver lacks."""
     return hasattr(peers, "drops_traffic") and peers.drops_traffic(name)
+
+
+def path_delay_ns(peers: Members, name: GatewayName) -> int:
+    """The round-trip time without queueing. Place state by this, since a busy minute must not move it."""
+    delay_ns: int = getattr(peers, "path_delay_ns", peers.round_trip_ns)(name)
+    return delay_ns

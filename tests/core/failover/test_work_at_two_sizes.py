@@ -31,7 +31,6 @@ def work_a_client(clients, *, is_planned):
     return {kind: work[kind] / clients for kind in ("calls", SendFrame, SendIke)}
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("is_planned", [False, True], ids=["failure", "drain"])
 def test_clients_are_released_committed_and_copied_in_batches(is_planned):
     few, many = (work_a_client(each, is_planned=is_planned) for each in (FEW, MANY))

@@ -26,12 +26,12 @@ from gossipsa.core.failover._hot_standby.group_claims import GroupClaim
 from gossipsa.core.failover._numbering.numbers import TakerNumbers
 from gossipsa.core.failover._state.attempt import Exposure, TakeoverAttempt
 from gossipsa.core.failover._state.client_context import ClientContext
-from gossipsa.core.failover._state.contact import may_contact_clients_of
 from gossipsa.core.failover._state.part import FailoverComponent, FailoverDependencies
 from gossipsa.core.failover._state.redirect import is_initiated_here
 from gossipsa.core.failover._state.states import Event, State
 from gossipsa.core.failover._takeover.pinholes import NatPinholes
-from gossipsa.core.failover._takeover.presuming import Presuming
+from gossipsa.core.failover._takeover.serving import Reason, why_not_serve
+from gossipsa.core.failover._takeover.serving_facts import GroupFacts, Step
 from gossipsa.core.failover._takeover.takeovers import Takeovers
 from gossipsa.core.model.effects import ForwardArmed, SendIke
 from gossipsa.core.model.failover_messages import (
@@ -121,13 +121,11 @@ class GroupTakeovers(FailoverComponent):
         before_sending: Callable[[GatewayInstance], None],
     ) -> None:
         super().__init__(shared)
-        self._shared = shared
         self._arming = arming
         self._takeovers = takeovers
         self._numbers = numbers
         self._before_sending = before_sending
         self._burst = Burst(shared, pinholes=pinholes)
-        self._presuming = Presuming(shared)
         self._claim_numbers = count()
         self._groups: list[_Group] = []
         self._group_of: dict[ClientId, _Group] = {}
@@ -152,6 +150,10 @@ class GroupTakeovers(FailoverComponent):
         for group in self._groups:
             started = State.REDIRECTING if group.needs_answer else State.READY
             yield group.cohort.owner, State.CLAIMING if group.waiting else started, group.clients
+
+    def why_not_served(self, client: ClientId) -> Reason | None:
+        group = self._group_of.get(client)
+        return None if group is None else self._why_not_forward(group)
 
     def outbids(self, client: ClientId, claimed: Epoch) -> Epoch | None:
         """Return the epoch of the client's group, if that prevails over another replica's claim."""
@@ -356,7 +358,7 @@ class GroupTakeovers(FailoverComponent):
         deadlines = [self._burst.next_deadline_ns(now_ns=now_ns)]
         for group in self._groups:
             if (waiting := group.waiting) is not None:
-                start_ns = now_ns if self._has_path(group) else None
+                start_ns = None if self._why_not_forward(group) else now_ns
                 deadlines += waiting.until_ns, waiting.probe_ns
                 deadlines.append(start_ns if group.claim.is_won else group.claim.due_ns)
             elif (group.forwarded or group.held_back) and is_calm:
@@ -372,46 +374,36 @@ class GroupTakeovers(FailoverComponent):
         while self._arming.disturbed:
             self._contexts.detach(self._arming.disturbed.popitem()[0])
         for group in self._groups:
-            if not group.is_stopped and self._must_stop(group):
+            reason = None if group.is_stopped else self._why_not_forward(group)
+            if reason is not None and not reason.awaits_client:
                 self._stop(group)
             elif group.waiting is not None:
-                self._start(group, group.waiting)
+                self._start(group, group.waiting, has_path=reason is None)
         self._follow_burst()
         if not self.is_urgent(now_ns=now_ns):
             self._detach_some()
 
-    def _must_stop(self, group: _Group) -> bool:
-        return (
-            group.is_owner_back
-            or group.claim.is_refused
-            or self._has_lost_address(group)
-            or self._ike_daemon.is_stopped
-            or not may_contact_clients_of(
-                group.cohort.owner,
-                self._isolation,
-                are_released=group.cause is not Cause.DIED,
-                now_ns=self._now_ns,
-            )
-            or (group.waiting is not None and self._now_ns >= group.waiting.until_ns)
+    def _why_not_forward(self, group: _Group) -> Reason | None:
+        waiting = group.waiting
+        facts = GroupFacts(
+            shared=self._shared,
+            step=Step.FORWARD,
+            now_ns=self._now_ns,
+            owner=group.cohort.owner,
+            replicas=group.cohort.replicas,
+            is_released=group.cause is not Cause.DIED,
+            address=group.address,
+            has_owner_returned=group.is_owner_back,
+            is_claim_refused=group.claim.is_refused,
+            needs_answers=group.needs_answer,
+            has_started=waiting is None,
+            has_timed_out=waiting is not None and self._now_ns >= waiting.until_ns,
+            has_tested_paths=waiting is not None and waiting.rounds >= len(_PROBED),
         )
+        return why_not_serve(facts)
 
     def _has_lost_address(self, group: _Group) -> bool:
         return group.address is not None and not self._advertised_addresses.is_address_here(group.address)
-
-    def _has_path(self, group: _Group) -> bool:
-        if group.address is None:
-            return True
-        if group.needs_answer:
-            return self._advertised_addresses.is_held_alone(group.address)
-        return self._advertised_addresses.is_reached(group.address) or self._needs_no_packet(group)
-
-    def _needs_no_packet(self, group: _Group) -> bool:
-        """True if the owner has stopped serving, or no client has answered several path tests (rule R14)."""
-        cohort = group.cohort
-        if group.cause is not Cause.DIED:
-            return self._advertised_addresses.may_serve_released(cohort.address)
-        is_quiet = group.waiting is not None and group.waiting.rounds >= len(_PROBED)
-        return is_quiet and self._presuming.is_allowed(cohort.address, cohort.owner, cohort.replicas)
 
     def _stop(self, group: _Group) -> None:
         group.is_stopped, group.waiting = True, None
@@ -424,10 +416,10 @@ class GroupTakeovers(FailoverComponent):
             group.waiting.unsent = [armed for armed in group.waiting.unsent if armed not in excluded]
             self._to_detach.update(dict.fromkeys(excluded.values()))
 
-    def _start(self, group: _Group, waiting: _Waiting) -> None:
+    def _start(self, group: _Group, waiting: _Waiting, *, has_path: bool) -> None:
         cohort = group.cohort
         group.claim.advance(self._now_ns)
-        if not self._has_path(group):
+        if not has_path:
             self._probe(group, waiting)
             return
         waiting.probe_ns = None

@@ -200,6 +200,22 @@ class TakeoverAttempt:
     def redirect_began(self, now_ns: int) -> None:
         self.phase, self.exposure = Redirecting(now_ns), max(self.exposure, Exposure.REDIRECT)
 
+    def note_address(self, *, is_held_alone: bool, now_ns: int) -> None:
+        """Count the client's silence only from the time at which its packets could arrive here."""
+        phase = self.redirecting
+        if not is_held_alone:
+            phase.held_ns = None
+        elif phase.held_ns is None:
+            phase.held_ns = now_ns
+            if self.redirect is not None:
+                self.redirect.begin_again()
+
+    def is_outdated_by(self, newest: PackedRecord | None) -> bool:
+        """True if the stored copy shows that a rekey has replaced the IKE_SA that this attempt uses."""
+        if self.record is None or newest is None or newest.version == self.record.version:
+            return False
+        return newest.unpack().state.ike_sa.spis != self.record.state.ike_sa.spis
+
     def heard_at(self, source: Endpoint) -> None:
         """Send further redirects to `source`, from which an authentic request came."""
         self.remote = source

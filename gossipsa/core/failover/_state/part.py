@@ -59,6 +59,7 @@ class FailoverComponent:
     """Base class that exposes the shared objects. Other components are passed to a subclass explicitly."""
 
     def __init__(self, shared: FailoverDependencies) -> None:
+        self._shared = shared
         self._me = shared.me
         self._settings = shared.settings.takeover
         self._peers = shared.peers

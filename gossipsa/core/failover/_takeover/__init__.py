@@ -2,6 +2,8 @@
 
 The modules:
 
+    serving                whether this gateway may serve a client now, and why not
+    serving_facts          what that decision may know
     takeovers              the actions of the takeover states
     claims                 agreement among the replicas
     slots                  how many takeovers run at a time
@@ -11,7 +13,6 @@ The modules:
     installing             installs and removes a client's SAs
     activation_retries     repeats an activation that the IKE daemon has failed
     late_rekeys            a former owner answered an IKE_SA rekey after the takeover
-    presuming              when the holder of an address owns a client without its answer
     pinholes               NAT pinholes that the client agent keeps open
     last_resort            tells a client to reconnect (RFC 5685)
     announcer              announces a new owner

@@ -405,7 +405,6 @@ class Removals(FailoverComponent):
         if released.counters is None:
             self._await_numbers(context, owner)
         else:
-            # mark: windows-closed-after-address-move
             self._close_windows(client, owner, released.counters)
 
     def _await_numbers(self, context: ClientContext, successor: Rival) -> None:

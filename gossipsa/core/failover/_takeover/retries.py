@@ -12,6 +12,8 @@ from gossipsa.core.failover._state.part import FailoverComponent, FailoverDepend
 from gossipsa.core.failover._state.states import Event, State
 from gossipsa.core.failover._takeover.installing import Installs
 from gossipsa.core.failover._takeover.priority import TakeoverPriority
+from gossipsa.core.failover._takeover.serving import Reason, why_not_serve
+from gossipsa.core.failover._takeover.serving_facts import ClientFacts, Step
 from gossipsa.core.failover._takeover.sleepers import Sleepers
 from gossipsa.core.model.failover_messages import OfferOutcome
 from gossipsa.core.model.replication_messages import DropRecords, RecordVersion
@@ -133,10 +135,7 @@ class TakeoverRetries(FailoverComponent):
 
         An owner behind a partition may have rekeyed the client, and replicates that when the partition ends.
         """
-        used, newest = context.attempt.record, self._store.peek(context.client)
-        if used is None or newest is None or newest.version == used.version:
-            return False
-        return newest.unpack().state.ike_sa.spis != used.state.ike_sa.spis
+        return context.attempt.is_outdated_by(self._store.peek(context.client))
 
     def retry(self, context: ClientContext, now_ns: int) -> None:
         """Start a held or yielded client's takeover again, unless its owner is alive."""
@@ -148,8 +147,7 @@ class TakeoverRetries(FailoverComponent):
         """Timeout of `held`. An unheard client only gets a path test: each retry would use up an epoch."""
         attempt, redirect = context.attempt, context.attempt.redirect
         until_ns = min(now_ns + self._settings.hold_retry_ns, attempt.held_until_ns or 0)
-        has_no_owner = attempt.released or not self._peers.is_alive(attempt.owner)
-        is_waiting = has_no_owner and self._sleepers.is_unheard(context)
+        is_waiting = self._why_not_retry(context, now_ns) is Reason.ASLEEP
         if redirect and is_waiting and now_ns < until_ns and (tests := redirect.way_tests()) is not None:
             # mark: sleeper-tested
             for effect in redirect.as_effects(tests):
@@ -157,6 +155,9 @@ class TakeoverRetries(FailoverComponent):
             self._contexts.wait(context, until_ns=until_ns)
         else:
             self.retry_or_give_up(context, now_ns)
+
+    def _why_not_retry(self, context: ClientContext, now_ns: int) -> Reason | None:
+        return why_not_serve(ClientFacts(self._shared, context, Step.QUEUE, now_ns))
 
     def _hold_ns(self, context: ClientContext) -> int:
         kept = self._store.peek(context.client)
@@ -191,9 +192,8 @@ class TakeoverRetries(FailoverComponent):
         The takeover then ends. If the owner has restarted, it gets the record instead, and the takeover waits
         for it to adopt or release the client.
         """
-        attempt = context.attempt
         record = self._store.get(context.client)
-        if attempt.released or record is None or not self._peers.is_alive(attempt.owner):
+        if record is None or self._why_not_retry(context, now_ns) is not Reason.OWNER_ALIVE:
             return False
         # mark: restarted-owner-reminded
         if self._notices.remind_restarted_owner(record):

@@ -6,7 +6,7 @@ next step, and retries.py handles a takeover that does not succeed.
 
 The client's authenticated response is the commit point. Until then the record remains a copy of the former
 owner's, and this gateway sends the client no ESP (rule R7). Armed clients get theirs earlier: groups.py.
-The holder of a `lan` or `command` address also commits the clients that stay silent: presuming.py.
+The holder of a `lan` or `command` address also commits the clients that stay silent: serving.py.
 """
 
 from __future__ import annotations
@@ -24,14 +24,14 @@ from gossipsa.core.failover._state.states import AWAITING_CLIENT, IN_TAKEOVER, I
 from gossipsa.core.failover._takeover.installing import Installs
 from gossipsa.core.failover._takeover.late_rekeys import LateRekeys
 from gossipsa.core.failover._takeover.pinholes import NatPinholes
-from gossipsa.core.failover._takeover.presuming import Presuming
 from gossipsa.core.failover._takeover.priority import FORMER_OWNER_WAIT_NS, TakeoverPriority
 from gossipsa.core.failover._takeover.retries import TakeoverRetries
+from gossipsa.core.failover._takeover.serving import Reason, why_not_serve
+from gossipsa.core.failover._takeover.serving_facts import ClientFacts, Step
 from gossipsa.core.failover._takeover.slots import TakeoverSlots
 from gossipsa.core.model._wiring import Unwired
 from gossipsa.core.model.effects import RestoreClient
 from gossipsa.core.model.failover_messages import OfferOutcome
-from gossipsa.core.model.members import is_responsive
 from gossipsa.core.model.record import ClientRecord
 from gossipsa.core.model.replication_messages import RecordCopy, RecordVersion
 from gossipsa.core.replication.packed_record import PackedRecord
@@ -71,7 +71,6 @@ class Takeovers(FailoverComponent):
         self._is_vetoed = is_vetoed
         self._installs = Installs(shared, numbers=numbers)
         self._slots = TakeoverSlots(shared)
-        self._presuming = Presuming(shared)
         self._retries = TakeoverRetries(shared, priority=turns, installs=self._installs)
         self.late_rekeys = LateRekeys(shared, numbers=numbers)
         self.on_late_commit: Action = Unwired("Takeovers.on_late_commit", None)
@@ -258,18 +257,14 @@ class Takeovers(FailoverComponent):
         self._slots.fill(has_backlog=has_backlog, now_ns=now_ns)
 
     def take_turn(self, case: ClientContext, now_ns: int) -> None:
-        if self._lacks_address(case):
+        if self._why_not_install(case, now_ns):
             # mark: standby-waits-for-address
             self._retries.await_address(case, now_ns)
         else:
             self._slots.claim(case, now_ns)
 
-    def _lacks_address(self, context: ClientContext) -> bool:
-        """True if the client belongs to the holder of its address. A redirect would part it from that."""
-        kept, addresses = self._store.peek(context.client), self._advertised_addresses
-        if kept is None or context.attempt.consented:
-            return False
-        return addresses.binds_clients(kept.address) and not addresses.is_address_here(kept.address)
+    def _why_not_install(self, context: ClientContext, now_ns: int) -> Reason | None:
+        return why_not_serve(ClientFacts(self._shared, context, Step.INSTALL, now_ns))
 
     # The path to ownership
 
@@ -324,7 +319,7 @@ class Takeovers(FailoverComponent):
         """Enter `installing`: check for clashes with other clients, and install the SAs or defer that."""
         attempt, record = context.attempt, self._store.get(context.client)
         assert record is not None
-        if self._lacks_address(context):
+        if self._why_not_install(context, now_ns):
             self.failed(context, "its service address has left this gateway", now_ns=now_ns)
             return
         if any(other != record.client for other in self._replicator.index.of_peer(record.state)):
@@ -399,7 +394,7 @@ class Takeovers(FailoverComponent):
         """Commit a client of a crowd without an exchange. Return False if rule R14 needs its answer."""
         attempt = context.attempt
         attempt.redirect_began(now_ns)
-        if not may_contact(context, self._isolation, now_ns=now_ns) or not self._is_presumed(context, now_ns):
+        if self._why_not_presume(context, now_ns):
             return False
         if attempt.remote and attempt.redirect and (newest := self._store.get(context.client)):
             # The IKE daemon gets the request of a client that roams, and moves its SAs by itself.
@@ -408,9 +403,12 @@ class Takeovers(FailoverComponent):
         self.on_late_commit(context, now_ns)
         return True
 
-    def _is_presumed(self, context: ClientContext, now_ns: int) -> bool:
-        self._presuming.note_address(context, now_ns)
-        return self._presuming.is_due(context, now_ns) and not self._retries.is_outdated(context)
+    def _why_not_presume(self, context: ClientContext, now_ns: int) -> Reason | None:
+        """Ask whether to commit a client without its answer, and time its silence meanwhile."""
+        facts = ClientFacts(self._shared, context, Step.COMMIT, now_ns)
+        if facts.may_contact:
+            context.attempt.note_address(is_held_alone=facts.is_sole_holder, now_ns=now_ns)
+        return why_not_serve(facts)
 
     def _redirect(self, context: ClientContext, now_ns: int) -> None:
         """Enter `redirecting`: send the first redirect."""
@@ -427,22 +425,18 @@ class Takeovers(FailoverComponent):
         """Transmit the redirect and set the retransmission timer, or fire UNANSWERED if no tries are left."""
         attempt, redirect = context.attempt, context.attempt.redirect
         assert redirect is not None
-        if not may_contact(context, self._isolation, now_ns=now_ns):
+        reason = self._why_not_presume(context, now_ns)
+        if reason is Reason.OWNER_ANSWERS:
             self._contexts.wait(context, until_ns=now_ns + self._settings.claim_retry_ns)
             return
-        if self._is_presumed(context, now_ns):
+        if reason is None:
             self._contexts.fire(context, Event.PRESUMED, now_ns=now_ns)
             self.on_late_commit(context, now_ns)
             return
-        # If the service address has moved on, give up at once: its new holder is waiting for this claim to
-        # end.
-        has_lost_address = attempt.with_address and not self._advertised_addresses.is_address_here(
-            attempt.with_address
-        )
-        sending = None if has_lost_address or self._is_owner_back(attempt) else redirect.next_sending()
-        # mark: outdated-redirect-ended
-        if self._retries.is_outdated(context):
-            sending = None
+        sending = redirect.next_sending() if reason.awaits_client else None
+        if reason is Reason.RECORD_OUTDATED:
+            # Nothing more is sent on this IKE_SA, but the retry needs to know whether the path tests ran out.
+            redirect.next_sending()
         # A switchover gives up early, because the owner can go on serving the client.
         is_exhausted = (
             attempt.consented and attempt.redirecting.sendings > self._settings.redirect_sendings_a_message_id
@@ -464,16 +458,6 @@ class Takeovers(FailoverComponent):
                 )
         # Back off when responses are slow. Retransmissions would add to the load.
         self._contexts.wait(context, until_ns=now_ns + max(wait_ns, self._slots.overdue_ns))
-
-    def _is_owner_back(self, attempt: TakeoverAttempt) -> bool:
-        """True if the instance that was declared dead is alive, and still has the client and its address."""
-        if attempt.released or attempt.consented or attempt.with_address:
-            return False
-        if attempt.redirect is not None and attempt.redirect.next_message_id:
-            # The client has responded. If it does not echo cookies, it has already moved here.
-            return False
-        owner = GatewayInstance(attempt.owner, attempt.base.boot)
-        return is_responsive(self._peers, owner)
 
     def _commit(self, context: ClientContext, now_ns: int) -> None:
         """Enter `activating`: from now on this gateway owns the client, even if activation fails."""

@@ -4,6 +4,8 @@ import pytest
 
 from gossipsa.core.failover._state.attempt import TakeoverAttempt
 from gossipsa.core.failover._state.states import Event
+from gossipsa.core.failover._takeover.serving import Reason, why_not_serve
+from gossipsa.core.failover._takeover.serving_facts import ClientFacts, Step
 from gossipsa.core.model.settings import TakeoverSettings
 from tests.core.failover.one_gateway import (
     ADDRESS,
@@ -18,6 +20,10 @@ from tests.core.failover.one_gateway import (
     record_of,
     state_of,
 )
+
+
+def is_unheard(sleepers, context):
+    return why_not_serve(ClientFacts(sleepers._shared, context, Step.QUEUE, NOW)) is Reason.ASLEEP
 
 
 def after_silence(by="route"):
@@ -45,7 +51,7 @@ def test_records_of_a_routed_address_are_kept_longer_up_to_a_day(by, hours, kept
 @pytest.mark.parametrize("by", ["", "lan", "route"])
 def test_only_a_routed_address_has_sleepers(by):
     _, sleepers, context = after_silence(by)
-    assert sleepers.is_unheard(context) == sleepers.is_asleep(context) == (by == "route")
+    assert is_unheard(sleepers, context) == sleepers.is_asleep(context) == (by == "route")
 
 
 @pytest.mark.parametrize(
@@ -70,9 +76,9 @@ def test_failure_is_not_mistaken_for_sleep(change):
 def test_client_that_may_be_presumed_is_not_left_asleep(is_released):
     gateway, sleepers, context = after_silence()
     context.attempt.released = is_released
-    assert sleepers.is_unheard(context)
+    assert is_unheard(sleepers, context)
     gateway.peers.restart(OWNER)
-    assert sleepers.is_unheard(context) != is_released
+    assert sleepers.is_asleep(context) != is_released
 
 
 @pytest.mark.parametrize("by", ["lan", "route"])

@@ -1,13 +1,19 @@
-"""Each condition for owning a client that has not answered (rule R14)."""
+"""Each condition for serving a client, above all one that has not answered (rule R14)."""
 
 import pytest
 from msgspec.structs import replace
 
+from gossipsa.core.failover._hot_standby import groups
+from gossipsa.core.failover._state.isolation import Isolation
 from gossipsa.core.failover._state.states import State
+from gossipsa.core.failover._takeover.serving import why_not_serve
+from gossipsa.core.failover._takeover.serving_facts import ClientFacts, Step
+from gossipsa.core.model.effects import ForwardArmed
 from gossipsa.core.swim.messages import MemberState
 from gossipsa.ipsec.security_association import Identity
 from gossipsa.wire._capabilities import Capability
 from tests.client_states import GATEWAY
+from tests.core.failover import armed_mesh
 from tests.core.failover.one_gateway import (
     ADDRESS,
     ME,
@@ -28,7 +34,7 @@ USER = Identity(2, b"alice")
 
 
 def is_due(gateway, context, after_ns=10 * S):
-    return gateway.takeovers._presuming.is_due(context, NOW + after_ns)
+    return why_not_serve(ClientFacts(gateway.takeovers._shared, context, Step.COMMIT, NOW + after_ns)) is None
 
 
 def test_silent_client_is_owned_with_the_version_that_was_copied():
@@ -170,3 +176,47 @@ def test_stale_record_does_not_draw_the_traffic_of_a_later_connection(ours, thei
     elif where == "served":
         gateway.own(record_of(ME, client=OTHER, state=theirs))
     assert is_due(gateway, context) == (where == "earlier copy" or not has_same_traffic)
+
+
+@pytest.mark.parametrize(("owner_answers", "presumed"), [(False, 8), (True, 0)])
+def test_crowd_is_not_committed_while_its_owners_charon_answers_again(monkeypatch, owner_answers, presumed):
+    monkeypatch.setattr(groups, "_CROWD_ABOVE", 0)
+    mesh = armed_mesh.ArmedMesh("lan", 8)
+    mesh.kill(armed_mesh.OWNER)
+    mesh.wait_for(ForwardArmed)
+    until_ns = (mesh.now_ns + 5 * S) * owner_answers
+    monkeypatch.setattr(Isolation, "paused_until_ns", lambda *_: until_ns)
+    mesh.wait(1)
+    assert mesh.events()["client-presumed"] == presumed
+
+
+@pytest.mark.parametrize(
+    ("by", "change", "code"),
+    [
+        ("", lambda *_: None, "awaiting-answer"),
+        ("route", lambda *_: None, "address-unproven"),
+        ("", lambda it, _: it.peers.states.update({OWNER.gateway: MemberState.ALIVE}), "owner-alive"),
+        (
+            "lan",
+            lambda it, _: it.peers.states.update({OWNER.gateway: MemberState.ALIVE}),
+            "owner-may-release",
+        ),
+        ("lan", lambda it, _: it.lose_address(), "address-elsewhere"),
+        ("lan", lambda it, _: it.hear_holder(SPARE), "address-contested"),
+        ("lan", lambda _, attempt: setattr(attempt, "may_be_replaced", True), "may-be-replaced"),
+    ],
+)
+def test_operator_is_told_the_reason(by, change, code):
+    gateway = OneGateway(by)
+    context = gateway.redirect()
+    change(gateway, context.attempt)
+    assert gateway.coordinator.why_not_served(context.client, now_ns=NOW + 10 * S).code == code
+
+
+@pytest.mark.parametrize("by", ["", "lan", "route"])
+def test_attempt_ends_when_the_copy_gets_another_ike_sa(by):
+    gateway = OneGateway(by)
+    context = gateway.redirect()
+    gateway.keep(replace(record_of(state=state_of(2)), sequence=record_of().sequence + 1))
+    gateway.tick(600 * MS)
+    assert context.state is State.REMOVING
