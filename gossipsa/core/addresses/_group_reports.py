@@ -36,9 +36,12 @@ class GroupReports:
         """By holder, its groups that have an address which ours lack."""
 
     def hear(self, name: GatewayName, message: AddressMessage) -> AddressMessage:
-        """Learn from a message, and return it with our names for its groups."""
+        """Learn from a message, and return it with our names for its groups, and all claims in `held`."""
         if not isinstance(message, TellAddresses):
             return replace(message, address=self.first(name, message.address))
+        message = replace(
+            message, held=message.held + message.more_held, groups=message.groups + message.more_groups
+        )
         reports = self._reports[name] = {self._ours(each.addresses): each for each in message.groups}
         held = tuple(replace(each, address=self.first(name, each.address)) for each in message.held)
         self._lacking[name] = {
@@ -79,4 +82,4 @@ class GroupReports:
         reports = (
             GroupReport(addresses=each[:ADDRESSES_MAX], obstacle=obstacles.get(each[0])) for each in groups
         )
-        return tuple(reports)[:ADDRESSES_MAX]
+        return tuple(reports)

@@ -10,12 +10,20 @@ from gossipsa.core.addresses.paths import PathProbes
 from gossipsa.core.addresses.served_clients import Copies
 from gossipsa.core.addresses.states import AddressState
 from gossipsa.core.failover._virtual_ips.unused_routes import SETTLING_NS
-from gossipsa.core.model.address_messages import AddressClaim, AddressNetwork, HoldReason, TellAddresses
+from gossipsa.core.model.address_messages import (
+    ADDRESSES_MAX,
+    AddressClaim,
+    AddressNetwork,
+    HoldReason,
+    TellAddresses,
+)
 from gossipsa.identifiers import GatewayInstance, GatewayName, IpAddress
 
 _S = 1_000_000_000
 _ANSWER_NS = _S // 2
 """A reachable client confirms a redirect within this time."""
+_NAMES_MAX = 8_192
+"""How many standbys one message names, so that it fits into a frame even with the longest names."""
 
 
 class Advertisements(AddressComponent):
@@ -112,20 +120,24 @@ class Advertisements(AddressComponent):
                 yield from known.claims
 
     def _advertisement(self, now_ns: int) -> TellAddresses:
+        held, groups = self._known.held(), self._standbys.groups.advertised()
+        claims = tuple(
+            AddressClaim(
+                address=known.address,
+                epoch=known.epoch,
+                reason=known.reason,
+                held_s=(now_ns - known.since_ns) // _S,
+                takers=self._standbys.tell(known.address)[: _NAMES_MAX // len(held)],
+                pinned=known.is_pinned,
+                used=_may_have_clients(known, now_ns) or self._clients.is_used(known.address),
+            )
+            for known in held
+        )
         return TellAddresses(
-            held=tuple(
-                AddressClaim(
-                    address=known.address,
-                    epoch=known.epoch,
-                    reason=known.reason,
-                    held_s=(now_ns - known.since_ns) // _S,
-                    takers=self._standbys.tell(known.address),
-                    pinned=known.is_pinned,
-                    used=_may_have_clients(known, now_ns) or self._clients.is_used(known.address),
-                )
-                for known in self._known.held()
-            ),
-            groups=self._standbys.groups.advertised(),
+            held=claims[:ADDRESSES_MAX],
+            more_held=claims[ADDRESSES_MAX:],
+            groups=groups[:ADDRESSES_MAX],
+            more_groups=groups[ADDRESSES_MAX:],
             homes=self._settings.own,
             takes=tuple(
                 AddressNetwork(address=network.network_address, prefix_bits=network.prefixlen)

@@ -19,7 +19,7 @@ from ipaddress import ip_network
 
 from gossipsa.core.addresses._group_reports import GroupReports
 from gossipsa.core.model.address_messages import TAKERS_MAX, AddressNetwork, TellAddresses
-from gossipsa.core.model.members import Members, drops_traffic
+from gossipsa.core.model.members import Members, drops_traffic, path_delay_ns
 from gossipsa.core.model.settings import AddressSettings, ReplicationSettings
 from gossipsa.core.replication.distance import Distances
 from gossipsa.identifiers import GatewayName, IpAddress, IpNetwork
@@ -75,7 +75,7 @@ class Standbys:
             key=lambda name: (
                 self.groups.obstacle(name, address) is not None,
                 address not in self._homes[name],
-                self._distances.distance_ns(name, self._peers.round_trip_ns(name)),
+                self._distances.distance_ns(name, path_delay_ns(self._peers, name)),
                 _draw(address, name),
             )
         )

@@ -11,7 +11,8 @@ from gossipsa.identifiers import U32, Epoch, IpAddress, SentName
 from gossipsa.wire.codec import Value
 
 ADDRESSES_MAX = 64
-"""The maximum length of each list in `TellAddresses`."""
+"""The maximum length of each list in `TellAddresses` that versions up to 0.6.0 read."""
+_INHERITED_MAX = 16_384
 TAKERS_MAX = 16
 
 
@@ -81,6 +82,10 @@ class TellAddresses(Value, frozen=True, tag=70, omit_defaults=True):
     """The networks for whose addresses the sender is a standby (`[addresses] takes`)."""
     groups: Annotated[tuple[GroupReport, ...], Meta(max_length=ADDRESSES_MAX)] = ()
     """The sender's groups, and the single addresses that it could not add."""
+    more_held: Annotated[tuple[AddressClaim, ...], Meta(max_length=_INHERITED_MAX)] = ()
+    """Continues `held`: a survivor has the addresses of several gateways."""
+    more_groups: Annotated[tuple[GroupReport, ...], Meta(max_length=_INHERITED_MAX)] = ()
+    """Continues `groups`."""
 
 
 class AskForAddress(Value, frozen=True, tag=71):
