@@ -23,7 +23,7 @@ from tests.lab.namespaces import socket_in
 from tests.lab.strongswan import CHILD
 from tests.lab.vici_client import ViciError
 from tests.lab.waiting import wait_until
-from tests.releases.earlier_release import LATEST, ROOT
+from tests.releases.earlier_release import FIFTH, ROOT
 
 _RESERVES = "reserve_leases = true\n"
 _DHCP_RELEASE = bytes([99, 130, 83, 99, 53, 1, 7])
@@ -327,9 +327,9 @@ def _small_pool(results, release=ROOT):
 def rolled_back_pool(results: Path) -> dict[str, Any]:
     """A gateway goes from 0.5.0 to this version and back, each time with the leases of moved clients."""
     expect_earlier_release(results)
-    with _small_pool(results, LATEST.source()) as pair:
+    with _small_pool(results, FIFTH.source()) as pair:
         filled = []
-        for release in (ROOT, LATEST.source()):
+        for release in (ROOT, FIFTH.source()):
             pair.move("a", "b")
             pair.restart("a", release)
             pair.disconnect_all()
@@ -338,7 +338,7 @@ def rolled_back_pool(results: Path) -> dict[str, Any]:
         return pair.findings(filled=filled)
 
 
-rolled_back_pool.roots = (SimpleNamespace(path=LATEST.directory, make=LATEST.source),)  # type: ignore[attr-defined]
+rolled_back_pool.roots = (SimpleNamespace(path=FIFTH.directory, make=FIFTH.source),)  # type: ignore[attr-defined]
 
 
 def pool_on_bad_disk(results: Path) -> dict[str, Any]:

@@ -12,6 +12,7 @@ from gossipsa.daemon._features.leases.ledger import WINDOW, Bits, Ledger, below,
 from gossipsa.ipsec.security_association import Identity
 
 _RESERVE_MAX = 128
+_RESERVES_A_BLOCK = 4
 _STOCK = 256
 """How many free addresses a holder wants at hand. It gets up to twice as many at once."""
 _AFFORDABLE = 4_096
@@ -95,6 +96,7 @@ class Plan:
         unused = size - (self.used | fixed).bit_count()
         gateways = 1 + sum(each.top is not None for each in self._all)
         holders = is_holder + sum(each.is_holder for each in self._live)
+        self._holders = holders
         self._quota = min(self._reserve, unused // (2 * gateways))
         self._fair = (unused - self._quota * (gateways - holders)) // holders if is_holder else self._quota
         self._want = min(_STOCK, self._fair)
@@ -134,7 +136,11 @@ class Plan:
             # The reserve has run out. A gateway that is only cut off leases from the other end.
             spare = self.unclaimed & ~_union(each.served for each in self._silent) or self.unclaimed
             return bits_of(offsets_in(spare)[-min(count, 2 * self._reserve) :])
-        return bits_of(offsets_in(spare)[:: 1 if self._is_holder else -1][:count]) if count else 0
+        offsets = offsets_in(spare) if count else []
+        if not self._is_holder:
+            return bits_of(offsets[::-1][:count])
+        # Holders that claim the same addresses at the same time would all fail.
+        return bits_of(offsets[len(self._seniors) * len(offsets) // self._holders :][:count])
 
     @property
     def unclaimed(self) -> Bits:
@@ -161,6 +167,8 @@ class Plan:
             # No unused address is left, or none that is managed.
             return top
         taken = self.foreign | _union(each.claimed for each in self._all)
+        if self._is_holder and self._holders > 1:
+            return self._top_among_holders(taken)
         # Distant addresses are passed early too, because gossipsa may be stopped when charon gets there.
         end = max(top, (taken & below(_AFFORDABLE + 4 * self.used.bit_count())).bit_length())
         # If two gateways would lease the same addresses next, the junior moves. A silent one cannot.
@@ -176,6 +184,25 @@ class Plan:
             return min(WINDOW, size)
         # The gap lets the gateway below go on leasing during a partition.
         return min(WINDOW, end + reserve)
+
+    def _top_among_holders(self, taken: Bits) -> int:
+        """Stay while a whole reserve lies ahead, and then skip to the next own block.
+
+        Holders that passed each other's clients would move after every login. The blocks are dealt out in
+        turn, so that holders which move at the same time choose different places.
+        """
+        top, reserve = self._ledger.top, self._reserve
+        avoided = taken | self._claims([*self._seniors, *self._silent])
+        if not avoided & between(top, top + reserve):
+            return top
+        # A live standby makes way.
+        taken |= self._claims(each for each in self._all if each.is_holder or not each.is_current)
+        size, block = min(WINDOW, self._ledger.range.size), _RESERVES_A_BLOCK * reserve
+        for start in range(len(self._seniors) * block, size, self._holders * block):
+            first = max(start, top, (taken & below(start + block)).bit_length())
+            if first + 2 * reserve <= min(size, start + block):
+                return first
+        return size
 
     def _claims(self, shares: Iterable[Share]) -> Bits:
         """What these gateways have leased or may lease, with the unused addresses that come next there."""

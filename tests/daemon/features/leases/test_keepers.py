@@ -157,11 +157,11 @@ class Gateway:
 
 
 class Mesh:
-    def __init__(self, nursery, size, *, names="ab", seed=0, delay_s=0.002, is_listed=True):
+    def __init__(self, nursery, size, *, names="ab", seed=0, delay_s=0.002, is_listed=True, are_active=False):
         self.nursery, self.range, self.delay_s = nursery, Range(ip_address("fd00::1"), size), delay_s
         self.random, self.numbers, self.is_listed = random.Random(seed), count(1000), is_listed
         self.gateways = {name: Gateway(self, name) for name in names}
-        self.holder = self.gateways["a"]
+        self.holder = None if are_active else self.gateways["a"]
 
     def duplicates(self):
         uses = Counter(offset for each in self.gateways.values() for offset, _ in each.clients.values())
@@ -290,6 +290,36 @@ async def test_two_gateways_lease_from_one_pool_at_once(size, autojump_clock):
             await trio.sleep(0.5)
         assert not mesh.duplicates()
         assert max(each.pool.unused for each in mesh.gateways.values()) < 8_000
+
+
+async def rush(mesh, logins):
+    async with trio.open_nursery() as nursery:
+        for each in mesh.gateways.values():
+            nursery.start_soon(mesh.fill, each, logins)
+
+
+@pytest.mark.parametrize(
+    ("size", "names", "logins"),
+    [(65_534, "abc", 500), (65_534, "abcdefgh", 450), (1022, "abc", 250), (4094, "abcd", 700)],
+)
+async def test_active_gateways_share_a_pool_in_a_login_rush(size, names, logins, autojump_clock):
+    async with running(size, names=names, delay_s=0.05, are_active=True) as mesh:
+        await rush(mesh, logins)
+        assert not mesh.duplicates()
+        assert {len(each.clients) for each in mesh.gateways.values()} == {logins}
+        assert max(each.pool.unused for each in mesh.gateways.values()) < len(names) * (2 * logins + 512)
+
+
+@pytest.mark.parametrize("before", [10, 380])
+@pytest.mark.parametrize("stopped", ["a", "b", "c", "abc"])
+async def test_active_gateway_has_a_whole_reserve_while_gossipsa_is_stopped(before, stopped, autojump_clock):
+    async with running(65_534, names="abc", are_active=True) as mesh:
+        await rush(mesh, before)
+        await trio.sleep(3)
+        for name in stopped:
+            mesh.gateways[name].kill()
+        await rush(mesh, reserve_of(65_534))
+        assert not mesh.duplicates()
 
 
 @pytest.mark.parametrize("size", [1022, 65_534])

@@ -34,7 +34,7 @@ def silent(**share):
         pytest.param({"peers": {"z": silent(served=1)}}, 0, id="outdated list of clients"),
         pytest.param({"peers": {"z": silent(fixed=1)}}, 11, id="ha pool"),
         pytest.param({"peers": {"z": silent(claimed=1)}}, 11, id="claim"),
-        pytest.param({"peers": {"a": Share(top=0, is_holder=True)}}, 20, id="senior"),
+        pytest.param({"peers": {"a": Share(top=0, is_holder=True)}}, 40, id="senior"),
         pytest.param({"peers": {"z": Share(top=0, is_holder=True)}}, 0, id="junior"),
         pytest.param({"peers": {"a": Share(top=0)}}, 0, id="standby"),
         pytest.param({"peers": {"z": Share(top=0, is_holder=True)}, "is_holder": False}, 20, id="holder"),
