@@ -9,6 +9,7 @@ from fnmatch import fnmatchcase
 import msgspec
 
 _NAMED_MAX = 3
+NOT_CHECKED_CODE = "not-checked"
 
 
 class Check(StrEnum):
@@ -53,6 +54,10 @@ class Finding(msgspec.Struct, frozen=True, kw_only=True):
     """What is wrong."""
     remedy: str
     """What to do about it."""
+    code: str = ""
+    """A stable name for this kind of finding, such as `second-manager`; empty if it has none."""
+    about: tuple[str, ...] = ()
+    """With the codes `second-manager` and `keepalived-address`: the addresses concerned."""
 
 
 class NotChecked(msgspec.Struct, frozen=True, kw_only=True):
@@ -82,10 +87,12 @@ class ConnectionDigest(msgspec.Struct, frozen=True, kw_only=True):
     it."""
     reauth_s: int = 0
     """The reauthentication interval in seconds; 0 for none."""
+    authority: str = ""
+    """The topmost known issuer of the gateway's certificate, or `itself`. Empty if there is none."""
 
 
 class RouteDigest(msgspec.Struct, frozen=True, kw_only=True):
-    """One route of the main table."""
+    """The route that the kernel uses for a network."""
 
     next_hop: str = ""
     """Empty if the network is connected, or the route has no single next hop."""
@@ -95,6 +102,10 @@ class RouteDigest(msgspec.Struct, frozen=True, kw_only=True):
     """True for a default route."""
     is_outer: bool = False
     """True if it uses the link of a default route."""
+    is_connected: bool = False
+    """True if the gateway has an address in that network."""
+    device: str = ""
+    """The interface of a route without a next hop, such as another VPN's tunnel."""
 
 
 class GatewayDigest(msgspec.Struct, frozen=True, kw_only=True):
@@ -148,6 +159,10 @@ class GatewayDigest(msgspec.Struct, frozen=True, kw_only=True):
     unknown client, such as `UDP port 500` or `ESP`."""
     ignored: tuple[str, ...] = ()
     """The setting `[drift] ignore`."""
+    doubtful: dict[str, tuple[str, ...]] = {}
+    """Like `closed`: what the firewall drops, unless a rule applies that gossipsa does not understand."""
+    host_only: tuple[str, ...] | None = None
+    """The networks that are routed into a bridge for containers or virtual machines. None if unknown."""
 
     def ignores(self, *items: str) -> bool:
         """True if `[drift] ignore` names one of these items."""
@@ -198,14 +213,20 @@ class Survey:
         return tuple(check for check in Check if check in self._ran and check not in skipped)
 
 
-def problem(check: Check, cause: str, remedy: str, *, gateway: str = "") -> Finding:
+def problem(
+    check: Check, cause: str, remedy: str, *, gateway: str = "", code: str = "", about: tuple[str, ...] = ()
+) -> Finding:
     """A fault that keeps clients from being served or from failing over."""
-    return Finding(check=check, severity="problem", gateway=gateway, cause=cause, remedy=remedy)
+    return Finding(
+        check=check, severity="problem", gateway=gateway, cause=cause, remedy=remedy, code=code, about=about
+    )
 
 
-def warning(check: Check, cause: str, remedy: str, *, gateway: str = "") -> Finding:
+def warning(
+    check: Check, cause: str, remedy: str, *, gateway: str = "", code: str = "", about: tuple[str, ...] = ()
+) -> Finding:
     """A fault that may cause harm, or will later."""
-    return Finding(check=check, gateway=gateway, cause=cause, remedy=remedy)
+    return Finding(check=check, gateway=gateway, cause=cause, remedy=remedy, code=code, about=about)
 
 
 def not_checked(
@@ -221,7 +242,7 @@ def as_warnings(skipped: Iterable[NotChecked]) -> Iterator[Finding]:
     for each in skipped:
         if each.required:
             cause = f"not checked ({', '.join(each.checks)}): {each.reason}"
-            yield warning(Check(each.checks[0]), cause, each.remedy)
+            yield warning(Check(each.checks[0]), cause, each.remedy, code=NOT_CHECKED_CODE)
 
 
 def named(names: Iterable[str]) -> str:

@@ -7,6 +7,7 @@ from collections.abc import Callable, Mapping, Sequence
 from gossipsa.backends._reconciler.reconciler import HostEffect, Reconciler
 from gossipsa.core.mesh.questions import HeardFromGateway
 from gossipsa.core.mesh.renewed_identities import RememberIdentities
+from gossipsa.core.model._wiring import Unwired
 from gossipsa.core.model.effects import (
     ActivateClient,
     AddressEffect,
@@ -60,10 +61,12 @@ class EffectDispatch:
         state: StateKeeper,
         report: Callable[[Report], None],
         hold_address: Callable[[AddressEffect], None] | None = None,
-        hear_gateway: Callable[[HeardFromGateway], None] = lambda _: None,
+        hear_gateway: Callable[[HeardFromGateway], None] = Unwired("EffectDispatch.hear_gateway", None),
         handlers: Mapping[type[Effect], Sequence[EffectHandler]],
-        hear_owned: Callable[[OwnedClientChanged | AttachmentChanged], None] = lambda _: None,
-        freeze: Callable[[FreezeIke], None] = lambda _: None,
+        hear_owned: Callable[[OwnedClientChanged | AttachmentChanged], None] = Unwired(
+            "EffectDispatch.hear_owned", None
+        ),
+        freeze: Callable[[FreezeIke], None] = Unwired("EffectDispatch.freeze", None),
     ) -> None:
         self._freeze = freeze
         self._mesh = mesh

@@ -24,6 +24,7 @@ from gossipsa.backends.kernel.direct_install import DirectInstall
 from gossipsa.core.gateway import Gateway
 from gossipsa.core.mesh.questions import AnswerGateway, AskGateway, HeardFromGateway
 from gossipsa.core.mesh.renewed_identities import IdentitiesGiven
+from gossipsa.core.model._wiring import require_wired
 from gossipsa.core.model.effects import OPTIONAL_EFFECTS, FreezeIke, Report
 from gossipsa.core.model.inputs import (
     CapabilitiesChanged,
@@ -277,6 +278,7 @@ class Service:
             configuration.admin_socket, AdminRequests(actions, counts=counts, report=log.report)
         )
         resources.callback(self._admin.close)
+        require_wired(self, package="gossipsa.", is_daemon=True)
 
     def _open_features(self, resources: ExitStack) -> RunningFeatures:
         daemon = Daemon(
@@ -288,6 +290,7 @@ class Service:
             findings=lambda: self._examiner.findings,
             examine=self._examiner.note_outage,
             accused=self._faults.accused,
+            note_unrepaired=self._upkeep.note,
             owned=self._owned,
             kernel=self._kernel,
             ike=self._ike,

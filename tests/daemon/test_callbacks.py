@@ -1,15 +1,25 @@
 """The daemon passes every callback for which a component has a default that does nothing.
 
-The core checks this at startup, with `require_wired`.
+`require_wired` checks this at startup. The source is searched too, for defaults that it cannot recognise.
 """
 
 import ast
+import inspect
+import os
 from pathlib import Path
 
+import pytest
+import trio
+
 import gossipsa
+from gossipsa.cli.demo.mesh_files import LoopbackAddresses, write_mesh
+from gossipsa.daemon import service
+from tests.daemon.test_three_gateways import _power_up
 
 
 def _does_nothing(default):
+    if isinstance(default, ast.Call) and getattr(default.func, "id", "") == "Unwired":
+        return True
     return isinstance(default, ast.Lambda) or getattr(default, "id", "") in (
         "tuple",
         "list",
@@ -43,3 +53,26 @@ def test_every_optional_callback_is_passed():
                     passed.update(f"{node.func.id}.{each.arg}" for each in node.keywords)
     assert "Verifier.accused" in optional
     assert not optional - passed
+
+
+@pytest.mark.parametrize(
+    ("forgotten", "named"),
+    [
+        ("self.gateway.inspection.unreported = ", "Inspection.unreported"),
+        ("inspection.list_ikev1_with", "Inspection.ikev1"),
+        ("host.routes.moved_sites = ", "MovedSites.keep"),
+        ("freeze=self._freezer.submit,", "EffectDispatch.freeze"),
+        ("unrepaired=self._upkeep.unrepaired,", "HealthWatch.unrepaired"),
+        ("accused=self._faults.accused,", "accused"),
+    ],
+)
+async def test_daemon_with_a_forgotten_connection_does_not_start(forgotten, named, tmp_path, monkeypatch):
+    names = dict(vars(service))
+    exec(inspect.getsource(service).replace(forgotten, ""), names)
+    monkeypatch.setattr(service, "Service", names["Service"])
+    (files,) = write_mesh(tmp_path, count=1, addresses=LoopbackAddresses(os.urandom), draw=os.urandom)
+    async with trio.open_nursery() as nursery:
+        host, _ = await nursery.start(_power_up, files, nursery)
+        with pytest.raises(TypeError, match=named):
+            await host.start()
+        nursery.cancel_scope.cancel()

@@ -7,11 +7,13 @@ from typing import NamedTuple
 
 from gossipsa.backends._netlink import rtnl
 from gossipsa.backends._netlink.framing import NLM_F_CREATE, NLM_F_EXCL, Buffer, split_payload
+from gossipsa.backends._netlink.sockets import RequestSocket
 
 IFF_UP, IFF_RUNNING, IFF_NOARP, IFF_LOWER_UP = 0x1, 0x40, 0x80, 0x10000
 IFINFOMSG = struct.Struct("=BxHiII")
 """Family, device type, index, flags, and the mask of the flags to change."""
 _IFLA_CARRIER_CHANGES = 35
+_IFLA_MASTER, _IFLA_LINKINFO, _IFLA_INFO_KIND = 10, 18, 1
 
 
 class LinkState(NamedTuple):
@@ -44,3 +46,15 @@ def decode_link_state(buffer: Buffer, start: int, end: int) -> LinkState:
     """Decode the response to a link query. Raises NetlinkFormatError."""
     (_, _, _, flags, _), attributes = split_payload(IFINFOMSG, buffer, start, end)
     return LinkState(flags, attributes.number(_IFLA_CARRIER_CHANGES))
+
+
+async def host_only_bridges(requests: RequestSocket) -> set[int]:
+    """Return the bridges whose ports lead only to containers and virtual machines. Raises KernelError."""
+
+    def decode(buffer: Buffer, start: int, end: int) -> tuple[int, str, int]:
+        (_, _, index, _, _), attributes = split_payload(IFINFOMSG, buffer, start, end)
+        return index, attributes.nested(_IFLA_LINKINFO).text(_IFLA_INFO_KIND), attributes.number(_IFLA_MASTER)
+
+    links = await requests.dump(rtnl.request("RTM_GETLINK"), decode, what="cannot list interfaces")
+    with_uplink = {master for _, kind, master in links if kind not in ("veth", "tun")}
+    return {index for index, kind, _ in links if kind == "bridge"} - with_uplink

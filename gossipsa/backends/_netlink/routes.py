@@ -22,6 +22,7 @@ from gossipsa.identifiers import IpAddress, IpNetwork
 RTM_NEWROUTE, RTM_DELROUTE, RTM_GETROUTE = 24, 25, 26
 MAIN_TABLE = 254
 PROTOCOL_KERNEL, PROTOCOL_STATIC = 2, 4
+_RTA_SRC, _RTA_IIF = 2, 3
 CONFIGURED_PROTOCOLS = (3, 4, 9, 16)
 """Boot, static, router advertisement and DHCP. Routing daemons and moved clients can add very many routes."""
 NO_SUCH_FAMILY = (errno.EOPNOTSUPP, errno.EAFNOSUPPORT)
@@ -101,14 +102,22 @@ def encode_route(route: TableRoute, *, present: bool) -> bytearray:
     return encode_request(kind, header, attributes, flags)
 
 
-def encode_lookup(address: IpAddress, *, tells_route: bool = False) -> bytearray:
-    """Ask for the next hop to an address, or with `tells_route` for the route that leads there."""
+def encode_lookup(
+    address: IpAddress, *, tells_route: bool = False, arrival: tuple[IpAddress, int] | None = None
+) -> bytearray:
+    """Ask for the next hop to an address, or with `tells_route` for the route that leads there.
+
+    `arrival` has the source and the interface of a packet that is to be forwarded.
+    """
     flags = 0
     if tells_route:
         # Without the second flag IPv4 always reports the main table. IPv6 rejects that flag.
         flags = _RTM_F_FIB_MATCH | (_RTM_F_LOOKUP_TABLE if address.version == 4 else 0)
-    header = RTMSG.pack(FAMILIES[address.version], address.max_prefixlen, *bytes(6), flags)
-    return encode_request(RTM_GETROUTE, header, [(_RTA_DST, address.packed)])
+    bits, attributes = address.max_prefixlen, [(_RTA_DST, address.packed)]
+    if arrival:
+        attributes += (_RTA_SRC, arrival[0].packed), (_RTA_IIF, struct.pack("=I", arrival[1]))
+    header = RTMSG.pack(FAMILIES[address.version], bits, bits if arrival else 0, *bytes(5), flags)
+    return encode_request(RTM_GETROUTE, header, attributes)
 
 
 def decode_next_hop(buffer: Buffer, start: int, end: int) -> NextHop:

@@ -145,7 +145,11 @@ def _open(
         plain.setsockopt(_SOL_NETLINK, _NETLINK_EXT_ACK, 1)
         # Lets the kernel filter dumps of routes; without effect on XFRM.
         plain.setsockopt(_SOL_NETLINK, _NETLINK_GET_STRICT_CHK, 1)
-        plain.setsockopt(socket.SOL_SOCKET, _SO_RCVBUFFORCE, receive_buffer_bytes)
+        try:
+            plain.setsockopt(socket.SOL_SOCKET, _SO_RCVBUFFORCE, receive_buffer_bytes)
+        except PermissionError:
+            # That needs CAP_NET_ADMIN, but any user may list interfaces and routes.
+            plain.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, receive_buffer_bytes)
         if only:
             # Before the subscription, so that no message gets past it.
             bpf.attach_filter(plain, only)

@@ -76,7 +76,9 @@ class Host:
         runtime: TaskRuntime,
         announces_own: bool,
         report: Callable[[Report], None],
-        is_service_address: Callable[[IpAddress], bool] = lambda _: False,
+        is_service_address: Callable[[IpAddress], bool] = Unwired(
+            "Host.is_service_address", False, by_driver=True
+        ),
     ) -> None:
         kernel, ike = completed(kernel, ike)
         self.kernel, self.ike, self.paths = kernel, ike, paths

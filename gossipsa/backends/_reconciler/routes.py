@@ -12,6 +12,7 @@ from gossipsa.backends._reconciler.entry import Entry
 from gossipsa.backends.install.client_parts import client_routes
 from gossipsa.backends.install.shared_use import SharedUse
 from gossipsa.backends.kernel.backend import Answer, ClientRoute, Destination, Kernel
+from gossipsa.core.model._wiring import Unwired
 from gossipsa.identifiers import ClientId
 
 _SHARERS_MAX = 4
@@ -30,7 +31,7 @@ class MovedSites:
     def __init__(
         self,
         known: Iterable[Destination] = (),
-        keep: Callable[[Collection[Destination]], None] = lambda _: None,
+        keep: Callable[[Collection[Destination]], None] = Unwired("MovedSites.keep", None, by_driver=True),
     ) -> None:
         self._networks = dict.fromkeys(known)
         self._keep = keep

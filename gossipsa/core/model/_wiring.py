@@ -9,6 +9,7 @@ from __future__ import annotations
 
 import gc
 from dataclasses import dataclass
+from types import MethodType
 from typing import Generic, TypeVar
 
 _Result = TypeVar("_Result")
@@ -20,12 +21,14 @@ class Unwired(Generic[_Result]):
 
     name: str
     result: _Result
+    by_driver: bool = False
+    """True if the daemon must connect it, although other drivers, such as the simulator, need not."""
 
     def __call__(self, *_: object) -> _Result:
         return self.result
 
 
-def require_wired(whole: object, *, package: str) -> None:
+def require_wired(whole: object, *, package: str, is_daemon: bool = False) -> None:
     """Raise TypeError if `whole`, or a component from `package` at any depth, still has an `Unwired`."""
     missing = set()
     seen = {id(whole)}
@@ -37,8 +40,11 @@ def require_wired(whole: object, *, package: str) -> None:
                 continue
             seen.add(id(each))
             if isinstance(each, Unwired):
-                missing.add(each.name)
-            elif type(each) is dict or str(type(each).__module__).startswith(package):
+                if is_daemon or not each.by_driver:
+                    missing.add(each.name)
+            elif type(each) in (dict, list, tuple, MethodType) or str(type(each).__module__).startswith(
+                package
+            ):
                 pending.append(each)
     if missing:
         raise TypeError(f"{type(whole).__name__} must connect these callbacks: {', '.join(sorted(missing))}")

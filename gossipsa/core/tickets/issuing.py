@@ -15,7 +15,7 @@ import msgspec
 from gossipsa.core.failover._state.client_context import ClientContext
 from gossipsa.core.failover._state.client_contexts import ClientContexts
 from gossipsa.core.model.effects import RekeyIkeSa, SendIke
-from gossipsa.core.model.members import Members
+from gossipsa.core.model.members import Members, path_delay_ns
 from gossipsa.core.model.outbox import Outbox
 from gossipsa.core.model.ticket import (
     SALT_BYTES,
@@ -256,7 +256,7 @@ class TicketOffice:
             and self._peers.takes_clients(name)
             and self._peers.level(name) >= AskForTicketKey.NEW_AT
         ]
-        distances_ns = {name: self._peers.round_trip_ns(name) for name in able}
+        distances_ns = {name: path_delay_ns(self._peers, name) for name in able}
         able.sort(key=lambda name: (distances_ns[name], name))
         in_zone: dict[str, int] = {}
         ranks = {}

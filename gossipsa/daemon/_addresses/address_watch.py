@@ -12,6 +12,7 @@ from gossipsa.backends.addresses._unfinished import UnfinishedMoves
 from gossipsa.backends.ike_daemon import IkeDaemon
 from gossipsa.backends.kernel._repair import Repair
 from gossipsa.backends.kernel.backend import Kernel
+from gossipsa.core.model._wiring import Unwired
 from gossipsa.core.model.effects import AddressEffect, Report
 from gossipsa.core.model.ike_addresses import IkeAddresses
 from gossipsa.core.model.inputs import (
@@ -56,8 +57,8 @@ class AddressWatch:
         guards: MoveGuards | None = None,
         keep: Callable[[Repair], Awaitable[None]] | None = None,
         kernel: Kernel | None = None,
-        report: Callable[[Report], None] = lambda _: None,
-        gained: Callable[[], None] = lambda: None,
+        report: Callable[[Report], None] = Unwired("AddressWatch.report", None),
+        gained: Callable[[], None] = Unwired("AddressWatch.gained", None),
     ) -> None:
         self._gained = gained
         self.unfinished = UnfinishedMoves(report)

@@ -13,6 +13,7 @@ from gossipsa.backends.batches import in_turns
 from gossipsa.backends.install.client_parts import SaPair, counters_of, sa_pairs
 from gossipsa.backends.install.packet_limits import needs_fence
 from gossipsa.backends.kernel.backend import KernelSa, SaId
+from gossipsa.core.model._wiring import Unwired
 from gossipsa.core.model.effects import Report
 from gossipsa.core.model.inputs import CountersRead, Input
 from gossipsa.daemon._metrics.counts import Count, Counts
@@ -54,7 +55,7 @@ class CounterReader:
         counts: Counts,
         report: Callable[[Report], None],
         compare: Callable[[Mapping[SaId, KernelSa]], Awaitable[None]] | None = None,
-        observe: Callable[[list[Traffic]], None] = lambda _: None,
+        observe: Callable[[list[Traffic]], None] = Unwired("CounterReader.observe", None),
     ) -> None:
         self._observe = observe
         self._backends = backends

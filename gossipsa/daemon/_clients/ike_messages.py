@@ -12,6 +12,7 @@ from gossipsa.backends.batches import batches
 from gossipsa.backends.kernel.backend import IkeDatagram, Kernel
 from gossipsa.core.failover._state.redirect import SendRedirect
 from gossipsa.core.failover._takeover.pinholes import PinholeKeepaliveReceived
+from gossipsa.core.model._wiring import Unwired
 from gossipsa.core.model.effects import Report, SendIke
 from gossipsa.core.model.inputs import IkeReceived, Input, Observed
 from gossipsa.core.model.pinhole_datagrams import decode_knock
@@ -59,10 +60,10 @@ class IkeMessages:
         *,
         counts: Counts,
         clock: Callable[[], int] = monotonic_ns,
-        report: Callable[[Report], None] = lambda _: None,
+        report: Callable[[Report], None] = Unwired("IkeMessages.report", None),
         tell: Callable[[Input], Awaitable[None]] | None = None,
-        hear: Callable[[IkeDatagram], None] = lambda _: None,
-        is_kept: Callable[[IkeDatagram], bool] = lambda _: False,
+        hear: Callable[[IkeDatagram], None] = Unwired("IkeMessages.hear", None),
+        is_kept: Callable[[IkeDatagram], bool] = Unwired("IkeMessages.is_kept", False),
     ) -> None:
         self._hear, self._is_kept = hear, is_kept
         self._report = report

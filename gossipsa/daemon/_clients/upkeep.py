@@ -6,7 +6,7 @@ program's change, again while it fails, and in a slow sweep. Lost SAs are passed
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Callable, Iterable, Mapping, Set
 from functools import partial
 from typing import TYPE_CHECKING, NamedTuple
 
@@ -15,6 +15,7 @@ import trio
 from gossipsa.backends.install.client_parts import sa_pairs
 from gossipsa.backends.kernel._repair import Repair, Repaired
 from gossipsa.backends.kernel.backend import Kernel, SaId
+from gossipsa.core.model._wiring import Unwired
 from gossipsa.core.model.effects import Report
 from gossipsa.errors import GossipsaError
 from gossipsa.identifiers import ClientId
@@ -56,9 +57,9 @@ class Upkeep:
         *,
         served: Callable[[], Iterable[ClientState]],
         report: Callable[[Report], None],
-        suspect: Callable[[Iterable[SaId] | None], None] = lambda _: None,
-        unrepaired_clients: Callable[[], Mapping[ClientId, str]] = dict,
-        absent_clients: Callable[[], set[ClientId]] = set,
+        suspect: Callable[[Iterable[SaId] | None], None] = Unwired("Upkeep.suspect", None),
+        unrepaired_clients: Callable[[], Mapping[ClientId, str]] = Unwired("Upkeep.unrepaired_clients", {}),
+        absent_clients: Callable[[], Set[ClientId]] = Unwired("Upkeep.absent_clients", frozenset()),
     ) -> None:
         # No other program can change the in-memory kernel.
         self._kept: KeptObjects | None = getattr(kernel, "kept", None)
@@ -76,6 +77,13 @@ class Upkeep:
             lines.append(f"SAs of {plural(len(clients), 'client')}: {next(iter(clients.values()))}")
         return tuple(lines)
 
+    def note(self, kind: str, problem: str) -> None:
+        """Record what a task that does its own repairs cannot restore. An empty problem ends the report."""
+        if problem:
+            self._problems[kind] = _Problem(trio.current_time(), f"{kind}: {problem}")
+        else:
+            self._problems.pop(kind, None)
+
     async def run(self) -> None:
         """Keep policies, guard tables and client routes until cancelled. Raises KernelError."""
         if self._kept is None:
@@ -88,7 +96,7 @@ class Upkeep:
 
     async def audit_clients(self) -> None:
         """Report the clients that stay absent, whose SAs no repair would miss. Runs until cancelled."""
-        absent: set[ClientId] = set()
+        absent: Set[ClientId] = set()
         while True:
             await trio.sleep(AUDIT_S)
             before, absent = absent, self._absent_clients()

@@ -61,12 +61,14 @@ class Daemon:
     """Drops all messages of these IKE_SAs for so many seconds, or until the next call."""
     resources: ExitStack
     """Closed when the daemon stops."""
-    findings: Callable[[], tuple[Finding, ...]] = tuple
+    findings: Callable[[], tuple[Finding, ...]]
     """Returns the results of this gateway's last check of itself."""
-    examine: Callable[[], None] = lambda: None
+    examine: Callable[[], None]
     """Asks for another such check soon, because clients may have lost their traffic."""
-    accused: Callable[[], frozenset[GatewayName]] = frozenset
+    accused: Callable[[], frozenset[GatewayName]]
     """Returns the gateways that have dropped the packets of other gateways' drills."""
+    note_unrepaired: Callable[[str, str], None]
+    """Tells the health summary why a kind of object is missing from the host; with "", that it is back."""
 
 
 class Topic(NamedTuple):

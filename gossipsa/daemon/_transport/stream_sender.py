@@ -11,6 +11,7 @@ from collections.abc import Callable
 import msgspec
 import trio
 
+from gossipsa.core.model._wiring import Unwired
 from gossipsa.core.model.effects import Report
 from gossipsa.daemon._metrics.counts import Count, Counts
 from gossipsa.daemon._transport.framing import encode_frame
@@ -90,7 +91,11 @@ class StreamSender:
     """
 
     def __init__(
-        self, *, limits: SenderLimits, counts: Counts, report: Callable[[Report], None] = lambda _: None
+        self,
+        *,
+        limits: SenderLimits,
+        counts: Counts,
+        report: Callable[[Report], None] = Unwired("StreamSender.report", None),
     ) -> None:
         self._limits = limits
         self._counts = counts

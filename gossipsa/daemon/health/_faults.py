@@ -10,10 +10,11 @@ from gossipsa.core._stop_plan import ARRIVING
 from gossipsa.core.model.ineligible_reasons import IneligibleReason
 from gossipsa.daemon._features.feature import MeshFacts
 from gossipsa.daemon._features.registry import FEATURES
+from gossipsa.daemon._finding_codes import Code, code_of
 from gossipsa.daemon.health.conditions import Condition, Reason
 from gossipsa.daemon.health.summary import assess, finding_reason
 from gossipsa.examination import Check, Finding, GatewayDigest
-from gossipsa.status import Fault, GatewayStatus, StopCost
+from gossipsa.status import DrillResult, Fault, GatewayStatus, StopCost
 
 _SHARED = (
     Condition.CLIENTS_NOT_SERVED,
@@ -25,7 +26,6 @@ _SHARED = (
 _BREAKING = (*_SHARED, Condition.TRACK_FAILED)
 """Failed checks of `[track]` reach the other gateways by gossip."""
 _FULL_HERE = (Condition.POOL_EXHAUSTED, True)
-_SECOND_MANAGER = "both gossipsa and keepalived manage"
 _TEXT_MAX = 1_024
 _NO_TARGETS = "whether {} would carry the clients' traffic: drills need `[verify] targets`"
 
@@ -38,21 +38,22 @@ def own_faults(status: GatewayStatus) -> tuple[Fault, ...]:
     return (*_as_faults(reasons, by=status.name), *firewall)
 
 
+def compared_findings(digests: Mapping[str, GatewayDigest], *, own: str, is_complete: bool) -> list[Finding]:
+    """What `gossipsa doctor` finds by comparing the gateways."""
+    # Imported late, to keep the daemon's start short.
+    from gossipsa.daemon.doctor.comparison import compare  # noqa: PLC0415
+
+    outcomes = (each for feature in FEATURES for each in feature.check_mesh(MeshFacts(own, digests, (), ())))
+    return [
+        *compare(digests, own=own, is_complete=is_complete),
+        *(it for it in outcomes if isinstance(it, Finding)),
+    ]
+
+
 def compared_faults(
     digests: Mapping[str, GatewayDigest], *, own: str, is_complete: bool
 ) -> tuple[Fault, ...]:
-    """What `gossipsa doctor` finds by comparing the gateways. May block."""
-    # Imported late, to keep the daemon's start short.
-    from gossipsa.daemon.doctor.comparison import compare  # noqa: PLC0415
-    from gossipsa.daemon.doctor.firewall_checks import check_firewall  # noqa: PLC0415
-    from gossipsa.daemon.doctor.firewall_rules import list_firewall  # noqa: PLC0415
-
-    findings = list(compare(digests, own=own, is_complete=is_complete))
-    outcomes = (each for feature in FEATURES for each in feature.check_mesh(MeshFacts(own, digests, (), ())))
-    findings += (each for each in outcomes if isinstance(each, Finding))
-    pools = set(digests[own].pools.values())
-    if pools and any(not pools.issuperset(each.pools.values()) for each in digests.values()):
-        findings += check_firewall(list_firewall()[0], digests, own=own)
+    findings = compared_findings(digests, own=own, is_complete=is_complete)
     return tuple(_as_faults((finding_reason(each, own) for each in findings), by=own))
 
 
@@ -67,6 +68,7 @@ def _as_faults(reasons: Iterable[Reason], *, by: str) -> Iterator[Fault]:
                 cause=cause,
                 remedy=remedy,
                 by=by,
+                code=each.code,
             )
 
 
@@ -86,15 +88,18 @@ def judged_stop(stop: StopCost, status: GatewayStatus) -> StopCost:
         for each in assess(status).reasons
         # A pool that is full here too is no worse there.
         if each.condition in _BREAKING and (each.condition, status.name in each.gateways) != _FULL_HERE
+        if each.code != Code.DROPPED_BY_ALL
         for name in each.gateways
         if name in targets
     ]
     drills = [each for each in status.drills if each.standby in targets]
-    faults += (f"{it.standby}: {it.cause}" for it in drills if it.outcome == "failed" and not it.dropped_by)
+    unproven = [each for each in drills if each.outcome == "not-checked" or each.code == Code.DROPPED_BY_ALL]
+    failed = (each for each in drills if each.outcome == "failed" and each not in unproven)
+    faults += (f"{each.standby}: {each.cause}" for each in failed if not each.dropped_by)
     # This gateway's own faults stay behind, but its keepalived would take the address back.
-    faults += (f"{status.name}: {it.cause}" for it in status.findings if it.cause.startswith(_SECOND_MANAGER))
+    faults += (f"{status.name}: {it.cause}" for it in status.findings if code_of(it) == Code.SECOND_MANAGER)
     faults += _lacking(status, targets)
-    gaps = [f"{each.standby}: {each.cause}" for each in drills if each.outcome == "not-checked"]
+    gaps = [f"{each.standby}: {each.cause}" for each in unproven]
     gaps += (note.removeprefix("not checked: ") for each in drills for note in each.notes)
     if untested := sorted(targets - {each.standby for each in drills}):
         names = ", ".join(untested)
@@ -104,7 +109,13 @@ def judged_stop(stop: StopCost, status: GatewayStatus) -> StopCost:
         safe=stop.safe and not faults,
         faults=tuple(dict.fromkeys(faults)),
         not_checked=tuple(dict.fromkeys(gaps)),
+        tested=tuple(dict.fromkeys(_tested(each) for each in drills if each.answering)),
     )
+
+
+def _tested(drill: DrillResult) -> str:
+    what = "replies, TCP and UDP" if drill.compared else "replies"
+    return f"the path through {drill.standby} to {', '.join(sorted(drill.answering))} ({what})"
 
 
 def _lacking(status: GatewayStatus, targets: set[str]) -> Iterator[str]:

@@ -11,6 +11,7 @@ from msgspec.structs import replace
 from gossipsa.core.drain import DrainReason
 from gossipsa.core.inspection import Inspection
 from gossipsa.core.mesh.own_metadata import FaultsFound
+from gossipsa.core.model._wiring import Unwired
 from gossipsa.core.model.inputs import IkeProbeAnswered, Input
 from gossipsa.daemon._clients.ike_probe import IkeProber
 from gossipsa.daemon._state.roster import Roster
@@ -47,7 +48,7 @@ class HealthWatch:
         has_ike_daemons: bool,
         add_faults: Callable[[FaultsFound], FaultsFound],
         tell: Callable[[Input], Awaitable[None]],
-        unrepaired: Callable[[], tuple[str, ...]] = tuple,
+        unrepaired: Callable[[], tuple[str, ...]] = Unwired("HealthWatch.unrepaired", ()),
     ) -> None:
         self._unrepaired = unrepaired
         self._inspection = inspection

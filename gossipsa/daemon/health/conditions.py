@@ -111,9 +111,13 @@ class Reason(msgspec.Struct, frozen=True, kw_only=True):
     """What is wrong. The wording may change between versions."""
     remedy: str
     """What to do; may be empty."""
+    code: str = ""
+    """The `code` of the finding behind it; may be empty."""
 
 
-def reason(condition: Condition, check: Check, gateway: str, cause: str, remedy: str) -> Reason:
+def reason(
+    condition: Condition, check: Check, gateway: str, cause: str, remedy: str, *, code: str = ""
+) -> Reason:
     """A reason about one gateway, or about none in particular if `gateway` is empty."""
     return Reason(
         condition=condition,
@@ -122,4 +126,5 @@ def reason(condition: Condition, check: Check, gateway: str, cause: str, remedy:
         gateways=(gateway,) if gateway else (),
         cause=cause,
         remedy=remedy,
+        code=code,
     )

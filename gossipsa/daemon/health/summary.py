@@ -9,6 +9,7 @@ import msgspec
 from msgspec.structs import replace
 
 from gossipsa.daemon._features.registry import FEATURES
+from gossipsa.daemon._finding_codes import Code, code_of
 from gossipsa.daemon.health.client_reasons import (
     count_protected,
     protection_reasons,
@@ -32,8 +33,6 @@ from gossipsa.status import GatewayStatus, Unserved
 
 _ESSENTIAL = (Check.CONFIGURATION, Check.IDENTITY, Check.KERNEL, Check.CHARON)
 """A problem with one of these affects all clients of a gateway."""
-_SKIPPED = "not checked"
-"""How the cause begins if a daemon reports a required check that could not run: see `as_warnings`."""
 _UNRELIABLE_VERSION = "0.1.0"
 """What version 0.2.0 reports as its version. It counts clients behind a NAT as protected, for example."""
 
@@ -196,7 +195,7 @@ def _fault_reasons(statuses: Sequence[GatewayStatus]) -> Iterator[Reason]:
         for each in status.faults:
             if each.by == status.name or (status is statuses[0] and each.by not in answering):
                 condition = conditions.get(each.condition, Condition.CHECK_PROBLEM)
-                yield reason(condition, each.check, each.gateway, each.cause, each.remedy)
+                yield reason(condition, each.check, each.gateway, each.cause, each.remedy, code=each.code)
 
 
 def finding_reason(finding: Finding, examined: str) -> Reason:
@@ -204,8 +203,15 @@ def finding_reason(finding: Finding, examined: str) -> Reason:
     if finding.severity == "problem":
         condition = Condition.GATEWAY_FAULT if finding.check in _ESSENTIAL else Condition.CHECK_PROBLEM
     else:
-        condition = Condition.NOT_CHECKED if finding.cause.startswith(_SKIPPED) else Condition.CHECK_WARNING
-    return reason(condition, finding.check, finding.gateway or examined, finding.cause, finding.remedy)
+        condition = Condition.NOT_CHECKED if code_of(finding) == Code.NOT_CHECKED else Condition.CHECK_WARNING
+    return reason(
+        condition,
+        finding.check,
+        finding.gateway or examined,
+        finding.cause,
+        finding.remedy,
+        code=code_of(finding),
+    )
 
 
 def _as_fault(found: Reason) -> Reason:

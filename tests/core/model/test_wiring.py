@@ -15,8 +15,6 @@ _PRODUCT = Path(gossipsa.__file__).parent
 _OPTIONAL = {
     # A driver may supply these.
     "self.has_traps",
-    "self._ikev1",
-    "self.stop_obstacle",
     # An ignored parameter of a released constructor.
     "paused_until_ns",
     # SWIM is a layer below `Unwired`. Without this callback, gossip only takes longer.

@@ -32,11 +32,19 @@ CLIENT = ClientId(b"with a ticket 16")
 STATE = long_state()
 
 
-@pytest.fixture(scope="module")
-def cores() -> LinkedCores:
+@pytest.fixture
+def new_cores() -> LinkedCores:
     made = mesh_with_clients(1, cost_ns=50_000)
     made.give(OWNER, ClientChanged(client=CLIENT, state=STATE))
     return made
+
+
+@pytest.fixture
+def cores(new_cores: LinkedCores) -> LinkedCores:
+    """The first request has made the owner fetch the other gateways' keys."""
+    ask(new_cores)
+    passes(new_cores, 1)
+    return new_cores
 
 
 def key_of(state: ClientState) -> Secret:
@@ -77,7 +85,8 @@ def passes(cores: LinkedCores, seconds: int) -> None:
         pass
 
 
-def test_first_client_waits_until_others_have_given_keys(cores: LinkedCores) -> None:
+def test_first_client_waits_until_others_have_given_keys(new_cores: LinkedCores) -> None:
+    cores = new_cores
     first = ask(cores)
     assert first is not None
     assert (first.ticket, first.edition) == (b"", b"")

@@ -5,6 +5,7 @@ import pytest
 from msgspec.structs import replace
 
 from gossipsa.cli._inspect.readiness import obstacles
+from gossipsa.daemon._finding_codes import Code, keepalived_addresses
 from gossipsa.daemon._metrics.metrics import metric_families, render_text
 from gossipsa.daemon.health._faults import compared_faults, judged_stop, own_faults
 from gossipsa.daemon.health.summary import assess
@@ -151,3 +152,22 @@ async def test_all_gateways_show_a_standbys_fault_until_it_ends(tmp_path, capsys
 def test_a_stop_is_not_safe_while_charon_imports_clients():
     stop = judged_stop(STOP, replace(STATUS, kernel_only=7))
     assert (stop.safe, stop.at_risk) == (False, {"arriving": 7})
+
+
+def test_stop_is_not_safe_while_its_target_has_a_failed_check():
+    assert judged_stop(STOP, STATUS).safe
+    assert not judged_stop(STOP, replace(STATUS, members=(replace(ALIVE, failed_checks=1),))).safe
+
+
+@pytest.mark.parametrize(
+    ("cause", "fields"),
+    [
+        ("any wording", {"code": Code.SECOND_MANAGER, "about": ("192.0.2.9",)}),
+        ("both gossipsa and keepalived manage 192.0.2.9, so two hosts can hold it at once", {}),
+    ],
+    ids=["current", "0.6.0"],
+)
+def test_second_manager_is_recognised_by_its_code_or_an_older_text(cause, fields):
+    finding = problem(Check.ADDRESSES, cause, "", **fields)
+    assert not judged_stop(STOP, replace(STATUS, findings=(finding,))).safe
+    assert "192.0.2.9" in keepalived_addresses(finding)

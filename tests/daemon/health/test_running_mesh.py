@@ -8,7 +8,6 @@ from functools import partial
 from ipaddress import ip_address
 
 import msgspec
-import pytest
 import trio
 
 from gossipsa.backends.kernel.direct_install import DirectInstall
@@ -77,7 +76,6 @@ async def test_dead_gateway_is_missed_after_restarts_until_it_is_revoked(tmp_pat
     await until(partial(says, first, "Healthy: 2 of 2 gateways up"))
 
 
-@pytest.mark.slow
 async def test_gateway_that_left_and_is_silent_counts_as_down(tmp_path, monkeypatch):
     def probing_watch(inspection, **options):
         return HealthWatch(inspection, **options | {"has_ike_daemons": True})
@@ -148,7 +146,6 @@ async def test_peer_reports_a_stopped_ike_daemon_and_its_return(tmp_path, nurser
     await until(partial(says, standby, "Healthy: 2 of 2"))
 
 
-@pytest.mark.slow
 async def test_peer_reports_clients_that_another_gateway_cannot_serve(tmp_path, monkeypatch):
     async with running_mesh(tmp_path) as running:
         name = running.hosts[1].files.name
@@ -178,7 +175,6 @@ async def test_ikev1_peer_is_counted_as_unprotected(tmp_path, monkeypatch):
         assert [len(each["clients"]) for each in found["answers"].values()] == [1, 1, 1]
 
 
-@pytest.mark.slow
 @needs_charon
 async def test_address_without_a_live_holder_is_critical_once_it_is_silent(gateway, tmp_path, monkeypatch):
     files = mesh(tmp_path, 2)

@@ -10,6 +10,7 @@ from gossipsa.backends import services
 from gossipsa.backends.programs import why_not_runnable
 from gossipsa.daemon._features.notify.programs import credentials
 from gossipsa.daemon._features.notify.settings import NotifyProgram
+from gossipsa.daemon._finding_codes import Code
 from gossipsa.daemon.config import Configuration
 from gossipsa.examination import Check, Finding, problem, warning
 
@@ -23,7 +24,12 @@ def broken_programs(configuration: Configuration, *, is_sandboxed: bool = True) 
     """The programs that cannot be started. Blocks."""
     for program in configuration.notify:
         if fault := _fault(program, is_visible=not (is_sandboxed and _is_hidden(program))):
-            yield problem(Check.ADDRESSES, f"{program.command[0]} would not run: {fault}", REMEDY)
+            yield problem(
+                Check.ADDRESSES,
+                f"{program.command[0]} would not run: {fault}",
+                REMEDY,
+                code=Code.NOTIFY_PROGRAM,
+            )
 
 
 def _is_hidden(program: NotifyProgram) -> bool:

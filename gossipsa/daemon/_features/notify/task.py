@@ -9,9 +9,10 @@ import msgspec
 import trio
 from msgspec.structs import replace
 
-from gossipsa.daemon._features.notify.checks import REMEDY, broken_programs
+from gossipsa.daemon._features.notify.checks import broken_programs
 from gossipsa.daemon._features.notify.programs import AddressStates
 from gossipsa.daemon._features.task import Daemon, Task
+from gossipsa.daemon._finding_codes import Code
 from gossipsa.examination import Finding
 from gossipsa.status import GatewayStatus
 
@@ -46,7 +47,7 @@ class NotifyTask(Task):
 
     def add_status(self, status: GatewayStatus) -> GatewayStatus:
         """The last examination has the same findings, but can be minutes old."""
-        others = (each for each in status.findings if each.remedy != REMEDY)
+        others = (each for each in status.findings if each.code != Code.NOTIFY_PROGRAM)
         return replace(status, findings=(*others, *self._broken))
 
     def reloaded(self) -> None:

@@ -21,6 +21,7 @@ _READ_S = 10.0
 """How often charon's files are read."""
 _REPAIR_S = 1.0
 """How often the routes are checked without a change of the host's addresses."""
+_KINDS = {"guard-refused": "pool guards", "route-refused": "pool routes"}
 
 
 class RoutedTask(Task):
@@ -49,6 +50,7 @@ class RoutedTask(Task):
         self._pools = {**(self._pools if files.unreadable else {}), **pools_in(files)}
         kernel = self._daemon.kernel
         if isinstance(kernel, XfrmKernel) and self._pools != self._guarded:
+            self._guarded = None
             try:
                 await kernel.guard_pools(tuple(self._pools))
                 self._guarded = self._pools
@@ -87,4 +89,6 @@ class RoutedTask(Task):
     def _note(self, event: str, problem: str) -> None:
         if problem and problem != self._problems.get(event):
             self._daemon.report(Report(event=event, detail=problem))
+        # A single refusal can be a race with an address that is leaving.
+        self._daemon.note_unrepaired(_KINDS[event], problem if self._problems.get(event) else "")
         self._problems[event] = problem

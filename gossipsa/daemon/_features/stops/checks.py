@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator
 
 from gossipsa.backends import services
+from gossipsa.daemon._finding_codes import Code
 from gossipsa.examination import Check, Finding, warning
 
 _HOOK = "drain --for-stop"
@@ -13,7 +14,7 @@ _OR_OFF = "If you do not want this drain, set `[gateway] drain_on_stop_ms = 0`"
 
 def missing_hook(findings: Iterable[Finding]) -> str:
     """The cause of the first finding that is from `check_stop_hooks`; empty if there is none."""
-    return next((each.cause for each in findings if each.remedy.endswith(_OR_OFF)), "")
+    return next((each.cause for each in findings if each.code == Code.NO_STOP_HOOK), "")
 
 
 def check_stop_hooks() -> Iterator[Finding]:
@@ -32,6 +33,7 @@ def check_stop_hooks() -> Iterator[Finding]:
             "charon runs outside strongSwan's systemd units, so stopping it or rebooting disconnects its "
             "clients",
             f"run `gossipsa {_HOOK}`, stop charon, and start it with systemctl. {_OR_OFF}",
+            code=Code.NO_STOP_HOOK,
         )
         return
     for unit in (charon, own):
@@ -41,4 +43,5 @@ def check_stop_hooks() -> Iterator[Finding]:
                 f"{unit} does not run `gossipsa {_HOOK}` when it stops, so a reboot can disconnect clients",
                 "install the current units and gossipsa-drain.conf as in docs/installation.md, and run "
                 f"`systemctl daemon-reload`. {_OR_OFF}",
+                code=Code.NO_STOP_HOOK,
             )

@@ -17,6 +17,7 @@ import trio
 from gossipsa.core.drain import StopDrainRequested
 from gossipsa.core.failover._switchover.targets import address_target
 from gossipsa.core.inspection import Inspection
+from gossipsa.core.model._wiring import Unwired
 from gossipsa.core.model.effects import Report
 from gossipsa.core.model.ineligible_reasons import IneligibleReason
 from gossipsa.core.model.inputs import (
@@ -83,7 +84,7 @@ class StopDrain:
         tell: Callable[[Input], Awaitable[None]],
         waiting_effects: Callable[[], int],
         silence_departed: Callable[[float], Awaitable[None]],
-        report: Callable[[Report], None] = lambda _: None,
+        report: Callable[[Report], None] = Unwired("StopDrain.report", None),
     ) -> None:
         self._silence_departed = silence_departed
         self._report = report

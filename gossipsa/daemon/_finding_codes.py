@@ -1,0 +1,52 @@
+"""The codes by which gossipsa's own logic recognises a finding, so that its wording can change."""
+
+from __future__ import annotations
+
+from enum import StrEnum
+
+from gossipsa.examination import NOT_CHECKED_CODE, Finding
+
+
+class Code(StrEnum):
+    """The values of `Finding.code`. Other gateways read them, so a value never changes."""
+
+    NOT_CHECKED = NOT_CHECKED_CODE
+    SECOND_MANAGER = "second-manager"
+    """gossipsa and keepalived both manage the addresses in `Finding.about`."""
+    KEEPALIVED_ADDRESS = "keepalived-address"
+    """Only keepalived manages them."""
+    UNCERTAIN = "uncertain"
+    """It may cost clients their traffic or logins, and no measurement has decided that."""
+    DROPPED_BY_ALL = "dropped-by-all"
+    """The firewalls of all gateways drop the same packets of a drill, so a move changes nothing."""
+    NO_HA_PLUGIN = "no-ha-plugin"
+    CONNTRACK_FULL = "conntrack-full"
+    NO_STOP_HOOK = "no-stop-hook"
+    NOTIFY_PROGRAM = "notify-program"
+
+
+_OLDER_CAUSES = {
+    "not checked": Code.NOT_CHECKED,
+    "both gossipsa and keepalived manage": Code.SECOND_MANAGER,
+    "charon runs without its plugin": Code.NO_HA_PLUGIN,
+    "keepalived manages": Code.KEEPALIVED_ADDRESS,
+}
+"""How the causes begin in versions up to 0.6.0, which send no code."""
+
+
+def code_of(finding: Finding) -> str:
+    """Return the code of a finding from any version; empty if it has none."""
+    older = (code for start, code in _OLDER_CAUSES.items() if finding.cause.startswith(start))
+    return finding.code or next(older, "")
+
+
+def keepalived_addresses(finding: Finding) -> set[str]:
+    """Return the addresses that a finding shows keepalived to manage. For older versions, all its words."""
+    if code_of(finding) not in (Code.SECOND_MANAGER, Code.KEEPALIVED_ADDRESS):
+        return set()
+    return set(finding.about if finding.code else finding.cause.replace(",", "").split())
+
+
+def acknowledgement(item: str) -> str:
+    """The end of the remedy for a difference that may be harmless."""
+    return f'If this is intended, add "{item}" to `[drift] ignore`'
