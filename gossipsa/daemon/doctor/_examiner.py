@@ -8,8 +8,11 @@ from functools import partial
 
 import trio
 
+from gossipsa.core.model._wiring import Unwired
 from gossipsa.core.model.effects import Report
+from gossipsa.daemon._finding_codes import Code
 from gossipsa.daemon.config import Configuration
+from gossipsa.daemon.doctor._conntrack_check import check_conntrack
 from gossipsa.examination import Check, Examination, Finding, as_warnings
 
 _FIRST_S = 30.0
@@ -42,8 +45,8 @@ class Examiner:
         configuration: Callable[[], Configuration],
         *,
         report: Callable[[Report], None],
-        is_busy: Callable[[], bool] = lambda: False,
-        examined: Callable[[], None] = lambda: None,
+        is_busy: Callable[[], bool] = Unwired("Examiner.is_busy", False),
+        examined: Callable[[], None] = Unwired("Examiner.examined", None),
     ) -> None:
         self._examined = examined
         self._configuration = configuration
@@ -92,8 +95,11 @@ class Examiner:
     async def _wait_until_due(self) -> None:
         while trio.current_time() < (due_s := self._due_s()):
             self._rescheduled = trio.Event()
-            with trio.move_on_at(due_s):
+            with trio.move_on_at(min(due_s, trio.current_time() + _BUSY_POLL_S)):
                 await self._rescheduled.wait()
+            # The kernel sends no notification when this table fills up.
+            if bool(check_conntrack()) != any(each.code == Code.CONNTRACK_FULL for each in self.findings):
+                self.note_outage()
 
     def _due_s(self) -> float:
         if any((each.check, each.severity) == (Check.CHARON, "problem") for each in self.findings):
@@ -102,16 +108,21 @@ class Examiner:
         return max(self._last_s + self._gap_s, min(self._last_s + self._interval_s, self._settled_s))
 
     async def recent(self, age_max_s: float) -> Examination | None:
-        """For a daemon's query, which must not slow down a takeover or a start. None before the first."""
+        """For a daemon's query, which must not slow down a takeover or a start. None before the first.
+
+        With an age of 0, the examination begins after this call, whatever else is going on.
+        """
+        if not age_max_s:
+            return await self.examine(may_reuse=False)
         if self._last is None or self._is_busy() or trio.current_time() - self._last_s <= age_max_s:
             return self._last
         return await self.examine()
 
-    async def examine(self) -> Examination:
+    async def examine(self, *, may_reuse: bool = True) -> Examination:
         """Examine this gateway, or return the last result if it is fresh."""
         async with self._looking:
             begun_s = trio.current_time()
-            if self._last is None or begun_s > self._stale_s:
+            if self._last is None or begun_s > self._stale_s or not may_reuse:
                 if self._settled_s <= begun_s:
                     self._settled_s, self._gap_s = math.inf, _GAP_S
                 look = partial(_examine, self._configuration())

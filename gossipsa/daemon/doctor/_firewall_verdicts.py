@@ -14,6 +14,8 @@ _PROTOCOLS = frozenset({"tcp", "udp", "icmp", "icmpv6", "ipv6-icmp", "esp", "ah"
 _PORT_WORDS = frozenset({"--dport", "--dports", "dport"})
 _PORTS = re.compile(r"dports? (\{[\d, ]+\}|[\d,]+)(?= |$)")
 _INTERFACES = re.compile(r"(! )?(?:-i|iif|iifname) (!= )?(\{[^}]*\}|[^@ ]\S*)")
+_OPAQUE = re.compile(r"\b(vmap|queue|NFQUEUE)\b| \. ")
+"""A rule with a map, a queue or a concatenation may give any verdict."""
 _SYNTAX = frozenset({"-p", "-m", "multiport", "meta", "l4proto", "th", "ip", "protocol", "{", "}", ""})
 _POLICY_WORDS = frozenset({"policy", "--dir", "--pol", "in", "out", "ipsec", "none"})
 _DROPS = frozenset({"DROP", "REJECT"})
@@ -31,16 +33,17 @@ class Packet(NamedTuple):
     """Where it arrives unencrypted, for the gateway itself. Empty if it comes out of a client's tunnel."""
 
 
-def may_pass(hooks: Iterable[FirewallHook], packet: Packet) -> bool:
-    """False if one of the filters is certain to drop the packet."""
+def may_pass(hooks: Iterable[FirewallHook], packet: Packet, *, only_understood: bool = False) -> bool:
+    """False if one of the filters is certain to drop the packet. `only_understood` skips all other rules."""
     return not any(
-        verdicts(hook, hook.chain, packet) <= _DROPS | ({"RETURN"} if hook.has_drop_policy else set())
+        verdicts(hook, hook.chain, packet, only_understood=only_understood)
+        <= _DROPS | ({"RETURN"} if hook.has_drop_policy else set())
         for hook in hooks
         if not hook.is_nat and packet.source.version in hook.versions
     )
 
 
-def verdicts(hook: FirewallHook, chain: str, packet: Packet) -> set[str]:
+def verdicts(hook: FirewallHook, chain: str, packet: Packet, *, only_understood: bool = False) -> set[str]:
     """The verdicts that a chain may give. Reaching its end is RETURN. The kernel allows no loops."""
     chains: dict[str, list[FirewallRule]] = {}
     for rule in hook.table:
@@ -49,7 +52,10 @@ def verdicts(hook: FirewallHook, chain: str, packet: Packet) -> set[str]:
     def walk(name: str) -> set[str]:
         possible: set[str] = set()
         for rule in chains.get(name, ()):
-            if (matches := _matches(rule, packet)) is False:
+            if _OPAQUE.search(rule.text):
+                possible |= set() if only_understood else {"ACCEPT", "DROP"}
+                continue
+            if (matches := _matches(rule, packet)) is False or (matches is None and only_understood):
                 continue
             is_verdict = rule.target in _VERDICTS
             outcomes = {rule.target} if is_verdict else walk(rule.target)

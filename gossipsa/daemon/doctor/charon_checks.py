@@ -4,12 +4,14 @@ from __future__ import annotations
 
 import re
 from collections.abc import Collection, Iterator, Mapping
-from datetime import datetime, timedelta
+from datetime import datetime
 from ipaddress import ip_address
 
 from gossipsa.backends.strongswan._files.configuration_file import is_enabled
 from gossipsa.backends.strongswan.settings import HA_PORT, IKE_SA_TABLE_SIZE, CharonSettings
-from gossipsa.daemon.doctor.charon_facts import Certificate, CharonFacts
+from gossipsa.daemon._finding_codes import Code
+from gossipsa.daemon.doctor._login_checks import check_logins
+from gossipsa.daemon.doctor.charon_facts import CharonFacts
 from gossipsa.daemon.doctor.pool_checks import check_ha_pools, check_pools
 from gossipsa.daemon.doctor.pool_checks import check_routes as check_routes  # noqa: PLC0414
 from gossipsa.daemon.doctor.remedies import RESTART_CHARON, RUN_INIT, reload_command
@@ -23,8 +25,6 @@ _CRASHES_ON_HALF_OPEN = (6, 0, 1)
 _HA = "charon.plugins.ha"
 _IKE_SAS_A_ROW = 500
 """With this many IKE_SAs in a row of charon's table, a lookup costs as much as a takeover."""
-_SOON = timedelta(days=30)
-_AUTHORITY = "'s CA"
 
 
 def check_charon(
@@ -35,6 +35,7 @@ def check_charon(
     now: datetime,
     own_addresses: Collection[IpAddress] = (),
     has_selinux: bool = False,
+    ignored: Collection[str] = (),
 ) -> Iterator[Finding]:
     """Check a running charon.
 
@@ -44,6 +45,7 @@ def check_charon(
         now: by the local clock, in UTC.
         own_addresses: of this host.
         has_selinux: SELinux is enforcing.
+        ignored: the setting `[drift] ignore`.
     """
     yield from _check_software(charon)
     if not charon.has_ha:
@@ -51,6 +53,7 @@ def check_charon(
             Check.CHARON,
             "charon runs without its plugin `ha`, so gossipsa sees no clients and none can fail over",
             _ha_remedy(charon, settings or {}, has_selinux=has_selinux),
+            code=Code.NO_HA_PLUGIN,
         )
     if settings is not None:
         if charon.has_ha:
@@ -59,7 +62,7 @@ def check_charon(
         yield from _check_table(charon, settings)
     yield from _check_connections(charon)
     yield from _check_secrets(charon)
-    yield from _check_certificates(charon, now)
+    yield from check_logins(charon, now, ignored=ignored)
     yield from check_pools(charon, reserves_leases=ours.reserve_leases)
     yield from check_known_crash(charon)
 
@@ -238,39 +241,6 @@ def _check_secrets(charon: CharonFacts) -> Iterator[Finding]:
                 if is_stroke
                 else "put the key into swanctl's directory `private`, and run `swanctl --load-creds`",
             )
-
-
-def _check_certificates(charon: CharonFacts, now: datetime) -> Iterator[Finding]:
-    # A renewed certificate replaces an older one with its subject, which may stay loaded.
-    latest: dict[str, tuple[datetime, Certificate]] = {}
-    for each in charon.certificates:
-        if each.ends is not None and (each.subject not in latest or latest[each.subject][0] < each.ends):
-            latest[each.subject] = (each.ends, each)
-    chain = {each.subject for each in charon.certificates if each.has_private_key}
-    own = set(chain)
-    while issuers := {latest[each][1].issuer for each in chain & latest.keys()} - chain:
-        chain |= issuers
-    reload = "ipsec restart" if charon.configuration.uses_ipsec_conf else "swanctl --load-all"
-    others = []
-    for subject, (ends, _) in sorted(latest.items()):
-        when = f"{'expired' if ends <= now else 'expires'} on {ends:%Y-%m-%d}"
-        if ends - now > _SOON:
-            continue
-        if subject not in chain:
-            others.append(f"{subject!r} {when}")
-            continue
-        yield (problem if ends <= now else warning)(
-            Check.CERTIFICATES,
-            f"certificate {subject!r} of this gateway{'' if subject in own else _AUTHORITY} {when}: clients "
-            "reject an expired certificate",
-            f"renew it on every gateway, and run `{reload}`",
-        )
-    if others:
-        yield warning(
-            Check.CERTIFICATES,
-            f"certificates of peers or of their CAs: {named(others)}",
-            "renew those that are still in use, and remove the others",
-        )
 
 
 def _release(version: str) -> tuple[int, ...]:

@@ -22,10 +22,13 @@ from gossipsa.backends.strongswan._vici.vici import ViciCommands, message_of
 from gossipsa.backends.strongswan._vici.vici_codec import ViciMessage, subsections, text
 from gossipsa.backends.strongswan.errors import CharonRefusedError, CharonUnavailableError
 from gossipsa.identifiers import IpAddress
+from gossipsa.ikev2.identity_text import identity_text
+from gossipsa.ipsec.security_association import Identity
 
 VICI_PATHS = (Path("/run/charon.vici"), Path("/var/run/charon.vici"), Path("/run/strongswan/charon.vici"))
 """Where distributions put the VICI socket."""
 _HA = "charon.plugins.ha."
+_ID_DN = 9
 _TIMEOUT_NS = 5 * 10**9
 _SHARED_KEY, _PUBLIC_KEY = "pre-shared key", "public key"
 
@@ -39,6 +42,9 @@ class Certificate:
     """When it expires, in UTC; None if the certificate could not be parsed."""
     has_private_key: bool
     issuer: str = ""
+    begins: datetime | None = None
+    names: tuple[str, ...] = ()
+    """Its subjectAltNames, in lower case."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -58,6 +64,12 @@ class ConnectionFacts:
     """The subjects of the gateway's certificates."""
     needs_passwords: bool = False
     """True if charon itself checks its users' passwords, with EAP-MSCHAPv2 or EAP-MD5."""
+    eap_methods: tuple[str, ...] = ()
+    """Those of both ends, such as `mschapv2`."""
+    begins_eap_locally: bool = False
+    """True if charon answers a stranger's EAP login with its certificate, and asks no AAA server for that."""
+    presented: Certificate | None = None
+    """The certificate in that answer, if charon was asked."""
 
     @property
     def is_shunt(self) -> bool:
@@ -220,7 +232,12 @@ def _connections(message: ViciMessage) -> Iterator[tuple[str, ConnectionFacts]]:
             end: {text(each, "class") for round_, each in rounds.items() if round_.startswith(end)}
             for end in ("local", "remote")
         }
+        methods = {key: text(each, "eap-type").removeprefix("EAP_").lower() for key, each in rounds.items()}
+        first = next((key for key in rounds if key.startswith("remote")), "")
         facts = ConnectionFacts(
+            eap_methods=tuple(dict.fromkeys(filter(None, methods.values()))),
+            begins_eap_locally=bool(methods.get(first))
+            and (methods[first] != "radius" or text(rounds[first], "eap_id") == "%any"),
             listed=listed,
             needs_shared_key=_SHARED_KEY in classes["local"] | classes["remote"],
             needs_private_key=_PUBLIC_KEY in classes["local"],
@@ -242,22 +259,40 @@ def _connections(message: ViciMessage) -> Iterator[tuple[str, ConnectionFacts]]:
 
 def _certificates(message: ViciMessage) -> Iterator[Certificate]:
     """The X.509 certificate of a list-cert event, which has it only as DER. Raw keys do not expire."""
-    if text(message, "type") != "X509":
-        return
+    if text(message, "type") == "X509":
+        der = text(message, "data").encode(errors="surrogateescape")
+        yield parse_certificate(der, has_private_key=text(message, "has_privkey") == "yes")
+
+
+def parse_certificate(der: bytes, *, has_private_key: bool) -> Certificate:
+    """Never raises: a malformed certificate has no subject and no dates."""
     # Slow to load, and not needed with preshared keys.
     from cryptography import x509  # noqa: PLC0415
 
-    has_private_key = text(message, "has_privkey") == "yes"
     try:
-        parsed = x509.load_der_x509_certificate(text(message, "data").encode(errors="surrogateescape"))
+        parsed = x509.load_der_x509_certificate(der)
         subject, issuer = (
-            ", ".join(part.rfc4514_string() for part in name.rdns) for name in (parsed.subject, parsed.issuer)
+            identity_text(Identity(_ID_DN, each.public_bytes())) for each in (parsed.subject, parsed.issuer)
         )
-        ends = parsed.not_valid_after_utc.replace(tzinfo=None)
-    except (ValueError, TypeError, x509.InvalidVersion):
-        yield Certificate(subject="", ends=None, has_private_key=has_private_key)
-    else:
-        yield Certificate(subject=subject, issuer=issuer, ends=ends, has_private_key=has_private_key)
+        lists = (
+            each.value for each in parsed.extensions if isinstance(each.value, x509.SubjectAlternativeName)
+        )
+        return Certificate(
+            subject=subject,
+            issuer=issuer,
+            begins=parsed.not_valid_before_utc.replace(tzinfo=None),
+            ends=parsed.not_valid_after_utc.replace(tzinfo=None),
+            names=tuple(str(name.value).lower() for each in lists for name in each),
+            has_private_key=has_private_key,
+        )
+    except (
+        ValueError,
+        TypeError,
+        x509.InvalidVersion,
+        x509.DuplicateExtension,
+        x509.UnsupportedGeneralNameType,
+    ):
+        return Certificate(subject="", ends=None, has_private_key=has_private_key)
 
 
 def _is_newer(file: Path, other: Path) -> bool:

@@ -9,6 +9,7 @@ from itertools import combinations
 from msgspec.structs import replace
 
 from gossipsa.daemon.doctor._input_checks import compare_closed_ports
+from gossipsa.daemon.doctor._login_checks import compare_authorities
 from gossipsa.daemon.doctor._site_checks import missing_vti
 from gossipsa.examination import Check, Finding, GatewayDigest, named, problem, warning
 from gossipsa.identifiers import IpAddress
@@ -34,6 +35,7 @@ def compare(gateways: Digests, *, own: str, is_complete: bool = True) -> Iterato
         *compare_closed_ports(gateways),
         *_compare_forwarding(with_charon),
         *_compare_connections(with_charon, is_complete=is_complete and len(with_charon) == len(gateways)),
+        *compare_authorities(with_charon),
         *_compare_vtis(gateways),
         *_compare_algorithms(with_charon),
         *_compare_pools(with_charon),

@@ -18,13 +18,16 @@ from gossipsa.backends.strongswan.errors import CharonRefusedError, CharonUnavai
 from gossipsa.backends.strongswan.settings import CharonSettings
 from gossipsa.daemon._features.registry import FEATURES
 from gossipsa.daemon.config import Configuration
+from gossipsa.daemon.doctor._conntrack_check import check_conntrack
 from gossipsa.daemon.doctor._forecast_check import check_forecast
-from gossipsa.daemon.doctor._input_checks import closed_ports
+from gossipsa.daemon.doctor._input_checks import closed_ports, doubtful_ports
+from gossipsa.daemon.doctor._login_checks import authority_of
 from gossipsa.daemon.doctor._many_clients_checks import (
     check_policy_hashing,
     check_route_dumps,
     check_route_events,
 )
+from gossipsa.daemon.doctor._presented_certificates import with_presented
 from gossipsa.daemon.doctor._program_checks import check_address_command, check_updown_scripts
 from gossipsa.daemon.doctor._site_checks import check_sites, marked_children, read_children
 from gossipsa.daemon.doctor.charon_checks import check_charon
@@ -96,6 +99,8 @@ def examine(configuration: Configuration, *, is_running: bool) -> Examination:
             check_ha_link(inspect_protection(configuration.charon.ha_local, configuration.charon.ha_remote))
         )
         survey.add(_check_keepalived(host, configuration, charon))
+    if configuration.xfrm is not None:
+        survey.add(check_conntrack())
     survey.add(check_frr(configuration))
     survey.add(check_address_command(configuration))
     service = configuration.gateway.addresses
@@ -123,13 +128,15 @@ def examine(configuration: Configuration, *, is_running: bool) -> Examination:
         survey.add(check_sites(children, service))
         digest = replace(digest, marked_children=marked_children(children, host.vti_keys))
     if charon is not None and charon.has_known_settings and configuration.xfrm is not None and service.named:
-        digest = replace(digest, closed=_closed_ports(host, service.named, charon))
+        digest = _with_input_rules(digest, host, service.named, charon)
+    if charon is not None:
+        digest = _with_charon(digest, charon, configuration.charon)
     for feature in FEATURES:
         survey.add(feature.check_gateway(configuration, charon))
         digest = feature.add_to_digest(digest, configuration)
     return Examination(
         findings=tuple(survey.findings),
-        digest=digest if charon is None else _with_charon(digest, charon, configuration.charon),
+        digest=digest,
         checked=tuple(check.value for check in survey.checked),
         not_checked=tuple(survey.not_checked),
     )
@@ -199,11 +206,18 @@ def _examine_charon(host: HostFacts, configuration: Configuration, survey: Surve
     settings = charon.configuration.settings if charon.has_known_settings else None
     own = [each.address for each in host.addresses]
     now = datetime.now(UTC).replace(tzinfo=None)
+    charon = with_presented(charon, own, now)
     survey.add(charon_gaps(charon))
     survey.run(
         (Check.CHARON, *_OF_CHARON),
         check_charon(
-            charon, configuration.charon, settings, now=now, own_addresses=own, has_selinux=host.has_selinux
+            charon,
+            configuration.charon,
+            settings,
+            now=now,
+            own_addresses=own,
+            has_selinux=host.has_selinux,
+            ignored=configuration.drift_ignore,
         ),
     )
     if host.knows(Check.CONNECTIONS):
@@ -236,14 +250,17 @@ def _check_keepalived(
     yield from check_keepalived(keepalived, configuration, used_by_clients=used)
 
 
-def _closed_ports(
-    host: HostFacts, addresses: Iterable[IpAddress], charon: CharonFacts
-) -> dict[str, tuple[str, ...]]:
+def _with_input_rules(
+    digest: GatewayDigest, host: HostFacts, addresses: Iterable[IpAddress], charon: CharonFacts
+) -> GatewayDigest:
     """Clients are taken to arrive by the link of the default route."""
     links = {each.address.version: each.interface for each in host.addresses if each.has_default_route}
     hooks, failures = list_firewall(is_input=True)
     known = {each: links[each.version] for each in addresses if each.version in links and not failures}
-    return closed_ports(hooks, known, ike_ports(charon.configuration.settings))
+    ports = ike_ports(charon.configuration.settings)
+    return replace(
+        digest, closed=closed_ports(hooks, known, ports), doubtful=doubtful_ports(hooks, known, ports)
+    )
 
 
 def _check_pool_routes(charon: CharonFacts) -> Iterator[Outcome]:
@@ -276,6 +293,7 @@ def _with_charon(digest: GatewayDigest, charon: CharonFacts, ours: CharonSetting
                 children={child: about.mode for child, about in each.listed.children.items()},
                 local_identity=each.local_identity,
                 reauth_s=each.reauth_s,
+                authority=authority_of(charon, each),
             )
             for name, each in charon.connections.items()
         },

@@ -8,9 +8,10 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from ipaddress import ip_network
 
+from gossipsa.daemon._finding_codes import acknowledgement
 from gossipsa.daemon.doctor.comparison import pool_bounds
 from gossipsa.daemon.doctor.firewall_rules import AddressMatch, FirewallHook, FirewallRule
-from gossipsa.examination import Check, Finding, GatewayDigest, named, problem
+from gossipsa.examination import Check, Finding, GatewayDigest, named, warning
 from gossipsa.identifiers import IpAddress, IpNetwork
 
 _Bounds = tuple[IpAddress, IpAddress]
@@ -29,7 +30,7 @@ def check_firewall(
         name: [bounds for text in digest.pools.values() if (bounds := pool_bounds(text)) is not None]
         for name, digest in gateways.items()
     }
-    for hook in hooks:
+    for hook in () if gateways[own].ignores("forwarding") else hooks:
         rules = hook.rules()
         if not hook.is_nat and not _drops_by_default(hook, rules):
             continue
@@ -44,12 +45,13 @@ def check_firewall(
                     additions.update(dict.fromkeys(missing))
         if lacking:
             action = "applies source NAT to the packets of" if hook.is_nat else "forwards the packets of"
-            yield problem(
+            yield warning(
                 Check.FIREWALL,
                 f"chain {hook.chain} ({hook.program}) {action} this gateway's own clients, but not of pool "
-                f"{named(lacking)}: clients that fail over to here lose that traffic",
+                f"{named(lacking)}: clients that fail over to here may lose that traffic",
                 "add these rules, before any rule that drops the packets: "
-                + "; ".join(f"`{each}`" for each in additions),
+                + "; ".join(f"`{each}`" for each in additions)
+                + f". {acknowledgement('forwarding')}",
             )
 
 

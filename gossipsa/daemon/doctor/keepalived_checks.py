@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Collection, Iterator
 
+from gossipsa.daemon._finding_codes import Code
 from gossipsa.daemon.config import Configuration
 from gossipsa.daemon.doctor.keepalived import Keepalived, is_moved
 from gossipsa.daemon.doctor.remedies import RUN_INIT
@@ -34,12 +35,16 @@ def check_keepalived(
                 f"both gossipsa and keepalived manage {address}, so two hosts can hold it at once",
                 "run `systemctl disable --now keepalived`, or remove the address from keepalived.conf: first "
                 "on each BACKUP, then on the MASTER",
+                code=Code.SECOND_MANAGER,
+                about=(str(address),),
             )
         elif address in own:
             yield problem(
                 Check.ADDRESSES,
                 f"keepalived manages {address}, which gossipsa.toml uses as this gateway's own address",
                 f"{RUN_INIT} with `--listen ADDRESS`, an address that stays on this host",
+                code=Code.KEEPALIVED_ADDRESS,
+                about=(str(address),),
             )
         elif address in used_by_clients:
             yield problem(
@@ -47,6 +52,8 @@ def check_keepalived(
                 f"keepalived manages {address}, which clients connect to: it moves the address without "
                 "the clients' SAs",
                 f"make it a service address: {RUN_INIT} to retire keepalived",
+                code=Code.KEEPALIVED_ADDRESS,
+                about=(str(address),),
             )
         else:
             others.append(str(address))
@@ -55,4 +62,6 @@ def check_keepalived(
             Check.ADDRESSES,
             f"keepalived manages {named(others)}, and moves it independently of the clients",
             f"if clients connect to it or their traffic is routed to it, {RUN_INIT} to hand it to gossipsa",
+            code=Code.KEEPALIVED_ADDRESS,
+            about=tuple(others),
         )

@@ -82,7 +82,7 @@ def test_many_clients_need_a_table() -> None:
         (
             {"certificates": (Certificate(subject="CN=gw", ends=NOW, has_private_key=True),)},
             Check.CERTIFICATES,
-            "certificate 'CN=gw' of this gateway expired on 2027-01-01",
+            "no connection presents: 'CN=gw' expired on 2027-01-01",
         ),
         (
             {"certificates": (Certificate(subject="CN=ca", ends=NOW + timedelta(9), has_private_key=False),)},

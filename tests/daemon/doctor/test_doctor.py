@@ -39,7 +39,9 @@ def test_each_problem_comes_with_its_remedy_and_fails_the_command(
 
     assert main(["doctor", "--config", str(files.configuration), "--json"]) == EXIT_FAILED
     answer = json.loads(capsys.readouterr().out)
-    assert {"check", "severity", "gateway", "cause", "remedy"} == answer["findings"][0].keys()
+    assert {"check", "severity", "gateway", "cause", "remedy", "code", "about"} == answer["findings"][
+        0
+    ].keys()
 
 
 def test_broken_configuration_is_a_finding(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:

@@ -104,8 +104,10 @@ def test_ipsec_conf_gateway_as_an_installer_leaves_it(tmp_path: Path) -> None:
     assert Check.SECRETS not in (found.checked or ())
     assert b"not for findings" not in msgspec.json.encode(found)
     assert {*(found.checked or ()), *(check for each in found.not_checked for check in each.checks)} == {
-        *OF_GATEWAY
+        *OF_GATEWAY,
+        Check.FIREWALL,
     }
+    assert any("way to the Internet" in each.reason for each in found.not_checked)
 
 
 @needs_charon
@@ -166,7 +168,8 @@ def test_expired_certificate_is_a_problem_until_it_is_renewed(tmp_path: Path) ->
     encoded = key.private_bytes(pem, serialization.PrivateFormat.PKCS8, serialization.NoEncryption())
     (tmp_path / "private" / "key.pem").write_bytes(encoded)
     issue("old.pem", datetime(2021, 3, 4))
-    with running_charon(tmp_path, SITE) as vici:
+    staff = 'connections { staff { local { auth = pubkey\n id = "CN=vpn.example.org" } } }\n'
+    with running_charon(tmp_path, staff + SITE) as vici:
         expired = examine(configured(tmp_path), is_running=True)
         issue("new.pem", datetime.now(UTC).replace(tzinfo=None) + timedelta(400))
         subprocess.run(

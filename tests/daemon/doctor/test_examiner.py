@@ -5,6 +5,7 @@ from types import SimpleNamespace
 import pytest
 import trio
 
+from gossipsa.daemon.doctor import _conntrack_check
 from gossipsa.daemon.doctor import _examiner as examiner
 from gossipsa.examination import Check, Examination, GatewayDigest, problem, warning
 
@@ -94,3 +95,20 @@ async def test_only_a_slow_result_is_kept_for_a_query_three_seconds_later(
     await trio.sleep(3)
     await host.examiner.examine()
     assert host.examined == examinations
+
+
+async def test_a_question_about_a_stop_reuses_no_result(host, autojump_clock):
+    await host.examiner.examine()
+    host.findings, host.is_busy = (NO_PLUGIN,), True
+    assert (await host.examiner.recent(0)).findings == (NO_PLUGIN,)
+
+
+async def test_a_full_conntrack_table_is_noticed_within_seconds(host, tmp_path, monkeypatch, autojump_clock):
+    monkeypatch.setattr(_conntrack_check, "_SETTINGS", tmp_path)
+    (tmp_path / "nf_conntrack_max").write_text("1000\n")
+    for count, findings in ((999, 1), (500, 0)):
+        await trio.sleep(100)
+        (tmp_path / "nf_conntrack_count").write_text(f"{count}\n")
+        host.findings = tuple(_conntrack_check.check_conntrack())
+        await trio.sleep(20)
+        assert len(host.examiner.findings) == findings

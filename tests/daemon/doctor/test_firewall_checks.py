@@ -63,7 +63,7 @@ def test_rules_of_the_remedy_end_the_problem(program: str) -> None:
     assert all("pool 10.10.2.0/24 of b" in line for line in found)
     for line in found:
         (command,) = re.findall(r"\((.* -t \w+)\)", line)
-        setup += "".join(f"{command} {rule}\n" for rule in re.findall("`(.*?)`", line))
+        setup += "".join(f"{command} {rule}\n" for rule in re.findall("`(-A .*?)`", line))
     assert setup.count("10.10.2.0/24") == 3
     assert findings(setup) == []
 

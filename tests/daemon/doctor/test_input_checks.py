@@ -4,7 +4,7 @@ from ipaddress import ip_address
 
 import pytest
 
-from gossipsa.daemon.doctor._input_checks import closed_ports
+from gossipsa.daemon.doctor._input_checks import closed_ports, doubtful_ports
 from gossipsa.daemon.doctor.comparison import compare
 from gossipsa.daemon.doctor.firewall_rules import iptables_hooks, nft_hooks
 from gossipsa.examination import GatewayDigest
@@ -72,3 +72,34 @@ def test_only_a_difference_between_gateways_of_one_address_is_a_problem():
     assert blamed({ADDRESS: (ESP,)}, {ADDRESS: ALL}) == [("b", "problem")]
     assert not blamed({ADDRESS: ALL}, {ADDRESS: ALL})
     assert not blamed({}, {ADDRESS: ALL})
+
+
+OPEN = "udp dport { 500, 4500 } accept"
+
+
+def with_rules(*rules, ignored=()):
+    body = "".join(
+        f"\t\t{each}\n" for each in ("type filter hook input priority filter; policy drop;", *rules)
+    )
+    hooks = list(nft_hooks(f"table inet filter {{\n\tchain input {{\n{body}\t}}\n}}\n", is_input=True))
+    facts = hooks, {ip_address(ADDRESS): "eth0"}, (500, 4500)
+    return GatewayDigest(
+        unix_s=0, closed=closed_ports(*facts), doubtful=doubtful_ports(*facts), ignored=ignored
+    )
+
+
+@pytest.mark.parametrize(
+    ("rules", "severities"),
+    [
+        ((), ["problem"]),
+        ((OPEN, "ip saddr @backup accept"), []),
+        (("ct status dnat accept",), ["warning"]),
+        (('iifname vmap { "eth0" : jump outside, "lo" : accept }',), ["warning"]),
+        (("meta l4proto . th dport @services accept",), ["warning"]),
+    ],
+)
+def test_only_a_certain_difference_is_a_problem_and_any_can_be_acknowledged(rules, severities):
+    sound = with_rules("ct state invalid drop", OPEN)
+    found = compare({"a": sound, "b": with_rules(*rules)}, own="a")
+    assert [(each.gateway, each.severity) for each in found] == [("b", each) for each in severities]
+    assert not list(compare({"a": sound, "b": with_rules(*rules, ignored=("input rules",))}, own="a"))

@@ -3,12 +3,14 @@
 import os
 import subprocess
 import sys
+from ipaddress import ip_address
 
 import msgspec
 import pytest
 import trio
 
-from gossipsa.daemon._features.groups.inner_routes import compare_routes, read_routes
+from gossipsa.daemon._features.groups.inner_routes import compare_routes
+from gossipsa.daemon._features.groups.route_lookups import read_host_only_networks, read_routes
 from gossipsa.daemon._features.groups.task import follow_routes
 from gossipsa.examination import GatewayDigest, RouteDigest
 
@@ -23,15 +25,22 @@ for link in "eth0 192.0.2" "eth1 10.0.0"; do
 done
 ip -n router address add 10.0.0.2/24 dev eth1
 ip route add default via 192.0.2.1 && ip route add 10.0.0.0/16 via 10.0.0.1
+echo 1 >/proc/sys/net/ipv4/ip_forward
 """
+_BRIDGE = "ip link add docker0 up type bridge; ip address add {} dev docker0"
 
 
-def digest(change="", *ignore, address="192.0.2.100/32"):
+def digest(change="", *ignore, address="192.0.2.100/32", selector="10.0.0.0-10.0.255.255"):
     script = f'{_HOST}{change}\nexec "$0" -m {__name__}'
     output = subprocess.check_output(["unshare", "--net", "--mount", "sh", "-ec", script, sys.executable])
-    routes = msgspec.json.decode(output, type=dict[str, RouteDigest])
+    routes, bridged = msgspec.json.decode(output, type=tuple[dict[str, RouteDigest], tuple[str, ...]])
     return GatewayDigest(
-        unix_s=0, routes=routes, ignored=ignore, takes=(address,), local_selectors=("10.0.0.0-10.0.255.255",)
+        unix_s=0,
+        routes=routes,
+        ignored=ignore,
+        takes=(address,),
+        local_selectors=(selector,),
+        host_only=bridged,
     )
 
 
@@ -50,6 +59,15 @@ def sound():
         ("ip route del default", "has no IPv4 default route that works"),
         ("ip route replace default via 192.0.2.99", "has no IPv4 default route that works"),
         ("ip route add blackhole 10.0.8.0/24", "rejects packets to 10.0.8.0/24"),
+        (_BRIDGE.format("10.0.8.1/24"), "routes 10.0.8.0/24 into a local bridge"),
+        (
+            "ip link add ts0 up type veth; ip route add 10.0.8.0/24 dev ts0 table 52; ip rule add lookup 52",
+            "routes 10.0.8.0/24 directly to ts0",
+        ),
+        (
+            "ip route add 10.0.8.0/24 via 192.0.2.1 table 7; ip rule add from 10.99.0.0/24 lookup 7",
+            "has no route to 10.0.8.0/24 through an inner link",
+        ),
     ],
 )
 def test_a_network_that_only_the_other_gateway_reaches_is_a_problem(sound, change, cause):
@@ -68,11 +86,27 @@ def test_a_network_that_only_the_other_gateway_reaches_is_a_problem(sound, chang
         "ip route replace 10.0.0.0/16 nexthop via 10.0.0.1 nexthop via 10.0.0.2",
         "ip route del 10.0.0.0/16; for n in 0 128; do ip route add 10.0.$n.0/17 via 10.0.0.1; done",
         "ip route add 172.16.0.0/16 via 10.0.0.1",
-        "ip address add 10.0.5.1/24 dev eth1",
+        _BRIDGE.format("172.17.0.1/16"),
+        "ip route add 10.0.8.0/24 via 192.0.2.1 table 7",
+        "ip route add 10.0.8.0/24 via 10.0.0.2 table 7; ip rule add lookup 7",
     ],
 )
 def test_other_differences_are_no_problem(sound, change):
     assert not list(compare_routes({"a": sound, "b": digest(change)}, own="a"))
+
+
+@pytest.mark.parametrize(
+    ("change", "severities"),
+    [
+        ("ip route add 172.31.0.0/16 via 10.0.0.1", ["warning"]),
+        ("ip address add 10.0.5.1/24 dev eth1", ["warning"]),
+        (_BRIDGE.format("172.17.0.1/16"), []),
+        (_BRIDGE.format("10.0.8.1/24"), ["problem"]),
+    ],
+)
+def test_with_a_full_tunnel_a_difference_that_may_be_harmless_is_a_warning(change, severities):
+    a, b = (digest(each, selector="0.0.0.0-255.255.255.255") for each in ("", change))
+    assert [each.severity for each in compare_routes({"a": a, "b": b}, own="a")] == severities
 
 
 def test_a_route_can_be_ignored_and_gateways_of_other_addresses_are_not_compared(sound):
@@ -102,4 +136,8 @@ def test_only_a_change_of_the_operators_routes_calls_for_an_examination():
 if __name__ == "__main__" and sys.argv[1:]:
     trio.run(_count_changes)
 elif __name__ == "__main__":
-    sys.stdout.buffer.write(msgspec.json.encode(trio.run(read_routes)))
+    sys.stdout.buffer.write(
+        msgspec.json.encode(
+            (trio.run(read_routes, [ip_address("10.99.0.1")]), trio.run(read_host_only_networks))
+        )
+    )

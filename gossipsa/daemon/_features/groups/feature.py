@@ -56,20 +56,23 @@ class GroupsFeature(Feature):
         )
 
     def add_to_digest(self, digest: GatewayDigest, configuration: Configuration) -> GatewayDigest:
-        if not _uses_lan(configuration):
+        if configuration.xfrm is None:
             return digest
         import trio  # noqa: PLC0415
 
         from gossipsa.daemon._addresses.next_hops import has_routing_daemon  # noqa: PLC0415
-        from gossipsa.daemon._features.groups.inner_routes import read_routes  # noqa: PLC0415
+        from gossipsa.daemon._features.groups import route_lookups  # noqa: PLC0415
+        from gossipsa.daemon.doctor.comparison import pool_bounds  # noqa: PLC0415
 
         with suppress(KernelError):
-            if not has_routing_daemon():
-                return replace(digest, routes=trio.run(read_routes))
+            digest = replace(digest, host_only=trio.run(route_lookups.read_host_only_networks))
+            if _uses_lan(configuration) and not has_routing_daemon():
+                clients = [each[0] for each in map(pool_bounds, sorted(digest.pools.values())) if each]
+                return replace(digest, routes=trio.run(route_lookups.read_routes, clients))
         return digest
 
     def check_mesh(self, mesh: MeshFacts) -> Iterable[Outcome]:
-        if not any(each.routes for each in mesh.digests.values()):
+        if not any(each.routes or each.host_only for each in mesh.digests.values()):
             return ()
         from gossipsa.daemon._features.groups.inner_routes import compare_routes  # noqa: PLC0415
 

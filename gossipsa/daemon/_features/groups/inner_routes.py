@@ -11,73 +11,25 @@ from ipaddress import collapse_addresses, ip_network, summarize_address_range
 from itertools import permutations
 from typing import Any
 
-import trio
-
-from gossipsa.backends._netlink.framing import NETLINK_ROUTE, NetlinkRefusal
-from gossipsa.backends._netlink.routes import (
-    CONFIGURED_PROTOCOLS,
-    MAIN_TABLE,
-    PROTOCOL_KERNEL,
-    TableRoute,
-    decode_next_hop,
-    encode_lookup,
-    list_routes,
-)
-from gossipsa.backends._netlink.sockets import RequestSocket
-from gossipsa.daemon._addresses.filtered_link import is_answered
+from gossipsa.daemon._features.groups.route_lookups import ROUTES_MAX
+from gossipsa.daemon._finding_codes import Code, acknowledgement
 from gossipsa.daemon.doctor.comparison import pool_bounds
-from gossipsa.examination import Check, Finding, GatewayDigest, RouteDigest, problem
-from gossipsa.identifiers import IpAddress, IpNetwork
-
-_ROUTES_MAX, _ROUTERS_MAX = 256, 16
-_ANSWER_S = 5.0
-
-
-async def read_routes() -> dict[str, RouteDigest] | None:
-    """The main table's configured and connected routes; None if there are too many. Raises KernelError."""
-    with RequestSocket(NETLINK_ROUTE, timeout_s=_ANSWER_S) as kernel:
-        routes: list[TableRoute] = []
-        for version in (4, 6):
-            for protocol in (PROTOCOL_KERNEL, *CONFIGURED_PROTOCOLS):
-                routes += await list_routes(kernel, version, table=MAIN_TABLE, protocol=protocol)
-        if len(routes) > _ROUTES_MAX:
-            return None
-        best = {each.destination: each for each in sorted(routes, key=lambda each: -each.metric)}
-        # A route without a next hop of its own is connected, has several, or rejects packets.
-        bare = [each.destination for each in best.values() if each.gateway is None]
-        lookups = await kernel.ask([encode_lookup(each[0]) for each in bare], decode_next_hop)
-    rejecting = {each for each, found in zip(bare, lookups, strict=True) if isinstance(found, NetlinkRefusal)}
-    silent = await _silent({(each.gateway, each.interface) for each in best.values() if each.gateway})
-    outer = {(each.version, route.interface) for each, route in best.items() if not each.prefixlen}
-    return {
-        str(network): RouteDigest(
-            next_hop=str(route.gateway or ""),
-            works=not (network in rejecting or (route.gateway, route.interface) in silent),
-            is_outer=(network.version, route.interface) in outer,
-            is_default=not network.prefixlen,
-        )
-        for network, route in best.items()
-        if not network.is_link_local
-    }
-
-
-async def _silent(routers: set[tuple[IpAddress, int]]) -> set[tuple[IpAddress, int]]:
-    silent = set()
-
-    async def ask(router: tuple[IpAddress, int]) -> None:
-        if not await is_answered(*router):
-            silent.add(router)
-
-    async with trio.open_nursery() as nursery:
-        for router in sorted(routers, key=str)[:_ROUTERS_MAX]:
-            nursery.start_soon(ask, router)
-    return silent
+from gossipsa.examination import Check, Finding, GatewayDigest, RouteDigest, problem, warning
+from gossipsa.identifiers import IpNetwork
 
 
 def compare_routes(digests: Mapping[str, GatewayDigest], *, own: str) -> Iterator[Finding]:
     """Report each gateway that cannot reach a network of the clients, which another of its LAN can. No IO."""
     tables = {name: _table(each.routes) for name, each in digests.items() if each.routes is not None}
     reported = set()
+    for name, network in dict.fromkeys(_shadowed(digests, tables)):
+        reported.add((name, network))
+        yield problem(
+            Check.ADDRESSES,
+            f"routes {network} into a local bridge, so clients do not reach that network through it",
+            f"give its containers or virtual machines another network. {acknowledgement(f'route {network}')}",
+            gateway="" if name == own else name,
+        )
     for name, other in permutations(sorted(tables), 2):
         if not _share_address(digests[name], digests[other]):
             continue
@@ -88,7 +40,7 @@ def compare_routes(digests: Mapping[str, GatewayDigest], *, own: str) -> Iterato
                 yield problem(
                     Check.ADDRESSES,
                     f"has no {route} that works, unlike {other}, so it cannot answer clients",
-                    f'correct its route. If this is intended, add "route {network}" to `[drift] ignore`',
+                    f"correct its route. {acknowledgement(f'route {network}')}",
                     gateway="" if name == own else name,
                 )
         for network in sorted(_client_networks({*tables[name], *tables[other]}, digests[other]), key=str):
@@ -98,13 +50,56 @@ def compare_routes(digests: Mapping[str, GatewayDigest], *, own: str) -> Iterato
                 continue
             if (defect := _defect(ours, theirs)) and not _is_split(tables[name], network):
                 reported.add((name, network))
-                yield problem(
+                is_certain = _is_certain(ours, network, digests[other])
+                yield (problem if is_certain else warning)(
                     Check.ADDRESSES,
-                    f"{defect.replace('{}', str(network), 1)}, so clients do not reach that network "
+                    f"{defect.replace('{}', str(network), 1)}, so clients {'do' if is_certain else 'may'} "
+                    "not reach that network "
                     f"through it. {other} routes it via {theirs.next_hop}",
-                    f'correct its route. If this is intended, add "route {network}" to `[drift] ignore`',
+                    "correct its route, or test it with `gossipsa verify HOST`. "
+                    f"{acknowledgement(f'route {network}')}",
                     gateway="" if name == own else name,
+                    code="" if is_certain else Code.UNCERTAIN,
                 )
+
+
+def _shadowed(
+    digests: Mapping[str, GatewayDigest], tables: Mapping[str, Mapping[IpNetwork, RouteDigest]]
+) -> Iterator[tuple[str, IpNetwork]]:
+    """The gateways with a local bridge in a network that clients reach through another gateway."""
+    for (name, ours), (other, theirs) in permutations(sorted(digests.items()), 2):
+        if theirs.host_only is None:
+            continue
+        for network in _table(dict.fromkeys(ours.host_only or (), RouteDigest())):
+            if str(network) in theirs.host_only or any(
+                it.ignores(f"route {network}") for it in (ours, theirs)
+            ):
+                continue
+            if other not in tables:
+                is_used = _is_named(network, theirs)
+            else:
+                route = _match(tables[other], network)
+                is_used = bool(route and route.next_hop) and _is_named(network, theirs)
+                is_used |= bool(
+                    route and route.next_hop and not route.is_default and _client_networks([network], theirs)
+                )
+            if is_used and _client_networks([network], ours):
+                yield name, network
+
+
+def _is_named(network: IpNetwork, digest: GatewayDigest) -> bool:
+    """True if a selector is meant for the network. A full tunnel also covers those that no client uses."""
+    return any(
+        it.prefixlen and it.version == network.version and it.overlaps(network) for it in _selectors(digest)
+    )
+
+
+def _is_certain(ours: RouteDigest | None, network: IpNetwork, digest: GatewayDigest) -> bool:
+    if ours and ours.next_hop and not ours.works:
+        return True
+    # A gateway may have a link of its own to that network.
+    is_connected = ours is not None and ours.works and ours.is_connected
+    return not is_connected and _is_named(network, digest)
 
 
 def _lost_uplinks(
@@ -133,7 +128,7 @@ def _defect(ours: RouteDigest | None, theirs: RouteDigest) -> str:
     if ours is None or (ours.is_outer and not theirs.is_outer):
         return "has no route to {} through an inner link"
     if ours.works:
-        return ""
+        return f"routes {{}} directly to {ours.device}" if ours.device else ""
     if not ours.next_hop:
         return "rejects packets to {}"
     return f"routes {{}} via {ours.next_hop}, which does not answer"
@@ -141,7 +136,7 @@ def _defect(ours: RouteDigest | None, theirs: RouteDigest) -> str:
 
 def _table(routes: Mapping[str, RouteDigest]) -> dict[IpNetwork, RouteDigest]:
     table = {}
-    for text, route in list(routes.items())[:_ROUTES_MAX]:
+    for text, route in list(routes.items())[:ROUTES_MAX]:
         with suppress(ValueError):
             table[ip_network(text)] = route
     return table
@@ -154,14 +149,18 @@ def _match(table: Mapping[IpNetwork, RouteDigest], network: IpNetwork) -> RouteD
 
 def _client_networks(routed: Iterable[IpNetwork], digest: GatewayDigest) -> set[IpNetwork]:
     """The parts of the routed networks that clients may send to."""
-    bounds = filter(None, map(pool_bounds, digest.local_selectors[:_ROUTES_MAX]))
-    selectors = [network for first, last in bounds for network in summarize_address_range(first, last)]
+    selectors = _selectors(digest)
     return {
         max(network, selector, key=lambda each: each.prefixlen)
         for network in routed
         for selector in selectors
         if network.version == selector.version and network.overlaps(selector)
     }
+
+
+def _selectors(digest: GatewayDigest) -> list[IpNetwork]:
+    bounds = filter(None, map(pool_bounds, digest.local_selectors[:ROUTES_MAX]))
+    return [network for first, last in bounds for network in summarize_address_range(first, last)]
 
 
 def _is_split(table: Iterable[IpNetwork], network: IpNetwork) -> bool:
