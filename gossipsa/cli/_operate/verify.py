@@ -104,5 +104,5 @@ def render(results: Sequence[DrillResult], *, with_age: bool = False) -> Iterato
         target = f", target {each.target}" if each.target else ""
         lines = [f"{pair}{target}: {each.cause}"] if each.cause else []
         lines += [f"    {each.remedy}"] if each.remedy else []
-        lines += [f"{pair}: {note}" for note in each.notes]
+        lines += [f"{pair}: {note}" for note in (*each.notes, each.owner_fault) if note]
         yield from ("", *map(plain, lines)) if lines else ()

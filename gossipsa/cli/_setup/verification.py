@@ -12,11 +12,11 @@ from gossipsa.cli._setup.terminal import say
 from gossipsa.cli.host_setup.survey import survey_host
 from gossipsa.core.swim.settings import LAN
 from gossipsa.daemon._features.arrivals.links import connected_networks
-from gossipsa.daemon._features.verify.pools import drill_pools
+from gossipsa.daemon._features.verify.pools import drill_pools, internet_gap
+from gossipsa.daemon._finding_codes import Code
 from gossipsa.daemon.config import Configuration
 from gossipsa.daemon.doctor.comparison import compare
 from gossipsa.errors import GossipsaError
-from gossipsa.examination import Check
 from gossipsa.status import Verification
 
 _RETRY_S = 3.0
@@ -33,7 +33,7 @@ def verify_mesh(configuration: Configuration, move_addresses: Callable[[], None]
     if not comes_true(lambda: any(each.state == "alive" for each in status_of(config).members)):
         raise GossipsaError("failover is not verified: no other gateway is up. Run `gossipsa doctor`")
     mesh = examine_mesh(config)
-    if waiting := mesh.with_problem(Check.CHARON, "without its plugin"):
+    if waiting := mesh.with_problem(Code.NO_HA_PLUGIN):
         say(f"Failover is not verified yet: run `gossipsa setup` again on {', '.join(waiting)}.")
         return
     move_addresses()
@@ -71,10 +71,12 @@ def drill_advice(configuration: Configuration) -> Iterator[str]:
     pools = drill_pools(files, configuration.verify.addresses, lans=lans)
     if pools and all(each.reserved for each in pools):
         yield "  gossipsa setup --target ADDRESS"
-        return
-    lacking = ", ".join(each.name for each in pools if not each.reserved) or "your clients"
-    yield """  gossipsa setup --target ADDRESS --set 'verify.addresses=["UNUSED"]'"""
-    yield f"UNUSED must be routed like {lacking}, be outside all pools, and differ on each gateway."
+    else:
+        lacking = ", ".join(each.name for each in pools if not each.reserved) or "your clients"
+        yield """  gossipsa setup --target ADDRESS --set 'verify.addresses=["UNUSED"]'"""
+        yield f"UNUSED must be routed like {lacking}, be outside all pools, and differ on each gateway."
+    if gap := internet_gap(pools, ()):
+        yield f"Repeat --target for {gap}."
 
 
 def _run_drills(configuration: Configuration) -> bool:

@@ -22,7 +22,8 @@ def run(monkeypatch):
     def run(*stops, as_json=False):
         predictions, asked = iter(stops), []
 
-        def ask(_, request):
+        def ask(_, request, about=None):
+            assert (about == "fresh") == (request == "doctor")
             asked.append(request)
             if request == "rehearse":
                 return msgspec.to_builtins(
@@ -30,7 +31,8 @@ def run(monkeypatch):
                 )
             if request == "compare":
                 raise DaemonRefusedError("this gateway has no charon")
-            return {"silent": ["b", "c"], "older": ["d"]}
+            sound = {"findings": [], "digest": {"unix_s": 0}}
+            return {"own": "a", "answers": {"a": sound, "b": sound}, "silent": ["c"], "older": ["d"]}
 
         monkeypatch.setattr(safe_stop, "ask", ask)
         monkeypatch.setattr(safe_stop, "run_drills", lambda _, owner: asked.append(f"drills of {owner}"))
@@ -46,7 +48,7 @@ def run(monkeypatch):
 )
 def test_standbys_are_checked_before_the_answer(run, first, capsys):
     assert run(first, SAFE) == ["rehearse", "drills of a", "compare", "doctor", "members", "rehearse"]
-    assert "Stopping a now is safe" in capsys.readouterr().out
+    assert "Stopping a now is safe: 1 client would move to b.\nTested: " in capsys.readouterr().out
 
 
 def test_idle_gateway_needs_no_standby(run):
@@ -60,9 +62,14 @@ def test_fault_that_the_checks_find_fails_the_command(run, as_json, capsys):
     assert bool(capsys.readouterr().out) == as_json
 
 
-def test_target_that_has_not_answered_is_not_checked(run, capsys):
+def test_target_that_is_too_old_to_answer_is_not_checked(run, capsys):
     run(SAFE, replace(SAFE, moved={"b": 1, "d": 1}), as_json=True)
-    assert [each[0] for each in json.loads(capsys.readouterr().out)["not_checked"]] == ["b", "d"]
+    assert [each[0] for each in json.loads(capsys.readouterr().out)["not_checked"]] == ["d"]
+
+
+def test_target_that_does_not_answer_makes_the_stop_unsafe(run):
+    with pytest.raises(GossipsaError, match="NOT SAFE: c: it did not report"):
+        run(SAFE, replace(SAFE, moved={"c": 1}))
 
 
 def test_older_daemon_gives_no_yes(run):

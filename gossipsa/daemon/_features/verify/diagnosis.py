@@ -4,16 +4,18 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
+from socket import IPPROTO_UDP
 
 from msgspec.structs import replace
 
 from gossipsa.daemon._features.verify.forwarding import Obstacle
 from gossipsa.daemon._features.verify.messages import Sighting, Stage
-from gossipsa.daemon._features.verify.packets import Probe
+from gossipsa.daemon._features.verify.packets import Probe, flow_probes
+from gossipsa.daemon._features.verify.results import DrillCode
 from gossipsa.daemon._features.verify.settings import PING, target_text, targets_text
 from gossipsa.daemon._features.verify.synthetic_client import Replies
 from gossipsa.identifiers import Endpoint, IpAddress
-from gossipsa.status import DrillResult
+from gossipsa.status import DrillPacket, DrillResult
 
 _INSIDE = ("forward", "forward-reply", "reverse-path")
 """The steps that fail inside the standby, whatever the state of the target."""
@@ -38,9 +40,12 @@ class Evidence:
     def seen(self, stage: Stage, probe: Probe, *, by: str = "") -> Sighting | None:
         """What the standby, or another gateway, saw of a probe."""
         target = 0 if stage in (Stage.ESP_IN, Stage.ESP_OUT) else probe.target
-        wanted = (stage, target, probe.is_large)
+        wanted = (stage, target, probe.is_large, probe.flow)
         sightings = self.sightings.get(by or self.subject.standby, ())
-        return next((each for each in sightings if (each.stage, each.target, each.is_large) == wanted), None)
+        return next(
+            (each for each in sightings if (each.stage, each.target, each.is_large, each.flow) == wanted),
+            None,
+        )
 
     def seen_elsewhere(self, stage: Stage, probe: Probe) -> Iterator[tuple[str, Sighting]]:
         """What the other gateways saw of a probe."""
@@ -54,44 +59,69 @@ def diagnose(evidence: Evidence) -> DrillResult:
     targets = list(enumerate(evidence.targets))
     probes = [Probe(index) for index, _ in targets]
     probes += [Probe(index, is_large=True) for index, target in targets if target.port == PING]
-    lost = next((probe for probe in probes if probe not in evidence.replies.answered), None)
+    answered, packets = evidence.replies.answered, tuple(_packets(evidence))
+    missing = [
+        it for it in probes if it not in answered and (not it.is_large or Probe(it.target) in answered)
+    ]
+    missing = [each for each in missing if not _floating_source(evidence, each)]
+    # A target that is switched off must not hide a fault on the way to another one.
+    lost = min(missing, key=lambda each: _lacks_only_reply(evidence, each), default=None)
     if lost is None:
         notes, is_passed_on = tuple(_notes(evidence, probes)), bool(_unproven_routes(evidence, probes))
-        return replace(evidence.subject, outcome="works", notes=notes, passed_on=is_passed_on)
+        return replace(
+            evidence.subject, outcome="works", notes=notes, passed_on=is_passed_on, packets=packets
+        )
     result = _lost_large(evidence, lost) if lost.is_large else _lost(evidence, lost)
+    if _lacks_only_reply(evidence, lost):
+        result = replace(result, code=DrillCode.NO_REPLY)
     if result.step in _INSIDE:
         result = replace(result, dropped_by=result.standby)
     if evidence.has_updown and result.step in ("forward", "forward-reply", "nat"):
         cause = f"{result.cause}. The child's updown script may permit that for real clients only"
-        result = replace(result, outcome="not-checked", cause=cause)
-    return replace(result, target=target_text(evidence.targets[lost.target]))
+        result = replace(result, outcome="not-checked", cause=cause, code=DrillCode.UPDOWN)
+    return replace(result, target=target_text(evidence.targets[lost.target]), packets=packets)
 
 
-def with_blame(results: Sequence[DrillResult]) -> list[DrillResult]:
-    """Count each failure against its standby, unless all other gateways lost the same packet likewise."""
-    blamed = []
-    for lost in results:
-        others = [
-            each
-            for each in results
-            if each.standby != lost.standby and (each.pool, each.targets) == (lost.pool, lost.targets)
-            if each.outcome != "not-checked"
-        ]
-        if lost.outcome != "failed" or not others:
-            blamed.append(lost)
-        elif any(_got_further(each, lost) for each in others):
-            blamed.append(replace(lost, dropped_by=lost.standby))
-        else:
-            blamed.append(replace(lost, dropped_by="", cause=f"{lost.cause}. No other gateway got through"))
-    return blamed
+def _floating_source(evidence: Evidence, probe: Probe) -> IpAddress | None:
+    """The NAT address at whose holder the reply has arrived. In a failover, the standby would hold it."""
+    sent = evidence.seen(Stage.REQUEST_OUT, probe)
+    has_reply = any(evidence.seen_elsewhere(Stage.REPLY_IN, probe))
+    return sent.address if sent and sent.is_floating and has_reply else None
 
 
-def _got_further(other: DrillResult, lost: DrillResult) -> bool:
-    def progress(result: DrillResult) -> tuple[bool, int, bool]:
-        position = result.targets.index(result.target) if result.target in result.targets else -1
-        return result.step == "mtu", position, not result.dropped_by
+def _lacks_only_reply(evidence: Evidence, probe: Probe) -> bool:
+    """True if the packet would be lost in just this way if its target were switched off."""
+    if probe.is_large or any(evidence.seen_elsewhere(Stage.REPLY_IN, probe)):
+        return False
+    request = evidence.seen(Stage.REQUEST_IN, probe)
+    lacks_neighbour = request is not None and request.obstacle is Obstacle.NO_NEIGHBOUR
+    return lacks_neighbour or _lost(evidence, probe).step in ("target", "nat", "network")
 
-    return other.outcome == "works" or progress(other) > progress(lost)
+
+def _packets(evidence: Evidence) -> Iterator[DrillPacket]:
+    """Leaves out the packets that the standby did not get, or could not send for want of a neighbour."""
+    tunnel = evidence.seen(Stage.ESP_IN, Probe(0))
+    named = {Probe(index): target for index, target in enumerate(evidence.targets)}
+    for probe, target in (named | flow_probes(evidence.targets)).items():
+        request, sent = evidence.seen(Stage.REQUEST_IN, probe), evidence.seen(Stage.REQUEST_OUT, probe)
+        is_answered = probe in evidence.replies.answered or (
+            not probe.flow and bool(_floating_source(evidence, probe))
+        )
+        if evidence.has_updown and not (sent or is_answered):
+            # The script may open the firewall for real clients.
+            continue
+        if sent or is_answered or (request and request.obstacle is not Obstacle.NO_NEIGHBOUR):
+            yield DrillPacket(
+                protocol="ping" if target.port == PING else "UDP" if probe.flow == IPPROTO_UDP else "TCP",
+                target=target_text(target),
+                link=""
+                if not sent
+                else "outer"
+                if tunnel and sent.interface == tunnel.interface
+                else "inner",
+                translated=sent is not None and sent.address != evidence.address,
+                answered=is_answered,
+            )
 
 
 def _unproven_routes(evidence: Evidence, probes: Sequence[Probe]) -> list[str]:
@@ -113,6 +143,8 @@ def _notes(evidence: Evidence, probes: Sequence[Probe]) -> Iterator[str]:
                 f"not checked: that routers send {subject.pool} to the linked address {address}, and not to "
                 "its holder's own address. The holder passed the replies on to the standby"
             )
+    for source in dict.fromkeys(filter(None, (_floating_source(evidence, each) for each in probes))):
+        yield f"not checked: the MTU, and rules for replies. They went to the holder of {source}"
     if not any(probe.is_large for probe in probes):
         yield f"not checked: the MTU, because {targets_text(evidence.targets)} is not a ping target"
 
@@ -176,6 +208,10 @@ def _lost_in_network(evidence: Evidence, probe: Probe, sent: Sighting, *, outer:
         remedy = "check that both are on one inner LAN, without a filter for spoofed addresses between them"
         return replace(_failed(evidence, "return-route", cause, remedy), outcome="not-checked")
     for name, reply in evidence.seen_elsewhere(Stage.REPLY_IN, probe):
+        if sent.address != address:
+            cause = f"{standby} translates the source to {sent.address}, whose replies go to {name}"
+            remedy = f"use an address of {standby}, or one that moves: see docs/connections.md"
+            return _failed(evidence, "nat", cause, remedy)
         if reply.next_hop is not None:
             cause = f"the router sends {pool} to {reply.next_hop}, an address of {name} that does not move"
             return _failed(evidence, "return-route", cause, f"route {pool} to the linked address instead")

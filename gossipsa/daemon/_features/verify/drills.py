@@ -32,6 +32,7 @@ from gossipsa.daemon._features.verify.messages import (
 )
 from gossipsa.daemon._features.verify.packets import TOKENS
 from gossipsa.daemon._features.verify.pools import Child, DrillPool
+from gossipsa.daemon._features.verify.results import DrillCode
 from gossipsa.daemon._features.verify.settings import VerifySettings, target_text
 from gossipsa.daemon._features.verify.synthetic_client import LARGE_S, Replies, SyntheticClient
 from gossipsa.daemon._features.verify.tunnel import KEY_BYTES
@@ -113,7 +114,14 @@ class Drills:
 
     def _skip(self, pool: str, cause: str, remedy: str) -> None:
         self._results += (
-            DrillResult(owner=self._name, standby=name, pool=pool, cause=cause, remedy=remedy)
+            DrillResult(
+                owner=self._name,
+                standby=name,
+                pool=pool,
+                cause=cause,
+                remedy=remedy,
+                code=DrillCode.UNTESTABLE,
+            )
             for name in self._tested
         )
 
@@ -239,14 +247,16 @@ class Drills:
                     )
                 )
                 replies = await client.probe(
-                    timeout_s=self._settings.timeout_s, packet_bytes=self._settings.packet_bytes
+                    timeout_s=self._settings.timeout_s,
+                    packet_bytes=self._settings.packet_bytes,
+                    with_flows=ready.sees_flows,
                 )
         finally:
             present = [
                 name,
                 *(each for each, it in watching.items() if not isinstance(it, Refusal) or it is SILENT),
             ]
-            answered = {each.target for each in replies.answered | replies.refused}
+            answered = {each.target for each in replies.answered | replies.refused if not each.flow}
             is_answered = bool(missing) or len(answered) == len(carry.targets)
             seen = await self._ask_all(present, Finish(token=carry.token, is_answered=is_answered))
         if missing:

@@ -8,6 +8,7 @@ from collections.abc import Awaitable, Callable
 import trio
 
 from gossipsa.core.mesh.questions import AnswerGateway, AskGateway, HeardFromGateway, SayToGateway
+from gossipsa.core.model._wiring import Unwired
 from gossipsa.core.model.effects import Report
 from gossipsa.core.model.inputs import Input
 from gossipsa.daemon._features.task import Topic
@@ -56,7 +57,7 @@ class Exchange:
         answer: Callable[[GatewayName, Request], Awaitable[Answer]],
         tell: Callable[[Input], Awaitable[None]],
         report: Callable[[Report], None],
-        is_live: Callable[[GatewayName], bool] = lambda _: True,
+        is_live: Callable[[GatewayName], bool] = Unwired("Exchange.is_live", True),
     ) -> None:
         self._is_live = is_live
         self._name = name

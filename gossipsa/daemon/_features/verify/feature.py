@@ -9,11 +9,13 @@ from gossipsa.daemon._declarations import EventKind, Family, Operation, labelled
 from gossipsa.daemon._features.feature import Feature
 from gossipsa.daemon._features.verify.health import drill_reasons
 from gossipsa.daemon.health.conditions import Reason
+from gossipsa.examination import Check, Outcome, not_checked
 from gossipsa.status import GatewayStatus, Verification
 
 if TYPE_CHECKING:
     from gossipsa.daemon._features.task import OpenTask
     from gossipsa.daemon.config import Configuration
+    from gossipsa.daemon.doctor.charon_facts import CharonFacts
 
 _EVENTS = (
     EventKind(
@@ -57,6 +59,13 @@ class VerifyFeature(Feature):
         from gossipsa.daemon._features.verify.task import VerifyTask  # noqa: PLC0415
 
         return VerifyTask
+
+    def check_gateway(self, configuration: Configuration, charon: CharonFacts | None) -> Iterable[Outcome]:
+        from gossipsa.daemon._features.verify.pools import drill_pools, internet_gap  # noqa: PLC0415
+
+        pools = drill_pools(charon.configuration, configuration.verify.addresses) if charon else []
+        if gap := internet_gap(pools, (each.address for each in configuration.verify.targets)):
+            yield not_checked(Check.FIREWALL, reason=gap, remedy="add one to `[verify] targets`")
 
     def reasons(self, statuses: Sequence[GatewayStatus]) -> Iterable[Reason]:
         for status in statuses:

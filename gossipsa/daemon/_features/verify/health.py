@@ -4,6 +4,9 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
+from gossipsa.daemon._features.verify.comparison import IGNORED_AS
+from gossipsa.daemon._features.verify.results import DrillCode, shows_outage
+from gossipsa.daemon._finding_codes import acknowledgement
 from gossipsa.daemon.health.conditions import Condition, Reason, reason
 from gossipsa.examination import Check
 from gossipsa.plain_text import plural
@@ -15,18 +18,32 @@ def drill_reasons(status: GatewayStatus) -> Iterator[Reason]:
     drained = {member.name for member in status.members if member.draining}
     drained |= {status.name} if status.draining and not status.served else set()
     for drill in status.drills:
+        if drill.owner_fault:
+            remedy = f"give both the same forwarding rules. {acknowledgement(IGNORED_AS)}"
+            yield reason(Condition.DRILL_FAILED, Check.CLIENTS, status.name, drill.owner_fault, remedy)
         if drill.standby in drained or drill.outcome == "works":
             continue
         if drill.outcome == "failed":
             remedy = f"{drill.remedy}. Then run `gossipsa verify`"
             gateway = drill.dropped_by or status.name
-            yield reason(Condition.DRILL_FAILED, Check.CLIENTS, gateway, _failure(drill), remedy)
+            yield reason(
+                Condition.DRILL_FAILED, Check.CLIENTS, gateway, _failure(drill), remedy, code=drill.code
+            )
         else:
             what = "its clients' path" if drill.standby == status.name else f"a failover to {drill.standby}"
             cause = f"{what} is not verified: {drill.cause}"
-            yield reason(Condition.NOT_VERIFIED, Check.CLIENTS, status.name, cause, drill.remedy)
+            cause = drill.cause if drill.code == DrillCode.NO_REPLY else cause
+            condition = Condition.CHECK_WARNING if _may_be_harmless(drill, status) else Condition.NOT_VERIFIED
+            yield reason(condition, Check.CLIENTS, status.name, cause, drill.remedy, code=drill.code)
     if status.unanswered:
         yield _unanswered(status)
+
+
+def _may_be_harmless(drill: DrillResult, status: GatewayStatus) -> bool:
+    """True for a gap that has a known reason, unless it leaves nothing verified."""
+    return drill.code == DrillCode.UPDOWN or (
+        bool(drill.code) and any(each.answering for each in status.drills)
+    )
 
 
 def _failure(drill: DrillResult) -> str:
@@ -36,9 +53,9 @@ def _failure(drill: DrillResult) -> str:
 
 def _unanswered(status: GatewayStatus) -> Reason:
     """The text has no count, because other gateways repeat it and it would always be out of date there."""
-    if any(each.standby == status.name and each.outcome == "failed" for each in status.drills):
+    if any(each.standby == status.name and shows_outage(each, status.drills) for each in status.drills):
         cause = "its clients send, but none of them gets a reply"
-        return reason(Condition.CLIENTS_NOT_SERVED, Check.CLIENTS, status.name, cause, "see its failed drill")
+        return reason(Condition.CLIENTS_NOT_SERVED, Check.CLIENTS, status.name, cause, "see its drill")
     cause = (
         f"{plural(status.unanswered, 'client sends', 'clients send')}, and none gets a reply. "
         "Not checked: the path to the hosts that they send to"

@@ -150,6 +150,10 @@ class Sighting(Value, frozen=True):
     """On the standby, for a packet that came in: what keeps the kernel from forwarding it."""
     next_hop: IpAddress | None = None
     """On the holder of a linked address, for a reply: the next hop that its router has named."""
+    flow: U16 = 0
+    """`Probe.flow`."""
+    is_floating: bool = False
+    """On the standby, for a request that left: True if its source address moves with the clients."""
 
 
 class Ready(Value, frozen=True, tag=0):
@@ -162,6 +166,8 @@ class Ready(Value, frozen=True, tag=0):
     has_updown: bool = False
     accepts_relay: bool = False
     """True if a program moves the standby's service addresses, and so may move the pools' routes too."""
+    sees_flows: bool = False
+    """True if the standby wants TCP and UDP too. Versions up to 0.6.0 would take them for other packets."""
 
 
 class Seen(Value, frozen=True, tag=1):

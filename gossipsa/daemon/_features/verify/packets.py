@@ -8,6 +8,7 @@ SPI of both SAs, so one socket filter finds a drill's packets inside and outside
 from __future__ import annotations
 
 import struct
+from collections.abc import Sequence
 from enum import Enum, auto
 from ipaddress import IPv4Address
 from socket import IPPROTO_TCP, IPPROTO_UDP
@@ -25,6 +26,9 @@ SMALL_BYTES = 84
 REDIRECT = 5
 """The ICMP type with which an IPv4 router names its next hop."""
 
+FLOW_PORTS: dict[int, int] = {IPPROTO_TCP: 443, IPPROTO_UDP: 53}
+"""The ports that firewalls most often permit."""
+
 _SYN, _RST, _ACK = 0x02, 0x04, 0x10
 _DISCARD_PORT = 9
 _ECHO = struct.Struct("!BBHHHI")
@@ -36,10 +40,12 @@ class Probe(NamedTuple):
 
     target: int
     is_large: bool = False
+    flow: int = 0
+    """IPPROTO_TCP or IPPROTO_UDP for a further packet, which needs no reply. Its label is a large ping's."""
 
     def label(self, token: int) -> int:
         """The lowest bit stays free, because a TCP reply acknowledges the label plus one."""
-        return token | self.target << 2 | self.is_large << 1
+        return token | self.target << 2 | (self.is_large or bool(self.flow)) << 1
 
 
 class Kind(Enum):
@@ -73,6 +79,22 @@ def build_request(source: IpAddress, target: Endpoint, label: int, *, size: int 
     return Packet(source, target.address, ICMP[version], echo).encode(checksum_at=2)
 
 
+def flow_probes(targets: Sequence[Endpoint]) -> dict[Probe, Endpoint]:
+    """The further packets, with their destinations. A target with a port gets TCP already."""
+    return {
+        Probe(index, flow=protocol): Endpoint(target.address, port)
+        for index, target in enumerate(targets)
+        for protocol, port in FLOW_PORTS.items()
+        if target.port == PING or protocol == IPPROTO_UDP
+    }
+
+
+def build_datagram(source: IpAddress, target: Endpoint, label: int) -> bytes:
+    """A UDP datagram with only the label, which is too short for a DNS server to answer."""
+    datagram = struct.pack("!HHHHI", _port(label), target.port, 12, 0, label)
+    return Packet(source, target.address, IPPROTO_UDP, datagram).encode(checksum_at=6)
+
+
 def build_reset(source: IpAddress, target: Endpoint, label: int) -> bytes:
     """The TCP reset that keeps a target from repeating its SYN-ACK after the drill."""
     return _segment(source, target, label, sequence=label + 1, flags=_RST)
@@ -86,7 +108,7 @@ def decode_packet(data: bytes, token: int) -> Recognised | None:
     version, body = packet.source.version, packet.body
     kind, label = None, int.from_bytes(body[8:12], "big")
     if packet.protocol == IPPROTO_UDP:
-        kind = Kind.ESP
+        kind = Kind.REQUEST if label & 2 else Kind.ESP
     elif packet.protocol == ICMP[version]:
         if body[:2] == b"\x03\x04" if version == 4 else body[0] == 2:
             return _too_big(packet, token)
@@ -98,7 +120,19 @@ def decode_packet(data: bytes, token: int) -> Recognised | None:
             label = int.from_bytes(body[4:8], "big")
     if kind is None or label & TOKEN_MASK != token:
         return None
+    if label & 2 and packet.protocol in FLOW_PORTS:
+        return Recognised(kind, packet.source, Probe(label >> 2 & 7, flow=packet.protocol))
     return Recognised(kind, packet.source, Probe(label >> 2 & 7, bool(label & 2)))
+
+
+def with_checksum(data: bytes) -> bytes:
+    """Virtual links leave a TCP checksum open, so conntrack would reject a copy of a captured segment."""
+    # Ethernet pads a short IPv4 packet.
+    packet = decode_ip(data[: int.from_bytes(data[2:4], "big")] if data[0] >> 4 == 4 else data)
+    if packet is None or packet.protocol != IPPROTO_TCP or len(packet.body) < _SEGMENT.size:
+        return data
+    body = packet.body[:16] + bytes(2) + packet.body[18:]
+    return Packet(packet.source, packet.destination, IPPROTO_TCP, body).encode(checksum_at=16)
 
 
 def build_discard(source: IpAddress, destination: IpAddress) -> bytes:

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping
 from contextlib import AsyncExitStack, aclosing, suppress
 from dataclasses import dataclass, field
+from fnmatch import fnmatchcase
 
 import trio
 from msgspec.structs import replace
@@ -18,9 +19,11 @@ from gossipsa.backends.strongswan._files.charon_configuration import (
     CharonConfiguration,
     read_charon_configuration,
 )
+from gossipsa.core.model._wiring import Unwired
 from gossipsa.core.model.effects import Report
 from gossipsa.daemon._features.arrivals.charon_queries import CharonQueries
 from gossipsa.daemon._features.arrivals.links import connected_networks
+from gossipsa.daemon._features.verify.comparison import IGNORED_AS
 from gossipsa.daemon._features.verify.forwarding import find_obstacle, is_local, route_to
 from gossipsa.daemon._features.verify.janitor import Janitor
 from gossipsa.daemon._features.verify.linked import HeldLink, Routers
@@ -40,7 +43,7 @@ from gossipsa.daemon._features.verify.messages import (
     Stage,
     Watch,
 )
-from gossipsa.daemon._features.verify.packets import Kind, Probe, decode_packet
+from gossipsa.daemon._features.verify.packets import Kind, Probe, decode_packet, with_checksum
 from gossipsa.daemon._features.verify.pools import bindings, is_leasable
 from gossipsa.daemon._features.verify.proxy_arp import answering_for
 from gossipsa.daemon._features.verify.relay import ReplyRelay, deliver
@@ -113,6 +116,7 @@ class _Session:
             address=address,
             count=earlier.count + (earlier.interface == interface) if earlier else 1,
             next_hop=next_hop,
+            flow=probe.flow,
         )
 
 
@@ -125,8 +129,8 @@ class Participant:
         configuration: Callable[[], Configuration],
         *,
         report: Callable[[Report], None],
-        open_relay: Callable[[Watch], ReplyRelay | None] = lambda _: None,
-        is_busy: Callable[[], bool] = lambda: False,
+        open_relay: Callable[[Watch], ReplyRelay | None] = Unwired("Participant.open_relay", None),
+        is_busy: Callable[[], bool] = Unwired("Participant.is_busy", False),
     ) -> None:
         self._is_busy = is_busy
         self._routers = Routers()
@@ -269,6 +273,9 @@ class Participant:
                 has_service_addresses=bool(addresses.own or addresses.takes),
                 has_updown=bool(files.connections[request.connection].children[request.child].updown),
                 accepts_relay=addresses.has_any and self._configuration().address_means.by == "command",
+                sees_flows=not any(
+                    fnmatchcase(IGNORED_AS, each) for each in self._configuration().drift_ignore
+                ),
             )
             session.inlet = tap if ready.accepts_relay else None
             try:
@@ -279,6 +286,14 @@ class Participant:
                 # A daemon deletes unneeded client routes once, shortly after its start.
                 return _BUSY
             await _find_obstacles(session, request, route)
+        companions = {
+            each for some in self._configuration().address_means.companions.values() for each in some
+        }
+        for key, seen in session.sightings.items():
+            if seen.stage is Stage.REQUEST_OUT and (
+                seen.address in companions or addresses.can_hold(seen.address)
+            ):
+                session.sightings[key] = replace(seen, is_floating=True)
         return _seen(session)
 
     async def _has_farp(self) -> bool:
@@ -366,6 +381,7 @@ async def _watch(
             held: IpAddress | None = None
             next_hop: IpAddress | None = None
             if not captured.is_outgoing and _is_for(captured.data, session.request.address):
+                captured = captured._replace(data=with_checksum(captured.data))
                 if link := passed_on.get(captured.interface):
                     held = await link.pass_on(tap, captured, session.request.address)
                     next_hop = link.next_hop

@@ -47,6 +47,21 @@ class DrillPool:
     """Addresses that no real client gets. Each standby needs only one, so two can be tested at once."""
     children: tuple[Child, ...]
 
+    @property
+    def is_fixed_address(self) -> bool:
+        """True for one device's own address, beside which no synthetic client has room."""
+        return not self.reserved and sum(each.num_addresses for each in self.networks) == 1
+
+
+def internet_gap(pools: Iterable[DrillPool], targets: Iterable[IpAddress]) -> str:
+    """Say so if clients have a full tunnel, and no target is on the Internet."""
+    full = {
+        it.version for pool in pools for child in pool.children for it in child.networks if not it.prefixlen
+    }
+    if not full or any(each.version in full and not each.is_private for each in targets):
+        return ""
+    return "the full tunnel's way to the Internet, which drills test only with a target there"
+
 
 def drill_pools(
     configuration: CharonConfiguration, addresses: Sequence[IpAddress], *, lans: Iterable[IpNetwork] = ()

@@ -97,7 +97,9 @@ class Schedule:
         entry.had_address &= any(each.step == "return-route" for each in entry.results)
         known = {(each.pool, each.targets, each.outcome, each.step) for each in before.values()}
         news = [it for it in entry.results if (it.pool, it.targets, it.outcome, it.step) not in known]
-        longest_s = LOST_MAX_S if any(each.step for each in entry.results) else _UNTESTABLE_MAX_S
+        longest_s = (
+            LOST_MAX_S if any(it.step or it.owner_fault for it in entry.results) else _UNTESTABLE_MAX_S
+        )
         entry.retry_s = GAP_S if news else min(2 * entry.retry_s, longest_s)
         pause_s = math.inf if self.has_passed(name) else entry.retry_s
         entry.tested_s = entry.tried_s = now_s
@@ -113,7 +115,9 @@ class Schedule:
         return name in self._entries and bool(self._entries[name].results)
 
     def has_passed(self, name: GatewayName) -> bool:
-        return self.has_result(name) and all(it.outcome == "works" for it in self._entries[name].results)
+        return self.has_result(name) and all(
+            it.outcome == "works" and not it.owner_fault for it in self._entries[name].results
+        )
 
     def results(self, names: Collection[GatewayName], now_s: float) -> Iterator[DrillResult]:
         """The stored results for these gateways, with their ages."""

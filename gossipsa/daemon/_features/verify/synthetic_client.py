@@ -14,9 +14,11 @@ from gossipsa.daemon._features.verify.packets import (
     SMALL_BYTES,
     Kind,
     Probe,
+    build_datagram,
     build_request,
     build_reset,
     decode_packet,
+    flow_probes,
 )
 from gossipsa.daemon._features.verify.settings import PING
 from gossipsa.daemon._features.verify.tunnel import esp_keys
@@ -27,6 +29,7 @@ LARGE_S = 1.5
 """How long to wait for the reply to a large ping. Learning a path MTU can cost a packet in each direction."""
 
 _REPEAT_S = 0.25
+_FLOW_ROUNDS, _FLOW_S = 2, 0.1
 _OUTER_MTU_MAX = 1_500
 _MTU_OPTIONS = {socket.AF_INET: (socket.IPPROTO_IP, 14), socket.AF_INET6: (socket.IPPROTO_IPV6, 24)}
 """IP_MTU and IPV6_MTU."""
@@ -77,16 +80,32 @@ class SyntheticClient:
         self._mtu = 0
         self._replies = Replies()
 
-    async def probe(self, *, timeout_s: float, packet_bytes: int) -> Replies:
+    async def probe(self, *, timeout_s: float, packet_bytes: int, with_flows: bool = False) -> Replies:
         """Send small packets to every target, and then a large ping to each that answered a small one."""
         self._mtu = packet_bytes
         await self._repeat({Probe(index) for index in range(len(self._targets))}, timeout_s)
+        if with_flows:
+            await self._send_flows()
         pinged = [each.target for each in self._replies.answered if self._targets[each.target].port == PING]
         await self._repeat({Probe(index, is_large=True) for index in pinged}, LARGE_S)
         for index, target in enumerate(self._targets):
             if target.port != PING:
                 await self._send(build_reset(self._address, target, Probe(index).label(self._token)))
         return self._replies
+
+    async def _send_flows(self) -> None:
+        """Send TCP and UDP, for the gateway to see them leave."""
+        flows = flow_probes(self._targets)
+        for _ in range(_FLOW_ROUNDS):
+            for probe, target in flows.items():
+                build = build_request if probe.flow == socket.IPPROTO_TCP else build_datagram
+                await self._send(build(self._address, target, probe.label(self._token)))
+            with trio.move_on_after(_FLOW_S):
+                while True:
+                    await self._receive(set(flows))
+        for probe, target in flows.items():
+            if probe.flow == socket.IPPROTO_TCP:
+                await self._send(build_reset(self._address, target, probe.label(self._token)))
 
     async def _repeat(self, probes: set[Probe], timeout_s: float) -> None:
         replies = self._replies
@@ -129,6 +148,8 @@ class SyntheticClient:
             return
         packet = decode_packet(inner, self._token)
         if packet is None:
+            # An ICMP error about a UDP packet shows that the tunnel works, too.
+            self._replies.received[False] += 1
             return
         if packet.kind is Kind.TOO_BIG:
             self._mtu = max(_MTU_MIN, min(self._mtu, packet.mtu))

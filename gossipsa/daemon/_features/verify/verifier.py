@@ -13,19 +13,21 @@ from msgspec.structs import replace
 from gossipsa.backends.kernel.backend import Kernel
 from gossipsa.core.drain import DrainReason
 from gossipsa.core.inspection import Inspection
+from gossipsa.core.model._wiring import Unwired
 from gossipsa.core.model.effects import Report
 from gossipsa.core.model.inputs import DrillsFailed, Input
 from gossipsa.daemon._features.arrivals.links import connected_networks
 from gossipsa.daemon._features.verify.carriers import Carriers
-from gossipsa.daemon._features.verify.diagnosis import with_blame
+from gossipsa.daemon._features.verify.comparison import with_blame, with_differences
 from gossipsa.daemon._features.verify.drills import RUN_S, Drills, Standby
 from gossipsa.daemon._features.verify.exchange import TOO_OLD, Exchange
 from gossipsa.daemon._features.verify.messages import Answer, Objection, Play, Refusal, Request, Results, Run
 from gossipsa.daemon._features.verify.own_path import drill_own_path, requested
 from gossipsa.daemon._features.verify.participant import Participant
-from gossipsa.daemon._features.verify.pools import DrillPool, drill_pools
+from gossipsa.daemon._features.verify.pools import DrillPool, drill_pools, internet_gap
 from gossipsa.daemon._features.verify.relay import open_relay
 from gossipsa.daemon._features.verify.replies import ReplyWatch, count_icmp_errors
+from gossipsa.daemon._features.verify.results import DrillCode, shows_outage
 from gossipsa.daemon._features.verify.schedule import GAP_S, LOST_MAX_S, Schedule
 from gossipsa.daemon._features.verify.settings import VerifySettings, parse_targets
 from gossipsa.daemon.config import Configuration
@@ -66,8 +68,8 @@ class Verifier:
         is_busy: Callable[[], bool],
         tell: Callable[[Input], Awaitable[None]],
         report: Callable[[Report], None],
-        accused: Callable[[], frozenset[GatewayName]] = frozenset,
-        examine: Callable[[], None] = lambda: None,
+        accused: Callable[[], frozenset[GatewayName]] = Unwired("Verifier.accused", frozenset()),
+        examine: Callable[[], None] = Unwired("Verifier.examine", None),
     ) -> None:
         self._inspection, self._own = inspection, inspection.name
         self._configuration = configuration
@@ -123,12 +125,12 @@ class Verifier:
     def unanswered(self) -> int:
         """See `GatewayStatus.unanswered`."""
         now_s = trio.current_time()
-        outcomes = {each.outcome for each in self._schedule.results((self._own,), now_s)}
-        if "failed" in outcomes:
+        own = list(self._schedule.results((self._own,), now_s))
+        if any(shows_outage(each, own) for each in own):
             return self.replies.unanswered(now_s, only_certain=False)
         count = self.replies.unanswered(now_s, only_certain=True)
         # One client may only be talking to a host that is down.
-        return 0 if count == 1 and "works" in outcomes and self._carriers.player() else count
+        return 0 if count == 1 and any(each.answering for each in own) and self._carriers.player() else count
 
     def note_move(self, *, is_address: bool) -> None:
         """An address or a client has arrived or left. Single clients can keep doing so for a long time."""
@@ -192,7 +194,9 @@ class Verifier:
             configured, names = self._configuration().verify, list(self._carriers.standbys())
             if targets not in ((), configured.targets):
                 settings = dataclasses.replace(configured, targets=targets)
-                return await self._test_standbys(await self._pools(), settings, names, is_obsolete=bool)
+                pools = await self._pools()
+                results = await self._test_standbys(pools, settings, names, is_obsolete=bool)
+                return await self._compare(results, pools, settings, is_obsolete=bool)
             self._follow()
             names += [self._own] if any(each.standby == self._own for each in self.results()) else []
             await self._keep(await self._test(names, is_obsolete=bool))
@@ -226,9 +230,29 @@ class Verifier:
 
         await test(names)
         for control in (each for each in self._carriers.testable() if each not in names):
-            if any(each.outcome == "failed" and not _has_control(each, results) for each in results):
+            if any(_needs_control(each, results) for each in results):
                 await test([control])
-        return with_blame(results) if settings == self._configuration().verify else []
+        results = await self._compare(with_blame(results), pools, settings, is_obsolete=is_obsolete)
+        return results if settings == self._configuration().verify else []
+
+    async def _compare(
+        self,
+        results: Sequence[DrillResult],
+        pools: Sequence[DrillPool],
+        settings: VerifySettings,
+        *,
+        is_obsolete: Callable[[], bool],
+    ) -> list[DrillResult]:
+        """Hold the standbys against this gateway, if clients use it. Otherwise its rules prove nothing."""
+        inspection, own = self._inspection, self._own
+        if not (inspection.roles()["owner"] or own in inspection.address_holders().values()):
+            return list(results)
+        reference = [each for each in results if each.standby == own]
+        if not reference and any(each.packets for each in results) and (player := self._carriers.player()):
+            reference = await drill_own_path(
+                self._exchange, pools, settings, own=own, player=player, is_obsolete=is_obsolete
+            )
+        return [each if each.standby == own else with_differences(each, reference) for each in results]
 
     async def _test_standbys(
         self,
@@ -238,13 +262,16 @@ class Verifier:
         *,
         is_obsolete: Callable[[], bool],
     ) -> list[DrillResult]:
-        results = await self._drills(
-            settings, self._carriers.standbys(), only=names, is_obsolete=is_obsolete
-        ).run(pools)
+        tested = [each for each in pools if not each.is_fixed_address] or pools
+        drills = self._drills(settings, self._carriers.standbys(), only=names, is_obsolete=is_obsolete)
+        results, notes = await drills.run(tested), []
         if results and (sites := self._inspection.site_connections()):
-            note = f"the paths of these site-to-site tunnels were not tested: {named(sites)}"
-            results = [replace(each, notes=(*each.notes, note)) for each in results]
-        return results
+            notes.append(f"the paths of these site-to-site tunnels were not tested: {named(sites)}")
+        if fixed := [each.name for each in pools if each not in tested]:
+            notes.append(f"not checked: the paths of these fixed virtual IPs: {named(fixed)}")
+        if gap := internet_gap(pools, (each.address for each in settings.targets)):
+            notes.append(f"not checked: {gap}")
+        return [replace(each, notes=(*each.notes, *notes)) for each in results]
 
     def _drills(
         self,
@@ -286,7 +313,11 @@ class Verifier:
 
     async def _publish(self) -> None:
         """Tell the core which clients are unprotected, and which gateways come last."""
-        failed = [each for each in self.results() if each.outcome == "failed"]
+        failed = [
+            each
+            for each in self.results()
+            if each.outcome == "failed" and each.code != DrillCode.DROPPED_BY_ALL
+        ]
         self._inspection.keep_failed_drills([(each, self._networks.get(each.pool, ())) for each in failed])
         demoted = self._accused() | {GatewayName(each.dropped_by) for each in failed if each.dropped_by}
         if demoted != self._demoted:
@@ -322,8 +353,11 @@ class Verifier:
         self._schedule.follow(boots, self._configuration().verify, trio.current_time())
 
 
-def _has_control(failed: DrillResult, results: Sequence[DrillResult]) -> bool:
-    return any((it.pool, it.targets, it.outcome) == (failed.pool, failed.targets, "works") for it in results)
+def _needs_control(lost: DrillResult, results: Sequence[DrillResult]) -> bool:
+    has_control = any(
+        (it.pool, it.targets, it.outcome) == (lost.pool, lost.targets, "works") for it in results
+    )
+    return (lost.outcome == "failed" or lost.code == DrillCode.UPDOWN) and not has_control
 
 
 def _results_of(owner: GatewayName, answer: Answer) -> list[DrillResult]:

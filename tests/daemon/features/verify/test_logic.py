@@ -18,8 +18,11 @@ from gossipsa.daemon._features.verify.packets import (
     Kind,
     Probe,
     Recognised,
+    build_datagram,
     build_request,
     decode_packet,
+    flow_probes,
+    with_checksum,
 )
 from gossipsa.daemon._features.verify.pools import Binding, bindings, drill_pools
 from gossipsa.daemon._features.verify.settings import parse_targets
@@ -32,14 +35,32 @@ SMALL, LARGE = Probe(0), Probe(0, is_large=True)
 tokens = st.integers(0, len(TOKENS) - 1).map(TOKENS.__getitem__)
 
 
-@given(st.data(), st.sampled_from([4, 6]), tokens, st.builds(Probe, st.integers(0, 7), st.booleans()))
+@given(
+    st.data(), st.sampled_from([4, 6]), tokens, st.builds(Probe, st.integers(0, 7), st.booleans(), st.just(0))
+)
 def test_a_request_is_recognised_by_its_own_drill_only(data, version, token, probe):
     source, target = data.draw(st.ip_addresses(v=version)), data.draw(st.ip_addresses(v=version))
-    port, size = data.draw(st.sampled_from([0, 443])), data.draw(st.integers(84, 1500))
+    port, size = (
+        data.draw(st.sampled_from([0] if probe.is_large else [0, 443])),
+        data.draw(st.integers(84, 1500)),
+    )
     packet = build_request(source, Endpoint(target, port), probe.label(token), size=size)
     assert port or len(packet) == size
     assert decode_packet(packet, token) == Recognised(Kind.REQUEST, source, probe)
     assert decode_packet(packet, token ^ TOKENS.step) is None
+
+
+@given(st.ip_addresses(), tokens)
+def test_tcp_and_udp_are_told_from_large_pings_and_esp(address, token):
+    for probe, target in flow_probes([Endpoint(address, 0), Endpoint(address, 22)]).items():
+        packet = (build_request if probe.flow == 6 else build_datagram)(address, target, probe.label(token))
+        assert decode_packet(packet, token) == Recognised(Kind.REQUEST, address, probe)
+
+
+@given(st.ip_addresses())
+def test_a_segment_whose_checksum_was_offloaded_is_passed_on_with_one(address):
+    whole = build_request(address, Endpoint(address, 443), TOKENS[0])
+    assert with_checksum(whole[:-4] + b"??" + whole[-2:] + bytes(6)) == whole
 
 
 def test_an_icmp_error_with_the_shortest_quotation_gives_the_mtu():

@@ -1,6 +1,7 @@
 """When the verifier drills, and what it tells the core. The lab tests the drills' packets."""
 
 import dataclasses
+from collections import Counter
 from types import SimpleNamespace
 
 import pytest
@@ -35,6 +36,7 @@ class Owner(Verifier):
             is_live=bool,
             serves_clients=bool,
             address_holders=dict,
+            roles=Counter,
             site_connections=list,
             live_peers=lambda: [(name, True) for name in self.boots],
             standby=lambda name: (GatewayInstance(name, self.boots[name]), ()),

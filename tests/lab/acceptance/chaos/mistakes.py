@@ -129,6 +129,7 @@ MISTAKES = {
     "forwarding-off": Mistake(typed(_FORWARDING.format(0), _FORWARDING.format(1)), layouts=_EVERYWHERE),
     "firewall-drop": Mistake(_firewall("FORWARD -j DROP"), layouts=_EVERYWHERE),
     "firewall-reject": Mistake(_behind_firewall(_firewall("FORWARD -j REJECT"))),
+    "pings-only": _keeps_clients_out(_firewall("FORWARD ! -p icmp -j DROP", "iptables")),
     "ike-port-closed": Mistake(_firewall("INPUT -p udp --dport 500 -j DROP"), cuts_traffic=False),
     "lan-only": _keeps_clients_out(_firewall("INPUT -i eth0 ! -s 192.0.2.0/24 -j DROP", "iptables")),
     "lost-default": _keeps_clients_out(typed("ip route del default", "ip route add default via 192.0.2.1")),
