@@ -2,11 +2,12 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterable
 from ipaddress import ip_address
 
 from gossipsa.identifiers import ClientId
-from gossipsa.ikev2.identity_text import identity_text
+from gossipsa.ikev2.identity_text import comparable, identity_text, spellings
 from gossipsa.ipsec.security_association import IkeSa
 
 _HEX_DIGITS_MIN = 8
@@ -21,10 +22,12 @@ class ClientSearch:
     """
 
     def __init__(self, text: str) -> None:
-        self._text = text.strip().casefold()
+        self._text = comparable(text)
         # Of a distinguished name, take the last value. It may be encoded with two bytes per character.
         letters = self._text.rpartition("=")[2].strip()
         self._letters = (letters.encode(), letters.encode("utf-16-be"))
+        self._is_encoded = bool(re.search(r"[^ -~]|[?\\]|^0x|^\w\w(:\w\w)+$", self._text))
+        """True if the text may stand for other bytes than its own."""
         self._traces = []
         try:
             address = ip_address(self._text.removeprefix("[").removesuffix("]"))
@@ -43,7 +46,7 @@ class ClientSearch:
 
     def leaves_trace_in(self, data: bytes) -> bool:
         """Return False if an encoded record cannot match. This filter is much faster than decoding."""
-        if not self._text.isascii() or any(trace in data for trace in self._traces):
+        if self._is_encoded or any(trace in data for trace in self._traces):
             return True
         small = data.lower()
         return any(letters in small for letters in self._letters)
@@ -52,7 +55,7 @@ class ClientSearch:
         """Return True if the text matches one of a client's names, or is a prefix of one of its numbers."""
         if not self._text:
             return False
-        return any(self._is(name.casefold()) for name in names) or (
+        return any(self._is(name.casefold()) or self._text in spellings(name) for name in names) or (
             self._is_number and any(number.startswith(self._text) for number in numbers)
         )
 

@@ -2,12 +2,14 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterator
 from ipaddress import ip_address
 
 from gossipsa.ipsec.security_association import Identity
+from gossipsa.plain_text import plain
 
-_ID_IPV4, _ID_FQDN, _ID_RFC822, _ID_IPV6, _ID_DN = 1, 2, 3, 5, 9
+_ID_IPV4, _ID_FQDN, _ID_RFC822, _ID_IPV6, _ID_DN, _ID_KEY = 1, 2, 3, 5, 9, 11
 """ID types, from RFC 7296 section 3.5."""
 _SEQUENCE, _BMP_STRING = 0x30, 0x1E
 _ATTRIBUTES = {
@@ -24,6 +26,22 @@ _ATTRIBUTES = {
     "2a864886f70d010901": "E",
     "0992268993f22c640101": "UID",
     "0992268993f22c640119": "DC",
+    "550409": "STREET",
+    "55040d": "D",
+    "550410": "postalAddress",
+    "550411": "postalCode",
+    "550429": "N",
+    "55042b": "I",
+    "55042d": "ID",
+    "55042e": "dnQualifier",
+    "550436": "dmdName",
+    "550441": "pseudonym",
+    "550448": "role",
+    "550461": "organizationIdentifier",
+    "2a864886f70d010902": "unstructuredName",
+    "2a864886f70d010908": "unstructuredAddress",
+    "6086480186f842030103": "employeeNumber",
+    "028206010a0714": "ND",
 }
 """strongSwan's names for the attributes of RFC 4519 and RFC 2985, by DER-encoded OID in hexadecimal."""
 
@@ -38,11 +56,38 @@ def identity_text(identity: Identity | None) -> str:
             return data.decode()
         if identity.type in (_ID_IPV4, _ID_IPV6):
             return str(ip_address(data))
+        if identity.type == _ID_KEY and data and data.isascii() and data.decode().isprintable():
+            return data.decode()
         if identity.type == _ID_DN:
             return ", ".join(_distinguished_name(data))
     except ValueError:
         pass
     return f"0x{data.hex()}"
+
+
+def _as_charon_prints(text: str) -> str:
+    """strongSwan prints a question mark for each byte that is not printable ASCII, and OIDs with colons."""
+    text = re.sub(r"(^|, )((?:[0-9a-f]{2})+)=", lambda it: f"{it[1]}{bytes.fromhex(it[2]).hex(':')}=", text)
+    return re.sub(rb"[^ -~]", b"?", text.encode(errors="replace")).decode()
+
+
+def spellings(text: str) -> set[str]:
+    """The forms in which strongSwan, or any version of gossipsa, prints an `identity_text`."""
+    found = {text, plain(text), _as_charon_prints(text), f"0x{text.encode(errors='replace').hex()}"}
+    if re.fullmatch("0x(?:[0-9a-f]{2})+", text):
+        data = bytes.fromhex(text[2:])
+        found |= {data.hex(":"), re.sub(rb"[^ -~]", b"?", data).decode()}
+    return {comparable(each) for each in found}
+
+
+def comparable(text: str) -> str:
+    """Fold the case, and name the attributes that an older gossipsa or strongSwan prints differently."""
+
+    def named(found: re.Match[str]) -> str:
+        name = "SN" if found[2] == "s" else _ATTRIBUTES.get(found[2].replace(":", ""), found[2])
+        return f"{found[1]}{name.casefold()}="
+
+    return re.sub(r"(^|, )([\w:]+)=", named, text.strip().casefold())
 
 
 def _distinguished_name(data: bytes) -> Iterator[str]:

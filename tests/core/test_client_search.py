@@ -48,6 +48,7 @@ CERTIFICATE = client(Identity(9, DN), IPv4Address("10.99.0.6"))
 HOST = client(Identity(2, b"notebook.example.org"), IPv4Address("10.99.0.7"))
 
 UMLAUT = client(Identity(3, "Müller@example.org".encode()))
+ROUTER = client(Identity(9, bytes.fromhex("30133111300f06092a864886f70d01090216027231")))
 KEY_ID = client(Identity(11, bytes.fromhex("0badcafe")))
 
 
@@ -67,6 +68,13 @@ KEY_ID = client(Identity(11, bytes.fromhex("0badcafe")))
         ("notebook", HOST),
         ("MÜLLER", UMLAUT),
         ("0x0badcafe", KEY_ID),
+        ("0b:ad:ca:fe", KEY_ID),
+        ("M??ller@example.org", UMLAUT),
+        ("branch1", client(Identity(11, b"branch1"))),
+        ("0x6272616e636831", client(Identity(11, b"branch1"))),
+        (r"dave\xa0x", client(Identity(2, "dave\u00a0x".encode()))),
+        ("unstructuredName=r1", ROUTER),
+        ("2a864886f70d010902=r1", ROUTER),
     ],
 )
 def test_client_is_found_by_what_people_call_it(text, wanted):

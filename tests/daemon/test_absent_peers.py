@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import os
+from collections import Counter
 from pathlib import Path
 
 import pytest
@@ -25,6 +26,18 @@ async def test_lone_gateway_shows_its_own_address(tmp_path: Path, capsys: pytest
     assert capsys.readouterr().out.splitlines()[1].split()[:3] == [files.name, "alive", str(files.mesh)]
 
 
+async def test_explain_names_the_gateways_that_it_could_not_ask(tmp_path, capsys):
+    async with four_gateways(tmp_path) as (owner, asked, *_):
+        await owner.kill()
+
+        async def is_explained():
+            command = ["explain", "client-0001", "--config", str(asked.files.configuration)]
+            await trio.to_thread.run_sync(main, command)
+            return f"down or cut off: {owner.files.name}" in capsys.readouterr().err
+
+        await until(is_explained)
+
+
 async def test_clients_of_a_gateway_that_has_left_are_not_predicted_to_fail_over(
     tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
@@ -36,7 +49,7 @@ async def test_clients_of_a_gateway_that_has_left_are_not_predicted_to_fail_over
             return all([(await host.members())[name] == "left" for host in others])
 
         await until(all_know_that_it_left)
-        unprotected = 0
+        copies = Counter()
         for host in others:
             command = ["rehearse", name, "--config", str(host.files.configuration)]
             assert await trio.to_thread.run_sync(main, command) == 0
@@ -44,5 +57,9 @@ async def test_clients_of_a_gateway_that_has_left_are_not_predicted_to_fail_over
             assert await trio.to_thread.run_sync(main, [*command, "--json"]) == 0
             predicted = json.loads(capsys.readouterr().out)
             assert predicted["carried"] == {}
-            unprotected += sum(predicted["left"].values())
-    assert unprotected == 2 * CLIENTS, "each client has two replicas"
+            held = await host.roles()
+            assert sum(predicted["left"].values()) == len(held)
+            copies.update(held.keys())
+    # A copy that was moving to a nearer gateway when its owner left stays on both.
+    assert len(copies) == CLIENTS
+    assert min(copies.values()) >= 2

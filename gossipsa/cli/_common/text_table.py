@@ -12,6 +12,8 @@ from collections.abc import Iterable, Iterator, Sequence
 from gossipsa.plain_text import plain
 
 _GAP = "  "
+_ALIGNED_MAX = 64
+"""A longer cell shifts the rest of its own row, instead of widening all rows."""
 _RED, _YELLOW, _BOLD, _END = "\x1b[1;31m", "\x1b[33m", "\x1b[1m", "\x1b[0m"
 
 
@@ -22,7 +24,10 @@ def table(headings: Sequence[str], rows: Iterable[Sequence[object]], *, right: s
         right: headings of the columns to be aligned on the right, separated by commas.
     """
     cells = [[plain(str(cell)) for cell in row] for row in rows]
-    widths = [max(map(len, column)) for column in zip(headings, *cells, strict=True)]
+    widths = [
+        max(len(cell) for cell in column if len(cell) <= _ALIGNED_MAX)
+        for column in zip(headings, *cells, strict=True)
+    ]
     is_right = [bool(heading) and heading in right.split(",") for heading in headings]
     for row in (headings, *cells):
         columns = zip(row, widths, is_right, strict=True)

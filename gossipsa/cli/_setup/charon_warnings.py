@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterator
 from pathlib import Path
 
@@ -11,6 +12,8 @@ from gossipsa.backends.strongswan._importing.suitability import plugin_obstacle
 from gossipsa.cli.host_setup.plan import read_if_present
 from gossipsa.cli.host_setup.survey import HostSurvey
 from gossipsa.examination import named
+
+_OLD_ALGORITHMS = re.compile("3des|camellia|md5")
 
 
 def failover_warnings(survey: HostSurvey) -> Iterator[str]:
@@ -22,11 +25,22 @@ def failover_warnings(survey: HostSurvey) -> Iterator[str]:
         yield "strongSwan has no connection here. Copy the other gateways' connections, keys and users first."
     if any(pool.networks[0].version == 4 for pool in survey.pools if pool.networks) and _forwarding() == "0":
         yield "clients would have no traffic here: set net.ipv4.ip_forward = 1, also for its next boot."
-    obstacles = {name: _obstacle(survey, each) for name, each in connections.items()}
-    for obstacle in dict.fromkeys(filter(None, obstacles.values())):
-        names = [name for name, each in obstacles.items() if each == obstacle]
+    obstacles = {name: list(_obstacles(survey, each)) for name, each in connections.items()}
+    for obstacle in dict.fromkeys(each for some in obstacles.values() for each in some):
+        names = [name for name, some in obstacles.items() if obstacle in some]
         subject = "no connection can" if all(obstacles.values()) else "some connections cannot"
         yield f"{subject} fail over, because of {obstacle}: {named(names)}. Their clients must reconnect."
+    proposals = {
+        name: _ike_proposals(survey, each) for name, each in connections.items() if not obstacles[name]
+    }
+    if names := [name for name, some in proposals.items() if _OLD_ALGORITHMS.search(some[0])]:
+        yield (
+            "clients that choose 3DES, Camellia or MD5 for IKE cannot fail over. "
+            f"The first proposal offers them in: {named(names)}."
+        )
+    names = [name for name, some in proposals.items() if re.search(r"-ke\d_", ",".join(some))]
+    if names and charon is not None and charon.version.startswith(("5.", "6.0.0")):
+        yield f"additional key exchanges fail over only with strongSwan 6.0.1 or later: {named(names)}."
 
 
 def restart_warnings(survey: HostSurvey) -> Iterator[str]:
@@ -38,17 +52,58 @@ def restart_warnings(survey: HostSurvey) -> Iterator[str]:
         )
 
 
-def _obstacle(survey: HostSurvey, connection: ConfiguredConnection) -> str:
+def _obstacles(survey: HostSurvey, connection: ConfiguredConnection) -> Iterator[str]:
+    """The unprotected features of docs/limits.md that a connection uses."""
+    if all(map(_needs_old_algorithm, _ike_proposals(survey, connection))):
+        yield "3DES, Camellia or MD5 for IKE"
     if connection.conn is not None:
         settings = connection.conn.settings
-        is_ikev1, compression = settings.get("keyexchange") == "ikev1", [settings.get("compress", "no")]
+        found = {
+            "IKEv1": settings.get("keyexchange") == "ikev1",
+            "IPComp": is_enabled(settings.get("compress"), default=False),
+            "AH": bool(settings.get("ah")),
+        }
     else:
         values, path = survey.files.swanctl.values, ("connections", connection.name)
-        is_ikev1 = values.get((*path, "version")) == "1"
-        compression = [values.get((*path, "children", each, "ipcomp"), "no") for each in connection.children]
-    if is_ikev1:
-        return "IKEv1"
-    return "IPComp" if any(is_enabled(each, default=False) for each in compression) else ""
+
+        def of_children(key: str) -> list[str]:
+            return [values.get((*path, "children", each, key), "") for each in connection.children]
+
+        without_script = [
+            (*path, "children", name) for name, each in connection.children.items() if not each.updown
+        ]
+        interfaces = (
+            values.get((*each, f"if_id_{way}"), "")
+            for each in (path, *without_script)
+            for way in ("in", "out")
+        )
+        found = {
+            "IKEv1": values.get((*path, "version")) == "1",
+            "IPComp": any(is_enabled(each, default=False) for each in of_children("ipcomp")),
+            "AH": any(of_children("ah_proposals")),
+            "IP-TFS": "iptfs" in of_children("mode"),
+            "per-CPU SAs": any(
+                it == "encap" or is_enabled(it, default=False) for it in of_children("per_cpu_sas")
+            ),
+            "security labels": any(of_children("label")),
+            "hw_offload = packet": "packet" in of_children("hw_offload"),
+            "if_id = %unique": any(each.startswith("%unique") for each in interfaces),
+        }
+    yield from (feature for feature, is_used in found.items() if is_used)
+
+
+def _ike_proposals(survey: HostSurvey, connection: ConfiguredConnection) -> list[str]:
+    if connection.conn is None:
+        text = survey.files.swanctl.values.get(("connections", connection.name, "proposals"), "")
+    else:
+        text = connection.conn.settings.get("ike", "")
+        text += "" if text.endswith("!") else ",default"
+    return text.lower().split(",")
+
+
+def _needs_old_algorithm(proposal: str) -> bool:
+    has_old_cipher = re.search("3des|camellia", proposal) and not re.search(r"aes(\d|\b)|chacha", proposal)
+    return bool(has_old_cipher or ("md5" in proposal and not re.search("sha|xcbc|cmac", proposal)))
 
 
 def _forwarding() -> str:

@@ -11,9 +11,10 @@ import msgspec
 
 from gossipsa.cli._common.asking import ask, ask_summary
 from gossipsa.daemon._admin.admin_client import DaemonUnreachableError
+from gossipsa.daemon._finding_codes import Code, code_of
 from gossipsa.daemon._state.state_files import read_gateways
 from gossipsa.daemon.config import Configuration
-from gossipsa.examination import Check, Examination
+from gossipsa.examination import Examination
 from gossipsa.status import AddressStatus, GatewayStatus, MemberStatus
 
 _PATIENCE_S = 30.0
@@ -37,16 +38,13 @@ class Mesh:
         known = {name: tuple(each.pools.values()) for name, each in digests.items() if each.charon_version}
         return {each.name: known.get(each.name) for each in self.others}
 
-    def with_problem(self, check: Check, word: str = "") -> list[str]:
-        """The other gateways on which a check finds a problem whose cause has this word."""
+    def with_problem(self, code: Code) -> list[str]:
+        """The other gateways that have a finding with this code."""
         return [
             member.name
             for member in self.others
             if member.name in self.examinations
-            and any(
-                (each.check, each.severity) == (check, "problem") and word in each.cause
-                for each in self.examinations[member.name].findings
-            )
+            and any(code_of(each) == code for each in self.examinations[member.name].findings)
         ]
 
 

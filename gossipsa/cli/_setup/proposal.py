@@ -77,7 +77,7 @@ def _drill_targets(survey: HostSurvey, lans: list[IpNetwork]) -> list[str]:
 
     A scheduled drill that cannot run would leave the mesh degraded.
     """
-    if not all(each.reserved for each in drill_pools(survey.files, (), lans=lans)):
+    if not all(each.reserved or each.is_fixed_address for each in drill_pools(survey.files, (), lans=lans)):
         return []
 
     @cache
@@ -85,7 +85,7 @@ def _drill_targets(survey: HostSurvey, lans: list[IpNetwork]) -> list[str]:
         return not trio.run(partial(check_ping, address, timeout_s=_PING_S))
 
     targets = []
-    for pool in drill_pools(survey.files, ()):
+    for pool in (each for each in drill_pools(survey.files, ()) if not each.is_fixed_address):
         reachable = (
             each
             for each in _candidates(survey)

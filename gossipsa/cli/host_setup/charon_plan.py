@@ -130,7 +130,7 @@ def plan_charon(plan: Plan, survey: HostSurvey, wanted: Iterable[Wanted]) -> Non
             "the line, unless your own routing depends on it, and restart charon."
         )
     if planned.changes and not can_write(file):
-        plan.steps.append(f"Run this command again as root: {file} is not writable.")
+        plan.steps.append(f"Run this command as root: {file} is not writable.")
     elif planned.changes or old is not None:
         plan.files.append(planned)
 

@@ -201,7 +201,7 @@ class AdminRequests:
             case "events":
                 return await questions.ask_mesh("events", since=request.since, alone=request.alone)
             case "doctor" | "unserved" | "takeovers" as topic:
-                return await questions.ask_mesh(topic, alone=request.alone)
+                return await questions.ask_mesh(topic, subject=request.about or "", alone=request.alone)
             case _:
                 return await questions.ask_mesh("status", alone=request.alone)
 

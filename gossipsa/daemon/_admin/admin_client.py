@@ -14,6 +14,8 @@ import msgspec
 from gossipsa.errors import GossipsaError
 
 ANSWER_BYTES_MAX = 256 << 20
+_NAME_MAX = 512
+_OTHER_NAMES = "You can also name a client by its virtual IP, which `gossipsa clients` shows"
 TIMEOUT_S = 10.0
 _CHUNK_BYTES = 1 << 16
 _DEFAULT_SOCKET = Path("/run/gossipsa/admin.sock")
@@ -62,7 +64,7 @@ def ask_daemon(path: Path, request: dict[str, Any], *, within_s: float = TIMEOUT
         with socket.socket(socket.AF_UNIX, socket.SOCK_STREAM) as stream:
             stream.settimeout(within_s)
             stream.connect(str(path))
-            stream.sendall(msgspec.json.encode(request) + b"\n")
+            stream.sendall(_encode(request))
             line = _read_line(stream)
     except OSError as error:
         raise _diagnose(path, error, within_s) from None
@@ -71,6 +73,17 @@ def ask_daemon(path: Path, request: dict[str, Any], *, within_s: float = TIMEOUT
             f"the daemon closed {path} without answering", "It may be stopping: see `journalctl -u gossipsa`"
         )
     return decode_answer(line)
+
+
+def _encode(request: dict[str, Any]) -> bytes:
+    if isinstance(name := request.get("about"), str) and len(name) > _NAME_MAX:
+        raise DaemonRefusedError(f"a name can have at most {_NAME_MAX} characters. {_OTHER_NAMES}")
+    try:
+        return msgspec.json.encode(request) + b"\n"
+    except UnicodeEncodeError:
+        raise DaemonRefusedError(
+            f"an argument is not UTF-8: check the terminal's encoding. {_OTHER_NAMES}"
+        ) from None
 
 
 def follow_daemon(
@@ -84,7 +97,7 @@ def follow_daemon(
         with socket.socket(socket.AF_UNIX, socket.SOCK_STREAM) as stream:
             stream.settimeout(within_s)
             stream.connect(str(path))
-            stream.sendall(msgspec.json.encode(request) + b"\n")
+            stream.sendall(_encode(request))
             stream.settimeout(None if may_idle else within_s)
             with stream.makefile("rb") as lines:
                 while (line := lines.readline(ANSWER_BYTES_MAX)).endswith(b"\n"):

@@ -49,7 +49,12 @@ OPERATIONS = {
     "members": Operation(
         "Returns each gateway's state, without its clients.", ("alone",), GatewayStatus, asks_mesh=True
     ),
-    "doctor": Operation("Has each gateway check itself.", ("alone",), Examination, asks_mesh=True),
+    "doctor": Operation(
+        "Has each gateway check itself. If `about` is `fresh`, no result is reused.",
+        ("about", "alone"),
+        Examination,
+        asks_mesh=True,
+    ),
     "unserved": Operation(
         "Returns the clients of dead gateways that have no new owner yet.",
         ("alone",),

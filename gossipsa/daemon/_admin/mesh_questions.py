@@ -5,7 +5,9 @@ Queries to other gateways pass through the core as encrypted messages; see `core
 
 from __future__ import annotations
 
+import time
 from collections.abc import Awaitable, Callable, Collection, Iterator, Mapping
+from itertools import islice
 from typing import Any, TypeVar
 
 import msgspec
@@ -20,6 +22,7 @@ from gossipsa.core.mesh.questions import (
     HeardFromGateway,
     SayToGateway,
 )
+from gossipsa.core.model._wiring import Unwired
 from gossipsa.core.model.effects import Report
 from gossipsa.core.model.inputs import Input
 from gossipsa.core.swim.token_bucket import SenderTokenBuckets
@@ -42,6 +45,8 @@ from gossipsa.status import GatewayStatus, Rehearsal, StopCost
 
 T = TypeVar("T")
 
+_FRESH, _FRESH_PATIENCE_S = "fresh", 20.0
+"""The subject of a `doctor` query that needs a new examination, and how long that may take."""
 _PATIENCE_S = 2.0
 """The timeout for answers, many times what a live gateway needs."""
 _LOOKED_AT_AT_ONCE = 64
@@ -101,7 +106,7 @@ class MeshQuestions:
         tell: Callable[[Input], Awaitable[None]],
         examine: Callable[[], Awaitable[Examination]] | None = None,
         report: Callable[[Report], None] = log_failure,
-        knows_all_clients: Callable[[], bool] = lambda: True,
+        knows_all_clients: Callable[[], bool] = Unwired("MeshQuestions.knows_all_clients", True),
         recent: Callable[[float], Awaitable[Examination | None]] | None = None,
         note: Callable[[str, Mapping[str, Any]], Awaitable[None]] | None = None,
         judge_stop: Callable[[StopCost, GatewayStatus], StopCost] = lambda stop, _: stop,
@@ -139,11 +144,17 @@ class MeshQuestions:
 
     async def _refresh_rehearsal(self) -> None:
         while True:
-            begun_s = trio.current_time()
+            spent_s = 0.0
             with RequestBoundary("periodic rehearsal", self._report):
-                self._inspection.keep_rehearsal(await self.rehearse(self._inspection.name))
-            # Scale the pause with the duration, so that the CPU share stays bounded with many clients.
-            await trio.sleep(max(_REHEARSAL_INTERVAL_S, _REST * (trio.current_time() - begun_s)))
+                steps, rehearsal = self._inspection.rehearse(self._inspection.name), None
+                while rehearsal is None:
+                    await trio.lowlevel.checkpoint()
+                    begun_s = time.thread_time()
+                    *_, rehearsal = islice(steps, _LOOKED_AT_AT_ONCE)
+                    spent_s += time.thread_time() - begun_s
+                self._inspection.keep_rehearsal(rehearsal)
+            # The pause bounds the CPU share with many clients. Time that other tasks took does not count.
+            await trio.sleep(max(_REHEARSAL_INTERVAL_S, _REST * spent_s))
 
     async def _answer_others(self) -> None:
         async for heard in self._to_answer:
@@ -181,6 +192,8 @@ class MeshQuestions:
                 )
                 clients = await _collect(known, most=FOUND_MAX)
                 return sessions_among(clients, text, self._inspection, is_complete=is_complete)
+            case "doctor" if question.subject == _FRESH and self._recent is not None:
+                return await self._recent(0)
             case "doctor" if question.since and self._recent is not None:
                 return await self._recent(question.since) or {"error": "gossipsa has just started"}
             case "doctor" if self._examine is not None:
@@ -319,7 +332,8 @@ class MeshQuestions:
             finally:
                 self._waiting.pop(key, None)
 
-        with trio.move_on_after(_PATIENCE_S):
+        is_fresh = any((each.topic, each.subject) == ("doctor", _FRESH) for each in questions.values())
+        with trio.move_on_after(_FRESH_PATIENCE_S if is_fresh else _PATIENCE_S):
             async with trio.open_nursery() as nursery:
                 for name, question in questions.items():
                     nursery.start_soon(ask, name, question)

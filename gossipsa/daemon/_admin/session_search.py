@@ -11,6 +11,7 @@ from gossipsa.backends.strongswan._exporting.client_table import client_id_of
 from gossipsa.core.inspection import Inspection
 from gossipsa.daemon._admin.sessions import FoundSessions, Session
 from gossipsa.identifiers import ClientId
+from gossipsa.ikev2.identity_text import comparable, spellings
 from gossipsa.ipsec.security_association import IkeSpis
 from gossipsa.status import ClientStatus
 
@@ -56,7 +57,7 @@ def sessions_among(
 def _is_meant(client: ClientStatus, text: str) -> bool:
     """With EAP, a client can choose any IKE identity, so that must not count."""
     is_id = len(text) >= 8 and client.client.startswith(text)
-    return is_id or text == client.identity.casefold() or text in client.virtual_addresses
+    return is_id or comparable(text) in spellings(client.identity) or text in client.virtual_addresses
 
 
 def _alias(client: ClientStatus) -> str:

@@ -132,9 +132,16 @@ def metric_families(
         Family(
             "events_total",
             "counter",
-            "Events by name. Warnings and errors start at 0; other events appear when they first occur.",
-            {**dict.fromkeys(ERRORS | WARNINGS, 0), **events},
+            "Events by name. Warnings, errors, `client-moved` and `client-handed-over` start at 0; other "
+            "events appear when they first occur.",
+            {**dict.fromkeys(ERRORS | WARNINGS | {"client-moved", "client-handed-over"}, 0), **events},
             "event",
+        ),
+        labelled_gauge(
+            "address_held",
+            "For each service address: 1 if this gateway holds it, otherwise 0.",
+            "address",
+            {each.address: int(each.state == "held") for each in status.addresses},
         ),
         gauge("members_flapping", "Gateways that keep failing and returning.", _count_flapping(members)),
         gauge("name_lost", "1 if a newer host uses this gateway's mesh identity.", int(status.name_lost)),

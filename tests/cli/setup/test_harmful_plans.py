@@ -175,6 +175,16 @@ def test_the_mesh_is_on_the_clients_link(gateway):
     [
         (FILE, "connections { a { version = 1 } }", "no connection can fail over, because of IKEv1: a."),
         (FILE, SWANCTL + "connections { a { children { b { ipcomp = yes } } } }", "because of IPComp: a."),
+        (FILE, "connections { a { proposals = 3des-sha1-modp1024 } }", "because of 3DES"),
+        (
+            FILE,
+            "connections { a { proposals = 3des-sha1-modp1024, default } }",
+            "first proposal offers them in: a.",
+        ),
+        (FILE, "connections { a { if_id_in = %unique } }", "because of if_id = %unique: a."),
+        (FILE, "connections { a { children { b { ah_proposals = sha256 } } } }", "because of AH: a."),
+        (FILE, "connections { a { children { b { mode = iptfs } } } }", "because of IP-TFS: a."),
+        ("ipsec.conf", "conn a\n ike=aes128-md5-modp1024!\n auto=add\n", "because of 3DES, Camellia or MD5"),
         (FILE, "", "strongSwan has no connection here"),
         ("ipsec.conf", "conn a\n keyexchange=ikev1\n auto=add\n", "some connections cannot fail over"),
     ],

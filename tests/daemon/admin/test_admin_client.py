@@ -18,6 +18,7 @@ from gossipsa.daemon._admin.admin_client import (
     ask_daemon,
     decode_answer,
 )
+from gossipsa.errors import GossipsaError
 
 STATUS = {"op": "status"}
 NOBODY = 65_534
@@ -79,3 +80,14 @@ def test_answer_of_something_else_is_said_to_be_none_of_gossipsa(line: bytes) ->
 def test_refusal_is_raised_with_the_daemons_reason() -> None:
     with pytest.raises(DaemonRefusedError, match="no such op"):
         decode_answer(b'{"error": "no such op"}\n')
+
+
+@pytest.mark.parametrize(
+    ("name", "cause"), [("j\udcfcrgen", "not UTF-8"), ("x" * 513, "at most 512")], ids=["latin-1", "long"]
+)
+def test_name_that_cannot_be_sent_gets_a_clear_error(tmp_path, name, cause):
+    with socket.socket(socket.AF_UNIX) as listener:
+        listener.bind(str(tmp_path / "s"))
+        listener.listen()
+        with pytest.raises(GossipsaError, match=f"{cause}.*virtual IP"):
+            ask_daemon(tmp_path / "s", {"op": "disconnect", "about": name})

@@ -16,6 +16,7 @@ from gossipsa.cli._setup.host_state import answered_elsewhere, present_addresses
 from gossipsa.cli._setup.mesh import Mesh, comes_true
 from gossipsa.cli._setup.terminal import say
 from gossipsa.cli.host_setup.survey import HostSurvey
+from gossipsa.daemon._finding_codes import keepalived_addresses
 from gossipsa.daemon.config import Configuration
 from gossipsa.daemon.doctor.keepalived import Keepalived, is_moved
 from gossipsa.errors import GossipsaError
@@ -44,8 +45,7 @@ def why_not_stop(survey: HostSurvey, configuration: Configuration, mesh: Mesh) -
     are_others_done = mesh.others and all(
         each.name in mesh.examinations
         and not any(
-            "keepalived" in finding.cause and addresses.intersection(finding.cause.replace(",", "").split())
-            for finding in mesh.examinations[each.name].findings
+            addresses & keepalived_addresses(finding) for finding in mesh.examinations[each.name].findings
         )
         for each in mesh.others
     )
