@@ -4,12 +4,13 @@ from collections.abc import Generator
 
 import pytest
 
-from tests.releases.earlier_release import FOURTH, RELEASES, THIRD, NoHistoryError
+from tests.releases.earlier_release import FIFTH, FOURTH, RELEASES, THIRD, NoHistoryError
 
 FOR_SLOW_TESTS = [
-    pytest.param(each, marks=[pytest.mark.long] if each in (THIRD, FOURTH) else []) for each in RELEASES
+    pytest.param(each, marks=[pytest.mark.long] if each in (THIRD, FOURTH, FIFTH) else [])
+    for each in RELEASES
 ]
-"""All releases as parameters, of which CI runs three."""
+"""All releases as parameters, of which `make test-all` runs three."""
 
 
 @pytest.hookimpl(wrapper=True)

@@ -25,7 +25,7 @@ from gossipsa.core.model.inputs import Input
 from gossipsa.identifiers import Secret
 from gossipsa.status import ClientStatus, GatewayStatus
 from gossipsa.wire.keyring import Keyring
-from tests.releases.earlier_release import BEFORE, FIRST, FOURTH, LATEST, THIRD, Release, made_once
+from tests.releases.earlier_release import BEFORE, FIFTH, FIRST, FOURTH, LATEST, THIRD, Release, made_once
 
 _OURS = "gossipsa"
 _IMPORT = re.compile(r"^(\s*(?:from|import) )gossipsa\b", re.MULTILINE)
@@ -102,10 +102,16 @@ class FourthCore(EarlierCore):
     release, package = FOURTH, "gossipsa_fourth"
 
 
+class FifthCore(EarlierCore):
+    """The core of version 0.5.0."""
+
+    release, package = FIFTH, "gossipsa_fifth"
+
+
 class LatestCore(EarlierCore):
     """The core of the latest release."""
 
-    release, package = LATEST, "gossipsa_latest"
+    release, package = LATEST, "gossipsa_sixth"
 
 
 def translated(value: Any, to: str) -> Any:

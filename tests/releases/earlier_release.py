@@ -102,6 +102,8 @@ THIRD = Release("26c5081e")
 """Version 0.3.0."""
 FOURTH = Release("f5ff3339")
 """Version 0.4.0."""
-LATEST = Release("a51fcafb")
+FIFTH = Release("a51fcafb")
 """Version 0.5.0."""
-RELEASES = (FIRST, BEFORE, THIRD, FOURTH, LATEST)
+LATEST = Release("cd877a3d")
+"""Version 0.6.0."""
+RELEASES = (FIRST, BEFORE, THIRD, FOURTH, FIFTH, LATEST)

@@ -1,4 +1,4 @@
-"""Writes version 0.5.0's state files and setup records. Run it in that release's source, after `record.py`.
+"""Writes the state files and setup records of 0.5.0 or 0.6.0. Run it in that source, after `record.py`.
 
 The imports are that release's private paths, so they do not follow a move in the current package.
 """
@@ -11,6 +11,7 @@ import trio
 
 sys.path.insert(0, "")
 
+from gossipsa import __version__
 from gossipsa.backends.guards.home_networks import HomeNetworks
 from gossipsa.backends.kernel.prefix import prefix_of
 from gossipsa.cli._setup.backup import Backup
@@ -33,8 +34,10 @@ pools = {
     "staff": Ledger(Range(ip_address("10.99.0.1"), 254), top=8, held=0xF0, parked={2: Identity(2, b"carol")}),
     "staff6": Ledger(Range(ip_address("2001:db8::1"), 1 << 20), is_unsure=True),
 }
-trio.run(LedgerFile(state).write, "12:34", pools)
-Gate(state, port=500, nat_port=4500).store(is_needed=True)
+ledger = LedgerFile(state) if __version__ == "0.5.0" else LedgerFile(state, directory / "admin.sock")
+trio.run(ledger.write, "12:34", pools)
+gate = Gate(state, port=500, nat_port=4500)
+(gate.store if __version__ == "0.5.0" else gate._store)(is_needed=True)
 
 drain = {"origin": "a", "planned": True, "cause": "drain", "addresses": ("192.0.2.100",)}
 accounts = (

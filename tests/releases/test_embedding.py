@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 
 from tests.releases.conftest import FOR_SLOW_TESTS
-from tests.releases.earlier_release import BEFORE, FIRST, FOURTH, LATEST, ROOT, THIRD, Release
+from tests.releases.earlier_release import BEFORE, FIFTH, FIRST, FOURTH, LATEST, ROOT, THIRD, Release
 
 _IMPORT_ALL = """
 import importlib, pathlib
@@ -100,6 +100,12 @@ def test_the_released_demo_runs_the_current_daemon(release, tmp_path):
         pytest.param(FOURTH, "test_second_implementation.py", marks=pytest.mark.long),
         pytest.param(
             FOURTH,
+            "features/applications/test_applications.py::test_the_example_counts_a_failover",
+            marks=pytest.mark.long,
+        ),
+        pytest.param(FIFTH, "test_second_implementation.py", marks=pytest.mark.long),
+        pytest.param(
+            FIFTH,
             "features/applications/test_applications.py::test_the_example_counts_a_failover",
             marks=pytest.mark.long,
         ),

@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
+import importlib
 import json
+import re
 import subprocess
 import sys
 from collections.abc import Iterator, Mapping
@@ -16,6 +18,9 @@ Parameters = list[tuple[str, str, bool]]
 Interface = Mapping[str, Parameters | None]
 
 _REDEFINED = Path(__file__).with_name("redefined_in_0_2.txt")
+_PYTHON_PAGE = "docs/reference/python.md"
+_OFFERING_ALL_NAMES = RELEASES[:6]
+"""Versions up to 0.6.0. Later ones offer only the Python names on their page."""
 _POSITIONAL = ("POSITIONAL_ONLY", "POSITIONAL_OR_KEYWORD")
 
 
@@ -54,14 +59,30 @@ def _concerns(line: str, name: str) -> bool:
     return line.partition(" ")[2].startswith(tuple(f"gossipsa.{name}{end}" for end in " .:"))
 
 
+def documented(interface: Interface, page: str) -> Interface:
+    """Leave out the Python names that are not on a release's python.md. A listed class has its members."""
+    listed = set()
+    for section in page.split("\n### `")[1:]:
+        module = section.partition("`")[0]
+        listed |= {module, *(f"{module}:{name}" for name in re.findall(r"(?m)^\| `(\w+)", section))}
+    return {
+        item: parameters
+        for item, parameters in interface.items()
+        if not (python := re.match(r"(?:module|name) ([\w.]+(?::\w+)?)", item)) or python[1] in listed
+    }
+
+
 @pytest.fixture(scope="module")
 def current() -> Interface:
     return interface_of(ROOT)
 
 
 @pytest.mark.parametrize("release", RELEASES, ids=str)
-def test_released_interface_is_still_offered(release: Release, current: Interface) -> None:
+def test_released_interface_is_still_offered(release: Release, current: Interface, tmp_path: Path) -> None:
     released = interface_of(release.source())
+    if release not in _OFFERING_ALL_NAMES:
+        release.unpack(tmp_path, _PYTHON_PAGE)
+        released = documented(released, (tmp_path / _PYTHON_PAGE).read_text())
     assert {"flag gossipsa status --json", "setting replication.replicas", "request drain"} <= set(released)
     found = list(breaks(released, current))
     if release is FIRST:
@@ -69,6 +90,18 @@ def test_released_interface_is_still_offered(release: Release, current: Interfac
         assert [name for name in listed if not any(_concerns(each, name) for each in found)] == []
         found = [each for each in found if not any(_concerns(each, name) for name in listed)]
     assert not found, "\n".join(found)
+
+
+def test_only_documented_python_names_are_offered_from_now_on(current: Interface) -> None:
+    page = (ROOT / _PYTHON_PAGE).read_text()
+    offered = documented(current, page)
+    assert {"name gossipsa.api:AdminClient.watch", "module gossipsa.api", "request drain"} <= set(offered)
+    assert "name gossipsa.core.clients:Clients.why_not_served" in current.keys() - offered.keys()
+    assert "._" not in page
+
+
+def test_path_that_version_0_6_has_documented_stays() -> None:
+    assert importlib.import_module("gossipsa.backends.kernel.xfrm._sad.preload").preload_ciphers
 
 
 def test_breaking_changes_are_found() -> None:

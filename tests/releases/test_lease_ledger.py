@@ -8,7 +8,7 @@ import trio
 
 from gossipsa.daemon._features.leases.ledger import Ledger, Range
 from gossipsa.daemon._features.leases.ledger_file import LedgerFile
-from tests.releases.earlier_release import LATEST
+from tests.releases.earlier_release import FIFTH
 
 _FIFTH = """
 import pathlib, sys, trio
@@ -31,7 +31,7 @@ async def test_upgrades_and_rollbacks_lose_no_change(tmp_path, ledgers):
         ["linked", "0.5.0", "unlinked", "unlinked", "linked", "linked", "0.5.0", "linked"]
     ):
         if daemon == "0.5.0":
-            await trio.run_process([sys.executable, "-c", _FIFTH, tmp_path], cwd=LATEST.source())
+            await trio.run_process([sys.executable, "-c", _FIFTH, tmp_path], cwd=FIFTH.source())
             continue
         file = LedgerFile(tmp_path, tmp_path / "admin.sock")
         assert file.read("another run") == {}

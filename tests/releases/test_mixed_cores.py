@@ -13,7 +13,15 @@ from sim.checkers import Checker, Patience
 from sim.process import Core
 from sim.schedule import parse_schedule
 from sim.standard import draw_schedule, run_schedule
-from tests.releases.earlier_cores import CoreBefore, EarlierCore, FirstCore, FourthCore, LatestCore, ThirdCore
+from tests.releases.earlier_cores import (
+    CoreBefore,
+    EarlierCore,
+    FifthCore,
+    FirstCore,
+    FourthCore,
+    LatestCore,
+    ThirdCore,
+)
 from tests.releases.simulated_upgrade import upgrade
 
 EARLIER = [
@@ -21,6 +29,7 @@ EARLIER = [
     CoreBefore,
     pytest.param(ThirdCore, marks=pytest.mark.long),
     pytest.param(FourthCore, marks=pytest.mark.long),
+    pytest.param(FifthCore, marks=pytest.mark.long),
     LatestCore,
 ]
 
@@ -40,8 +49,9 @@ def test_nobody_moves_while_gateways_are_upgraded_and_taken_back(earlier: type[E
         (102, {"g1": CoreBefore, "g3": CoreBefore}),
         pytest.param(103, {"g1": FourthCore, "g3": FourthCore}, marks=pytest.mark.long),
         (104, {"g1": FirstCore, "g2": CoreBefore, "g3": ThirdCore}),
+        pytest.param(105, {"g1": FifthCore, "g3": FifthCore}, marks=pytest.mark.long),
         (105, {"g1": LatestCore, "g3": LatestCore}),
-        pytest.param(106, {"g1": FourthCore, "g2": LatestCore}, marks=pytest.mark.long),
+        pytest.param(106, {"g1": FourthCore, "g2": FifthCore}, marks=pytest.mark.long),
     ],
 )
 def test_no_promise_is_broken_by_faults_while_releases_are_mixed(seed: int, cores: dict[str, type]) -> None:
@@ -91,7 +101,9 @@ def test_an_earlier_release_answers_the_claims_of_an_armed_standby(earlier: type
     assert not counts["claim-unanswered"]
 
 
-@pytest.mark.parametrize("earlier", [ThirdCore, pytest.param(FourthCore, marks=pytest.mark.long), LatestCore])
+@pytest.mark.parametrize(
+    "earlier", [ThirdCore, pytest.param(FourthCore, marks=pytest.mark.long), FifthCore, LatestCore]
+)
 def test_an_earlier_release_takes_over_a_lan_address(earlier: type[EarlierCore]) -> None:
     def make_core(**arguments: object) -> Core:
         core: Core = (earlier if arguments["keyring"].name == "g2" else Gateway)(**arguments)

@@ -1,0 +1,45 @@
+"""The current code reads every field of the state files that version 0.6.0 has added."""
+
+import json
+import subprocess
+import sys
+from ipaddress import ip_address, ip_network
+
+import msgspec
+
+from gossipsa.daemon._features.ends.end_file import EndFile
+from gossipsa.daemon._state.state_files import read_sites
+from tests.releases.earlier_release import LATEST
+
+_STORE = """
+import sys
+from ipaddress import ip_address, ip_network
+from pathlib import Path
+
+import msgspec
+
+from gossipsa.core.model._ends import EndKind, SessionEnd
+from gossipsa.core.model.failover_messages import Ownership
+from gossipsa.core.model.sent_request import SentRequest
+from gossipsa.daemon._features.ends.end_file import EndFile
+from gossipsa.daemon._state.state_files import write_sites
+from gossipsa.identifiers import Epoch
+from gossipsa.ipsec.security_association import IkeSpis
+
+state = Path(sys.argv[1])
+obeyed = SentRequest(spis=IkeSpis(b"i" * 8, b"r" * 8), message_id=7)
+last = Ownership(client=bytes(16), owner="a", epoch=Epoch(3, b"b" * 16), obeyed=obeyed)
+ends = [SessionEnd(bytes([kind]) * 16, kind, None if kind is EndKind.ORDERED else last) for kind in EndKind]
+EndFile(state, report=print)._write(ends, True)
+write_sites(state, [ip_network("10.1.0.0/16"), ip_address("2001:db8::7")])
+print(msgspec.json.encode(ends).decode())
+"""
+
+
+def test_ended_sessions_and_moved_sites_open(tmp_path):
+    written = json.loads(
+        subprocess.check_output([sys.executable, "-c", _STORE, tmp_path], cwd=LATEST.source())
+    )
+    assert len(written) == 4
+    assert json.loads(msgspec.json.encode(EndFile(tmp_path, report=print).ends)) == written
+    assert read_sites(tmp_path) == (ip_network("10.1.0.0/16"), ip_address("2001:db8::7"))
