@@ -15,7 +15,7 @@ RACE = pytest.mark.xfail(strict=True, reason="known-races.md: a service address 
 @pytest.mark.parametrize(
     "kept",
     [
-        pytest.param(each, id=each.path.stem, marks=pytest.mark.long if number % 4 else pytest.mark.slow)
+        pytest.param(each, id=each.path.stem, marks=pytest.mark.long if number % 4 else ())
         for number, each in enumerate(SCHEDULES)
     ],
 )

@@ -5,7 +5,7 @@ import pytest
 from gossipsa.core.gateway import Gateway
 from sim.fates import Fate
 from sim.play import play
-from tests.releases.earlier_cores import LatestCore
+from tests.releases.earlier_cores import FifthCore
 from tests.sim.test_quiet_clients import QUIET, after, receives
 
 LAN, ROUTE, REDIRECT = "0 service lan; 0 share", "0 service route; 0 share", "0 share"
@@ -68,12 +68,11 @@ def test_disconnect_meets_a_move(method, fault, at_ms):
     fares(Fate.TERMINATED, method, f"500 {fault} g1 +3000; {at_ms} disconnect c1 g2")
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("older", ["g1", "g2"])
 @pytest.mark.parametrize("cut", ["divide g1,c1|g2", "unplug g1"], ids=["standby", "former-owner"])
 def test_end_reaches_a_returning_gateway_in_a_mixed_pair(older, cut):
     def make_core(**arguments):
-        return (LatestCore if arguments["keyring"].name == older else Gateway)(**arguments)
+        return (FifthCore if arguments["keyring"].name == older else Gateway)(**arguments)
 
     fares(Fate.TERMINATED, LAN, f"500 {cut} +8000; 5000 terminate c1", "g2 c1", make_core=make_core)
 

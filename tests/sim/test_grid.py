@@ -42,7 +42,7 @@ _IN_CI = {
     ("route", 2, "busy"): "crash drain",
     ("tickets", 2, "busy"): "crash drain pause",
 }
-"""The faults that CI has time for, by method, gateways and client."""
+"""The faults that are not marked `long`, by method, gateways and client."""
 _WEEKS = 4
 """`make test-full` runs each of the other rows once in this many weeks."""
 

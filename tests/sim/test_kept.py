@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
 from pathlib import Path
 
 import pytest
@@ -18,26 +19,27 @@ SHORT = parse_schedule("g2 c1; 400 oneway c1 g2 ike +2000; 500 divide g1|g2,c1 +
 """The client speaks to a gateway that has no more than a copy."""
 
 
-def _case(kept: Kept, *, runs_armed: bool) -> object:
-    """CI replays each schedule once, with armed standbys, as the daemon has them by default."""
-    return pytest.param(kept, id=kept.path.stem, marks=() if runs_armed else pytest.mark.long)
-
-
-@pytest.mark.parametrize("kept", [_case(each, runs_armed=is_armed(each.schedule)) for each in SCHEDULES])
-def test_schedule_comes_to_its_marks_and_breaks_no_promise(kept: Kept) -> None:
-    assert kept.marks, "list the marks that the schedule is kept for below it"
-    run = run_kept(kept)
+def missed_marks(kept: Kept, *, armed: bool) -> set[str]:
+    run = run_kept(replace(kept, schedule=with_standby(kept.schedule, armed=armed)))
     assert run.violation is None, f"{run.violation}\n{run.reproduction}"
-    assert not run.missed, "find a seed that reaches the marks again: python -m sim kept --aim"
-    assert run.paths.can_arm == is_armed(kept.schedule)
+    assert run.paths.can_arm == armed
+    return set(run.missed)
 
 
-@pytest.mark.parametrize("kept", [_case(each, runs_armed=not is_armed(each.schedule)) for each in SCHEDULES])
-def test_schedule_breaks_no_promise_with_the_other_kind_of_standby(kept: Kept) -> None:
-    other = with_standby(kept.schedule, armed=not is_armed(kept.schedule))
-    outcome = run_schedule(other, kept.seed)
-    assert not outcome.problem
-    assert outcome.cluster.paths.can_arm == is_armed(other)
+@pytest.mark.parametrize("kept", SCHEDULES, ids=lambda each: each.path.stem)
+def test_schedule_comes_to_its_marks_and_breaks_no_promise(kept: Kept) -> None:
+    """Standbys are armed, as by default. Only a schedule for unarmed ones may need those for its marks."""
+    assert kept.marks, "list the marks that the schedule is kept for below it"
+    missed = missed_marks(kept, armed=True)
+    if missed and not is_armed(kept.schedule):
+        missed = missed_marks(kept, armed=False)
+    assert not missed, "replace the schedule with a direct test of what it was kept for"
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("kept", SCHEDULES, ids=lambda each: each.path.stem)
+def test_schedule_breaks_no_promise_with_unarmed_standbys(kept: Kept) -> None:
+    assert not missed_marks(kept, armed=False) or is_armed(kept.schedule)
 
 
 def test_every_mark_in_the_core_belongs_to_a_schedule() -> None:

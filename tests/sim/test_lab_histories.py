@@ -51,7 +51,6 @@ def test_a_sleeper_that_just_misses_its_last_redirect_waits_for_one_retry_interv
     assert cluster.gateway_of(cluster.clients["c1"]).name == "g2"
 
 
-@pytest.mark.slow
 def test_a_session_that_ended_at_an_earlier_release_stays_ended_when_that_gateway_dies():
     def make_core(**arguments):
         return (FourthCore if arguments["keyring"].name == "g2" else Gateway)(**arguments)

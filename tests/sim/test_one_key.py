@@ -89,7 +89,7 @@ class Night:
         assert (len(self.client.spis_ever), self.cluster.trace.counts["no-lane"]) == (1, 0)
 
 
-@pytest.mark.parametrize("gateways", [2, pytest.param(3, marks=pytest.mark.slow)])
+@pytest.mark.parametrize("gateways", [2, 3])
 @pytest.mark.parametrize(
     ("kind", "quirk", "upgrade_before"),
     [(ServiceCluster, Quirk.WINDOWS, 5), (ServiceCluster, Quirk.NO_REKEY, 0), (Cluster, Quirk.NO_REKEY, 1)],
@@ -107,7 +107,7 @@ def test_ten_reboots_and_an_upgrade(
 
 @pytest.mark.parametrize(
     ("kind", "gateways"),
-    [(ServiceCluster, 2), (Cluster, 2), pytest.param(Cluster, 5, marks=pytest.mark.slow)],
+    [(ServiceCluster, 2), (Cluster, 2), (Cluster, 5)],
 )
 def test_ten_moves_while_every_share_is_replayed(
     kind: type[Cluster], gateways: int, monkeypatch: pytest.MonkeyPatch

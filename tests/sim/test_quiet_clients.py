@@ -139,7 +139,6 @@ def test_presumption_loses_to_a_replica_with_newer_keys(lan):
     assert any(each["client-presumed"] == 2 for each in events)
 
 
-@pytest.mark.slow
 def test_owner_of_an_earlier_release_is_not_presumed_dead():
     def make_core(**arguments):
         return (FourthCore if arguments["keyring"].name == "g1" else Gateway)(**arguments)

@@ -9,6 +9,22 @@ from sim.standard import run_schedule
 from sim.standby import is_armed, with_standby
 
 RUNS = {
+    "last numbers follow a client whose address was passed on": (
+        81,
+        "g5 c2; 0 timers short; 0 share off; 0 defer off; 0 service route; 0 cutoff g2 mesh,stream +2399; "
+        "234 cutoff g2 mesh,stream +4961; 1433 rekey c2 ike; 2487 kill g3 +1433; 3305 pause g2 +698; 4955 "
+        "weather loss=8 double=5 late=30 late_ms=2000 corrupt=5 +4104; 5670 replay c2; 6153 roam c1; 6749 "
+        "slow g3 40 +2738; 7024 waver g5 700 +1334; 7180 drain g2 +6088; 7536 pause g5 +62; 8546 oneway "
+        "g1,g4 c2,g1,g2,g5 mesh,stream +1216; 8647 crash g3 +3590; 8716 reconnect c2 g3; 9853 kill g1 "
+        "+2473; 11775 kill g3 +970; 11855 crash g3 +2946; 11904 crash g5 +4167; 12422 replay c1; 12437 "
+        "replay c2",
+    ),
+    "takeover gives up an IKE_SA that a stalled owner replaced": (
+        10718,
+        "g4 c2; 0 timers short; 0 share off; 0 defer off; 0 service route; 0 divide g3,g2,c2|g1,g4,g5,c1 "
+        "+4136; 2879 return 1000; 3563 rekey c2 ike; 3620 pause g3 +3192; 3731 leave g4 +2019; 11610 cutoff"
+        " g3 stream +6943",
+    ),
     "contests after three partitions and restarts": (
         200074,
         "g3 c5; 0 timers short; 0 share off; 0 defer off; 0 noreport; 0 quirk c5 named; 0 rekey c1 ike; 0 "
@@ -294,3 +310,10 @@ def test_schedule_breaks_no_promise(name: str, is_swapped: bool) -> None:
     outcome = run_schedule(with_standby(parse_schedule(schedule), armed=armed), seed)
     assert not outcome.problem
     assert outcome.cluster.paths.can_arm == armed
+
+
+@pytest.mark.xfail(strict=True, reason="known-races.md: a service address does not identify a gateway")
+@pytest.mark.parametrize(("seed", "armed"), [(20000067, False), (20000067, True)])
+def test_three_holders_of_one_address_break_no_promise(seed: int, armed: bool) -> None:
+    _, schedule = RUNS["client heard at a new address gets every retransmission"]
+    assert not run_schedule(with_standby(parse_schedule(schedule), armed=armed), seed).problem

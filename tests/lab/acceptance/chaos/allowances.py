@@ -26,7 +26,18 @@ RETRANSMITTED = "An IKE request that meets a move"
 LIBRESWAN = "Libreswan can lose a packet"
 HA_POOLS = "With pools of the `ha` plugin"
 RECEIVER = "After a failure at a routed address, a client that only receives"
-LIMITS = (UNREPLICATED, HANDSHAKE, RESTART, SLEEPER, RECEIVER, RETRANSMITTED, LIBRESWAN, HA_POOLS)
+UNKNOWN_KEYS = "One that refuses the rekey is unprotected until it rekeys by itself"
+LIMITS = (
+    UNREPLICATED,
+    HANDSHAKE,
+    RESTART,
+    SLEEPER,
+    RECEIVER,
+    RETRANSMITTED,
+    LIBRESWAN,
+    HA_POOLS,
+    UNKNOWN_KEYS,
+)
 """As docs/limits.md words them."""
 
 

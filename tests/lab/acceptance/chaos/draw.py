@@ -127,7 +127,6 @@ class _Author:
             self._all(VANISHED, "connect")
             self._all(ASLEEP, "wake")
             self._all(AWAKE, "talk")
-            self._renew_keys()
         elif history.layout == "sites":
             self._all(ASLEEP, "wake")
         history.add("repair")

@@ -9,6 +9,7 @@ from collections.abc import Iterator, Sequence
 from tests.lab.acceptance.chaos import answers, predictions
 from tests.lab.acceptance.chaos.allowances import (
     HA_POOLS,
+    UNKNOWN_KEYS,
     allowance,
     limit_of_failure,
     limit_of_lag,
@@ -129,6 +130,8 @@ def _of_sessions(check: Check) -> Iterator[Finding]:
     for name, view in check.clients.items():
         if text := _of_client(view):
             yield Finding(check.at_s, f"{name} {text}", [name])
+        elif view.keeps_unknown_keys and not view.is_protected:
+            yield Finding(check.at_s, f"{name} is unprotected", [name], UNKNOWN_KEYS)
     leases = defaultdict(list)
     for name, view in check.clients.items():
         if view.actual:

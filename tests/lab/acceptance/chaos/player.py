@@ -226,7 +226,10 @@ class Player:
             lab.reload()
         if cell.name == "drain-target-kill.owner":
             fault.played.restarted_s = max(map(inventory.started_s, lab.gateways))
-        self._check()
+        refusers = [
+            name for name in self._probes.connected if "refuses-rekeys" in self._history.clients[name]
+        ]
+        self._check(without_keys=refusers if cell.name == "gossipsa-restart.all" else ())
         fault.played.ended_s = time.time()
         if fault.forecast:
             time.sleep(_HISTORY_S)
@@ -253,14 +256,16 @@ class Player:
         self._record.steps.append(played)
         self._actions.take(played)
 
-    def _check(self, patience_s: float = RECOVERY_S) -> None:
+    def _check(self, patience_s: float = RECOVERY_S, *, without_keys: Sequence[str] = ()) -> None:
         """Outside a fault, wait until the mesh is healthy and agrees with the control."""
         until_s = time.time() + (0 if self._faults or self._is_stuck else patience_s)
         while True:
             is_ready = not self._faults and comes_true(
-                self._lab.is_ready, until_s - time.time(), interval_s=1
+                lambda: self._lab.is_ready(without_keys_max=len(without_keys)),
+                until_s - time.time(),
+                interval_s=1,
             )
-            views = self._views()
+            views = self._views(without_keys)
             is_settled = is_ready and all(each.agrees for each in views.values())
             if is_settled or time.time() > until_s:
                 break
@@ -275,7 +280,7 @@ class Player:
             self._is_stuck = True
             self._keep_state()
 
-    def _views(self) -> dict[str, ClientView]:
+    def _views(self, without_keys: Sequence[str]) -> dict[str, ClientView]:
         hosts = [] if self._faults else [*self._lab.gateways, self._lab.control]
         ike_sas, peers, protected = (
             inventory.ike_sas(hosts),
@@ -295,6 +300,7 @@ class Player:
                 twin_has_session=bool(twins.twin.tunnel()) and not client.is_expelled,
                 served=tuple(served) if hosts else None,
                 is_protected=client.name in protected,
+                keeps_unknown_keys=name in without_keys,
                 lacks_virtual_ip=client.user.has_virtual_ip
                 and client.address not in protected.get(client.name, [client.address]),
             )

@@ -5,12 +5,14 @@ import functools
 import itertools
 import math
 import os
+import re
 import socket
 import struct
 import threading
 import time
 from collections import defaultdict
 from collections.abc import Iterator, Mapping, Sequence
+from pathlib import Path
 
 from tests.lab.acceptance.chaos.devices import Device, Twins
 from tests.lab.acceptance.chaos.downloads import Download
@@ -42,8 +44,6 @@ class Probes:
         self._gateways = gateways if any(each.client.user.is_transport for each in clients.values()) else ()
         self._applications: dict[Gateway, tuple[int, socket.socket]] = {}
         """Each with the inode of its namespace, which a reboot replaces."""
-        self._unaware: dict[str, list[Gateway]] = {}
-        """By client in transport mode: the further holders of its address, which missed its connection."""
         self.connected: set[str] = set()
         """The clients to probe."""
         self._clients, self._server, self._interval_s = clients, server, interval_s
@@ -129,13 +129,7 @@ class Probes:
         for number in itertools.count():
             self._rounds_s.append(time.time())
             self._run_applications()
-            connected = sorted(self.connected)
-            self._unaware = {
-                each.name: self._unaware_of(each)
-                for each in (self._clients[name].client for name in connected)
-                if each.user.is_transport
-            }
-            for name in connected:
+            for name in sorted(self.connected):
                 self._send(self._clients[name], number)
             with self._lock:
                 for download in list(self._downloads.values()):
@@ -145,21 +139,13 @@ class Probes:
             if self._stopping.wait(max(0.0, self._rounds_s[-1] + self._interval_s - time.time())):
                 return
 
-    def _unaware_of(self, device: Device) -> list[Gateway]:
-        """Return the holders that have had no policy for a client since it connected to another gateway."""
-        is_new = device.name not in self._unaware
-        if is_new and not any(_is_true(_has_policy(device), each) for each in self._gateways):
-            return []
-        holds = f"ip -o address | grep -qF ' {device.user.server}/'"
-        candidates = self._unaware.get(device.name, self._gateways)
-        return [each for each in candidates if _is_true(f"{holds} && ! {_has_policy(device)}", each)]
-
     def _run_applications(self) -> None:
         for gateway in (each for each in self._gateways if each.is_up):
             known, application = self._applications.get(gateway, (0, None))
             if application:
                 self._receive("server", application)
             if (inode := os.stat(f"/run/netns/{gateway.name}").st_ino) != known:
+                shell(f"nft -f - <<END\n{_firewall()}END", namespace=gateway.name)
                 self._applications[gateway] = inode, socket_in(gateway.name, functools.partial(_listen, ""))
                 if application:
                     application.close()
@@ -185,7 +171,7 @@ class Probes:
         """The kernel refuses a source address that the gateway does not have."""
         source = socket.inet_pton(socket.AF_INET6, _endpoint(device.user.server)[0]) + bytes(4)
         for gateway, (_, application) in self._applications.items():
-            if gateway.is_up and gateway not in self._unaware.get(device.name, ()):
+            if gateway.is_up:
                 with contextlib.suppress(OSError):
                     ancillary = [(socket.IPPROTO_IPV6, socket.IPV6_PKTINFO, source)]
                     application.sendmsg([probe], ancillary, 0, _endpoint(device.address))
@@ -228,16 +214,10 @@ def _endpoint(address: str) -> tuple[str, int]:
     return f"::ffff:{address}" if "." in address else address, _PORT
 
 
-def _has_policy(device: Device) -> str:
-    return f"ip xfrm policy | grep -qF ' {device.address}/'"
-
-
-def _is_true(condition: str, gateway: Gateway) -> bool:
-    try:
-        return "yes" in shell(f"{condition} && echo yes || true", namespace=gateway.name)
-    except OSError:
-        # A boot replaces the namespace.
-        return False
+def _firewall() -> str:
+    """Return the manual's rules for an application in transport mode, whose port there is `_PORT`."""
+    page = (Path(__file__).parents[4] / "docs/client-routes.md").read_text()
+    return re.findall(r"(?ms)^table inet application .*?^}\n", page)[0]
 
 
 def _listen(address: str) -> socket.socket:

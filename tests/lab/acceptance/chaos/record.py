@@ -117,6 +117,8 @@ class ClientView:
     is_protected: bool = False
     lacks_virtual_ip: bool = False
     """Whether it is shown as protected, but not with the virtual IP that it has."""
+    keeps_unknown_keys: bool = False
+    """Whether it refuses rekeys, and all daemons have just lost its keys."""
 
     @property
     def agrees(self) -> bool:
@@ -125,7 +127,8 @@ class ClientView:
             return True
         own, twin = self.served
         if self.expected:
-            return 1 <= own.ike_sas <= max(1, twin.ike_sas) and own.has_esp and self.is_protected
+            is_served = 1 <= own.ike_sas <= max(1, twin.ike_sas) and own.has_esp
+            return is_served and (self.is_protected or self.keeps_unknown_keys)
         return own.ike_sas <= twin.ike_sas and own.has_esp <= twin.has_esp
 
 

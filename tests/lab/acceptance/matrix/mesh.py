@@ -10,7 +10,7 @@ import msgspec
 
 from gossipsa.daemon._admin.admin_client import ask_daemon
 from gossipsa.daemon.config import ADMIN_SOCKET
-from gossipsa.daemon.health.summary import assess
+from gossipsa.daemon.health.summary import State, assess
 from gossipsa.errors import GossipsaError
 from gossipsa.status import Failover, GatewayStatus
 from tests.lab.acceptance.clients import Client
@@ -36,6 +36,8 @@ class Status:
     state: str
     text: str = ""
     protected: int = 0
+    without_keys: int = 0
+    """How many clients are unprotected as `unknown-keys`, if the gateway is otherwise healthy."""
 
 
 def comes_true(condition: Callable[[], bool], timeout_s: float, *, interval_s: float = 0.2) -> bool:
@@ -183,5 +185,14 @@ def _status(gateway: Gateway) -> Status:
     if (status := ask_status(gateway)) is None:
         return Status(SILENT)
     health = assess(status)
+    others = dict(status.immovable)
+    without_keys = others.pop("unknown-keys", 0)
+    if without_keys and assess(msgspec.structs.replace(status, immovable=others)).state is not State.HEALTHY:
+        without_keys = 0
     reasons = (f"{', '.join(each.gateways)}: {each.cause}" for each in health.reasons)
-    return Status(msgspec.to_builtins(health.state), " | ".join((health.summary, *reasons)), health.protected)
+    return Status(
+        msgspec.to_builtins(health.state),
+        " | ".join((health.summary, *reasons)),
+        health.protected,
+        without_keys,
+    )
