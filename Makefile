@@ -9,7 +9,7 @@ DEMO_STAMP := $(VENV)/.installed-demo
 # Container images often set this. Every pytest process would then compile all tests again.
 unexport PYTHONDONTWRITEBYTECODE
 
-.PHONY: demo showcase playground check collect test test-all test-full test-release test-long pins lab lab-sid chaos endurance browser bench package deb lint reference sim campaign fuzz model clean
+.PHONY: demo showcase playground check collect test test-ci durations test-all test-full test-release test-long pins lab lab-sid chaos endurance browser bench package deb lint reference sim campaign fuzz model clean
 
 demo: $(DEMO_STAMP)
 	$(BIN)/gossipsa demo --out out/demo --format png
@@ -35,7 +35,15 @@ collect: $(STAMP)
 test: $(STAMP)
 	tests/run
 
-# Adds the slow tests. With root, `.ci/run` adds the lab too.
+# Adds the kept schedules, the released interface and three labs. Needs root.
+test-ci: $(STAMP)
+	RESUME=$(RESUME) tests/run ci
+
+# Times the tests again, or those in TESTS, and updates tests/durations.txt. Without root, some keep their old entry.
+durations: $(STAMP)
+	$(BIN)/pytest -q --store-durations -m 'not (lab or long)' $(TESTS)
+
+# Adds all slow tests.
 test-all: $(STAMP)
 	GOSSIPSA_SLOW=1 tests/run
 
@@ -110,11 +118,14 @@ reference: $(STAMP)
 clean:
 	rm -rf $(VENV) out build *.egg-info
 
-# Upgrade the pinned versions.
+# Upgrade the pinned versions. Those for newer Pythons, which need other wheels, are edited by hand.
 pins:
 	$(PYTHON) -m venv --clear out/pins
 	out/pins/bin/pip install --quiet --disable-pip-version-check -e '.[dev,demo]'
-	{ echo '# The versions in .venv. `make pins` upgrades them.'; out/pins/bin/pip freeze --exclude-editable; } >constraints.txt
+	{ echo '# The versions in .venv. `make pins` upgrades them.'; out/pins/bin/pip freeze --exclude-editable; } |
+		sed -E 's/^(numpy|contourpy)==.*/&; python_version < "3.15"/' >out/pins/constraints.txt
+	grep -F 'python_version >=' constraints.txt >>out/pins/constraints.txt
+	cp out/pins/constraints.txt constraints.txt
 	$(MAKE) bundled
 
 $(DEMO_STAMP): pyproject.toml constraints.txt

@@ -12,7 +12,7 @@ from pathlib import Path
 import pytest
 from hypothesis import HealthCheck, settings
 
-pytest_plugins = ["tests.resume", "tests.missed_times"]
+pytest_plugins = ["tests.durations", "tests.resume", "tests.missed_times"]
 
 # No test judges speed. `--hypothesis-profile explore` draws new examples on every run.
 settings.register_profile("explore", deadline=None, suppress_health_check=[HealthCheck.too_slow])
@@ -32,34 +32,17 @@ _MARKERS = {
 }
 """The marker for the tests below each directory. The longest matching path counts."""
 _WITH_REAL_TIMEOUTS = frozenset({"test_hetzner.py", "test_determinism.py"})
-_SLOW = (
-    *("bench/", "formal/", "hostile/", "releases/", "sim/mesh/", "platforms/test_aws.py"),
-    *(
-        "core/swim/test_mesh.py",
-        "sim/test_connections.py",
-        "sim/test_planned_moves.py",
-        "sim/test_tickets.py",
-    ),
+_IN_CI = (
+    "tests/sim/test_kept.py",
+    "tests/(core/model/test_wiring|daemon/test_callbacks).py",
+    "tests/reference/",
+    r"tests/releases/test_(interface|documented|old_paths|retired_names|stored_\w+|lease_ledger|setup_files).py",
+    # Real kernels: a redirect, the pair, and two data centres.
+    "tests/lab/test_takeover.py::.*takeover_one",
+    r"tests/lab/test_acceptance.py::.*\[lan-",
+    r"tests/lab/test_fault_matrix.py::.*\[(working-day|two-data-centres)-",
 )
-"""Paths that `make test` leaves to `make test-all` and CI."""
-_SLOW_NAMES = {
-    # Simulations of many seeds, schedules or clients.
-    *("busy_standbys", "campaign", "determinism", "grid", "priority_queue", "kept", "large_mesh"),
-    *("late_answers", "many_clients", "masquerade", "moves_among_rekeys", "mutations", "overload"),
-    *(
-        "scenarios",
-        "schedule",
-        "sleeping_client",
-        "slow_nodes",
-        "streams_only",
-        "twins",
-        "unmarked_schedules",
-    ),
-    # Builds, and daemons that wait for real timeouts.
-    *("addresses_of_the_mesh", "distribution", "full_disk", "narrow_paths", "on_real_kernels"),
-    *("operator_pages", "renewal", "second_implementation_takeover", "setup_mesh", "twin_daemons"),
-}
-"""Further slow files, by their name in any directory."""
+"""Patterns for the IDs of the tests that CI runs however long they take, unless they are marked `long`."""
 _QUICK = (
     *("core/failover/", "core/mesh/", "core/test_", "ikev2/", "ipsec/", "wire/"),
     *("backends/reconciler/", "daemon/features/leases/", "daemon/health/"),
@@ -82,7 +65,7 @@ _LAB_PARTS = {
 
 def pytest_configure(config: pytest.Config) -> None:
     config.addinivalue_line("markers", "virtual_time: deterministic; runs at low priority, is never retried")
-    config.addinivalue_line("markers", "slow: `make test-all` and CI run it, and `make test` does not")
+    config.addinivalue_line("markers", "ci: `make test-ci` runs it, even if it is slow or needs the lab")
     config.addinivalue_line("markers", "release: `make test-release` runs it, and `make test-full` does not")
     config.addinivalue_line("markers", "quick: `make check` runs it")
     config.addinivalue_line("markers", "installs_singly: its takeovers may bypass an armed standby")
@@ -122,6 +105,8 @@ def pytest_collection_modifyitems(items: list[pytest.Item]) -> Generator[None, N
             item.add_marker(marker)
         if re.match("|".join(_FOR_RELEASES), item.nodeid):
             item.add_marker("release")
+        if re.match("|".join(_IN_CI), item.nodeid):
+            item.add_marker("ci")
     yield
     items.sort(key=lambda item: ("", *_LAB_PARTS).index(_lab_part(item)))
 
@@ -129,8 +114,7 @@ def pytest_collection_modifyitems(items: list[pytest.Item]) -> Generator[None, N
 @functools.cache
 def _markers_of(file: Path) -> tuple[str, str]:
     path = file.relative_to(Path(__file__).parent)
-    is_slow = str(path).startswith(_SLOW) or path.stem.removeprefix("test_") in _SLOW_NAMES
-    speed = "slow" if is_slow else "quick" if str(path).startswith(_QUICK) else ""
+    speed = "quick" if str(path).startswith(_QUICK) else ""
     if path.name in _WITH_REAL_TIMEOUTS:
         return speed, _PARALLEL
     return speed, next((_MARKERS[each] for each in map(str, path.parents) if each in _MARKERS), _PARALLEL)

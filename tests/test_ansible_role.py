@@ -24,7 +24,6 @@ exec {_PROGRAMS}/gossipsa "$@" $more --config $HOST/gossipsa.toml
 """
 
 
-@pytest.mark.slow
 @pytest.mark.skipif(find_spec("ansiblelint") is None, reason="needs ansible-lint")
 def test_role_passes_the_strictest_profile(tmp_path):
     project = shutil.copytree(Path(__file__).parents[1] / "examples/ansible", tmp_path / "ansible")
@@ -92,7 +91,6 @@ def _play(top, *, host, authority, tasks_from="main", **overrides):
     )
 
 
-@pytest.mark.slow
 @pytest.mark.skipif(find_spec("ansible") is None, reason="needs ansible-core")
 def test_role_creates_one_authority_and_passes_tables(tmp_path):
     first = _play(tmp_path, host="north", authority="first")
@@ -110,7 +108,6 @@ def test_role_creates_one_authority_and_passes_tables(tmp_path):
     assert '"msg": "not ready"' in alone.stdout, "only the first gateway may be alone"
 
 
-@pytest.mark.slow
 @pytest.mark.skipif(find_spec("ansible") is None, reason="needs ansible-core")
 def test_a_rerun_keeps_ha_pools_even_if_the_inventory_no_longer_names_them(tmp_path):
     first = _play(tmp_path, host="north", authority="first", gossipsa_pools={"staff": "10.99.1.0/24"})
@@ -125,7 +122,6 @@ def test_a_rerun_keeps_ha_pools_even_if_the_inventory_no_longer_names_them(tmp_p
     assert file.read_text() == written
 
 
-@pytest.mark.slow
 @pytest.mark.skipif(find_spec("ansible") is None, reason="needs Ansible")
 def test_a_failed_check_of_the_mesh_is_the_only_error(tmp_path):
     done = _play(tmp_path, host="gateways", authority="authority", tasks_from="verify")

@@ -25,8 +25,8 @@ jobs:
   test:
     needs: check
     runs-on: ubuntu-24.04
-    # The tests take about an hour on two cores, and a new runner must also build the lab's images.
-    timeout-minutes: 150
+    # The tests take about half an hour on two cores, and a new runner must also build the lab's images.
+    timeout-minutes: 90
     env:
       # The runner's own kernel would bring Docker's modules and its AppArmor profiles into the lab.
       GOSSIPSA_LAB_KERNEL: uml

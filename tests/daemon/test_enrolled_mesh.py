@@ -91,7 +91,6 @@ async def test_expired_key_keeps_its_gateways_and_admits_no_more(tmp_path, monke
         nursery.cancel_scope.cancel()
 
 
-@pytest.mark.slow
 @pytest.mark.alone
 async def test_older_release_sees_an_enrolled_gateway_once_it_is_renewed(tmp_path):
     try:

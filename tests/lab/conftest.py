@@ -28,7 +28,7 @@ SYSTEMS = [
     pytest.param(name, marks=() if name == systems.own().name else pytest.mark.long)
     for name in systems.chosen(on_both=True)
 ]
-"""The parameters of a test that boots its own kernel, and that CI runs only on the machine's own system."""
+"""The parameters of a test that boots its own kernel, and that is `long` on any but the machine's system."""
 
 Findings = dict[str, Any]
 RunScenario = Callable[..., Findings]

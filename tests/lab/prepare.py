@@ -1,6 +1,7 @@
-"""Builds and caches the root file systems, the kernel modules and the package that the lab needs in CI.
+"""Builds and caches the root file systems, the kernel modules and the package that the lab needs.
 
 The tests build them on demand too. Building them in advance keeps the lab's kernels from waiting for it.
+With the argument `ci`, this builds only what `make test-ci` needs.
 """
 
 import sys
@@ -17,14 +18,15 @@ from tests.lab.run import SCENARIOS
 
 def main() -> None:
     own = systems.own()
+    is_for_ci = sys.argv[1:] == ["ci"]
     for name in systems.chosen(on_both=True):
         kernel.prepare(systems.system(name))
         with tempfile.TemporaryDirectory() as directory:
             copy_modules(systems.system(name), Path(directory))
     gateway_image(own, CHARON_SYSTEMD).make()
-    for scenario in SCENARIOS.values():
+    for scenario in () if is_for_ci else SCENARIOS.values():
         for root in getattr(scenario, "roots", ()):
-            # CI runs no containers.
+            # Only a release's tests run containers.
             if root is not IMAGES:
                 root.make()
     with tempfile.TemporaryDirectory() as directory:

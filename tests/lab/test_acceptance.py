@@ -1,6 +1,6 @@
 """The installed package on gateways that were set up by the manual, through two power cuts.
 
-`.ci/run` runs the deployments that are not `LONG`, and `make lab` all.
+`.ci/run` runs the deployment `lan`, and `make lab` all.
 """
 
 import json

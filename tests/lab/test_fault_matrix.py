@@ -26,12 +26,12 @@ HISTORIES = {
     "seed-without-slowdown": draw(4, clients=8, faults=4, mesh="pair"),
     "seed-mixed": draw(5, clients=6, faults=4, mesh="mixed"),
 }
-IN_CI = ("working-day", "sites-cells-in-ci")
+SHORT = ("working-day", "two-data-centres", "sites-cells-in-ci")
 
 
 def _case(name, system):
     marks = [pytest.mark.xdist_group(f"{name}-{system}")]
-    if system != systems.own().name or name not in IN_CI:
+    if system != systems.own().name or name not in SHORT:
         marks.append(pytest.mark.long)
     return pytest.param(name, system, marks=marks)
 

@@ -24,6 +24,8 @@ def main() -> None:
         except (OSError, ValueError) as error:
             parser.error(f"cannot use {file}: {error}")
     entries = merged(kept + added)
+    if not entries:
+        parser.error(f"version {LEDGER.stem} has no results yet. Name {FILES}")
     PAGE.write_text(filled(PAGE.read_text(), entries))
     LEDGER.write_bytes(msgspec.json.Encoder().encode_lines(entries))
     for earlier in set(LEDGER.parent.glob("*.*.*.jsonl")) - {LEDGER}:

@@ -16,10 +16,10 @@ from tests.report.ledger import Entry, SuiteSummary
 PAGE = Path(__file__).parents[2] / "docs/testing.md"
 
 
-def filled(page: str, entries: Sequence[Entry]) -> str:
+def filled(page: str, entries: Sequence[Entry], version: str = __version__) -> str:
     histories = sorted((it for it in entries if isinstance(it, HistorySummary)), key=lambda it: it.ended_s)
     parts = {
-        "version": f"The tables have all recorded runs of version {__version__}.",
+        "version": f"The tables have all recorded runs of version {version}.",
         "suites": _suites(each for each in entries if isinstance(each, SuiteSummary)),
         "campaigns": _campaigns(each for each in entries if isinstance(each, CampaignSummary)),
         "histories": _histories(histories),

@@ -20,7 +20,9 @@ def history(seed, *, product="a", fails=False):
 
 def test_the_page_has_the_recorded_figures():
     page = PAGE.read_text()
-    assert page == filled(page, read(LEDGER)), "run python -m tests.report"
+    # Until this version has results, the page has those of the previous one.
+    (ledger,) = LEDGER.parent.glob("*.jsonl")
+    assert page == filled(page, read(ledger), ledger.stem), "run python -m tests.report"
 
 
 @pytest.mark.parametrize(

@@ -24,7 +24,6 @@ async def calls_a_client(nursery, size):
     return sum(count for file, count in calls.items() if "_reconciler" in file) / size
 
 
-@pytest.mark.slow
 async def test_four_times_as_many_clients_are_four_times_the_work(nursery, autojump_clock):
     assert await calls_a_client(nursery, 1_200) < 1.1 * await calls_a_client(nursery, 300)
 

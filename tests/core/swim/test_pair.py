@@ -44,7 +44,6 @@ def test_stalls_mislead_a_pair_no_more_often_than_three() -> None:
     assert 0 < pair <= three
 
 
-@pytest.mark.slow
 def test_loss_misleads_a_pair_no_more_often_than_three() -> None:
     def errs(count: int, percent: int, run: int) -> bool:
         network = settled(count, seed=100 * run + percent, watched=2)

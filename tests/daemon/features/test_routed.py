@@ -17,6 +17,7 @@ from gossipsa.backends._netlink.routes import TableRoute
 from gossipsa.backends.addresses.host import METRIC_FIRST, HostAddresses
 from gossipsa.backends.kernel.xfrm.kernel import XfrmKernel
 from gossipsa.backends.strongswan._files.charon_configuration import read_charon_configuration
+from gossipsa.daemon._clients.upkeep import Upkeep
 from gossipsa.daemon._features.routed.checks import check_routing
 from gossipsa.daemon._features.routed.pool_routes import pools_in, wanted_routes
 from gossipsa.daemon._features.routed.task import RoutedTask
@@ -98,11 +99,13 @@ async def test_pools_stay_guarded_through_an_unreadable_file_and_a_refusal(tmp_p
     monkeypatch.setenv("STRONGSWAN_CONF", str(tmp_path / "strongswan.conf"))
     monkeypatch.setenv("SWANCTL_DIR", str(tmp_path))
     file.write_text(f"connections {{ c {{ pools = p }} }}\npools {{ p {{ addrs = {POOL} }} }}")
-    task = RoutedTask(SimpleNamespace(kernel=Kernel(), report=reports.append))
+    upkeep = Upkeep(None, served=tuple, report=reports.append)
+    task = RoutedTask(SimpleNamespace(kernel=Kernel(), report=reports.append, note_unrepaired=upkeep.note))
     await task._follow_pools()
     file.write_text("connections {")
-    for _ in range(3):
+    for unrepaired in (("pool guards: refused",), (), ()):
         await task._follow_pools()
+        assert upkeep.unrepaired() == unrepaired
     file.write_text("")
     await task._follow_pools()
     assert (guarded, [each.event for each in reports]) == ([(POOL,), ()], ["guard-refused"])

@@ -40,6 +40,7 @@ sys.exit(main())
 """A daemon whose stop lasts until its standard input ends."""
 
 
+@pytest.mark.skipif(os.geteuid() != 0, reason="only root sees the files of a process that is not dumpable")
 def test_new_process_takes_over_with_the_supervisors_socket(
     files: GatewayFiles, supervisor: Supervisor, capsys: pytest.CaptureFixture[str]
 ) -> None:

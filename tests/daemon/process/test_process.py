@@ -179,6 +179,9 @@ def test_healthy_mesh_warns_of_nothing(tmp_path: Path) -> None:
         until(lambda: all(events(files.events).count("gateway-alive") == 2 for files in gateways))
     lines = [line for files in gateways for line in files.log.read_text().splitlines()]
     warnings = [line for line in lines if "level=info" not in line]
+    if os.geteuid() != 0:
+        # This warning is true for a user with the usual limits.
+        warnings = [line for line in warnings if "memory cannot be locked" not in line]
     assert warnings == []
 
 

@@ -66,7 +66,7 @@ def test_program_that_hangs_or_cannot_start_does_not_stop_the_next(tmp_path, cap
         ("#!/bin/sh\n", 0o755, "nobody", ""),
         ("#!/bin/sh\n", 0o644, "", "not executable"),
         ("#!/bin/sh\r\n", 0o755, "", "interpreter '/bin/sh\\r' is missing"),
-        ("#!/bin/sh\n", 0o700, "nobody", "does not let nobody execute it"),
+        ("#!/bin/sh\n", 0o700, "daemon", "does not let daemon execute it"),
     ],
 )
 def test_program_that_cannot_start_is_a_problem(tmp_path, text, mode, user, fault):

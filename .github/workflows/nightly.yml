@@ -2,7 +2,7 @@ name: All suites
 
 on:
   schedule:
-    - cron: "17 2 * * 6"
+    - cron: "17 2 * * *"
   workflow_dispatch:
 
 permissions:
