@@ -20,7 +20,7 @@ _SELF_SIGNED = "itself"
 
 
 def check_logins(charon: CharonFacts, now: datetime, *, ignored: Collection[str]) -> Iterator[Finding]:
-    """`ignored` is the setting `[drift] ignore`."""
+    """`ignored` is the setting `[drift] ignore`. It never hides a certificate's dates."""
     reload = "ipsec restart" if charon.configuration.uses_ipsec_conf else "swanctl --load-all --clear"
     found: list[Finding] = []
     used: set[str] = set()
@@ -28,12 +28,11 @@ def check_logins(charon: CharonFacts, now: datetime, *, ignored: Collection[str]
         possible = [connection.presented] if connection.presented else candidates(charon, connection)
         chain = _chain(charon, possible[-1]) if possible else []
         used.update(each.subject for each in chain)
-        if any(fnmatchcase(f"connection {name}: login", each) for each in ignored):
-            continue
-        found += _check_methods(charon, name, connection)
-        if possible:
-            found += _check_dates(charon, chain, now, reload)
-            found += _check_name(name, connection, possible)
+        found += _check_dates(charon, chain, now, reload)
+        if not any(fnmatchcase(f"connection {name}: login", each) for each in ignored):
+            found += _check_methods(charon, name, connection)
+            if possible:
+                found += _check_name(name, connection, possible)
         if is_in_doubt(possible, now):
             cause = (
                 f"{_dated(possible[0], now)}, and charon also has a later one. Not checked: which is in use"

@@ -49,7 +49,7 @@ def gateway(directory, *, proposals="default", method="eap-mschapv2"):
     more = f"charon {{ load = {_PLUGINS} eap-identity eap-mschapv2\n port = 500\n port_nat_t = 4500 }}"
     with running_charon(directory, SWANCTL.format(proposals=proposals, method=method), more=more) as vici:
 
-        def examine(command="--stats"):
+        def examine(command="--stats", ignored=()):
             files = {
                 **os.environ,
                 "SWANCTL_DIR": str(directory),
@@ -58,7 +58,7 @@ def gateway(directory, *, proposals="default", method="eap-mschapv2"):
             subprocess.run(["swanctl", command, "--uri", f"unix://{vici}"], env=files, check=True)
             enter = ["nsenter", "--net", "--target", (directory / "run/charon.pid").read_text().strip()]
             return json.loads(
-                subprocess.check_output([*enter, sys.executable, "-m", __name__, vici], env=files)
+                subprocess.check_output([*enter, sys.executable, "-m", __name__, vici, *ignored], env=files)
             )
 
         yield examine
@@ -106,6 +106,15 @@ def test_what_the_connection_uses_is_judged(tmp_path, certificate, method, sever
     assert words in finding
 
 
+@needs_charon
+def test_acknowledged_name_and_plugin_do_not_hide_an_expiry(tmp_path):
+    issue(tmp_path, has_san=False, days=(-90, -1))
+    with gateway(tmp_path, method="eap-radius") as examine:
+        (finding,) = examine(ignored=["connection staff: login"])
+    assert finding.startswith("problem")
+    assert "expired" in finding
+
+
 @pytest.mark.parametrize(
     ("authority", "ignored", "expected"),
     [
@@ -125,5 +134,5 @@ def test_authorities_are_compared(authority, ignored, expected):
 
 if __name__ == "__main__":
     now = datetime.now(UTC).replace(tzinfo=None)
-    found = check_logins(with_presented(find_charon([Path(sys.argv[1])]), (), now), now, ignored=())
+    found = check_logins(with_presented(find_charon([Path(sys.argv[1])]), (), now), now, ignored=sys.argv[2:])
     print(json.dumps([f"{each.severity}: {each.cause}; {each.remedy}" for each in found]))
