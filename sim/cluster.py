@@ -196,6 +196,12 @@ class Cluster:
         self._roams = 0
         self._sampled: dict[str, dict[str, ClientStatus]] | None = None
         """The cached result of `holders`, during one round of sampling."""
+        self.rekey_times = {
+            (f"c{number}", child): seconds
+            for number in range(1, settings.clients + 1)
+            for child, seconds in (("", 14_400), ("net", 3_600))
+        }
+        """What gossipsa is told of each connection. The simulated IKE daemons have no such timers."""
         self.configured_children: dict[str, ChildSa] = {}
         self.started_at: dict[str, str] = {}
         """The gateway that each client connected to."""

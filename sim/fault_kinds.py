@@ -109,6 +109,10 @@ def _quirk(random: Random, _: Sequence[str], clients: Sequence[str]) -> Words:
     return (random.choice(clients), random.choice(_DRAWN_QUIRKS).value)
 
 
+def _single_loss(random: Random, _: Sequence[str], clients: Sequence[str]) -> Words:
+    return (random.choice(("to", "from")), random.choice(clients), str(random.randint(1, 5)))
+
+
 def _some(random: Random, names: Sequence[str]) -> list[str]:
     return random.sample(names, random.randrange(1, len(names)) if len(names) > 1 else len(names))
 
@@ -323,6 +327,13 @@ def _reconnect(scene: Scene, words: Words, _: int) -> None:
     client, gateway = words
     if {client, gateway} <= scene.schedule.nodes:
         scene.faults.reconnect(client, gateway)
+
+
+def _lose(scene: Scene, words: Words, _: int) -> None:
+    way, client, number = words
+    if way not in ("to", "from") or int(number) < 1:
+        raise ValueError("it takes 'to' or 'from', a client, and which of its next IKE messages is lost")
+    scene.cluster.network.single_losses[way, client] = int(number)
 
 
 def _remove_nftables(scene: Scene, words: Words, _: int) -> None:
@@ -694,6 +705,7 @@ KINDS: Mapping[str, FaultKind] = MappingProxyType(
             )
             for lull in Lull
         },
+        "lose": FaultKind(weight=0, lasts_ms=None, draw=_single_loss, inflict=_lose),
         "rebind": FaultKind(
             weight=0,
             lasts_ms=None,

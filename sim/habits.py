@@ -42,8 +42,9 @@ class Quirk(StrEnum):
     NAT = "nat"
     """Connects from behind a NAT that admits only replies."""
     ANDROID = "android"
-    """Sends a liveness check on waking. While that is unanswered, it refuses a rekey with the wrong exchange
-    type, for which charon deletes the IKE_SA. Implies `HOST` and the quirks in `_OF_ANDROID`."""
+    """Sends a liveness check on waking, and gives a request up after 15.5 s. While it is in an exchange, and
+    for an unknown SPI, it refuses a rekey with the wrong exchange type, for which charon deletes the IKE_SA.
+    Implies `HOST` and the quirks in `_OF_ANDROID`."""
 
 
 class Lull(StrEnum):

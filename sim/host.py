@@ -18,6 +18,7 @@ from gossipsa.backends.kernel.memory_sad import InboundDrop, OpenedPacket, Opera
 from gossipsa.core.failover._takeover.pinholes import PinholeKeepaliveReceived
 from gossipsa.core.model import inputs
 from gossipsa.core.model._ends import EndsRestored, SessionEnd
+from gossipsa.core.model._final_states import RekeyTimesListed
 from gossipsa.core.model.effects import AddressEffect, FreezeIke
 from gossipsa.core.model.pinhole_datagrams import decode_answer, decode_knock
 from gossipsa.core.model.ticket_datagrams import peek_datagram
@@ -73,6 +74,7 @@ class HostWorld(Protocol):
 
     paths: TakeoverPaths
     configured_children: dict[str, ChildSa]
+    rekey_times: dict[tuple[str, str], int]
 
     def send_mesh(self, host: Host, destination: Endpoint, data: bytes) -> None: ...
 
@@ -197,9 +199,14 @@ class Host:
             if self.process is process:
                 if self.has_nftables:
                     self.ike_filter.replace(effect)
-                process.feed(
-                    inputs.IkeFrozen(number=effect.number, problem="" if self.has_nftables else "no nftables")
-                )
+                problem = "" if self.has_nftables else "no nftables"
+                if effect.awaits_reports and self.ike_daemon is not None:
+                    answer = inputs.IkeFrozen(number=effect.number, problem=problem, follows_reports=True)
+                    self.ike_daemon.submit(
+                        lambda: self._feed_soon(answer) if self.process is process else None
+                    )
+                else:
+                    process.feed(inputs.IkeFrozen(number=effect.number, problem=problem))
 
         self.clock.after(_FILTER_DELAY_NS, write)
 
@@ -255,6 +262,7 @@ class Host:
         if self.checks is not None:
             self.checks.start()
         process.feed(EndsRestored(ends=self.ends))
+        process.feed(RekeyTimesListed(seconds=self._world.rekey_times))
         if self.is_drained:
             process.feed(inputs.DrainRequested(draining=True))
         if self.ike_daemon is not None and self.ike_daemon.is_stalled:
@@ -426,7 +434,7 @@ class Host:
             self._backlog.append(arrival)
 
     def _receive_ike(self, data: bytes, source: Endpoint, destination: Endpoint) -> None:
-        if self.ike_filter.drops(data, destination.address, is_input=True):
+        if self.ike_filter.drops(data, destination.address):
             return
         spi = data[:8]
         if spi in self._signs_awaited and is_sign_of_life(data, spi_i=spi):

@@ -26,6 +26,7 @@ from sim import negotiation
 from sim.habits import Habits
 from sim.ike_session import CHARON_WAITS_NS, IkeSession
 from sim.kernel import SimulatedKernel
+from sim.sequential_ivs import SequentialIvs
 from sim.virtual_clock import MILLISECOND_NS, VirtualClock
 
 CLIENT_ID_BYTES = 16
@@ -382,6 +383,7 @@ class SimulatedIkeDaemon:
             is_passive=is_passive,
             waits_ns=self._waits_ns,
         )
+        added.session.ivs = SequentialIvs()
         if not state.children:
             added.session.pattern = self._world.configured_children.get(added.name)
         self._sessions.append(added)

@@ -17,18 +17,16 @@ class SimulatedIkeFilter:
     def __init__(self, clock: VirtualClock) -> None:
         self._clock = clock
         self._until_ns: dict[IkeSpis | IpAddress, int] = {}
-        self._hidden_until_ns: dict[IpAddress, int] = {}
 
     def replace(self, effect: FreezeIke) -> None:
         self._until_ns = {subject: self._clock.now_ns + left_ns for subject, left_ns in effect.frozen}
-        self._hidden_until_ns = {address: self._clock.now_ns + left_ns for address, left_ns in effect.hidden}
 
     def delete(self) -> None:
-        self._until_ns, self._hidden_until_ns = {}, {}
+        self._until_ns = {}
 
-    def drops(self, data: bytes, local: IpAddress, *, is_input: bool = False) -> bool:
+    def drops(self, data: bytes, local: IpAddress) -> bool:
         """Return whether a message to or from a local address is dropped."""
-        if not (self._until_ns or self._hidden_until_ns):
+        if not self._until_ns:
             return False
         try:
             header = decode_header(data)
@@ -37,6 +35,4 @@ class SimulatedIkeFilter:
         until_ns = self._until_ns.get(IkeSpis(header.spi_i, header.spi_r), 0)
         if header.exchange == ExchangeType.CREATE_CHILD_SA and not header.is_response:
             until_ns = max(until_ns, self._until_ns.get(local, 0))
-        if header.exchange == ExchangeType.INFORMATIONAL and is_input and not header.is_response:
-            until_ns = max(until_ns, self._hidden_until_ns.get(local, 0))
         return self._clock.now_ns < until_ns

@@ -29,6 +29,7 @@ from gossipsa.ikev2.sa_keys import ike_keys_of
 from gossipsa.ipsec.security_association import ChildSa, ClientState, IkeSa, IkeSpis
 from sim import negotiation
 from sim.habits import REFUSING_REKEYS, Quirk
+from sim.sequential_ivs import SequentialIvs
 from sim.virtual_clock import MILLISECOND_NS, Scheduled, VirtualClock
 
 CHARON_WAITS_NS = tuple(int(4_000 * MILLISECOND_NS * 1.8**count) for count in range(6))
@@ -36,6 +37,9 @@ CHARON_WAITS_NS = tuple(int(4_000 * MILLISECOND_NS * 1.8**count) for count in ra
 SHORT_WAITS_NS = tuple(int(1_000 * MILLISECOND_NS * 1.8**count) for count in range(7))
 _CLIENT_WAITS_NS = (*SHORT_WAITS_NS, *(45_000 * MILLISECOND_NS,) * 2)
 """A client retransmits sooner than charon, and gives up after the same time."""
+_ANDROID_WAITS_NS = tuple(ms * MILLISECOND_NS for ms in (500, 1_000, 2_000, 4_000, 8_000))
+_AWAITS_DELETE_NS = 180_000 * MILLISECOND_NS
+"""How long Android waits for the DELETE that ends the peer's rekey."""
 _STUCK_SENDINGS = 4
 _RETRY_MIN_NS, _RETRY_MAX_NS = 5_000 * MILLISECOND_NS, 15_000 * MILLISECOND_NS
 """charon's RETRY_INTERVAL and RETRY_JITTER."""
@@ -90,7 +94,6 @@ class _Request:
     is_rekey: bool = False
     deletes_child: bool = False
     updates_addresses: bool = False
-    checks_liveness: bool = False
     deletes_ike_sa: bool = False
     rekeys_ike_sa: bool = False
 
@@ -142,6 +145,10 @@ class IkeSession:
         self._waiting: deque[_Request] = deque(maxlen=16)
         self._in_flight: _UnderWay | None = None
         self._closed = False
+        self.ivs: SequentialIvs | None = None
+        """Set for a gateway's side."""
+        self._replaced: dict[int, int] = {}
+        """When the peer rekeyed each CHILD_SA that it has yet to delete, by outbound SPI."""
         self._is_wedged = False
         """True once a DELETE or an IKE rekey was aborted. charon then stays DELETING or REKEYING."""
         self._expired: set[int] = set()
@@ -189,7 +196,6 @@ class IkeSession:
                 exchange=ExchangeType.INFORMATIONAL,
                 build=lambda: (),
                 complete=lambda _: answered(),
-                checks_liveness=True,
             )
         )
 
@@ -441,11 +447,11 @@ class IkeSession:
         before = self.state.ike_sa
         exchange = message.exchange
         payloads: tuple[Payload, ...] | None
-        if exchange == ExchangeType.CREATE_CHILD_SA and self._garbles_refusals():
+        if exchange == ExchangeType.CREATE_CHILD_SA and self._garbles_refusal(message):
             exchange, payloads = ExchangeType.INFORMATIONAL, (Notify(type=NotifyType.TEMPORARY_FAILURE),)
         else:
             payloads = self._answer(message, source)
-        if payloads is None:
+        if payloads is None or not self._takes_iv(spis, message.message_id):
             return
         answer = self._seal(before, exchange, message.message_id, payloads, is_response=True)
         self._answered = {spis: (message.message_id, data, answer)}
@@ -453,9 +459,25 @@ class IkeSession:
         self._report()
         self._owner.send_ike(answer, source)
 
-    def _garbles_refusals(self) -> bool:
-        under_way = self._in_flight
-        return Quirk.ANDROID in self.quirks and under_way is not None and under_way.request.checks_liveness
+    def _garbles_refusal(self, request: Message) -> bool:
+        """True in the states in which Android refuses a rekey with the wrong exchange type."""
+        if Quirk.ANDROID not in self.quirks:
+            return False
+        rekeyed = (
+            it.spi for it in request.payloads if isinstance(it, Notify) and it.type == NotifyType.REKEY_SA
+        )
+        return (
+            self._in_flight is not None
+            or any(self._clock.now_ns < at_ns + _AWAITS_DELETE_NS for at_ns in self._replaced.values())
+            or any(self._child(int.from_bytes(spi)) is None for spi in rekeyed)
+        )
+
+    def _takes_iv(self, spis: IkeSpis, message_id: int) -> bool:
+        """Return False if the message cannot be encrypted. charon then deletes the IKE_SA."""
+        if self.ivs is None or self.ivs.take(spis, message_id):
+            return True
+        self._owner.session_confused(self)
+        return False
 
     def _nat_detection(self, destination: Endpoint) -> tuple[Notify, Notify]:
         """Hash both endpoints. `local` is the public one, which a host behind a NAT does not know."""
@@ -547,6 +569,8 @@ class IkeSession:
             we_initiated=False,
         )
         self._set_children((*self.state.children, child))
+        if is_rekey:
+            self._replaced[old.outbound_spi] = self._clock.now_ns
         # Keep sending under the old SA until the initiator deletes it, which shows that it has the new one.
         self._owner.add_child(self, child, with_outbound=not is_rekey)
         return (
@@ -591,6 +615,8 @@ class IkeSession:
                 continue
             ike_sa = self.state.ike_sa
             message_id = ike_sa.message_id_initiator
+            if not self._takes_iv(ike_sa.spis, message_id):
+                return
             data = self._seal(ike_sa, request.exchange, message_id, payloads, is_response=False)
             self._in_flight = _UnderWay(request=request, spis=ike_sa.spis, message_id=message_id, data=data)
             if request.is_rekey:
@@ -607,12 +633,13 @@ class IkeSession:
             self._put_off()
             self._next()
             return
-        if under_way.sendings == len(self._waits_ns):
+        waits_ns = _ANDROID_WAITS_NS if Quirk.ANDROID in self.quirks else self._waits_ns
+        if under_way.sendings == len(waits_ns):
             self._finish()
             self._owner.session_gave_up(self)
             self._next()
             return
-        wait_ns = self._waits_ns[under_way.sendings]
+        wait_ns = waits_ns[under_way.sendings]
         under_way.sendings += 1
         under_way.sent_ns = (*under_way.sent_ns, self._clock.now_ns)
         under_way.timer = self._clock.after(wait_ns, lambda: self._transmit(under_way))
@@ -620,6 +647,7 @@ class IkeSession:
 
     def _abort(self) -> None:
         """Do what charon does when it is given a message ID."""
+        self._answered.pop(self.state.ike_sa.spis, None)
         if self._in_flight is not None:
             self._is_wedged |= self._in_flight.request.deletes_ike_sa or self.is_rekeying_ike_sa
         self._put_off()
@@ -686,6 +714,7 @@ class IkeSession:
         child = self._child(outbound_spi)
         if child is None:
             return None
+        self._replaced.pop(outbound_spi, None)
         remaining = tuple(other for other in self.state.children if other is not child)
         self._owner.remove_child(self, child)
         self._set_children(remaining)

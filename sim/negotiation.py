@@ -13,6 +13,7 @@ from random import Random
 
 import msgspec
 
+from gossipsa.core.failover._state.redirect import MOBIKE_SUPPORTED
 from gossipsa.identifiers import Endpoint, Secret
 from gossipsa.ikev2._reconnect import REDIRECT_SUPPORTED
 from gossipsa.ikev2.header import Header
@@ -85,6 +86,8 @@ def new_client_state(
     )
     if Quirk.WINDOWS in habits.quirks:
         ike_sa = msgspec.structs.replace(ike_sa, extensions=_EXT_MS_WINDOWS)
+    if Quirk.NO_MOBIKE not in habits.quirks:
+        ike_sa = msgspec.structs.replace(ike_sa, extensions=ike_sa.extensions | MOBIKE_SUPPORTED)
     child = ChildSa(
         ike_spis=spis,
         name="net",

@@ -130,6 +130,8 @@ class Network:
     counts: NetworkCounts = field(default_factory=NetworkCounts)
     corrupted: OrderedDict[bytes, None] = field(default_factory=OrderedDict)
     """The latest corrupted datagrams, as they are delivered."""
+    single_losses: dict[tuple[str, str], int] = field(default_factory=dict)
+    """By "from" or "to" and a node: which of its next IKE messages is lost, counted from 1."""
     _links: dict[tuple[str, str], _Link] = field(default_factory=dict)
     _connections: dict[tuple[str, str], _Stream] = field(default_factory=dict)
     _neighbours: dict[str, dict[str, None]] = field(default_factory=dict)
@@ -186,6 +188,8 @@ class Network:
         if self.cuts and self.is_cut(source, destination, traffic):
             self.counts.cut += 1
             return
+        if traffic is Traffic.IKE and self._loses_once(source, destination):
+            lost = True
         if lost:
             self.counts.lost += 1
             return
@@ -195,6 +199,15 @@ class Network:
         arrive = partial(self._arrive, source, destination, traffic, data, deliver)
         for delay_ns in delays_ns[: 1 + duplicated]:
             self.clock.at(self.clock.now_ns + delay_ns, arrive)
+
+    def _loses_once(self, source: str, destination: str) -> bool:
+        for way in (("from", source), ("to", destination)):
+            if way in self.single_losses:
+                self.single_losses[way] -= 1
+                if not self.single_losses[way]:
+                    del self.single_losses[way]
+                    return True
+        return False
 
     def send_frame(
         self, source: str, destination: str, data: bytes, deliver: Callable[[bytes], None]

@@ -69,11 +69,12 @@ class ClientConnected(Observation, frozen=True):
 
 
 class ClientMoved(Observation, frozen=True):
-    """A client confirmed a redirect."""
+    """A client confirmed a redirect, or has followed its address after stop-and-copy."""
 
     client: str
     source: str
     destination: str
+    was_stopped: bool = False
 
 
 class ClientDismissed(Observation, frozen=True):

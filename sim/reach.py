@@ -25,6 +25,7 @@ from gossipsa.ipsec.security_association import ClientState, IkeSpis
 from sim.addresses.service_cluster import SERVICE_NETWORK
 from sim.client import Client
 from sim.cluster import Cluster
+from sim.habits import REFUSING_REKEYS, Quirk
 from sim.host import Host
 from sim.ike_daemon import DaemonSession
 from sim.mutations.mutation import patched
@@ -151,12 +152,15 @@ class Reach:
 
 
 def newest_facts(client: Client) -> set[Fact]:
-    """Return the client's current IKE_SA, its newest CHILD_SA and the encapsulation that it has negotiated.
+    """Return the client's current IKE_SA and the encapsulation that it has negotiated.
 
+    Add its newest CHILD_SA only if the rekey after a takeover cannot replace one that was not replicated.
     Without a service address, add its own address: its packets reach no standby, which has to find it.
     """
     state = client.session.state
-    keys: set[Fact] = {state.ike_sa.spis, *(each.outbound_spi for each in state.children[-1:])}
+    keys: set[Fact] = {state.ike_sa.spis}
+    if client.session.quirks & {Quirk.ANDROID, *REFUSING_REKEYS}:
+        keys.update(each.outbound_spi for each in state.children[-1:])
     if not client.session.sendings_since(0) and not client.gave_up:
         # An unanswered address update would still tell the next gateway.
         keys.add((state.ike_sa.spis, client.session.is_behind_nat))

@@ -81,6 +81,8 @@ _EXTRAS = (
     ("switch", 0.15),
     ("unplug", 0.1),
     ("hang", 0.1),
+    ("lose", 0.5),
+    ("lose", 0.5),
 )
 """Further entries, each with the share of seeds that have it."""
 _DEATHS = frozenset({"crash", "cutoff", "divide", "pause", "suspend"})

@@ -508,7 +508,7 @@ MOVED_FROM_0_1 = {
     "takeover.raised_ceilings": "core.failover._numbering.numbers",
     "takeover.reconnections": "core.failover._ownership.connections",
     "takeover.redirect": "core.failover._state.redirect",
-    "takeover.rekeys": "core.failover._numbering.numbers",
+    "takeover.rekeys": "core.failover._numbering.paced_rekeys",
     "takeover.stray_clients": "core.failover._switchover.stray_clients",
     "takeover.taker_numbers": "core.failover._numbering.numbers",
     "takeover.unused_routes": "core.failover._virtual_ips.unused_routes",

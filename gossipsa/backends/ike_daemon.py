@@ -18,6 +18,7 @@ from gossipsa.core.model.inputs import (
     ClientDeleted,
     IkeDaemonStarted,
     IkeDaemonStopped,
+    IkeFrozen,
 )
 from gossipsa.errors import IkeDaemonError
 from gossipsa.identifiers import ClientId, IpAddress
@@ -38,7 +39,9 @@ __all__ = [
 ]
 
 
-IkeDaemonEvent = ClientChanged | ClientDeleted | IkeDaemonStarted | IkeDaemonStopped | CapabilitiesChanged
+IkeDaemonEvent = (
+    ClientChanged | ClientDeleted | IkeDaemonStarted | IkeDaemonStopped | CapabilitiesChanged | IkeFrozen
+)
 
 
 class ImportClient(msgspec.Struct, frozen=True, kw_only=True):

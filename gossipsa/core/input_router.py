@@ -10,6 +10,7 @@ from gossipsa.core.failover._switchover.planned_moves import MoveClient
 from gossipsa.core.failover._takeover.pinholes import PinholeKeepaliveReceived
 from gossipsa.core.model import inputs
 from gossipsa.core.model._ends import EndsOrdered, EndsRestored
+from gossipsa.core.model._final_states import RekeyTimesListed
 from gossipsa.core.model._ike_daemon import UNINTERRUPTIBLE, ImportsRunning
 from gossipsa.core.model.flow_inputs import FlowInput
 from gossipsa.core.model.ineligible_reasons import IneligibleReason
@@ -45,12 +46,15 @@ class InputRouter:
                 if (ours := parts.cases.ours(client)) is not None:
                     parts.freezes.exchanges.reported(ours.ike_sa, state.ike_sa, now_ns=now_ns)
                 was_presumed = ours is not None and ours.owned.is_presumed
+                before = None if ours is None else ours.record
                 home = event.leased_by if parts.adoption.is_finding(now_ns=now_ns) else None
                 parts.own_clients.changed(client, state, home=home, new_keys=event.new_keys, now_ns=now_ns)
                 if is_new:
                     parts.newcomers.connected(client, now_ns=now_ns)
                     parts.freezes.exchanges.connected(state.ike_sa, now_ns=now_ns)
                 if (ours := parts.cases.ours(client)) is not None:
+                    is_late = parts.ike_daemon.may_report_late(now_ns)
+                    parts.rekeys.keys.changed(ours, before, None if is_late else now_ns)
                     if is_new:
                         parts.message_id_sync.found(ours, now_ns=now_ns)
                         parts.reconnections.connected(ours.record)
@@ -63,6 +67,8 @@ class InputRouter:
                     if was_presumed and not ours.owned.is_presumed:
                         parts.quiet_clients.confirmed(ours, now_ns)
             case inputs.ClientDeleted(client=client):
+                parts.freezes.stops.removed(client)
+                parts.rekeys.forget(client)
                 is_stopping = parts.planned_moves.is_stopping
                 if is_stopping and event.how in _OF_A_SHUTDOWN and client in parts.replicator:
                     # The drain was cut short. The address's new holder may be serving the client already.
@@ -85,6 +91,11 @@ class InputRouter:
             case FlowInput():
                 parts.flows.handle(event)
             case ClientHeard(source=source, destination=destination):
+                if event.spi and not parts.cases.has_inbound_spi(event.spi):
+                    for spis in parts.service_addresses.paths.waiting_for(
+                        source=source, destination=destination
+                    ):
+                        parts.quiet_clients.unknown_spi_seen(spis)
                 parts.takeovers.esp_seen(event.spi, source, destination.address, now_ns=now_ns)
                 if parts.service_addresses.paths.is_current(destination.address):
                     parts.relays.esp_seen(event.spi, source, destination, now_ns=now_ns)
@@ -129,6 +140,8 @@ class InputRouter:
                     parts.imports.awaited((client,))
                 else:
                     parts.imports.imported(client)
+            case RekeyTimesListed():
+                parts.rekeys.keys.rekey_times = event.seconds
             case ImportsRunning():
                 parts.ike_daemon.is_importing = event.is_running
             case inputs.ClientImported(client=client):
@@ -149,6 +162,8 @@ class InputRouter:
                     parts.activation_retries.failed(ours, now_ns=now_ns)
             case inputs.ClientRemoved(client=client, epoch=epoch, counters=counters):
                 parts.removals.removed(client, counters)
+                parts.freezes.stops.removed(client)
+                parts.rekeys.forget(client)
                 parts.imports.removed(client)
                 parts.departures.removed(client, counters)
                 parts.coordinator.removed(client, epoch, counters, now_ns=now_ns)
@@ -191,11 +206,15 @@ class InputRouter:
                 if IneligibleReason.of(reason) is not IneligibleReason.OTHER:
                     parts.eligibility.failed(client, reason)
             case inputs.ClientsAdopted():
+                if parts.service_addresses.places.has_predecessor:
+                    parts.ike_daemon.expect_backlog(now_ns)
                 parts.imports.awaited(event.kernel_only)
                 parts.adoption.adopted(event, now_ns=now_ns)
                 parts.unused_routes.started(now_ns=now_ns)
             case inputs.IkeDaemonStarted(resumed=resumed):
                 parts.ike_daemon.started()
+                if resumed:
+                    parts.ike_daemon.expect_backlog(now_ns)
                 parts.takeovers.ike_daemon_started(now_ns=now_ns)
                 parts.activation_retries.retry_postponed(resumed=resumed, now_ns=now_ns)
                 parts.service_addresses.ike_daemon_changed(has_clients=resumed)
@@ -272,9 +291,10 @@ class InputRouter:
         case = parts.cases.ours(parts.replicator.index.with_ike_sa(IkeSpis(header.spi_i, header.spi_r)))
         if case is not None:
             note_rekey(case, header, data)
-            if not header.is_response and source.address != case.ike_sa.remote.address:
-                parts.freezes.exchanges.roams(case.ike_sa, now_ns=now_ns)
             was_presumed = case.owned.is_presumed
+            if not header.is_response:
+                case.whereabouts.asked_ns = now_ns
+                parts.quiet_clients.hear_request(case, header, data)
             if parts.used_message_ids.ike_received(case, header, data, now_ns=now_ns):
                 parts.reclaim.answered_late(case, now_ns=now_ns)
             parts.reclaim.ike_received(case, data, now_ns=now_ns)

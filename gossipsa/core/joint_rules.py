@@ -15,7 +15,8 @@ They are applied at the end of each run to every client that changed, so no even
 
 from __future__ import annotations
 
-from gossipsa.core.failover._numbering.numbers import PacedRekeys, RaisedCeilings
+from gossipsa.core.failover._numbering.numbers import RaisedCeilings
+from gossipsa.core.failover._numbering.paced_rekeys import PacedRekeys
 from gossipsa.core.failover._ownership.connections import Connections
 from gossipsa.core.failover._recovery.adoption import Adoption
 from gossipsa.core.failover._state.client_context import ClientContext, OthersClaims

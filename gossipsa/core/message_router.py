@@ -9,6 +9,7 @@ from gossipsa.core.model import flows
 from gossipsa.core.model import replication_messages as replication
 from gossipsa.core.model import ticket_messages as tickets
 from gossipsa.core.model._ends import EndSessions
+from gossipsa.core.model._final_states import AskForReleases, TellFinalStates
 from gossipsa.core.model.outbox import StateMessage
 from gossipsa.core.parts import Parts
 from gossipsa.identifiers import ClientId, GatewayInstance
@@ -39,6 +40,11 @@ def route_message(
     match message:
         case EndSessions():
             parts.ended_sessions.hear(message, now_ns=now_ns)
+        case TellFinalStates():
+            parts.final_states.hear(sender, message, now_ns=now_ns)
+        case AskForReleases(clients=clients):
+            for client in clients:
+                parts.release_if_address_left(client, now_ns)
         case replication.PutRecords():
             # mark: copies-stored
             parts.kept_records.hear_put(sender, message, now_ns=now_ns)

@@ -10,9 +10,11 @@ from random import Random
 
 from gossipsa.core.addresses.service_addresses import ServiceAddresses
 from gossipsa.core.attaching import Attaching
+from gossipsa.core.failover._numbering.kept_keys import IKE_SA
 from gossipsa.core.failover._numbering.lane_sharing import LaneSharing
 from gossipsa.core.failover._numbering.message_id_sync import MessageIdSync
-from gossipsa.core.failover._numbering.numbers import PacedRekeys, RaisedCeilings
+from gossipsa.core.failover._numbering.numbers import RaisedCeilings
+from gossipsa.core.failover._numbering.paced_rekeys import PacedRekeys
 from gossipsa.core.failover._numbering.used_message_ids import UsedMessageIds
 from gossipsa.core.failover._ownership.confirmations import Confirmations
 from gossipsa.core.failover._ownership.conflict import Conflicts
@@ -39,6 +41,7 @@ from gossipsa.core.failover._state.client_contexts import ClientContexts
 from gossipsa.core.failover._state.isolation import Isolation
 from gossipsa.core.failover._state.notices import Notices
 from gossipsa.core.failover._state.part import FailoverDependencies
+from gossipsa.core.failover._switchover.final_states import FinalStates
 from gossipsa.core.failover._switchover.freezes import Freezes
 from gossipsa.core.failover._switchover.handovers import Handovers
 from gossipsa.core.failover._switchover.planned_moves import PlannedMoves
@@ -139,7 +142,6 @@ class Parts:
             peers=peers,
             places=self.service_addresses.places,
         )
-        self.freezes.own_addresses = lambda: told_addresses.local
         shared = FailoverDependencies(
             me=me,
             settings=settings,
@@ -297,6 +299,8 @@ class Parts:
             rekeys=self.rekeys,
             released=self.relays.released,
         )
+        self.final_states = FinalStates(shared, stops=self.freezes.stops, keys=self.rekeys.keys)
+        self.adoption.before_release = self.final_states.releasing
         self.imports = Imports(
             shared,
             adoption=self.adoption,
@@ -364,6 +368,8 @@ class Parts:
     def committed(self, context: ClientContext, now_ns: int) -> None:
         """Watch the message IDs of a client that has just been taken over."""
         assert context.attempt.redirect is not None
+        context.whereabouts.negotiated_ns[IKE_SA] = now_ns
+        self.final_states.committed(context)
         self.used_message_ids.taken_over(context, context.attempt.redirect, now_ns=now_ns)
         if context.is_put_off:
             self.confirmations.add(context, now_ns)

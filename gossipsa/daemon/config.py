@@ -168,7 +168,7 @@ class Configuration:
             Key("ike", "port", number(IKE_NAT_PORT, lowest=1, highest=_HIGHEST_PORT), inner="ike_port"),
             Table("addresses", inner="addresses", without=("groups", "taking_ns")),
             Table("replication", fields_of(ReplicationSettings), inner="replication"),
-            Table("takeover", inner="takeover"),
+            Table("takeover", inner="takeover", without=("rekey_after_planned_move",)),
             Table("swim", _take_swim, inner="swim", chosen_by="profile"),
         )
     )
@@ -387,8 +387,11 @@ def _take_dependent(tables: Mapping[str, ConfigTable], values: dict[str, Any]) -
             raise tables["addresses"].error(
                 "group", f"{address} is this gateway's IKE or mesh address, which cannot move; remove it"
             )
-    takeover = CookieOnlySettings() if is_memory else TakeoverSettings()
-    values["gateway.takeover"] = tables["takeover"].take_settings(takeover)
+    kind = CookieOnlySettings if is_memory else TakeoverSettings
+    takeover = kind(rekey_after_planned_move="rekey_after_takeover" in tables["takeover"])
+    values["gateway.takeover"] = tables["takeover"].take_settings(
+        takeover, exclude=frozenset({"rekey_after_planned_move"})
+    )
 
 
 def _pair_addresses(

@@ -23,6 +23,8 @@ class Capability(IntFlag):
     """Answers `AskImports`."""
     SESSION_ENDS = 32
     """Applies and remembers `EndSessions`."""
+    FINAL_STATES = 64
+    """Sends and uses `TellFinalStates`, and heeds `AskForReleases`."""
     HYBRID = 128
     """In a hello: an ML-KEM key share follows. In a welcome: the session's keys depend on it."""
 

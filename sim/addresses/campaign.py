@@ -86,4 +86,5 @@ def draw_sites_schedule(seed: int) -> Schedule:
         else:
             faults.append(Fault(at_ms, kind, (random.choice((gateways[0], *gateways)),), lasts_ms))
         at_ms += lasts_ms + random.randrange(_BETWEEN_MS, 2 * _BETWEEN_MS)
+    faults += (draw_fault(random, "lose", random.randrange(FAULTS_MS), gateways, [each]) for each in clients)
     return Schedule(count, len(clients), tuple(sorted(faults, key=lambda fault: fault.at_ms)))

@@ -14,13 +14,14 @@ from typing import Any
 
 from gossipsa.backends.addresses.lan import LanBackend
 from gossipsa.core.addresses.listening import ClientHeard, ListenForClients
-from gossipsa.core.model.effects import AddressEffect, ProveAddress, TakeAddress
+from gossipsa.core.model.effects import AddressEffect, FreezeIke, ProveAddress, TakeAddress
 from gossipsa.core.model.inputs import AddressesThere, AddressFailed, AddressLeft, AddressTaken
 from gossipsa.core.model.settings import AddressSettings
 from gossipsa.errors import PeerError
 from gossipsa.identifiers import Endpoint, IpAddress
 from gossipsa.ikev2.header import decode_header
 from gossipsa.ikev2.registry import ExchangeType
+from gossipsa.ipsec.security_association import IkeSpis
 from sim.client import Client
 from sim.cluster import IKE_PORT, Cluster
 from sim.host import Host
@@ -46,6 +47,7 @@ class ServiceHost(Host):
         home: its own service address.
         has: the service addresses on its interface, with their epoch counters.
         denies: requests to add an address fail.
+        stopped: what it has silenced for a planned move, since it last took an address.
     """
 
     def __init__(self, name: str, *, world: ServiceCluster, **parts: Any) -> None:
@@ -53,6 +55,7 @@ class ServiceHost(Host):
         self.home: IpAddress = self.ike_address + _FROM_OWN_TO_SERVICE
         self.has: dict[IpAddress, int] = {}
         self.denies = False
+        self.stopped: set[IkeSpis | IpAddress] = set()
         self._lan = world
         self._free_at_ns: dict[IpAddress, int] = {}
         self._wanted: dict[IpAddress, AddressEffect] = {}
@@ -98,6 +101,11 @@ class ServiceHost(Host):
         is_held = address in self.has or self.clock.now_ns < self._left_ns.get(address, 0) + _REMOVED_NS
         last = self._lan.last_gateway(client)
         return is_held and (self.forwards_early or address not in {*last.has, *last._held_at_power_off})
+
+    def freeze(self, effect: FreezeIke, process: Process) -> None:
+        if effect.awaits_reports:
+            self.stopped.update(subject for subject, _ in effect.frozen)
+        super().freeze(effect, process)
 
     def change_address(self, effect: AddressEffect, process: Process) -> None:
         address = effect.address
@@ -145,6 +153,8 @@ class ServiceHost(Host):
             process.feed(AddressTaken(address=address))
 
     def _take(self, address: IpAddress, counter: int) -> None:
+        if address not in self.has:
+            self.stopped.clear()
         self.has[address] = counter
         self._lan.announce(address, self)
 
@@ -340,7 +350,25 @@ class ServiceCluster(Cluster):
         if host.name != self._served_by[client.name]:
             self._came_to(client, host)
 
+    def client_heard(self, client: str, host: Host) -> None:
+        """After stop-and-copy, a client is asked nothing, so its traffic shows the move."""
+        if (
+            host.name != self._served_by[client]
+            and self._was_stopped(self.clients[client])
+            and host.ike_daemon is not None
+            and host.ike_daemon.serves(client)
+        ):
+            self._came_to(self.clients[client], host)
+        super().client_heard(client, host)
+
+    def _was_stopped(self, client: Client) -> bool:
+        last = self.last_gateway(client.name)
+        return client.session.state.ike_sa.spis in last.stopped and client.gateway not in last.has
+
     def _came_to(self, client: Client, host: Host) -> None:
+        was_stopped = self._was_stopped(client)
         before, self._served_by[client.name] = self._served_by[client.name], host.name
         self.trace.note(client.name, f"moved from {before} to {host.name}")
-        self.observe(ClientMoved(client=client.name, source=before, destination=host.name))
+        self.observe(
+            ClientMoved(client=client.name, source=before, destination=host.name, was_stopped=was_stopped)
+        )

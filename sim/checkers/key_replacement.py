@@ -13,7 +13,7 @@ class KeysAreReplaced(Checker):
     """In the end, no client that was taken over uses a key that its former gateway had.
 
     A client that is back at its home gateway may keep its keys, since no other gateway may have used them.
-    So may a client that refuses rekeys.
+    So may a client that refuses rekeys, or that has only moved by stop-and-copy.
     """
 
     observes = (ClientConnected, ClientMoved)
@@ -33,6 +33,9 @@ class KeysAreReplaced(Checker):
     def observe(self, observation: Observation) -> None:
         if isinstance(observation, ClientConnected):
             self._moved.pop(observation.client, None)
+        elif isinstance(observation, ClientMoved) and observation.was_stopped:
+            if (earlier := self._moved.get(observation.client)) is not None:
+                self._moved[observation.client] = (observation, earlier[1])
         elif isinstance(observation, ClientMoved):
             children = self.cluster.clients[observation.client].session.state.children
             self._moved.pop(observation.client, None)

@@ -8,7 +8,7 @@ from typing import Any
 
 from gossipsa.backends._reconciler.served import ServedTraffic
 from gossipsa.core.failover._numbering.message_id_sync import MessageIdSync
-from gossipsa.core.failover._numbering.numbers import PacedRekeys
+from gossipsa.core.failover._numbering.paced_rekeys import PacedRekeys
 from gossipsa.core.failover._numbering.used_message_ids import UsedMessageIds
 from gossipsa.core.failover._ownership import conflict
 from gossipsa.core.failover._ownership.conflict import Conflicts

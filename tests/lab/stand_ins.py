@@ -25,6 +25,7 @@ class StandIn:
         ike, esp: what it proposes.
         has_mobike: it says that it can move, though it never follows its gateway.
         keep_alive_s: between its NAT keepalives.
+        timers: settings of strongswan.conf for its retransmissions.
     """
 
     name: str
@@ -33,6 +34,7 @@ class StandIn:
     authentication: Authentication
     has_mobike: bool
     keep_alive_s: int = 20
+    timers: str = ""
 
     @property
     def identity(self) -> str:
@@ -83,7 +85,8 @@ secrets {{
 """
         settings = charon_settings(
             plugins=f"{PLUGINS} {PLUGINS_FOR[Authentication.EAP_MSCHAPV2]}",
-            daemon=f"initiator_only = yes\n    keep_alive = {self.keep_alive_s}s\n    follow_redirects = no",
+            daemon=f"initiator_only = yes\n    keep_alive = {self.keep_alive_s}s\n    follow_redirects = no\n"
+            f"    {self.timers}",
         )
         charon = Charon(host.name, scratch, settings=settings, swanctl=swanctl)
         authority.trust(charon.swanctl_directory)
@@ -102,7 +105,7 @@ STAND_INS = (
     ),
     StandIn(
         name="apple",
-        ike="aes256-sha256-modp2048",
+        ike="aes256gcm16-prfsha256-ecp256,aes256gcm16-prfsha256-modp2048,aes256-sha256-modp2048",
         esp="aes256-sha256",
         authentication=Authentication.CERTIFICATE,
         has_mobike=True,
@@ -114,5 +117,6 @@ STAND_INS = (
         authentication=Authentication.EAP_MSCHAPV2,
         has_mobike=True,
         keep_alive_s=10,
+        timers="retransmit_timeout = 0.5\n    retransmit_base = 2\n    retransmit_tries = 4",
     ),
 )

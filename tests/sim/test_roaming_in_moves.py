@@ -2,7 +2,7 @@
 
 import pytest
 
-from gossipsa.core.model.inputs import ClientChanged
+from gossipsa.core.model.inputs import ClientChanged, IkeFrozen
 from sim.host import Host
 from sim.play import play
 from sim.virtual_clock import MILLISECOND_NS
@@ -14,7 +14,7 @@ def test_the_next_owner_gets_the_new_encapsulation(monkeypatch, service, roams_m
     feed = Host._feed_soon
 
     def feed_late(host, event):
-        if isinstance(event, ClientChanged):
+        if isinstance(event, ClientChanged | IkeFrozen):
             host._world.clock.after(200 * MILLISECOND_NS, lambda: feed(host, event))
         else:
             feed(host, event)

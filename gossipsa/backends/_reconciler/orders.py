@@ -26,6 +26,7 @@ from gossipsa.backends._reconciler.host import Host
 from gossipsa.backends._reconciler.lingering import set_state
 from gossipsa.backends._reconciler.repair import note_rekeys
 from gossipsa.backends.install.client_parts import sa_ids
+from gossipsa.backends.kernel.backend import IkeDatagram
 from gossipsa.core.model import effects, inputs
 from gossipsa.core.model._ike_daemon import NOT_INSTALLED
 from gossipsa.core.model.effects import Effect
@@ -174,6 +175,10 @@ def _activate(host: Host, entry: Entry, order: Order, effect: effects.ActivateCl
         entry.retries.clear()
         if isinstance(entry.phase, Passive) and entry.phase.imported_by != host.ike_restarts:
             entry.phase = KernelOnly(HandOver(restores=effect.epoch))
+        if effect.request and isinstance(phase := entry.phase, KernelOnly | Passive):
+            ike_sa = effect.state.ike_sa
+            keeper = phase.hand_over if isinstance(phase, KernelOnly) else phase.hand_over or phase
+            keeper.requests.append(IkeDatagram(ike_sa.remote, ike_sa.local, effect.request))
     elif isinstance(entry.goal, Absent):
         entry.fail_order(NOT_INSTALLED)
     else:

@@ -20,18 +20,11 @@ from gossipsa.ipsec.security_association import IkeSpis
 
 RESPONSE_FLAG = 0x20
 _TABLE = nft.Table(nft.INET, "gossipsa-freeze")
-_SETS = {
-    "ike_sas": nft.IKE_SPIS,
-    "ipv4": nft.IPV4,
-    "ipv6": nft.IPV6,
-    "hidden4": nft.IPV4,
-    "hidden6": nft.IPV6,
-}
+_SETS = {"ike_sas": nft.IKE_SPIS, "ipv4": nft.IPV4, "ipv6": nft.IPV6}
 _MARGIN = 0.02
 """An element outlasts its freeze by this share, so that a list that arrives late need not renew it."""
 
-_Entry = tuple[IkeSpis | IpAddress, bool]
-"""What an element stands for, and True if that is a hidden address."""
+_Entry = IkeSpis | IpAddress
 
 
 class IkeFilter:
@@ -47,13 +40,9 @@ class IkeFilter:
     def close(self) -> None:
         self._connection.close()
 
-    def replace(
-        self, frozen: Sequence[tuple[IkeSpis | IpAddress, int]], hidden: Sequence[tuple[IpAddress, int]] = ()
-    ) -> None:
-        """Write the lists of a `FreezeIke`. Raises KernelError."""
-        now_ns = monotonic_ns()
-        wanted = {(subject, False): left_ns for subject, left_ns in frozen}
-        wanted.update(((address, True), left_ns) for address, left_ns in hidden)
+    def replace(self, frozen: Sequence[tuple[_Entry, int]]) -> None:
+        """Write the list of a `FreezeIke`. Raises KernelError."""
+        now_ns, wanted = monotonic_ns(), dict(frozen)
         written, self._expiries_ns = self._expiries_ns, {}
         if written:
             with suppress(KernelError):
@@ -76,7 +65,7 @@ class IkeFilter:
             old: dict[str, list[bytes]] = {}
             new: dict[str, list[bytes]] = {}
             for entry in changed[at : at + nft.ELEMENTS_AT_ONCE]:
-                name, key = _set_and_key(*entry)
+                name, key = _set_and_key(entry)
                 if written.pop(entry, None) is not None:
                     old.setdefault(name, []).append(nft.element(key))
                 if entry in wanted:
@@ -91,10 +80,10 @@ class IkeFilter:
         self._expiries_ns = written
 
 
-def _set_and_key(subject: IkeSpis | IpAddress, is_hidden: bool) -> tuple[str, bytes]:
+def _set_and_key(subject: _Entry) -> tuple[str, bytes]:
     if isinstance(subject, IkeSpis):
         return "ike_sas", subject.initiator + subject.responder
-    return f"{'hidden' if is_hidden else 'ipv'}{subject.version}", subject.packed
+    return f"ipv{subject.version}", subject.packed
 
 
 @cache
@@ -115,25 +104,22 @@ def _rules(*, is_input: bool) -> Iterator[nft.Rule]:
     has_marker = [nft.load(nft.TRANSPORT, 8, 4), nft.equals(bytes(4))]
     for is_ike, at in ((on_500, 8), (has_marker, 12)):
         yield [*is_udp, *is_ike, nft.load(nft.TRANSPORT, at, 16), nft.is_in("ike_sas"), nft.DROP]
-        for rule in _of_requests(ExchangeType.CREATE_CHILD_SA, at, "ipv", is_input=is_input):
+        for rule in _of_rekeys(at, is_input=is_input):
             yield [*is_udp, *is_ike, *rule]
-        if is_input:
-            for rule in _of_requests(ExchangeType.INFORMATIONAL, at, "hidden", is_input=True):
-                yield [*is_udp, *is_ike, *rule]
 
 
-def _of_requests(exchange: ExchangeType, at: int, sets: str, *, is_input: bool) -> Iterator[nft.Rule]:
+def _of_rekeys(at: int, *, is_input: bool) -> Iterator[nft.Rule]:
     """For each family, drop requests with the IKE header at an offset, if a set has their local address."""
     is_request = [
         nft.load(nft.TRANSPORT, at + 17, 2),
-        nft.equals(bytes((0x20, exchange))),  # IKE version, exchange type
+        nft.equals(bytes((0x20, ExchangeType.CREATE_CHILD_SA))),  # IKE version, exchange type
         nft.load(nft.TRANSPORT, at + 19, 1),
         nft.mask(RESPONSE_FLAG),
         nft.equals(b"\0"),
     ]
     for version in (4, 6):
         local_address = load_local_address(version, is_input=is_input)
-        yield [*is_request, *local_address, nft.is_in(f"{sets}{version}"), nft.DROP]
+        yield [*is_request, *local_address, nft.is_in(f"ipv{version}"), nft.DROP]
 
 
 def load_local_address(version: int, *, is_input: bool) -> nft.Rule:

@@ -54,7 +54,13 @@ from gossipsa.backends.strongswan._importing.listing import list_aside
 from gossipsa.backends.strongswan._importing.stand_ins import as_importable, stand_ins
 from gossipsa.backends.strongswan._importing.suitability import CharonMeans, check_client
 from gossipsa.backends.strongswan._pools.address_pools import AddressPools
-from gossipsa.backends.strongswan._vici.sa_listing import ESTABLISHED, PASSIVE, Connections, ListedIkeSa
+from gossipsa.backends.strongswan._vici.sa_listing import (
+    ESTABLISHED,
+    PASSIVE,
+    Connections,
+    ListedIkeSa,
+    rekey_times,
+)
 from gossipsa.backends.strongswan.errors import CharonRefusedError, CharonUnavailableError
 from gossipsa.backends.strongswan.segments import segment_of
 from gossipsa.backends.strongswan.settings import CharonSettings
@@ -227,6 +233,16 @@ class Charon:
     def connections(self) -> Connections:
         """Return charon's connections at the last listing; none while charon is down."""
         return self._follower.session.connections or {} if self._follower.is_up else {}
+
+    def rekey_times(self) -> dict[tuple[str, str], int]:
+        """Return the settings for `RekeyTimesListed`."""
+        return rekey_times(self.connections())
+
+    async def report_after_others(self, event: IkeDaemonEvent) -> None:
+        """Emit an event behind all that charon has reported, unless it hangs. Raises IkeDaemonError."""
+        session = self._follower.session
+        session.barriers.append(event)
+        await session.events.mark()
 
     @property
     def follower(self) -> CharonFollower:

@@ -106,6 +106,9 @@ class AddressPlaces(AddressComponent):
             return False
         return self._known[address].is_proven or not self.are_routes_exported
 
+    def group_of(self, address: IpAddress) -> tuple[IpAddress, ...]:
+        return self._settings.members(address)
+
     def answering(self) -> set[IpAddress]:
         """Return the addresses whose holder is out of the mesh's reach, but answers our liveness probes."""
         return {

@@ -137,7 +137,7 @@ class ServiceAddresses(AddressComponent):
         self._pending_releases = PendingReleases(shared)
         self._freezes = freezes
         self._passing: Timers[IpAddress] = Timers()
-        """The frozen addresses, which go to their `passed_to` when no rekey is in flight."""
+        """The frozen addresses, which go to their `passed_to` after stop-and-copy."""
         self._acquired: list[IpAddress] = []
         self._unproven: dict[IpAddress, ServiceAddress] = {}
         self._regained: dict[IpAddress, GatewayInstance] = {}
@@ -466,27 +466,22 @@ class ServiceAddresses(AddressComponent):
         if known.passed_to is None or not self._peers.is_live(known.passed_to):
             known.passed_to = None
             self._thaw(address)
-        elif self._clients.has_any(address) and not self._freeze(address, now_ns):
+        elif self._clients.has_any(address) and not self._freeze(address, known.passed_to, now_ns):
             self._passing.set(address, now_ns + POLL_NS)
         else:
             self._fire(known, AddressEvent.PASSED, now_ns)
 
-    def _freeze(self, address: IpAddress, now_ns: int) -> bool:
-        """Freeze all addresses of a group. Return True once they can move."""
-        if self._freezes is None:
+    def _freeze(self, address: IpAddress, to: GatewayName, now_ns: int) -> bool:
+        """Stop the clients of all addresses of a group. Return True once they can move."""
+        if self._freezes is None or (target := self._peers.holder(to)) is None:
             return True
-        are_idle = [self._freezes.address(each, now_ns=now_ns) for each in self.members(address)]
-        return all(are_idle)
-
-    def _keep_roamers(self, known: ServiceAddress, now_ns: int) -> None:
-        """While an address is away from its clients, keep them from switching to this gateway's own."""
-        if self._freezes and known.state is not AddressState.HELD and self._clients.has_any(known.address):
-            self._freezes.hide_own_addresses(now_ns=now_ns)
+        are_ready = [self._freezes.address(each, target, now_ns=now_ns) for each in self.members(address)]
+        return all(are_ready)
 
     def _thaw(self, address: IpAddress) -> None:
         if self._freezes is not None:
             for each in self.members(address):
-                self._freezes.thaw(each)
+                self._freezes.stops.end(each)
 
     def _can_take(self, known: ServiceAddress) -> bool:
         # A drained gateway still takes back an address until a standby serves it and its clients.
@@ -523,7 +518,8 @@ class ServiceAddresses(AddressComponent):
         self._unproven.pop(known.address, None)
         self._timers.cancel(known.address)
         if event is not AddressEvent.PASSED:
-            self._thaw(known.address)
+            if after in OURS or before is AddressState.HELD:
+                self._thaw(known.address)
             if known.address in self._passing:
                 known.passed_to = None
         self._passing.cancel(known.address)
@@ -554,10 +550,13 @@ class ServiceAddresses(AddressComponent):
                 if not known.is_cut_off:
                     self._unpin(known)
                 self._news.changed()
+                is_passed = event is AddressEvent.PASSED
+                target = self._peers.holder(known.passed_to) if is_passed and known.passed_to else None
                 for each in self.members(known.address):
                     self.paths.address_left(each)
+                    if self._freezes is not None:
+                        self._freezes.stops.left(each, target, now_ns=now_ns)
                 self._outbox.do(LeaveAddress(address=known.address))
-                self._keep_roamers(known, now_ns)
             case AddressState.YIELDED:
                 self._yield(known, event, now_ns)
 
@@ -633,6 +632,8 @@ class ServiceAddresses(AddressComponent):
     def _failed(self, known: ServiceAddress, reason: str, now_ns: int) -> None:
         self._outbox.report("address-failed", detail=f"{known.address}: {reason}")
         if known.state is AddressState.LEAVING:
+            # The clients may still be arriving here.
+            self._thaw(known.address)
             self._timers.set(known.address, now_ns + _LEAVE_AGAIN_NS)
         elif known.state is AddressState.HELD:
             # The announcement failed, so the address may still be routed to its former holder.
@@ -753,8 +754,6 @@ class ServiceAddresses(AddressComponent):
         self._pending_releases.review(now_ns=now_ns)
         self._news.review()
         self._withdraw_if_cut_off(now_ns)
-        for known in self._known:
-            self._keep_roamers(known, now_ns)
         self._pass_due(now_ns)
         if self.has_host_addresses and self._has_heard_all(now_ns):
             self._vacancies.review(now_ns=now_ns)

@@ -11,6 +11,7 @@ UNINTERRUPTIBLE = "the IKE daemon is replacing the IKE_SA, and could not resume 
 """The reason with which a driver declines to set a message ID."""
 NOT_INSTALLED = "the client is no longer installed on this gateway"
 """The reason with which it reports that neither the IKE daemon nor the kernel has a client."""
+_BACKLOG_NS = 5_000_000_000
 
 
 class ImportsRunning(Input, frozen=True):
@@ -34,6 +35,14 @@ class IkeDaemon:
     def __init__(self) -> None:
         self.state = IkeDaemonState.UNSEEN
         self.is_importing = False
+        self._backlog_until_ns = 0
+
+    def expect_backlog(self, now_ns: int) -> None:
+        """Note that its next reports may be from the time when gossipsa was not following it."""
+        self._backlog_until_ns = now_ns + _BACKLOG_NS
+
+    def may_report_late(self, now_ns: int) -> bool:
+        return now_ns < self._backlog_until_ns
 
     @property
     def is_running(self) -> bool:

@@ -98,7 +98,9 @@ class FreezeIke(Effect, frozen=True):
     frozen: tuple[tuple[IkeSpis | IpAddress, int], ...]
     """Each with its remaining time in nanoseconds."""
     hidden: tuple[tuple[IpAddress, int], ...] = ()
-    """Likewise, local addresses at which incoming INFORMATIONAL requests are dropped."""
+    """Always empty: a parameter of the released constructor."""
+    awaits_reports: bool = False
+    """Answer only after passing on all that the IKE daemon had reported when the filter took effect."""
 
 
 class OutboundNumbers(msgspec.Struct, frozen=True, kw_only=True):
@@ -202,6 +204,8 @@ class ActivateClient(Effect, frozen=True):
     """True if this gateway has no sequence numbers for one of the keys. `UnblockClient` follows the rekey."""
     route_offset: int = 0
     """Added to the epoch's counter to give the generation of the client's routes."""
+    request: bytes = b""
+    """An IKE request of the client, to give to the IKE daemon once that answers."""
 
 
 class UnblockClient(Effect, frozen=True):

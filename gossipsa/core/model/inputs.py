@@ -356,6 +356,8 @@ class IkeFrozen(Input, frozen=True):
 
     number: int
     problem: str = ""
+    follows_reports: bool = False
+    """True if the driver has honoured `FreezeIke.awaits_reports`."""
 
 
 class IkeProbeAnswered(Input, frozen=True):

@@ -10,6 +10,7 @@ from gossipsa.core.model import flows
 from gossipsa.core.model import replication_messages as replication
 from gossipsa.core.model import ticket_messages as tickets
 from gossipsa.core.model._ends import EndSessions
+from gossipsa.core.model._final_states import AskForReleases, TellFinalStates
 from gossipsa.core.model.effects import Effect, Report
 from gossipsa.identifiers import ClientId, GatewayName
 
@@ -50,6 +51,8 @@ StateMessage = (
     | takeover.AskImports
     | takeover.TellImports
     | EndSessions
+    | TellFinalStates
+    | AskForReleases
     | addresses.TellAddresses
     | addresses.AskForAddress
     | addresses.AnswerForAddress

@@ -123,12 +123,16 @@ class TakeoverSettings(msgspec.Struct, frozen=True, kw_only=True):
     return_interval_ns: int = 0
     """The time between two clients during failback; 10 ms to 60 s, or 0 to move them as fast as a drain."""
     rekey_after_takeover: bool = True
-    """Whether the new owner rekeys each CHILD_SA after a takeover. The rekey replaces the keys that the
-    failed gateway knew, and ends the window in which old packets can be replayed."""
+    """Whether the new owner rekeys each CHILD_SA after a takeover. If the key is not in the file, a planned
+    move of a service address needs no rekey; write `true` to rekey after those too. With `false`, the last
+    packets before a failure can be replayed, and a client whose last rekey was not replicated has no traffic,
+    until its next rekey."""
     rekey_delay_ns: int = 5_000 * _MS
     """The time from a takeover to the first rekey; 0 to 1 h."""
     rekey_interval_ns: int = 50 * _MS
     """The time between the rekeys of two clients, which limits the load on charon; 1 ms to 60 s."""
+    rekey_after_planned_move: bool = False
+    """True if the configuration file sets `rekey_after_takeover` explicitly. It has no key of its own."""
 
     def __post_init__(self) -> None:
         check_range("ike_probe_interval_ns", self.ike_probe_interval_ns, 50 * _MS, 10_000 * _MS)

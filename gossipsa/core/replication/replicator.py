@@ -370,6 +370,12 @@ class Replicator:
         if confirmed is None or redirect.message_id >= confirmed.message_id:
             self._bump(owned, msgspec.structs.replace(owned.record, last_redirect=redirect, presumed=None))
 
+    def presume(self, client: ClientId, *, is_presumed: bool) -> None:
+        """Begin or end the wait for an owned client's confirmation."""
+        owned = self._owned[client]
+        presumed = owned.record.as_source() if is_presumed else None
+        self._bump(owned, msgspec.structs.replace(owned.record, presumed=presumed))
+
     def raise_route_generation(self, client: ClientId, generation: int) -> bool:
         """Give an owned client at least this route generation. Returns True if its record changed."""
         owned = self._owned[client]

@@ -11,7 +11,7 @@ from gossipsa.backends.kernel._ike_filter import IkeFilter
 from gossipsa.core.model.effects import FreezeIke
 from gossipsa.core.model.inputs import IkeFrozen, Input
 from gossipsa.daemon.clock import NS_PER_S
-from gossipsa.errors import KernelError
+from gossipsa.errors import IkeDaemonError, KernelError
 from gossipsa.identifiers import IpAddress
 from gossipsa.ipsec.security_association import IkeSpis
 
@@ -22,9 +22,18 @@ _WRITTEN_S = 2.0
 
 
 class Freezer:
-    """Writes the latest `FreezeIke` to the kernel, and deletes the filter when it is no longer used."""
+    """Writes the latest `FreezeIke` to the kernel, and deletes the filter when it is no longer used.
 
-    def __init__(self, tell: Callable[[Input], Awaitable[None]]) -> None:
+    Args:
+        after_reports: passes an answer to the core behind all that the IKE daemon has reported so far.
+    """
+
+    def __init__(
+        self,
+        tell: Callable[[Input], Awaitable[None]],
+        after_reports: Callable[[IkeFrozen], Awaitable[None]] | None = None,
+    ) -> None:
+        self._after_reports = after_reports
         self._tell = tell
         self._wanted = FreezeIke(number=0, frozen=())
         self._changed, self._written = trio.Event(), trio.Event()
@@ -53,7 +62,7 @@ class Freezer:
         """Run until cancelled. Freezes outlast that, because their targets may still complete the moves."""
         with closing(await trio.to_thread.run_sync(IkeFilter)) as kernel:
             while True:
-                if not self._changed.is_set() and not (self._frozen() or self._wanted.hidden):
+                if not self._changed.is_set() and not self._frozen():
                     # A table that stays behind drops nothing once its elements have expired.
                     with suppress(KernelError):
                         await trio.to_thread.run_sync(kernel.delete)
@@ -61,11 +70,20 @@ class Freezer:
                 self._changed, effect, problem = trio.Event(), self._wanted, ""
                 written, self._written = self._written, trio.Event()
                 try:
-                    await trio.to_thread.run_sync(kernel.replace, self._frozen(), effect.hidden)
+                    await trio.to_thread.run_sync(kernel.replace, self._frozen())
                 except KernelError as error:
                     problem = str(error)
                 written.set()
-                await self._tell(IkeFrozen(number=effect.number, problem=problem))
+                await self._answer(effect, problem)
                 await trio.sleep(_PAUSE_S)
                 with trio.move_on_after(_UNUSED_S):
                     await self._changed.wait()
+
+    async def _answer(self, effect: FreezeIke, problem: str) -> None:
+        if effect.awaits_reports and self._after_reports is not None:
+            with suppress(IkeDaemonError):
+                await self._after_reports(
+                    IkeFrozen(number=effect.number, problem=problem, follows_reports=True)
+                )
+                return
+        await self._tell(IkeFrozen(number=effect.number, problem=problem))

@@ -215,6 +215,13 @@ FAILOVER = (
         "reconnect.",
     ),
     EventKind(
+        "move-not-silent",
+        "info",
+        "is confirmed and rekeyed after a planned move",
+        "A planned move of a service address normally sends its clients nothing. The detail says why this "
+        "client is treated as after a failure.",
+    ),
+    EventKind(
         "client-presumed",
         "info",
         "is quiet, and has followed its service address from {gateway}",

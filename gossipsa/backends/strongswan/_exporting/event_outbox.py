@@ -21,7 +21,7 @@ class EventOutbox:
         self._send, self.receive = trio.open_memory_channel[IkeDaemonEvent](AT_ONCE_MAX)
         self._pending: dict[ClientId | int | type[CapabilitiesChanged], IkeDaemonEvent] = {}
         self._numbers = count()
-        self._wake = trio.Event()
+        self._wake, self._emptied = trio.Event(), trio.Event()
 
     @property
     def is_behind(self) -> bool:
@@ -42,6 +42,12 @@ class EventOutbox:
         self._pending[key] = event
         self._wake.set()
 
+    async def put_last(self, event: IkeDaemonEvent) -> None:
+        """Append an event once no queued one can be replaced by a later one, and so fall behind it."""
+        while self._pending:
+            await self._emptied.wait()
+        self.put(event)
+
     async def pump(self) -> None:
         """Pass queued events to the `receive` channel until cancelled."""
         while True:
@@ -52,5 +58,6 @@ class EventOutbox:
                     self._send.send_nowait(event)
                 except trio.WouldBlock:
                     await self._send.send(event)
-            self._wake = trio.Event()
+            self._emptied.set()
+            self._wake, self._emptied = trio.Event(), trio.Event()
             await self._wake.wait()

@@ -21,6 +21,7 @@ from gossipsa.backends.ike_daemon import (
     CapabilitiesChanged,
     ClientChanged,
     ClientDeleted,
+    IkeDaemonEvent,
     IkeDaemonStarted,
     IkeDaemonStopped,
 )
@@ -69,6 +70,7 @@ from gossipsa.backends.strongswan._vici.sa_listing import (
     ListedIkeSa,
     endpoint,
     ike_sas_in,
+    rekey_times,
 )
 from gossipsa.backends.strongswan._vici.vici import ViciCommands, ViciConnection
 from gossipsa.backends.strongswan._vici.vici_codec import ViciMessage, text
@@ -140,6 +142,8 @@ class CharonSession:
     has_named_segments: bool = False
     """True if charon or its configuration has confirmed the segment count."""
     silence: IkeDaemonError | None = None
+    barriers: list[IkeDaemonEvent] = field(default_factory=list)
+    """One event for each mark on the connection `events`, to be emitted when that mark is read."""
 
     def end(self, why: IkeDaemonError) -> None:
         """End the session of an unresponsive charon. This wakes the task that waits for its events."""
@@ -500,7 +504,9 @@ class CharonFollower:
         session.listed_s = trio.current_time()
         age_s = trio.current_time() - session.began_s
         is_loading = session.connections is None and age_s < self._settings.connections_wait_ns / 1e9
-        if connections != session.connections and (connections or not is_loading):
+        known = session.connections
+        has_changed = connections != known or rekey_times(connections) != rekey_times(known or {})
+        if has_changed and (connections or not is_loading):
             session.connections = connections
             self.outbox.put(CapabilitiesChanged())
         return connections
@@ -622,6 +628,11 @@ class CharonFollower:
         self.outbox.put(IkeDaemonStopped(is_hung=is_hung))
 
     async def _take_vici(self, name: str, message: ViciMessage) -> None:
+        if not name and self.session.barriers:
+            event = self.session.barriers.pop(0)
+            if self._may_read.is_set():
+                await self.catch_up()
+                await self.outbox.put_last(event)
         local, remote = endpoint(message, "local"), endpoint(message, "remote")
         for sa in ike_sas_in(message):
             self.ikev1.notice(sa)

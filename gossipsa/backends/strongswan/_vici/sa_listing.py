@@ -90,6 +90,8 @@ class ListedChild:
     local: tuple[AddressRange | None, ...] = ()
     remote: tuple[AddressRange | None, ...] = ()
     """Addresses of the traffic selectors; None where they follow the addresses of the IKE_SA ("dynamic")."""
+    rekey_s: int | None = field(default=None, compare=False)
+    """0 for never. None if traffic volume also causes rekeys."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -110,6 +112,17 @@ class ListedConnection:
 
 Connections = Mapping[str, ListedConnection]
 """By name."""
+
+
+def rekey_times(connections: Connections) -> dict[tuple[str, str], int]:
+    """Return the intervals by the names of connection and child, with "" for the IKE_SA."""
+    times = {}
+    for name, connection in connections.items():
+        times[name, ""] = connection.rekey_s
+        times |= {
+            (name, child): it.rekey_s for child, it in connection.children.items() if it.rekey_s is not None
+        }
+    return times
 
 
 def ike_sas_in(message: ViciMessage) -> Iterator[ListedIkeSa]:
@@ -174,6 +187,9 @@ def connections_in(message: ViciMessage) -> Iterator[tuple[str, ListedConnection
                     child: ListedChild(
                         mode=text(described, "mode"),
                         has_label="label" in described,
+                        rekey_s=None
+                        if _seconds(described, "rekey_bytes") or _seconds(described, "rekey_packets")
+                        else _seconds(described, "rekey_time"),
                         local=tuple(_ranges(described.get("local-ts"))),
                         remote=tuple(_ranges(described.get("remote-ts"))),
                     )

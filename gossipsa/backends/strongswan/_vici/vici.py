@@ -110,6 +110,11 @@ class ViciConnection:
             for event in events:
                 await self._complete(self._register(event))
 
+    async def mark(self) -> None:
+        """Have `next_event` return an empty name after the events so far. Raises CharonUnavailableError."""
+        async with self._lock:
+            await self._send(ViciPacket(type=PacketType.CMD_REQUEST, name="version", body=b""))
+
     async def next_event(self) -> tuple[str, ViciMessage]:
         """Wait for an event and return its name and message.
 
@@ -117,7 +122,8 @@ class ViciConnection:
             CharonUnavailableError: the connection ended, or a packet was malformed.
         """
         while (packet := await self._receive()).type is not PacketType.EVENT:
-            pass
+            if packet.type is PacketType.CMD_RESPONSE:
+                return "", {}
         return packet.name, message_of(packet.body)
 
     async def _complete(self, exchange: Coroutine[Any, Any, ViciMessage]) -> ViciMessage:

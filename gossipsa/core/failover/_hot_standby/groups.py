@@ -29,10 +29,12 @@ from gossipsa.core.failover._state.client_context import ClientContext
 from gossipsa.core.failover._state.part import FailoverComponent, FailoverDependencies
 from gossipsa.core.failover._state.redirect import is_initiated_here
 from gossipsa.core.failover._state.states import Event, State
+from gossipsa.core.failover._takeover.late_rekeys import spis_in_use
 from gossipsa.core.failover._takeover.pinholes import NatPinholes
 from gossipsa.core.failover._takeover.serving import Reason, why_not_serve
 from gossipsa.core.failover._takeover.serving_facts import GroupFacts, Step
 from gossipsa.core.failover._takeover.takeovers import Takeovers
+from gossipsa.core.model._final_states import AskForReleases
 from gossipsa.core.model.effects import ForwardArmed, SendIke
 from gossipsa.core.model.failover_messages import (
     AnswerClaims,
@@ -48,6 +50,7 @@ from gossipsa.identifiers import ClientId, Endpoint, Epoch, GatewayInstance, Gat
 from gossipsa.ikev2._empty_messages import is_empty
 from gossipsa.ikev2.header import Header
 from gossipsa.ipsec.security_association import IkeSpis
+from gossipsa.wire._capabilities import Capability
 
 _MS = 1_000_000
 _FORWARDED_AT_ONCE = 2_048
@@ -99,6 +102,8 @@ class _Group(msgspec.Struct, eq=False):
     """Clients with traffic that are not yet reported."""
     held_back: dict[ClientId, None] = {}
     """Reported ones that are still unreleased."""
+    spoke: set[ClientId] = set()
+    """Those that sent a request before their release. They go first."""
     is_stopped: bool = False
     is_owner_back: bool = False
 
@@ -277,6 +282,8 @@ class GroupTakeovers(FailoverComponent):
         group.releasing_ns = now_ns + _RELEASING_NS
         if client in group.held_back:
             self._to_detach[client] = group.held_back.pop(client)
+        if client in group.spoke:
+            self._asking[client] = None
         return True
 
     def gateway_alive(self, name: GatewayName) -> None:
@@ -304,6 +311,8 @@ class GroupTakeovers(FailoverComponent):
         for client in self._store.with_responder_spi(header.spi_r):
             if (group := self._group_of.get(client)) is None:
                 continue
+            if not header.is_response and self._ask_for_release(group, client):
+                return True
             if (
                 not header.is_response
                 and self._unanswered > _LARGE
@@ -321,6 +330,18 @@ class GroupTakeovers(FailoverComponent):
                 self._burst.hear(armed, data, source, now_ns)
                 return True
         return False
+
+    def _ask_for_release(self, group: _Group, client: ClientId) -> bool:
+        """Return True if a request waits for the final state of its client. The driver keeps the request."""
+        owner = group.cohort.owner
+        if client not in group.unreleased or group.clients[client].stage not in _SENT:
+            return False
+        if not self._peers.is_alive(owner) or not self._peers.can(owner, Capability.FINAL_STATES):
+            return False
+        if client not in group.spoke:
+            group.spoke.add(client)
+            self._outbox.send(owner, AskForReleases((client,)))
+        return True
 
     def path_opened(self, spis: IkeSpis, *, now_ns: int) -> None:
         for client in self._store.with_responder_spi(spis.responder):
@@ -528,11 +549,12 @@ class GroupTakeovers(FailoverComponent):
         attempt.with_address, attempt.ranges = group.address, armed.ranges
         attempt.released = group.cause is not Cause.DIED and client not in group.unreleased
         attempt.is_in_crowd = stage in _SENT and _is_in_crowd(armed, group)
+        attempt.is_passed = group.cause is Cause.PASSED
         group.unreleased.discard(client)
         if stage >= Stage.CALLED and armed.exchange is not None:
             attempt.redirect, attempt.exposure = armed.exchange[0], Exposure.REDIRECT
         context = self._contexts.begin_takeover(client, attempt, now_ns=now_ns)
-        self._contexts.listen(context, armed.state.ike_sa.spis)
+        self._contexts.listen(context, *spis_in_use(armed.state))
         if stage in (Stage.SENT, Stage.FORWARDED):
             self._takeovers.continue_armed(context, self._as_sent(armed), armed.state, now_ns=now_ns)
             if stage is Stage.FORWARDED:

@@ -19,7 +19,7 @@ from itertools import chain, islice
 
 import msgspec
 
-from gossipsa.core.failover._numbering.numbers import PacedRekeys
+from gossipsa.core.failover._numbering.paced_rekeys import PacedRekeys
 from gossipsa.core.failover._state.part import FailoverComponent, FailoverDependencies
 from gossipsa.core.model.members import is_current
 from gossipsa.core.model.record import KeyNumbers

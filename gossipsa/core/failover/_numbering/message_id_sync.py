@@ -6,6 +6,10 @@ also ignores a retransmission whose cached response was lost with the former own
 
 The correction waits while the IKE daemon awaits a response: charon would send a new request with the same
 message ID, and mistake the old response for the new one. used_message_ids.py repairs that other direction.
+
+One charon must not answer a request twice. It derives the IVs of counter modes from the message IDs, and
+would refuse to encrypt its next message. strongSwan 6 also keeps a pointer to a CHILD_SA that the first
+answer has created. Such a client is imported again (late_rekeys.py).
 """
 
 from __future__ import annotations
@@ -21,6 +25,7 @@ from gossipsa.ikev2._rekey_requests import rekey_nonces
 from gossipsa.ikev2.authenticity import is_authentic, is_recent_request
 from gossipsa.ikev2.header import Header
 from gossipsa.ipsec.security_association import IkeSa
+from gossipsa.ipsec.transforms import EncryptionTransform
 
 _ANSWER_NS = 1_000_000_000
 """A reachable client answers within this time."""
@@ -45,6 +50,7 @@ class MessageIdSync(FailoverComponent):
         # mark: last-request-may-be-missed
         case.watch_message_ids().passed = ike_sa.message_id_initiator
         case.watch_message_ids().is_restored = True
+        case.watch_message_ids().first_answered = ike_sa.message_id_responder
 
     def found(self, case: ClientContext, *, now_ns: int) -> None:
         """Watch a new client that predates this instance: the IKE daemon rekeys its unknown CHILD_SAs."""
@@ -57,7 +63,7 @@ class MessageIdSync(FailoverComponent):
     def has(self, case: ClientContext) -> None:
         """Note that the IKE daemon was given message IDs, and therefore has no cached response."""
         ids, expected = case.watch_message_ids(), case.ike_sa.message_id_responder
-        ids.uncached = expected - 1
+        ids.uncached, ids.is_erased = expected - 1, expected > ids.first_answered
         unheard, case.installed.unheard = case.installed.unheard, None
         if unheard and unheard.spis == ids.spis and unheard.message_id > expected:
             # Do not lose another retransmission: by now they may be half a minute apart.
@@ -92,7 +98,8 @@ class MessageIdSync(FailoverComponent):
                 # mark: client-ahead-again
                 if ids.ignored is not None and ids.ignored < expected:
                     ids.ignored = None
-                    self._repair.repeat_rekeys(case, self._replicator.keys_to_replace(case.record))
+                    ids.request = b""
+                    self._repair.rekey_after_request(case, now_ns=now_ns)
         if case.ike_window is not None:
             # After an IKE_SA rekey, this forgets the old one.
             case.ike_window = ids
@@ -110,6 +117,7 @@ class MessageIdSync(FailoverComponent):
                 case.watch_message_ids().quiet_ns = now_ns + _ANSWER_NS
             ids = case.watch_message_ids()
             ids.ignored, ids.undelivered_spi = header.message_id, _undelivered_spi(case.record, data)
+            ids.request = data
             if not self._deadlines.has(Due.IGNORED, case):
                 self._deadlines.set(Due.IGNORED, case, now_ns + _REPORT_DELAY_NS)
         if case.is_put_off:
@@ -146,6 +154,13 @@ class MessageIdSync(FailoverComponent):
                 self._deadlines.set(Due.IGNORED, context, now_ns + _REPORT_DELAY_NS)
                 continue
             is_repeated = ids.ignored < context.ike_sa.message_id_responder
+            if is_repeated and ids.is_erased and (ids.undelivered_spi or _counts_ivs(context.ike_sa)):
+                self._deadlines.set(Due.ERASED, context, now_ns)
+                continue
+            ids.first_answered = min(ids.first_answered, ids.ignored)
+            if context.is_asked and _counts_ivs(context.ike_sa):
+                # The aborted request would be encrypted again under the same ID.
+                self._repair.suspend(context, now_ns=now_ns)
             # mark: client-ahead-reported
             self._outbox.report("answer-lost" if is_repeated else "client-ahead", client=client)
             # mark: ignored-request-expected
@@ -157,6 +172,10 @@ class MessageIdSync(FailoverComponent):
                     undelivered_spi=ids.undelivered_spi,
                 )
             )
+
+
+def _counts_ivs(ike_sa: IkeSa) -> bool:
+    return ike_sa.encryption != EncryptionTransform.AES_CBC
 
 
 def _undelivered_spi(record: ClientRecord, request: bytes) -> int:

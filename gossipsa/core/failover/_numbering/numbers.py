@@ -1,4 +1,4 @@
-"""ESP sequence numbers after a takeover: choosing them, extending them, and the rekey that replaces them.
+"""ESP sequence numbers after a takeover: choosing them, and extending them.
 
 ipsec/lanes.py defines lanes, and docs/internals/failover.md explains why the numbers stay unique.
 
@@ -10,34 +10,19 @@ means that it sent nothing. So replicas that take turns at a sleeping client do 
 `RaisedCeilings` applies rule R3 at the owner: a number may be used only once every replica knows a ceiling
 above it. The kernel's packet limit keeps an outbound SA within its ceiling. To continue, the owner first
 raises the ceiling in the record, and updates the kernel when the replicas have acknowledged it.
-
-`PacedRekeys` rekeys the CHILD_SAs after a takeover, one client at a time (rule R8). A rekey gives the new
-owner a fresh number space with all lanes, ends the period in which old packets can be replayed, and keeps IVs
-distinct however the cipher's implementation derives them. A rekey is also due when no lanes are left for a
-replica.
-
-A client may refuse the rekey. charon does not report that. It retries every 6 to 15 s until the CHILD_SA is
-gone, once for each request that it got, and has no command to stop. So a client that is known to refuse is
-not asked, the requests for one key are limited, and a key that is still in use after a minute is reported.
-Such a key lives on shared lanes (lane_sharing.py). If it has no numbers left, its CHILD_SA is deleted.
 """
 
 from __future__ import annotations
 
-from collections import deque
-
 from gossipsa.core.failover._state.attempt import TakeoverAttempt
 from gossipsa.core.failover._state.client_context import ClientContext, OthersClaims
-from gossipsa.core.failover._state.client_contexts import Action, Due
-from gossipsa.core.failover._state.contact import WAKING_NS
+from gossipsa.core.failover._state.client_contexts import Due
 from gossipsa.core.failover._state.part import FailoverComponent, FailoverDependencies
-from gossipsa.core.model._wiring import Unwired
-from gossipsa.core.model.effects import MoveNumbers, OutboundNumbers, RekeyChild, RekeyIkeSa
+from gossipsa.core.model.effects import MoveNumbers, OutboundNumbers, RekeyChild
 from gossipsa.core.model.failover_messages import ClientClaim, CloseWindows
 from gossipsa.core.model.inputs import PacketLimitReached
 from gossipsa.core.model.record import ClientRecord
 from gossipsa.core.replication.packed_record import PackedRecord
-from gossipsa.core.timers import earliest
 from gossipsa.identifiers import ClientId, Epoch, GatewayName, IpAddress
 from gossipsa.ikev2.rekey_support import refuses_child_rekeys
 from gossipsa.ipsec.lanes import ROUND_PACKETS, SHARED_FIRST, NumberRange
@@ -144,7 +129,7 @@ def ceilings_after_takeover(record: ClientRecord) -> dict[int, int]:
     return {key.outbound_spi: max(key.ceiling, SHARED_FIRST) + ROUND_PACKETS for key in record.keys}
 
 
-def _replacement(record: ClientRecord, outbound_spi: int) -> RekeyChild:
+def replacement(record: ClientRecord, outbound_spi: int) -> RekeyChild:
     """Return the effect that replaces a key at once, by deletion if the client is known to refuse a rekey."""
     return RekeyChild(
         client=record.client,
@@ -184,7 +169,7 @@ class RaisedCeilings(FailoverComponent):
         record = context.record
         self._outbox.report("fence-hit" if event.hard else "fence-near", client=record.client)
         if event.hard or not refuses_child_rekeys(record.state.ike_sa):
-            self._outbox.do(_replacement(record, event.outbound_spi))
+            self._outbox.do(replacement(record, event.outbound_spi))
         ceiling = record.ceiling_of(event.outbound_spi)
         if ceiling >= SHARED_FIRST and not event.hard:
             self._go_above(context, event.outbound_spi, ceiling, now_ns)
@@ -202,7 +187,7 @@ class RaisedCeilings(FailoverComponent):
             # mark: lane-exhausted-on-return
             if not self._go_above(case, outbound_spi, above, now_ns):
                 # The client may drop lower numbers as replays now, so only a new key helps.
-                self._outbox.do(_replacement(record, outbound_spi))
+                self._outbox.do(replacement(record, outbound_spi))
 
     def hear_last_numbers(
         self, message: CloseWindows, *, now_ns: int, sender: GatewayName | None = None
@@ -286,148 +271,3 @@ class RaisedCeilings(FailoverComponent):
             ):
                 return context
         return None
-
-
-_IKE_REKEY_DELAY_NS = 60_000_000_000
-"""Delay before an IKE_SA from a ticket is rekeyed. The client may still retransmit a request that it sent to
-its former gateway, and that can be answered only on the old IKE_SA."""
-REKEY_REQUESTS_MAX = 3
-"""Rekey requests for one key. A request can be lost, so one is not enough."""
-REKEY_OVERDUE_NS = 60_000_000_000
-
-
-class PacedRekeys(FailoverComponent):
-    """Requests rekeys for one client at a time, in the order in which the clients were scheduled."""
-
-    def __init__(self, shared: FailoverDependencies) -> None:
-        super().__init__(shared)
-        self._waiting: dict[ClientId, int] = {}
-        """When each client's rekey is due, earliest first."""
-        self._next_ns = 0
-        self._requested: deque[tuple[int, ClientId, int]] = deque()
-        """Each key's first request, oldest first: when it is overdue, the client, and the outbound SPI."""
-        self._hurried: dict[ClientId, int] = {}
-        """Like `_waiting`, for the clients that go first."""
-        self.ask_presumed: Action = Unwired("PacedRekeys.ask_presumed", None)
-        """Called instead of a rekey that cannot wait until a presumed client sends."""
-        self._deadlines.on(Due.NEW_IKE_SA, self._replace_ike_sa)
-
-    def schedule(self, client: ClientId, *, now_ns: int) -> None:
-        if self._settings.rekey_after_takeover:
-            self._waiting.setdefault(client, now_ns + self._settings.rekey_delay_ns)
-
-    def replace_keys(self, case: ClientContext, *, now_ns: int) -> None:
-        """Rekey the CHILD_SAs whose keys other gateways had, once the IKE daemon has the client.
-
-        Requests are counted from zero again, because an earlier IKE daemon may have died during the rekey.
-        Keys that block outbound traffic are rekeyed at once, and the others are scheduled.
-        """
-        case.installed.count_rekey_requests({})
-        if case.owned.is_presumed:
-            self._ask_if_short(case, now_ns)
-            return
-        for outbound_spi in sorted(case.installed.unusable):
-            self._outbox.do(_replacement(case.record, outbound_spi))
-        if self._replicator.keys_to_replace(case.record):
-            self.schedule(case.client, now_ns=now_ns)
-
-    def _ask_if_short(self, context: ClientContext, now_ns: int) -> None:
-        if context.installed.unusable or any(
-            map(context.owned.lacks_numbers, context.owned.acknowledged_by())
-        ):
-            self.ask_presumed(context, now_ns)
-
-    def hurry(self, client: ClientId, *, now_ns: int) -> None:
-        """Let a scheduled client that has just woken up go first."""
-        if self._waiting.pop(client, None) is not None:
-            self._hurried.setdefault(client, now_ns + WAKING_NS)
-
-    def cancel(self, client: ClientId) -> None:
-        """Cancel the client's scheduled rekey."""
-        self._waiting.pop(client, None)
-        self._hurried.pop(client, None)
-
-    def _open_queues(self) -> list[dict[ClientId, int]]:
-        """A hung IKE daemon accepts no request, and keeps its keys when it resumes. So the rekeys wait."""
-        return [] if self._ike_daemon.is_hung else [each for each in (self._hurried, self._waiting) if each]
-
-    def _due_ns(self, queue: dict[ClientId, int]) -> int:
-        return max(self._next_ns, next(iter(queue.values())))
-
-    def tick(self, *, now_ns: int) -> None:
-        """Report overdue rekeys, and request the rekeys of at most one client."""
-        self._report_overdue(now_ns)
-        for queue in self._open_queues():
-            if queue and now_ns >= self._due_ns(queue):
-                client = next(iter(queue))
-                self.cancel(client)
-                self._next_ns = now_ns + self._settings.rekey_interval_ns
-                if (context := self._contexts.ours(client)) is not None:
-                    self._rekey(context, now_ns)
-
-    def _rekey(self, context: ClientContext, now_ns: int) -> None:
-        if context.owned.is_presumed:
-            self._ask_if_short(context, now_ns)
-            return
-        if (ids := context.window) is not None and context.is_asleep:
-            # The client cannot answer yet. The end of the repair requests the rekey.
-            ids.owes_rekey = True
-            return
-        self._request(context, now_ns)
-        if _has_ticket_ike_sa(context) and not self._deadlines.has(Due.NEW_IKE_SA, context):
-            self._deadlines.set(Due.NEW_IKE_SA, context, now_ns + _IKE_REKEY_DELAY_NS)
-
-    def next_deadline_ns(self) -> int | None:
-        overdue_ns = self._requested[0][0] if self._requested else None
-        return earliest(*map(self._due_ns, self._open_queues()), overdue_ns)
-
-    def _request(self, context: ClientContext, now_ns: int) -> None:
-        before = context.installed.rekeys_asked or {}
-        asked = {spi: before.get(spi, 0) + 1 for spi in self._replicator.keys_to_replace(context.record)}
-        context.installed.count_rekey_requests(asked)
-        if refuses_child_rekeys(context.ike_sa):
-            if asked.keys() - before.keys():
-                detail = (
-                    "Windows clients behind a NAT refuse a rekey by the gateway, so the client keeps its "
-                    "keys until it starts a rekey itself"
-                )
-                self._outbox.report("rekey-skipped", client=context.client, detail=detail)
-            return
-        for spi, times in asked.items():
-            if times == 1:
-                self._requested.append((now_ns + REKEY_OVERDUE_NS, context.client, spi))
-            if times <= REKEY_REQUESTS_MAX:
-                self._outbox.do(
-                    RekeyChild(client=context.client, state=context.record.state, outbound_spi=spi)
-                )
-
-    def _report_overdue(self, now_ns: int) -> None:
-        while self._requested and self._requested[0][0] <= now_ns:
-            _, client, spi = self._requested.popleft()
-            context = self._contexts.ours(client)
-            if context is None or spi not in (context.installed.rekeys_asked or ()):
-                continue
-            if any(key.outbound_spi == spi for key in context.record.keys) and not context.is_asleep:
-                detail = (
-                    f"CHILD_SA with outbound SPI {spi:08x} was not rekeyed within "
-                    f"{REKEY_OVERDUE_NS // 10**9} s. If the client refuses, charon's log shows why"
-                )
-                self._outbox.report("rekey-overdue", client=client, detail=detail)
-
-    def _replace_ike_sa(self, context: ClientContext, now_ns: int) -> None:
-        if not _has_ticket_ike_sa(context):
-            return
-        if context.has_question:
-            self._deadlines.set(Due.NEW_IKE_SA, context, now_ns + _IKE_REKEY_DELAY_NS)
-        else:
-            self._outbox.do(RekeyIkeSa(client=context.client, state=context.record.state))
-
-
-def _has_ticket_ike_sa(context: ClientContext) -> bool:
-    """True if the client still uses the IKE_SA from its ticket.
-
-    That IKE_SA must be replaced: the ticket has crossed the public network, and other gateways can decrypt
-    it.
-    """
-    taken = context.whereabouts.taken
-    return taken is not None and taken.is_brought and taken.state.ike_sa.spis == context.ike_sa.spis

@@ -21,7 +21,7 @@ from collections.abc import Iterable, Sequence
 
 from gossipsa.core.failover._state.client_context import ClientContext, MessageIds
 from gossipsa.core.failover._state.client_contexts import Due
-from gossipsa.core.failover._state.contact import RECENT_NS, WAKING_NS, may_contact
+from gossipsa.core.failover._state.contact import RECENT_NS, WAKING_NS, may_contact, postpone_rekey
 from gossipsa.core.failover._state.part import FailoverComponent, FailoverDependencies
 from gossipsa.core.failover._state.redirect import Redirect
 from gossipsa.core.failover._state.states import AT_TARGET, State
@@ -58,6 +58,7 @@ class UsedMessageIds(FailoverComponent):
         self._second = self._rounds = 0
         self._deadlines.on(Due.UNTAKEN, self._retransmit)
         self._deadlines.on(Due.WOKEN, self._rekey_woken)
+        self._deadlines.on(Due.CORRECTED, self._rekey_corrected)
         self._missed: dict[ClientId, tuple[MessageIds, int]] = {}
         """The clients whose skip a hung IKE daemon has missed, with the ID that it has really passed."""
 
@@ -72,6 +73,9 @@ class UsedMessageIds(FailoverComponent):
             # The client is presumed, so its former owner's estimate remains.
             ids.position, ids.is_certain = first.message_id, False
         ids.passed, ids.redirect = ids.reported, redirect
+        ids.first_answered = case.ike_sa.message_id_responder
+        if case.in_takeover is not None and case.attempt.final is not None:
+            ids.position = ids.reported
         ids.is_put_off = case.in_takeover is not None and case.attempt.is_in_crowd
         self.begin_again(case, now_ns=now_ns)
 
@@ -252,12 +256,15 @@ class UsedMessageIds(FailoverComponent):
                 state = case.record.state
                 if ids.is_waiting and not (case.installed.unusable or state.is_bare or state.lacks_keys):
                     self._deadlines.set(Due.WOKEN, case, now_ns + WAKING_NS)
+                elif until_ns := postpone_rekey(case, now_ns=now_ns):
+                    self._deadlines.set(Due.WOKEN, case, until_ns)
                 else:
                     self.repeat_rekeys(case, (key.outbound_spi for key in case.record.keys))
             if not case.owned.is_presumed:
                 # A client that echoes no cookie confirms only with its second response to one redirect.
                 ids.redirect = None
             ids.is_reclaim = ids.has_leapt = ids.is_waiting = ids.owes_rekey = ids.has_suspended = False
+            ids.has_unknown_spi = False
         return False
 
     def begin_again(self, case: ClientContext, *, now_ns: int) -> None:
@@ -278,7 +285,7 @@ class UsedMessageIds(FailoverComponent):
         self._skip(case, ids)
         if ids.skipping is None:
             self._fill(case, ids, _candidates(ids))
-        if case.owned.is_presumed and self._has_only_path_tests(case, ids):
+        if case.owned.is_presumed and not ids.has_unknown_spi and self._has_only_path_tests(case, ids):
             # The client owes no response. A leap would have it rekeyed in the moment in which it wakes up.
             ids.since_ns = now_ns
         waits_ns = self._settings.redirect_retransmit_ns
@@ -321,6 +328,18 @@ class UsedMessageIds(FailoverComponent):
         for outbound_spi in () if refuses_child_rekeys(state.ike_sa) else outbound_spis:
             self._outbox.do(RekeyChild(client=client, state=state, outbound_spi=outbound_spi))
 
+    def rekey_after_request(self, case: ClientContext, *, now_ns: int) -> None:
+        """Repeat the rekeys that a corrected message ID has postponed, once the client has its response."""
+        spis = () if case.whereabouts.keeps_keys else self._replicator.keys_to_replace(case.record)
+        if spis and (until_ns := postpone_rekey(case, now_ns=now_ns)):
+            self._deadlines.set(Due.CORRECTED, case, until_ns)
+        else:
+            self.repeat_rekeys(case, spis)
+
+    def _rekey_corrected(self, context: ClientContext, now_ns: int) -> None:
+        if context.is_ours:
+            self.rekey_after_request(context, now_ns=now_ns)
+
     def _rekey_woken(self, context: ClientContext, now_ns: int) -> None:
         if context.is_ours:
             context.watch_message_ids().owes_rekey = True
@@ -334,8 +353,9 @@ class UsedMessageIds(FailoverComponent):
         if self._rounds > _ROUNDS_A_SECOND and context.state is not State.RECALLING:
             self._deadlines.set(Due.UNTAKEN, context, now_ns + self._rounds * _SECOND_NS // _ROUNDS_A_SECOND)
             return
-        # A silent client may be dead, or a rival's. Only a reclaim follows it, with one leap.
-        if (ids.is_reclaim and not ids.has_leapt) or context.whereabouts.is_heard_since(now_ns - RECENT_NS):
+        # A silent client may be dead, or a rival's. A reclaim or an unknown SPI justifies one leap.
+        has_cause = (ids.is_reclaim or ids.has_unknown_spi) and not ids.has_leapt
+        if has_cause or context.whereabouts.is_heard_since(now_ns - RECENT_NS):
             self.leap(context, now_ns=now_ns)
         self.send(context, now_ns)
 

@@ -22,7 +22,7 @@ from enum import Enum
 
 import msgspec
 
-from gossipsa.core.failover._numbering.numbers import PacedRekeys
+from gossipsa.core.failover._numbering.paced_rekeys import PacedRekeys
 from gossipsa.core.failover._state.client_context import ClientContext, Rival
 from gossipsa.core.failover._state.client_contexts import Action, Due
 from gossipsa.core.failover._state.contact import RECENT_NS
@@ -194,7 +194,7 @@ class Conflicts(FailoverComponent):
         Args:
             last_redirect: the redirect that the client has just confirmed, if that decided the conflict.
         """
-        record = case.record
+        record, case.whereabouts.moved_exactly_ns = case.record, None
         if last_redirect is not None:
             record = msgspec.structs.replace(record, last_redirect=last_redirect)
         contest = case.whereabouts.contest

@@ -37,6 +37,9 @@ class _Farewell(msgspec.Struct, gc=False):
     ike_sa: IkeSa
     message_ids: range
     until_ns: int
+    first_delete: int
+    """From this message ID on, all requests were DELETEs."""
+    is_answered: bool = False
 
 
 class Farewells(FailoverComponent):
@@ -49,11 +52,12 @@ class Farewells(FailoverComponent):
         self._due: Timers[IkeSpis] = Timers()
         self._paced_ns = 0
 
-    def begin(self, record: ClientRecord, *, may_be_ahead: bool, now_ns: int) -> None:
+    def begin(self, record: ClientRecord, *, may_be_ahead: bool, is_sent: bool = False, now_ns: int) -> None:
         """Call before the record is dropped. A replica sends only if the client's address comes here.
 
         Args:
             may_be_ahead: try IDs above the record's. They also reach another owner's client.
+            is_sent: the IKE daemon's last request was the DELETE.
         """
         ike_sa, untaken, addresses = record.state.ike_sa, record.first_untaken, self._advertised_addresses
         if (context := self._contexts.ours(record.client)) is not None:
@@ -69,7 +73,11 @@ class Farewells(FailoverComponent):
         ids = range(max(0, first - _SPREAD), min(last + _SPREAD * may_be_ahead, MESSAGE_ID_MAX) + 1)
         if ike_sa.spis not in self._farewells and len(self._farewells) < ENDS_MAX:
             self._farewells[ike_sa.spis] = _Farewell(
-                record.client, ike_sa, ids[:_IDS_MAX], now_ns + _LASTS_NS
+                record.client,
+                ike_sa,
+                ids[:_IDS_MAX],
+                now_ns + _LASTS_NS,
+                last - is_sent if context else ids.stop,
             )
             self._due.set(ike_sa.spis, now_ns + _FIRST_NS)
 
@@ -79,7 +87,8 @@ class Farewells(FailoverComponent):
         if farewell is not None and is_authentic(data, farewell.ike_sa):
             farewell.ike_sa = replace(farewell.ike_sa, remote=source)
             if header.is_response:
-                # It may belong to an earlier request, so one more round follows.
+                # If it may belong to an earlier request, one more round follows.
+                farewell.is_answered |= header.message_id >= farewell.first_delete
                 farewell.until_ns = 0
 
     def next_deadline_ns(self) -> int | None:
@@ -89,7 +98,7 @@ class Farewells(FailoverComponent):
     def tick(self, *, now_ns: int) -> None:
         for spis in self._due.pop_due(now_ns, at_most=1) if now_ns >= self._paced_ns else ():
             farewell, self._paced_ns = self._farewells.pop(spis), now_ns + _PACE_NS
-            if self._ended.get(farewell.client) is None:
+            if farewell.is_answered or self._ended.get(farewell.client) is None:
                 continue
             try:
                 self._send(farewell, now_ns)

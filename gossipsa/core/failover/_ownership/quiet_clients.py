@@ -7,15 +7,17 @@ before its rekey. That rekey is then suspended, and repeated when the client is 
 
 from __future__ import annotations
 
-from gossipsa.core.failover._numbering.numbers import PacedRekeys
+from gossipsa.core.failover._numbering.paced_rekeys import PacedRekeys
 from gossipsa.core.failover._numbering.used_message_ids import UsedMessageIds
-from gossipsa.core.failover._state.attempt import TakeoverAttempt
 from gossipsa.core.failover._state.client_context import ClientContext
 from gossipsa.core.failover._state.client_contexts import Due
 from gossipsa.core.failover._state.contact import RECENT_NS
 from gossipsa.core.failover._state.part import FailoverComponent, FailoverDependencies
 from gossipsa.core.failover._state.states import State
 from gossipsa.core.failover._takeover.late_rekeys import LateRekeys
+from gossipsa.ikev2.authenticity import is_recent_request
+from gossipsa.ikev2.header import Header
+from gossipsa.ipsec.security_association import IkeSpis
 
 _UNANSWERED_NS = 12_000_000_000
 """By default charon has then sent its request three times, and gives up after 165 s."""
@@ -57,6 +59,24 @@ class QuietClients(FailoverComponent):
         if context.record.presumed is not None and context.state is State.OURS:
             self._repair.confirm(context, now_ns=now_ns)
 
+    def hear_request(self, context: ClientContext, header: Header, data: bytes) -> None:
+        """Let a new request confirm a presumed client that has no message ID to catch up on.
+
+        Asking that client would take a skip, which erases the response that it may still need.
+        """
+        ids = context.window
+        if not context.owned.is_presumed or ids is None or not ids.is_in_sync or context.is_contested:
+            return
+        if header.message_id >= ids.first_answered and is_recent_request(header, data, context.ike_sa):
+            ids.is_put_off = False
+            self._replicator.presume(context.client, is_presumed=False)
+
+    def unknown_spi_seen(self, spis: IkeSpis) -> None:
+        """Note a sign that a presumed client has rekeyed with its former owner, and so is ahead."""
+        context = self._contexts.ours(self._replicator.index.with_ike_sa(spis))
+        if context is not None and context.owned.is_presumed:
+            context.watch_message_ids().has_unknown_spi = True
+
     def confirmed(self, context: ClientContext, now_ns: int) -> None:
         """Rekey a client that has ended its presumption. It goes first, because it may soon sleep again."""
         self._outbox.report("client-confirmed", client=context.client)
@@ -93,12 +113,7 @@ class QuietClients(FailoverComponent):
 
     def _reinstall(self, context: ClientContext, why: str, now_ns: int) -> None:
         self._outbox.report("client-ahead", client=context.client, detail=f"{why}, and is being reinstalled")
-        attempt, address = TakeoverAttempt.of(context.record), context.ike_sa.local.address
-        attempt.released = True
-        if self._advertised_addresses.is_address_here(address):
-            attempt.with_address = address
-        attempt.heard_at(context.remote)
-        self._late_rekeys.take_again(context, context.record, attempt, now_ns)
+        self._late_rekeys.reinstall(context, context.record.state, now_ns)
 
     def rekey_requested(self, context: ClientContext, now_ns: int) -> None:
         """Watch a rekey that a plain gateway would not have started."""

@@ -17,7 +17,8 @@ from itertools import islice
 
 import msgspec
 
-from gossipsa.core.failover._numbering.numbers import PacedRekeys, ceilings_after_takeover
+from gossipsa.core.failover._numbering.numbers import ceilings_after_takeover
+from gossipsa.core.failover._numbering.paced_rekeys import PacedRekeys
 from gossipsa.core.failover._numbering.used_message_ids import UsedMessageIds
 from gossipsa.core.failover._ownership.connections import Connections
 from gossipsa.core.failover._ownership.own_clients import OwnClients
@@ -87,6 +88,7 @@ class Adoption(FailoverComponent):
         released: Callable[[ClientRecord], None] = Unwired("Adoption.released", None),
     ) -> None:
         super().__init__(shared)
+        self.before_release: Callable[[ClientContext], None] = Unwired("Adoption.before_release", None)
         self._keyring = keyring
         self._coordinator = coordinator
         self._removals = removals
@@ -315,6 +317,7 @@ class Adoption(FailoverComponent):
         addresses, address = self._advertised_addresses, case.ike_sa.local.address
         has_moved = addresses.is_service_address(address) and not addresses.is_address_here(address)
         why = why or (ADDRESS_MOVED if has_moved else NOT_IN_CHARON)
+        self.before_release(case)
         self._release([self._contexts.disown(case, is_released=True)], why)
 
     def take_released_at(self) -> dict[IpAddress, tuple[GatewayInstance, ...]]:

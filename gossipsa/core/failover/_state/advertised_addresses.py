@@ -56,6 +56,10 @@ class Places(Protocol):
         """True if a client of the address has connected to this gateway, or has confirmed it."""
         return False
 
+    def group_of(self, address: IpAddress) -> tuple[IpAddress, ...]:
+        """The service addresses that move together with this one."""
+        return (address,)
+
     def answering(self) -> set[IpAddress]:
         """The addresses whose holder is out of the mesh's reach, but answers liveness probes."""
         return set()
@@ -301,10 +305,12 @@ class AdvertisedAddresses:
     def besides(self, address: IpAddress, record: ClientRecord) -> tuple[IpAddress, ...]:
         """Our and the replicas' addresses to advertise to a client, except the redirect's source `address`.
 
-        Empty for a service address: a client that switched to another address would no longer move with it.
+        For a service address, only its group's addresses of the other family: a client that switched to a
+        gateway's own address would no longer move with the group.
         """
-        if self.is_service_address(address):
-            return ()
+        if self._places is not None and self.is_service_address(address):
+            group = self._places.group_of(address)
+            return tuple(each for each in group if each.version != address.version)[:_ADDRESSES_MAX]
         found = dict.fromkeys(self.own)
         for holder in record.replicas:
             if holder.gateway != self._me and self._peers.is_live(holder.gateway):

@@ -6,6 +6,7 @@ from dataclasses import dataclass, field
 from enum import IntEnum, auto
 
 from gossipsa.core.failover._state.redirect import Redirect
+from gossipsa.core.model._final_states import FinalState
 from gossipsa.core.model.record import ClientRecord
 from gossipsa.core.replication.packed_record import PackedRecord
 from gossipsa.identifiers import BootId, Endpoint, Epoch, GatewayInstance, GatewayName, IpAddress
@@ -107,6 +108,12 @@ class TakeoverAttempt:
     """True if the client may be presumed without being contacted first (confirmations.py)."""
     may_be_replaced: bool = False
     """True if the same device has connected again (reconnections.py). It has to answer."""
+    is_passed: bool = False
+    """True if the client's group came with an address that its holder passed on."""
+    final: FinalState | None = None
+    """The former owner's statement on which the client is committed without an exchange."""
+    request: bytes = b""
+    """The client's request that the IKE daemon is to answer after this reinstallation."""
 
     @property
     def claiming(self) -> Claiming:

@@ -72,6 +72,18 @@ class OwnershipEvidence(msgspec.Struct, gc=False):
     """When the client last answered a reclaim."""
     failed_moves: int = 0
     """How often the client has stayed here since the last drain began."""
+    negotiated_ns: dict[int, int] = {}
+    """When each SA of known age was negotiated, by outbound SPI: see kept_keys.py."""
+    moved_exactly_ns: int | None = None
+    """When the client came here in a planned move without being contacted. None once it needs a rekey."""
+    asked_ns: int | None = None
+    """When a request last arrived on the client's IKE_SA. It was not authenticated."""
+    rekey_wanted_ns: int | None = None
+    """Since when a rekey has been waiting for a pause in those requests."""
+
+    @property
+    def keeps_keys(self) -> bool:
+        return self.moved_exactly_ns is not None
 
     def hear(self, now_ns: int) -> None:
         self.heard_before_ns, self.heard_ns = self.heard_ns or 0, now_ns
@@ -291,6 +303,14 @@ class MessageIds(msgspec.Struct, gc=False):
     """The inbound SPI of the CHILD_SA from a lost response to `ignored`, if any."""
     is_restored: bool = False
     """True if the IKE daemon has restarted since this IKE_SA was negotiated."""
+    first_answered: int = 0
+    """The running IKE daemon has answered no request of the client below this ID."""
+    is_erased: bool = False
+    """True if that daemon has answered `uncached` itself, and a skip has erased its response."""
+    request: bytes = b""
+    """The request with the ID `ignored`."""
+    has_unknown_spi: bool = False
+    """True if ESP with an unknown SPI has come from the client's address, so it may have rekeyed."""
 
     @property
     def end(self) -> int:

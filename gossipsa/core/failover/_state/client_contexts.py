@@ -52,7 +52,7 @@ class Due(IntEnum):
     CEILING = auto()
     """numbers.py: stop waiting for replicas to acknowledge a raised ceiling."""
     NEW_IKE_SA = auto()
-    """numbers.py: rekey an IKE_SA that was restored from a ticket."""
+    """paced_rekeys.py: rekey an IKE_SA that was restored from a ticket."""
     NEW_KEYS = auto()
     """core/tickets/awaited_keys.py: ask the IKE daemon again for the rekey that unblocks the client."""
     LATE_REKEY = auto()
@@ -71,6 +71,10 @@ class Due(IntEnum):
     """used_message_ids.py: request the rekeys that have waited for a sleeping client."""
     REPLACED = auto()
     """reconnections.py: end a session on which a device has not answered since it has reconnected."""
+    ERASED = auto()
+    """late_rekeys.py: import a client again, so that the IKE daemon can answer its request once more."""
+    CORRECTED = auto()
+    """used_message_ids.py: request the rekeys that have waited for an ignored request."""
 
 
 class Deadlines:

@@ -12,6 +12,7 @@ from gossipsa.core.failover._state.client_contexts import ClientContexts
 from gossipsa.core.failover._state.isolation import Isolation
 from gossipsa.core.failover._state.notices import Notices
 from gossipsa.core.model._ends import EndTable
+from gossipsa.core.model._final_states import FinalState
 from gossipsa.core.model._ike_daemon import IkeDaemon
 from gossipsa.core.model._uplink import Uplink
 from gossipsa.core.model.members import Members
@@ -21,7 +22,7 @@ from gossipsa.core.replication.lane_ledger import LaneLedger
 from gossipsa.core.replication.replicator import Replicator
 from gossipsa.core.replication.store import RecordStore
 from gossipsa.core.timers import Backlog
-from gossipsa.identifiers import GatewayInstance
+from gossipsa.identifiers import ClientId, GatewayInstance
 
 
 class FailoverDependencies(msgspec.Struct, frozen=True, kw_only=True):
@@ -53,6 +54,8 @@ class FailoverDependencies(msgspec.Struct, frozen=True, kw_only=True):
     isolation: Isolation = msgspec.field(default_factory=Isolation)
     ike_daemon: IkeDaemon = msgspec.field(default_factory=IkeDaemon)
     ended: EndTable = msgspec.field(default_factory=EndTable)
+    final_states: dict[ClientId, tuple[FinalState, int]] = {}
+    """The former owners' statements on clients that are being taken over, and when each arrived."""
 
 
 class FailoverComponent:

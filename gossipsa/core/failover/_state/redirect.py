@@ -17,6 +17,7 @@ the absence of NAT detection payloads, which a client that moves always returns 
 A client that stays at its service address only has to show that it hears us. RFC 4555 reserves the update for
 the initiator, so such a client gets only what a responder may send: the address list and COOKIE2. Any error
 that leaves the IKE_SA intact then confirms too, such as Android's TEMPORARY_FAILURE while it is roaming.
+Without MOBIKE, it gets the cookie alone.
 
 With a window size of one (RFC 7296 section 2.3), the client expects one of a few message IDs:
 
@@ -70,6 +71,8 @@ _NATT_PORT = 4500
 _IKE_PORT = 500
 _ORIGINAL_INITIATOR = 1 << 6
 """In `IkeSa.conditions`: the gateway initiated the connection. Unlike `we_initiated`, it survives rekeys."""
+MOBIKE_SUPPORTED = 1 << 1
+"""In `IkeSa.extensions`: charon's EXT_MOBIKE."""
 _FATAL_ERRORS = frozenset(
     {
         NotifyType.UNSUPPORTED_CRITICAL_PAYLOAD,
@@ -193,6 +196,8 @@ class Redirect:
             or is_initiated_here(ike_sa)
             or (may_have_left and not is_encapsulated(ike_sa))
         )
+        if self._keeps_address and not may_have_left and not ike_sa.extensions & MOBIKE_SUPPORTED:
+            self._updates, self._addresses = False, ()
         self._paths = paths
         self._tests = 0
         self._cookie = entropy(COOKIE_BYTES)

@@ -6,9 +6,8 @@ unanswered request may be a rekey. A rekey lasts until the INFORMATIONAL exchang
 charon reports a new client before it sends the last IKE_AUTH response, which can also be lost. A handshake
 therefore lasts until the client's first ESP packet or next exchange.
 
-A client does not repeat an address update, so the update lasts until the IKE daemon has reported its result.
-
-Headers are not authenticated here. A forged one can only change, by seconds, when a planned move starts.
+Headers are not authenticated here. A forged one can change, by seconds, when a planned move starts, and
+whether its client is then contacted.
 """
 
 from __future__ import annotations
@@ -25,6 +24,8 @@ from gossipsa.ipsec.security_association import IkeSa, IkeSpis
 
 _OPEN_NS = 5_000_000_000
 """How long an unfinished exchange counts. strongSwan retransmits a lost message after 4 s."""
+_RETRANSMITTED_NS = 600_000_000_000
+"""How long an unanswered request is remembered. By default, charon gives it up after 165 s."""
 _AFTER_HANDSHAKE = (ExchangeType.CREATE_CHILD_SA, ExchangeType.INFORMATIONAL)
 
 
@@ -42,7 +43,6 @@ class _Recent(msgspec.Struct, gc=False):
     """A refused rekey and an additional CHILD_SA end without an INFORMATIONAL exchange."""
     gateway_rekeys: bool = False
     connects_until_ns: int = 0
-    roams_until_ns: int = 0
 
     def is_open(self, asked_by_ns: int, now_ns: int) -> bool:
         is_unanswered = self.answered < self.asked and self.asked_ns <= asked_by_ns
@@ -60,14 +60,8 @@ class Exchanges:
     def connected(self, ike_sa: IkeSa, *, now_ns: int) -> None:
         self._touch(ike_sa.spis, ike_sa.local.address, now_ns).connects_until_ns = now_ns + _OPEN_NS
 
-    def roams(self, ike_sa: IkeSa, *, now_ns: int) -> None:
-        """Note a request from another address than the record has."""
-        self._touch(ike_sa.spis, ike_sa.local.address, now_ns).roams_until_ns = now_ns + _OPEN_NS
-
     def reported(self, before: IkeSa, after: IkeSa, *, now_ns: int) -> None:
         """Note the request, if any, that the IKE daemon has sent between two of its reports."""
-        if before.remote != after.remote and before.spis in self._recent:
-            self._recent[before.spis].roams_until_ns = 0
         if after.message_id_initiator > (before.message_id_initiator if before.spis == after.spis else 0):
             recent = self._touch(after.spis, after.local.address, now_ns)
             recent.asked, recent.asked_ns = after.message_id_initiator - 1, now_ns
@@ -95,11 +89,17 @@ class Exchanges:
             for each in found
         )
 
+    def is_rekeying(self, record: ClientRecord, *, now_ns: int) -> bool:
+        found = (self._recent.get(ike_sa.spis) for ike_sa in record.state.ike_sas)
+        return any(each and each.is_open(now_ns, now_ns) for each in found)
+
+    def recent_at(self, local: IpAddress) -> Iterator[IkeSpis]:
+        return (spis for spis, each in self._recent.items() if each.local == local)
+
     def is_idle_at(self, local: IpAddress, *, asked_by_ns: int, now_ns: int) -> bool:
-        """The same for an address's rekeys and address updates, without the IKE daemon's later requests."""
+        """True if an address has no rekey in flight, except in the IKE daemon's later requests."""
         return not any(
-            (each.is_open(asked_by_ns, now_ns) or now_ns < each.roams_until_ns) and each.local == local
-            for each in self._recent.values()
+            each.is_open(asked_by_ns, now_ns) and each.local == local for each in self._recent.values()
         )
 
     def unanswered_at(self, local: IpAddress) -> Iterator[tuple[IkeSpis, int]]:
@@ -109,7 +109,11 @@ class Exchanges:
                 yield spis, each.asked
 
     def forget_old(self, *, now_ns: int) -> None:
-        self._recent = {spis: each for spis, each in self._recent.items() if now_ns < each.until_ns}
+        self._recent = {
+            spis: each
+            for spis, each in self._recent.items()
+            if now_ns < each.until_ns + (_RETRANSMITTED_NS if each.answered < each.asked else 0)
+        }
 
     def _touch(self, spis: IkeSpis, local: IpAddress, now_ns: int) -> _Recent:
         recent = self._recent.setdefault(spis, _Recent(local))

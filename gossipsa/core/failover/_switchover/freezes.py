@@ -3,36 +3,30 @@
 A freeze is a packet filter that the kernel ends by itself. It changes nothing in the IKE daemon, ESP passes,
 and both sides retransmit what was dropped. So there is nothing to undo if gossipsa dies.
 
-- A client is frozen at a moment when it has no rekey in flight. All messages of its IKE_SA are dropped.
-- A service address has too many clients for such a moment. Only requests that start a rekey are dropped, and
-  the address moves when the rekeys in flight have ended.
+A client is frozen at a moment when it has no rekey in flight, and all messages of its IKE_SA are dropped. A
+service address has too many clients for such a moment: see address_stops.py.
 
 A hung IKE daemon answers a queued rekey when it resumes, before it learns that the client has moved. Such a
 client therefore stays frozen after its switchover, until the IKE daemon has worked off its queue.
-
-A roaming client probes all addresses that charon has advertised, and stays with the first that answers. While
-its service address is away, that would be the gateway's own, which is therefore hidden from such probes. At
-other times, the daemon only delays them (`backends/kernel/_roaming_filter.py`).
 """
 
 from __future__ import annotations
 
-from collections.abc import Callable
 from enum import Enum, auto
 
 import msgspec
 
 from gossipsa.core.failover._state.client_context import ClientContext
 from gossipsa.core.failover._state.states import AT_TARGET
+from gossipsa.core.failover._switchover.address_stops import AddressStops
 from gossipsa.core.failover._switchover.exchanges import Exchanges
 from gossipsa.core.model._ike_daemon import IkeDaemon
-from gossipsa.core.model._wiring import Unwired
 from gossipsa.core.model.effects import FreezeIke
 from gossipsa.core.model.inputs import IkeFrozen
 from gossipsa.core.model.outbox import Outbox
 from gossipsa.core.model.sent_request import SentRequest
 from gossipsa.core.replication.replicator import Replicator
-from gossipsa.identifiers import IpAddress
+from gossipsa.identifiers import GatewayInstance, IpAddress
 from gossipsa.ipsec.security_association import IkeSpis
 
 _MS = 1_000_000
@@ -45,9 +39,6 @@ _WORKED_OFF_NS = 2_000 * _MS
 """The time in which an IKE daemon that has hung works off its queue."""
 CLIENT_WAIT_NS = 6_000 * _MS
 """How long a switchover waits for an exchange to end. It allows for one retransmission."""
-_ADDRESS_WAIT_NS = 1_500 * _MS
-"""The same for an address. It is shorter, because a retransmitted rekey would be dropped."""
-_HIDDEN_NS = 3_000 * _MS
 
 
 class Readiness(Enum):
@@ -60,17 +51,15 @@ class Readiness(Enum):
 
 
 class _Freeze(msgspec.Struct):
-    subject: IkeSpis | IpAddress
+    subject: IkeSpis
     began_ns: int
     number: int
     """Of the first `FreezeIke` that names it."""
     reported_ns: int | None = None
     """When all that the filter let through has been reported. None until the driver has answered."""
     has_failed: bool = False
-    busy_ns: int = 0
-    """For an address: when a rekey was last seen in flight."""
     has_queued_rekey: bool = False
-    """For a client: True if the IKE daemon has not answered its rekey request."""
+    """True if the IKE daemon has not answered the client's rekey request."""
 
     def has_settled(self, now_ns: int) -> bool:
         return self.reported_ns is not None and now_ns >= self.reported_ns
@@ -87,9 +76,8 @@ class Freezes:
         self.exchanges = Exchanges()
         self.is_urgent = False
         """True while this gateway cannot serve its clients. Moves then wait for no exchange."""
-        self._frozen: dict[ClientContext | IpAddress, _Freeze] = {}
-        self.own_addresses: Callable[[], tuple[IpAddress, ...]] = Unwired("Freezes.own_addresses", ())
-        self._hidden_until_ns = 0
+        self._frozen: dict[ClientContext, _Freeze] = {}
+        self.stops = AddressStops(replicator, self.exchanges)
         self._number = 0
         self._has_changed = False
         self._problem = ""
@@ -103,7 +91,7 @@ class Freezes:
             # The exchange may have begun just before the filter took effect.
             self.thaw(context)
             return Readiness.NOT_YET
-        freeze = self._freeze(context, context.ike_sa.spis, now_ns)
+        freeze = self._freeze(context, now_ns)
         freeze.has_queued_rekey = context.whereabouts.rekey == SentRequest(
             spis=context.ike_sa.spis, message_id=context.ike_sa.message_id_responder
         )
@@ -111,35 +99,18 @@ class Freezes:
             return Readiness.UNFROZEN
         return Readiness.FROZEN if freeze.has_settled(now_ns) else Readiness.NOT_YET
 
-    def address(self, address: IpAddress, *, now_ns: int) -> bool:
-        """Freeze a service address until `thaw`. Return True once it can move."""
+    def address(self, address: IpAddress, target: GatewayInstance, *, now_ns: int) -> bool:
+        """Stop the clients of a service address. Return True once it can move."""
         if FreezeIke in self._outbox.ignored or self.is_urgent:
             return True
-        self.hide_own_addresses(now_ns=now_ns)
-        freeze = self._freeze(address, address, now_ns)
-        if not self.exchanges.is_idle_at(address, asked_by_ns=freeze.reported_ns or now_ns, now_ns=now_ns):
-            freeze.busy_ns = now_ns
-        is_idle = freeze.has_settled(now_ns) and now_ns >= freeze.busy_ns + POLL_NS + _REPORTED_NS
-        if not is_idle and now_ns < freeze.began_ns + _ADDRESS_WAIT_NS:
-            return False
-        for spis, message_id in self.exchanges.unanswered_at(address):
-            # The request may have been dropped, so the next holder should try its message ID first.
-            client = self._replicator.index.with_ike_sa(spis)
-            if client and (owned := self._replicator.get(client)) and owned.record.first_untaken is None:
-                self._replicator.note_untaken(client, SentRequest(spis=spis, message_id=message_id))
-        return True
-
-    def hide_own_addresses(self, *, now_ns: int) -> None:
-        """Hide those without clients. Repeat this once a second for as long as it is needed."""
-        if FreezeIke not in self._outbox.ignored and self._hidden_until_ns - now_ns < _HIDDEN_NS * 3 // 4:
-            self._hidden_until_ns, self._has_changed = now_ns + _HIDDEN_NS, True
+        return self.stops.advance(address, target, now_ns=now_ns)
 
     def ends_ns(self, context: ClientContext) -> int | None:
         """The earliest time at which the kernel thaws a client; None if it is not frozen."""
         freeze = self._frozen.get(context)
         return None if freeze is None or freeze.has_failed else freeze.began_ns + FREEZE_NS
 
-    def thaw(self, frozen: ClientContext | IpAddress) -> None:
+    def thaw(self, frozen: ClientContext) -> None:
         self._has_changed |= self._frozen.pop(frozen, None) is not None
 
     def applied(self, event: IkeFrozen, *, now_ns: int) -> None:
@@ -147,6 +118,7 @@ class Freezes:
         if event.problem and event.problem != self._problem:
             self._outbox.report("freeze-failed", detail=event.problem)
         self._problem = event.problem
+        self.stops.applied(event, now_ns=now_ns)
         for freeze in self._frozen.values():
             if freeze.reported_ns is None and freeze.number <= event.number:
                 freeze.reported_ns, freeze.has_failed = now_ns + _REPORTED_NS, bool(event.problem)
@@ -156,7 +128,7 @@ class Freezes:
         if self._ike_daemon.is_hung:
             self._behind_until_ns = now_ns + _WORKED_OFF_NS
         for each, freeze in tuple(self._frozen.items()):
-            if not isinstance(each, ClientContext) or each.state in AT_TARGET:
+            if each.state in AT_TARGET:
                 continue
             if (
                 freeze.has_queued_rekey
@@ -167,23 +139,23 @@ class Freezes:
                     freeze.began_ns, self._has_changed = now_ns, True
             elif not each.is_leaving:
                 self.thaw(each)
-        if 0 < self._hidden_until_ns <= now_ns:
-            self._hidden_until_ns, self._has_changed = 0, True
-        if self._has_changed:
+        if self._has_changed or self.stops.has_changed:
             self._has_changed = False
             self._number += 1
-            left = {each.subject: each.began_ns + FREEZE_NS - now_ns for each in self._frozen.values()}
-            frozen = tuple((subject, left_ns) for subject, left_ns in left.items() if left_ns > 0)
-            hidden = tuple(
-                (each, self._hidden_until_ns - now_ns)
-                for each in self.own_addresses()
-                if self._hidden_until_ns and not self._replicator.index.at(each)
+            ends = dict(self.stops.take_frozen(self._number))
+            ends.update((each.subject, each.began_ns + FREEZE_NS) for each in self._frozen.values())
+            frozen = tuple((subject, end_ns - now_ns) for subject, end_ns in ends.items() if end_ns > now_ns)
+            self._outbox.do(
+                FreezeIke(number=self._number, frozen=frozen, awaits_reports=self.stops.awaits_reports)
             )
-            self._outbox.do(FreezeIke(number=self._number, frozen=frozen, hidden=hidden))
 
-    def _freeze(self, key: ClientContext | IpAddress, subject: IkeSpis | IpAddress, now_ns: int) -> _Freeze:
-        freeze = self._frozen.get(key)
-        if freeze is None or freeze.subject != subject or now_ns >= freeze.began_ns + FREEZE_NS:
-            freeze = self._frozen[key] = _Freeze(subject, now_ns, self._number + 1)
+    def every_second(self, *, now_ns: int) -> None:
+        self.exchanges.forget_old(now_ns=now_ns)
+        self.stops.every_second(now_ns=now_ns)
+
+    def _freeze(self, context: ClientContext, now_ns: int) -> _Freeze:
+        freeze, spis = self._frozen.get(context), context.ike_sa.spis
+        if freeze is None or freeze.subject != spis or now_ns >= freeze.began_ns + FREEZE_NS:
+            freeze = self._frozen[context] = _Freeze(spis, now_ns, self._number + 1)
             self._has_changed = True
         return freeze

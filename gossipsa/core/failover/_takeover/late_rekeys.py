@@ -10,8 +10,8 @@ request on the new IKE_SA. If the client answers, the new owner reinstalls it fr
 does not answer, nothing changes.
 
 The reverse happens if the response was lost: only the record has the new IKE_SA. The client's retransmission
-could be a replay, so the owner first probes the old IKE_SA. If the client answers there, the owner reinstalls
-that IKE_SA, and the IKE daemon processes the next retransmission as a new rekey.
+could be a replay, so the old IKE_SA is probed first, also during the takeover. If the client answers there,
+that IKE_SA is installed, and the IKE daemon is given the request as a new rekey.
 
 After such a rekey of a CHILD_SA, the client deletes the old one at its new owner, and sends under keys that
 only the former owner had. The IKE daemon cannot be told to create a CHILD_SA on a given IKE_SA. So the new
@@ -41,7 +41,7 @@ from gossipsa.core.model.effects import RemoveClient
 from gossipsa.core.model.record import ClientRecord
 from gossipsa.core.model.replication_messages import RecordCopy
 from gossipsa.errors import CallerError
-from gossipsa.identifiers import ClientId
+from gossipsa.identifiers import ClientId, Endpoint
 from gossipsa.ikev2._empty_messages import is_empty
 from gossipsa.ikev2._rekey_requests import rekey_nonces
 from gossipsa.ikev2.errors import IkeMessageError
@@ -57,6 +57,7 @@ _DELETION_NS = 1_000_000_000
 """By then the IKE daemon has reported a deletion, and a client that disconnects has deleted its IKE_SA."""
 _YIELDED_NS = 300_000_000
 """By then the former owner has heard of the new one. A client that is being reinstalled is not announced."""
+_BEFORE_REKEY = "the client is being reinstalled with the IKE_SA from before its rekey"
 _NAT_CONDITIONS = 0b1111
 """The bits of `IkeSa.conditions` that an address update sets: `NatCondition`, and their summary."""
 
@@ -67,6 +68,8 @@ class _Probe(msgspec.Struct):
     record: ClientRecord
     """A record whose current IKE_SA is that one."""
     redirect: Redirect
+    request: bytes
+    """The client's unanswered request on it, if any."""
 
 
 class LateRekeys(FailoverComponent):
@@ -84,6 +87,7 @@ class LateRekeys(FailoverComponent):
         """The former owner's record of each client that awaits another encapsulation or other keys."""
         self._deadlines.on(Due.LATE_REKEY, self._timed_out)
         self._deadlines.on(Due.LATE_UPDATE, self._follow_update)
+        self._deadlines.on(Due.ERASED, self._answer_again)
 
     def hear_of_record(self, case: ClientContext, record: ClientRecord, *, now_ns: int) -> None:
         """Look for an owned client's address update or IKE_SA rekey in a record with a lower epoch."""
@@ -94,8 +98,8 @@ class LateRekeys(FailoverComponent):
         if is_here and _has_unknown_successor(case.record.state, record.state):
             self._probe(case, record, now_ns)
 
-    def _probe(self, case: ClientContext, record: ClientRecord, now_ns: int) -> None:
-        local, spis = case.ike_sa.local, record.state.ike_sa.spis
+    def _probe(self, case: ClientContext, record: ClientRecord, now_ns: int, request: bytes = b"") -> None:
+        (local, remote), spis = _path_of(case), record.state.ike_sa.spis
         addresses = self._advertised_addresses
         if addresses.is_service_address(local.address) and not addresses.is_address_here(local.address):
             return
@@ -105,7 +109,7 @@ class LateRekeys(FailoverComponent):
         elif probe is None and spis not in self._clients:
             try:
                 redirect = Redirect(
-                    with_endpoints(record.state, local=local, remote=case.remote),
+                    with_endpoints(record.state, local=local, remote=remote),
                     local=local,
                     settings=self._settings,
                     entropy=self._entropy,
@@ -117,14 +121,17 @@ class LateRekeys(FailoverComponent):
             except CallerError as error:
                 self._outbox.report("record-unusable", client=case.client, detail=str(error))
                 return
-            self._probes[case.client] = _Probe(record, redirect)
+            self._probes[case.client] = _Probe(record, redirect, request)
             self._clients[spis] = case.client
             self._send(case, now_ns)
 
     def path_opened(self, spis: IkeSpis, *, now_ns: int) -> None:
         """Send the probe on this IKE_SA, if one was waiting for the path to the client to open."""
-        if (context := self._contexts.ours(self._clients.get(spis))) is not None:
+        if (context := self._probed_on(spis)) is not None:
             self._send(context, now_ns)
+
+    def _probed_on(self, spis: IkeSpis) -> ClientContext | None:
+        return self._contexts.get(self._clients[spis]) if spis in self._clients else None
 
     def ike_received(self, spis: IkeSpis, data: bytes, *, now_ns: int) -> None:
         """Reinstall a client if the message is its response to a probe, and watch for deletions."""
@@ -132,15 +139,34 @@ class LateRekeys(FailoverComponent):
         if owned is not None and (children := _deleted_by(data, owned)):
             self._deleted[owned.client] = tuple(children)
             self._deadlines.set(Due.LATE_REKEY, owned, now_ns + _DELETION_NS)
-        if owned is not None and (earlier := _before_undelivered_rekey(spis, data, owned)):
-            self._probe(owned, earlier, now_ns)
-        context = self._contexts.ours(self._clients.get(spis))
+        if (
+            owned is not None
+            and _may_lack_ike_sa(owned)
+            and (earlier := _before_rekey(spis, data, owned.record))
+        ):
+            self._probe(owned, earlier, now_ns, data)
+        for taking in self._contexts.listening_on(spis):
+            record = taking.attempt.record if taking.state is State.REDIRECTING else None
+            if record and not taking.attempt.consented and (earlier := _before_rekey(spis, data, record)):
+                self._probe(taking, earlier, now_ns, data)
+        context = self._probed_on(spis)
         if context is None or not self._probes[context.client].redirect.hear(data):
             return
         probe = self._end(context)
-        if context.in_takeover is None:
+        if context.state is State.REDIRECTING:
+            self._restart_takeover(context, probe, now_ns)
+        elif context.is_ours and context.in_takeover is None:
             # mark: reinstalled-after-late-rekey
             self._reinstall(context, probe, now_ns)
+
+    def _restart_takeover(self, context: ClientContext, probe: _Probe, now_ns: int) -> None:
+        """Correct the copy. The takeover finds its record outdated, and begins again at once."""
+        if (kept := self._store.get(context.client)) is not None:
+            self._outbox.report("answer-lost", client=context.client, detail=_BEFORE_REKEY)
+            record = msgspec.structs.replace(_with_sas_of(kept, probe), sequence=kept.sequence + 1)
+            self._store.put(RecordCopy(record=record))
+            context.attempt.request = probe.request
+            self._contexts.fire(context, Event.UNANSWERED, now_ns=now_ns)
 
     def _timed_out(self, context: ClientContext, now_ns: int) -> None:
         deleted = self._deleted.pop(context.client, ())
@@ -157,13 +183,14 @@ class LateRekeys(FailoverComponent):
         if context.client not in self._probes:
             return
         redirect = self._probes[context.client].redirect
-        if context.is_ours:
+        is_taking = context.state is State.REDIRECTING
+        if context.is_ours or is_taking:
             if not may_contact(context, self._isolation, now_ns=now_ns):
                 self._deadlines.set(Due.LATE_REKEY, context, now_ns + self._settings.claim_retry_ns)
                 return
-            redirect.remote = context.remote
+            _, redirect.remote = _path_of(context)
         # Once the IKE daemon has that IKE_SA, its message IDs are no longer free to use.
-        is_needed = context.is_ours and context.ike_sa.spis != redirect.spis
+        is_needed = context.ike_sa.spis != redirect.spis if context.is_ours else is_taking
         sending = redirect.next_sending() if is_needed else None
         if sending is None:
             self._end(context)
@@ -192,10 +219,10 @@ class LateRekeys(FailoverComponent):
                 "client-ahead", client=context.client, gateway=probe.record.owner, detail=detail
             )
         else:
-            detail = "the client is being reinstalled with the IKE_SA from before its rekey"
-            self._outbox.report("answer-lost", client=context.client, detail=detail)
+            self._outbox.report("answer-lost", client=context.client, detail=_BEFORE_REKEY)
         record = _with_sas_of(context.record, probe)
         attempt = TakeoverAttempt.after_late_rekey(record, probe.redirect)
+        attempt.request = probe.request
         if not self._advertised_addresses.is_service_address(probe.redirect.local.address):
             attempt.with_address = None
         self.take_again(context, record, attempt, now_ns)
@@ -255,6 +282,35 @@ class LateRekeys(FailoverComponent):
         attempt.heard_at(context.remote)
         self.take_again(context, record, attempt, now_ns)
 
+    def _answer_again(self, context: ClientContext, now_ns: int) -> None:
+        """Reinstall a client as it was before its last request, whose response the IKE daemon has lost."""
+        if context.state is not State.OURS or context.is_contested or (ids := context.window) is None:
+            return
+        if ids.ignored is None or ids.ignored != context.ike_sa.message_id_responder - 1:
+            return
+        self._outbox.report("answer-lost", client=context.client, detail="the client is being reinstalled")
+        state = context.record.state.with_message_ids(
+            initiator=context.ike_sa.message_id_initiator, responder=ids.ignored
+        )
+        children = tuple(each for each in state.children if each.inbound_spi != ids.undelivered_spi)
+        self.reinstall(
+            context, msgspec.structs.replace(state, children=children), now_ns, request=ids.request
+        )
+
+    def reinstall(
+        self, context: ClientContext, state: ClientState, now_ns: int, *, request: bytes = b""
+    ) -> None:
+        """Take an owned client over again, with a corrected state that has no new keys."""
+        spis, address = {each.outbound_spi for each in state.children}, context.ike_sa.local.address
+        keys = tuple(key for key in context.record.keys if key.outbound_spi in spis)
+        record = msgspec.structs.replace(context.record, state=state, keys=keys).with_counters(())
+        attempt = TakeoverAttempt.of(record)
+        attempt.released, attempt.request = True, request
+        if self._advertised_addresses.is_address_here(address):
+            attempt.with_address = address
+        attempt.heard_at(context.remote)
+        self.take_again(context, record, attempt, now_ns)
+
     def take_again(
         self, context: ClientContext, record: ClientRecord, attempt: TakeoverAttempt, now_ns: int
     ) -> None:
@@ -269,19 +325,33 @@ class LateRekeys(FailoverComponent):
         self._contexts.fire(context, Event.OWNER_CONSENTED, now_ns=now_ns)
 
 
-def _before_undelivered_rekey(spis: IkeSpis, data: bytes, context: ClientContext) -> ClientRecord | None:
-    """Return the record without its newest IKE_SA, if the client still repeats the request for that."""
-    record, state = context.record, context.record.state
-    if len(state.ike_sas) < 2 or state.ike_sas[-2].spis != spis:
-        return None
-    ids, newest, taken = context.window, state.ike_sa, context.whereabouts.taken
-    if not (ids and ids.is_restored) and (taken is None or taken.state.ike_sa.spis != newest.spis):
+def spis_in_use(state: ClientState) -> tuple[IkeSpis, ...]:
+    """Return the current IKE_SA, and also its predecessor until the client has used the current one."""
+    newest = state.ike_sa
+    is_used = newest.message_id_responder or any(each.ike_spis == newest.spis for each in state.children)
+    return (newest.spis,) if is_used else tuple(each.spis for each in state.ike_sas[-2:])
+
+
+def _path_of(context: ClientContext) -> tuple[Endpoint, Endpoint]:
+    if context.is_ours:
+        return context.ike_sa.local, context.remote
+    assert context.attempt.redirect is not None
+    return context.attempt.redirect.local, context.attempt.redirect.remote
+
+
+def _may_lack_ike_sa(context: ClientContext) -> bool:
+    """True if an owned client may be waiting for a response to its IKE rekey that cannot be repeated."""
+    ids, taken = context.window, context.whereabouts.taken
+    if not (ids and ids.is_restored) and (taken is None or taken.state.ike_sa.spis != context.ike_sa.spis):
         # The IKE daemon repeats its response, and the client would answer the probe all the same.
-        return None
-    if not context.owned.is_presumed and (ids is None or (ids.is_certain and ids.position)):
-        # The client has answered on the new IKE_SA.
-        return None
-    if newest.message_id_responder or any(each.ike_spis == newest.spis for each in state.children):
+        return False
+    return context.owned.is_presumed or not (ids is None or (ids.is_certain and ids.position))
+
+
+def _before_rekey(spis: IkeSpis, data: bytes, record: ClientRecord) -> ClientRecord | None:
+    """Return the record without its newest IKE_SA, if the client still repeats the request for that."""
+    state, newest = record.state, record.state.ike_sa
+    if spis == newest.spis or spis not in spis_in_use(state):
         return None
     state = msgspec.structs.replace(state, ike_sas=state.ike_sas[:-1])
     if newest.nonce_i not in rekey_nonces(data, state.ike_sa):

@@ -22,13 +22,15 @@ from gossipsa.core.failover._state.part import FailoverComponent, FailoverDepend
 from gossipsa.core.failover._state.redirect import SendRedirect, with_endpoints
 from gossipsa.core.failover._state.states import AWAITING_CLIENT, IN_TAKEOVER, INSTALLED, Event, State
 from gossipsa.core.failover._takeover.installing import Installs
-from gossipsa.core.failover._takeover.late_rekeys import LateRekeys
+from gossipsa.core.failover._takeover.late_rekeys import LateRekeys, spis_in_use
 from gossipsa.core.failover._takeover.pinholes import NatPinholes
 from gossipsa.core.failover._takeover.priority import FORMER_OWNER_WAIT_NS, TakeoverPriority
 from gossipsa.core.failover._takeover.retries import TakeoverRetries
 from gossipsa.core.failover._takeover.serving import Reason, why_not_serve
 from gossipsa.core.failover._takeover.serving_facts import ClientFacts, Step
 from gossipsa.core.failover._takeover.slots import TakeoverSlots
+from gossipsa.core.model._final_states import FinalState
+from gossipsa.core.model._presumption import digest_of
 from gossipsa.core.model._wiring import Unwired
 from gossipsa.core.model.effects import RestoreClient
 from gossipsa.core.model.failover_messages import OfferOutcome
@@ -352,10 +354,10 @@ class Takeovers(FailoverComponent):
         if not self._installs.install(context, record, remote=remote):
             self.failed(context, "the client's record cannot be installed on this gateway", now_ns=now_ns)
             return
-        self._contexts.listen(context, record.state.ike_sa.spis)
+        self._contexts.listen(context, *spis_in_use(record.state))
         if attempt.is_deferred:
             self._contexts.fire(context, Event.INSTALLED, now_ns=now_ns)
-        else:
+        elif self._final_state(context) is None:
             self._probe_path(attempt)
 
     def installed(self, case: ClientContext, *, now_ns: int) -> None:
@@ -387,21 +389,43 @@ class Takeovers(FailoverComponent):
             self.on_late_commit(context, now_ns)
         elif attempt.redirect is None and not self._installs.prepare_redirect(context):
             self._contexts.fire(context, Event.FAILED, now_ns=now_ns)
-        elif not (attempt.is_in_crowd and self._presume_at_once(context, now_ns)):
+        else:
             self._redirect(context, now_ns)
 
     def _presume_at_once(self, context: ClientContext, now_ns: int) -> bool:
-        """Commit a client of a crowd without an exchange. Return False if rule R14 needs its answer."""
-        attempt = context.attempt
+        """Commit a client of a crowd or of an exact move. Return False if it has to be contacted first."""
+        attempt, final = context.attempt, self._final_state(context)
+        attempt.is_in_crowd = final is not None or (
+            attempt.is_in_crowd and context.cause is not Event.INSTALLED
+        )
+        if not attempt.is_in_crowd:
+            return False
         attempt.redirect_began(now_ns)
         if self._why_not_presume(context, now_ns):
             return False
+        attempt.final = final
         if attempt.remote and attempt.redirect and (newest := self._store.get(context.client)):
             # The IKE daemon gets the request of a client that roams, and moves its SAs by itself.
             attempt.redirect.remote = newest.state.ike_sa.remote
         self._contexts.fire(context, Event.PRESUMED, now_ns=now_ns)
         self.on_late_commit(context, now_ns)
         return True
+
+    def _final_state(self, context: ClientContext) -> FinalState | None:
+        """Return the former owner's statement, if it is exact, and describes what this takeover has."""
+        state, _ = self._shared.final_states.get(context.client, (None, 0))
+        attempt, kept = context.attempt, self._store.peek(context.client)
+        if state is None or state.doubt or kept is None or attempt.record is None or not attempt.released:
+            return None
+        is_contacted = attempt.redirect is not None and attempt.redirect.end_message_id > 0
+        if (
+            is_contacted
+            or attempt.has_lost_rival
+            or kept.epoch != state.epoch
+            or kept.sequence < state.sequence
+        ):
+            return None
+        return state if digest_of(attempt.record.state) == state.digest else None
 
     def _why_not_presume(self, context: ClientContext, now_ns: int) -> Reason | None:
         """Ask whether to commit a client without its answer, and time its silence meanwhile."""
@@ -411,7 +435,9 @@ class Takeovers(FailoverComponent):
         return why_not_serve(facts)
 
     def _redirect(self, context: ClientContext, now_ns: int) -> None:
-        """Enter `redirecting`: send the first redirect."""
+        """Enter `redirecting`: send the first redirect, unless the client needs none."""
+        if self._presume_at_once(context, now_ns):
+            return
         attempt = context.attempt
         attempt.is_in_crowd = False
         attempt.redirect_began(now_ns)

@@ -8,13 +8,8 @@ from msgspec.structs import replace
 
 from gossipsa.core.failover._numbering import lane_sharing as _lane_sharing
 from gossipsa.core.failover._numbering.lane_sharing import LaneSharing
-from gossipsa.core.failover._numbering.numbers import (
-    REKEY_OVERDUE_NS,
-    REKEY_REQUESTS_MAX,
-    PacedRekeys,
-    RaisedCeilings,
-    TakerNumbers,
-)
+from gossipsa.core.failover._numbering.numbers import RaisedCeilings, TakerNumbers
+from gossipsa.core.failover._numbering.paced_rekeys import REKEY_OVERDUE_NS, REKEY_REQUESTS_MAX, PacedRekeys
 from gossipsa.core.model._presumption import Presumption
 from gossipsa.core.model.effects import ActivateClient, MoveNumbers, RekeyChild, RekeyIkeSa
 from gossipsa.core.model.inputs import ClientChanged, NumbersSpent, PacketLimitReached

@@ -8,7 +8,7 @@ import msgspec
 import pytest
 
 from gossipsa.core.failover._numbering.message_id_sync import MessageIdSync
-from gossipsa.core.failover._numbering.numbers import PacedRekeys
+from gossipsa.core.failover._numbering.paced_rekeys import PacedRekeys
 from gossipsa.core.failover._numbering.used_message_ids import UsedMessageIds
 from gossipsa.core.failover._ownership.conflict import FRESH_NS, PATIENCE_NS, RECENT_NS, Conflicts
 from gossipsa.core.failover._state.client_context import Rival

@@ -1,0 +1,119 @@
+"""Lets the former owner confirm a planned move in the client's place (rule R16).
+
+After a failure, only the client knows whether the copy is current, so it is sent a request. After
+stop-and-copy (address_stops.py), the former owner knows that too, and says so in a `FinalState`. The new
+owner then commits the client without any message. If the statement is missing or has a doubt, the client is
+contacted as after a failure.
+"""
+
+from __future__ import annotations
+
+from gossipsa.core.failover._numbering.kept_keys import KeptKeys
+from gossipsa.core.failover._state.client_context import ClientContext
+from gossipsa.core.failover._state.part import FailoverComponent, FailoverDependencies
+from gossipsa.core.failover._state.states import State
+from gossipsa.core.failover._switchover.address_stops import AddressStops, Stop
+from gossipsa.core.model._final_states import FinalState, TellFinalStates
+from gossipsa.core.model._presumption import digest_of
+from gossipsa.core.model.replication_messages import in_parts
+from gossipsa.identifiers import GatewayInstance, GatewayName
+from gossipsa.wire._capabilities import Capability
+
+_NOT_STATED = "its former owner has not stated its final state, which versions before 0.7.0 never do"
+_NOT_USABLE = "the takeover could not use its former owner's final state"
+
+
+class FinalStates(FailoverComponent):
+    """Sends the statements, and keeps those that arrive until their clients are committed."""
+
+    def __init__(self, shared: FailoverDependencies, *, stops: AddressStops, keys: KeptKeys) -> None:
+        super().__init__(shared)
+        self._stops = stops
+        self._keys = keys
+        self._received = shared.final_states
+        self._unsent: dict[GatewayName, list[FinalState]] = {}
+        self._now_ns = 0
+        """The end of the last run."""
+
+    # The former owner
+
+    def releasing(self, context: ClientContext) -> None:
+        """Queue the statement on a client that is about to be released."""
+        stop = self._stops.get(context.ike_sa.local.address)
+        if stop is None or stop.target is None or not stop.has_left:
+            return
+        if self._peers.can(stop.target.gateway, Capability.FINAL_STATES):
+            record = stop.records.get(context.client, context.record)
+            ike_age_ms, key_ages = self._keys.ages(context, self._now_ns)
+            state = FinalState(
+                client=record.client,
+                epoch=record.epoch,
+                sequence=record.sequence,
+                digest=digest_of(record.state),
+                message_id=record.state.ike_sa.message_id_initiator,
+                doubt=_doubt(context, stop),
+                ike_age_ms=ike_age_ms,
+                key_ages=key_ages,
+            )
+            self._unsent.setdefault(stop.target.gateway, []).append(state)
+
+    def finish(self, *, now_ns: int) -> None:
+        """Send the statements ahead of this run's releases."""
+        self._now_ns = now_ns
+        while self._unsent:
+            name, states = self._unsent.popitem()
+            self._outbox.messages[:0] = ((name, TellFinalStates(some)) for some in in_parts(states))
+
+    # The new owner
+
+    def hear(self, sender: GatewayInstance, message: TellFinalStates, *, now_ns: int) -> None:
+        for state in message.states:
+            if state.epoch.boot == sender.boot and self._applies(state):
+                self._received[state.client] = state, now_ns
+
+    def every_second(self, *, now_ns: int) -> None:
+        for client in [client for client, (state, _) in self._received.items() if not self._applies(state)]:
+            del self._received[client]
+
+    def _applies(self, state: FinalState) -> bool:
+        """False once another gateway can have served the client."""
+        kept = self._store.peek(state.client)
+        if kept is None or kept.epoch != state.epoch:
+            return False
+        return bool(self._advertised_addresses.is_address_here(kept.address))
+
+    def committed(self, context: ClientContext) -> None:
+        """Take over the ages of a client's keys, and report why a planned move was not silent."""
+        attempt = context.attempt
+        state, heard_ns = self._received.pop(context.client, (None, 0))
+        if state is not None:
+            self._keys.inherit(context, state, stated_ns=heard_ns)
+        if attempt.final is None and (state is not None or attempt.is_passed):
+            why = _NOT_STATED if state is None else state.doubt or _NOT_USABLE
+            self._outbox.report("move-not-silent", client=context.client, detail=why)
+
+
+def _doubt(context: ClientContext, stop: Stop) -> str:
+    """Return why the client's own state may differ from the record at the stop, or ""."""
+    if stop.answer is not None and stop.answer.problem:
+        return "its former owner could not hold back IKE messages"
+    if stop.answer is None or not stop.answer.follows_reports:
+        return "its former owner had a fault, or charon there did not report in time"
+    record, ids = stop.records.get(context.client), context.window
+    if record is None:
+        return "it was in the middle of an IKE exchange"
+    # Requests that the IKE daemon has begun since the stop have not left the host.
+    state = context.record.state.with_message_ids(
+        initiator=record.state.ike_sa.message_id_initiator, responder=context.ike_sa.message_id_responder
+    )
+    if state != record.state or context.record.epoch != record.epoch:
+        return "its SAs changed during the move"
+    if state.uncarried or context.remote != context.ike_sa.remote:
+        return "its record differs from its real SAs"
+    if record.presumed is not None:
+        return "it has not answered since an earlier takeover"
+    if context.state is not State.OURS or context.is_contested or context.open_call or context.ended_call:
+        return "another gateway had claimed it"
+    if ids is not None and not (ids.is_certain and ids.position == state.ike_sa.message_id_initiator):
+        return "the message ID that it expects is not known for certain"
+    return ""
