@@ -48,6 +48,12 @@ class AddressStatus(msgspec.Struct, frozen=True, kw_only=True):
     """The other addresses of its group, except link-local ones. The client counts cover the whole group."""
     incomplete: dict[str, str] = {}
     """By gateway, why it could not place all addresses and routes of the group."""
+    reach: str = ""
+    """The result of other gateways' probes: `answers`; `silent` (they have stopped getting through, and no
+    client's packet arrives); `doubted` (some fail, but the address is reached); `checking` (just after a
+    move); or `unchecked` (none has ever got through). Empty if the holder does not say."""
+    unreached_at: tuple[str, ...] = ()
+    """The gateways on which the address was silent when they last held it."""
 
 
 class RefusalStatus(msgspec.Struct, frozen=True, kw_only=True):
@@ -202,6 +208,8 @@ class ClientStatus(msgspec.Struct, frozen=True, kw_only=True):
     """On the owner: the client is protected only if it follows a redirect, which it is not known to do."""
     presumed: bool = False
     """True if the client has moved with its service address, and has not answered its new owner yet."""
+    not_served: str = ""
+    """On the owner: the evidence that the client has no service; otherwise empty. The wording may change."""
 
 
 class DrillPacket(msgspec.Struct, frozen=True, kw_only=True):
@@ -607,6 +615,10 @@ class GatewayStatus(msgspec.Struct, frozen=True, kw_only=True):
     """The faults that other gateways report, and those that this gateway finds by comparison; at most 32."""
     unanswered: int = 0
     """How many clients send, if none of them gets a reply; otherwise 0."""
+    not_served: dict[str, int] = {}
+    """This gateway's own clients that have no service, counted by their `not_served`."""
+    address_conflicts: tuple[str, ...] = ()
+    """The addresses that this gateway holds and another host on the LAN answers for, as text."""
 
     @property
     def ikev1(self) -> int:

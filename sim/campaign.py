@@ -16,6 +16,7 @@ from sim.fates import Fate, summarise
 from sim.marks import watched
 from sim.play import judge
 from sim.reach import Cause
+from sim.repairs import Repair, repairs_in
 from sim.results import CampaignSummary, Source
 from sim.schedule import Schedule
 from sim.shrink import shrink
@@ -41,6 +42,7 @@ class Result:
     """By client. Empty if a checker has cut the run short."""
     causes: Mapping[str, Cause]
     """By broken client."""
+    repairs: tuple[Repair, ...] = ()
 
 
 @contextmanager
@@ -70,6 +72,7 @@ def run_seed(seed: int, *, draw: Draw = draw_schedule, without: str | None = Non
         reproduction=outcome.reproduction,
         fates=outcome.fates,
         causes=causes,
+        repairs=repairs_in(outcome.cluster.trace),
     )
 
 
@@ -144,6 +147,7 @@ def campaign(
     failed: list[Result] = []
     fates: list[Fate] = []
     causes: list[Cause] = []
+    repairs: list[Repair] = []
     for result in run_seeds(seeds, jobs=jobs, seconds_max=seconds_max, draw=draw, without=without):
         done.append(result.seed)
         simulated_ns += result.simulated_ns
@@ -151,6 +155,9 @@ def campaign(
         causes += result.causes.values()
         if broken := [f"{name}: {result.fates[name]} ({cause})" for name, cause in result.causes.items()]:
             say(f"seed {result.seed} BROKEN {', '.join(broken)}\n  again: {result.reproduction}")
+        repairs += result.repairs
+        if found := sorted({each.symptom for each in result.repairs if not each.is_injected}):
+            say(f"seed {result.seed} NOT SERVED {'; '.join(found)}\n  again: {result.reproduction}")
         if result.checker is not None:
             failed.append(result)
             say(f"seed {result.seed} VIOLATED {result.violation}\n  again: {result.reproduction}")
@@ -163,6 +170,7 @@ def campaign(
     say(summarise(fates) + (", without those of runs that were cut short" if failed else ""))
     for cause in Cause:
         say(f"  {causes.count(cause)} broken: {cause}")
+    say(f"  {len(repairs)} found not served, {sum(each.is_injected for each in repairs)} after a corruption")
     failed.sort(key=lambda result: result.seed)
     if record is not None and done:
         CampaignSummary(

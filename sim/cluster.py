@@ -544,6 +544,12 @@ class Cluster:
         """Return a gateway's service address settings."""
         return AddressSettings()
 
+    def sends_in_udp(self, source: Endpoint) -> bool | None:
+        for client in self.clients.values():
+            if client.endpoint is source and not client.session.is_updating:
+                return client.session.is_behind_nat
+        return None
+
     def client_heard(self, client: str, host: Host) -> None:
         self.clients[client].heard_ns = self.clock.now_ns
 

@@ -16,10 +16,12 @@ from gossipsa.backends.kernel.memory_sad import Operation
 from sim.addresses.service_cluster import ServiceCluster
 from sim.addresses.sites import SitesCluster
 from sim.cluster import Cluster
+from sim.corruption import CORRUPTIONS, corrupt
 from sim.faults import Faults
 from sim.habits import Lull, Quirk
 from sim.install.step_faults import PROCEDURES, Interruption
 from sim.network import ALL_TRAFFIC, Traffic, Weather
+from sim.observations import FaultInjected
 from sim.scenarios.scenario import WARM_UP_NS
 from sim.schedule import Fault, Schedule, ScheduleError
 from sim.tracking.checks import CHECKS
@@ -41,6 +43,7 @@ _DRAWN_QUIRKS = (
     Quirk.ANDROID,
 )
 """The other quirks remove a capability that a redirect or the last resort needs."""
+_HOST_FLAGS = {"unroute": "is_unreachable", "noprobe": "drops_probes", "firewall": "drops_esp"}
 _OFF = "off"
 _LINK_CHECK_LAG_NS = 150 * MILLISECOND_NS
 """With the check's own delay, a lost carrier counts after 0.4 s, as in the daemon."""
@@ -334,6 +337,20 @@ def _lose(scene: Scene, words: Words, _: int) -> None:
     if way not in ("to", "from") or int(number) < 1:
         raise ValueError("it takes 'to' or 'from', a client, and which of its next IKE messages is lost")
     scene.cluster.network.single_losses[way, client] = int(number)
+
+
+def _set_for(flag: str, scene: Scene, words: Words, lasts_ns: int) -> None:
+    cluster = scene.cluster
+
+    def set_to(value: bool) -> None:
+        cluster.disturbed_ns = cluster.clock.now_ns
+        for host in filter(None, map(cluster.hosts.get, words)):
+            setattr(host, flag, value)
+            host.note(f"{flag} {value}")
+            cluster.observe(FaultInjected(fault=flag, node=host.name))
+
+    set_to(True)
+    cluster.clock.after(lasts_ns, partial(set_to, False))
 
 
 def _remove_nftables(scene: Scene, words: Words, _: int) -> None:
@@ -706,6 +723,18 @@ KINDS: Mapping[str, FaultKind] = MappingProxyType(
             for lull in Lull
         },
         "lose": FaultKind(weight=0, lasts_ms=None, draw=_single_loss, inflict=_lose),
+        "corrupt": FaultKind(
+            weight=0,
+            lasts_ms=None,
+            draw=lambda random, _, clients: (random.choice(clients), random.choice(tuple(CORRUPTIONS))),
+            inflict=lambda scene, words, _: corrupt(scene.cluster, *words),
+        ),
+        **{
+            kind: FaultKind(
+                weight=0, lasts_ms=(5_000, 45_000), draw=_gateway, inflict=partial(_set_for, flag)
+            )
+            for kind, flag in _HOST_FLAGS.items()
+        },
         "rebind": FaultKind(
             weight=0,
             lasts_ms=None,

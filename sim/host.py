@@ -13,12 +13,15 @@ from random import Random
 from typing import Protocol
 
 from gossipsa.backends.install.packet_limits import creator_limit, needs_fence
+from gossipsa.backends.kernel._inbound_watch import InboundWatch
 from gossipsa.backends.kernel.backend import IkeDatagram, SaId
 from gossipsa.backends.kernel.memory_sad import InboundDrop, OpenedPacket, Operation
+from gossipsa.core.addresses._probes import AddressProbeReceived, is_address_probe
 from gossipsa.core.failover._takeover.pinholes import PinholeKeepaliveReceived
 from gossipsa.core.model import inputs
 from gossipsa.core.model._ends import EndsRestored, SessionEnd
 from gossipsa.core.model._final_states import RekeyTimesListed
+from gossipsa.core.model._outcomes import EspSample
 from gossipsa.core.model.effects import AddressEffect, FreezeIke
 from gossipsa.core.model.pinhole_datagrams import decode_answer, decode_knock
 from gossipsa.core.model.ticket_datagrams import peek_datagram
@@ -27,6 +30,7 @@ from gossipsa.errors import PeerError
 from gossipsa.identifiers import BOOT_ID_BYTES, BootId, Endpoint, GatewayInstance, GatewayName, IpAddress
 from gossipsa.ikev2.header import HEADER_BYTES, decode_header
 from gossipsa.ikev2.liveness import is_sign_of_life
+from gossipsa.ikev2.nat_detection import is_encapsulated
 from gossipsa.ikev2.registry import PayloadType
 from gossipsa.ipsec.esp import peek_esp
 from gossipsa.ipsec.security_association import ChildSa, SaCounters
@@ -92,6 +96,9 @@ class HostWorld(Protocol):
     def client_heard(self, client: str, host: Host) -> None:
         """The kernel accepted an ESP packet of the client."""
 
+    def sends_in_udp(self, source: Endpoint) -> bool | None:
+        """Whether the client at an endpoint encapsulates its ESP. None while that may be changing."""
+
     def break_streams(self, host: Host) -> None: ...
 
     def may_carry(self, host: Host, inner_address: IpAddress) -> None:
@@ -125,6 +132,9 @@ class Host:
         self.ike_filter = SimulatedIkeFilter(clock)
         self.has_nftables = self.reports_unknown_keys = True
         self.boots = 0
+        self.drops_esp = False
+        """True while a firewall rule does so."""
+        self._samples: dict[bytes, EspSample] = {}
         self.enrolment: Enrolment | None = None
         self.trust: TrustList | None = None
         """The trust list on disk, if any."""
@@ -436,6 +446,9 @@ class Host:
     def _receive_ike(self, data: bytes, source: Endpoint, destination: Endpoint) -> None:
         if self.ike_filter.drops(data, destination.address):
             return
+        if is_address_probe(data):
+            self._feed(AddressProbeReceived(source=source, destination=destination, data=data))
+            return
         spi = data[:8]
         if spi in self._signs_awaited and is_sign_of_life(data, spi_i=spi):
             gateway = self._signs_awaited.pop(spi)
@@ -455,7 +468,18 @@ class Host:
             self.ike_daemon.receive(data, source, destination)
 
     def _receive_esp(self, packet: bytes, source: Endpoint, destination: IpAddress) -> None:
-        opened = self.kernel.open_inbound(packet, destination=destination)
+        is_in_udp, known = self._world.sends_in_udp(source), self._session_with(int.from_bytes(packet[:4]))
+        expects_udp = is_in_udp if known is None else is_encapsulated(known.state.ike_sa)
+        is_dropped = self.drops_esp or is_in_udp not in (None, expects_udp)
+        opened = None if is_dropped else self.kernel.open_inbound(packet, destination=destination)
+        if not isinstance(opened, OpenedPacket):
+            self._samples[packet[:4]] = EspSample(
+                source=source,
+                destination=Endpoint(destination, 4500),
+                is_in_udp=bool(expects_udp if is_in_udp is None else is_in_udp),
+                packet=packet,
+                is_from_link=self.drops_esp,
+            )
         if isinstance(opened, OpenedPacket):
             if self.ike_daemon is not None and not self.kernel.is_from_peer(opened.id, source):
                 # Linux only reports a new NAT mapping. The IKE daemon moves the SAs.
@@ -467,6 +491,13 @@ class Host:
             self._world.observe(EspAccepted(gateway=self.name, client=client, packet=packet))
         elif opened is InboundDrop.EXPIRED:
             self._tell_limits()
+
+    def _session_with(self, inbound_spi: int) -> DaemonSession | None:
+        for known in self.ike_daemon or ():
+            for child in known.session.state.children:
+                if child.inbound_spi == inbound_spi:
+                    return known
+        return None
 
     # Packets from the core, the IKE daemon and the kernel.
 
@@ -637,6 +668,8 @@ class Host:
         return tuple(counters)
 
     def _read_counters_every(self, process: Process) -> None:
+        watch = InboundWatch()
+
         def read() -> None:
             if not process.is_alive:
                 return
@@ -646,6 +679,10 @@ class Host:
             counters = self.read_counters()
             if counters and process.is_running:
                 process.feed(inputs.CountersRead(counters=counters))
+            samples, self._samples = self._samples, {}
+            if (counters or samples) and process.is_running:
+                sas = {sa.id: sa for sa in self.kernel.sas()}
+                process.feed(watch.take(sas, sas.values(), samples.values()))
             self.clock.after(COUNTER_INTERVAL_NS, read)
 
         self.clock.after(self.random_stream("counters", self.boots).randrange(COUNTER_INTERVAL_NS), read)

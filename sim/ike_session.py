@@ -131,7 +131,7 @@ class IkeSession:
         self.quirks: frozenset[Quirk] = frozenset()
         self.reconnect: Callable[[IpAddress], None] = lambda _: None
         """Called with the gateway that a REDIRECT names (RFC 5685)."""
-        self.is_behind_nat = False
+        self.is_behind_nat = self.ignores_requests = False
         self._waits_ns = waits_ns
         self._is_suspended = False
         self._owner = owner
@@ -173,6 +173,12 @@ class IkeSession:
     @property
     def is_rekeying_ike_sa(self) -> bool:
         return self._in_flight is not None and self._in_flight.request.rekeys_ike_sa
+
+    @property
+    def is_updating(self) -> bool:
+        """True if an address update is in flight or queued."""
+        in_flight = (self._in_flight.request,) if self._in_flight else ()
+        return any(each.updates_addresses for each in (*in_flight, *self._waiting))
 
     @property
     def is_asking(self) -> bool:
@@ -402,7 +408,7 @@ class IkeSession:
             return  # our own, reflected
         if message.is_response:
             self._receive_response(spis, message)
-        else:
+        elif not self.ignores_requests:
             self._receive_request(ike_sa, message, data, source)
 
     def knows(self, spis: IkeSpis) -> bool:

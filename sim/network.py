@@ -200,6 +200,18 @@ class Network:
         for delay_ns in delays_ns[: 1 + duplicated]:
             self.clock.at(self.clock.now_ns + delay_ns, arrive)
 
+    def send_aside(
+        self, source: str, destination: str, traffic: Traffic, deliver: Callable[[], None]
+    ) -> None:
+        """Send a datagram that may be lost, without changing the fate of the link's other datagrams."""
+        is_lost = (
+            self.weather.loss
+            and self.streams.stream("aside", source, destination, self.clock.now_ns).random()
+            < self.weather.loss
+        )
+        if not is_lost and not self.is_cut(source, destination, traffic):
+            self.clock.after(self._link(source, destination).latency_ns, deliver)
+
     def _loses_once(self, source: str, destination: str) -> bool:
         for way in (("from", source), ("to", destination)):
             if way in self.single_losses:

@@ -83,6 +83,7 @@ _EXTRAS = (
     ("hang", 0.1),
     ("lose", 0.5),
     ("lose", 0.5),
+    ("corrupt", 0.2),
 )
 """Further entries, each with the share of seeds that have it."""
 _DEATHS = frozenset({"crash", "cutoff", "divide", "pause", "suspend"})

@@ -518,7 +518,13 @@ MOVED_FROM_0_1 = {
 }
 """The same for the modules of version 0.1.0 that version 0.2.0 did not have."""
 
+_PACED = {
+    name: f"core.failover._numbering.paced_rekeys:{name}"
+    for name in ("PacedRekeys", "REKEY_REQUESTS_MAX", "REKEY_OVERDUE_NS")
+}
 RENAMED: dict[str, dict[str, str]] = {
+    "core.failover.numbers": _PACED,
+    "takeover.numbers": _PACED,
     "address_means.command": {"Command": "CommandBackend"},
     "address_means.lan": {"Lan": "LanBackend"},
     "address_means.means": {"AddressMeans": "AddressBackend"},

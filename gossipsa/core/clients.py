@@ -11,6 +11,7 @@ from collections import Counter
 from collections.abc import Callable, Iterator
 from random import Random
 
+from gossipsa.core.failover._outcome.unserved_clients import UnservedClients
 from gossipsa.core.failover._state.states import State
 from gossipsa.core.failover._takeover.serving import Reason
 from gossipsa.core.input_router import InputRouter
@@ -154,6 +155,16 @@ class Clients:
         """Begin to recover the previous instance's clients. `is_alone`: there is no gateway to ask."""
         self._parts.adoption.start(is_alone=is_alone, now_ns=now_ns)
         self._parts.service_addresses.start(now_ns=now_ns)
+
+    @property
+    def not_served(self) -> UnservedClients:
+        return self._parts.unserved_clients
+
+    def resume(self, now_ns: int) -> None:
+        """Begin the first run after a stall."""
+        self._parts.service_addresses.resume(now_ns)
+        self._parts.stalled_deletions.resume(now_ns)
+        self._parts.unserved_clients.exchanges.forget()
 
     def stood_still(self, late_ns: int) -> None:
         """Give other gateways more time to answer, because the event loop stalled for `late_ns`."""

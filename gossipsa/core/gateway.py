@@ -308,7 +308,7 @@ class Gateway:
         """Notice a stall before the first input. SWIM may notice it only after clients' waiting packets."""
         due_ns = self.next_deadline_ns()
         if due_ns is not None and self._time.on_clock(now_ns) - due_ns >= _OVERDUE_NS:
-            self._clients.service_addresses.resume(now_ns)
+            self._clients.resume(now_ns)
 
     def next_deadline_ns(self) -> int | None:
         """Return when `TimerDue` must be passed next, which may be in the past. None before `Started`."""

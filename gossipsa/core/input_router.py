@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from gossipsa.core.addresses.listening import ClientHeard
+from gossipsa.core.failover._numbering.numbers import ceilings_after_takeover
 from gossipsa.core.failover._ownership.conflict import note_rekey
 from gossipsa.core.failover._ownership.ended_sessions import ORDERED
 from gossipsa.core.failover._state.states import State
@@ -12,6 +13,7 @@ from gossipsa.core.model import inputs
 from gossipsa.core.model._ends import EndsOrdered, EndsRestored
 from gossipsa.core.model._final_states import RekeyTimesListed
 from gossipsa.core.model._ike_daemon import UNINTERRUPTIBLE, ImportsRunning
+from gossipsa.core.model._outcomes import EspObserved
 from gossipsa.core.model.flow_inputs import FlowInput
 from gossipsa.core.model.ineligible_reasons import IneligibleReason
 from gossipsa.core.parts import Parts
@@ -33,6 +35,7 @@ class InputRouter:
     def __init__(self, parts: Parts) -> None:
         self._parts = parts
         parts.activation_retries.on_active = self._imported_from_record
+        parts.stalled_deletions.settle = self._deleted_after_stall
 
     def handle(self, event: inputs.Input, *, now_ns: int) -> None:
         """Pass one input to the parts that it concerns."""
@@ -42,9 +45,11 @@ class InputRouter:
             self._settle_named_in(event, now_ns)
         match event:
             case inputs.ClientChanged(client=client, state=state):
-                is_new = client not in parts.replicator
+                is_new, is_late = client not in parts.replicator, parts.ike_daemon.may_report_late(now_ns)
                 if (ours := parts.cases.ours(client)) is not None:
-                    parts.freezes.exchanges.reported(ours.ike_sa, state.ike_sa, now_ns=now_ns)
+                    parts.freezes.exchanges.reported(
+                        ours.ike_sa, state.ike_sa, now_ns=now_ns, is_late=is_late
+                    )
                 was_presumed = ours is not None and ours.owned.is_presumed
                 before = None if ours is None else ours.record
                 home = event.leased_by if parts.adoption.is_finding(now_ns=now_ns) else None
@@ -53,7 +58,7 @@ class InputRouter:
                     parts.newcomers.connected(client, now_ns=now_ns)
                     parts.freezes.exchanges.connected(state.ike_sa, now_ns=now_ns)
                 if (ours := parts.cases.ours(client)) is not None:
-                    is_late = parts.ike_daemon.may_report_late(now_ns)
+                    parts.unserved_clients.changed(ours, before, now_ns)
                     parts.rekeys.keys.changed(ours, before, None if is_late else now_ns)
                     if is_new:
                         parts.message_id_sync.found(ours, now_ns=now_ns)
@@ -67,19 +72,8 @@ class InputRouter:
                     if was_presumed and not ours.owned.is_presumed:
                         parts.quiet_clients.confirmed(ours, now_ns)
             case inputs.ClientDeleted(client=client):
-                parts.freezes.stops.removed(client)
-                parts.rekeys.forget(client)
-                is_stopping = parts.planned_moves.is_stopping
-                if is_stopping and event.how in _OF_A_SHUTDOWN and client in parts.replicator:
-                    # The drain was cut short. The address's new holder may be serving the client already.
-                    parts.release_if_address_left(client, now_ns)
-                    if client not in parts.replicator:
-                        return
-                parts.ownership_changes.deleted(client)
-                why = ORDERED if parts.ended_sessions.is_terminating(client) else _DELETED
-                parts.ended_sessions.deleted(client, event.how, is_stopping=is_stopping, now_ns=now_ns)
-                parts.own_clients.deleted(client, _STOPPED if is_stopping else why)
-                parts.imports.removed(client)
+                if client not in parts.replicator or not parts.stalled_deletions.hold(event, now_ns):
+                    self._deleted(event, now_ns)
             case EndsOrdered():
                 parts.ended_sessions.order(event.clients)
             case EndsRestored():
@@ -88,14 +82,12 @@ class InputRouter:
                 parts.attaching.handle(event, now_ns=now_ns)
             case inputs.CountersRead(counters=counters):
                 parts.own_clients.counters_read(counters, now_ns=now_ns)
+            case EspObserved():
+                parts.service_addresses.reachability.counters_read(now_ns)
+                parts.unserved_clients.observed(event, now_ns=now_ns)
             case FlowInput():
                 parts.flows.handle(event)
             case ClientHeard(source=source, destination=destination):
-                if event.spi and not parts.cases.has_inbound_spi(event.spi):
-                    for spis in parts.service_addresses.paths.waiting_for(
-                        source=source, destination=destination
-                    ):
-                        parts.quiet_clients.unknown_spi_seen(spis)
                 parts.takeovers.esp_seen(event.spi, source, destination.address, now_ns=now_ns)
                 if parts.service_addresses.paths.is_current(destination.address):
                     parts.relays.esp_seen(event.spi, source, destination, now_ns=now_ns)
@@ -256,6 +248,29 @@ class InputRouter:
             case _:
                 raise AssertionError(f"no such input: {type(event).__name__}")
 
+    def _deleted(self, event: inputs.ClientDeleted, now_ns: int) -> None:
+        parts, client = self._parts, event.client
+        parts.freezes.stops.removed(client)
+        parts.rekeys.forget(client)
+        is_stopping = parts.planned_moves.is_stopping
+        if is_stopping and event.how in _OF_A_SHUTDOWN and client in parts.replicator:
+            # The drain was cut short. The address's new holder may be serving the client already.
+            parts.release_if_address_left(client, now_ns)
+            if client not in parts.replicator:
+                return
+        parts.ownership_changes.deleted(client)
+        why = ORDERED if parts.ended_sessions.is_terminating(client) else _DELETED
+        parts.ended_sessions.deleted(client, event.how, is_stopping=is_stopping, now_ns=now_ns)
+        parts.own_clients.deleted(client, _STOPPED if is_stopping else why)
+        parts.imports.removed(client)
+
+    def _deleted_after_stall(self, event: inputs.ClientDeleted, is_alive: bool, now_ns: int) -> None:
+        if is_alive and (ours := self._parts.cases.ours(event.client)) is not None:
+            self._parts.replicator.note_sent_by_others(ours.client, ceilings_after_takeover(ours.record))
+            self._parts.adoption.release(ours)
+        else:
+            self._deleted(event, now_ns)
+
     def _keepalive_received(self, event: PinholeKeepaliveReceived, now_ns: int) -> None:
         parts = self._parts
         client = parts.pinholes.hear(event, now_ns=now_ns)
@@ -292,7 +307,10 @@ class InputRouter:
         if case is not None:
             note_rekey(case, header, data)
             was_presumed = case.owned.is_presumed
-            if not header.is_response:
+            if header.is_response:
+                parts.stalled_deletions.hear_response(case, header, data, now_ns)
+            else:
+                parts.unserved_clients.hear_request(case, header, data, now_ns)
                 case.whereabouts.asked_ns = now_ns
                 parts.quiet_clients.hear_request(case, header, data)
             if parts.used_message_ids.ike_received(case, header, data, now_ns=now_ns):

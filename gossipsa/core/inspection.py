@@ -50,6 +50,7 @@ from gossipsa.status import (
     Rehearsal,
     TakeoverAccount,
     TakeoverWait,
+    TrackStatus,
     Unserved,
 )
 from gossipsa.wire.keyring import Keyring
@@ -487,11 +488,16 @@ class Inspection:
             addresses=self._addresses(now_ns),
             unserved=self.count_unserved(),
             asleep=self.count_asleep().total(),
+            not_served=dict(Counter(self._clients.not_served.symptoms())),
             refusals=self._port.refusals(now_ns=now_ns),
             address=str(self._swim.endpoint),
-            tracked=self._tracker.statuses() if self._tracker else (),
+            tracked=self.tracked(),
         )
         return _with_unreported(status, self.unreported())
+
+    def tracked(self) -> tuple[TrackStatus, ...]:
+        """Return the states of the checks of `[track]`."""
+        return self._tracker.statuses() if self._tracker else ()
 
     def _addresses(self, now_ns: int) -> tuple[AddressStatus, ...]:
         ikev1 = Counter(str(self._clients.service_addresses.members(peer.local)[0]) for peer in self._ikev1())
@@ -571,7 +577,11 @@ class Inspection:
             nat = self._clients.nat_of(owned)
             unproven = not unprotected and self._clients.protection.is_redirect_unproven(owned)
             aspect = (owned.record.version, _OWNER_ROLE, copies, unprotected, refusals, nat, unproven)
-            return self._describe(client, aspect, owned.record)
+            status, symptom = (
+                self._describe(client, aspect, owned.record),
+                self._clients.not_served.symptom_of(client),
+            )
+            return replace(status, not_served=symptom) if symptom else status
         kept = self._store.peek(client)
         if kept is None:
             return None

@@ -16,6 +16,8 @@ from gossipsa.core.failover._numbering.message_id_sync import MessageIdSync
 from gossipsa.core.failover._numbering.numbers import RaisedCeilings
 from gossipsa.core.failover._numbering.paced_rekeys import PacedRekeys
 from gossipsa.core.failover._numbering.used_message_ids import UsedMessageIds
+from gossipsa.core.failover._outcome.repairs import Repairs
+from gossipsa.core.failover._outcome.unserved_clients import UnservedClients
 from gossipsa.core.failover._ownership.confirmations import Confirmations
 from gossipsa.core.failover._ownership.conflict import Conflicts
 from gossipsa.core.failover._ownership.connections import Connections
@@ -27,6 +29,7 @@ from gossipsa.core.failover._ownership.own_clients import OwnClients
 from gossipsa.core.failover._ownership.quiet_clients import QuietClients
 from gossipsa.core.failover._ownership.reconnections import Reconnections
 from gossipsa.core.failover._ownership.relays import Relays
+from gossipsa.core.failover._ownership.stalled_deletions import StalledDeletions
 from gossipsa.core.failover._protection.eligibility import Eligibility
 from gossipsa.core.failover._protection.eligibility_reports import EligibilityReports
 from gossipsa.core.failover._protection.protection import OwnerChecks
@@ -203,6 +206,7 @@ class Parts:
             shared, announcer=self.announcer, rekeys=self.rekeys, removals=removals
         )
         connections = self.connections = Connections(shared, takeovers=takeovers, conflicts=conflicts)
+        connections.route_generations.floor_at = self.service_addresses.places.route_floor
         self.address_book = AddressBook(shared)
         self.kept_addresses = KeptAddresses(outbox)
         self.own_clients = OwnClients(
@@ -330,6 +334,15 @@ class Parts:
             removed=self.ownership_changes.deleted,
         )
         self.reconnections = Reconnections(shared, takeovers=takeovers, ends=self.ended_sessions)
+        self.stalled_deletions = StalledDeletions()
+        self.unserved_clients = UnservedClients(
+            shared,
+            repairs=Repairs(shared, late_rekeys=takeovers.late_rekeys, ids=used, keys=self.rekeys.keys),
+            quiet=self.quiet_clients,
+            freezes=self.freezes,
+            arrived=self.service_addresses.reachability.heard,
+            is_lacking=self.imports.is_lacking,
+        )
         self.rules = JointRules(
             shared,
             adoption=self.adoption,
@@ -370,11 +383,13 @@ class Parts:
         assert context.attempt.redirect is not None
         context.whereabouts.negotiated_ns[IKE_SA] = now_ns
         self.final_states.committed(context)
+        self.freezes.exchanges.forget(context.ike_sa.spis)
         self.used_message_ids.taken_over(context, context.attempt.redirect, now_ns=now_ns)
         if context.is_put_off:
             self.confirmations.add(context, now_ns)
 
     def _heard(self, context: ClientContext, now_ns: int) -> None:
+        self.service_addresses.reachability.heard(context.ike_sa.local.address, now_ns)
         self.service_addresses.prove(context.ike_sa.local.address)
         if context.is_put_off:
             self.confirmations.hurry(context)

@@ -18,7 +18,7 @@ _CROWDED = 0.5
 """The share of those seeds with three clients for each address, so that some wait in the state `ready`."""
 _BEHIND_NAT = 0.4
 """The share of clients that are behind a NAT at some time."""
-_OF_SITES = ("site", "site", "wan", "wan", "crash", "drain", "kill", "charon", "pause")
+_OF_SITES = ("site", "site", "wan", "wan", "crash", "drain", "kill", "charon", "pause", "unroute", "noprobe")
 _SLOW_ROUTERS = 0.3
 _BETWEEN_MS = 5_000
 """The least time from the repair of one fault of the sites to the next."""
@@ -78,7 +78,7 @@ def draw_sites_schedule(seed: int) -> Schedule:
         kind = random.choice(("sleep", "sleep", "idle", "receive", "rekey", "rekey", "rebind"))
         faults.append(draw_fault(random, kind, random.randrange(FAULTS_MS), gateways, [client]))
     for _ in range(random.randint(1, 2)):
-        lasts_ms, kind = random.randrange(1_000, 20_000), random.choice(_OF_SITES)
+        lasts_ms, kind = random.randrange(1_000, 45_000), random.choice(_OF_SITES)
         if kind == "site":
             faults += (Fault(at_ms, "crash", (each,), lasts_ms) for each in random.choice(sites))
         elif kind == "wan":

@@ -13,6 +13,7 @@ from ipaddress import IPv4Network
 from typing import Any
 
 from gossipsa.backends.addresses.lan import LanBackend
+from gossipsa.core.addresses._probes import is_address_probe
 from gossipsa.core.addresses.listening import ClientHeard, ListenForClients
 from gossipsa.core.model.effects import AddressEffect, FreezeIke, ProveAddress, TakeAddress
 from gossipsa.core.model.inputs import AddressesThere, AddressFailed, AddressLeft, AddressTaken
@@ -47,6 +48,7 @@ class ServiceHost(Host):
         home: its own service address.
         has: the service addresses on its interface, with their epoch counters.
         denies: requests to add an address fail.
+        is_unreachable: no packet for a service address gets here, as when a provider filters the route.
         stopped: what it has silenced for a planned move, since it last took an address.
     """
 
@@ -54,7 +56,7 @@ class ServiceHost(Host):
         super().__init__(name, world=world, **parts)
         self.home: IpAddress = self.ike_address + _FROM_OWN_TO_SERVICE
         self.has: dict[IpAddress, int] = {}
-        self.denies = False
+        self.denies = self.is_unreachable = self.drops_probes = False
         self.stopped: set[IkeSpis | IpAddress] = set()
         self._lan = world
         self._free_at_ns: dict[IpAddress, int] = {}
@@ -69,7 +71,7 @@ class ServiceHost(Host):
 
     def is_here(self, address: IpAddress) -> bool:
         """Return whether this host accepts packets for the address."""
-        return address == self.ike_address or address in self.has
+        return address == self.ike_address or (address in self.has and not self.is_unreachable)
 
     def power_on(self) -> None:
         """Boot, and take the home address unless it is in use, as `gossipsa addresses boot` does."""
@@ -94,7 +96,13 @@ class ServiceHost(Host):
             self._awaited.clear()
             addresses, counters = tuple(self.has), tuple(self.has.values())
             self.process.feed(
-                AddressesThere(addresses=addresses, counters=counters, is_in_one_place=self.forwards_early)
+                AddressesThere(
+                    addresses=addresses,
+                    counters=counters,
+                    is_in_one_place=self.forwards_early,
+                    can_probe=True,
+                    route_generations=800,
+                )
             )
 
     def may_forward_early(self, address: IpAddress, client: str) -> bool:
@@ -125,7 +133,9 @@ class ServiceHost(Host):
 
     def send_ike_message(self, source: Endpoint, destination: Endpoint, data: bytes) -> None:
         # A kernel sends nothing from an address that it does not have.
-        if self.is_here(source.address):
+        if self.is_here(source.address) and is_address_probe(data):
+            self._lan.send_probe(self, source, destination, data)
+        elif self.is_here(source.address):
             self._lan.note_question(self.name, data)
             super().send_ike_message(source, destination, data)
 
@@ -207,6 +217,12 @@ class ServiceCluster(Cluster):
         for name in (*self.clients, *self.hosts):
             if name == host.name or not self.network.is_cut(host.name, name, Traffic.ESP):
                 self._led_to[name, address] = host
+
+    def send_probe(self, host: ServiceHost, source: Endpoint, destination: Endpoint, data: bytes) -> None:
+        other = self.gateway_at(destination.address, host)
+        if other is not None and not host.drops_probes:
+            deliver = partial(other.receive_ike, data, source, destination)
+            self.network.send_aside(host.name, other.name, Traffic.IKE, deliver)
 
     def holders_of(self, address: IpAddress) -> list[str]:
         """Return the running hosts that have the address."""
@@ -305,7 +321,7 @@ class ServiceCluster(Cluster):
         # The IKE daemon's session may be stale. Only a record lets the host redirect the client.
         is_known = self._served_by[client.name] == host.name or host.name in self.holders()[client.name]
         # If the holder's kernel refuses requests, no other gateway can step in.
-        return address in self.hosts[host.name].has and is_known and not any(host.refusals.values())
+        return self.hosts[host.name].is_here(address) and is_known and not any(host.refusals.values())
 
     def connect(self, name: str, number: int, gateway: Host) -> Client:
         self._served_by[name] = gateway.name

@@ -33,9 +33,10 @@ def test_a_returning_owner_does_not_revive_a_session_that_has_ended_elsewhere(me
 
 @pytest.mark.parametrize(("seconds", "is_hidden"), [(0.2, False), (8.6, True), (15, False)])
 def test_a_roaming_client_cannot_switch_to_the_gateways_own_address_as_a_switch_returns(seconds, is_hidden):
-    host = after(seconds, "g2 c1; 0 service lan; 0 share; 500 switch +8000; 20000 ask c1").hosts["g1"]
-    probe = struct.pack("!8s8s4BII", b"i" * 8, b"r" * 8, 46, 0x20, 37, 0x08, 5, 28)
-    assert host.ike_filter.drops(probe, host.ike_address, is_input=True) == is_hidden
+    cluster = after(seconds, "g2 c1; 0 service lan; 0 share; 500 switch +8000; 20000 ask c1")
+    host, spis = cluster.hosts["g1"], cluster.clients["c1"].session.state.ike_sa.spis
+    probe = struct.pack("!8s8s4BII", spis.initiator, spis.responder, 46, 0x20, 37, 0x08, 5, 28)
+    assert host.ike_filter.drops(probe, host.ike_address) == is_hidden
 
 
 @pytest.mark.parametrize("wakes_s", [8, 22], ids=["during-the-reclaim", "after-it"])
@@ -106,7 +107,7 @@ def test_a_draining_gateway_does_not_freeze_a_client_before_its_last_ike_auth_re
     response = struct.pack("!8s8s4BII", spis.initiator, spis.responder, 46, 0x20, 35, 0x20, 1, 28)
     for _ in range(int(silent_s * 100)):
         cluster.run_for(SECOND_NS // 100)
-        assert not host.ike_filter.drops(response, host.ike_address, is_input=False)
+        assert not host.ike_filter.drops(response, host.ike_address)
     cluster.clients["c2"].end_lull(Lull.SLEEP)
     cluster.run_for(2 * SECOND_NS)
     assert cluster.gateway_of(cluster.clients["c2"]).name == "g2"

@@ -52,8 +52,7 @@ def test_phone_wakes_on_a_new_port_after_a_move(lan, fault):
     text = f"g2 c1; {lan}; {PHONE}; 0 sleep c1 rebind +18000; 500 {fault} g1 +9000"
     assert receives(after(19, text))
     events = events_of(text)
-    assert events["client-presumed"]
-    assert events["client-rekeyed"]
+    assert bool(events["client-presumed"]) == bool(events["client-rekeyed"]) == (fault != "drain")
     assert not events["client-silent"]
 
 
@@ -84,10 +83,10 @@ def test_sleeper_survives_ten_moves(lan, fault):
     run.advance(61 * SECOND_NS)
     cluster = run.stage.cluster
     [client] = cluster.statuses()["g1"].clients
-    assert (client.role, client.presumed, client.unprotected_because) == ("owner", True, "")
+    assert (client.role, client.presumed, client.unprotected_because) == ("owner", fault == "crash", "")
     assert not with_fates(run.finish()).problem
     events = cluster.trace.counts
-    assert events["client-presumed"] == 10
+    assert events["client-moved"] == 10
     assert not events["client-held"]
 
 

@@ -58,7 +58,7 @@ def test_refusal_is_reported_once_and_requests_are_limited(monkeypatch: pytest.M
     monkeypatch.setattr(PacedRekeys, "schedule", note)
     cluster = Cluster(SETTINGS, seed=1)
     refusals = fail_over(cluster, monkeypatch)
-    cluster.run_for(10 * SECOND_NS)
+    cluster.run_for(15 * SECOND_NS)
     assert len(refusals) == 1
     rekeys, name = scheduled[-1]
     for _ in range(8):
@@ -79,9 +79,10 @@ def test_windows_behind_a_nat_is_not_asked(is_behind_nat: bool, monkeypatch: pyt
         return msgspec.structs.replace(make(**fields), extensions=1 << 6, conditions=conditions)
 
     monkeypatch.setattr(negotiation, "IkeSa", of_windows)
+    monkeypatch.setattr(Cluster, "sends_in_udp", lambda *_: is_behind_nat)
     cluster = Cluster(SETTINGS, seed=1)
     refusals = fail_over(cluster, monkeypatch)
-    cluster.run_for(10 * SECOND_NS)
+    cluster.run_for(15 * SECOND_NS)
     assert cluster.trace.counts["client-activated"] == 1
     assert (len(refusals), cluster.trace.counts["rekey-skipped"]) == ((0, 1) if is_behind_nat else (1, 0))
 

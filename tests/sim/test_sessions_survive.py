@@ -28,11 +28,12 @@ def test_client_gets_a_new_child_sa_after_a_stalled_owner_answered_its_rekey(met
 
 
 def test_child_sa_that_the_client_closes_after_the_new_owners_rekey_stays_closed() -> None:
-    run = prepare_schedule(parse_schedule("g2 c1; 0 crash g1 +9000"), 1)
-    run.advance(6 * SECOND_NS)
+    run = prepare_schedule(parse_schedule("g2 c1; 0 crash g1 +19000"), 1)
+    run.advance(15 * SECOND_NS)
+    assert run.stage.cluster.trace.counts["client-rekeyed"]
     session = run.stage.cluster.clients["c1"].session
     session.delete_child(session.state.children[0].outbound_spi)
-    run.advance(9 * SECOND_NS)
+    run.advance(18 * SECOND_NS)
     assert run.violation is None
     assert not session.state.children
 

@@ -94,6 +94,22 @@ def multicast_solicitation(target: IpAddress, hardware: bytes) -> tuple[bytes, I
     return solicitation(target) + _SOURCE_LINK_LAYER_OPTION + hardware, solicited_node
 
 
+def duplicate_probe(target: IpAddress, hardware: bytes) -> tuple[bytes, bytes]:
+    """Build a question that changes no neighbour's cache, and return it with its hardware destination."""
+    if target.version == 4:
+        return arp_request(Question(IPv4Address(0), target), hardware), EVERYONE[4]
+    _, group = multicast_solicitation(target, hardware)
+    packet = Packet(IPv6Address(0), group, ICMP[6], solicitation(target), HOPS)
+    return packet.encode(checksum_at=2), EVERYONE[6][:2] + group.packed[-4:]
+
+
+def claims(packet: bytes, target: IpAddress) -> bool:
+    """True if an ARP or IPv6 packet answers for the target."""
+    if target.version == 4:
+        return hardware_in_reply(packet, target) is not None
+    return (found := decode_ip(packet)) is not None and advertises(found.body, target)
+
+
 def announcements(address: IpAddress, hardware: bytes, *, is_router: bool = False) -> tuple[bytes, ...]:
     """Build the packets that make neighbours replace their cache entry for an address.
 

@@ -46,6 +46,7 @@ class Blocks:
         self._changing = runtime.new_lock()
         """Keeps one client's unblock from reaching the kernel after another's block of the same traffic."""
         self.inherited: set[Traffic] = set()
+        self._unheld: set[Traffic] = set()
         self.may_lift_inherited = False
 
     def has(self, entry: Entry) -> bool:
@@ -178,6 +179,20 @@ class Blocks:
             blocks = [*map(Traffic.block, traffic)]
             answers = await self._calls.kernel_items(self._kernel.unblock_outbound, blocks, retry=True)
             self.inherited -= {each for each, error in zip(traffic, answers, strict=True) if error is None}
+
+    async def remove_surplus(self) -> list[ClientId]:
+        """Lift the blocks that nothing holds from served clients, and return those. Raises KernelError."""
+        listed = {Traffic(*pair) for pair in await self._calls.in_time(self._kernel.blocked_traffic())}
+        listed |= await self._scopes.inherited_blocks()
+        async with self._changing:
+            unheld = {each for each in listed if each not in self._held and each not in self.inherited}
+            # A listing can be older than the removal of a block.
+            surplus, self._unheld = sorted(unheld & self._unheld, key=str), unheld
+            users = {it: user for it in surplus if (user := self._served.user_of(it, besides=None))}
+            await self._calls.kernel_items(
+                self._kernel.unblock_outbound, [*map(Traffic.block, users)], retry=True
+            )
+        return [*dict.fromkeys(users.values())]
 
     def _release(self, entry: Entry) -> list[Traffic]:
         traffic = self._held.of(entry.client)

@@ -11,7 +11,6 @@ import math
 import socket
 import struct
 from collections.abc import Awaitable, Callable, Iterable
-from contextlib import suppress
 from typing import Any
 
 import trio
@@ -30,7 +29,6 @@ logger = logging.getLogger(__name__)
 _IKE_PORTS = (500, 4500)
 _SOURCES_MAX = 1_000
 """Addresses and SPIs per filter, within `net.core.optmem_max`. Further ones wait until others are heard."""
-_JUMP_MAX = 250
 _QUICK_CHANGES, _CHANGE_S = 4, 1.0
 """A filter may change this often at once, and then once in this time. Freeing one flushes all TLBs."""
 _AT_ONCE_MAX = 64
@@ -116,13 +114,8 @@ class ClientPackets:
             return None
 
     def _set_filter(self, raw: socket.socket, program: list[Instruction]) -> None:
-        with suppress(OSError):
-            bpf.attach_filter(raw, program)
-            return
         try:
-            # The kernel charges the socket for the old filter and the new one, which may not fit together.
-            bpf.attach_filter(raw, [bpf.DROP])
-            bpf.attach_filter(raw, program)
+            bpf.replace_filter(raw, program)
         except OSError as error:
             self._warn(error)
 
@@ -173,12 +166,7 @@ def _spi_filter(family: int, protocol: int, spis: list[int]) -> list[Instruction
 
 def _accept_only(watched: list[int]) -> list[Instruction]:
     """Compile code that accepts a packet if the loaded word is one of these, and otherwise drops it."""
-    program: list[Instruction] = []
-    for start in range(0, len(watched), _JUMP_MAX):
-        *some, last = watched[start : start + _JUMP_MAX]
-        program += [Instruction(bpf.JUMP_IF_EQUAL, len(some) - at, 0, word) for at, word in enumerate(some)]
-        program += [Instruction(bpf.JUMP_IF_EQUAL, 0, 1, last), Instruction(bpf.RETURN, 0, 0, _READ_BYTES)]
-    return [*program, bpf.DROP]
+    return [*bpf.if_among(watched, Instruction(bpf.RETURN, 0, 0, _READ_BYTES)), bpf.DROP]
 
 
 def decode_client_packet(

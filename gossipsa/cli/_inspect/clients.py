@@ -92,6 +92,8 @@ def _list(clients: Sequence[ClientStatus]) -> None:
         for client in clients
     ]
     print_table(("CLIENT", "VIRTUAL IP", "REMOTE ADDRESS", "OWNER", "REPLICAS", "PROTECTED"), rows)
+    for client in (each for each in clients if each.not_served):
+        print(plain(f"Not served: {_name(client)} at {client.remote}: {client.not_served}"))
 
 
 def _reasons(client: ClientStatus) -> Iterator[tuple[str, str]]:

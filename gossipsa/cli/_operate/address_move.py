@@ -13,6 +13,7 @@ import msgspec
 
 from gossipsa.cli._common.asking import ask, ask_summary
 from gossipsa.cli._common.text_table import warning
+from gossipsa.cli._operate.reach import AddressLostError, await_probes, bring_back
 from gossipsa.daemon._admin.admin_client import DaemonRefusedError
 from gossipsa.errors import GossipsaError
 from gossipsa.plain_text import plural
@@ -39,12 +40,22 @@ def move(config: Path, before: AddressStatus, to: str) -> None:
     ask(config, "address", address=address, action="move", to=to)
     _wait_until_held(config, address, to)
     look, served = partial(_status_of, config, to), kept - (before.waiting or 0)
+    _keep_or_undo(config, before)
     if clients:
         try:
             _wait_for_clients(look, address, to, is_confirmed, expected=served, excused=clients - served)
         except DaemonRefusedError as error:
             print(warning(f"not checked whether the clients arrived: {error}"), file=sys.stderr)
     print(f"Moved {address} to {to}.")
+
+
+def _keep_or_undo(config: Path, before: AddressStatus) -> None:
+    try:
+        await_probes(partial(_own_status, config), (before.address,) if before.reach else ())
+    except AddressLostError as error:
+        if before.reach == "silent":
+            raise
+        raise GossipsaError(f"{error}. {bring_back(config, (before.address,), before.holder)}") from None
 
 
 def can_be_asked(status: GatewayStatus) -> bool:
@@ -73,6 +84,7 @@ def fetch(config: Path, before: AddressStatus, own: str) -> None:
     is_confirmed = _watch_departures(partial(_status_of, config, before.holder))
     ask(config, "request-address", address=address)
     _wait_until_held(config, address, own)
+    _keep_or_undo(config, before)
     excused = (before.clients or 0) - served
     _wait_for_clients(
         lambda: _own_status(config), address, own, is_confirmed, expected=served, excused=excused

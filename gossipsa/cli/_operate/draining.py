@@ -10,6 +10,7 @@ from pathlib import Path
 import msgspec
 
 from gossipsa.cli._common.asking import add_config, ask, ask_summary
+from gossipsa.cli._operate.reach import AddressLostError, await_probes, bring_back, require_reached
 from gossipsa.cli._operate.stop_hook import drain_for_stop
 from gossipsa.cli.command_parser import describe
 from gossipsa.core.drain import DrainReason
@@ -97,6 +98,7 @@ def _drain(options: argparse.Namespace) -> None:
             )
         drain_for_stop(options.config, as_json=options.json)
         return
+    held = _reached_addresses(options.config) if options.wait else []
     # An older daemon refuses a field that it does not know.
     ask(
         options.config,
@@ -104,7 +106,7 @@ def _drain(options: argparse.Namespace) -> None:
         **{flag: True for flag in ("until_restart", "reconnect") if getattr(options, flag)},
     )
     if options.wait:
-        name = _wait_until_drained(options.config, timeout_s=options.timeout, as_json=options.json)
+        name = _wait_or_undo(options.config, held, timeout_s=options.timeout, as_json=options.json)
         if not options.json:
             print(f"{name} is drained. Run `gossipsa undrain` to put it back into service.")
     elif options.json:
@@ -115,8 +117,9 @@ def _drain(options: argparse.Namespace) -> None:
 
 def drain_and_wait(config: Path) -> None:
     """Drain this gateway, and show the progress. Raises GossipsaError if something stays behind."""
+    held = _reached_addresses(config)
     ask(config, "drain")
-    _wait_until_drained(config, timeout_s=_TIMEOUT_S, as_json=False)
+    _wait_or_undo(config, held, timeout_s=_TIMEOUT_S, as_json=False)
 
 
 def add_undrain(parser: argparse.ArgumentParser) -> None:
@@ -151,14 +154,38 @@ def _print_progress(status: GatewayStatus, *, draining: bool) -> None:
     print(msgspec.json.encode(progress).decode(), flush=True)
 
 
-def _wait_until_drained(config: Path, *, timeout_s: float, as_json: bool) -> str:
+def _status(config: Path) -> GatewayStatus:
+    return msgspec.convert(ask_summary(config), GatewayStatus)
+
+
+def _reached_addresses(config: Path) -> list[str]:
+    """The addresses that a drain would move, and could lose."""
+    return [each.address for each in held_addresses(_status(config)) if each.reach not in ("", "silent")]
+
+
+def _wait_or_undo(config: Path, held: list[str], *, timeout_s: float, as_json: bool) -> str:
+    """Returns the gateway's name."""
+    try:
+        name = _wait_until_drained(config, held, timeout_s=timeout_s, as_json=as_json)
+        await_probes(lambda: _status(config), held)
+    except AddressLostError as error:
+        status = _status(config)
+        if any(why in _AUTOMATIC_REASONS for why in status.draining_because):
+            raise
+        ask(config, "undrain")
+        outcome = bring_back(config, held, status.name)
+        raise GossipsaError(f"the drain has failed, and was cancelled. {error}. {outcome}") from None
+    return name
+
+
+def _wait_until_drained(config: Path, moved: list[str], *, timeout_s: float, as_json: bool) -> str:
     """Returns the gateway's name."""
     shown = last_left = None
     progress_s = 0.0
     polls = 0
     is_empty = False
     while not is_empty:
-        status = msgspec.convert(ask_summary(config), GatewayStatus)
+        require_reached(status := _status(config), moved)
         polls += 1
         # During the first polls the request may still be queued in the daemon.
         if not status.draining and polls > _POLLS_BEFORE:

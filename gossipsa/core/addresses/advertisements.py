@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
+from gossipsa.core.addresses._reachability import Reachability
 from gossipsa.core.addresses.address import NO_EPOCH, ServiceAddress
 from gossipsa.core.addresses.part import AddressComponent, AddressDependencies
 from gossipsa.core.addresses.paths import PathProbes
@@ -30,10 +31,16 @@ class Advertisements(AddressComponent):
     """Collects the gateways that need an advertisement, and sends it at the end of a run of the core."""
 
     def __init__(
-        self, shared: AddressDependencies, *, copies: Copies, paths: PathProbes | None = None
+        self,
+        shared: AddressDependencies,
+        *,
+        copies: Copies,
+        paths: PathProbes | None = None,
+        reachability: Reachability | None = None,
     ) -> None:
         super().__init__(shared)
         self._copies = copies
+        self._reachability = reachability or Reachability(shared)
         self._paths = paths
         self._postponed_ns: dict[GatewayName, int] = {}
         """By gateway, until when its message waits for a client's answer."""
@@ -130,6 +137,7 @@ class Advertisements(AddressComponent):
                 takers=self._standbys.tell(known.address)[: _NAMES_MAX // len(held)],
                 pinned=known.is_pinned,
                 used=_may_have_clients(known, now_ns) or self._clients.is_used(known.address),
+                probing=self._reachability.told(known, now_ns),
             )
             for known in held
         )

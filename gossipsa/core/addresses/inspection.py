@@ -4,9 +4,12 @@ from __future__ import annotations
 
 from msgspec.structs import replace
 
+from gossipsa.core.addresses._reachability import Reachability
 from gossipsa.core.addresses.address import ServiceAddress
-from gossipsa.core.addresses.part import AddressComponent
+from gossipsa.core.addresses.part import AddressComponent, AddressDependencies
 from gossipsa.core.addresses.served_clients import AddressClientCount
+from gossipsa.core.addresses.states import OURS
+from gossipsa.core.model.address_messages import Probing
 from gossipsa.identifiers import IpAddress
 from gossipsa.plain_text import plain
 from gossipsa.status import AddressStatus
@@ -17,6 +20,10 @@ _S = 1_000_000_000
 class AddressInspection(AddressComponent):
     """A read-only view of the address table."""
 
+    def __init__(self, shared: AddressDependencies, reachability: Reachability | None = None) -> None:
+        super().__init__(shared)
+        self._reachability = reachability or Reachability(shared)
+
     def statuses(self, *, now_ns: int) -> tuple[AddressStatus, ...]:
         """The status of every known address, sorted by address."""
         counts = self._clients.count([known.address for known in self._known.held()], now_ns)
@@ -26,6 +33,8 @@ class AddressInspection(AddressComponent):
                 self._status(known, homes.get(known.address, ""), counts.get(known.address), now_ns),
                 members=tuple(map(str, self._settings.members(known.address)[1:])),
                 incomplete=self._incomplete(known.address),
+                reach=told.reach.name.lower() if (told := self._probing(known, now_ns)) else "",
+                unreached_at=tuple(each.gateway for each in told.failed_at) if told else (),
             )
             for known in sorted(self._known, key=lambda known: (known.address.version, known.address))
         )
@@ -40,6 +49,11 @@ class AddressInspection(AddressComponent):
             if known.address not in held and (known.claims or known.address in with_home)
             if not any(map(self._peers.is_live, known.claims))
         ]
+
+    def _probing(self, known: ServiceAddress, now_ns: int) -> Probing | None:
+        if known.state in OURS or known.holder is None or not self._peers.is_live(known.holder):
+            return self._reachability.told(known, now_ns)
+        return known.claims[known.holder].probing
 
     def _incomplete(self, address: IpAddress) -> dict[str, str]:
         groups = self._standbys.groups

@@ -165,11 +165,6 @@ class PathProbes:
             return
         self._open(path, test)
 
-    def waiting_for(self, *, source: Endpoint, destination: Endpoint) -> tuple[IkeSpis, ...]:
-        """The IKE_SAs that wait for a packet on this path."""
-        test = self._tests.get((destination, source))
-        return () if test is None else tuple(test.waiting)
-
     def hear_packet(self, *, source: Endpoint, destination: Endpoint) -> None:
         """Open a path that is being probed, because a packet from the client arrived on it."""
         path = (destination, source)

@@ -50,6 +50,7 @@ class AddressPlaces(AddressComponent):
         self._unheard_until_ns: dict[GatewayName, int] = {}
         self.is_in_one_place = False
         self.has_predecessor = False
+        self.route_generations = 0
         self.are_routes_exported = False
         self.has_traps: Callable[[IpAddress], bool] = lambda _: False
         self.paths = PathProbes(
@@ -105,6 +106,16 @@ class AddressPlaces(AddressComponent):
         if not self.is_in_one_place or not self.is_held_alone(address):
             return False
         return self._known[address].is_proven or not self.are_routes_exported
+
+    def route_floor(self, address: IpAddress) -> int:
+        """The generation with which a new client's routes beat those of all earlier holders of its address.
+
+        Each move adds two, because a reinstallation raises a client's generation too. An eighth of the
+        generations is left for the clients' own moves.
+        """
+        if not self.is_here(address) or (self.is_in_one_place and not self.are_routes_exported):
+            return 0
+        return min(2 * self._known[address].epoch.counter - 1, self.route_generations * 7 // 8)
 
     def group_of(self, address: IpAddress) -> tuple[IpAddress, ...]:
         return self._settings.members(address)

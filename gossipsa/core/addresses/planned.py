@@ -48,6 +48,13 @@ class PlannedPasses(AddressComponent):
             (name for name in standbys if name != but and self._could_serve_all(known, name, now_ns)), None
         )
 
+    def farthest(self, known: ServiceAddress, now_ns: int) -> GatewayName | None:
+        """For an address that cannot be reached here: the standby that is least likely to share the fault."""
+        unreached = self._standbys.unreached.get(known.address, ())
+        well = (name for name in self._standbys.order(known.address) if not self._peers.faults(name))
+        able = (name for name in well if self._could_serve_all(known, name, now_ns))
+        return max(able, key=lambda name: (name not in unreached, self._peers.separation(name)), default=None)
+
     def refuge(self, known: ServiceAddress, now_ns: int) -> GatewayName | None:
         """For a gateway that cannot serve: the standby that could serve most clients of the address."""
         standbys = [*filter(self._peers.is_healthy_enough, self._standbys.order(known.address))]

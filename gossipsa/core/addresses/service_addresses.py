@@ -18,6 +18,8 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Iterator
 
 from gossipsa.core.addresses._failed_moves import FailedMoves
+from gossipsa.core.addresses._probes import AddressProbeReceived
+from gossipsa.core.addresses._reachability import Reachability
 from gossipsa.core.addresses._vacancies import Vacancies
 from gossipsa.core.addresses.address import ServiceAddress
 from gossipsa.core.addresses.advertisements import Advertisements
@@ -119,10 +121,11 @@ class ServiceAddresses(AddressComponent):
         self._priority = AddressPriority(shared)
         self._planned = PlannedPasses(shared)
         self.failed_moves = FailedMoves(shared)
-        self._inspection = AddressInspection(shared)
+        self.reachability = Reachability(shared)
+        self._inspection = AddressInspection(shared, self.reachability)
         self.places = AddressPlaces(shared, turns=self._priority, can_take=self._can_take, entropy=entropy)
         self.paths = self.places.paths
-        self._news = Advertisements(shared, copies=copies, paths=self.paths)
+        self._news = Advertisements(shared, copies=copies, paths=self.paths, reachability=self.reachability)
         self._timers: Timers[IpAddress] = Timers()
         """Timeouts and retries in the states ASKED, HELD, LEAVING and YIELDED."""
         self._election = Election(
@@ -265,6 +268,8 @@ class ServiceAddresses(AddressComponent):
             case AddressesThere(addresses=addresses, counters=counters):
                 self.has_host_addresses = True
                 self.places.is_in_one_place = event.is_in_one_place
+                self.places.route_generations = event.route_generations
+                self.reachability.is_enabled = event.can_probe
                 for address, counter in zip(addresses, counters, strict=True):
                     self._found(self._known.meet(address), counter, now_ns)
                 for address in event.pinned:
@@ -274,6 +279,9 @@ class ServiceAddresses(AddressComponent):
                         known.is_pinned = known.was_left_here
                 if event.pinned:
                     self._remember_pins()
+            case AddressProbeReceived():
+                if self.reachability.receive(event, now_ns):
+                    self._news.changed()
             case AddressTaken(address=address):
                 self._fire(self._known.meet(address), AddressEvent.TAKEN, now_ns)
             case AddressLeft(address=address):
@@ -443,6 +451,8 @@ class ServiceAddresses(AddressComponent):
         known = self._known.get(address)
         if known is not None and known.state is AddressState.HELD:
             known.passed_to = to
+            if self.reachability.is_enabled:
+                self._news.tell(to)
             self._pass_when_idle(known, now_ns)
 
     def give_away(self, address: IpAddress, now_ns: int) -> None:
@@ -574,6 +584,7 @@ class ServiceAddresses(AddressComponent):
 
     def _hold(self, known: ServiceAddress, event: AddressEvent, now_ns: int) -> None:
         known.since_ns, known.is_proven = now_ns, False
+        self.reachability.came(known, now_ns)
         if self.places.is_in_one_place:
             self._unproven[known.address] = known
         known.left_ns = None
@@ -689,6 +700,7 @@ class ServiceAddresses(AddressComponent):
         before = known.claims.get(name)
         known.claims[name] = claim
         known.heard_ns[name] = now_ns
+        self.reachability.hear_claim(sender, claim, now_ns)
         known.left_ns = None
         is_new = before is None or before.epoch.boot != claim.epoch.boot
         if known.state not in OURS and (is_new or self._clients.has_any(known.address)):
@@ -752,6 +764,8 @@ class ServiceAddresses(AddressComponent):
         self.paths.review()
         # mark: pending-releases-reviewed
         self._pending_releases.review(now_ns=now_ns)
+        if self.reachability.review(now_ns):
+            self._news.changed()
         self._news.review()
         self._withdraw_if_cut_off(now_ns)
         self._pass_due(now_ns)
@@ -784,8 +798,11 @@ class ServiceAddresses(AddressComponent):
                 to = self._planned.refuge(known, now_ns)
                 if to is None and self._ike_daemon.is_stopped:
                     to = self.failed_moves.waiting_sender(known.address)
+        elif to is None and self.reachability.is_lost(known, now_ns):
+            to = self._planned.farthest(known, now_ns) or self._planned.refuge(known, now_ns)
         elif to is None:
             to = self._planned.home(known, now_ns)
+            to = None if to is None or self.reachability.has_failed_at(known, to) else to
             known.returns += to is not None
             to = to or self._planned.better_holder(known, now_ns)
         if to is not None:

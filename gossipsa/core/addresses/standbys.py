@@ -14,7 +14,6 @@ from __future__ import annotations
 
 import hashlib
 from collections.abc import Callable, Iterable
-from functools import partial
 from ipaddress import ip_network
 
 from gossipsa.core.addresses._group_reports import GroupReports
@@ -42,6 +41,8 @@ class Standbys:
         self._takes: dict[GatewayName, tuple[IpNetwork, ...]] = {}
         self._told: dict[IpAddress, tuple[GatewayName, ...]] = {}
         """The standby list of each address as last advertised."""
+        self.unreached: dict[IpAddress, set[GatewayName]] = {}
+        """The gateways on which each address was silent. They count like those with a failed drill."""
 
     def hear(self, name: GatewayName, message: TellAddresses) -> None:
         self._homes[name] = frozenset(message.homes)
@@ -86,13 +87,19 @@ class Standbys:
                 able.remove(farthest)
                 able.insert(self._copies - 1, farthest)
         parts = able[: self._copies], able[self._copies :]
-        drops = partial(drops_traffic, self._peers)
+
+        def drops(name: GatewayName) -> bool:
+            return drops_traffic(self._peers, name) or name in self.unreached.get(address, ())
+
         return tuple(name for part in parts for name in sorted(part, key=drops))[:TAKERS_MAX]
 
     def tell(self, address: IpAddress) -> tuple[GatewayName, ...]:
         """Return the standby list for an advertisement, and remember it for `has_changed`."""
         self._told[address] = self.order(address)
         return self._told[address]
+
+    def last_told(self, address: IpAddress) -> tuple[GatewayName, ...]:
+        return self._told.get(address, ())
 
     def has_changed(self, addresses: Iterable[IpAddress]) -> bool:
         """True if the standby list of any of these addresses differs from the one last advertised."""

@@ -7,7 +7,7 @@ from typing import Annotated, ClassVar
 
 from msgspec import Meta
 
-from gossipsa.identifiers import U32, Epoch, IpAddress, SentName
+from gossipsa.identifiers import U32, Epoch, GatewayInstance, IpAddress, SentName
 from gossipsa.wire.codec import Value
 
 ADDRESSES_MAX = 64
@@ -29,6 +29,29 @@ class HoldReason(IntEnum):
     """The address was on the host when gossipsa started."""
 
 
+class Reach(IntEnum):
+    """See `AddressStatus.reach`."""
+
+    CHECKING = 1
+    UNCHECKED = 2
+    ANSWERS = 3
+    DOUBTED = 4
+    SILENT = 5
+
+
+class Probing(Value, frozen=True):
+    """The holder's request for probes, and what it knows about the path to its address."""
+
+    reach: Reach
+    probers: Annotated[tuple[SentName, ...], Meta(max_length=TAKERS_MAX)]
+    witnesses: Annotated[tuple[SentName, ...], Meta(max_length=TAKERS_MAX)]
+    """The probers that have got through before."""
+    idle_s: U32
+    """The time since a client's last authentic packet."""
+    failed_at: Annotated[tuple[GatewayInstance, ...], Meta(max_length=TAKERS_MAX)]
+    """The earlier holders at which the address was silent, unlike at their successors."""
+
+
 class AddressClaim(Value, frozen=True):
     """A service address that the sender holds."""
 
@@ -44,6 +67,7 @@ class AddressClaim(Value, frozen=True):
     """True if the operator has pinned the address to the sender until that gateway dies."""
     used: bool = False
     """True if the sender serves clients at the address."""
+    probing: Probing | None = None
 
 
 class AddressNetwork(Value, frozen=True):

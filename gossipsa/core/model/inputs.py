@@ -322,6 +322,10 @@ class AddressesThere(AddressInput, frozen=True):
     is_in_one_place: bool = False
     """True if the network delivers all packets for a service address to the same gateway, as a LAN or a cloud
     does. With routing protocols, different clients may reach different gateways."""
+    can_probe: bool = False
+    """True if the driver passes on `AddressProbeReceived` and `EspObserved`."""
+    route_generations: int = 0
+    """How many generations the metrics of client routes tell apart."""
 
 
 class AddressAction(Enum):

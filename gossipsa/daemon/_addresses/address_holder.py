@@ -46,7 +46,7 @@ class AddressHolder:
         packets: watches for packets from the clients that the core is waiting for.
         pinned: the addresses that the operator pinned during an earlier instance.
         flows_written: returns once the NAT entries that use these addresses are in the kernel.
-        is_in_one_place: see `AddressesThere`.
+        is_in_one_place, route_generations: see `AddressesThere`.
         guards: keeps the traffic that an address attracts from leaving unencrypted.
         keep: runs a repair whenever an address may have been removed. The default polls.
         companions: the addresses that the backend moves with each service address.
@@ -76,7 +76,9 @@ class AddressHolder:
         exports_routes: Callable[[], bool] | None = None,
         link: FilteredLink | None = None,
         problems: Callable[[], list[str]] = list,
+        route_generations: int = 0,
     ) -> None:
+        self._route_generations = route_generations
         self._problems = problems
         self._link = link
         self._next_hops = next_hops
@@ -131,6 +133,8 @@ class AddressHolder:
                     counters=tuple(found.values()),
                     pinned=self._pinned,
                     is_in_one_place=self._is_in_one_place,
+                    can_probe=self._packets is not None,
+                    route_generations=self._route_generations,
                 )
             )
             if self._packets is not None:

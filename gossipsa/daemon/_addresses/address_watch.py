@@ -198,6 +198,7 @@ class AddressWatch:
             guards=self._guards,
             keep=self._keep,
             companions=None if lan else configuration.address_means.companions,
+            route_generations=configuration.xfrm.route_metric_steps,
             packets=ClientPackets(self._tell),
             pinned=read_pins(configuration.state_directory),
         )

@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Awaitable, Callable, Iterable, Mapping
+from typing import TYPE_CHECKING
 
 import trio
 
@@ -18,8 +20,11 @@ from gossipsa.core.model.effects import Report
 from gossipsa.core.model.inputs import CountersRead, Input
 from gossipsa.daemon._metrics.counts import Count, Counts
 from gossipsa.errors import KernelError
-from gossipsa.identifiers import ClientId
+from gossipsa.identifiers import ClientId, IpAddress
 from gossipsa.ipsec.security_association import ClientState, SaCounters
+
+if TYPE_CHECKING:
+    from gossipsa.daemon._clients.witness import EspWitness
 
 _COUNTERS_A_READING_MAX = 256
 _PACKETS_AHEAD_MAX = 1000
@@ -56,7 +61,12 @@ class CounterReader:
         report: Callable[[Report], None],
         compare: Callable[[Mapping[SaId, KernelSa]], Awaitable[None]] | None = None,
         observe: Callable[[list[Traffic]], None] = Unwired("CounterReader.observe", None),
+        witness: EspWitness | None = None,
     ) -> None:
+        self._witness = witness
+        self._observed: list[Input] = []
+        self._addresses: Counter[IpAddress] = Counter()
+        """How many CHILD_SAs each local address has."""
         self._observe = observe
         self._backends = backends
         self._numbers = numbers
@@ -95,6 +105,7 @@ class CounterReader:
     def _count_users(self, pairs: Iterable[SaPair], change: int) -> None:
         """One connection can have two client IDs for a moment."""
         for pair in pairs:
+            self._addresses[pair[1].destination] += change
             if users := self._users.pop(pair, 0) + change:
                 self._users[pair], self._followed[pair] = users, None
                 self._pairs.update(dict.fromkeys(pair, pair))
@@ -109,17 +120,22 @@ class CounterReader:
         """Poll until cancelled, pausing while there are no clients."""
         while True:
             if not self._clients:
+                if self._witness is not None:
+                    self._witness.close()
                 self._awaited = trio.Event()
                 await self._awaited.wait()
             await trio.sleep(self._interval_s)
             with trio.move_on_after(POSTPONED_MAX_S):
                 while getattr(self._backends, "is_taking_over", False):  # noqa: ASYNC110
                     await trio.sleep(_POSTPONED_POLL_S)
-            for reading in await self.read():
+            for reading in (*await self.read(), *self._observed):
                 await inputs.send(reading)
 
     async def read(self) -> list[CountersRead]:
         """Dump the SAs once, and return the changes since the last dump in batches of bounded size."""
+        self._observed = []
+        if self._witness is not None:
+            self._witness.before_reading()
         try:
             sas, new = await self._read_sas()
         except KernelError as error:
@@ -153,6 +169,8 @@ class CounterReader:
                     if last is not None:
                         traffic.append((spi, counters.received - last.received, counters.sent - last.sent))
         self._observe(traffic)
+        if self._witness is not None:
+            self._observed = [await self._witness.after_reading(sas, new, +self._addresses)]
         if self._compare is not None:
             await self._compare(sas)
         return [

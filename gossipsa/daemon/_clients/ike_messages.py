@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Awaitable, Callable, Iterator
+from contextlib import suppress
 from dataclasses import dataclass
 
 import msgspec
@@ -10,6 +11,7 @@ import trio
 
 from gossipsa.backends.batches import batches
 from gossipsa.backends.kernel.backend import IkeDatagram, Kernel
+from gossipsa.core.addresses._probes import AddressProbeReceived, is_address_probe
 from gossipsa.core.failover._state.redirect import SendRedirect
 from gossipsa.core.failover._takeover.pinholes import PinholeKeepaliveReceived
 from gossipsa.core.model._wiring import Unwired
@@ -100,6 +102,13 @@ class IkeMessages:
                 await self._send_one(effect)
 
     async def _send_one(self, effect: SendIke) -> None:
+        if is_address_probe(effect.data):
+            # The holder reports a probe that fails.
+            with suppress(KernelError):
+                await self._kernel.send_ike(
+                    source=effect.source, destination=effect.destination, data=effect.data
+                )
+            return
         try:
             await self._kernel.send_ike(
                 source=effect.source, destination=effect.destination, data=effect.data
@@ -146,6 +155,11 @@ class IkeMessages:
             elif (datagram := peek_datagram(each.data)) is not None:
                 if datagram.is_from_client and self._admit_keepalive():
                     yield HeardOfTicket(source=each.source, destination=each.destination, datagram=datagram)
+            elif is_address_probe(each.data):
+                if self._admit_keepalive():
+                    yield AddressProbeReceived(
+                        source=each.source, destination=each.destination, data=each.data
+                    )
             elif is_of_interest(each) and not self._is_kept(each):
                 self._hear(each)
                 yield IkeReceived(source=each.source, destination=each.destination, data=each.data)

@@ -6,7 +6,8 @@ program's change, again while it fails, and in a slow sweep. Lost SAs are passed
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Mapping, Set
+from collections.abc import Awaitable, Callable, Iterable, Mapping, Set
+from contextlib import ExitStack
 from functools import partial
 from typing import TYPE_CHECKING, NamedTuple
 
@@ -24,6 +25,8 @@ from gossipsa.plain_text import plural
 
 if TYPE_CHECKING:
     from gossipsa.backends.kernel.xfrm._upkeep.kept import KeptObjects
+    from gossipsa.daemon._clients.witness import EspWitness
+    from gossipsa.daemon.config import Configuration
 
 SWEEP_S = 60.0
 """The sweep finds what no notification shows, such as a route that another one has replaced."""
@@ -60,7 +63,10 @@ class Upkeep:
         suspect: Callable[[Iterable[SaId] | None], None] = Unwired("Upkeep.suspect", None),
         unrepaired_clients: Callable[[], Mapping[ClientId, str]] = Unwired("Upkeep.unrepaired_clients", {}),
         absent_clients: Callable[[], Set[ClientId]] = Unwired("Upkeep.absent_clients", frozenset()),
+        lift_surplus_blocks: Callable[[], Awaitable[None]] = trio.lowlevel.checkpoint,
     ) -> None:
+        self._lift_surplus_blocks = lift_surplus_blocks
+        self._absent: Set[ClientId] = frozenset()
         # No other program can change the in-memory kernel.
         self._kept: KeptObjects | None = getattr(kernel, "kept", None)
         self._served = served
@@ -69,6 +75,19 @@ class Upkeep:
         self._unrepaired_clients = unrepaired_clients
         self._absent_clients = absent_clients
         self._problems: dict[str, _Problem] = {}
+
+    def open_witness(self, configuration: Configuration, resources: ExitStack) -> EspWitness | None:
+        """Return the part that passes on to the core what these repairs miss, or fail to cure."""
+        if self._kept is None or configuration.xfrm is None:
+            return None
+        from gossipsa.daemon._clients.witness import EspWitness  # noqa: PLC0415 - Linux only
+
+        witness = EspWitness(
+            configuration.xfrm.ike_nat_port,
+            damaged=lambda: frozenset((*self._absent, *self._unrepaired_clients())),
+        )
+        resources.callback(witness.close)
+        return witness
 
     def unrepaired(self) -> tuple[str, ...]:
         """Describe what is missing from the host, one line for each kind of object."""
@@ -88,7 +107,10 @@ class Upkeep:
         """Keep policies, guard tables and client routes until cancelled. Raises KernelError."""
         if self._kept is None:
             return
+        from gossipsa.daemon._clients.witness import watch_blocks  # noqa: PLC0415 - Linux only
+
         async with trio.open_nursery() as nursery:
+            nursery.start_soon(watch_blocks, self._lift_surplus_blocks)
             nursery.start_soon(self.audit_clients)
             nursery.start_soon(self._keep_policies, self._kept)
             nursery.start_soon(self.keep, "guard rules and routes", self._kept.guard_tables.repair)
@@ -101,8 +123,9 @@ class Upkeep:
             await trio.sleep(AUDIT_S)
             before, absent = absent, self._absent_clients()
             known = self._problems.pop("clients", None)
-            if lost := before & absent:
-                text = f"SAs of {plural(len(lost), 'client')}: owned, but not installed; restart gossipsa"
+            lost = self._absent = before & absent
+            if lost:
+                text = f"SAs of {plural(len(lost), 'client')}: owned, but not installed"
                 self._problems["clients"] = _Problem(trio.current_time(), text)
                 if known is None:
                     self._report(Report(event="repair-failed", client=min(lost), detail=text))

@@ -215,6 +215,21 @@ FAILOVER = (
         "reconnect.",
     ),
     EventKind(
+        "client-not-served",
+        "warning",
+        "is not served",
+        "The client is awake, but its packets are dropped, an IKE exchange is stuck, or its SAs differ "
+        "between charon and the kernel. The detail says which. gossipsa tries up to two repairs.",
+        action="If `client-served-again` does not follow within 30 s, see docs/troubleshooting.md. Unless "
+        "another program has changed the firewall or the SAs, please report it as a bug.",
+    ),
+    EventKind(
+        "client-served-again",
+        "info",
+        "is served again",
+        "Ends `client-not-served`. The detail names the last repair.",
+    ),
+    EventKind(
         "move-not-silent",
         "info",
         "is confirmed and rekeyed after a planned move",

@@ -30,6 +30,14 @@ SERVICE_ADDRESSES = (
         "Another gateway took a service address, but the clients stayed here, so this gateway keeps it.",
     ),
     EventKind(
+        "address-unreachable",
+        "warning",
+        "probes of a service address fail",
+        "Other gateways no longer reach an address that this gateway holds. If its clients' packets have "
+        "stopped too, the address is passed on once.",
+        action="Check the routing daemon, the provider's prefix filters, and the firewalls on UDP port 500.",
+    ),
+    EventKind(
         "address-contested",
         "warning",
         "holds the same service address as {gateway}",

@@ -11,6 +11,7 @@ from gossipsa.core.model.ineligible_reasons import IneligibleReason
 from gossipsa.daemon._features.feature import MeshFacts
 from gossipsa.daemon._features.registry import FEATURES
 from gossipsa.daemon._finding_codes import Code, code_of
+from gossipsa.daemon.health._outcome_reasons import outcome_reasons
 from gossipsa.daemon.health.conditions import Condition, Reason
 from gossipsa.daemon.health.summary import assess, finding_reason
 from gossipsa.examination import Check, Finding, GatewayDigest
@@ -34,6 +35,7 @@ def own_faults(status: GatewayStatus) -> tuple[Fault, ...]:
     """What a gateway has found itself, and the membership protocol does not spread."""
     reasons = [finding_reason(each, status.name) for each in status.findings]
     reasons += (each for feature in FEATURES for each in feature.reasons([status]))
+    reasons += outcome_reasons(status)
     firewall = (each for each in status.faults if each.by == status.name and each.check is Check.FIREWALL)
     return (*_as_faults(reasons, by=status.name), *firewall)
 
@@ -99,6 +101,12 @@ def judged_stop(stop: StopCost, status: GatewayStatus) -> StopCost:
     # This gateway's own faults stay behind, but its keepalived would take the address back.
     faults += (f"{status.name}: {it.cause}" for it in status.findings if code_of(it) == Code.SECOND_MANAGER)
     faults += _lacking(status, targets)
+    faults += (
+        f"{name}: {each.address} could not be reached when that gateway last held it"
+        for each in status.addresses
+        for name in each.unreached_at
+        if each.holder == status.name and (name,) == each.takers[:1]
+    )
     gaps = [f"{each.standby}: {each.cause}" for each in unproven]
     gaps += (note.removeprefix("not checked: ") for each in drills for note in each.notes)
     if untested := sorted(targets - {each.standby for each in drills}):

@@ -29,9 +29,9 @@ class Condition(StrEnum):
     """
 
     CLIENTS_NOT_SERVED = "clients-not-served", Severity.CRITICAL, "clients without service"
-    """Clients could not be taken over, or their gateway cannot restore something that they need."""
+    """Clients could not be taken over, their packets are dropped, or something that they need is missing."""
     ADDRESS_NOT_SERVED = "address-not-served", Severity.CRITICAL, "service address down"
-    """A service address has no holder, or its holder's charon or uplink is down."""
+    """A service address has no holder or cannot be reached, or its holder's charon or uplink is down."""
     IDENTITY_REFUSED = "identity-refused", Severity.CRITICAL, "mesh identity refused"
     """A gateway is excluded from the mesh: its mesh identity is invalid, is refused, or is used twice."""
     NO_STANDBY = "no-standby", Severity.CRITICAL, "no standby"

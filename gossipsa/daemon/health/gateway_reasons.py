@@ -6,6 +6,7 @@ from collections.abc import Iterator, Sequence
 
 from gossipsa.core.drain import DrainReason
 from gossipsa.core.swim.outputs import Way
+from gossipsa.daemon.health._outcome_reasons import outcome_reasons, reach_reasons
 from gossipsa.daemon.health._refusal_reasons import refusal_reasons
 from gossipsa.daemon.health.conditions import Condition, Reason, reason
 from gossipsa.examination import Check, named
@@ -114,6 +115,7 @@ def own_reasons(status: GatewayStatus, *, is_charon_explained: bool = False) -> 
     if not reachable_peers(status):
         yield _no_standby(status)
     yield from refusal_reasons(status, is_alone=not reachable_peers(status))
+    yield from outcome_reasons(status)
     for problem in status.unfinished_moves:
         remedy = "correct the cause; gossipsa keeps the address, and tries the rest again every 30 s"
         yield reason(Condition.CHECK_PROBLEM, Check.ADDRESSES, name, problem, remedy)
@@ -230,6 +232,8 @@ def _address_reasons(status: GatewayStatus) -> Iterator[Reason]:
     if _is_charon_down(status):
         broken[status.name] = "charon"
     for each in status.addresses:
+        if each.holder in up and each.holder not in broken:
+            yield from reach_reasons(each)
         if each.holder not in up:
             yield from _without_live_holder(each, status)
         elif broken.keys() >= {each.holder, *each.others}:

@@ -107,14 +107,6 @@ def address_loses_only_rekey_requests(kernel):
         assert passes(("127.0.0.4", "127.0.0.3", path[2]), OTHER) == BOTH_WAYS
 
 
-def hidden_address_loses_only_incoming_informational_requests(kernel):
-    for path in PATHS:
-        kernel.replace([], [(ip_address(path[0]), MINUTE_NS)])
-        assert passes(path, OTHER, exchange=37) == [True, False]
-        assert passes(path, OTHER, exchange=37, flags=0x28) == passes(path, OTHER, exchange=34) == BOTH_WAYS
-        assert passes(("127.0.0.4", "127.0.0.3", path[2]), OTHER, exchange=37) == BOTH_WAYS
-
-
 def kernel_ends_the_freeze(kernel):
     kernel.replace([(FROZEN, 1), (OTHER, MINUTE_NS)])
     kernel.close()
@@ -146,7 +138,6 @@ def refusal_is_reported(kernel):
     [
         ike_sa_is_frozen_among_thousands,
         address_loses_only_rekey_requests,
-        hidden_address_loses_only_incoming_informational_requests,
         kernel_ends_the_freeze,
         change_of_one_ike_sa_sends_no_others,
         renewed_freeze_gets_its_new_timeout,

@@ -5,6 +5,7 @@ The router `internet` is the provider. It sends the traffic between the sites' o
 """
 
 import subprocess
+from collections.abc import Iterable
 from pathlib import Path
 
 from tests.lab.acceptance.deployment import ACCESS_ROUTER, INTERNET, UPLINK, Deployment, internet
@@ -24,7 +25,7 @@ _INNER = {site: Switch(f"inner-{site}", INSIDE) for site in _SITES}
 _SERVERS, _WAN = Switch("servers", INSIDE), Switch("wan")
 _WAN_TABLE = 10
 
-# Without BFD, a dead gateway's routes stay for the hold time: far longer than a failover may take.
+# Without BFD, a dead gateway's routes stay for the page's hold time: far longer than a failover may take.
 _ROUTER = """
 router id {loopback};
 protocol device {{ }}
@@ -34,7 +35,6 @@ protocol kernel {{ ipv4 {{ export where source = RTS_BGP; }}; }}
 template bgp gateways {{
     local as {asn};
     {options}
-    hold time 30;
     connect delay time 1;
     connect retry time 2;
     error wait time 1, 2;
@@ -42,7 +42,7 @@ template bgp gateways {{
 }}
 """
 _PROVIDER = (
-    _ROUTER.format(loopback="198.18.0.1", asn=65000, options="")
+    _ROUTER.format(loopback="198.18.0.1", asn=65000, options="graceful restart on;")
     + "".join(
         f"protocol bgp {name} from gateways {{ neighbor {outer}.{host} as 65001; }}\n"
         for name, (outer, _, host) in _HOSTS.items()
@@ -127,6 +127,17 @@ class TwoDataCentres(Deployment):
             self.provider = subprocess.Popen(
                 ["ip", "netns", "exec", control.stem, "bird", "-f", "-c", file, "-s", control]
             )
+
+    def provider_command(self, command: str) -> None:
+        shell(f"birdc -s {self._controls[-1]} {command}")
+
+    def filter_out(self, names: Iterable[str]) -> None:
+        """Let the provider accept no prefix from these gateways, and all from the others."""
+        text = _PROVIDER
+        for session in (f"protocol bgp {name} from gateways {{" for name in names):
+            text = text.replace(session, f"{session} ipv4 {{ import none; }};")
+        self._controls[-1].with_suffix(".conf").write_text(text)
+        self.provider_command("configure")
 
     def is_routed(self, gateway: Gateway) -> bool:
         shown = shell("; ".join(f"birdc -s {each} show protocols {gateway.name}" for each in self._controls))

@@ -32,7 +32,7 @@ from gossipsa.ipsec.security_association import (
 )
 
 _NAT_MASK = sum(NAT_CONDITIONS.values())
-_REMEDY = "rekey it with `swanctl --rekey`, or reconnect the client"
+_REMEDY = "gossipsa repairs it when the client sends"
 UNKNOWN_KEYS = IneligibleReason.UNKNOWN_KEYS.because(
     "gossipsa has missed the keys of a CHILD_SA, and rekeys it as soon as the client is awake"
 )
@@ -42,6 +42,7 @@ OTHER_SELECTORS = IneligibleReason.SA_DIFFERS.because(
 OTHER_PATH = IneligibleReason.SA_DIFFERS.because(
     f"a CHILD_SA has another address, port or encapsulation in the kernel than its IKE_SA; {_REMEDY}"
 )
+NO_IKE_SA = IneligibleReason.SA_DIFFERS.because(f"charon has lost the IKE_SA, but not its SAs; {_REMEDY}")
 
 
 def moved(state: ClientState, *, local: Endpoint, remote: Endpoint, nat: int | None) -> ClientState:
@@ -81,7 +82,7 @@ def as_listed(state: ClientState, listed: ListedIkeSa) -> ClientState:
     parts = {
         part.inbound_spi: part
         for part in state.uncarried
-        if not part.inbound_spi
+        if (not part.inbound_spi and part.what != NO_IKE_SA)
         or (part.inbound_spi in present and part.what not in (UNKNOWN_KEYS, OTHER_SELECTORS))
     }
     for spi, child in present.items():

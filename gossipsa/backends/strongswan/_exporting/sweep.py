@@ -16,8 +16,9 @@ import trio
 from msgspec.structs import replace
 
 from gossipsa.backends.batches import in_turns
+from gossipsa.backends.install.client_parts import children_in
 from gossipsa.backends.kernel.backend import KernelSa, SaId
-from gossipsa.backends.strongswan._exporting.comparison import OTHER_PATH, on_other_path
+from gossipsa.backends.strongswan._exporting.comparison import NO_IKE_SA, OTHER_PATH, on_other_path
 from gossipsa.backends.strongswan._importing.listing import list_aside
 from gossipsa.backends.strongswan._vici.sa_listing import ESTABLISHED, ListedIkeSa
 from gossipsa.backends.strongswan.settings import CharonSettings
@@ -35,6 +36,7 @@ _WANTED_S, _WANTED_SHARE = 0.5, 0.05
 """The same for listings that have a cause."""
 KERNEL_S, _KERNEL_A_CLIENT_S = 5.0, 0.005
 """The interval between comparisons with the kernel, and what each client adds to it."""
+_CONFIRM_S, _ORPHANED_S = 1.5, 30.0
 _AFTER_IMPORTS_S = 3.0
 _TICK_S = 0.25
 _CLIENTS_A_TURN = 256
@@ -50,7 +52,9 @@ class Sweep:
         self._earliest_s = self._kernel_due_s = -math.inf
         self._listings = 0
         self.has_unknown = False
-        self._unlisted: set[IkeSpis] = set()
+        self._unlisted: dict[IkeSpis, float] = {}
+        """Since when each IKE_SA has been missing from the listings."""
+        self._sas: Mapping[SaId, KernelSa] = {}
         self._differing: dict[int, int] = {}
         """By inbound SPI, the number of listings before the CHILD_SA began to differ from the kernel."""
 
@@ -78,7 +82,7 @@ class Sweep:
 
     async def compare_with_kernel(self, sas: Mapping[SaId, KernelSa]) -> None:
         """Take a dump of the kernel's SAs."""
-        follower, differing = self._follower, {}
+        follower, differing, self._sas = self._follower, {}, sas
         follower.unknown_keys.counted(sas)
         if not follower.is_up or self._due_s == math.inf or trio.current_time() < self._kernel_due_s:
             return
@@ -94,6 +98,9 @@ class Sweep:
                         parts.setdefault(spi, Uncarried(inbound_spi=spi, what=OTHER_PATH))
                     else:
                         self.want()
+                        self._kernel_due_s = (
+                            max(trio.current_time(), min(self._kernel_due_s, self._earliest_s)) + _CONFIRM_S
+                        )
                 if set(parts.values()) != set(state.uncarried):
                     follower.amend(client, replace(state, uncarried=tuple(parts.values())))
         self._differing = differing
@@ -139,11 +146,20 @@ class Sweep:
         """End the clients whose deletion was missed. One listing can miss an IKE_SA that is being created."""
         follower, table = self._follower, self._table
         unlisted = {
-            spis
+            spis: client
             for client in table.clients()
             if (spis := table.ike_sa_of(client)) and spis not in listed
             if client not in follower.passive and not table.has_changed(client, since=revision)
         }
-        for spis in unlisted & self._unlisted:
-            follower.ike_sa_lost(spis)
-        self._unlisted = unlisted - self._unlisted
+        now_s, before = trio.current_time(), self._unlisted
+        self._unlisted = {spis: before.get(spis, now_s) for spis in unlisted}
+        for spis in unlisted.keys() & before.keys():
+            state = table.state(unlisted[spis])
+            if state and now_s - before[spis] < _ORPHANED_S and children_in(self._sas, state):
+                # A deletion takes the kernel's SAs with it, so this session has not ended.
+                if not state.uncarried:
+                    lack = Uncarried(inbound_spi=0, what=NO_IKE_SA)
+                    follower.amend(unlisted[spis], replace(state, uncarried=(lack,)))
+            else:
+                del self._unlisted[spis]
+                follower.ike_sa_lost(spis)

@@ -93,11 +93,16 @@ class KeptKeys(FailoverComponent):
         can_share = (self._peers.can(each.gateway, Capability.SHARED_LANES) for each in record.replicas)
         if not self._ledger.keeps_spares or not all(can_share):
             return "a replica runs a version that cannot share sequence numbers"
+        if not self.has_numbers_to_spare(record):
+            return "its keys have too few sequence numbers left for further moves"
+        return ""
+
+    def has_numbers_to_spare(self, record: ClientRecord) -> bool:
         for key in record.keys:
             book = self._ledger.book((record.client, key.outbound_spi, key.creator))
             if max(key.ceiling, book.floor) >= _HALF_SPENT or book.lanes.bit_count() < _LANES_MIN:
-                return "its keys have too few sequence numbers left for further moves"
-        return ""
+                return False
+        return True
 
     def due_ns(self, context: ClientContext) -> dict[int, int]:
         """Return when the `rekey_time` of each inherited SA ends. The IKE daemon times the others."""

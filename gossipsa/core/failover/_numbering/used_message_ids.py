@@ -100,6 +100,13 @@ class UsedMessageIds(FailoverComponent):
         ids.owes_rekey = ids.is_waiting = ids.has_suspended = True
         self.begin_again(case, now_ns=now_ns)
 
+    def search(self, case: ClientContext, expected: int, *, now_ns: int) -> None:
+        """Look on both sides of the IKE daemon's unanswered request, from the last ID known to be right."""
+        ids = case.watch_message_ids()
+        ids.position, ids.is_certain, ids.has_leapt = min(ids.position, expected), False, True
+        ids.want(ids.end + LEFT_OUT_MAX)
+        self.take_up(case, now_ns=now_ns)
+
     def reserve(self, case: ClientContext) -> None:
         """Skip IDs for a switchover's target, which finds them in the record's `first_untaken`."""
         ids = case.watch_message_ids()

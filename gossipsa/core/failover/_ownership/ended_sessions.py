@@ -12,7 +12,6 @@ from itertools import islice
 from gossipsa.core.failover._ownership.conflict import Conflicts
 from gossipsa.core.failover._ownership.farewells import Farewells
 from gossipsa.core.failover._state.client_context import ClientContext, Rival
-from gossipsa.core.failover._state.client_contexts import Due
 from gossipsa.core.failover._state.part import FailoverComponent, FailoverDependencies
 from gossipsa.core.failover._state.states import AT_TARGET, State
 from gossipsa.core.failover._takeover.takeovers import Takeovers
@@ -124,9 +123,6 @@ class EndedSessions(FailoverComponent):
         self._publish(end, (*(replicas or self._peers.live()[:_WITNESSES]), *context.owned.former))
         if kind is not EndKind.CLOSED:
             self._farewells.begin(record, may_be_ahead=False, is_sent=how is Deletion.FORCED, now_ns=now_ns)
-        elif self._deadlines.has(Due.OWN_REKEY, context) and self._replicator.keys_to_replace(record):
-            # charon drops a client that refuses a rekey as Android does, and does not tell it.
-            self._farewells.begin(record, may_be_ahead=True, now_ns=now_ns)
 
     def _leave_copies(self, client: ClientId, now_ns: int) -> None:
         """An isolated gateway has no copies dropped, because a standby may be waiting for the client."""

@@ -179,6 +179,7 @@ class OwnClients(FailoverComponent):
             ):
                 continue
             self._replicator.update_counters(update.client, update.counters)
+            context.whereabouts.closed = context.record.counters
             self._outbox.do(
                 CloseWindow(client=update.client, state=context.record.state, counters=update.counters)
             )

@@ -15,9 +15,10 @@ from gossipsa.core.failover._state.contact import RECENT_NS
 from gossipsa.core.failover._state.part import FailoverComponent, FailoverDependencies
 from gossipsa.core.failover._state.states import State
 from gossipsa.core.failover._takeover.late_rekeys import LateRekeys
+from gossipsa.core.model._outcomes import EspSample
+from gossipsa.identifiers import Endpoint
 from gossipsa.ikev2.authenticity import is_recent_request
 from gossipsa.ikev2.header import Header
-from gossipsa.ipsec.security_association import IkeSpis
 
 _UNANSWERED_NS = 12_000_000_000
 """By default charon has then sent its request three times, and gives up after 165 s."""
@@ -71,11 +72,23 @@ class QuietClients(FailoverComponent):
             ids.is_put_off = False
             self._replicator.presume(context.client, is_presumed=False)
 
-    def unknown_spi_seen(self, spis: IkeSpis) -> None:
-        """Note a sign that a presumed client has rekeyed with its former owner, and so is ahead."""
-        context = self._contexts.ours(self._replicator.index.with_ike_sa(spis))
-        if context is not None and context.owned.is_presumed:
-            context.watch_message_ids().has_unknown_spi = True
+    def unknown_spi_seen(self, context: ClientContext, now_ns: int) -> None:
+        """Act once on a sign that a presumed client has rekeyed with its former owner, and so is ahead."""
+        ids = context.watch_message_ids()
+        if not ids.has_unknown_spi and context.state is State.OURS:
+            self.ask(context, now_ns)
+            ids.has_unknown_spi = True
+            self._repair.begin_again(context, now_ns=now_ns)
+
+    def ask_at(self, context: ClientContext, sample: EspSample, now_ns: int) -> None:
+        """Have a presumed client confirm this gateway from where its dropped packets come."""
+        source = (
+            sample.source if sample.is_in_udp else Endpoint(sample.source.address, context.ike_sa.local.port)
+        )
+        if source != context.remote or not self._deadlines.has(Due.UNTAKEN, context):
+            context.note_heard_at(source)
+            self.ask(context, now_ns)
+            self._repair.begin_again(context, now_ns=now_ns)
 
     def confirmed(self, context: ClientContext, now_ns: int) -> None:
         """Rekey a client that has ended its presumption. It goes first, because it may soon sleep again."""

@@ -78,6 +78,12 @@ class OwnershipEvidence(msgspec.Struct, gc=False):
     """When the client came here in a planned move without being contacted. None once it needs a rekey."""
     asked_ns: int | None = None
     """When a request last arrived on the client's IKE_SA. It was not authenticated."""
+    asked_id: int = -1
+    """Its message ID."""
+    may_delete_until_ns: int = 0
+    """Until then, the end of a CHILD_SA may be due to such a request."""
+    closed: tuple[SaCounters, ...] = ()
+    """What another gateway has last reported as received from the client."""
     rekey_wanted_ns: int | None = None
     """Since when a rekey has been waiting for a pause in those requests."""
 

@@ -37,6 +37,8 @@ class _Recent(msgspec.Struct, gc=False):
     asked: int = -1
     """The message ID of the IKE daemon's last request."""
     asked_ns: int = 0
+    expected: int | None = None
+    """The ID that it should have had. None if its response may have come while gossipsa was not running."""
     answered: int = -1
     """That of the client's last response, which can arrive before the report of its request."""
     client_rekeys_until_ns: int = 0
@@ -60,11 +62,13 @@ class Exchanges:
     def connected(self, ike_sa: IkeSa, *, now_ns: int) -> None:
         self._touch(ike_sa.spis, ike_sa.local.address, now_ns).connects_until_ns = now_ns + _OPEN_NS
 
-    def reported(self, before: IkeSa, after: IkeSa, *, now_ns: int) -> None:
+    def reported(self, before: IkeSa, after: IkeSa, *, now_ns: int, is_late: bool = False) -> None:
         """Note the request, if any, that the IKE daemon has sent between two of its reports."""
-        if after.message_id_initiator > (before.message_id_initiator if before.spis == after.spis else 0):
+        expected = before.message_id_initiator if before.spis == after.spis else 0
+        if after.message_id_initiator > expected:
             recent = self._touch(after.spis, after.local.address, now_ns)
             recent.asked, recent.asked_ns = after.message_id_initiator - 1, now_ns
+            recent.expected = None if is_late else expected
 
     def received(self, header: Header, local: IpAddress, *, is_owned: bool, now_ns: int) -> None:
         """Note a message. An IKE_SA that has just been rekeyed may no longer be in any owned record."""
@@ -107,6 +111,22 @@ class Exchanges:
         for spis, each in self._recent.items():
             if each.answered < each.asked and each.local == local:
                 yield spis, each.asked
+
+    def unanswered(self) -> Iterator[tuple[IkeSpis, int, int]]:
+        """Yield each IKE_SA whose client owes a response, with the ID before the request, and its time."""
+        for spis, each in self._recent.items():
+            if each.answered < each.asked and each.expected is not None:
+                yield spis, each.expected, each.asked_ns
+
+    def was_asked(self, spis: IkeSpis) -> bool:
+        """True if a request of the IKE daemon is open, or has just been answered."""
+        recent = self._recent.get(spis)
+        return recent is not None and max(recent.asked, recent.answered) >= 0
+
+    def forget(self, spis: IkeSpis) -> None:
+        """Forget the requests of an earlier ownership."""
+        if (recent := self._recent.get(spis)) is not None:
+            recent.asked = -1
 
     def forget_old(self, *, now_ns: int) -> None:
         self._recent = {

@@ -177,7 +177,9 @@ class LateRekeys(FailoverComponent):
             and context.state is State.OURS
             and not (context.is_contested or context.record.state.children)
         ):
-            self._recreate(context, deleted, now_ns)
+            detail = "the client rekeyed a CHILD_SA with its former owner, and is getting a new one"
+            self._outbox.report("client-ahead", client=context.client, detail=detail)
+            self.recreate(context, deleted, now_ns)
 
     def _send(self, context: ClientContext, now_ns: int) -> None:
         if context.client not in self._probes:
@@ -227,18 +229,16 @@ class LateRekeys(FailoverComponent):
             attempt.with_address = None
         self.take_again(context, record, attempt, now_ns)
 
-    def _recreate(self, context: ClientContext, lost: tuple[ChildSa, ...], now_ns: int) -> None:
+    def recreate(self, context: ClientContext, lost: tuple[ChildSa, ...], now_ns: int) -> None:
         """Take an owned client over again, with placeholders that have no lanes and are rekeyed at once."""
-        detail = "the client rekeyed a CHILD_SA with its former owner, and is getting a new one"
-        self._outbox.report("client-ahead", client=context.client, detail=detail)
         ours, ike_sa = context.record, context.ike_sa
         placeholders = (
             msgspec.structs.replace(each, ike_spis=ike_sa.spis, nonce_i=self._entropy(len(each.nonce_i)))
             for each in lost
         )
-        state = msgspec.structs.replace(ours.state, children=tuple(placeholders))
-        record = msgspec.structs.replace(ours, state=state, counters=())
-        record = msgspec.structs.replace(record, keys=record.as_brought().keys)
+        state = msgspec.structs.replace(ours.state, children=(*ours.state.children, *placeholders))
+        record = msgspec.structs.replace(ours.with_counters(()), state=state)
+        record = msgspec.structs.replace(record, keys=ours.keys + record.as_brought().keys[-len(lost) :])
         attempt = TakeoverAttempt.of(record)
         attempt.released = True
         if self._advertised_addresses.is_address_here(ike_sa.local.address):

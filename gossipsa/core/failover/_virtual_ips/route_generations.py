@@ -3,18 +3,23 @@
 A route's generation rises with the client's epoch, and routers prefer the highest generation. A client that
 reconnects starts again at epoch 1, so a dead gateway's route for its earlier connection would win until the
 routers' hold timers expire. The owner therefore adds an offset, which is replicated with the record.
+
+A site that has lost only its provider keeps its routes for as long as that lasts, and its virtual IPs may go
+to other users. So a new client also starts above all earlier holders of its service address.
 """
 
 from __future__ import annotations
 
 from collections import OrderedDict
-from collections.abc import Iterable
+from collections.abc import Callable, Iterable
 
 from gossipsa.core.failover._state.client_context import ClientContext
 from gossipsa.core.failover._state.part import FailoverComponent, FailoverDependencies
+from gossipsa.core.model._wiring import Unwired
 from gossipsa.core.model.effects import RouteClient
 from gossipsa.core.model.record import ClientRecord
 from gossipsa.core.replication.peer_index import peer_keys
+from gossipsa.identifiers import IpAddress
 
 REMEMBERED_NS = 600_000_000_000
 """How long after a move a former owner's route may still exist. BGP hold times are 90 to 240 s."""
@@ -33,6 +38,7 @@ class RouteGenerations(FailoverComponent):
 
     def __init__(self, shared: FailoverDependencies) -> None:
         super().__init__(shared)
+        self.floor_at: Callable[[IpAddress], int] = Unwired("RouteGenerations.floor_at", 0)
         self._recent: OrderedDict[bytes, tuple[int, int]] = OrderedDict()
         """Generation and time of recent moves by peer key, oldest first. They outlive the records."""
 
@@ -62,6 +68,8 @@ class RouteGenerations(FailoverComponent):
             self._remembered(key, now_ns) for key in self._replicator.index.peer_keys_of(case.client)
         ]
         generations += [other.route_generation + 1 for other in others]
+        if case.record.epoch.counter == 1:
+            generations.append(self.floor_at(case.ike_sa.local.address))
         self.raise_to(case, max(generations, default=0))
         self.note(case.record, now_ns=now_ns)
 

@@ -9,6 +9,7 @@ from collections.abc import Callable
 from contextlib import closing, suppress
 
 import trio
+from msgspec.structs import replace
 
 from gossipsa.backends._netlink import changes
 from gossipsa.backends._netlink.framing import NETLINK_ROUTE
@@ -17,10 +18,13 @@ from gossipsa.backends._netlink.sockets import RequestSocket
 from gossipsa.backends._packets import bpf
 from gossipsa.backends.addresses._devices import HostDevices
 from gossipsa.core.model._address_evidence import GroupsChecked
+from gossipsa.daemon._features.groups.conflicts import find_claimants
 from gossipsa.daemon._features.task import Daemon, Task
 from gossipsa.errors import KernelError
+from gossipsa.identifiers import IpAddress
+from gossipsa.status import GatewayStatus
 
-_INTERVAL_S = 2.0
+_INTERVAL_S, _CONFLICTS_S = 2.0, 10.0
 _TABLE_AT, _PROTOCOL_AT = 20, 21
 _OPERATORS_PROTOCOLS = (3, 4)
 """Boot and static. Routing daemons and moved clients change routes all the time."""
@@ -30,10 +34,39 @@ class GroupsTask(Task):
     def __init__(self, daemon: Daemon) -> None:
         super().__init__()
         self._daemon = daemon
+        self._conflicts: tuple[str, ...] = ()
 
     async def start(self, nursery: trio.Nursery) -> None:
         nursery.start_soon(self._run)
+        nursery.start_soon(self._watch_conflicts)
         nursery.start_soon(follow_routes, self._daemon.examine)
+
+    def add_status(self, status: GatewayStatus) -> GatewayStatus:
+        return replace(status, address_conflicts=self._conflicts)
+
+    async def _watch_conflicts(self) -> None:
+        """A claim counts if it is repeated, because one answer can be part of a move."""
+        found: dict[IpAddress, str] = {}
+        with closing(RequestSocket(NETLINK_ROUTE, timeout_s=5)) as kernel:
+            while True:
+                await trio.sleep(_INTERVAL_S if found else _CONFLICTS_S)
+                with suppress(KernelError):
+                    before, found = found, await find_claimants(await self._held_devices(kernel))
+                    self._conflicts = tuple(
+                        f"holds {address}, but another host ({hardware}) also answers for it on the LAN"
+                        for address, hardware in found.items()
+                        if address in before
+                    )
+
+    async def _held_devices(self, kernel: RequestSocket) -> dict[IpAddress, str]:
+        inspection, configuration = self._daemon.inspection, self._daemon.configuration()
+        held = [address for address, name in inspection.address_holders().items() if name == inspection.name]
+        host, firsts = (
+            await HostDevices.read(kernel),
+            filter(configuration.gateway.addresses.is_elected, held),
+        )
+        members = [each for first in firsts for each in configuration.address_means.group_of(first).members]
+        return {each.address: device for each in members if (device := await host.device_of(each))}
 
     async def _run(self) -> None:
         told = GroupsChecked(obstacles={})

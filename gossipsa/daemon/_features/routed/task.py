@@ -13,6 +13,7 @@ from gossipsa.backends.addresses.route import DEVICE
 from gossipsa.backends.kernel.xfrm.kernel import XfrmKernel
 from gossipsa.backends.strongswan._files.charon_configuration import read_charon_configuration
 from gossipsa.core.model.effects import Report
+from gossipsa.daemon._clients.counters import Traffic
 from gossipsa.daemon._features.routed.pool_routes import Pools, pools_in, route_pools
 from gossipsa.daemon._features.task import Daemon, Task
 from gossipsa.errors import KernelError
@@ -21,6 +22,7 @@ _READ_S = 10.0
 """How often charon's files are read."""
 _REPAIR_S = 1.0
 """How often the routes are checked without a change of the host's addresses."""
+_SILENT_S = 5.0
 _KINDS = {"guard-refused": "pool guards", "route-refused": "pool routes"}
 
 
@@ -31,6 +33,20 @@ class RoutedTask(Task):
         self._pools: Pools = {}
         self._problems: dict[str, str] = {}
         self._guarded: Pools | None = None
+        self._heard_s = -_SILENT_S
+        self.hears_traffic = self._hear_traffic
+
+    def _hear_traffic(self, traffic: list[Traffic]) -> None:
+        if any(received > 0 for _, received, _ in traffic):
+            self._heard_s = trio.current_time()
+
+    def _is_offline(self) -> bool:
+        """A site without its provider takes the other site's addresses, and must not draw their replies."""
+        lacks_route = any(
+            each.state == "failed" and each.name.startswith("route ")
+            for each in self._daemon.inspection.tracked()
+        )
+        return lacks_route and trio.current_time() - self._heard_s >= _SILENT_S
 
     async def start(self, nursery: trio.Nursery) -> None:
         nursery.start_soon(self._run)
@@ -81,7 +97,7 @@ class RoutedTask(Task):
             # The device comes with the first address.
             return
         held = [each for each in await host.listed() if each.interface == device and is_floating(each.metric)]
-        pools = self._pools if method.announce_pools else {}
+        pools = self._pools if method.announce_pools and not self._is_offline() else {}
         await route_pools(
             host, pools, held, table=xfrm.routing_table, protocol=xfrm.routing_protocol, device=device
         )

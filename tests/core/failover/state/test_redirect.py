@@ -9,7 +9,7 @@ from random import Random
 import msgspec
 import pytest
 
-from gossipsa.core.failover._state.redirect import STAYS, Redirect, local_endpoint
+from gossipsa.core.failover._state.redirect import MOBIKE_SUPPORTED, STAYS, Redirect, local_endpoint
 from gossipsa.core.model.settings import TakeoverSettings
 from gossipsa.identifiers import Endpoint
 from gossipsa.ikev2.message import Message, open_message, seal_message
@@ -332,7 +332,7 @@ def at_service_address(
 def test_client_of_a_service_address_gets_an_update_only_if_it_may_need_one(
     state: ClientState, conditions: int, *, may_have_left: bool, updates: bool
 ) -> None:
-    ike_sa = msgspec.structs.replace(state.ike_sa, conditions=conditions)
+    ike_sa = msgspec.structs.replace(state.ike_sa, conditions=conditions, extensions=MOBIKE_SUPPORTED)
     redirect = at_service_address(
         msgspec.structs.replace(state, ike_sas=(ike_sa,)), may_have_left=may_have_left
     )
@@ -433,3 +433,8 @@ def test_redirect_comes_from_the_port_that_the_client_talks_to() -> None:
     plain = Endpoint(IPv4Address("10.0.1.2"), 500)
     assert local_endpoint(floated, own, ike_port=4500).port == 4500
     assert local_endpoint(plain, own, ike_port=4500).port == 500
+
+
+def test_client_without_mobike_gets_only_the_cookie(state: ClientState) -> None:
+    request = open_message(sendings(at_service_address(state))[0], ike_keys_of(state.ike_sa))
+    assert [payload.type for payload in request.payloads] == [NotifyType.COOKIE2]

@@ -60,7 +60,8 @@ def user_for(name: str, traits: frozenset[str], number: int, entrances: Sequence
             esp=stand_in.esp,
             is_initiator_only=True,
             has_certificate=stand_in.authentication is Authentication.CERTIFICATE,
-            settings=f"{user.settings}\nkeep_alive = {stand_in.keep_alive_s}s\nfollow_redirects = no",
+            settings=f"{user.settings}\nkeep_alive = {stand_in.keep_alive_s}s\nfollow_redirects = no\n"
+            + stand_in.timers,
         )
     return user
 

@@ -5,12 +5,14 @@ import time
 from collections.abc import Callable, Mapping, Sequence
 
 from tests.lab.acceptance.chaos import inventory
+from tests.lab.acceptance.chaos.allowances import CORRUPTED_S
+from tests.lab.acceptance.chaos.corruption import corrupt
 from tests.lab.acceptance.chaos.devices import NAT_PORTS, Device, Tunnel, Twins
 from tests.lab.acceptance.chaos.history import EXCHANGES, EXPULSIONS, GATEWAY_REKEYS, HABITS
 from tests.lab.acceptance.chaos.lab import Lab
 from tests.lab.acceptance.chaos.probes import Probes
 from tests.lab.acceptance.chaos.record import Played
-from tests.lab.acceptance.chaos.router import forget_mapping
+from tests.lab.acceptance.chaos.router import forget_mapping, lose_next_ike
 from tests.lab.acceptance.matrix.mesh import comes_true
 from tests.lab.vici_client import ViciError
 
@@ -203,6 +205,20 @@ class Actions:
         for device in devices:
             device.habit = "talk"
         self._failed = [each for each in devices if not self._probes.start_download(each)]
+
+    def _lose(self, devices: list[Device]) -> None:
+        for device in devices:
+            lose_next_ike(device)
+
+    def _corrupt(self, devices: list[Device]) -> None:
+        """The twins only talk, and so show how long the repair takes."""
+        found = inventory.ike_sas(filter(inventory.has_charon, self._lab.gateways))
+        for device in devices:
+            device.habit = "talk"
+            for gateway, sa in found[device.name]:
+                for child in (each for each in sa["child-sas"].values() if each["state"] == "INSTALLED"):
+                    corrupt(gateway.name, child["spi-in"], accepts_rekeys=not device.refuses_rekeys)
+        time.sleep(CORRUPTED_S)
 
     def _sleep(self, devices: list[Device]) -> None:
         for device in devices:

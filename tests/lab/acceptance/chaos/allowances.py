@@ -12,6 +12,9 @@ ACTION_S = 2.0
 """After an action of its own, such as waking."""
 RETRANSMISSIONS_S = 11.2
 """A request that meets a fault gets through with one of the client's first two retransmissions."""
+CORRUPTED_S, _REPAIRED_S = 30.0, 15.0
+"""How long the repair of an injected corruption may take, and that of a race."""
+REPAIRED = "gossipsa found a client without service, which no corruption explains"
 _BEFORE_S, _AFTER_S = 0.5, 2.0
 """A step also explains an outage that begins with a probe in flight, or shortly after the step's end."""
 _ADOPTION_S, _NEXT_REDIRECT_S = 4.0, 32.0
@@ -94,6 +97,10 @@ def limit_of_lag(lag: Lag, record: Record) -> str:
     verbs = {each.step.verb for each in actions if lag.client in each.step.arguments and _covers(each, lag)}
     outage_s = max((outage_max_s(each, lag.client) for each in steps), default=NO_LOSS)
     if outage_s and lag.has_ended:
+        # A race takes an exchange of the client. An ordinary failover must not need the backstop.
+        is_race = verbs & {*EXCHANGES, "wake"} and lag.behind_s <= _REPAIRED_S
+        if is_race and any(lag.began_s < at_s < lag.ended_s for at_s, _ in record.alarms):
+            return REPAIRED
         if record.is_redirected and "wake" in verbs and lag.behind_s < _NEXT_REDIRECT_S:
             return SLEEPER
         is_failure = record.is_routed and outage_s > PLANNED_S and lag.direction != UP
@@ -119,7 +126,7 @@ def _limits_s(played: Played, lag: Lag) -> Iterator[float]:
         yield outage_limit_s(played.answers, lag)
         return
     if lag.client in played.step.arguments:
-        yield ACTION_S
+        yield CORRUPTED_S if played.step.verb == "corrupt" else ACTION_S
     if limit_s := outage_max_s(played, lag.client):
         yield limit_s
     if (action := played.meets) and lag.client in action.step.arguments and _covers(action, lag):

@@ -14,7 +14,8 @@ _CLIENTS = {
         "refuser no-mobike refuses-rekeys",
         "screen public initiator-only",
         "tablet no-mobike initiator-only",
-        "phone initiator-only",
+        "phone android",
+        "mac apple",
     ),
     # The owner is the first site. The second has no clients, and no single fault strikes the third.
     "sites": ("laptop public", "office site public", "screen public", "witness public third"),
@@ -55,6 +56,8 @@ def _lines(layout: str, cell: Cell) -> Iterator[str]:
     yield "receive screen"
     if layout != "sites":
         yield from ("idle tablet", "sleep phone")
+    if layout == "pair":
+        yield "lose mac"
     if fault.predicted_as:
         yield "predict"
     yield from (f"fault {cell.name}", f"wait {fault.lasts_s:g}", "newcomer")
@@ -68,7 +71,7 @@ def _lines(layout: str, cell: Cell) -> Iterator[str]:
         yield "failback"
     if layout != "sites":
         # The refuser reconnects, because one key does not last for all the moves.
-        yield from ("new-port phone", "wake phone", "talk screen tablet", "wait 3")
+        yield from ("new-port phone", "lose phone", "wake phone", "talk screen tablet", "wait 3")
         yield from ("rekey laptop screen tablet phone", "connect refuser", "wait 2")
     else:
         yield from ("talk screen", "wait 3")

@@ -52,7 +52,7 @@ class Device(Client):
     """One client or twin. `is_cut_off` and `first_port` take effect with `configure_router`."""
 
     habit = "talk"
-    is_asleep = is_cut_off = False
+    is_asleep = is_cut_off = refuses_rekeys = False
     is_expelled = False
     """Whether the operator has ended its session, and it has yet to notice."""
     roams_across_nat = True

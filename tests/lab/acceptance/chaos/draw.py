@@ -38,7 +38,13 @@ _KINDS = {
     "host": "transport",
     "refuser": "no-mobike refuses-rekeys",
 }
-_VERBS = (*ACTIONS, *("sleep", "wake", "roam", "rekey-ike", "connect", "add-user") * 2, "connect", "talk")
+_VERBS = (
+    *ACTIONS,
+    *("sleep", "wake", "roam", "rekey-ike", "connect", "add-user") * 2,
+    "connect",
+    "talk",
+    "lose",
+)
 _NOT_DRAWN = (
     "maintenance-night",
     "terminate",
@@ -95,8 +101,8 @@ class _Author:
         dice, history = self._dice, self.history
         # Earlier releases lose a pending DELETE, and lack `gossipsa disconnect`.
         has_previous = self.is_mixed or len(history.previous) > 1
-        verbs = _without(_VERBS, EXPULSIONS if has_previous else ())
-        in_fault = _without(verbs, ("remove-user", "add-user", *GATEWAY_REKEYS))
+        verbs = _without(_VERBS, (*EXPULSIONS, "corrupt") if has_previous else ())
+        in_fault = _without(verbs, ("remove-user", "add-user", "corrupt", *GATEWAY_REKEYS))
         if history.layout == "sites":
             # A redirect needs the client's response, and a client knows only its own gateway's address.
             verbs = _without(verbs, ["vanish"])
@@ -119,7 +125,7 @@ class _Author:
             meeting = []
         met = self._action(_without(meeting, ["roam"] if history.layout == "sites" else []))
         history.add(f"fault {cell} while {met}" if met else f"fault {cell}")
-        history.add(f"wait {dice.choice((6, 6, 6, 20))}")
+        history.add(f"wait {dice.choice((6, 6, 6, 6, 20, 40))}")
         for _ in range(dice.randint(0, 2)):
             history.add(self._action(in_fault))
         if cell == "gossipsa-restart.all":
@@ -159,6 +165,10 @@ class _Author:
         """A redirect cannot find a client that has roamed in its sleep, and an unanswered rekey times out."""
         history = self.history
         must_be_awake = verb in GATEWAY_REKEYS or (verb == "roam" and history.layout == "sites")
+        if verb == "corrupt":
+            # gossipsa repairs one client only twice in five minutes.
+            done = {name for step in history.steps if step.verb == verb for name in step.arguments}
+            return [name for name in history.able_to(verb) if name not in done]
         return [name for name in history.able_to(verb) if history.states[name] == AWAKE or not must_be_awake]
 
     def _cell(self) -> str:

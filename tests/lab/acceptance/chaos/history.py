@@ -39,9 +39,12 @@ MEETING = (*EXCHANGES, "wake", "sleep", "new-port", "disconnect", "vanish")
 AWAKE, ASLEEP, OFFLINE, VANISHED, REMOVED = "awake", "asleep", "offline", "vanished", "removed"
 UNAWARE = "asleep without a session"
 ACTIONS = {
-    **{verb: {AWAKE: AWAKE, ASLEEP: ASLEEP} for verb in (*HABITS, "new-port", "roam", *GATEWAY_REKEYS)},
+    **{
+        verb: {AWAKE: AWAKE, ASLEEP: ASLEEP}
+        for verb in (*HABITS, "new-port", "roam", "lose", *GATEWAY_REKEYS)
+    },
     **{verb: {AWAKE: OFFLINE, ASLEEP: UNAWARE} for verb in EXPULSIONS},
-    **{verb: {AWAKE: AWAKE} for verb in ("download", "rekey", "rekey-ike", "reauth")},
+    **{verb: {AWAKE: AWAKE} for verb in ("download", "rekey", "rekey-ike", "reauth", "corrupt")},
     "sleep": {AWAKE: ASLEEP},
     "wake": {ASLEEP: AWAKE, UNAWARE: OFFLINE},
     "connect": dict.fromkeys((AWAKE, OFFLINE, VANISHED), AWAKE),
@@ -58,6 +61,7 @@ _UNABLE = {
     "reauth": {"libreswan"},
     "rekey": {"refuses-rekeys"},
     "new-port": {"ipv6"},
+    "lose": {"ipv6"},
     "remove-user": {"apple"},  # It has a certificate, and no account.
     **{verb: {"libreswan"} for verb in ("terminate", *EXPULSIONS)},  # It would reconnect at once.
     "gateway-rekey": {"refuses-rekeys"},

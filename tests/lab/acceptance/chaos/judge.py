@@ -9,6 +9,7 @@ from collections.abc import Iterator, Sequence
 from tests.lab.acceptance.chaos import answers, predictions
 from tests.lab.acceptance.chaos.allowances import (
     HA_POOLS,
+    REPAIRED,
     UNKNOWN_KEYS,
     allowance,
     limit_of_failure,
@@ -102,6 +103,10 @@ def _findings(record: Record) -> Iterator[Finding]:
             first_seen.setdefault(each.text, each)
     yield from first_seen.values()
     yield from (Finding(*each) for each in record.incidents)
+    injected = [each for each in record.steps if each.step.verb in ("corrupt", "mistake")]
+    for at_s, text in record.alarms:
+        if not any(each.began_s < at_s < each.ended_s for each in injected):
+            yield Finding(at_s, text, [text], REPAIRED)
     for packet, times_s in record.clear_text.items():
         yield Finding(times_s[0], f"clear text: {packet}, seen {len(times_s)} times")
     yield from (Finding(record.steps[-1].ended_s, text) for text in _of_whole_run(record))

@@ -155,9 +155,6 @@ class Sites(ChaosLayout, SitesWithBird):
         super().equip(gateway, authority)
         if gateway.node is not self.control:
             gateway.enable(self.routing_unit)
-            # By default, BIRD would stay down for minutes after a long fault of the inner link.
-            bird, session = gateway.path("/etc/bird/bird.conf"), "protocol bgp core {\n"
-            bird.write_text(bird.read_text().replace(session, f"{session}    error wait time 1, 2;\n"))
 
 
 class Routed(ChaosLayout, TwoDataCentres):

@@ -94,6 +94,7 @@ class Player:
                 with contextlib.suppress(*_ERRORS):
                     next(fault.injection, None)
         record.incidents = [each for gateway in self._lab.gateways for each in gateway.incidents()]
+        record.alarms = [it for each in self._lab.gateways for it in each.logged("event=client-not-served")]
         record.lags = list(self._probes.lags())
         record.broken_downloads = sorted(self._probes.broken_downloads)
         for packet in (each for each in watch.stop() if each.protocol != VRRP):

@@ -171,5 +171,7 @@ class Record:
     """When it shows that each Libreswan client answered a gateway's rekey."""
     incidents: list[tuple[float, str]] = dataclasses.field(default_factory=list)
     """The crashes in the gateways' journals that the history did not cause."""
+    alarms: list[tuple[float, str]] = dataclasses.field(default_factory=list)
+    """Each `client-not-served` in those journals."""
     esp_packets: int = 0
     repeated_sequence_numbers: int = 0

@@ -63,3 +63,13 @@ def forget_mapping(device: Device) -> None:
         error = -struct.unpack_from("=i", link.recv(4096), 16)[0]
     if error not in (0, errno.ENOENT):
         raise OSError(error, "cannot delete the NAT mapping")
+
+
+def lose_next_ike(device: Device) -> None:
+    """Drop the next IKE message to a device that is not cut off. `configure_router` leaves this table
+    alone."""
+    is_ike = '-m u32 --u32 "28=0"'
+    once = "-m statistic --mode nth --every 1000000 --packet 0"
+    rule = f"POSTROUTING -o {device.name} -p udp --sport 4500 {is_ike} {once} -j DROP"
+    command = "iptables-legacy -w -t mangle"
+    shell(f"{command} -D {rule} || true; {command} -A {rule}", namespace=ACCESS)

@@ -7,7 +7,7 @@ from collections.abc import Iterator
 from tests.lab.acceptance.deployment import INTERNET
 from tests.lab.acceptance.gateway import Gateway
 from tests.lab.acceptance.matrix.injections import Injection, power_cut
-from tests.lab.acceptance.matrix.mesh import Mesh
+from tests.lab.acceptance.matrix.mesh import Mesh, ask_status
 from tests.lab.acceptance.network import ip, shell
 from tests.lab.acceptance.two_data_centres import SERVICE_PREFIX, SITE_TABLES, set_wan, site_of
 
@@ -77,6 +77,42 @@ def power_cut_with_late_routes(mesh: Mesh, victim: Gateway) -> Iterator[None]:
         time.sleep(LATE_S)
         mesh.layout.provider.send_signal(signal.SIGCONT)
         yield
+
+
+def drain_to_filtered(mesh: Mesh, victim: Gateway) -> Iterator[None]:
+    """The provider's prefix list is wrong for the address's first standby."""
+    addresses = ask_status(victim).addresses
+    standby = next(each.takers[0] for each in addresses if each.holder == victim.name)
+    mesh.layout.filter_out([standby])
+    said = victim.run("gossipsa drain --wait 2>&1 || true").stdout
+    mesh.layout.filter_out([])
+    if "The move was undone" not in said and any(
+        each.holder == standby for each in ask_status(victim).addresses
+    ):
+        raise RuntimeError(f"the drain has left the address at {standby}: {said}")
+    yield
+    mesh.type(victim, "gossipsa undrain")
+
+
+def session_reset(mesh: Mesh, victim: Gateway) -> Iterator[None]:
+    """The provider, which offers graceful restart, drops the session without a NOTIFICATION."""
+    address = victim.node.ports[0].address.partition("/")[0]
+    shell(
+        f"iptables-legacy -A OUTPUT -d {address} -p tcp ! --tcp-flags RST RST -j DROP;"
+        f"iptables-legacy -A INPUT -s {address} -p tcp -j REJECT --reject-with tcp-reset",
+        namespace=INTERNET,
+    )
+    mesh.layout.provider_command(f"disable {victim.name}")
+    yield
+    shell("iptables-legacy -F", namespace=INTERNET)
+    mesh.layout.provider_command(f"enable {victim.name}")
+
+
+def blocked_probes(mesh: Mesh, victim: Gateway) -> Iterator[None]:
+    for site in SITE_TABLES:
+        shell(f"iptables-legacy -A FORWARD -i {site} -d {SERVICE_PREFIX} -j DROP", namespace=INTERNET)
+    yield
+    shell("iptables-legacy -F", namespace=INTERNET)
 
 
 def _cut_off(*matches: str) -> Iterator[None]:

@@ -18,6 +18,8 @@ SHARED_S = 3.0
 BOOT_S = 60.0
 """The longest outage of a client that has to wait for its gateway's boot."""
 SITE_S = 3.0
+PROBED_S = 30.0
+"""For a fault that only probes of the service address, or a BGP keepalive, can find."""
 LOSSY_S = 15.0
 """With random loss, only sessions and recovery count. A client's second retransmission comes after 11.2 s."""
 _EVERYWHERE = ("pair", "sites", "routed")
@@ -161,6 +163,12 @@ FAULTS = (
     _without_session("provider-bgp-down", "provider"),
     _without_session("inner-bgp-down", "core"),
     _of_routing("bird-stop", _stopped("bird"), LOST_S, OWNER, STANDBY, is_lasting=True),
+    _of_routing("bird-dead", inject.dead("bird"), PROBED_S, OWNER, lasts_s=PROBED_S + 5),
+    _of_routing("graceful-reset", between_sites.session_reset, PROBED_S, OWNER, is_lasting=True, lasts_s=20),
+    _of_routing(
+        "drain-to-filtered", between_sites.drain_to_filtered, PROBED_S, OWNER, strikes_new_owner=True
+    ),
+    _of_routing("probes-blocked", between_sites.blocked_probes, NO_LOSS, ALL, lasts_s=PROBED_S),
     _of_routing(
         "late-routes",
         between_sites.power_cut_with_late_routes,

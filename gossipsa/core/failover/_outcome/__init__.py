@@ -1,0 +1,1 @@
+"""Notices that an owned client is not served, whatever the cause, and repairs it (rule R17)."""

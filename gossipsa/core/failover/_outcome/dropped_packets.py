@@ -1,0 +1,122 @@
+"""Finds the clients whose authentic packets the kernel drops.
+
+A sample counts only if the record's key authenticates it, and no gateway is known to have accepted its
+sequence number. Several must follow each other, while the kernel accepts nothing under that SPI.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from contextlib import suppress
+
+import msgspec
+
+from gossipsa.core.failover._outcome.symptoms import Evidence, Symptom
+from gossipsa.core.failover._state.client_context import ClientContext
+from gossipsa.core.failover._state.part import FailoverComponent, FailoverDependencies
+from gossipsa.core.model._outcomes import EspObserved, EspSample
+from gossipsa.core.model.record import ClientRecord
+from gossipsa.errors import CallerError, PeerError
+from gossipsa.identifiers import ClientId
+from gossipsa.ikev2.sa_keys import child_keys_of
+from gossipsa.ipsec.esp import open_esp, peek_esp
+from gossipsa.ipsec.security_association import ChildSa, ClientState
+
+_S = 1_000_000_000
+_SAMPLES_MIN, _SPAN_NS = 3, 4_500_000_000
+"""Leaves a retransmitted address update, and the specific repairs, time to act first."""
+_GAP_NS, _LOST_NS = 60 * _S, 300 * _S
+_LOST_MAX = 256
+
+
+class _Series(msgspec.Struct):
+    first_ns: int
+    last_ns: int = 0
+    sequence: int = 0
+    count: int = 0
+    has_passed_firewall: bool = False
+
+
+class DroppedPackets(FailoverComponent):
+    """Follows the samples by inbound SPI."""
+
+    def __init__(self, shared: FailoverDependencies) -> None:
+        super().__init__(shared)
+        self._series: dict[int, _Series] = {}
+        self._lost: dict[int, tuple[ClientRecord, int]] = {}
+        """The last record with each CHILD_SA that vanished without an exchange, and when it did."""
+
+    def changed_unasked(self, before: ClientRecord, state: ClientState, now_ns: int) -> None:
+        """Keep the keys of the CHILD_SAs that the IKE daemon has removed without telling the client."""
+        for child in before.state.children:
+            if not _has_like(state, child) and len(self._lost) < _LOST_MAX:
+                self._lost[child.inbound_spi] = before, now_ns
+
+    def forget_lost(self, client: ClientId, *, since_ns: int) -> None:
+        for spi in [
+            spi for spi, (it, at_ns) in self._lost.items() if it.client == client and at_ns >= since_ns
+        ]:
+            del self._lost[spi]
+
+    def is_known(self, spi: int) -> bool:
+        return spi in self._lost or self._contexts.has_inbound_spi(spi)
+
+    def take(self, event: EspObserved, now_ns: int) -> Iterator[tuple[ClientContext, Evidence | None]]:
+        """Yield the sender of each authentic new packet, with the evidence once that is enough."""
+        self._series = {
+            spi: each
+            for spi, each in self._series.items()
+            if spi not in event.accepted and now_ns - each.last_ns < _GAP_NS
+        }
+        self._lost = {spi: each for spi, each in self._lost.items() if now_ns - each[1] < _LOST_NS}
+        for sample in event.dropped:
+            for client in self._replicator.index.all_with_inbound_spi(sample.spi):
+                if (context := self._contexts.ours(client)) is not None:
+                    yield from self._judge(context, context.record, sample, now_ns)
+            if (lost := self._lost.get(sample.spi)) and (context := self._contexts.ours(lost[0].client)):
+                yield from self._judge(context, lost[0], sample, now_ns)
+
+    def _judge(
+        self, context: ClientContext, record: ClientRecord, sample: EspSample, now_ns: int
+    ) -> Iterator[tuple[ClientContext, Evidence | None]]:
+        child = next(each for each in record.state.children if each.inbound_spi == sample.spi)
+        is_lost = record is not context.record
+        if sample.destination.address != context.ike_sa.local.address:
+            return
+        if is_lost and _has_like(context.record.state, child):
+            return
+        counters = record.counters_of(child.outbound_spi)
+        window = counters.received if counters else 0
+        closed = (each.received for each in context.whereabouts.closed if each.inbound_spi == sample.spi)
+        series = self._series.get(sample.spi) or _Series(now_ns)
+        floor = max(sample.accepted if sample.has_sa else window, series.sequence, *closed)
+        if (sequence := _authentic_number(record.state, child, sample.packet, above=floor)) is None:
+            return
+        self._series[sample.spi] = series
+        series.last_ns, series.sequence, series.count = now_ns, sequence, series.count + 1
+        series.has_passed_firewall |= not sample.is_from_link
+        if not series.has_passed_firewall:
+            symptom = Symptom.FILTERED
+        elif not sample.has_sa:
+            symptom = Symptom.NO_CHILD_SA if is_lost else Symptom.NO_SA
+        else:
+            symptom = Symptom.DROPPED if sequence > window else Symptom.BELOW_WINDOW
+        is_enough = series.count >= _SAMPLES_MIN and now_ns - series.first_ns >= _SPAN_NS
+        yield context, Evidence(symptom, child, sample) if is_enough else None
+
+
+def _has_like(state: ClientState, child: ChildSa) -> bool:
+    traffic = child.local_selectors, child.remote_selectors
+    return any((each.local_selectors, each.remote_selectors) == traffic for each in state.children)
+
+
+def _authentic_number(state: ClientState, child: ChildSa, packet: bytes, *, above: int) -> int | None:
+    with suppress(CallerError, PeerError):
+        sequence = peek_esp(packet).sequence_low | (above >> 32 << 32)
+        parent = next((each for each in state.ike_sas if each.spis == child.ike_spis), None)
+        if sequence > above and parent is not None:
+            keys = child_keys_of(parent, child)
+            inbound = keys.responder_to_initiator if child.we_initiated else keys.initiator_to_responder
+            open_esp(packet, inbound, sequence_high=sequence >> 32 if child.esn else None)
+            return sequence
+    return None

@@ -1,0 +1,91 @@
+"""Chooses and starts the repair for a symptom. None of them deletes the IKE_SA.
+
+A rekey comes first where it can help, because it costs no sequence numbers. A reinstallation replaces all
+that the kernel and the IKE daemon have of the client, and needs no cooperation from it.
+"""
+
+from __future__ import annotations
+
+from msgspec.structs import replace
+
+from gossipsa.core.failover._numbering.kept_keys import KeptKeys
+from gossipsa.core.failover._numbering.used_message_ids import UsedMessageIds
+from gossipsa.core.failover._outcome.symptoms import Evidence, Symptom
+from gossipsa.core.failover._state.client_context import ClientContext
+from gossipsa.core.failover._state.contact import postpone_rekey
+from gossipsa.core.failover._state.part import FailoverComponent, FailoverDependencies
+from gossipsa.core.failover._takeover.late_rekeys import LateRekeys
+from gossipsa.core.model._outcomes import EspSample
+from gossipsa.core.model.effects import RekeyChild
+from gossipsa.identifiers import Endpoint
+from gossipsa.ikev2.nat_detection import NatCondition, is_encapsulated
+from gossipsa.ikev2.rekey_support import refuses_child_rekeys
+from gossipsa.ipsec.security_association import ClientState
+
+_NAT_ANY, _NAT_ALL = 0b0001, 0b1111
+"""In `IkeSa.conditions`: charon's summary of `NatCondition`, and all of those bits."""
+
+
+class Repairs(FailoverComponent):
+    def __init__(
+        self, shared: FailoverDependencies, *, late_rekeys: LateRekeys, ids: UsedMessageIds, keys: KeptKeys
+    ) -> None:
+        super().__init__(shared)
+        self._late_rekeys, self._ids, self._keys = late_rekeys, ids, keys
+
+    def start(self, context: ClientContext, evidence: Evidence, *, is_first: bool, now_ns: int) -> str:
+        """Return what was started, or "" if nothing safe can be done now."""
+        symptom, state = evidence.symptom, _corrected(context.record.state, evidence)
+        if symptom is Symptom.FILTERED:
+            return ""
+        if symptom is Symptom.UNANSWERED:
+            self._ids.search(context, evidence.message_id, now_ns=now_ns)
+            return "a search for its message ID"
+        can_rekey = not refuses_child_rekeys(state.ike_sa)
+        can_reinstall = self._keys.has_numbers_to_spare(context.record)
+        if symptom is Symptom.BELOW_WINDOW:
+            # Moving a replay window back could admit replays.
+            return self._rekey(context, evidence, now_ns) if can_rekey else ""
+        rekey_helps = symptom in (Symptom.DROPPED, Symptom.DIFFERS) and state.ike_sa == context.ike_sa
+        if can_rekey and rekey_helps and (is_first or not can_reinstall):
+            return self._rekey(context, evidence, now_ns)
+        if not can_reinstall:
+            return ""
+        if symptom is Symptom.NO_CHILD_SA and evidence.child is not None:
+            self._late_rekeys.recreate(context, (evidence.child,), now_ns)
+            return "a new CHILD_SA"
+        if state.ike_sa.remote != context.ike_sa.remote:
+            context.note_heard_at(state.ike_sa.remote)
+        self._late_rekeys.reinstall(context, state, now_ns, request=evidence.request)
+        return "a reinstallation"
+
+    def _rekey(self, context: ClientContext, evidence: Evidence, now_ns: int) -> str:
+        if postpone_rekey(context, now_ns=now_ns):
+            return ""
+        state = context.record.state
+        for child in (evidence.child,) if evidence.child else state.children:
+            self._outbox.do(RekeyChild(client=context.client, state=state, outbound_spi=child.outbound_spi))
+        return "a rekey"
+
+
+def _corrected(state: ClientState, evidence: Evidence) -> ClientState:
+    """Return the state that the client has, as far as the evidence shows it."""
+    state = replace(state, uncarried=())
+    if evidence.request:
+        initiator = state.ike_sa.message_id_initiator
+        return state.with_message_ids(initiator=initiator, responder=evidence.message_id)
+    if evidence.sample is not None and evidence.sample.is_in_udp != is_encapsulated(state.ike_sa):
+        return _on_path_of(evidence.sample, state)
+    return state
+
+
+def _on_path_of(sample: EspSample, state: ClientState) -> ClientState:
+    local, remote, nat = sample.destination, sample.source, _NAT_ANY | NatCondition.CLIENT_BEHIND_NAT.value
+    if not sample.is_in_udp:
+        local = state.ike_sa.local
+        remote, nat = Endpoint(sample.source.address, local.port), 0
+    ike_sas = (
+        replace(each, local=local, remote=remote, conditions=each.conditions & ~_NAT_ALL | nat)
+        for each in state.ike_sas
+    )
+    return replace(state, ike_sas=tuple(ike_sas))

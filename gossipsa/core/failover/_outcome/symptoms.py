@@ -1,0 +1,37 @@
+"""The kinds of evidence that a client is not served."""
+
+from __future__ import annotations
+
+from enum import StrEnum
+
+import msgspec
+
+from gossipsa.core.model._outcomes import EspSample
+from gossipsa.ipsec.security_association import ChildSa
+
+
+class Symptom(StrEnum):
+    """Each value is the text for operators."""
+
+    FILTERED = "its packets reach this host, but not IPsec; check the firewall and rp_filter"
+    DROPPED = "the kernel drops its authentic packets"
+    BELOW_WINDOW = "the kernel drops its packets as replays"
+    NO_SA = "the kernel lacks one of its SAs"
+    NO_CHILD_SA = "it sends on a CHILD_SA that charon has lost"
+    NO_IKE_SA = "charon has lost its IKE_SA"
+    DIFFERS = "its SAs in charon, in the kernel and in its record differ"
+    IGNORED = "charon does not answer its IKE request"
+    UNANSWERED = "it sends traffic, but does not answer charon's IKE request"
+
+
+class Evidence(msgspec.Struct, frozen=True):
+    """A symptom, with what its repair needs."""
+
+    symptom: Symptom
+    child: ChildSa | None = None
+    """The CHILD_SA concerned, if it is a single one."""
+    sample: EspSample | None = None
+    """Its newest authentic packet."""
+    request: bytes = b""
+    message_id: int = 0
+    """That of `request`, or the one that the client has last been known to expect."""

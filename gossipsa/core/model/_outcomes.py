@@ -1,0 +1,38 @@
+"""What the host has done with the clients' packets, as opposed to what it was told to do."""
+
+from __future__ import annotations
+
+import msgspec
+
+from gossipsa.core.model.inputs import Input
+from gossipsa.identifiers import ClientId, Endpoint
+
+
+class EspSample(msgspec.Struct, frozen=True, kw_only=True, gc=False):
+    """An incoming ESP packet. It has not been authenticated."""
+
+    source: Endpoint
+    destination: Endpoint
+    is_in_udp: bool
+    """If not, the ports mean nothing."""
+    packet: bytes
+    is_from_link: bool = False
+    """True if it was seen on the link, before the firewall."""
+    has_sa: bool = False
+    accepted: int = 0
+    """The kernel may have accepted any sequence number up to this one."""
+
+    @property
+    def spi(self) -> int:
+        return int.from_bytes(self.packet[:4])
+
+
+class EspObserved(Input, frozen=True):
+    """Follows each reading of the counters, even if none has changed."""
+
+    accepted: frozenset[int]
+    """The inbound SPIs under which the kernel has accepted packets since the reading before."""
+    dropped: tuple[EspSample, ...] = ()
+    """One packet for each of some other SPIs. All had arrived before the reading began."""
+    damaged: frozenset[ClientId] = frozenset()
+    """The owned clients whose SAs the driver has failed to restore."""

@@ -1,0 +1,59 @@
+"""Shows the core what the kernel does with the clients' packets, and lifts blocks that nothing holds."""
+
+from __future__ import annotations
+
+from collections.abc import Awaitable, Callable, Iterable, Mapping
+from contextlib import suppress
+
+import trio
+from msgspec.structs import replace
+
+from gossipsa.backends.kernel._inbound_watch import InboundWatch
+from gossipsa.backends.kernel.backend import KernelSa, SaId
+from gossipsa.backends.kernel.xfrm._upkeep.esp_samples import EspSampler, read_drop_counts
+from gossipsa.core.model._outcomes import EspObserved, EspSample
+from gossipsa.errors import KernelError
+from gossipsa.identifiers import ClientId, IpAddress
+
+_BLOCKS_S, _BLOCKS_SHARE = 3.0, 0.01
+"""The shortest interval between two listings of the blocks, and the largest share of time for them."""
+
+
+class EspWitness:
+    """Accompanies each reading of the counters.
+
+    Args:
+        damaged: returns `EspObserved.damaged`.
+    """
+
+    def __init__(self, nat_port: int, *, damaged: Callable[[], frozenset[ClientId]]) -> None:
+        self._sampler, self._watch = EspSampler(nat_port), InboundWatch()
+        self._damaged = damaged
+        self._samples: list[EspSample] = []
+
+    def close(self) -> None:
+        """Stop sampling, until the next reading."""
+        self._sampler.close()
+
+    def before_reading(self) -> None:
+        self._samples = self._sampler.read()
+
+    async def after_reading(
+        self, sas: Mapping[SaId, KernelSa], changed: Iterable[KernelSa], addresses: Iterable[IpAddress]
+    ) -> EspObserved:
+        """`addresses` are the local ones that have clients."""
+        observed = self._watch.take(sas, changed, self._samples)
+        await self._sampler.aim(observed.accepted, self._watch.stalled(addresses))
+        return replace(observed, damaged=self._damaged())
+
+
+async def watch_blocks(lift_surplus: Callable[[], Awaitable[None]]) -> None:
+    """Call the function from time to time while the kernel drops packets at blocks, until cancelled."""
+    counts, took_s = read_drop_counts(), 0.0
+    while True:
+        await trio.sleep(max(_BLOCKS_S, took_s / _BLOCKS_SHARE))
+        before, counts, began_s = counts, read_drop_counts(), trio.current_time()
+        if before is None or counts is None or before.blocked != counts.blocked:
+            with suppress(KernelError):
+                await lift_surplus()
+        took_s = min(trio.current_time() - began_s, 1)

@@ -1,0 +1,174 @@
+"""A client or an address that is not served is reported and repaired, and nothing else is touched."""
+
+from functools import partial
+
+import pytest
+
+from gossipsa.core.failover._outcome.repairs import Repairs
+from gossipsa.daemon.health.summary import assess
+from sim.corruption import CORRUPTIONS
+from sim.fates import Fate
+from sim.play import play
+from sim.repairs import repairs_in
+from sim.scenarios.scenario import with_fates
+from sim.schedule import parse_schedule
+from sim.standard import prepare_schedule
+from sim.virtual_clock import SECOND_NS
+
+PAIR, SITES = "g2 c1; 0 service lan; 0 quirk c1 host", "g2 c2; 0 service sites"
+LONG = "90000 nofilter g1"
+
+
+class Watch:
+    def __init__(self, text):
+        self.run = prepare_schedule(parse_schedule(text), 1)
+        self.cluster = self.run.stage.cluster
+        self.events = self.cluster.trace.counts
+
+    def at(self, seconds):
+        self.run.advance(seconds * SECOND_NS)
+        return self
+
+    def conditions(self, name):
+        return {each.condition for each in assess(self.cluster.statuses()[name]).reasons}
+
+    @property
+    def address(self):
+        return self.cluster.statuses()["g1"].addresses[0]
+
+    @property
+    def has_traffic(self):
+        return all(
+            self.cluster.clock.now_ns - it.served_ns < SECOND_NS for it in self.cluster.clients.values()
+        )
+
+
+@pytest.mark.parametrize("kind", [each for each in CORRUPTIONS if each != "inbound"])
+@pytest.mark.parametrize("mesh", [PAIR, f"{PAIR}; 0 quirk c1 nat; 0 drain g1 +2000", "g2 c1"])
+def test_wrong_state_is_reported_and_repaired(mesh, kind):
+    watch = Watch(f"{mesh}; 8000 corrupt c1 {kind}; 38000 nofilter g1")
+    watch.at(8 + 15)
+    assert watch.events["client-not-served"] == 1 or (kind == "id" and "drain" in mesh)
+    assert watch.at(8 + 30).has_traffic
+    assert watch.events["client-served-again"] == watch.events["client-not-served"]
+    outcome = with_fates(watch.run.finish())
+    assert (outcome.problem, outcome.fates) == ("", {"c1": Fate.SERVED})
+    assert all(each.is_injected for each in repairs_in(watch.cluster.trace))
+
+
+def test_a_client_that_refuses_rekeys_is_reinstalled_and_stays_protected():
+    watch = Watch(f"{PAIR}; 0 quirk c1 windows; 0 drain g1 +2000; 8000 corrupt c1 deaf; 25000 crash g2 +9000")
+    assert watch.at(28).has_traffic
+    assert (watch.events["client-served-again"], watch.events["no-lane"]) == (1, 0)
+
+
+def test_the_last_lanes_are_not_spent():
+    watch = Watch(f"{PAIR}; 0 quirk c1 windows; 8000 corrupt c1 encapsulation; {LONG}")
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr("gossipsa.core.failover._numbering.kept_keys._LANES_MIN", 1_000)
+        assert "clients-not-served" in watch.at(25).conditions("g1")
+    assert not watch.events["client-moved"]
+
+
+def test_two_repairs_in_vain_leave_the_alarm_and_the_session(monkeypatch):
+    started = []
+    monkeypatch.setattr(Repairs, "start", lambda *_, now_ns, **__: started.append(now_ns) or "nothing")
+    monkeypatch.setattr("sim.checkers.clients_are_served.ClientsAreServed.sample", lambda _: None)
+    watch = Watch(f"{PAIR}; 1000 corrupt c1 encapsulation; {LONG}").at(60)
+    assert watch.run.violation is None
+    assert len(started) == 2
+    [client] = watch.cluster.statuses()["g1"].clients
+    assert client.not_served == "the kernel drops its authentic packets"
+    assert "clients-not-served" in watch.conditions("g1")
+
+
+@pytest.mark.parametrize("move", ["0 share", "3500 drain g1 +1000"])
+@pytest.mark.parametrize("is_forged", [False, True])
+def test_replayed_and_forged_packets_cause_nothing(move, is_forged):
+    watch = Watch(f"{PAIR}; 0 quirk c1 no-dpd; 3000 idle c1 +40000; {move}").at(6)
+    cluster, client = watch.cluster, watch.cluster.clients["c1"]
+    packets, receive = [*cluster.wiretap["c1"]][-15:], cluster.gateway_of(client).receive_esp
+    assert len(packets) == 15
+    for second, packet in enumerate(packets):
+        sent = packet[:5] + b"\1" + packet[6:] if is_forged else packet
+        cluster.clock.after(second * SECOND_NS, partial(receive, sent, client.endpoint, client.gateway))
+    watch.at(30)
+    assert not watch.events["client-not-served"] + watch.events["client-rekeyed"]
+
+
+@pytest.mark.parametrize(
+    "faults",
+    [
+        "0 sleep c1 +27000; 1000 ask c1; 55000 ask c1",
+        "0 receive c1 +30000",
+        "0 hang g1 +20000",
+        "500 crash g1 +9000; 20000 drain g2 +5000",
+        "500 lose from c1 1; 500 roam c1 nat",
+    ],
+)
+def test_ordinary_events_need_no_backstop(faults):
+    outcome = play(f"{PAIR}; {faults}")
+    assert not outcome.problem
+    assert not outcome.cluster.trace.counts.keys() & {"client-not-served", "address-unreachable"}
+
+
+def test_a_firewall_that_drops_all_packets_is_reported_and_moves_nothing():
+    watch = Watch(f"{PAIR}; 0 quirk c1 no-dpd; 20000 firewall g1 g2 +18000; 20000 noprobe g2 +18000")
+    assert "clients-not-served" in watch.at(35).conditions("g1")
+    assert "clients-not-served" not in watch.at(41).conditions("g1")
+    assert not watch.events["client-moved"]
+
+
+def test_a_stalled_holder_does_not_end_a_session_that_is_being_taken_over():
+    assert not play("g3 c1; 0 service route; 200 waver g1 40 +5000; 1100 pause g1 +1200", 2).problem
+
+
+@pytest.mark.parametrize("at_ms", [990, 1200, 1330])
+def test_a_delete_around_a_stall_stays_final(at_ms):
+    assert play(f"{PAIR}; 1000 stall g1 +320; {at_ms} terminate c1").fates == {"c1": Fate.TERMINATED}
+
+
+def test_an_unreachable_address_goes_to_the_other_site_and_stays_there():
+    watch = Watch("g4 c2; 0 service sites; 0 return 2500; 20000 unroute g1 +40000")
+    assert "address-not-served" in watch.at(29).conditions("g3")
+    assert watch.at(35).has_traffic
+    address = watch.at(55).address
+    assert (address.reach, address.unreached_at, watch.events["address-left"]) == ("answers", ("g1",), 1)
+    assert address.holder in ("g3", "g4")
+
+
+def test_a_fault_that_all_share_moves_the_address_once():
+    watch = Watch(f"{SITES}; 20000 unroute g1 g2 +70000")
+    assert "address-not-served" in watch.at(89).conditions("g1")
+    assert (watch.events["address-left"], watch.address.unreached_at) == (1, ())
+    assert watch.at(95).has_traffic
+
+
+@pytest.mark.parametrize(
+    ("faults", "reach"),
+    [
+        ("20000 noprobe g2 +60000", "doubted"),
+        ("20000 noprobe g2 +60000; 35000 sleep c1 +40000; 35000 sleep c2 +40000", "doubted"),
+        ("20000 sleep c1 +60000; 20000 sleep c2 +60000", "answers"),
+        ("20000 kill g2 +60000; 20000 sleep c1 +60000; 20000 sleep c2 +60000", "unchecked"),
+    ],
+)
+def test_neither_failed_probes_nor_silent_clients_alone_move_an_address(faults, reach):
+    watch = Watch(f"{SITES}; {faults}").at(60)
+    assert (watch.address.reach, watch.events["address-left"]) == (reach, 0)
+    assert "address-not-served" not in watch.conditions("g1")
+
+
+def test_nothing_returns_to_a_drained_gateway_by_itself():
+    watch = Watch(f"{SITES}; 0 unroute g2 +60000; 5000 drain g1 +60000")
+    assert watch.at(20).address.reach == "silent"
+    assert watch.at(55).address.holder == "g2"
+
+
+def test_a_new_clients_route_beats_those_of_earlier_holders():
+    watch = Watch(f"{SITES}; 0 drain g1 +2000; 5000 drain g2 +2000; 10000 drain g1 +2000; {LONG}")
+    earlier = max(watch.at(9).cluster.hosts["g1"].kernel.route_generations().values())
+    holder = watch.at(15).cluster.hosts["g2"]
+    client = watch.cluster.connect("c3", 3, holder)
+    watch.at(16)
+    assert holder.kernel.route_generations()[client.behind] > earlier
