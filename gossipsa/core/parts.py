@@ -334,6 +334,7 @@ class Parts:
             removed=self.ownership_changes.deleted,
         )
         self.reconnections = Reconnections(shared, takeovers=takeovers, ends=self.ended_sessions)
+        self.quiet_clients.is_lacking = self.imports.is_lacking
         self.stalled_deletions = StalledDeletions()
         self.unserved_clients = UnservedClients(
             shared,

@@ -51,8 +51,16 @@ def _rows(run: Callable[[str], Findings], clients: int) -> Iterator[tuple]:
         cost_ms = 1e3 * found["taking_over"]["gossipsa of b"] / clients
         unit_ms = 1e3 * found["connecting"]["charon of a"] / clients
         yield "  gossipsa's CPU a client until then, ms", cost_ms, "charon connects it", unit_ms
+        ordinary_s = found["whole_s"] * found["ordinary"]["gossipsa of a"] / found["ordinary"]["elapsed"]
+        whole_ms = 1e3 * (found["whole_cpu_s"] - ordinary_s) / clients
+        yield "  all rekeyed where due, and protected, s", found["whole_s"]
+        yield "  the same CPU until then, less an ordinary day", whole_ms, "charon connects it", unit_ms
         yield "  longest stall while they connected, s", found["stall_s"]
         yield "  charon's timers a client", found["timers_a_client"]
+    mesh = run("mesh")
+    yield "four active gateways, power cut: outage, s", mesh["outage_s"]
+    yield "  in charon and protected, s", mesh["protected_s"]
+    yield "  longest wait for an IKE response, s", mesh["longest_wait_s"]
     own, before, plain = map(run, ("day", "day_before", "day_plain"))
     for name, role in (("a", "owner"), ("b", "standby")):
         now, then = (

@@ -185,6 +185,7 @@ class Laboratory:
         replicas: int = 2,
         more: str = "",
         ike: str = "",
+        kernel: str = "",
         without: Sequence[str] = (),
         **takeover: int,
     ) -> None:
@@ -193,7 +194,7 @@ class Laboratory:
         Args:
             replicas: copies of each client.
             more: further tables of the configuration.
-            ike: further lines of that table.
+            ike, kernel: further lines of those tables.
             without: gateways that never join.
             takeover: settings of that table of the configuration that are not to have their defaults.
         """
@@ -208,7 +209,8 @@ class Laboratory:
         if replicas != 2:
             more += f"\n[replication]\nreplicas = {replicas}\n"
         for path in configurations.values():
-            path.write_text(path.read_text().replace("[ike]\n", f"[ike]\n{ike}") + f"\n{more}")
+            text = path.read_text().replace("[kernel]\n", f"[kernel]\n{kernel}")
+            path.write_text(text.replace("[ike]\n", f"[ike]\n{ike}") + f"\n{more}")
         self.nodes = {
             name: GossipsaNode(
                 topology.GATEWAY[name],

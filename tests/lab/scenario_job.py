@@ -51,7 +51,11 @@ def run_scenario(
         results=results,
         directory=REPOSITORY,
         timeout_s=timeout_s,
-        environment={**inherited_environment(), **(environment or {})},
+        environment={
+            **inherited_environment(),
+            **getattr(SCENARIOS[name], "environment", {}),
+            **(environment or {}),
+        },
         system=system,
         shared=roots,
         has_interfaces=getattr(SCENARIOS[name], "has_interfaces", False),

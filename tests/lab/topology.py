@@ -21,6 +21,7 @@ with 10.0.9.0/24 (2001:db8:9::/64), where their service addresses are.
 import contextlib
 import dataclasses
 import fcntl
+import os
 import socket
 import struct
 import subprocess
@@ -36,6 +37,7 @@ _IFREQ = struct.Struct("=16sH22x")
 _SIOCSIFFLAGS = 0x8914
 
 SITE_LINK_DELAY_MS = 20
+GATEWAYS_VARIABLE = "GOSSIPSA_LAB_GATEWAYS"
 SERVER = "server"
 SERVER_ADDRESS = "192.168.7.10"
 SERVER_ADDRESS_6 = "fd07::10"
@@ -123,7 +125,8 @@ GATEWAYS = tuple(
         inner_address_6=f"fd07::{number}",
         pool_6=f"fd99::{number}:0/112",
     )
-    for number, name in enumerate("abc", start=1)
+    # The bystander has the network of number 4.
+    for number, name in zip((1, 2, 3, 5), os.environ.get(GATEWAYS_VARIABLE, "abc"), strict=False)
 )
 GATEWAY = {gateway.name: gateway for gateway in GATEWAYS}
 GATEWAY_AT = {gateway.outside(version): gateway for gateway in GATEWAYS for version in (4, 6)}

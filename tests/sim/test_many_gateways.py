@@ -6,6 +6,8 @@ import pytest
 
 from gossipsa.core.model.settings import AddressSettings
 from sim.addresses.service_cluster import SERVICE_NETWORK, ServiceCluster
+from sim.checkers import Violation
+from sim.checkers.quiet_day import DayIsQuiet
 from sim.cluster import ClusterSettings
 from sim.faults import Faults
 from sim.network import Weather
@@ -54,17 +56,24 @@ def replicas_and_keys(mesh):
 @pytest.mark.parametrize(("latency_ns", "loss"), [(MS // 2, 0), (10 * MS, 0.01)], ids=["busy hosts", "wan"])
 def test_varying_delay_moves_no_copy_and_causes_no_rekey(latency_ns, loss):
     mesh = five_gateways(latency_ns)
+    checker = DayIsQuiet(mesh)
+    checker.sample()
     before = replicas_and_keys(mesh)
     mesh.network.weather = Weather(lateness=0.1, late_ns=30 * MS, loss=loss)
     for _ in range(90):
         mesh.run_for(S)
-        assert replicas_and_keys(mesh) == before
+        checker.sample()
+    assert replicas_and_keys(mesh) == before
 
 
 def test_copies_leave_a_standby_that_stays_far_away():
     mesh = five_gateways(MS // 2)
+    checker = DayIsQuiet(mesh)
+    checker.sample()
     far = min(replicas_and_keys(mesh)["g1"][0])
     for ends in permutations(("g1", far)):
         mesh.network.set_latency(*ends, 20 * MS)
     mesh.run_for(75 * S)
     assert far not in replicas_and_keys(mesh)["g1"][0]
+    with pytest.raises(Violation, match="have moved"):
+        checker.sample()

@@ -89,6 +89,12 @@ def can_wait(entry: Entry, step: Step) -> bool:
     return False
 
 
+def asked_s(entry: Entry) -> float:
+    """When the first of the requests arrived that wait for a hand-over; infinite without one."""
+    hand_over = entry.phase.hand_over if isinstance(entry.phase, KernelOnly | Passive) else None
+    return math.inf if hand_over is None else hand_over.asked_s
+
+
 def is_impatient(entry: Entry) -> bool:
     """True if a client wants more than a liveness check. strongSwan gives up roaming after 27 s."""
     hand_over = entry.phase.hand_over if isinstance(entry.phase, KernelOnly | Passive) else None

@@ -230,7 +230,9 @@ def _service_addresses(plan: Plan, editor: _Editor, before: Configuration, optio
     )
     takes = list(before.gateway.addresses.takes)
     for network in (*options.standby_for, *map(ip_network, options.service_addresses)):
-        if not any(network[0] in each and network[-1] in each for each in takes):
+        # Only an address that is listed by itself is served before its home gateway has been seen.
+        is_named = network in options.standby_for and network.num_addresses == 1 and network not in takes
+        if is_named or not any(network[0] in each and network[-1] in each for each in takes):
             takes.append(network)
             effect = "This gateway can take over these service addresses."
             editor.add("addresses", "takes", [network], effect)

@@ -127,6 +127,9 @@ class Reachability(AddressComponent):
                 data = encode_probe(Leg.ECHO, name, known.epoch)
                 self._outbox.do(SendIke(source=event.destination, destination=event.source, data=data))
             elif leg is Leg.RECEIPT:
+                if min(watch.missed.values()) >= _FAILED_REVIEWS:
+                    # The other probers are about to get through too.
+                    watch.missed = dict.fromkeys(watch.missed, 0)
                 watch.missed[name], watch.receipt_ns = 0, now_ns
                 watch.proven.add(name)
                 watch.witnesses.add(name)

@@ -32,19 +32,22 @@ REAL_CLIENTS, NEWCOMERS = 20, 6
 class Pair(Laboratory):
     """Args:
     is_plain: charon keeps its tuning, but does not load the `ha` plugin.
+    is_mesh: all of the lab's gateways take part, and announce a route for each client.
     """
 
-    def __init__(self, results: Path, *, has_address: bool, is_plain: bool = False) -> None:
+    def __init__(
+        self, results: Path, *, has_address: bool, is_plain: bool = False, is_mesh: bool = False
+    ) -> None:
         kind = ClientKind(service="lan" if has_address else None)
         super().__init__(results, clients=REAL_CLIENTS, bystanders=0, newcomers=NEWCOMERS, kind=kind)
         topology.put_gateways_in_one_rack(clients=topology.CLIENT_HOSTS)
         first = topology.GATEWAY["a"]
         self.address = kind.gateway_address(first)
         topology.change_server([f"route add {POOL} via {first.inner_address} metric 1"])
-        if has_address:
+        if has_address and not is_mesh:
             self.inner_routes.close()
             self.inner_routes = InnerRoutes(topology.GATEWAYS, linked=(self.address, POOL))
-        del self.gateways["c"]
+        self._absent = [] if is_mesh else [self.gateways.pop("c").namespace]
         wanted = (
             *basic_settings(CharonSettings(segment_count=SEGMENT_COUNT)),
             WITHOUT_MONITOR,
@@ -64,7 +67,19 @@ class Pair(Laboratory):
             charon.add("", identities=client.IDENTITIES, secret=client.KEY)
 
     def start_daemons(self, *, reserves_leases: bool = True) -> None:
-        self.start_gossipsa(replicas=1, without=["c"], ike="reserve_leases = true\n" * reserves_leases)
+        self.start_gossipsa(
+            replicas=1 if self._absent else 2,
+            without=self._absent,
+            ike="reserve_leases = true\n" * reserves_leases,
+            kernel="" if self._absent else "announce_own_clients = true\n",
+        )
+        self._prioritise()
+
+    def boot_again(self, name: str) -> None:
+        self.power_on(name, without_power=self._absent)
+        self._prioritise()
+
+    def _prioritise(self) -> None:
         for name, node in self.nodes.items():
             prioritise(name, gossipsa=node.pid, charon=self.gateways[name].pid)
 

@@ -19,7 +19,7 @@ def prioritise(gateway: str, *, gossipsa: int, charon: int) -> None:
         if not (_CGROUPS / "cgroup.controllers").exists():
             subprocess.run(["mount", "-t", "cgroup2", "none", _CGROUPS], check=True)
         (_CGROUPS / "cgroup.subtree_control").write_text("+cpu")
-        (group := _CGROUPS / f"gateway-{gateway}").mkdir()
+        (group := _CGROUPS / f"gateway-{gateway}").mkdir(exist_ok=True)
         for process in (gossipsa, charon):
             (group / "cgroup.procs").write_text(str(process))
     niceness = int(re.search(r"^Nice=(.*)", _UNIT.read_text(), re.MULTILINE)[1])

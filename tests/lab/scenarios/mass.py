@@ -8,9 +8,11 @@ import time
 from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import chdir, closing, contextmanager
+from ipaddress import IPv4Address
 from pathlib import Path
 from typing import Any
 
+from gossipsa.identifiers import Endpoint
 from tests.lab import topology
 from tests.lab.kernel_floor import floor_s
 from tests.lab.kernel_warnings import expect_earlier_release
@@ -20,7 +22,6 @@ from tests.lab.mass.population import Population
 from tests.lab.mass.yardsticks import import_loop_s
 from tests.lab.scenarios.race import CLIENTS_VARIABLE
 from tests.lab.vrrp_pair import replace_in
-from tests.lab.waiting import wait_until
 from tests.releases.earlier_release import FOURTH, ROOT
 
 Findings = dict[str, Any]
@@ -36,8 +37,10 @@ FAULTS = (
     "not_rekeyed",
     "not_admitted",
     "leased_twice",
+    "not_served",
 )
 """The findings that must be zero."""
+_FALSE_ALARMS = {"gateway-failed": "false_failures", "gateway-suspected": "false_suspicions"}
 _STEADY_S = 10.0
 
 
@@ -59,6 +62,50 @@ def mass_reboot(results: Path) -> Findings:
 def mass_hasty_reboot(results: Path) -> Findings:
     """The same with a `drain_on_stop_ms` that is far too short."""
     return _failover(results, _shut_down_hastily, has_address=True)
+
+
+def mass_mesh(results: Path) -> Findings:
+    """Four active gateways share the clients and one pool, and one loses power."""
+    with Pair(results, has_address=True, is_mesh=True) as mesh:
+        mesh.start_gateways()
+        mesh.start_daemons()
+        with closing(Population(_size(), mesh.address, all_follow=False)) as crowd:
+            for number, client in enumerate(crowd.clients):
+                # Habits repeat with every tenth client.
+                address = topology.GATEWAYS[number // 10 % len(mesh.nodes)].service(4)
+                client.gateway = Endpoint(IPv4Address(address), 4500)
+            crowd.sample = [each for each in crowd.active if str(each.gateway.address) == mesh.address][:20]
+            return _lose_one(mesh, crowd) | _call_roll(mesh, crowd)
+
+
+def _lose_one(mesh: Pair, crowd: Population) -> Findings:
+    def is_protected(*names: str) -> bool:
+        statuses = [mesh.ask(name) for name in names]
+        copied = sum(each["copies"].get("2", 0) for each in statuses)
+        return copied >= len(crowd.clients) and not any(each.get("kernel_only") for each in statuses)
+
+    gc.disable()
+    time.sleep(_STEADY_S)
+    with _costs(mesh) as connecting:
+        crowd.connect(crowd.clients)
+        crowd.wait(lambda: is_protected(*mesh.nodes), "the copies", interval_s=2)
+    found, crowd.is_sampling = _stay(mesh, crowd), True
+    false_failures = sum(each.count_logged("gateway-failed") for each in mesh.nodes.values())
+    time.sleep(3)
+    began_s = time.time()
+    found |= _cut_power(mesh, crowd)
+    crowd.wait(lambda: is_protected(*"bcd"), "the new copies", interval_s=2)
+    addresses = {each.virtual_ip for each in crowd.clients}
+    found |= {
+        "connecting": connecting,
+        "outage_s": max(crowd.silence_s(each, began_s) for each in crowd.sample),
+        "protected_s": time.time() - began_s,
+        "longest_wait_s": crowd.waits_s(began_s)[-1],
+        "leased_twice": len(crowd.clients) - len(addresses),
+        "false_failures": false_failures,
+    }
+    crowd.is_sampling = False
+    return found
 
 
 def mass_floors(results: Path) -> Findings:
@@ -121,9 +168,9 @@ def _failover(results: Path, fault: Callable[[Pair, Population], Findings], *, h
                 print(figures := step(pair, crowd), flush=True)
                 found |= figures
         down_ns = found.pop("down_ns")
-        for key, event in (("false_failures", "gateway-failed"), ("false_suspicions", "gateway-suspected")):
+        for event, key in _FALSE_ALARMS.items():
             of_owner = [each for each in pair.nodes["b"].reports(event) if each.wall_ns < down_ns]
-            found[key] = pair.nodes["a"].count_logged(event) + len(of_owner)
+            found[key] = found["of_former_owner"][event] + len(of_owner)
     return found
 
 
@@ -133,7 +180,8 @@ def _costs(pair: Pair) -> Iterator[dict[str, float]]:
     costs, began_s, before = {}, time.time(), pair.cpu_seconds(clients=os.getpid())
     yield costs
     costs |= {
-        name: round(now - before[name], 2) for name, now in pair.cpu_seconds(clients=os.getpid()).items()
+        name: round(now - before.get(name, 0), 2)
+        for name, now in pair.cpu_seconds(clients=os.getpid()).items()
     }
     costs["elapsed"] = round(time.time() - began_s, 2)
 
@@ -178,7 +226,10 @@ def _stay(pair: Pair, crowd: Population) -> Findings:
     with _costs(pair) as costs:
         time.sleep(_STEADY_S)
     crowd.traffic_interval_s = usual_s
-    return {"steady": costs}
+    time.sleep(1)
+    with _costs(pair) as ordinary:
+        time.sleep(_STEADY_S)
+    return {"steady": costs, "ordinary": ordinary}
 
 
 def _cut_power(pair: Pair, crowd: Population) -> Findings:
@@ -220,8 +271,11 @@ def _take_over(pair: Pair, crowd: Population, fault: Callable[[Pair, Population]
     before, node, crowd.is_sampling = pair.client_statuses(), pair.nodes["b"], True
     # Only the holder of an address can serve a client that does not answer.
     expected = len(crowd.clients) + REAL_CLIENTS - (0 if pair.kind.service else len(crowd.asleep))
-    time.sleep(3)
-    began_s = time.time()
+    time.sleep(2)
+    # Their standby has had little time to prepare these.
+    pair.rekey_children([each.name for each in pair.clients[1::2]])
+    time.sleep(1)
+    began_s, cpu_s = time.time(), pair.cpu_seconds()["gossipsa of b"]
     with ThreadPoolExecutor(1) as pool, _costs(pair) as costs:
         acting = pool.submit(_act_as_real_clients, pair)
         found = fault(pair, crowd)
@@ -244,7 +298,12 @@ def _take_over(pair: Pair, crowd: Population, fault: Callable[[Pair, Population]
     addresses = [each.virtual_address for each in after.values()]
     kept = {each.ike_spis for each in after.values() if each.virtual_address in answered}
     addresses += (str(each.virtual_ip) for each in crowd.clients)
+    found["of_former_owner"] = {event: pair.nodes["a"].count_logged(event) for event in _FALSE_ALARMS}
+    found |= _protect_again(pair, crowd, expected, is_rekeyed=fault is _cut_power)
     return found | {
+        "whole_s": time.time() - began_s,
+        "whole_cpu_s": pair.cpu_seconds()["gossipsa of b"] - cpu_s,
+        "not_served": node.count_logged("client-not-served") + node.count_logged("address-unreachable"),
         "taking_over": costs,
         "in_charon_s": max(each.wall_ns for each in node.reports("client-imported")) / 1e9 - began_s,
         "median_wait_s": waits_s[len(waits_s) // 2],
@@ -255,21 +314,25 @@ def _take_over(pair: Pair, crowd: Population, fault: Callable[[Pair, Population]
     }
 
 
+def _protect_again(pair: Pair, crowd: Population, clients: int, *, is_rekeyed: bool) -> Findings:
+    """Boot the former owner, and wait for its copies, and for the rekeys of the clients that are awake."""
+    pair.boot_again("a")
+    awake = [each for each in crowd.clients if is_rekeyed and each not in crowd.asleep]
+    crowd.wait(lambda: all(each.rekeys for each in awake), "the rekeys", interval_s=2)
+    crowd.wait(lambda: pair.ask("a")["armed"].get("b", 0) >= clients, "the new copies", interval_s=2)
+    return {"rekeyed": sum(each.rekeys > 0 for each in crowd.clients)}
+
+
 def _act_as_real_clients(pair: Pair) -> Findings:
-    """strongSwan clients rekey, roam and connect while the takeover runs."""
+    """strongSwan clients roam, rekey and connect while the takeover runs. None waits for the gateway."""
     time.sleep(3)
     names, began_s = [each.name for each in pair.clients[::2]], time.time()
+    if pair.kind.service:
+        topology.change_address(topology.CLIENT, topology.SECOND_ADDRESS)
+        time.sleep(1)
     found = {"not_rekeyed": len(names) - len(pair.rekey_children(names, timeout_s=165))}
     found["rekeyed_s"] = time.time() - began_s
     if pair.kind.service:
-        # A rekey ends with a DELETE. strongSwan would retransmit that from its old address until it gives up,
-        # also at a plain gateway.
-        wait_until(
-            lambda: not any("tasks-active" in sa for _, sa in pair.client_host.sas()),
-            timeout_s=165,
-            what="the end of the rekeys",
-        )
-        topology.change_address(topology.CLIENT, topology.SECOND_ADDRESS)
         found["not_admitted"] = sum(not pair.connect_newcomer(each.name) for each in pair.newcomers)
     return found
 
@@ -282,5 +345,14 @@ def _call_roll(pair: Pair, crowd: Population) -> Findings:
     }
 
 
-for _each in (mass_power_cut, mass_redirect, mass_reboot, mass_hasty_reboot, mass_day, mass_day_before):
+for _each in (
+    mass_power_cut,
+    mass_redirect,
+    mass_reboot,
+    mass_hasty_reboot,
+    mass_day,
+    mass_day_before,
+    mass_mesh,
+):
     _each.needs_own_kernel = True
+mass_mesh.environment = {topology.GATEWAYS_VARIABLE: "abcd"}

@@ -33,6 +33,7 @@ from gossipsa.ipsec.security_association import ClientState, IkeSpis
 logger = logging.getLogger(__name__)
 
 _TRIES_MAX = 3
+_MANY = 16
 _LISTINGS_MAX = 4
 _LISTING_PAUSE_S = 0.01
 
@@ -155,7 +156,9 @@ class Importer:
                 # Missing SAs are detected in the kernel. A listing would delay the clients, because charon
                 # queries the kernel for each listed CHILD_SA.
                 # Settling walks all IKE_SAs, and a decoy's last message only sets a message ID.
-                if not all(client.is_decoy for client in sent) or await listing.is_short():
+                if not all(client.is_decoy for client in sent) or (
+                    len(sent) < _MANY and await listing.is_short()
+                ):
                     await listing.settle()
                 return
             for _ in range(_LISTINGS_MAX):

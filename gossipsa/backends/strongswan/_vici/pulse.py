@@ -57,7 +57,7 @@ async def _ask(connection: ViciConnection, process: CharonProcess | None) -> Non
 
     async with trio.open_nursery() as nursery:
         nursery.start_soon(ask)
-        await _until_idle(process)
+        await _until_idle(process, connection)
         failures.append(
             CharonUnavailableError("charon hangs: its process is idle, but does not answer over VICI")
         )
@@ -66,7 +66,7 @@ async def _ask(connection: ViciConnection, process: CharonProcess | None) -> Non
         raise failures[0]
 
 
-async def _until_idle(process: CharonProcess | None) -> None:
+async def _until_idle(process: CharonProcess | None, connection: ViciConnection) -> None:
     """Return once charon has been idle for `_PATIENCE_S`. Never returns if its process is not visible."""
     if process is None:
         await trio.sleep_forever()
@@ -76,6 +76,7 @@ async def _until_idle(process: CharonProcess | None) -> None:
         await trio.sleep_until(due_s)
         is_at_work = (
             trio.current_time() - due_s > _LATE_WAKEUP_S
+            or connection.silent_s() < _PATIENCE_S - _LATE_WAKEUP_S
             or cpu_ticks(process) > ticks
             or wants_processor(process)
         )

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import select
 from collections.abc import Callable, Coroutine, Iterable
 from pathlib import Path
 from typing import Any
@@ -46,6 +47,7 @@ class ViciConnection:
         """The events that `stream` has registered for."""
         self._lock = trio.Lock()
         self._closed = False
+        self._awaited_s: float | None = None
         self._timeout_scope = trio.CancelScope()
         """The timeout of the running command. Each event restarts it, since a listing can be very long."""
 
@@ -68,6 +70,14 @@ class ViciConnection:
     @property
     def socket(self) -> trio.socket.SocketType:
         return self._stream.socket
+
+    def silent_s(self) -> float:
+        """How long charon has owed the next bytes. Time in which this process lags does not count."""
+        if self._awaited_s is None or self._closed:
+            return 0
+        poller = select.poll()
+        poller.register(self.socket, select.POLLIN)
+        return 0 if poller.poll(0) else trio.current_time() - self._awaited_s
 
     def close(self) -> None:
         self._closed = True
@@ -189,7 +199,9 @@ class ViciConnection:
     async def _take(self, size: int) -> bytes:
         while len(self._received) < size:
             try:
+                self._awaited_s = trio.current_time()
                 data = await self._stream.receive_some(_RECEIVE_BYTES)
+                self._awaited_s = None
             except (trio.BrokenResourceError, trio.ClosedResourceError) as error:
                 raise CharonUnavailableError("VICI connection ended") from error
             if not data:

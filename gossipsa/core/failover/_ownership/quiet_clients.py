@@ -7,6 +7,8 @@ before its rekey. That rekey is then suspended, and repeated when the client is 
 
 from __future__ import annotations
 
+from collections.abc import Callable
+
 from gossipsa.core.failover._numbering.paced_rekeys import PacedRekeys
 from gossipsa.core.failover._numbering.used_message_ids import UsedMessageIds
 from gossipsa.core.failover._state.client_context import ClientContext
@@ -16,7 +18,8 @@ from gossipsa.core.failover._state.part import FailoverComponent, FailoverDepend
 from gossipsa.core.failover._state.states import State
 from gossipsa.core.failover._takeover.late_rekeys import LateRekeys
 from gossipsa.core.model._outcomes import EspSample
-from gossipsa.identifiers import Endpoint
+from gossipsa.core.model._wiring import Unwired
+from gossipsa.identifiers import ClientId, Endpoint
 from gossipsa.ikev2.authenticity import is_recent_request
 from gossipsa.ikev2.header import Header
 
@@ -44,6 +47,7 @@ class QuietClients(FailoverComponent):
         self._repair = repair
         self._rekeys = rekeys
         self._late_rekeys = late_rekeys
+        self.is_lacking: Callable[[ClientId], bool] = Unwired("QuietClients.is_lacking", False)
         self._deadlines.on(Due.ROAMED, self._follow)
         self._deadlines.on(Due.OWN_REKEY, self._suspend_rekey)
         self._deadlines.on(Due.UNKNOWN_KEYS, self._ask_for_keys)
@@ -114,10 +118,15 @@ class QuietClients(FailoverComponent):
         if not _is_elsewhere(context) or not self._advertised_addresses.is_address_here(address):
             self._rekeys.replace_keys(context, now_ns=now_ns)
             self._rekeys.hurry(context.client, now_ns=now_ns)
-        elif context.state is not State.OURS or context.is_contested or context.has_question:
+        elif context.state is not State.OURS or context.is_contested or self._awaits_answer(context):
             self._deadlines.set(Due.ROAMED, context, now_ns + _UPDATED_NS)
         else:
             self._reinstall(context, "the client roamed with its former owner", now_ns)
+
+    def _awaits_answer(self, context: ClientContext) -> bool:
+        """The IKE daemon follows a roaming client by itself, once it can answer it."""
+        is_kept = context.whereabouts.asked_ns is not None and self.is_lacking(context.client)
+        return context.has_question or is_kept
 
     def abort_ike_rekey(self, context: ClientContext, now_ns: int) -> None:
         """Save a session whose IKE rekey gets no answer. Only an import takes an IKE_SA out of that state."""

@@ -112,6 +112,8 @@ class TakeoverAttempt:
     """True if the client's group came with an address that its holder passed on."""
     final: FinalState | None = None
     """The former owner's statement on which the client is committed without an exchange."""
+    is_again: bool = False
+    """True for a reinstallation. Its client has a fault, and must not queue behind a large import."""
     request: bytes = b""
     """The client's request that the IKE daemon is to answer after this reinstallation."""
 

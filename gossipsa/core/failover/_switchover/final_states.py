@@ -8,7 +8,7 @@ contacted as after a failure.
 
 from __future__ import annotations
 
-from gossipsa.core.failover._numbering.kept_keys import KeptKeys
+from gossipsa.core.failover._numbering.kept_keys import IKE_SA, KeptKeys
 from gossipsa.core.failover._state.client_context import ClientContext
 from gossipsa.core.failover._state.part import FailoverComponent, FailoverDependencies
 from gossipsa.core.failover._state.states import State
@@ -114,6 +114,10 @@ def _doubt(context: ClientContext, stop: Stop) -> str:
         return "it has not answered since an earlier takeover"
     if context.state is not State.OURS or context.is_contested or context.open_call or context.ended_call:
         return "another gateway had claimed it"
-    if ids is not None and not (ids.is_certain and ids.position == state.ike_sa.message_id_initiator):
-        return "the message ID that it expects is not known for certain"
-    return ""
+    if ids is None:
+        return ""
+    # A request that overtakes the IKE daemon's reports also has the IDs watched.
+    is_untouched = record.epoch.counter == 1 and IKE_SA in context.whereabouts.negotiated_ns
+    is_certain = ids.is_certain or (is_untouched and not (ids.wanted or ids.is_restored))
+    is_known = is_certain and ids.position == state.ike_sa.message_id_initiator
+    return "" if is_known else "the message ID that it expects is not known for certain"

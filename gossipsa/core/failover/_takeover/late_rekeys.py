@@ -320,6 +320,7 @@ class LateRekeys(FailoverComponent):
         ours = self._contexts.disown(context, is_released=True)
         self._outbox.do(RemoveClient(client=ours.client, epoch=ours.epoch, state=ours.state))
         self._store.put(RecordCopy(record=record))
+        attempt.is_again = True
         self._numbers.choose(attempt, record)
         self._contexts.begin_takeover(ours.client, attempt, now_ns=now_ns)
         self._contexts.fire(context, Event.OWNER_CONSENTED, now_ns=now_ns)

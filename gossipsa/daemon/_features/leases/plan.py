@@ -12,7 +12,7 @@ from gossipsa.daemon._features.leases.ledger import WINDOW, Bits, Ledger, below,
 from gossipsa.ipsec.security_association import Identity
 
 _RESERVE_MAX = 128
-_RESERVES_A_BLOCK = 4
+_RESERVES_A_BLOCK = 6
 _STOCK = 256
 """How many free addresses a holder wants at hand. It gets up to twice as many at once."""
 _AFFORDABLE = 4_096
@@ -186,21 +186,23 @@ class Plan:
         return min(WINDOW, end + reserve)
 
     def _top_among_holders(self, taken: Bits) -> int:
-        """Stay while a whole reserve lies ahead, and then skip to the next own block.
+        """Stay while two reserves lie ahead, and then skip to the next own block.
 
         Holders that passed each other's clients would move after every login. The blocks are dealt out in
-        turn, so that holders which move at the same time choose different places.
+        turn, so that holders which move at the same time choose different places. Two reserves are what
+        a gateway has in any other mesh, if its gossipsa stops.
         """
         top, reserve = self._ledger.top, self._reserve
         avoided = taken | self._claims([*self._seniors, *self._silent])
-        if not avoided & between(top, top + reserve):
+        if not avoided & between(top, top + 2 * reserve):
             return top
         # A live standby makes way.
-        taken |= self._claims(each for each in self._all if each.is_holder or not each.is_current)
+        leasing = self._claims(each for each in self._all if each.is_holder or not each.is_current)
+        taken |= leasing | leasing << reserve
         size, block = min(WINDOW, self._ledger.range.size), _RESERVES_A_BLOCK * reserve
         for start in range(len(self._seniors) * block, size, self._holders * block):
             first = max(start, top, (taken & below(start + block)).bit_length())
-            if first + 2 * reserve <= min(size, start + block):
+            if first + 3 * reserve <= min(size, start + block):
                 return first
         return size
 

@@ -307,18 +307,18 @@ async def test_active_gateways_share_a_pool_in_a_login_rush(size, names, logins,
         await rush(mesh, logins)
         assert not mesh.duplicates()
         assert {len(each.clients) for each in mesh.gateways.values()} == {logins}
-        assert max(each.pool.unused for each in mesh.gateways.values()) < len(names) * (2 * logins + 512)
+        assert max(each.pool.unused for each in mesh.gateways.values()) < len(names) * (2 * logins + 768)
 
 
-@pytest.mark.parametrize("before", [10, 380])
+@pytest.mark.parametrize("before", [10, 380, 505])
 @pytest.mark.parametrize("stopped", ["a", "b", "c", "abc"])
-async def test_active_gateway_has_a_whole_reserve_while_gossipsa_is_stopped(before, stopped, autojump_clock):
+async def test_active_gateway_has_two_reserves_while_gossipsa_is_stopped(before, stopped, autojump_clock):
     async with running(65_534, names="abc", are_active=True) as mesh:
         await rush(mesh, before)
         await trio.sleep(3)
         for name in stopped:
             mesh.gateways[name].kill()
-        await rush(mesh, reserve_of(65_534))
+        await rush(mesh, 2 * reserve_of(65_534))
         assert not mesh.duplicates()
 
 
