@@ -8,7 +8,7 @@ is passive, and ignores everything until it is activated.
 from __future__ import annotations
 
 from collections import deque
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from ipaddress import ip_address
 from random import Random
@@ -156,6 +156,8 @@ class IkeSession:
         """The outbound SPIs of the CHILD_SAs that this side has begun to delete."""
         self.pattern = state.children[-1] if state.children else None
         """A CHILD_SA that serves as the template for new ones."""
+        self.abandoned_ns = 0
+        """The last transmission of the request that was given up."""
         self.rekeying_since_ns: int | None = None
         """When our CREATE_CHILD_SA request was first sent, if one is in flight."""
 
@@ -163,6 +165,18 @@ class IkeSession:
     def is_stuck(self) -> bool:
         """True if a request of ours goes unanswered: neither side can rekey until it is given up."""
         return self._in_flight is not None and self._in_flight.sendings >= _STUCK_SENDINGS
+
+    @property
+    def is_giving_up(self) -> bool:
+        """True if the last retransmission of a request has gone unanswered."""
+        request = self._in_flight
+        if request is None or request.sendings < len(self._own_waits_ns):
+            return False
+        return self._clock.now_ns - request.sent_ns[-1] > self._own_waits_ns[-1] // 2
+
+    @property
+    def _own_waits_ns(self) -> Sequence[int]:
+        return _ANDROID_WAITS_NS if Quirk.ANDROID in self.quirks else self._waits_ns
 
     @property
     def is_deleting(self) -> bool:
@@ -229,9 +243,14 @@ class IkeSession:
     def _ask_for_child(self, pattern: ChildSa, *, is_rekey: bool) -> None:
         """Request a CHILD_SA with the selectors of `pattern`, which it replaces if `is_rekey`."""
         inbound_spi = negotiation.new_esp_spi(self._random)
-        nonce_i = negotiation.new_nonce(self._random)
+        nonce_i, was_sent = negotiation.new_nonce(self._random), False
 
         def build() -> tuple[Payload, ...] | None:
+            nonlocal inbound_spi, was_sent
+            if was_sent:
+                # charon starts an aborted task afresh.
+                inbound_spi = negotiation.new_esp_spi(self._random)
+            was_sent = True
             asked = (
                 negotiation.sa_payload(inbound_spi.to_bytes(negotiation.ESP_SPI_BYTES, "big")),
                 negotiation.nonce_payload(nonce_i),
@@ -239,7 +258,8 @@ class IkeSession:
             if not is_rekey:
                 return asked
             old = self._child(pattern.outbound_spi)
-            if old is None:
+            # charon drops a second rekey task, because the CHILD_SA is no longer INSTALLED.
+            if old is None or old.outbound_spi in self._closing:
                 return None
             own_spi = old.inbound_spi.to_bytes(negotiation.ESP_SPI_BYTES, "big")
             return (Notify(type=NotifyType.REKEY_SA, protocol=ProtocolId.ESP, spi=own_spi), *asked)
@@ -639,8 +659,9 @@ class IkeSession:
             self._put_off()
             self._next()
             return
-        waits_ns = _ANDROID_WAITS_NS if Quirk.ANDROID in self.quirks else self._waits_ns
+        waits_ns = self._own_waits_ns
         if under_way.sendings == len(waits_ns):
+            self.abandoned_ns = under_way.sent_ns[-1]
             self._finish()
             self._owner.session_gave_up(self)
             self._next()

@@ -43,6 +43,7 @@ class Cause(StrEnum):
 
     POWER = "every host with its keys lost power"
     RESTARTS = "every daemon with its keys restarted"
+    TIMEOUT = "the faults outlasted its retransmissions"
     RACE = "a running daemon has had its keys"
 
 
@@ -65,6 +66,7 @@ class Reach:
         self._copies_in_run: list[tuple[ClientId, tuple[Fact, ...]]] = []
         """The same for the copies of the warm-up. One without facts is withdrawn."""
         self._first_copies: dict[tuple[_Holder, ClientId], tuple[Fact, ...]] = {}
+        self._timed_out: set[Client] = set()
         self._cluster: Cluster
 
     @contextmanager
@@ -78,6 +80,7 @@ class Reach:
             (issuing, "write_ticket", self._note_ticket),
             (Host, "receive_ike", self._note_packet),
             (Host, "client_changed", self._note_session),
+            (Client, "session_gave_up", self._note_timeout),
         )
         with ExitStack() as stack:
             for owner, name, note in taps:
@@ -93,6 +96,8 @@ class Reach:
         facts = newest_facts(client)
         if not all(map(self.has_survived, facts)):
             return Cause.POWER
+        if client in self._timed_out:
+            return Cause.TIMEOUT
         return Cause.RACE if all(map(self._is_with_a_daemon, facts)) else Cause.RESTARTS
 
     def _is_with_a_daemon(self, fact: Fact) -> bool:
@@ -144,6 +149,12 @@ class Reach:
     def _note_packet(self, _: None, host: Host, __: bytes, source: Endpoint, ___: Endpoint) -> None:
         if host.is_up:
             self._add([source.address], _Holder(host, host.kernel, host.ike_daemon))
+
+    def _note_timeout(self, _: None, client: Client, __: object) -> None:
+        if client.gave_up == 1 and 0 < client.session.abandoned_ns < self._cluster.answerable_since_ns(
+            client
+        ):
+            self._timed_out.add(client)
 
     def _note_session(self, _: None, host: Host, known: DaemonSession) -> None:
         self._add(_facts(known.state), _Holder(host, host.kernel, host.ike_daemon))

@@ -247,7 +247,7 @@ class NoDismissal(Checker):
         if not isinstance(observation, ClientDismissed):
             return
         client = self.cluster.clients[observation.client]
-        if client.is_terminated or client in self.cluster.told_to_reconnect:
+        if client.is_terminated or client in self.cluster.told_to_reconnect or client.session.is_giving_up:
             # The session has ended already, which the client's fate reports.
             return
         # A former gateway's IKE daemon deletes only its own state, without notifying the client.

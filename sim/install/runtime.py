@@ -141,6 +141,9 @@ class _Event:
         for resume in waiting or ():
             self._runtime.call_at(0, resume)
 
+    def is_set(self) -> bool:
+        return self._waiting is None
+
     async def wait(self) -> None:
         if self._waiting is not None:
             await _suspend(self._waiting.append)

@@ -4,12 +4,14 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
+from functools import partial
 from typing import Any
 
 from gossipsa.backends._reconciler.served import ServedTraffic
 from gossipsa.core.failover._numbering.message_id_sync import MessageIdSync
 from gossipsa.core.failover._numbering.paced_rekeys import PacedRekeys
 from gossipsa.core.failover._numbering.used_message_ids import UsedMessageIds
+from gossipsa.core.failover._outcome.repairs import Repairs
 from gossipsa.core.failover._ownership import conflict
 from gossipsa.core.failover._ownership.conflict import Conflicts
 from gossipsa.core.failover._state import redirect
@@ -127,6 +129,9 @@ _SEND_REDIRECT = Takeovers._send_redirect
 _PLACE = Replicator.place
 _PUT = RecordStore.put
 
+_without_repairs = partial(patched, Repairs, "start", lambda *_, **__: "")
+"""For bugs whose result the backstop would repair."""
+
 MUTATIONS = (
     Mutation(
         name="numbers_from_zero",
@@ -213,7 +218,7 @@ MUTATIONS = (
         summary="a restored client is unblocked with its decoy keys",
         where="g2 c1; 100 charon g1 +100",
         checker="ClientsAreServed",
-        plant=lambda: planted(make_driver=drivers.KeepsDecoys),
+        plant=lambda: both(planted(make_driver=drivers.KeepsDecoys), _without_repairs()),
     ),
     Mutation(
         name="window_forgotten",
@@ -303,7 +308,7 @@ MUTATIONS = (
         summary="a new owner's IKE daemon is not given the client's next message ID",
         where=_CRASH_UNCOPIED,
         checker="QuestionsAreAnswered",
-        plant=lambda: patched(MessageIdSync, "hear", lambda *_, **__: None),
+        plant=lambda: both(patched(MessageIdSync, "hear", lambda *_, **__: None), _without_repairs()),
         first_seed=1,
     ),
     Mutation(

@@ -69,6 +69,16 @@ NOT_DECODERS = {
     "gossipsa.backends.kernel.xfrm._codec.uapi:StructField.decode_from": "used by tests to read back",
     "gossipsa.backends.kernel.xfrm._codec.uapi:ReplayStateEsnField.decode_from": "used by tests to read back",
     "gossipsa.backends.kernel.xfrm._codec.uapi:_AlgorithmField.decode_from": "used by tests to read back",
+    "gossipsa.daemon.doctor.charon_facts:parse_certificate": "the parser is that of `cryptography`",
+    **{
+        f"gossipsa.core.failover.{name}": "leaves the bytes to `open_message` or `is_authentic`"
+        for name in (
+            "_outcome.unserved_clients:UnservedClients.hear_request",
+            "_outcome.stuck_exchanges:StuckExchanges.hear_request",
+            "_ownership.quiet_clients:QuietClients.hear_request",
+            "_ownership.stalled_deletions:StalledDeletions.hear_response",
+        )
+    },
     "gossipsa.core.addresses.paths:PathProbes.hear": "looks at a message as `ike-sign-of-life` does",
     "gossipsa.core.failover._state.redirect:Redirect.hear": "opens by `open_message`, and never raises",
     "gossipsa.core.failover._hot_standby.bursts:Burst.hear": "passes the message to `Redirect.hear`",

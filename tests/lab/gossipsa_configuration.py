@@ -49,7 +49,7 @@ def write_configurations(
             identity_file=directory / "identity",
         )
         written[gateway.name] = directory / "gossipsa.toml"
-        settings = "".join(f"{key} = {value}\n" for key, value in takeover.items())
+        settings = "".join(f"{key} = {json.dumps(value)}\n" for key, value in takeover.items())
         pools = f'"{gateway.pool}"' if has_ha_pools else ""
         configuration = _configuration(gateway, scratch, directory, pools=pools, versions=versions)
         if service is not None:

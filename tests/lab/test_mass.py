@@ -7,11 +7,11 @@ from tests.lab.scenarios.mass import FAULTS
 pytestmark = [pytest.mark.lab, pytest.mark.long]
 
 
-@pytest.mark.parametrize("fault", ["power_cut", "reboot", "redirect"])
+@pytest.mark.parametrize("fault", ["power_cut", "reboot", "redirect", "mesh"])
 def test_no_client_is_harmed(run_scenario, fault):
     found = run_scenario(f"mass_{fault}", timeout_s=600)
     assert not {key: found[key] for key in FAULTS if found.get(key)}
-    assert found["rekeys"]
+    assert bool(found["rekeys"]) == (fault != "reboot")
 
 
 def test_a_stop_that_cannot_finish_its_drain_says_so_and_ends_no_session(run_scenario):

@@ -3,7 +3,6 @@
 import re
 from collections import Counter
 from collections.abc import Iterable, Sequence
-from itertools import groupby
 from pathlib import Path
 
 from gossipsa import __version__
@@ -30,38 +29,20 @@ def filled(page: str, entries: Sequence[Entry], version: str = __version__) -> s
     )
 
 
-def clean_seeds(histories: Sequence[HistorySummary]) -> list[HistorySummary]:
-    """Return the fresh seeds since the last violation or change of the product."""
-    clean: list[HistorySummary] = []
-    seen = set()
-    for each in histories:
-        is_void = each.violations or each.source.product.endswith(("-dirty", "unknown"))
-        if is_void or (clean and clean[0].source.product != each.source.product):
-            clean = []
-        if not is_void and re.fullmatch(r"seed-\d+", each.name) and each.name not in seen:
-            clean.append(each)
-        seen.add(each.name)
-    return clean
-
-
 def _suites(suites: Iterable[SuiteSummary]) -> str:
     rows = (
         (
             f"`{each.name}`" + " (not finished)" * (not each.is_finished),
             *(each.outcomes.get(outcome, 0) for outcome in ("passed", "failed", "skipped")),
-            ", ".join(each.commits),
         )
         for each in suites
     )
-    return _table(("Run", "Passed", "Failed", "Skipped", "Commits"), rows)
+    return _table(("Run", "Passed", "Failed", "Skipped"), rows)
 
 
 def _campaigns(campaigns: Iterable[CampaignSummary]) -> str:
-    rows = (
-        (it.kind, str(it.first_seed), it.seeds, len(it.violations), it.clients, it.excused, it.source.commit)
-        for it in campaigns
-    )
-    return _table(("Campaign", "First seed", "Seeds", "Failed seeds", "Clients", "Excused", "Commit"), rows)
+    rows = ((it.kind, it.seeds, len(it.violations), it.clients, it.excused) for it in campaigns)
+    return _table(("Campaign", "Runs", "Failed runs", "Clients", "Excused"), rows)
 
 
 def _histories(histories: Sequence[HistorySummary]) -> str:
@@ -73,21 +54,13 @@ def _histories(histories: Sequence[HistorySummary]) -> str:
             if it.mesh == mesh
         )
         rows.append((mesh, *map(sum, zip(*counts, strict=True))))
-    clean = clean_seeds(histories)
+    seeds = [each for each in histories if re.fullmatch(r"seed-\d+", each.name)]
+    drawn, failed = len(seeds), sum(bool(each.violations) for each in seeds)
     kinds = {fault.partition(".")[0] for each in histories for fault in each.faults}
     return (
         _table(("Mesh", "Histories", "Clients", "Faults", "Failed histories", "Missed times"), rows)
-        + f"\n\n- Kinds of fault: {len(kinds)}\n"
-        + f"- Seeds: {_seeds(histories)}\n"
-        + f"- Latest fresh seeds in a row without a failure: {len(clean)}"
-        + (f", on the product code of commit {clean[0].source.product}" if clean else "")
+        + f"\n\nThey had {len(kinds)} kinds of fault. {drawn} were random, of which {failed} failed."
     )
-
-
-def _seeds(histories: Iterable[HistorySummary]) -> str:
-    seeds = sorted({int(it[1]) for each in histories if (it := re.fullmatch(r"seed-(\d+)", each.name))})
-    runs = ([seed for _, seed in run] for _, run in groupby(enumerate(seeds), lambda it: it[1] - it[0]))
-    return ", ".join(f"{run[0]} to {run[-1]}" if run[1:] else str(run[0]) for run in runs) or "none"
 
 
 def _limits(histories: Iterable[HistorySummary]) -> str:

@@ -10,7 +10,7 @@ from sim.results import Source
 from tests.lab.acceptance.chaos.history import History
 from tests.lab.acceptance.chaos.summary import summarise
 from tests.report.ledger import LEDGER, SuiteSummary, check, merged, read
-from tests.report.page import PAGE, clean_seeds, filled
+from tests.report.page import PAGE, filled
 
 
 def history(seed, *, product="a", fails=False):
@@ -25,24 +25,16 @@ def test_the_page_has_the_recorded_figures():
     assert page == filled(page, read(ledger), ledger.stem), "run python -m tests.report"
 
 
-@pytest.mark.parametrize(
-    ("runs", "count"),
-    [
-        ([history(1), history(2)], 2),
-        ([history(1), history(2, fails=True), history(2), history(3)], 1),
-        ([history(1), history(2, product="b")], 1),
-        ([history(1, product="a-dirty")], 0),
-    ],
-)
-def test_a_failure_or_a_change_ends_a_row_of_seeds(runs, count):
-    assert len(clean_seeds(merged(runs * 2))) == count
+def test_a_repeated_run_does_not_hide_a_failure():
+    runs = merged([history(1), history(2, fails=True), history(2)] * 2)
+    assert "of which 1 failed" in filled(PAGE.read_text(), runs)
 
 
 def test_an_unfinished_suite_is_shown_as_such(tmp_path):
     (tmp_path / "lab.results").write_text("passed 1.0 abc one\nfailed 2.0 def two\n")
     (tmp_path / "lab.results.unfinished").touch()
     page = filled(PAGE.read_text(), read(tmp_path / "lab.results"))
-    assert "| `lab` (not finished) | 1 | 1 | 0 | abc, def |" in page
+    assert "| `lab` (not finished) | 1 | 1 | 0 |" in page
 
 
 def test_a_part_of_a_suite_does_not_replace_it():
@@ -62,12 +54,12 @@ def test_results_of_the_previous_version_are_refused(monkeypatch):
         check(replace(history(1), source=Source("HEAD", "a")), kept=[], added=[])
 
 
-def test_seeds_are_listed_and_a_fault_counts_once_for_all_its_targets():
+def test_a_fault_counts_once_for_all_its_targets():
     runs = [replace(history(seed), faults=["reboot.owner", "reboot.standby"]) for seed in (7, 1, 2, 3)]
-    assert "Kinds of fault: 1\n- Seeds: 1 to 3, 7\n" in filled(PAGE.read_text(), runs)
+    assert "had 1 kinds of fault. 4 were random" in filled(PAGE.read_text(), runs)
 
 
 def test_a_campaign_is_recorded(tmp_path):
     command = ["campaign", "--tickets", "--seeds", "7103002..7103002", "--record", tmp_path / "any-name"]
     subprocess.run([sys.executable, "-m", "sim", *command], cwd=PAGE.parents[1], check=False)
-    assert "| tickets | 7103002 | 1 | " in filled(PAGE.read_text(), read(tmp_path / "any-name"))
+    assert "| tickets | 1 | " in filled(PAGE.read_text(), read(tmp_path / "any-name"))

@@ -8,8 +8,6 @@ from sim.standard import run_schedule
 from sim.standby import with_standby
 
 SCHEDULES = [each for each in kept_schedules() if " service " in str(each.schedule)]
-# Three gateways hold the address, and one gets the response to another's request.
-RACE = pytest.mark.xfail(strict=True, reason="known-races.md: a service address does not identify a gateway")
 
 
 @pytest.mark.parametrize(
@@ -19,8 +17,6 @@ RACE = pytest.mark.xfail(strict=True, reason="known-races.md: a service address 
         for number, each in enumerate(SCHEDULES)
     ],
 )
-def test_no_promise_is_broken(kept, monkeypatch, request):
-    if kept.path.stem == "reclaim_reaches_a_client_that_is_far_ahead":
-        request.applymarker(RACE)
+def test_no_promise_is_broken(kept, monkeypatch):
     monkeypatch.setattr(groups, "_CROWD_ABOVE", 0)
     assert not run_schedule(with_standby(kept.schedule, armed=True), kept.seed).problem

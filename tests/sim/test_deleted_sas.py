@@ -37,4 +37,4 @@ def test_client_is_served_again(faults: str) -> None:
 def test_a_gateway_that_trusts_its_memory_is_caught(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(Reconciler, "suspect", lambda *_: None)
     outcome = _run("500 flush g1 all")
-    assert outcome.violation is not None or outcome.fates == {"c1": Fate.NO_TRAFFIC}
+    assert outcome.violation is not None or outcome.cluster.trace.counts["client-not-served"]

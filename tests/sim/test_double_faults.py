@@ -39,7 +39,9 @@ def test_a_site_that_refuses_the_rekey_after_its_ticket_creates_a_child_sa():
 
 
 def test_a_rebooted_gateway_takes_back_a_client_that_is_busy_roaming():
-    assert not play("g2 c1; 0 quirk c1 android; 500 crash g1 +5000; 600 roam c1").problem
+    assert not play(
+        "g2 c1; 0 quirk c1 busy-roaming; 0 quirk c1 no-path-test; 500 crash g1 +9000; 600 roam c1"
+    ).problem
 
 
 @pytest.mark.parametrize(("method", "down_ms"), [("route", 700), ("lan", 9000)])

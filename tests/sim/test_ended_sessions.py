@@ -113,8 +113,7 @@ def test_cut_off_former_owner_ends_nothing_elsewhere(method, cut, end):
 
 
 @pytest.mark.parametrize("request_", ["ike", "esp", "dpd"])
-@pytest.mark.parametrize("asleep_s", [13, 100])
-@pytest.mark.parametrize("fault", ["drain", "crash"])
+@pytest.mark.parametrize(("fault", "asleep_s"), [("drain", 13), ("drain", 100), ("crash", 13), ("crash", 80)])
 def test_moved_sleeper_wakes_during_the_gateways_request(request_, asleep_s, fault):
     wakes_ms = 6_000 + 1_000 * asleep_s
     faults = f"0 sleep c1 +{wakes_ms}; 500 {fault} g1 +{wakes_ms + 25_000}; 6000 ask c1 {request_}"

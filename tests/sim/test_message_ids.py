@@ -8,6 +8,7 @@ import pytest
 
 from gossipsa.core.failover._numbering import used_message_ids
 from gossipsa.core.failover._numbering.used_message_ids import UsedMessageIds
+from gossipsa.core.failover._outcome.repairs import Repairs
 from gossipsa.core.failover._state.client_context import MessageIds
 from sim.checkers.ike_answers import QuestionsAreAnswered
 from sim.fates import Fate
@@ -104,5 +105,5 @@ def test_next_instance_completes_the_repair(ahead: int, step: str, loses_record:
     ids=["no leap", "no fill", "no search", "fills the IKE daemon's ID"],
 )
 def test_planted_bug_is_found(owner: object, name: str, bug: object, ahead: int) -> None:
-    with patched(owner, name, bug):
+    with patched(owner, name, bug), patched(Repairs, "start", lambda *_, **__: ""):
         assert _fate(ahead) in (Fate.UNANSWERED, Fate.NO_TRAFFIC, "NoDismissal")

@@ -9,6 +9,18 @@ from sim.standard import run_schedule
 from sim.standby import is_armed, with_standby
 
 RUNS = {
+    "dropped packet of a CHILD_SA whose keys are unknown": (
+        23000383,
+        "g4 c15; 0 timers short; 0 share off; 0 defer off; 0 rekey c1 ike; 0 rekey c2 ike; 0 rekey c3 "
+        "ike; 0 rekey c4 ike; 0 rekey c5 ike; 0 forward 1; 3016 interrupt any remove 1 kill +3233; 4204 "
+        "drift g3 20000; 5839 cutoff g4 all +2089; 8204 leave g1 +4055; 9875 leave g3 +5565; 10332 stall"
+        " g5 +4192; 11675 crash g4 +3013",
+    ),
+    "IKE rekey in a partition with three holders": (
+        20000139,
+        "g3 c9; 0 timers short; 0 share off; 0 defer off; 0 service lan; 0 forward 64; 9936 divide "
+        "g2,g3,c1,c2|g1,c3 +7113; 11947 rekey c2 ike",
+    ),
     "last numbers follow a client whose address was passed on": (
         81,
         "g5 c2; 0 timers short; 0 share off; 0 defer off; 0 service route; 0 cutoff g2 mesh,stream +2399; "
@@ -312,7 +324,6 @@ def test_schedule_breaks_no_promise(name: str, is_swapped: bool) -> None:
     assert outcome.cluster.paths.can_arm == armed
 
 
-@pytest.mark.xfail(strict=True, reason="known-races.md: a service address does not identify a gateway")
 @pytest.mark.parametrize(("seed", "armed"), [(20000067, False), (20000067, True)])
 def test_three_holders_of_one_address_break_no_promise(seed: int, armed: bool) -> None:
     _, schedule = RUNS["client heard at a new address gets every retransmission"]

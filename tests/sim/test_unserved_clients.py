@@ -62,6 +62,10 @@ def test_a_client_that_refuses_rekeys_is_reinstalled_and_stays_protected():
     assert (watch.events["client-served-again"], watch.events["no-lane"]) == (1, 0)
 
 
+def test_a_drain_does_not_hide_a_wrong_replay_window():
+    assert Watch(f"{PAIR}; 5000 corrupt c1 window; 8000 drain g1 +40000").at(35).has_traffic
+
+
 def test_the_last_lanes_are_not_spent():
     watch = Watch(f"{PAIR}; 0 quirk c1 windows; 8000 corrupt c1 encapsulation; {LONG}")
     with pytest.MonkeyPatch.context() as patch:
@@ -157,6 +161,12 @@ def test_neither_failed_probes_nor_silent_clients_alone_move_an_address(faults, 
     watch = Watch(f"{SITES}; {faults}").at(60)
     assert (watch.address.reach, watch.events["address-left"]) == (reach, 0)
     assert "address-not-served" not in watch.conditions("g1")
+
+
+def test_probes_that_fail_again_and_again_move_an_idle_address_once():
+    faults = "; ".join(f"{at}000 noprobe g1 g2 +18000" for at in (20, 42, 64))
+    watch = Watch(f"{PAIR}; 10000 sleep c1 +80000; {faults}")
+    assert watch.at(85).events["address-left"] == 1
 
 
 def test_nothing_returns_to_a_drained_gateway_by_itself():

@@ -98,7 +98,10 @@ class Reachability(AddressComponent):
         self._watches[known.address] = watch
         if (former := self._former.pop(known.address, None)) is not None:
             sender, told, told_ns = former
-            watch.heard_ns, watch.failed_at = told_ns - told.idle_s * _S, list(told.failed_at)
+            watch.failed_at = list(told.failed_at)
+            if told.reach is not Reach.SILENT:
+                # The same end of the clients' traffic justifies only one move.
+                watch.heard_ns = told_ns - told.idle_s * _S
             watch.witnesses.update(told.witnesses)
             watch.silent_at = sender if told.reach is Reach.SILENT else None
             if told.reach is Reach.SILENT or (told.reach is Reach.ANSWERS and told.idle_s <= _BUSY_S):

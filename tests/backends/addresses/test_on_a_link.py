@@ -31,6 +31,7 @@ from gossipsa.daemon._addresses.address_holder import AddressHolder
 from gossipsa.daemon._addresses.filtered_link import FilteredLink, is_answered
 from gossipsa.daemon._addresses.next_hops import NextHops, has_routing_daemon
 from gossipsa.daemon._clients.upkeep import Upkeep
+from gossipsa.daemon._features.groups.conflicts import find_claimants
 from gossipsa.errors import KernelError
 from gossipsa.identifiers import BootId, Epoch
 
@@ -521,6 +522,16 @@ async def test_inside_a_new_group_stays_with_a_host_to_which_there_is_no_route(a
     at_owner("address", "add", address, "dev", "lan", "nodad")
     with pytest.raises(KernelError, match="another host on near"):
         await FilteredLink([new]).check(new.address, is_unclaimed=True)
+
+
+@inside
+@pytest.mark.parametrize("address", [SERVICE, SERVICE_6])
+async def test_inside_another_host_with_a_held_address_is_found(at_owner, host, address):
+    at_owner("link", "set", "lan", "up")
+    await lan_of(host).take(address, EPOCH)
+    assert not await find_claimants({address: "near"})
+    at_owner("address", "add", str(address), "dev", "lan", "nodad")
+    assert address in await find_claimants({address: "near"})
 
 
 @inside

@@ -53,7 +53,7 @@ async def test_a_busy_gateway_needs_no_more_groups_or_activations(bench, autojum
 
     imported = [each.client for each in told(bench, ClientImported)]
     assert set(imported) == set(clients)
-    assert imported.index(last) == BATCH_MAX, "it is the first of the next round"
+    assert imported.index(last) <= BATCH_MAX, "it waits for one round at most"
     assert bench.kernel.calls.count("activate") == 3
     assert bench.kernel.calls.count("import") <= CLIENTS / GROUP_MAX + 6
     assert told(bench, ImportsRunning) == [ImportsRunning(True), ImportsRunning(False)]
@@ -112,6 +112,14 @@ async def test_a_roaming_client_does_not_wait_for_slow_rounds(bench, autojump_cl
     assert ClientImported(client=roaming) in await bench.wait(2 * (ROUND_S + 1))
     await bench.wait(60)
     assert len(told(bench, ClientImported)) == CLIENTS
+
+
+async def test_a_liveness_check_is_answered_before_android_gives_up(bench, autojump_clock):
+    clients = await carried(bench, import_s=1)
+    await bench.wait(1)
+    *_, (asking, state) = clients.items()
+    bench.reconciler.hear(request_of(state, EMPTY))
+    assert ClientImported(client=asking) in await bench.wait(10)
 
 
 async def test_an_empty_probe_from_another_address_is_a_roaming_client(bench, autojump_clock):

@@ -128,7 +128,9 @@ def test_pool_route_follows_the_address_and_spares_other_routes():
     configuration = SimpleNamespace(
         address_means=method, xfrm=SimpleNamespace(routing_table=7, routing_protocol=99)
     )
-    task = RoutedTask(SimpleNamespace(configuration=lambda: configuration))
+    check = SimpleNamespace(name="route 0.0.0.0/0", state="ok")
+    inspection = SimpleNamespace(tracked=lambda: [check])
+    task = RoutedTask(SimpleNamespace(configuration=lambda: configuration, inspection=inspection))
     task._pools = {POOL: None}
     others = {(str(TWO), METRIC_FIRST), ("10.99.1.5", 1)}
     with network_namespace():
@@ -141,5 +143,9 @@ def test_pool_route_follows_the_address_and_spares_other_routes():
         for metric in (METRIC_FIRST, METRIC_FIRST - 1):
             ip(f"address replace {ONE}/32 dev held metric {metric}")
             assert routes() == others | {(str(POOL), metric)}
+        check.state = "failed"
+        assert routes() == others, "a site without its provider draws no replies"
+        check.state = "ok"
+        assert routes() > others
         method.announce_pools = False
         assert routes() == others

@@ -65,7 +65,7 @@ class Client:
         self, endpoint: Endpoint, gateway: Endpoint, send: Callable[..., None], *, is_strongswan: bool
     ) -> None:
         self.endpoint, self.gateway, self._send = endpoint, gateway, send
-        self._is_strongswan = is_strongswan
+        self.is_strongswan = is_strongswan
         self._spis, self._nonce = IkeSpis(os.urandom(8), bytes(8)), os.urandom(32)
         self._message_id = self._expected_id = 0
         self._response = b""
@@ -83,7 +83,7 @@ class Client:
             _raw(PayloadType.KE, struct.pack("!Hxx", X25519) + _PUBLIC),
             _raw(PayloadType.NONCE, self._nonce),
             *self._nat_detection(self.gateway),
-            *[_raw(_VENDOR_ID, _STRONGSWAN)] * self._is_strongswan,
+            *[_raw(_VENDOR_ID, _STRONGSWAN)] * self.is_strongswan,
         )
         self.request = encode_message(self._message(ExchangeType.IKE_SA_INIT, 0, payloads))
         self.transmit()
@@ -116,13 +116,13 @@ class Client:
 
     def receive_ike(self, data: bytes, source: Endpoint) -> None:
         header = decode_header(data)
-        if source != self.gateway and not self._is_strongswan:
+        if source != self.gateway and not self.is_strongswan:
             return
         if header.is_response:
             if self.request and header.message_id == self._message_id:
                 self._take_response(header.exchange, data)
         elif header.exchange == ExchangeType.IKE_SA_INIT:
-            if self._is_strongswan:
+            if self.is_strongswan:
                 no_proposal_chosen = bytes.fromhex("29202220 00000000 00000024 00000008 0000000e")
                 self._send(self, source, NON_ESP_MARKER + data[:16] + no_proposal_chosen)
         else:

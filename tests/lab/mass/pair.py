@@ -76,6 +76,8 @@ class Pair(Laboratory):
         self._prioritise()
 
     def boot_again(self, name: str) -> None:
+        flush = f"ip address flush to {topology.GATEWAY[name].service(4)}/32"
+        topology.in_namespace(name, flush.split())
         self.power_on(name, without_power=self._absent)
         self._prioritise()
 

@@ -317,7 +317,9 @@ def _take_over(pair: Pair, crowd: Population, fault: Callable[[Pair, Population]
 def _protect_again(pair: Pair, crowd: Population, clients: int, *, is_rekeyed: bool) -> Findings:
     """Boot the former owner, and wait for its copies, and for the rekeys of the clients that are awake."""
     pair.boot_again("a")
-    awake = [each for each in crowd.clients if is_rekeyed and each not in crowd.asleep]
+    # An idle client that ignores path tests is rekeyed only when it sends.
+    heard = {*crowd.active, *(each for each in crowd.clients if each.is_strongswan)}
+    awake = heard - crowd.asleep if is_rekeyed else ()
     crowd.wait(lambda: all(each.rekeys for each in awake), "the rekeys", interval_s=2)
     crowd.wait(lambda: pair.ask("a")["armed"].get("b", 0) >= clients, "the new copies", interval_s=2)
     return {"rekeyed": sum(each.rekeys > 0 for each in crowd.clients)}

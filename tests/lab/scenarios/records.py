@@ -33,7 +33,7 @@ def records_agree(results: Path) -> dict[str, Any]:
     ) as lab:
         _prepare(lab)
         lab.start_gateways()
-        lab.start_gossipsa(replicas=1, without=("c",))
+        lab.start_gossipsa(replicas=1, without=("c",), rekey_after_takeover=True)
         lab.wait_for_ha_pools()
         lab.connect_clients()
         names = sorted(lab.client_statuses())

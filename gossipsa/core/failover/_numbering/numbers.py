@@ -14,11 +14,15 @@ raises the ceiling in the record, and updates the kernel when the replicas have 
 
 from __future__ import annotations
 
+from gossipsa.core.failover._numbering.paced_rekeys import (
+    PacedRekeys,  # noqa: F401 - for the simulator of 0.6.0
+    replacement,
+)
 from gossipsa.core.failover._state.attempt import TakeoverAttempt
 from gossipsa.core.failover._state.client_context import ClientContext, OthersClaims
 from gossipsa.core.failover._state.client_contexts import Due
 from gossipsa.core.failover._state.part import FailoverComponent, FailoverDependencies
-from gossipsa.core.model.effects import MoveNumbers, OutboundNumbers, RekeyChild
+from gossipsa.core.model.effects import MoveNumbers, OutboundNumbers
 from gossipsa.core.model.failover_messages import ClientClaim, CloseWindows
 from gossipsa.core.model.inputs import PacketLimitReached
 from gossipsa.core.model.record import ClientRecord
@@ -127,16 +131,6 @@ def _effective_ceiling(claims: OthersClaims, outbound_spi: int) -> int:
 def ceilings_after_takeover(record: ClientRecord) -> dict[int, int]:
     """By outbound SPI, the highest number that a gateway may have sent in an unreported takeover."""
     return {key.outbound_spi: max(key.ceiling, SHARED_FIRST) + ROUND_PACKETS for key in record.keys}
-
-
-def replacement(record: ClientRecord, outbound_spi: int) -> RekeyChild:
-    """Return the effect that replaces a key at once, by deletion if the client is known to refuse a rekey."""
-    return RekeyChild(
-        client=record.client,
-        state=record.state,
-        outbound_spi=outbound_spi,
-        by_deletion=refuses_child_rekeys(record.state.ike_sa),
-    )
 
 
 _RAISE_WAIT_NS = 1_000_000_000

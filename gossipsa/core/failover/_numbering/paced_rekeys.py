@@ -11,13 +11,13 @@ from __future__ import annotations
 from collections import deque
 
 from gossipsa.core.failover._numbering.kept_keys import IKE_SA, KeptKeys
-from gossipsa.core.failover._numbering.numbers import replacement
 from gossipsa.core.failover._state.client_context import ClientContext
 from gossipsa.core.failover._state.client_contexts import Action, Due
 from gossipsa.core.failover._state.contact import WAKING_NS, postpone_rekey
 from gossipsa.core.failover._state.part import FailoverComponent, FailoverDependencies
 from gossipsa.core.model._wiring import Unwired
 from gossipsa.core.model.effects import RekeyChild, RekeyIkeSa
+from gossipsa.core.model.record import ClientRecord
 from gossipsa.core.timers import Timers, earliest
 from gossipsa.identifiers import ClientId
 from gossipsa.ikev2.rekey_support import refuses_child_rekeys
@@ -30,6 +30,16 @@ REKEY_REQUESTS_MAX = 3
 REKEY_OVERDUE_NS = 60_000_000_000
 _AT_ONCE = 16
 """Rekeys that are requested together share the runs of the core, and the frames to the replicas."""
+
+
+def replacement(record: ClientRecord, outbound_spi: int) -> RekeyChild:
+    """Return the effect that replaces a key at once, by deletion if the client is known to refuse a rekey."""
+    return RekeyChild(
+        client=record.client,
+        state=record.state,
+        outbound_spi=outbound_spi,
+        by_deletion=refuses_child_rekeys(record.state.ike_sa),
+    )
 
 
 class PacedRekeys(FailoverComponent):

@@ -79,9 +79,9 @@ class DroppedPackets(FailoverComponent):
     def _judge(
         self, context: ClientContext, record: ClientRecord, sample: EspSample, now_ns: int
     ) -> Iterator[tuple[ClientContext, Evidence | None]]:
-        child = next(each for each in record.state.children if each.inbound_spi == sample.spi)
+        child = next((each for each in record.state.children if each.inbound_spi == sample.spi), None)
         is_lost = record is not context.record
-        if sample.destination.address != context.ike_sa.local.address:
+        if child is None or sample.destination.address != context.ike_sa.local.address:
             return
         if is_lost and _has_like(context.record.state, child):
             return

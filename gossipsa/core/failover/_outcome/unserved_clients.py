@@ -143,6 +143,7 @@ class UnservedClients(FailoverComponent):
                 yield context, Evidence(Symptom.NO_SA)
         for context, evidence in self._packets.take(event, now_ns):
             self._arrived(context.ike_sa.local.address, now_ns)
+            context.whereabouts.dropped_ns = now_ns
             if evidence is not None:
                 yield context, evidence
 

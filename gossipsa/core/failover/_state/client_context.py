@@ -82,6 +82,8 @@ class OwnershipEvidence(msgspec.Struct, gc=False):
     """Its message ID."""
     may_delete_until_ns: int = 0
     """Until then, the end of a CHILD_SA may be due to such a request."""
+    dropped_ns: int | None = None
+    """When the kernel last dropped one of its authentic packets."""
     closed: tuple[SaCounters, ...] = ()
     """What another gateway has last reported as received from the client."""
     rekey_wanted_ns: int | None = None

@@ -20,7 +20,7 @@ from gossipsa.identifiers import GatewayInstance, GatewayName
 from gossipsa.wire._capabilities import Capability
 
 _NOT_STATED = "its former owner has not stated its final state, which versions before 0.7.0 never do"
-_NOT_USABLE = "the takeover could not use its former owner's final state"
+_DROPPED_NS = 60_000_000_000
 
 
 class FinalStates(FailoverComponent):
@@ -51,7 +51,7 @@ class FinalStates(FailoverComponent):
                 sequence=record.sequence,
                 digest=digest_of(record.state),
                 message_id=record.state.ike_sa.message_id_initiator,
-                doubt=_doubt(context, stop),
+                doubt=_doubt(context, stop) or _symptom(context, self._now_ns),
                 ike_age_ms=ike_age_ms,
                 key_ages=key_ages,
             )
@@ -89,8 +89,20 @@ class FinalStates(FailoverComponent):
         if state is not None:
             self._keys.inherit(context, state, stated_ns=heard_ns)
         if attempt.final is None and (state is not None or attempt.is_passed):
-            why = _NOT_STATED if state is None else state.doubt or _NOT_USABLE
+            why = _NOT_STATED if state is None else state.doubt or self._why_unused(context)
             self._outbox.report("move-not-silent", client=context.client, detail=why)
+
+    def _why_unused(self, context: ClientContext) -> str:
+        if not self._advertised_addresses.may_serve_released(context.ike_sa.local.address):
+            return "a gateway is missing, and may serve the client at another site"
+        return "its copy was outdated, or it had to be contacted before its final state arrived"
+
+
+def _symptom(context: ClientContext, now_ns: int) -> str:
+    """An exact copy would inherit a wrong replay window, without the evidence against it."""
+    dropped_ns = context.whereabouts.dropped_ns
+    is_recent = dropped_ns is not None and now_ns - dropped_ns < _DROPPED_NS
+    return "its former owner's kernel has dropped some of its packets" if is_recent else ""
 
 
 def _doubt(context: ClientContext, stop: Stop) -> str:

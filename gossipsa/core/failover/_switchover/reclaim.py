@@ -246,8 +246,8 @@ class Reclaim(FailoverComponent):
         """True if we have sent the client a reclaim since the other redirect, or received its packets."""
         if context.whereabouts.called_ns > call.ended_ns:
             return True
-        if context.is_asked and call.next_message_id > context.ike_sa.message_id_initiator:
-            # The client ignores the IKE daemon's request, because the other gateway has used its ID.
+        if call.next_message_id > context.ike_sa.message_id_initiator:
+            # The client ignores the IKE daemon's next request, because the other gateway has used its ID.
             return False
         if call.was_told and context.whereabouts.heard_before_ns < call.ended_ns + FRESH_NS // 2:
             # On a busy gateway, or during an import, a single reading can be late by any time.

@@ -243,5 +243,9 @@ class LeaseHost(LeaseWatcher):
     async def delay_new_clients(self) -> None:
         await self.gate.set(is_closed=True)
 
+    async def prolong_delay(self) -> None:
+        self.gate.extend()
+        await self.delay_new_clients()
+
     async def save(self) -> None:
         await self.file.write(self._run, {name: each.ledger for name, each in self.keepers.items()})

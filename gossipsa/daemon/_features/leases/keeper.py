@@ -41,6 +41,7 @@ class Host(Protocol):
     async def take(self, pool: str, lessee: Identity, *, version: int, count: int) -> list[IpAddress]: ...
     async def give(self, pool: str, leases: Mapping[Identity, Sequence[IpAddress]]) -> None: ...
     async def delay_new_clients(self) -> None: ...
+    async def prolong_delay(self) -> None: ...
     async def save(self) -> None: ...
 
 
@@ -191,6 +192,9 @@ class Keeper:
             ledger.is_unsure = False
             if len(offsets) < count:
                 return False
+            if left > BATCH:
+                # charon's next addresses may now be another gateway's.
+                await self._host.prolong_delay()
         return True
 
     async def _give(self, bits: Bits, parked: Sequence[int] = ()) -> None:

@@ -167,7 +167,8 @@ class Plan:
             # No unused address is left, or none that is managed.
             return top
         taken = self.foreign | _union(each.claimed for each in self._all)
-        if self._is_holder and self._holders > 1:
+        # To an overloaded gateway, all others seem silent. One silent holder may be its predecessor.
+        if self._is_holder and max(self._holders, sum(each.is_holder for each in self._all)) > 1:
             return self._top_among_holders(taken)
         # Distant addresses are passed early too, because gossipsa may be stopped when charon gets there.
         end = max(top, (taken & below(_AFFORDABLE + 4 * self.used.bit_count())).bit_length())

@@ -11,6 +11,7 @@ from pathlib import Path
 
 import pytest
 import trio
+import trio.testing
 
 from gossipsa.backends.strongswan._vici.charon_process import CharonProcess, process_behind
 from gossipsa.backends.strongswan._vici.vici import ViciCommands, ViciConnection, message_of
@@ -302,3 +303,15 @@ async def test_the_process_behind_a_socket_is_known_by_pid_and_start(tmp_path: P
         assert process_behind(connection.socket) == CharonProcess(pid=os.getpid(), start_ticks=start_ticks)
         assert process_behind(connection.socket, proc=tmp_path) is None
         connection.close()
+
+
+async def test_charon_is_not_silent_while_its_answer_waits_to_be_read(ends, mock_clock, nursery):
+    connection, other = ends
+    assert connection.silent_s() == 0
+    nursery.start_soon(connection.next_event)
+    await trio.testing.wait_all_tasks_blocked()
+    mock_clock.jump(3)
+    assert connection.silent_s() == 3
+    os.write(other.stream.socket.fileno(), bytes(1))
+    assert connection.silent_s() == 0
+    nursery.cancel_scope.cancel()

@@ -66,9 +66,18 @@ def test_a_tunnel_that_the_gateway_has_initiated_has_to_answer(monkeypatch):
     assert not committed()[0].events()["client-presumed"]
 
 
-@both_ways
-def test_clients_that_send_go_first_and_before_them_one_at_another_address(is_planned):
-    mesh, holder = committed(is_planned=is_planned)
+def test_after_a_drain_a_new_request_is_confirmation_enough():
+    mesh, holder = committed(is_planned=True)
+    *_, here = (each.ike_sa for each in mesh.states.values())
+    mesh.give(holder, liveness_check(here))
+    mesh.give(holder, ImportsRunning(False))
+    mesh.wait(9)
+    assert mesh.events()["client-confirmed"] == CLIENTS
+    assert here.remote not in asked(mesh)
+
+
+def test_clients_that_send_go_first_and_before_them_one_at_another_address():
+    mesh, holder = committed()
     *_, here, roamed = (each.ike_sa for each in mesh.states.values())
     elsewhere = mesh.roam(roamed.remote)
     mesh.give(holder, liveness_check(here))

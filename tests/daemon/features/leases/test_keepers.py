@@ -133,7 +133,7 @@ class Gateway:
 
     async def take(self, _, lessee, *, version, count):
         offsets = [self.pool.acquire(lessee) for _ in range(count)]
-        await trio.sleep(0.05)
+        await trio.sleep(self.mesh.take_s)
         return [self.mesh.range.first + each for each in offsets if each is not None]
 
     async def give(self, _, leases):
@@ -144,6 +144,9 @@ class Gateway:
 
     async def delay_new_clients(self):
         self.opens_s = self.opens_s or trio.current_time() + 20
+
+    async def prolong_delay(self):
+        self.opens_s = trio.current_time() + 20
 
     async def save(self):
         await trio.lowlevel.checkpoint()
@@ -157,6 +160,8 @@ class Gateway:
 
 
 class Mesh:
+    take_s = 0.05
+
     def __init__(self, nursery, size, *, names="ab", seed=0, delay_s=0.002, is_listed=True, are_active=False):
         self.nursery, self.range, self.delay_s = nursery, Range(ip_address("fd00::1"), size), delay_s
         self.random, self.numbers, self.is_listed = random.Random(seed), count(1000), is_listed
@@ -358,3 +363,10 @@ async def test_reservations_that_charon_has_lost_are_taken_again(autojump_clock)
         assert standby.keeper.plan().is_exposed
         await standby.keeper.reconcile()
         assert {0, 1, 2} <= standby.pool.online.keys()
+
+
+async def test_a_slow_charon_leases_nothing_while_it_passes_other_gateways_addresses(autojump_clock):
+    async with running(65534, names="abcd", are_active=True) as mesh:
+        mesh.take_s = 2
+        await rush(mesh, 700)
+        assert not mesh.duplicates()

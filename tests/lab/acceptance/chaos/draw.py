@@ -18,7 +18,16 @@ from tests.lab.acceptance.chaos.history import (
 from tests.lab.acceptance.chaos.mistakes import ON_A_LAN, mistake_of, playable_mistakes
 from tests.lab.acceptance.matrix.faults import ALL, CELLS, NO_LOSS, STANDBY
 
-MESHES = {"pair": 4, "active": 2, "sites": 2, "routed": 3, "mixed": 1, "mixed-sites": 1, "previous": 0}
+MESHES = {
+    "pair": 4,
+    "active": 2,
+    "sites": 2,
+    "routed": 3,
+    "mixed": 1,
+    "mixed-sites": 1,
+    "previous": 0,
+    "one-pool": 1,
+}
 """With weights. A mixed one has the previous release on one gateway, and `previous` on both of a pair."""
 _KINDS = {
     "laptop": "make-before-break",
@@ -77,9 +86,13 @@ def draw(seed: int, *, clients: int, faults: int, mesh: str = "") -> History:
 class _Author:
     def __init__(self, dice: random.Random, mesh: str, title: str) -> None:
         self._dice, self.is_mixed = dice, mesh.startswith("mixed")
-        layout = "pair" if mesh in ("mixed", "previous") else mesh.removeprefix("mixed-")
+        layout = {"mixed": "pair", "previous": "pair", "mixed-sites": "sites", "one-pool": "sites"}.get(
+            mesh, mesh
+        )
         history = self.history = History(f"{title}\nlayout {layout}")
-        if mesh != layout:
+        if mesh == "one-pool":
+            history.add(mesh)
+        elif mesh != layout:
             history.add(
                 f"previous {dice.choice(history.gateways) if self.is_mixed else ' '.join(history.gateways)}"
             )

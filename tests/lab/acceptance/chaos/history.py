@@ -104,6 +104,7 @@ class Step:
 class History:
     def __init__(self, text: str = "") -> None:
         self.layout = "pair"
+        self.has_one_pool = False
         self.is_timed = True
         """Otherwise it runs without the slowdown, and is judged on everything but time."""
         self.previous: list[str] = []
@@ -122,6 +123,10 @@ class History:
                 raise HistoryError(f"line {number}, `{line.strip()}`: {error}") from None
 
     @property
+    def variant(self) -> str:
+        return "one-pool" if self.has_one_pool else self.layout
+
+    @property
     def gateways(self) -> list[str]:
         return [each.name for each in LAYOUTS[self.layout].gateways]
 
@@ -134,13 +139,16 @@ class History:
                 _require(not (self.previous or self.clients or self.steps), "make this the first line")
                 self.layout = name
             case ["previous", *names]:
-                _require(self.layout in ("pair", "sites"), "the previous release cannot set up this layout")
+                _require(self.variant in ("pair", "sites"), "the previous release cannot set up this layout")
                 _require(
                     bool(names) and set(names) <= set(self.gateways),
                     f"choose from {', '.join(self.gateways)}",
                 )
                 _require(not self.clients, "put this line before the clients")
                 self.previous = names
+            case ["one-pool"]:
+                _require(self.layout == "sites" and not self.previous, "put this line after `layout sites`")
+                self.has_one_pool = True
             case ["no-slowdown"]:
                 self.is_timed = False
             case ["client", name, *traits]:
@@ -156,6 +164,7 @@ class History:
         """Return its first steps, for some clients or else for all."""
         kept = {name: traits for name, traits in self.clients.items() if name in clients or not clients}
         lines = [f"layout {self.layout}", f"previous {' '.join(self.previous)}" if self.previous else ""]
+        lines += ["one-pool"] * self.has_one_pool
         lines += [] if self.is_timed else ["no-slowdown"]
         lines += [" ".join(("client", name, *sorted(traits))) for name, traits in kept.items()]
         lines += ["", *(step.text for each in self.steps[:steps] if (step := each.only_for(kept)))]

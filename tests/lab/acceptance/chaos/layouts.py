@@ -157,6 +157,12 @@ class Sites(ChaosLayout, SitesWithBird):
             gateway.enable(self.routing_unit)
 
 
+class OnePool(Sites):
+    """No site has a pool to announce, so each client has its own route."""
+
+    entrances = tuple(dataclasses.replace(each, pool="10.99.16.0/20") for each in Sites.entrances)
+
+
 class Routed(ChaosLayout, TwoDataCentres):
     """The whole page, with an address for each site. The control is a third site, with static routes."""
 
@@ -185,4 +191,6 @@ LAYOUTS: dict[str, type[ChaosLayout]] = {"pair": Pair, "active": TwoActive, "sit
 
 
 def layout_for(name: str, *, is_previous: bool) -> type[ChaosLayout]:
+    if name == "one-pool":
+        return OnePool
     return Ipv4Pair if is_previous and name == "pair" else LAYOUTS[name]

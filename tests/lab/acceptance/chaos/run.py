@@ -46,7 +46,7 @@ def main() -> None:
         parser.add_argument(option, type=Path, required=True)
     options = parser.parse_args()
     history = History((options.results / HISTORY_FILE).read_text())
-    layout = layout_for(history.layout, is_previous=bool(history.previous))
+    layout = layout_for(history.variant, is_previous=bool(history.previous))
     play(Lab(layout(), is_previous=bool(history.previous), **vars(options)), history, options.results)
 
 

@@ -8,7 +8,7 @@ import sys
 from pathlib import Path
 
 from tests.lab.acceptance.chaos import accounts
-from tests.lab.acceptance.chaos.layouts import SWANCTL, ChaosLayout, layout_for
+from tests.lab.acceptance.chaos.layouts import SWANCTL, ChaosLayout, OnePool, layout_for
 from tests.lab.acceptance.chaos.router import prepare_router
 from tests.lab.acceptance.manual import File
 from tests.lab.acceptance.matrix.mesh import Mesh
@@ -40,6 +40,10 @@ class RoutedMesh(Mesh):
             text = accounts.for_road_warriors(entrances, names_addresses=bool(layout.service_address))
             self._page["Starting point"].append(File(gateway.name, SWANCTL, text))
         super()._set_up()
+        for gateway in self.gateways if isinstance(layout, OnePool) else ():
+            file = gateway.path("/etc/gossipsa/gossipsa.toml")
+            before, _, after = file.read_text().partition("\n[kernel]\n")
+            file.write_text(f"{before}\n[kernel]\nannounce_own_clients = true\n{after}")
 
 
 def print_sources() -> None:

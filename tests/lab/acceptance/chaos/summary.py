@@ -31,7 +31,7 @@ def summarise(name: str, history: History, record: Record | None, source: Source
         source=source,
         name=name,
         ended_s=int(time.time()),
-        mesh=history.layout + ", with the previous release" * bool(history.previous),
+        mesh=history.variant + ", with the previous release" * bool(history.previous),
         clients=len(history.clients),
         faults=[each.step.arguments[0] for each in played if each.step.verb in ("fault", "mistake")],
         violations=[each.text for each in found if not each.is_missed_time] if record else ["not played"],
