@@ -47,7 +47,9 @@ class Pair(Laboratory):
         if has_address and not is_mesh:
             self.inner_routes.close()
             self.inner_routes = InnerRoutes(topology.GATEWAYS, linked=(self.address, POOL))
-        self._absent = [] if is_mesh else [self.gateways.pop("c").namespace]
+        self._absent = [] if is_mesh else ["c"]
+        for name in self._absent:
+            del self.gateways[name]
         wanted = (
             *basic_settings(CharonSettings(segment_count=SEGMENT_COUNT)),
             WITHOUT_MONITOR,

@@ -6,6 +6,7 @@ import socket
 import struct
 import subprocess
 import time
+from functools import partial
 from pathlib import Path
 from typing import Any
 
@@ -92,9 +93,10 @@ def _set_asleep(is_asleep: bool) -> None:
 def _sleep_through_rekey(lab: Laboratory, *, owner: str, target: str) -> dict[str, list[str]]:
     """The clients confirm a move, and then sleep for longer than charon waits for the rekey's response."""
     before, address, log = lab.client_statuses(), topology.GATEWAY["a"].service(4), lab.gateways[target].log
-    start = len(log.read_text())
+    start, confirmed = len(log.read_text()), partial(lab.nodes[target].count_logged, "client-confirmed")
+    expected = confirmed() + len(before)
     lab.nodes[owner].command("addresses", "move", address, "--to", target, timeout_s=_TIMEOUT_S)
-    _with_traffic(lab)
+    wait_until(lambda: confirmed() >= expected, timeout_s=_TIMEOUT_S, what="the confirmations")
     _set_asleep(True)
     wait_until(
         lambda: "retransmit 1 of" in log.read_text()[start:], timeout_s=_TIMEOUT_S, what="an unanswered rekey"

@@ -201,7 +201,7 @@ def partitioned_pool(results: Path) -> dict[str, Any]:
             lambda: pair.leases().get(younger[0]) not in older.values(), timeout_s=60, what="the clash to end"
         )
         with lab.client_host.vici() as vici:
-            for name in ("c001", "n000"):
+            for name in ("c001", "n000", "n001"):
                 vici.request("terminate", {"ike": name})
         time.sleep(8)
         again = lab.connect_newcomer(younger[0])
