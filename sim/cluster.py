@@ -201,7 +201,7 @@ class Cluster:
             for number in range(1, settings.clients + 1)
             for child, seconds in (("", 14_400), ("net", 3_600))
         }
-        """What gossipsa is told of each connection. The simulated IKE daemons have no such timers."""
+        """The configured `rekey_time` values. Only gossipsa acts on them, not the simulated IKE daemons."""
         self.configured_children: dict[str, ChildSa] = {}
         self.started_at: dict[str, str] = {}
         """The gateway that each client connected to."""

@@ -31,7 +31,9 @@ def judge(schedule: Schedule, seed: int, **planted: Any) -> tuple[Outcome, dict[
     # A client that was told to reconnect is judged by the first session that it lost.
     clients = cluster.clients | {each.name: each for each in reversed(cluster.told_to_reconnect)}
     causes = {name: reach.cause(clients[name]) for name, fate in fates.items() if fate.is_broken}
-    lost = [name for name, cause in causes.items() if cause is Cause.RACE or fates[name] is Fate.REVIVED]
+    has_several = sum(each.lasts_ms > 0 for each in schedule.faults) > 1
+    avoidable = (Cause.RACE,) if has_several else (Cause.RACE, Cause.TIMEOUT)
+    lost = [name for name, cause in causes.items() if cause in avoidable or fates[name] is Fate.REVIVED]
     if lost:
         text = ", ".join(f"{name}: {fates[name]}" for name in lost)
         outcome = replace(outcome, violation=Violation("SessionsSurvive", cluster.clock.now_ns, text))

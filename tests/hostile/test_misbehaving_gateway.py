@@ -333,7 +333,7 @@ def test_ever_higher_epochs_for_a_client_of_ours_leave_bounded_work(rig: Rig, ev
         claim = takeover.ClientClaim(client=client, epoch=epoch, ceilings=())
         rig.say(evil, takeover.Claim(owner=OWN, claims=(claim,)))
         rig.pass_time(MS)
-    assert max(size for name, size in containers_of(rig.core).items() if name.startswith("Timers.")) < 100
+    assert max(containers_of(rig.core._clients._parts.rekeys._waiting).values()) <= 1
     assert client.hex() in {entry.client for entry in rig.core.status(now_ns=rig.now_ns).clients}
     assert_whole(rig)
 

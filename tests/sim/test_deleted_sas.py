@@ -3,6 +3,7 @@
 import pytest
 
 from gossipsa.backends._reconciler.reconciler import Reconciler
+from gossipsa.core.failover._outcome.repairs import Repairs
 from sim.fates import Fate
 from sim.scenarios.scenario import Outcome, with_fates
 from sim.schedule import parse_schedule
@@ -36,5 +37,6 @@ def test_client_is_served_again(faults: str) -> None:
 
 def test_a_gateway_that_trusts_its_memory_is_caught(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(Reconciler, "suspect", lambda *_: None)
+    monkeypatch.setattr(Repairs, "start", lambda *_, **__: "")
     outcome = _run("500 flush g1 all")
-    assert outcome.violation is not None or outcome.cluster.trace.counts["client-not-served"]
+    assert outcome.violation is not None or outcome.fates == {"c1": Fate.NO_TRAFFIC}

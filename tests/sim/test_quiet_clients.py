@@ -87,6 +87,7 @@ def test_sleeper_survives_ten_moves(lan, fault):
     assert not with_fates(run.finish()).problem
     events = cluster.trace.counts
     assert events["client-moved"] == 10
+    assert events["client-presumed"] == (10 if fault == "crash" else 0)
     assert not events["client-held"]
 
 

@@ -11,9 +11,9 @@ from pathlib import Path
 
 import msgspec
 
-from gossipsa.cli._common.asking import ask, ask_summary
+from gossipsa.cli._common.asking import ask
 from gossipsa.cli._common.text_table import warning
-from gossipsa.cli._operate.reach import AddressLostError, await_probes, bring_back
+from gossipsa.cli._operate.reach import AddressLostError, await_probes, bring_back, own_status
 from gossipsa.daemon._admin.admin_client import DaemonRefusedError
 from gossipsa.errors import GossipsaError
 from gossipsa.plain_text import plural
@@ -36,7 +36,7 @@ def move(config: Path, before: AddressStatus, to: str) -> None:
         GossipsaError: it did not move, or clients were lost whose loss `before` did not predict.
     """
     address, clients, kept = before.address, before.clients or 0, before.kept.get(to, 0)
-    is_confirmed = _watch_departures(partial(_own_status, config))
+    is_confirmed = _watch_departures(partial(own_status, config))
     ask(config, "address", address=address, action="move", to=to)
     _wait_until_held(config, address, to)
     look, served = partial(_status_of, config, to), kept - (before.waiting or 0)
@@ -51,7 +51,7 @@ def move(config: Path, before: AddressStatus, to: str) -> None:
 
 def _keep_or_undo(config: Path, before: AddressStatus) -> None:
     try:
-        await_probes(partial(_own_status, config), (before.address,) if before.reach else ())
+        await_probes(config, (before.address,) if before.reach else ())
     except AddressLostError as error:
         if before.reach == "silent":
             raise
@@ -87,7 +87,7 @@ def fetch(config: Path, before: AddressStatus, own: str) -> None:
     _keep_or_undo(config, before)
     excused = (before.clients or 0) - served
     _wait_for_clients(
-        lambda: _own_status(config), address, own, is_confirmed, expected=served, excused=excused
+        lambda: own_status(config), address, own, is_confirmed, expected=served, excused=excused
     )
     print(f"Moved {address} to {own}.")
 
@@ -102,7 +102,7 @@ def take(config: Path, before: AddressStatus, own: str) -> None:
     print(warning(risk), file=sys.stderr)
     ask(config, "address", address=address, action="take")
     _wait_until_held(config, address, own)
-    served = _wait_for_clients(lambda: _own_status(config), address, own, expected=0, excused=0)
+    served = _wait_for_clients(lambda: own_status(config), address, own, expected=0, excused=0)
     print(f"Moved {address} to {own}, which serves {plural(served, 'client')} there.")
 
 
@@ -139,10 +139,6 @@ def _status_of(config: Path, gateway: str) -> GatewayStatus | None:
     return None if answer is None else msgspec.convert(answer, GatewayStatus)
 
 
-def _own_status(config: Path) -> GatewayStatus:
-    return msgspec.convert(ask_summary(config), GatewayStatus)
-
-
 def _address_in(status: GatewayStatus, address: str) -> AddressStatus:
     return next(
         (each for each in status.addresses if each.address == address), AddressStatus(address=address)
@@ -153,7 +149,7 @@ def _wait_until_held(config: Path, address: str, to: str) -> None:
     began_s, limit_s = time.monotonic(), _TIMEOUT_S
     while time.monotonic() - began_s < limit_s:
         time.sleep(_POLL_S)
-        found = _address_in(_own_status(config), address)
+        found = _address_in(own_status(config), address)
         if found.holder == to and found.state != "taking":
             return
         is_moving = found.state in ("taking", "leaving") or (found.state == "yielded" and not found.holder)

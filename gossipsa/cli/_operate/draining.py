@@ -9,8 +9,14 @@ from pathlib import Path
 
 import msgspec
 
-from gossipsa.cli._common.asking import add_config, ask, ask_summary
-from gossipsa.cli._operate.reach import AddressLostError, await_probes, bring_back, require_reached
+from gossipsa.cli._common.asking import add_config, ask
+from gossipsa.cli._operate.reach import (
+    AddressLostError,
+    await_probes,
+    bring_back,
+    own_status,
+    require_reached,
+)
 from gossipsa.cli._operate.stop_hook import drain_for_stop
 from gossipsa.cli.command_parser import describe
 from gossipsa.core.drain import DrainReason
@@ -110,7 +116,7 @@ def _drain(options: argparse.Namespace) -> None:
         if not options.json:
             print(f"{name} is drained. Run `gossipsa undrain` to put it back into service.")
     elif options.json:
-        _print_progress(msgspec.convert(ask_summary(options.config), GatewayStatus), draining=True)
+        _print_progress(own_status(options.config), draining=True)
     else:
         print("Draining started. Run `gossipsa drain --wait` to wait until all clients have moved.")
 
@@ -136,7 +142,7 @@ def add_undrain(parser: argparse.ArgumentParser) -> None:
 
 def _undrain(options: argparse.Namespace) -> None:
     ask(options.config, "undrain")
-    status = msgspec.convert(ask_summary(options.config), GatewayStatus)
+    status = own_status(options.config)
     others = [why for why in status.draining_because if why in _AUTOMATIC_REASONS]
     if options.json:
         _print_progress(status, draining=False)
@@ -154,22 +160,18 @@ def _print_progress(status: GatewayStatus, *, draining: bool) -> None:
     print(msgspec.json.encode(progress).decode(), flush=True)
 
 
-def _status(config: Path) -> GatewayStatus:
-    return msgspec.convert(ask_summary(config), GatewayStatus)
-
-
 def _reached_addresses(config: Path) -> list[str]:
     """The addresses that a drain would move, and could lose."""
-    return [each.address for each in held_addresses(_status(config)) if each.reach not in ("", "silent")]
+    return [each.address for each in held_addresses(own_status(config)) if each.reach not in ("", "silent")]
 
 
 def _wait_or_undo(config: Path, held: list[str], *, timeout_s: float, as_json: bool) -> str:
     """Returns the gateway's name."""
     try:
         name = _wait_until_drained(config, held, timeout_s=timeout_s, as_json=as_json)
-        await_probes(lambda: _status(config), held)
+        await_probes(config, held)
     except AddressLostError as error:
-        status = _status(config)
+        status = own_status(config)
         if any(why in _AUTOMATIC_REASONS for why in status.draining_because):
             raise
         ask(config, "undrain")
@@ -185,7 +187,7 @@ def _wait_until_drained(config: Path, moved: list[str], *, timeout_s: float, as_
     polls = 0
     is_empty = False
     while not is_empty:
-        require_reached(status := _status(config), moved)
+        require_reached(status := own_status(config), moved)
         polls += 1
         # During the first polls the request may still be queued in the daemon.
         if not status.draining and polls > _POLLS_BEFORE:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import sys
 import time
-from collections.abc import Callable, Collection
+from collections.abc import Collection
 from contextlib import suppress
 from pathlib import Path
 
@@ -28,6 +28,10 @@ class AddressLostError(GossipsaError):
         )
 
 
+def own_status(config: Path) -> GatewayStatus:
+    return msgspec.convert(ask_summary(config), GatewayStatus)
+
+
 def require_reached(status: GatewayStatus, addresses: Collection[str]) -> None:
     """Raises AddressLostError if one of the addresses is known to be silent."""
     for each in status.addresses:
@@ -35,16 +39,16 @@ def require_reached(status: GatewayStatus, addresses: Collection[str]) -> None:
             raise AddressLostError(each)
 
 
-def await_probes(look: Callable[[], GatewayStatus], addresses: Collection[str]) -> None:
+def await_probes(config: Path, addresses: Collection[str]) -> None:
     """Wait for the result of the probes of addresses that have just moved. Raises AddressLostError."""
     ends_s = time.monotonic() + _VERDICT_S
     while addresses:
-        require_reached(status := look(), addresses)
+        require_reached(status := own_status(config), addresses)
         moved = [each for each in status.addresses if each.address in addresses]
         if all(each.reach != "checking" for each in moved) or time.monotonic() >= ends_s:
-            for each in (each for each in moved if each.reach in ("checking", "unchecked")):
+            for each in (each for each in moved if each.reach not in ("answers", "doubted")):
                 print(
-                    f"Not checked: whether {each.address} can be reached on {each.holder}. No other "
+                    f"Not checked: whether {each.address} can be reached after the move. No other "
                     "gateway's probe has had an answer (UDP port 500).",
                     file=sys.stderr,
                 )
@@ -56,7 +60,7 @@ def bring_back(config: Path, addresses: Collection[str], to: str) -> str:
     """Return the silent addresses to their former holder, and say how that went."""
 
     def look() -> tuple[str, list[AddressStatus]]:
-        status = msgspec.convert(ask_summary(config), GatewayStatus)
+        status = own_status(config)
         return status.name, [it for it in status.addresses if it.address in addresses and it.holder != to]
 
     own, away = look()

@@ -41,8 +41,11 @@ def told(bench, kind):
     return [each for each in bench.answers if isinstance(each, kind)]
 
 
-@pytest.mark.parametrize("import_s", [0.01, 0.3])
-async def test_a_busy_gateway_needs_no_more_groups_or_activations(bench, autojump_clock, import_s):
+@pytest.mark.parametrize(("import_s", "first_round"), [(0.01, BATCH_MAX), (0.3, 222)])
+async def test_a_busy_gateway_needs_no_more_groups_or_activations(
+    bench, autojump_clock, import_s, first_round
+):
+    """A slow round ends early for a client that asks."""
     clients = await carried(bench, import_s=import_s)
     await trio.sleep(import_s)
     *_, (last, state) = clients.items()
@@ -53,7 +56,7 @@ async def test_a_busy_gateway_needs_no_more_groups_or_activations(bench, autojum
 
     imported = [each.client for each in told(bench, ClientImported)]
     assert set(imported) == set(clients)
-    assert imported.index(last) <= BATCH_MAX, "it waits for one round at most"
+    assert imported.index(last) == first_round, "it is the first of the next round"
     assert bench.kernel.calls.count("activate") == 3
     assert bench.kernel.calls.count("import") <= CLIENTS / GROUP_MAX + 6
     assert told(bench, ImportsRunning) == [ImportsRunning(True), ImportsRunning(False)]

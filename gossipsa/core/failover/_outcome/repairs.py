@@ -14,7 +14,7 @@ from gossipsa.core.failover._outcome.symptoms import Evidence, Symptom
 from gossipsa.core.failover._state.client_context import ClientContext
 from gossipsa.core.failover._state.contact import postpone_rekey
 from gossipsa.core.failover._state.part import FailoverComponent, FailoverDependencies
-from gossipsa.core.failover._takeover.late_rekeys import LateRekeys
+from gossipsa.core.failover._takeover.late_rekeys import NAT_CONDITIONS, LateRekeys
 from gossipsa.core.model._outcomes import EspSample
 from gossipsa.core.model.effects import RekeyChild
 from gossipsa.identifiers import Endpoint
@@ -22,8 +22,8 @@ from gossipsa.ikev2.nat_detection import NatCondition, is_encapsulated
 from gossipsa.ikev2.rekey_support import refuses_child_rekeys
 from gossipsa.ipsec.security_association import ClientState
 
-_NAT_ANY, _NAT_ALL = 0b0001, 0b1111
-"""In `IkeSa.conditions`: charon's summary of `NatCondition`, and all of those bits."""
+_NAT_ANY = 0b0001
+"""In `IkeSa.conditions`: charon's summary of `NatCondition`."""
 
 
 class Repairs(FailoverComponent):
@@ -85,7 +85,7 @@ def _on_path_of(sample: EspSample, state: ClientState) -> ClientState:
         local = state.ike_sa.local
         remote, nat = Endpoint(sample.source.address, local.port), 0
     ike_sas = (
-        replace(each, local=local, remote=remote, conditions=each.conditions & ~_NAT_ALL | nat)
+        replace(each, local=local, remote=remote, conditions=each.conditions & ~NAT_CONDITIONS | nat)
         for each in state.ike_sas
     )
     return replace(state, ike_sas=tuple(ike_sas))

@@ -58,7 +58,7 @@ _DELETION_NS = 1_000_000_000
 _YIELDED_NS = 300_000_000
 """By then the former owner has heard of the new one. A client that is being reinstalled is not announced."""
 _BEFORE_REKEY = "the client is being reinstalled with the IKE_SA from before its rekey"
-_NAT_CONDITIONS = 0b1111
+NAT_CONDITIONS = 0b1111
 """The bits of `IkeSa.conditions` that an address update sets: `NatCondition`, and their summary."""
 
 
@@ -266,9 +266,9 @@ class LateRekeys(FailoverComponent):
         if has_rekeyed:
             state = msgspec.structs.replace(ours.state, children=last.state.children)
             ours = msgspec.structs.replace(ours, state=state, keys=last.keys, counters=last.counters)
-        nat = (theirs if has_roamed else context.ike_sa).conditions & _NAT_CONDITIONS
+        nat = (theirs if has_roamed else context.ike_sa).conditions & NAT_CONDITIONS
         ike_sas = tuple(
-            msgspec.structs.replace(each, conditions=each.conditions & ~_NAT_CONDITIONS | nat)
+            msgspec.structs.replace(each, conditions=each.conditions & ~NAT_CONDITIONS | nat)
             for each in ours.state.ike_sas
         )
         state = msgspec.structs.replace(ours.state, ike_sas=ike_sas)

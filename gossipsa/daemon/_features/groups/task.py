@@ -61,10 +61,10 @@ class GroupsTask(Task):
     async def _held_devices(self, kernel: RequestSocket) -> dict[IpAddress, str]:
         inspection, configuration = self._daemon.inspection, self._daemon.configuration()
         held = [address for address, name in inspection.address_holders().items() if name == inspection.name]
-        host, firsts = (
-            await HostDevices.read(kernel),
-            filter(configuration.gateway.addresses.is_elected, held),
-        )
+        if not held:
+            return {}
+        host = await HostDevices.read(kernel)
+        firsts = filter(configuration.gateway.addresses.is_elected, held)
         members = [each for first in firsts for each in configuration.address_means.group_of(first).members]
         return {each.address: device for each in members if (device := await host.device_of(each))}
 
