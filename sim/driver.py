@@ -164,6 +164,7 @@ class Driver:
             spi_i=spi,
             key_exchange=self._random.randbytes(KEY_EXCHANGE_BYTES),
             nonce=self._random.randbytes(NONCE_BYTES_MIN),
+            is_for_gateway=True,
         )
         self.host.expect_sign_of_life(spi, effect.gateway)
         self.host.send_ike_message(

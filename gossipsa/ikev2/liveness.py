@@ -2,6 +2,9 @@
 
 Its only proposal (3DES, HMAC-MD5, 768-bit MODP) is one that no gateway accepts, so the daemon answers
 NO_PROPOSAL_CHOSEN without computing a Diffie-Hellman value or keeping state.
+
+A probe for a gateway also has a critical payload of an unknown type (RFC 7296 section 2.5). charon rejects
+that before it looks for a connection. Its log then blames no address, so a fail2ban jail bans no gateway.
 """
 
 from __future__ import annotations
@@ -33,6 +36,8 @@ _PROPOSAL = struct.Struct("!BxHBBBB")
 _TRANSFORM = struct.Struct("!BxHBxH")
 _KE = struct.Struct("!H2x")
 _MORE_TRANSFORMS = 3
+_UNKNOWN = RawPayload(payload_type=231, body=b"", critical=True)
+"""From the range for private use. It comes last, because the lease gate expects the proposal first."""
 
 _TRANSFORMS: Sequence[tuple[int, int]] = (
     (TransformType.ENCR, EncryptionTransform.TRIPLE_DES),
@@ -42,13 +47,16 @@ _TRANSFORMS: Sequence[tuple[int, int]] = (
 )
 
 
-def encode_liveness_probe(*, spi_i: bytes, key_exchange: bytes, nonce: bytes) -> bytes:
+def encode_liveness_probe(
+    *, spi_i: bytes, key_exchange: bytes, nonce: bytes, is_for_gateway: bool = False
+) -> bytes:
     """Build the IKE_SA_INIT request, without the non-ESP marker.
 
     Args:
         spi_i: 8 random bytes, not all zero. The response echoes them.
         key_exchange: 96 random bytes in place of a public value.
         nonce: 16 to 256 random bytes.
+        is_for_gateway: adds the critical payload.
 
     Raises:
         IkeFieldError: a length is wrong, or the SPI is zero.
@@ -72,6 +80,7 @@ def encode_liveness_probe(*, spi_i: bytes, key_exchange: bytes, nonce: bytes) ->
                 RawPayload(payload_type=PayloadType.SA, body=_refusable_proposal()),
                 RawPayload(payload_type=PayloadType.KE, body=key_exchange_body),
                 RawPayload(payload_type=PayloadType.NONCE, body=nonce),
+                *((_UNKNOWN,) if is_for_gateway else ()),
             ),
         )
     )

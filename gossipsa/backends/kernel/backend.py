@@ -288,8 +288,9 @@ class Kernel(Protocol):
     async def send_ike(self, *, source: Endpoint, destination: Endpoint, data: bytes) -> None:
         """Send an IKE message from one of the IKE daemon's ports. Raises KernelError.
 
-        On port 4500 this prepends the non-ESP marker (RFC 3948 section 2.2). It yields to other tasks only if
-        the send buffer is full, so that many messages can be sent in one burst.
+        On port 4500 this prepends the non-ESP marker (RFC 3948 section 2.2), except to a NAT keepalive or an
+        address probe. It yields to other tasks only if the send buffer is full, so that many messages can be
+        sent in one burst.
         """
 
     def ike_messages(self) -> trio.MemoryReceiveChannel[IkeDatagram]:

@@ -88,7 +88,10 @@ def _is_answered(address: IpAddress, port: int) -> bool:
     """True if an IKE daemon answers a liveness probe at the address."""
     spi = os.urandom(IKE_SPI_BYTES)
     probe = encode_liveness_probe(
-        spi_i=spi, key_exchange=os.urandom(KEY_EXCHANGE_BYTES), nonce=os.urandom(NONCE_BYTES_MIN)
+        spi_i=spi,
+        key_exchange=os.urandom(KEY_EXCHANGE_BYTES),
+        nonce=os.urandom(NONCE_BYTES_MIN),
+        is_for_gateway=True,
     )
     marker = b"" if port == _PLAIN_PORT else NON_ESP_MARKER
     family = socket.AF_INET if address.version == 4 else socket.AF_INET6

@@ -49,7 +49,7 @@ def await_probes(config: Path, addresses: Collection[str]) -> None:
             for each in (each for each in moved if each.reach not in ("answers", "doubted")):
                 print(
                     f"Not checked: whether {each.address} can be reached after the move. No other "
-                    "gateway's probe has had an answer (UDP port 500).",
+                    "gateway's probe has had an answer (UDP ports 500 and 4500).",
                     file=sys.stderr,
                 )
             return

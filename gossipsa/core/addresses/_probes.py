@@ -1,11 +1,11 @@
 """The datagrams with which other gateways test the clients' path to a service address.
 
-    prober  -- PROBE -->  service address, UDP port 500
+    prober  -- PROBE -->    service address, UDP port 4500
             <-- ECHO --
-            -- RECEIPT -->
+            -- RECEIPT -->  UDP port 500
 
-So the holder learns that both directions work, and the prober keeps no state. charon discards a datagram of
-three bytes without a log line, unlike a liveness probe. A forged receipt can only hide a failure.
+So the holder learns that both directions and both ports work, and the prober keeps no state. charon discards
+a datagram of three bytes without a log line. A forged receipt can only hide a failure.
 """
 
 from __future__ import annotations
@@ -16,7 +16,7 @@ from enum import IntEnum
 from gossipsa.core.model.inputs import AddressInput
 from gossipsa.identifiers import Endpoint, Epoch, GatewayName
 
-PORT = 500
+RECEIPT_PORT = 500
 
 
 class Leg(IntEnum):

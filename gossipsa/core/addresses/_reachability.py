@@ -9,7 +9,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass, field
 
-from gossipsa.core.addresses._probes import PORT, AddressProbeReceived, Leg, encode_probe
+from gossipsa.core.addresses._probes import RECEIPT_PORT, AddressProbeReceived, Leg, encode_probe
 from gossipsa.core.addresses.address import ServiceAddress
 from gossipsa.core.addresses.part import AddressComponent, AddressDependencies
 from gossipsa.core.addresses.states import OURS, AddressState
@@ -61,6 +61,7 @@ class Reachability(AddressComponent):
         super().__init__(shared)
         self.is_enabled = False
         self._sources = (*shared.settings.local_ike_addresses, shared.settings.mesh_endpoint.address)
+        self._nat_port = shared.settings.ike_port
         self._watches: dict[IpAddress, _Watch] = {}
         self._former: dict[IpAddress, tuple[GatewayInstance, Probing, int]] = {}
         """The last claim of another gateway, and when it came."""
@@ -84,8 +85,9 @@ class Reachability(AddressComponent):
         is_asked = claim.probing is not None and name in claim.probing.probers
         if is_asked and source is not None and echo in (b"", encode_probe(Leg.ECHO, name, claim.epoch)):
             data = encode_probe(leg, name, claim.epoch)
+            port = RECEIPT_PORT if leg is Leg.RECEIPT else self._nat_port
             self._outbox.do(
-                SendIke(source=Endpoint(source, PORT), destination=Endpoint(known.address, PORT), data=data)
+                SendIke(source=Endpoint(source, port), destination=Endpoint(known.address, port), data=data)
             )
 
     # The holder

@@ -36,3 +36,5 @@ class EspObserved(Input, frozen=True):
     """One packet for each of some other SPIs. All had arrived before the reading began."""
     damaged: frozenset[ClientId] = frozenset()
     """The owned clients whose SAs the driver has failed to restore."""
+    refused: frozenset[ClientId] = frozenset()
+    """The owned clients that have just sent, and whose replies the host's firewall drops."""

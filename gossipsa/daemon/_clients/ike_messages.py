@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
+import errno
 from collections.abc import Awaitable, Callable, Iterator
-from contextlib import suppress
 from dataclasses import dataclass
 
 import msgspec
@@ -25,7 +25,7 @@ from gossipsa.daemon._transport.send_failures import QUEUE_FULL, describe
 from gossipsa.daemon.clock import NS_PER_S, monotonic_ns
 from gossipsa.daemon.gathered_inputs import gather
 from gossipsa.errors import KernelError
-from gossipsa.identifiers import ClientId
+from gossipsa.identifiers import ClientId, IpAddress
 from gossipsa.ikev2.errors import IkeMessageError
 from gossipsa.ikev2.header import decode_header
 from gossipsa.ikev2.registry import ExchangeType
@@ -54,6 +54,7 @@ class IkeMessages:
         tell: passes an input to the core; may block.
         hear: is shown each IKE message that the core gets.
         is_kept: True for the retransmission of a request that waits for its client's import.
+        refused: is given the local address of each address probe that this host's firewall drops.
     """
 
     def __init__(
@@ -66,8 +67,9 @@ class IkeMessages:
         tell: Callable[[Input], Awaitable[None]] | None = None,
         hear: Callable[[IkeDatagram], None] = Unwired("IkeMessages.hear", None),
         is_kept: Callable[[IkeDatagram], bool] = Unwired("IkeMessages.is_kept", False),
+        refused: Callable[[IpAddress], None] = Unwired("IkeMessages.refused", None),
     ) -> None:
-        self._hear, self._is_kept = hear, is_kept
+        self._hear, self._is_kept, self._refused = hear, is_kept, refused
         self._report = report
         self._tell = tell
         self._redirects: dict[ClientId, _Redirect] = {}
@@ -103,11 +105,7 @@ class IkeMessages:
 
     async def _send_one(self, effect: SendIke) -> None:
         if is_address_probe(effect.data):
-            # The holder reports a probe that fails.
-            with suppress(KernelError):
-                await self._kernel.send_ike(
-                    source=effect.source, destination=effect.destination, data=effect.data
-                )
+            await self._send_probe(effect)
             return
         try:
             await self._kernel.send_ike(
@@ -125,6 +123,16 @@ class IkeMessages:
             and decode_header(effect.data).exchange not in _HANDSHAKES
         ):
             self._report(self._redirects.pop(effect.client).sent)
+
+    async def _send_probe(self, effect: SendIke) -> None:
+        """A failure is not logged, because the address's holder reports the result."""
+        try:
+            await self._kernel.send_ike(
+                source=effect.source, destination=effect.destination, data=effect.data
+            )
+        except KernelError as error:
+            if error.errno == errno.EPERM:
+                self._refused(effect.source.address)
 
     async def _report_unsent_redirect(self, effect: SendIke, error: KernelError) -> None:
         redirect = self._redirects.get(effect.client) if isinstance(effect, SendRedirect) else None

@@ -66,6 +66,7 @@ class IkeProber:
             spi_i=spi_i,
             key_exchange=self._entropy(KEY_EXCHANGE_BYTES),
             nonce=self._entropy(NONCE_BYTES_MIN),
+            is_for_gateway=True,
         )
         try:
             plain.sendto(self._marker + probe, (str(address), self._port))

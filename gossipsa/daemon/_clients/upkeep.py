@@ -18,6 +18,7 @@ from gossipsa.backends.kernel._repair import Repair, Repaired
 from gossipsa.backends.kernel.backend import Kernel, SaId
 from gossipsa.core.model._wiring import Unwired
 from gossipsa.core.model.effects import Report
+from gossipsa.daemon._clients.refused_replies import RefusedReplies
 from gossipsa.errors import GossipsaError
 from gossipsa.identifiers import ClientId
 from gossipsa.ipsec.security_association import ClientState
@@ -65,6 +66,7 @@ class Upkeep:
         absent_clients: Callable[[], Set[ClientId]] = Unwired("Upkeep.absent_clients", frozenset()),
         lift_surplus_blocks: Callable[[], Awaitable[None]] = trio.lowlevel.checkpoint,
     ) -> None:
+        self.replies = RefusedReplies(kernel)
         self._lift_surplus_blocks = lift_surplus_blocks
         self._absent: Set[ClientId] = frozenset()
         # No other program can change the in-memory kernel.
@@ -84,6 +86,7 @@ class Upkeep:
 
         witness = EspWitness(
             configuration.xfrm.ike_nat_port,
+            self.replies,
             damaged=lambda: frozenset((*self._absent, *self._unrepaired_clients())),
         )
         resources.callback(witness.close)

@@ -12,8 +12,10 @@ from gossipsa.backends.kernel._inbound_watch import InboundWatch
 from gossipsa.backends.kernel.backend import KernelSa, SaId
 from gossipsa.backends.kernel.xfrm._upkeep.esp_samples import EspSampler, read_drop_counts
 from gossipsa.core.model._outcomes import EspObserved, EspSample
+from gossipsa.daemon._clients.refused_replies import RefusedReplies
 from gossipsa.errors import KernelError
 from gossipsa.identifiers import ClientId, IpAddress
+from gossipsa.ipsec.security_association import ClientState
 
 _BLOCKS_S, _BLOCKS_SHARE = 3.0, 0.01
 """The shortest interval between two listings of the blocks, and the largest share of time for them."""
@@ -26,9 +28,11 @@ class EspWitness:
         damaged: returns `EspObserved.damaged`.
     """
 
-    def __init__(self, nat_port: int, *, damaged: Callable[[], frozenset[ClientId]]) -> None:
+    def __init__(
+        self, nat_port: int, replies: RefusedReplies, *, damaged: Callable[[], frozenset[ClientId]]
+    ) -> None:
         self._sampler, self._watch = EspSampler(nat_port), InboundWatch()
-        self._damaged = damaged
+        self._replies, self._damaged = replies, damaged
         self._samples: list[EspSample] = []
 
     def close(self) -> None:
@@ -39,12 +43,17 @@ class EspWitness:
         self._samples = self._sampler.read()
 
     async def after_reading(
-        self, sas: Mapping[SaId, KernelSa], changed: Iterable[KernelSa], addresses: Iterable[IpAddress]
+        self,
+        sas: Mapping[SaId, KernelSa],
+        changed: Iterable[KernelSa],
+        clients: Mapping[ClientId, ClientState],
+        addresses: Iterable[IpAddress],
     ) -> EspObserved:
         """`addresses` are the local ones that have clients."""
         observed = self._watch.take(sas, changed, self._samples)
         await self._sampler.aim(observed.accepted, self._watch.stalled(addresses))
-        return replace(observed, damaged=self._damaged())
+        refused = await self._replies.among(clients, observed.accepted)
+        return replace(observed, damaged=self._damaged(), refused=refused)
 
 
 async def watch_blocks(lift_surplus: Callable[[], Awaitable[None]]) -> None:

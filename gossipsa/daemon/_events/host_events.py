@@ -35,7 +35,7 @@ SERVICE_ADDRESSES = (
         "probes of a service address fail",
         "Other gateways no longer reach an address that this gateway holds. If its clients' packets have "
         "stopped too, the address is passed on once.",
-        action="Check the routing daemon, the provider's prefix filters, and the firewalls on UDP port 500.",
+        action="Check the routing daemon, the provider's prefix filters, and the firewalls.",
     ),
     EventKind(
         "address-contested",

@@ -33,7 +33,7 @@ def reach_reasons(each: AddressStatus) -> Iterator[Reason]:
         yield reason(Condition.ADDRESS_NOT_SERVED, Check.ADDRESSES, each.holder, cause, _PATH)
     elif each.reach == "doubted":
         cause = f"the service address {each.address} is being reached, but some gateways' probes of it fail"
-        remedy = "allow UDP port 500 between the other gateways and that address"
+        remedy = "allow UDP ports 500 and 4500 between the other gateways and that address"
         yield reason(Condition.PATH_BLOCKED, Check.ADDRESSES, each.holder, cause, remedy)
     for name in each.unreached_at:
         cause = f"the service address {each.address} could not be reached when this gateway last held it"

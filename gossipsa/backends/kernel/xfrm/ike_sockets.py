@@ -42,6 +42,9 @@ from gossipsa.identifiers import Endpoint
 NON_ESP_MARKER = bytes(4)
 """Precedes IKE messages on port 4500 (RFC 3948 section 2.2)."""
 
+_PROBE_BYTES = 3
+"""An address probe. What is shorter than the marker goes without it, like a NAT keepalive."""
+_UDP_BYTES = 8
 _RECEIVE_BYTES = 0x10000
 _AT_ONCE_MAX = 64
 """How many messages to read before yielding to other tasks."""
@@ -59,7 +62,7 @@ _IPV4_HEADER_BYTES_MIN = 20
 
 
 def ike_filter(family: int, *, ike_port: int, nat_port: int) -> tuple[Instruction, ...]:
-    """Build a filter that accepts UDP to `ike_port`, and UDP to `nat_port` with a non-ESP marker.
+    """Build a filter that accepts UDP to `ike_port`, and IKE or an address probe to `nat_port`.
 
     Raw IPv4 sockets see the IP header, raw IPv6 sockets do not. A load past the end drops the datagram.
     """
@@ -67,8 +70,10 @@ def ike_filter(family: int, *, ike_port: int, nat_port: int) -> tuple[Instructio
     return (
         Instruction(find_udp, 0, 0, 0),
         Instruction(bpf.LOAD_HALF_AFTER_X, 0, 0, 2),  # destination port
-        Instruction(bpf.JUMP_IF_EQUAL, 3, 0, ike_port),
-        Instruction(bpf.JUMP_IF_EQUAL, 0, 3, nat_port),
+        Instruction(bpf.JUMP_IF_EQUAL, 5, 0, ike_port),
+        Instruction(bpf.JUMP_IF_EQUAL, 0, 5, nat_port),
+        Instruction(bpf.LOAD_HALF_AFTER_X, 0, 0, 4),  # length
+        Instruction(bpf.JUMP_IF_EQUAL, 2, 0, _UDP_BYTES + _PROBE_BYTES),
         Instruction(bpf.LOAD_WORD_AFTER_X, 0, 0, 8),  # first bytes of the payload
         Instruction(bpf.JUMP_IF_EQUAL, 0, 1, 0),
         Instruction(bpf.RETURN, 0, 0, _RECEIVE_BYTES),
@@ -137,7 +142,8 @@ class IkeSockets:
                 f"cannot send IKE to {destination}: there is no raw socket for its address family",
                 errno=errno.EAFNOSUPPORT,
             )
-        payload = NON_ESP_MARKER + data if source.port == self._nat_port else data
+        is_marked = source.port == self._nat_port and len(data) > _PROBE_BYTES
+        payload = NON_ESP_MARKER + data if is_marked else data
         try:
             datagram = build_datagram(source, destination, payload)
         except ValueError as error:
@@ -267,7 +273,7 @@ def decode_ipv6(
 
 
 def _without_marker(payload: bytes, *, is_marked: bool) -> bytes:
-    if not is_marked:
+    if not is_marked or len(payload) == _PROBE_BYTES:
         return payload
     if not payload.startswith(NON_ESP_MARKER):
         raise UdpHeaderError("datagram without the non-ESP marker")

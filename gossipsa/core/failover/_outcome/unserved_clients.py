@@ -146,6 +146,8 @@ class UnservedClients(FailoverComponent):
             context.whereabouts.dropped_ns = now_ns
             if evidence is not None:
                 yield context, evidence
+        for context in filter(None, map(self._contexts.ours, sorted(event.refused))):
+            yield context, Evidence(Symptom.REFUSED)
 
     def _is_watched(self, context: ClientContext) -> bool:
         address, addresses = context.ike_sa.local.address, self._advertised_addresses

@@ -18,7 +18,9 @@ from gossipsa.daemon._features.leases.gate import FILE_NAME, Gate
 from gossipsa.ikev2.liveness import KEY_EXCHANGE_BYTES, encode_liveness_probe
 from tests.backends.strongswan.real_charon import network_namespace
 
-PROBE = encode_liveness_probe(spi_i=b"i" * 8, key_exchange=bytes(KEY_EXCHANGE_BYTES), nonce=bytes(32))
+PROBE = encode_liveness_probe(
+    spi_i=b"i" * 8, key_exchange=bytes(KEY_EXCHANGE_BYTES), nonce=bytes(32), is_for_gateway=True
+)
 
 
 def message(exchange, flags=0x08):

@@ -131,6 +131,7 @@ MISTAKES = {
     "firewall-reject": Mistake(_behind_firewall(_firewall("FORWARD -j REJECT"))),
     "pings-only": _keeps_clients_out(_firewall("FORWARD ! -p icmp -j DROP", "iptables")),
     "ike-port-closed": Mistake(_firewall("INPUT -p udp --dport 500 -j DROP"), cuts_traffic=False),
+    "replies-dropped": Mistake(_firewall("OUTPUT -p udp --sport 4500 -j DROP"), can_be_forced=False),
     "lan-only": _keeps_clients_out(_firewall("INPUT -i eth0 ! -s 192.0.2.0/24 -j DROP", "iptables")),
     "lost-default": _keeps_clients_out(typed("ip route del default", "ip route add default via 192.0.2.1")),
     "wrong-route": Mistake(_behind_firewall(_wrong_route)),

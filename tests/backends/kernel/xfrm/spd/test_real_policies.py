@@ -345,3 +345,14 @@ async def test_esp_in_udp_and_keepalives_are_not_taken_for_ike(real_policy_rig: 
             copies = [await kernel.ike_messages().receive() for _ in range(2)]
         assert [(copy.destination.port, copy.data) for copy in copies] == [(4500, b"ike"), (500, b"ike")]
         assert kernel.ike_messages().statistics().current_buffer_used == 0
+
+
+async def test_an_address_probe_has_no_marker(real_policy_rig: XfrmRig) -> None:
+    """With the marker, charon would log it as an invalid IKE header."""
+    for mine in (GATEWAY, GATEWAY6):
+        own, family = Endpoint(mine, 4500), socket.AF_INET if mine.version == 4 else socket.AF_INET6
+        with trio.socket.socket(family, socket.SOCK_DGRAM) as udp, trio.fail_after(5):
+            await udp.bind((str(mine), 4500))
+            await real_policy_rig.kernel.send_ike(source=own, destination=own, data=b"\xa1id")
+            assert await udp.recv(100) == b"\xa1id"
+            assert (await real_policy_rig.kernel.ike_messages().receive()).data == b"\xa1id"
