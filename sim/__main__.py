@@ -16,9 +16,11 @@ from __future__ import annotations
 import argparse
 import sys
 import time
+from functools import partial
 
 from sim.addresses.campaign import draw_service_schedule, draw_sites_schedule
 from sim.campaign import Draw, campaign, shrink_seed
+from sim.few_faults import draw_few_faults
 from sim.grid.runner import run_grid
 from sim.grid.schedules import CLIENTS, FAULTS, METHODS, ROWS
 from sim.kept import draw_near_kept, kept_schedules, look_through
@@ -67,6 +69,7 @@ def _add_campaign(parser: argparse.ArgumentParser) -> None:
     parser.add_argument("--seeds", type=_seeds, default=range(100), metavar="FIRST..LAST")
     parser.add_argument("--jobs", type=int, default=1, help="number of processes")
     parser.add_argument("--seconds", type=float, help="start no new seed after this time")
+    parser.add_argument("--faults", type=int, choices=(1, 2, 3), help="keep only so many faults of each seed")
     parser.add_argument("--shrink", type=int, default=1, help="number of failing seeds to shrink")
     parser.add_argument(
         "--keep",
@@ -155,6 +158,9 @@ def _run_campaign(options: argparse.Namespace) -> int:
         "tickets": draw_ticket_schedule,
     }
     kind = next((each for each in draws if getattr(options, each)), "standard")
+    draw, kind = draws.get(kind, draw_schedule), kind.replace("_", " ")
+    if options.faults:
+        draw, kind = partial(draw_few_faults, draw, options.faults), f"{kind}, faults: {options.faults}"
     failed = campaign(
         options.seeds,
         jobs=options.jobs,
@@ -162,8 +168,8 @@ def _run_campaign(options: argparse.Namespace) -> int:
         shrunk_max=options.shrink,
         keep=options.keep,
         without=options.without,
-        draw=draws.get(kind, draw_schedule),
-        kind=kind.replace("_", " ") + (f" without {options.without}" if options.without else ""),
+        draw=draw,
+        kind=kind + (f" without {options.without}" if options.without else ""),
         record=options.record,
     )
     return 1 if failed else 0
