@@ -1,4 +1,4 @@
-# Alert rules for Prometheus. docs/monitoring.md says what to do about each alert.
+# Alert rules for Prometheus. The description of each alert says what to do.
 #
 # The rules follow the health summary of `gossipsa status`. The annotation `condition` names the matching
 # reason. Critical conditions have the severity `critical`; all others have the severity `warning`.
