@@ -38,8 +38,8 @@ class AddressBackendSettings:
     contains the address, `"route"` uses a dummy device that gossipsa creates, and `"command"` uses the
     loopback device."""
     command: tuple[str, ...] = ()
-    """For `by = "command"`: the program and its first arguments. gossipsa appends `take ADDRESS EPOCH` or
-    `leave ADDRESS`."""
+    """For `by = "command"`: the program and its first arguments. gossipsa appends `take ADDRESS EPOCH`,
+    `finish ADDRESS EPOCH` or `leave ADDRESS`."""
     command_timeout_s: float = 10.0
     """How long one run of `command` may take; 100 ms to 10 min."""
     command_attempts: int = 3
