@@ -100,6 +100,7 @@ class Player:
         for packet in (each for each in watch.stop() if each.protocol != VRRP):
             record.clear_text.setdefault(str(packet), []).append(packet.wall_ns / 1e9)
         note_packets(record, capture.stop(), {name: each.client for name, each in self._clients.items()})
+        self._probes.close()
         return record
 
     def _take_all(self) -> None:

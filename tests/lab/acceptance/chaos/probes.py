@@ -89,11 +89,14 @@ class Probes:
         self._thread.join()
         self._rounds_s.append(time.time())
         time.sleep(_LATE_S)
-        for name, each in self._sockets.items():
+        for name in self._sockets:
             self._receive(name)
-            each.close()
         for _, each in self._applications.values():
             self._receive("server", each)
+
+    def close(self) -> None:
+        """Call it after the captures: a late probe would draw an ICMP error, which quotes it in the clear."""
+        for each in (*self._sockets.values(), *(it for _, it in self._applications.values())):
             each.close()
 
     def lags(self) -> Iterator[Lag]:

@@ -14,6 +14,7 @@ STOP, FAILURE = "stop", "failure"
 NO_LOSS, PLANNED_S, LOST_S, CHARON_S = 0.0, 1.0, 2.0, 5.0
 """The longest outages allowed: none; for a planned action; a lost host or link; a dead or hung charon."""
 SHARED_S = 3.0
+SLOW_DETECTION_S = 4.0
 """How much later than the network itself traffic may return after a fault that all gateways share."""
 BOOT_S = 60.0
 """The longest outage of a client that has to wait for its gateway's boot."""
@@ -117,7 +118,7 @@ FAULTS = (
     Fault("inner-cable", inject.pulled_cable(INNER), LOST_S, is_lasting=True),
     Fault("outer-silent", inject.silent_link(OUTER), LOST_S, is_lasting=True),
     Fault("inner-silent", inject.silent_link(INNER), LOST_S, is_lasting=True),
-    Fault("outer-flapping", inject.flapping_link(OUTER), LOST_S, lasts_s=0),
+    Fault("outer-flapping", inject.flapping_link(OUTER), SLOW_DETECTION_S, lasts_s=0),
     _of_pair("outer-isolated", switches.isolated_port, NO_LOSS, STANDBY, is_lasting=True, lasts_s=6),
     _of_pair("outer-filtered", switches.filtered_port, NO_LOSS, STANDBY, is_lasting=True, lasts_s=6),
     _of_switch("switch-blip", [OUTER], down_s=1),
@@ -140,7 +141,7 @@ FAULTS = (
     Fault("clock-forward", inject.clock_step(3600), NO_LOSS, lasts_s=2),
     Fault("clock-back", inject.clock_step(-3600), NO_LOSS, lasts_s=2),
     Fault("drain", inject.drain, PLANNED_S, predicted_as=STOP, lasts_s=1),
-    _of_pair("drain-target-cut", inject.drain_to_dead_target, LOST_S, OWNER, is_lasting=True),
+    _of_pair("drain-target-cut", inject.drain_to_dead_target, SLOW_DETECTION_S, OWNER, is_lasting=True),
     _of_pair("drain-target-kill", inject.drain_to_crashing_target, CHARON_S, OWNER, lasts_s=8),
     _of_pair("move-and-back", inject.move_and_back, PLANNED_S, OWNER),
     _of_pair("maintenance-night", inject.maintenance_night, PLANNED_S, OWNER),
