@@ -35,6 +35,6 @@ class EspObserved(Input, frozen=True):
     dropped: tuple[EspSample, ...] = ()
     """One packet for each of some other SPIs. All had arrived before the reading began."""
     damaged: frozenset[ClientId] = frozenset()
-    """The owned clients whose SAs the driver has failed to restore."""
+    """The owned clients whose SAs the driver has failed to restore, or no policy can use."""
     refused: frozenset[ClientId] = frozenset()
     """The owned clients that have just sent, and whose replies the host's firewall drops."""

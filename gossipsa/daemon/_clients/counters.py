@@ -170,7 +170,9 @@ class CounterReader:
                         traffic.append((spi, counters.received - last.received, counters.sent - last.sent))
         self._observe(traffic)
         if self._witness is not None:
-            self._observed = [await self._witness.after_reading(sas, new, self._clients, +self._addresses)]
+            self._observed = [
+                await self._witness.after_reading(sas, new, self._clients, +self._addresses, self._pairs)
+            ]
         if self._compare is not None:
             await self._compare(sas)
         return [

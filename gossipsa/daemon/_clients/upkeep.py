@@ -87,6 +87,7 @@ class Upkeep:
         witness = EspWitness(
             configuration.xfrm.ike_nat_port,
             self.replies,
+            self._kept.policy_check(),
             damaged=lambda: frozenset((*self._absent, *self._unrepaired_clients())),
         )
         resources.callback(witness.close)

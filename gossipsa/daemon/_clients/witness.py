@@ -2,15 +2,17 @@
 
 from __future__ import annotations
 
-from collections.abc import Awaitable, Callable, Iterable, Mapping
+from collections.abc import Awaitable, Callable, Container, Iterable, Mapping
 from contextlib import suppress
 
 import trio
 from msgspec.structs import replace
 
+from gossipsa.backends.install.client_parts import sa_ids
 from gossipsa.backends.kernel._inbound_watch import InboundWatch
 from gossipsa.backends.kernel.backend import KernelSa, SaId
 from gossipsa.backends.kernel.xfrm._upkeep.esp_samples import EspSampler, read_drop_counts
+from gossipsa.backends.kernel.xfrm._upkeep.policy_check import PolicyCheck
 from gossipsa.core.model._outcomes import EspObserved, EspSample
 from gossipsa.daemon._clients.refused_replies import RefusedReplies
 from gossipsa.errors import KernelError
@@ -29,10 +31,15 @@ class EspWitness:
     """
 
     def __init__(
-        self, nat_port: int, replies: RefusedReplies, *, damaged: Callable[[], frozenset[ClientId]]
+        self,
+        nat_port: int,
+        replies: RefusedReplies,
+        policies: PolicyCheck,
+        *,
+        damaged: Callable[[], frozenset[ClientId]],
     ) -> None:
         self._sampler, self._watch = EspSampler(nat_port), InboundWatch()
-        self._replies, self._damaged = replies, damaged
+        self._replies, self._policies, self._damaged = replies, policies, damaged
         self._samples: list[EspSample] = []
 
     def close(self) -> None:
@@ -48,12 +55,16 @@ class EspWitness:
         changed: Iterable[KernelSa],
         clients: Mapping[ClientId, ClientState],
         addresses: Iterable[IpAddress],
+        served: Container[SaId],
     ) -> EspObserved:
-        """`addresses` are the local ones that have clients."""
+        """`addresses` are the local ones that have clients, and `served` has the clients' SAs."""
         observed = self._watch.take(sas, changed, self._samples)
         await self._sampler.aim(observed.accepted, self._watch.stalled(addresses))
         refused = await self._replies.among(clients, observed.accepted)
-        return replace(observed, damaged=self._damaged(), refused=refused)
+        damaged = self._damaged()
+        if unusable := await self._policies.unusable(sas, served):
+            damaged |= {client for client, state in clients.items() if not unusable.isdisjoint(sa_ids(state))}
+        return replace(observed, damaged=damaged, refused=refused)
 
 
 async def watch_blocks(lift_surplus: Callable[[], Awaitable[None]]) -> None:

@@ -1,5 +1,7 @@
-"""Makes a client's inbound SA wrong in its gateway's kernel. Rewriting the outbound one could reuse
-numbers."""
+"""Makes a client's inbound SA or a policy wrong in its gateway's kernel.
+
+Rewriting the outbound SA could reuse numbers.
+"""
 
 import itertools
 import os
@@ -13,6 +15,8 @@ _NEWSA, _DELSA, _GETSA = 0x10, 0x11, 0x12
 _AUTH, _CRYPT, _ENCAP, _LIFETIME, _REPLAY, _AEAD, _AUTH_TRUNC, _REPLAY_ESN = 1, 2, 4, 9, 10, 18, 20, 23
 _KEPT = (_AUTH, _CRYPT, _ENCAP, _REPLAY, _AEAD, _AUTH_TRUNC, _REPLAY_ESN)
 _INFO_BYTES = 224
+_GETPOLICY, _UPDPOLICY, _POLICY_BYTES, _TEMPLATE = 0x15, 0x19, 168, 5
+_OUT, _FORWARD = 1, 2
 
 
 def _flip_encapsulation(attributes: dict[int, bytearray]) -> None:
@@ -30,7 +34,15 @@ def _advance_window(attributes: dict[int, bytearray]) -> None:
     struct.pack_into("=I", value, at, struct.unpack_from("=I", value, at)[0] + 100_000)
 
 
-_changes = itertools.cycle((_change_key, _advance_window, _flip_encapsulation))
+def _change_reqid(namespace: str, reqid: bytes, direction: int) -> None:
+    for policy in map(bytearray, [*_xfrm(namespace, (_GETPOLICY, b""))]):
+        at = _POLICY_BYTES + 48
+        if (policy[160], policy[_POLICY_BYTES + 2], policy[at : at + 4]) == (direction, _TEMPLATE, reqid):
+            policy[at + 2] ^= 1
+            [*_xfrm(namespace, (_UPDPOLICY, policy))]
+
+
+_changes = itertools.cycle((_change_key, _FORWARD, _advance_window, _OUT, _flip_encapsulation))
 
 
 def corrupt(namespace: str, inbound_spi: str, *, accepts_rekeys: bool) -> None:
@@ -39,6 +51,9 @@ def corrupt(namespace: str, inbound_spi: str, *, accepts_rekeys: bool) -> None:
     for sa in [*_xfrm(namespace, (_GETSA, b""))]:
         info, rest, attributes = sa[:_INFO_BYTES], sa[_INFO_BYTES:], {}
         if info[72:76].hex() != inbound_spi:
+            continue
+        if isinstance(change, int):
+            _change_reqid(namespace, info[208:212], change)
             continue
         while rest:
             length, kind = struct.unpack_from("=HH", rest)
@@ -57,7 +72,7 @@ def corrupt(namespace: str, inbound_spi: str, *, accepts_rekeys: bool) -> None:
 
 def _xfrm(namespace: str, *requests: tuple[int, bytes]) -> Iterator[bytes]:
     """Send the requests in one write, and yield the dumped objects."""
-    flags, unanswered = 0x301 if requests[0][0] == _GETSA else 5, len(requests)
+    flags, unanswered = 0x301 if requests[0][0] in (_GETSA, _GETPOLICY) else 5, len(requests)
     with socket_in(
         namespace, lambda: socket.socket(socket.AF_NETLINK, socket.SOCK_RAW, socket.NETLINK_XFRM)
     ) as link:

@@ -38,6 +38,7 @@ _AT_ONCE_MAX, _LOUD = 256, 32
 """An SPI with `_LOUD` packets in one reading is left out of the next, so that it hides no other."""
 _BUFFER_BYTES, _PACKET_BYTES = 96 << 10, 0xFFFF
 _UDP_BYTES, _ESP_BYTES_MIN = 8, 16
+_OF_POLICIES = ("PolBlock", "TmplMismatch", "InNoPols", "OutNoStates")
 
 
 class DropCounts(NamedTuple):
@@ -45,6 +46,7 @@ class DropCounts(NamedTuple):
 
     inbound: int
     blocked: int
+    by_policy: int
 
 
 def read_drop_counts() -> DropCounts | None:
@@ -55,6 +57,7 @@ def read_drop_counts() -> DropCounts | None:
         return DropCounts(
             sum(count for name, count in counts.items() if name.startswith("XfrmIn")),
             sum(count for name, count in counts.items() if name.endswith("PolBlock")),
+            sum(count for name, count in counts.items() if name.endswith(_OF_POLICIES)),
         )
     return None
 

@@ -15,6 +15,7 @@ from gossipsa.backends.kernel.xfrm._upkeep.notifications import (
     routing_notifications,
     xfrm_notifications,
 )
+from gossipsa.backends.kernel.xfrm._upkeep.policy_check import PolicyCheck
 from gossipsa.backends.kernel.xfrm._upkeep.xfrm_watch import XfrmWatch
 
 
@@ -36,6 +37,9 @@ class KeptObjects:
 
     def xfrm_notifications(self) -> Notifications:
         return xfrm_notifications(buffer_bytes=self.event_buffer_bytes)
+
+    def policy_check(self) -> PolicyCheck:
+        return PolicyCheck(self.ledger.listed)
 
     def xfrm_watch(
         self,
