@@ -163,6 +163,23 @@ def test_neither_failed_probes_nor_silent_clients_alone_move_an_address(faults, 
     assert "address-not-served" not in watch.conditions("g1")
 
 
+def _rare_sender(until_s):
+    """Return the entries for a client that sends for one second in twenty."""
+    return "; ".join(("0 quirk c1 no-dpd", *(f"{at}000 idle c1 +19000" for at in range(1, until_s, 20))))
+
+
+@pytest.mark.parametrize("at_s", [42, 47, 55])
+def test_the_usual_pause_of_a_rare_sender_moves_nothing(at_s):
+    watch = Watch(f"{PAIR}; {_rare_sender(110)}; {at_s}000 noprobe g2 +70000").at(110)
+    assert (watch.address.reach, watch.events["address-left"]) == ("doubted", 0)
+
+
+def test_the_address_of_a_rare_sender_moves_after_twice_its_pause():
+    watch = Watch(f"{PAIR}; {_rare_sender(110)}; 42000 unroute g1 +70000")
+    assert (watch.at(57).address.reach, watch.events["address-left"]) == ("silent", 0)
+    assert watch.at(85).events["address-left"] == 1
+
+
 def test_probes_that_fail_again_and_again_move_an_idle_address_once():
     faults = "; ".join(f"{at}000 noprobe g1 g2 +18000" for at in (20, 42, 64))
     watch = Watch(f"{PAIR}; 10000 sleep c1 +80000; {faults}")

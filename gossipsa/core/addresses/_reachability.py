@@ -7,6 +7,7 @@ so that a stall of the holder is no failure.
 
 from __future__ import annotations
 
+from collections import deque
 from dataclasses import dataclass, field
 
 from gossipsa.core.addresses._probes import RECEIPT_PORT, AddressProbeReceived, Leg, encode_probe
@@ -29,6 +30,8 @@ _IN_FLIGHT_NS = 5 * _S
 _PASS_NS, _ARRIVED_NS = 2 * _S, 20 * _S
 """A silent address stays this long, so that all gateways learn of it, and a waiting command acts first."""
 _BUSY_S, _IN_USE_S, _UNUSED_S = 3, 120, 86_400
+_PAUSES, _PAUSE_FACTOR = 4, 2
+"""Clients' packets have stopped when the silence is twice as long as any of the last few pauses."""
 _TEXTS = {
     Reach.SILENT: "it has stopped answering other gateways' probes, and no client's packet arrives",
     Reach.DOUBTED: "some probes get no answer, although it is reached by clients or by other probes",
@@ -44,6 +47,8 @@ class _Watch:
     heard_ns: int
     """The last authentic packet of a client, also at the former holder."""
     witnesses: set[GatewayName]
+    pauses_ns: deque[int] = field(default_factory=lambda: deque(maxlen=_PAUSES))
+    """The latest times between two readings with such packets."""
     failed_at: list[GatewayInstance] = field(default_factory=list)
     silent_at: GatewayInstance | None = None
     """The former holder if the address was silent there, until a probe succeeds."""
@@ -114,6 +119,8 @@ class Reachability(AddressComponent):
     def heard(self, address: IpAddress, now_ns: int) -> None:
         """Note a client's authentic packet."""
         if (watch := self._watches.get(self._known.first(address))) is not None:
+            if _S // 2 <= now_ns - watch.heard_ns <= _IN_USE_S * _S:
+                watch.pauses_ns.append(now_ns - watch.heard_ns)
             watch.heard_ns = now_ns
 
     def counters_read(self, now_ns: int) -> None:
@@ -171,8 +178,9 @@ class Reachability(AddressComponent):
         watch = self._watch_of(known)
         if watch is None or watch.reach is not Reach.SILENT or watch.silent_at is not None:
             return False
-        was_in_use = watch.heard_ns >= watch.receipt_ns - _IN_USE_S * _S
-        return was_in_use and now_ns >= max(watch.since_ns + _PASS_NS, known.since_ns + _ARRIVED_NS)
+        pause_ns = max((watch.receipt_ns - watch.heard_ns, *watch.pauses_ns))
+        have_stopped = pause_ns <= _IN_USE_S * _S and now_ns - watch.heard_ns >= _PAUSE_FACTOR * pause_ns
+        return have_stopped and now_ns >= max(watch.since_ns + _PASS_NS, known.since_ns + _ARRIVED_NS)
 
     def has_failed_at(self, known: ServiceAddress, name: GatewayName) -> bool:
         watch = self._watch_of(known)

@@ -800,6 +800,10 @@ class ServiceAddresses(AddressComponent):
                     to = self.failed_moves.waiting_sender(known.address)
         elif to is None and self.reachability.is_lost(known, now_ns):
             to = self._planned.farthest(known, now_ns) or self._planned.refuge(known, now_ns)
+            if to is not None:
+                self._outbox.report(
+                    "address-unreachable", gateway=to, detail=f"{known.address}: passing it on"
+                )
         elif to is None:
             to = self._planned.home(known, now_ns)
             to = None if to is None or self.reachability.has_failed_at(known, to) else to

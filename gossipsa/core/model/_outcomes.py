@@ -37,4 +37,4 @@ class EspObserved(Input, frozen=True):
     damaged: frozenset[ClientId] = frozenset()
     """The owned clients whose SAs the driver has failed to restore, or no policy can use."""
     refused: frozenset[ClientId] = frozenset()
-    """The owned clients that have just sent, and whose replies the host's firewall drops."""
+    """The owned clients that have just sent, and to which the host refuses to send."""

@@ -1,8 +1,8 @@
-"""Finds the clients whose replies this host's own firewall drops.
+"""Finds the clients whose replies this host drops, in its firewall or for lack of a route.
 
-The kernel counts such a packet as sent, and tells only a local sender of the refusal. So when the echo of an
-address probe is refused, gossipsa tries a NAT keepalive on the path of a few clients that are awake. The rule
-may concern only the other gateways.
+The kernel tells only a local sender of such a refusal. So gossipsa tries a NAT keepalive on the path of a few
+clients that are awake. It does that only on suspicion: when the firewall has refused the echo of an address
+probe, or the kernel has counted an ESP packet without a route.
 """
 
 from __future__ import annotations
@@ -20,6 +20,7 @@ from gossipsa.ipsec.security_association import ClientState
 
 _KEEPALIVE = b"\xff"
 """RFC 3948 section 2.3."""
+_REFUSALS = (errno.EPERM, errno.ENETUNREACH, errno.EHOSTUNREACH)
 _SUSPECT_S, _TRIED_MAX = 5.0, 8
 
 
@@ -29,7 +30,7 @@ class RefusedReplies:
         self._until_s: dict[IpAddress, float] = {}
 
     def suspect(self, address: IpAddress) -> None:
-        """Note that the firewall has dropped a datagram from this local address."""
+        """Note that the host may have dropped a packet from this local address."""
         self._until_s[address] = trio.current_time() + _SUSPECT_S
 
     async def among(self, clients: Mapping[ClientId, ClientState], awake: Set[int]) -> frozenset[ClientId]:
@@ -56,5 +57,5 @@ class RefusedReplies:
         try:
             await self._kernel.send_ike(source=ike_sa.local, destination=ike_sa.remote, data=_KEEPALIVE)
         except KernelError as error:
-            return error.errno == errno.EPERM
+            return error.errno in _REFUSALS
         return False

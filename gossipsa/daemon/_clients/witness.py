@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Awaitable, Callable, Container, Iterable, Mapping
+from collections.abc import Awaitable, Callable, Collection, Container, Iterable, Mapping
 from contextlib import suppress
 
 import trio
@@ -41,6 +41,7 @@ class EspWitness:
         self._sampler, self._watch = EspSampler(nat_port), InboundWatch()
         self._replies, self._policies, self._damaged = replies, policies, damaged
         self._samples: list[EspSample] = []
+        self._counts = read_drop_counts()
 
     def close(self) -> None:
         """Stop sampling, until the next reading."""
@@ -54,12 +55,17 @@ class EspWitness:
         sas: Mapping[SaId, KernelSa],
         changed: Iterable[KernelSa],
         clients: Mapping[ClientId, ClientState],
-        addresses: Iterable[IpAddress],
+        addresses: Collection[IpAddress],
         served: Container[SaId],
     ) -> EspObserved:
         """`addresses` are the local ones that have clients, and `served` has the clients' SAs."""
         observed = self._watch.take(sas, changed, self._samples)
         await self._sampler.aim(observed.accepted, self._watch.stalled(addresses))
+        before, self._counts = self._counts, read_drop_counts()
+        for address in (
+            addresses if before and self._counts and before.unrouted != self._counts.unrouted else ()
+        ):
+            self._replies.suspect(address)
         refused = await self._replies.among(clients, observed.accepted)
         damaged = self._damaged()
         if unusable := await self._policies.unusable(sas, served):

@@ -34,8 +34,8 @@ SERVICE_ADDRESSES = (
         "warning",
         "probes of a service address fail",
         "Other gateways no longer reach an address that this gateway holds. If its clients' packets have "
-        "stopped too, the address is passed on once.",
-        action="Check the routing daemon, the provider's prefix filters, and the firewalls.",
+        "stopped too, the address is passed on once, to the gateway that the event names.",
+        action="Check all gateways' firewalls, and any routing daemon and provider's prefix filter.",
     ),
     EventKind(
         "address-contested",

@@ -9,14 +9,19 @@ from gossipsa.examination import Check
 from gossipsa.plain_text import plural
 from gossipsa.status import AddressStatus, GatewayStatus
 
-_PATH = "check its routing daemon, the provider's prefix filters, and the firewalls on UDP 500 and 4500"
+_PATH = (
+    "check that firewalls pass UDP 500 and 4500 to it, also from the other gateways. With a routed address, "
+    "check the routing daemon and the provider's prefix filters"
+)
 
 
 def outcome_reasons(status: GatewayStatus) -> Iterator[Reason]:
     """What a gateway has observed itself."""
     for symptom, count in status.not_served.items():
         cause = f"{plural(count, 'client is', 'clients are')} not served ({symptom})"
-        remedy = "`gossipsa clients` there names them; see docs/troubleshooting.md"
+        remedy = (
+            "`gossipsa clients` there names them; see docs/troubleshooting.md. A drain may help meanwhile"
+        )
         yield reason(Condition.CLIENTS_NOT_SERVED, Check.CLIENTS, status.name, cause, remedy)
     for conflict in status.address_conflicts:
         remedy = "remove the address from that host, or stop its proxy ARP"
@@ -32,7 +37,7 @@ def reach_reasons(each: AddressStatus) -> Iterator[Reason]:
         )
         yield reason(Condition.ADDRESS_NOT_SERVED, Check.ADDRESSES, each.holder, cause, _PATH)
     elif each.reach == "doubted":
-        cause = f"the service address {each.address} is being reached, but some gateways' probes of it fail"
+        cause = f"probes of the service address {each.address} fail, although other packets for it arrive"
         remedy = "allow UDP ports 500 and 4500 between the other gateways and that address"
         yield reason(Condition.PATH_BLOCKED, Check.ADDRESSES, each.holder, cause, remedy)
     for name in each.unreached_at:

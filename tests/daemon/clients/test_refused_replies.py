@@ -42,6 +42,9 @@ async def _after_an_echo(nursery, *errors):
     ("errors", "found", "keepalives"),
     [
         pytest.param([errno.EPERM] * 3, {"awake", "also awake"}, 0, id="all replies"),
+        pytest.param(
+            [errno.EPERM, errno.ENETUNREACH, errno.ENETUNREACH], {"awake", "also awake"}, 0, id="no route"
+        ),
         pytest.param([errno.EPERM], set(), 1, id="only the gateways"),
         pytest.param([errno.EPERM] * 2, set(), 1, id="not every client"),
         pytest.param([errno.ENETUNREACH], set(), 0, id="no route to the prober"),

@@ -14,7 +14,7 @@ class Symptom(StrEnum):
     """Each value is the text for operators."""
 
     FILTERED = "its packets reach this host, but not IPsec; check the firewall and rp_filter"
-    REFUSED = "this host's firewall drops the replies to it; allow UDP port 4500 in the output chain"
+    REFUSED = "this host cannot send replies; check its routes, and UDP port 4500 in its output chain"
     DROPPED = "the kernel drops its authentic packets"
     BELOW_WINDOW = "the kernel drops its packets as replays"
     NO_SA = "the kernel lacks one of its SAs, or a policy that fits it"

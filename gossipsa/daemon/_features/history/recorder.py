@@ -85,6 +85,7 @@ class Recorder:
             **dict.fromkeys(("gateway-alive", "gateway-refuted", "gateway-restarted"), self._gateway_back),
             **dict.fromkeys(("move-requested", "track-failed", "client-not-imported"), self._hint),
             **dict.fromkeys(("takeover-begun", "client-held"), self._takeover_tried),
+            "address-unreachable": self._address_unreachable,
             "client-moved": self._client_arrived,
             "address-held": self._address_arrived,
             "address-left": self._address_left,
@@ -211,6 +212,10 @@ class Recorder:
     def _hint(self, report: Report) -> None:
         self._hints[report.event] = (self._now_s(), report.detail)
 
+    def _address_unreachable(self, report: Report) -> None:
+        if report.gateway is not None:
+            self._hint(report)
+
     def _address_left(self, report: Report) -> None:
         text, _, fault = report.detail.partition(": ")
         address = ip_address(text)
@@ -266,6 +271,7 @@ class Recorder:
             (DrainReason.TRACK_FAILED in reasons, f"check failed ({check})", False),
             (DrainReason.OPERATOR in reasons, "drained by the operator", True),
             ("move-requested" in recent, "moved by the operator", True),
+            ("address-unreachable" in recent, "its service address stopped answering probes", False),
             (self._fails_back and "client-not-imported" not in recent, "failback", True),
         )
         return next(((cause, planned) for applies, cause, planned in causes if applies), (_UNSERVED, False))

@@ -133,7 +133,11 @@ MISTAKES = {
     "ike-port-closed": Mistake(_firewall("INPUT -p udp --dport 500 -j DROP"), cuts_traffic=False),
     "replies-dropped": Mistake(_firewall("OUTPUT -p udp --sport 4500 -j DROP"), can_be_forced=False),
     "lan-only": _keeps_clients_out(_firewall("INPUT -i eth0 ! -s 192.0.2.0/24 -j DROP", "iptables")),
-    "lost-default": _keeps_clients_out(typed("ip route del default", "ip route add default via 192.0.2.1")),
+    "lost-default": Mistake(
+        typed("ip route del default", "ip route add default via 192.0.2.1"),
+        layouts=["pair"],
+        can_be_forced=False,
+    ),
     "wrong-route": Mistake(_behind_firewall(_wrong_route)),
     "lost-route": Mistake(_behind_firewall(_lost_route)),
     "stale-route": Mistake(_stale_route, roles=[OWNER], cuts_traffic=False),

@@ -47,6 +47,7 @@ class DropCounts(NamedTuple):
     inbound: int
     blocked: int
     by_policy: int
+    unrouted: int
 
 
 def read_drop_counts() -> DropCounts | None:
@@ -58,6 +59,7 @@ def read_drop_counts() -> DropCounts | None:
             sum(count for name, count in counts.items() if name.startswith("XfrmIn")),
             sum(count for name, count in counts.items() if name.endswith("PolBlock")),
             sum(count for name, count in counts.items() if name.endswith(_OF_POLICIES)),
+            counts.get("XfrmOutBundleGenError", 0),
         )
     return None
 

@@ -40,7 +40,7 @@ def policy(direction, reqid=1, spi=SA.spi, action=Action.ALLOW):
 
 async def results(monkeypatch, listings, drops):
     """Return what each of three checks finds, and how many of the listings they have left."""
-    monkeypatch.setattr(policy_check, "read_drop_counts", lambda: DropCounts(0, 0, next(drops)))
+    monkeypatch.setattr(policy_check, "read_drop_counts", lambda: DropCounts(0, 0, next(drops), 0))
 
     async def listed():
         encoded = (policy(direction, **changes) for direction, changes in listings.pop(0).items())
