@@ -22,7 +22,8 @@ class Quirk(StrEnum):
     WINDOWS = "windows"
     """Like `NO_REKEY`, and the gateway recognises it as Windows behind a NAT."""
     NO_REKEY = "no-rekey"
-    """Refuses the gateway's CHILD_SA rekeys. Creates a new CHILD_SA if it has none for a packet."""
+    """Like Windows without PFS: refuses the gateway's CHILD_SA rekeys, creates a new CHILD_SA if it has none
+    for a packet, and does not support REDIRECT."""
     BUSY_ROAMING = "busy-roaming"
     """Answers requests with TEMPORARY_FAILURE while its own address update is unanswered, like Android."""
     NO_COOKIE = "no-cookie"

@@ -82,7 +82,7 @@ def new_client_state(
         message_id_responder=2,
         established=True,
         conditions=NatCondition.CLIENT_BEHIND_NAT.value if habits.quirks & BEHIND_NAT else 0,
-        extensions=0 if Quirk.NO_RECONNECT in habits.quirks else REDIRECT_SUPPORTED,
+        extensions=0 if habits.quirks & {Quirk.NO_RECONNECT, Quirk.NO_REKEY} else REDIRECT_SUPPORTED,
     )
     if Quirk.WINDOWS in habits.quirks:
         ike_sa = msgspec.structs.replace(ike_sa, extensions=_EXT_MS_WINDOWS)

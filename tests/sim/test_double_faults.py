@@ -38,6 +38,11 @@ def test_a_site_that_refuses_the_rekey_after_its_ticket_creates_a_child_sa():
     assert not play("g3 c2; 0 tickets 0; 0 quirk c2 no-rekey; 5574 cutoff g3 all +3340", 62653041).problem
 
 
+def test_an_idle_client_that_refuses_the_rekey_after_its_ticket_creates_a_child_sa_later():
+    schedule = "g3 c2; 0 tickets 0; 0 quirk c2 no-rekey; 5000 idle c2 +9000; 5574 cutoff g3 all +3340"
+    assert not play(schedule, 62653041).problem
+
+
 def test_a_rebooted_gateway_takes_back_a_client_that_is_busy_roaming():
     assert not play(
         "g2 c1; 0 quirk c1 busy-roaming; 0 quirk c1 no-path-test; 500 crash g1 +9000; 600 roam c1"

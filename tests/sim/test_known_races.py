@@ -9,14 +9,6 @@ def test_response_that_a_flapping_route_gives_to_the_other_holder_ends_the_sessi
     assert outcome.violation.checker == "NoDismissal"
 
 
-def test_idle_client_with_only_a_ticket_that_refuses_the_rekey_is_told_to_reconnect():
-    outcome = play(
-        "g3 c2; 0 tickets 0; 0 quirk c2 no-rekey; 5000 idle c2 +9000; 5574 cutoff g3 all +3340", 62653041
-    )
-    assert outcome.violation is None
-    assert outcome.fates == {"c1": Fate.SERVED, "c2": Fate.LOST_SESSION}
-
-
 def test_late_import_of_a_ticket_costs_no_session():
     settings = "0 tickets 0; 0 defer off; 0 timers short; 0 steps 50 +12643"
     outcome = play(f"g4 c4; {settings}; 421 interrupt any install 2 hang +1575; 860 pause g1 +3266", 62653024)

@@ -94,7 +94,8 @@ def test_reminders_for_a_client_with_a_ticket_end(monkeypatch: pytest.MonkeyPatc
     cluster.run_for(120 * SECOND_NS)
     assert refusals
     assert cluster.trace.counts["rekey-overdue"]
-    assert len(cluster.told_to_reconnect) == 1
+    [told] = cluster.told_to_reconnect
+    assert told.session.state.children, "strongSwan would reconnect without a CHILD_SA"
     before = len(refusals)
     cluster.run_for(70 * SECOND_NS)
     assert len(refusals) == before

@@ -17,6 +17,7 @@ from gossipsa.core.failover._state.part import FailoverComponent, FailoverDepend
 from gossipsa.core.failover._takeover.last_resort import LastResort
 from gossipsa.core.model.effects import RekeyChild
 from gossipsa.errors import CallerError
+from gossipsa.ikev2._reconnect import REDIRECT_SUPPORTED
 from gossipsa.ikev2.errors import IkeMessageError
 from gossipsa.ikev2.header import Header
 from gossipsa.ikev2.message import open_message
@@ -59,8 +60,10 @@ class AwaitedKeys(FailoverComponent):
         if _is_refusal(header, data, case.ike_sa):
             installed.rekey_wait_ns = _LONGEST_NS
             self._deadlines.set(Due.NEW_KEYS, case, now_ns + _FIRST_NS)
-            # The client keeps its session if it creates a new CHILD_SA in time.
-            # A site with several would not be told to reconnect if it replaced only some.
+            if case.ike_sa.extensions & REDIRECT_SUPPORTED:
+                # strongSwan creates no CHILD_SA after a DELETE, and would reconnect without one.
+                return
+            # Windows creates a new one, and so keeps its session. A site might replace only some of several.
             if case.record.virtual_addresses or len(case.record.keys) == 1:
                 installed.owes_child = True
                 self._replace(case, by_deletion=True)
