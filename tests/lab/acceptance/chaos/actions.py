@@ -79,6 +79,11 @@ class Actions:
     def finish(self, played: Played) -> None:
         verb, names = played.step.verb, played.step.arguments
         self._see_off([each for each in self._devices(names) if each.is_expelled and not each.is_asleep])
+        if verb == "disconnect":
+            # The DELETE waits behind a request whose response was lost. The next check judges the result.
+            _failing(
+                [each for each in self._devices(names) if not each.is_asleep], lambda it: not it.tunnel()
+            )
         failed = self._failed + _failing(list(self._before), lambda each: self._is_done(verb, each))
         for name in names:
             client, twin = self._clients[name]
