@@ -50,6 +50,9 @@ class RefusedReplies:
                     break
             else:
                 found.update(senders)
+                if senders:
+                    # The alarm must not end with the probes.
+                    self.suspect(address)
         return frozenset(found)
 
     async def _is_refused(self, state: ClientState) -> bool:

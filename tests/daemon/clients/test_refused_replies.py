@@ -61,3 +61,11 @@ async def test_the_keepalives_end_with_the_refusals(nursery, autojump_clock):
     kernel, replies = await _after_an_echo(nursery, errno.EPERM)
     await trio.sleep(5)
     assert (await replies.among(CLIENTS, AWAKE), kernel.sent_ike) == (set(), [])
+
+
+async def test_the_alarm_outlasts_the_probes(nursery, autojump_clock):
+    _, replies = await _after_an_echo(nursery, *[errno.EPERM] * 21)
+    for _ in range(10):
+        assert await replies.among(CLIENTS, AWAKE) == {"awake", "also awake"}
+        await trio.sleep(1)
+    assert not await replies.among(CLIENTS, AWAKE)
