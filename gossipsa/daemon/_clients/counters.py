@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Awaitable, Callable, Iterable, Mapping
+from collections.abc import Awaitable, Callable, Collection, Iterable, Mapping
 from typing import TYPE_CHECKING
 
 import trio
@@ -180,7 +180,7 @@ class CounterReader:
             for start in range(0, len(changed), _COUNTERS_A_READING_MAX)
         ]
 
-    async def _read_sas(self) -> tuple[Mapping[SaId, KernelSa], Iterable[KernelSa]]:
+    async def _read_sas(self) -> tuple[Mapping[SaId, KernelSa], Collection[KernelSa]]:
         """Return the SAs, and those that may have changed. Leaves out a takeover's, if they are far more."""
         if len(self._backends.awaiting_answer) <= _LOOKUP_COST * len(self._users):
             table = await self._backends.kernel_sas()

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Awaitable, Callable, Collection, Container, Iterable, Mapping
+from collections.abc import Awaitable, Callable, Collection, Container, Mapping
 from contextlib import suppress
 
 import trio
@@ -10,6 +10,7 @@ from msgspec.structs import replace
 
 from gossipsa.backends.install.client_parts import sa_ids
 from gossipsa.backends.kernel._inbound_watch import InboundWatch
+from gossipsa.backends.kernel._outbound_watch import OutboundWatch
 from gossipsa.backends.kernel.backend import KernelSa, SaId
 from gossipsa.backends.kernel.xfrm._upkeep.esp_samples import EspSampler, read_drop_counts
 from gossipsa.backends.kernel.xfrm._upkeep.policy_check import PolicyCheck
@@ -39,6 +40,7 @@ class EspWitness:
         damaged: Callable[[], frozenset[ClientId]],
     ) -> None:
         self._sampler, self._watch = EspSampler(nat_port), InboundWatch()
+        self._outbound = OutboundWatch()
         self._replies, self._policies, self._damaged = replies, policies, damaged
         self._samples: list[EspSample] = []
         self._counts = read_drop_counts()
@@ -53,22 +55,24 @@ class EspWitness:
     async def after_reading(
         self,
         sas: Mapping[SaId, KernelSa],
-        changed: Iterable[KernelSa],
+        changed: Collection[KernelSa],
         clients: Mapping[ClientId, ClientState],
         addresses: Collection[IpAddress],
         served: Container[SaId],
     ) -> EspObserved:
         """`addresses` are the local ones that have clients, and `served` has the clients' SAs."""
         observed = self._watch.take(sas, changed, self._samples)
-        await self._sampler.aim(observed.accepted, self._watch.stalled(addresses))
-        before, self._counts = self._counts, read_drop_counts()
-        for address in (
-            addresses if before and self._counts and before.unrouted != self._counts.unrouted else ()
-        ):
-            self._replies.suspect(address)
+        before, counts = self._counts, read_drop_counts()
+        self._counts = counts
+        has_drops = before is None or counts is None or before.inbound != counts.inbound
+        await self._sampler.aim(observed.accepted, self._watch.stalled(addresses), has_drops=has_drops)
+        if before and counts and before.unrouted != counts.unrouted:
+            for address in addresses:
+                self._replies.suspect(address)
         refused = await self._replies.among(clients, observed.accepted)
         damaged = self._damaged()
-        if unusable := await self._policies.unusable(sas, served):
+        set_back = self._outbound.set_back(sas, changed, served)
+        if unusable := set_back | await self._policies.unusable(sas, served):
             damaged |= {client for client, state in clients.items() if not unusable.isdisjoint(sa_ids(state))}
         return replace(observed, damaged=damaged, refused=refused)
 

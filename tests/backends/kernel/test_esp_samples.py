@@ -18,9 +18,7 @@ pytestmark = [
 
 
 @pytest.fixture
-def sampler(monkeypatch):
-    # As on a kernel without statistics, which is always sampled.
-    monkeypatch.setattr(esp_samples, "read_drop_counts", lambda: None)
+def sampler():
     with network_namespace(), closing(esp_samples.EspSampler(4500)) as found:
         yield found
 

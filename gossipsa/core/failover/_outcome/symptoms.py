@@ -17,7 +17,7 @@ class Symptom(StrEnum):
     REFUSED = "this host cannot send replies; check its routes, and UDP port 4500 in its output chain"
     DROPPED = "the kernel drops its authentic packets"
     BELOW_WINDOW = "the kernel drops its packets as replays"
-    NO_SA = "the kernel lacks one of its SAs, or a policy that fits it"
+    NO_SA = "one of its SAs or policies in the kernel is missing or wrong"
     NO_CHILD_SA = "it sends on a CHILD_SA that charon has lost"
     NO_IKE_SA = "charon has lost its IKE_SA"
     DIFFERS = "its SAs in charon, in the kernel and in its record differ"

@@ -38,7 +38,6 @@ _AT_ONCE_MAX, _LOUD = 256, 32
 """An SPI with `_LOUD` packets in one reading is left out of the next, so that it hides no other."""
 _BUFFER_BYTES, _PACKET_BYTES = 96 << 10, 0xFFFF
 _UDP_BYTES, _ESP_BYTES_MIN = 8, 16
-_OF_POLICIES = ("PolBlock", "TmplMismatch", "InNoPols", "OutNoStates")
 
 
 class DropCounts(NamedTuple):
@@ -46,7 +45,6 @@ class DropCounts(NamedTuple):
 
     inbound: int
     blocked: int
-    by_policy: int
     unrouted: int
 
 
@@ -58,7 +56,6 @@ def read_drop_counts() -> DropCounts | None:
         return DropCounts(
             sum(count for name, count in counts.items() if name.startswith("XfrmIn")),
             sum(count for name, count in counts.items() if name.endswith("PolBlock")),
-            sum(count for name, count in counts.items() if name.endswith(_OF_POLICIES)),
             counts.get("XfrmOutBundleGenError", 0),
         )
     return None
@@ -71,7 +68,6 @@ class EspSampler:
         self._port = nat_port
         self._sockets: dict[tuple[int, int], tuple[socket.socket, list[Instruction]]] = {}
         """By IP version and protocol, each with its filter."""
-        self._counts = read_drop_counts()
         self._readings = self._open_until = 0
         self._seen: Counter[int] = Counter()
         self._has_warned = False
@@ -86,11 +82,12 @@ class EspSampler:
         self._seen = Counter(each.spi for each in samples)
         return samples
 
-    async def aim(self, working: Collection[int], stalled: Sequence[IpAddress]) -> None:
+    async def aim(
+        self, working: Collection[int], stalled: Sequence[IpAddress], *, has_drops: bool = True
+    ) -> None:
         """Choose what to sample until the next reading."""
-        before, self._counts = self._counts, read_drop_counts()
         self._readings += 1
-        if before is None or self._counts is None or before.inbound != self._counts.inbound:
+        if has_drops:
             self._open_until = self._readings + _OPEN_READINGS
         by_spi = self._spi_filter(working) if self._readings < self._open_until else []
         for version in (4, 6):

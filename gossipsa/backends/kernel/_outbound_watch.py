@@ -1,0 +1,38 @@
+"""Tells from successive dumps of the SAs whose sequence numbers have gone back. No IO."""
+
+from __future__ import annotations
+
+from collections.abc import Container, Iterable, Mapping
+
+from gossipsa.backends.kernel.backend import KernelSa, SaId
+
+_WINDOW = 32
+"""The smallest replay window of a client (RFC 4303 section 3.4.3)."""
+
+
+class OutboundWatch:
+    """gossipsa never lowers a number. If another program does, the client drops the packets as replays."""
+
+    def __init__(self) -> None:
+        self._highest: dict[SaId, int] = {}
+        self._behind: set[SaId] = set()
+
+    def set_back(
+        self, sas: Mapping[SaId, KernelSa], changed: Iterable[KernelSa], served: Container[SaId]
+    ) -> set[SaId]:
+        """Return those of the `served` SAs whose next number is far below one that they have used."""
+        for key in self._highest.keys() - sas.keys():
+            del self._highest[key]
+        for sa in changed:
+            if sa.id not in served:
+                self._highest.pop(sa.id, None)
+            elif sa.id not in self._highest:
+                # The dump may be older than the takeover, and show a number that a standby had prepared.
+                self._highest[sa.id] = 0
+            elif sa.sent > self._highest[sa.id]:
+                self._highest[sa.id] = sa.sent
+            else:
+                self._behind.add(sa.id)
+        known = self._behind & self._highest.keys()
+        self._behind = {key for key in known if sas[key].sent < self._highest[key] - _WINDOW}
+        return self._behind

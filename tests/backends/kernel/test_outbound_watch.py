@@ -1,0 +1,30 @@
+"""Which histories of an SA's sequence number show that it was set back."""
+
+from types import SimpleNamespace
+
+import pytest
+
+from gossipsa.backends.kernel._outbound_watch import OutboundWatch
+from gossipsa.backends.kernel.backend import SaId
+from tests.backends.kernel.samples import CLIENT
+
+SA = SaId(7, CLIENT)
+
+
+@pytest.mark.parametrize(
+    ("numbers", "alarms"),
+    [
+        pytest.param([0, 5, 5, 1 << 28], [], id="a takeover"),
+        pytest.param([0, 900, 100, 100, 200, 1 << 28], [100, 100, 200], id="set back, and reinstalled"),
+        pytest.param([0, 900, 895, 910], [], id="copied by charon while it sends"),
+        pytest.param([1 << 28, 900], [], id="a prepared number was never used"),
+        pytest.param([0, 900, None, 1], [], id="the SPI is used again"),
+    ],
+)
+def test_only_a_number_below_the_replay_window_counts(numbers, alarms):
+    watch, found, before = OutboundWatch(), [], None
+    for sent in numbers:
+        sas = {} if sent is None else {SA: SimpleNamespace(id=SA, sent=sent)}
+        found += (sent for _ in watch.set_back(sas, sas.values() if sent != before else (), {SA}))
+        before = sent
+    assert found == alarms
