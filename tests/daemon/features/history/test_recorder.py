@@ -1,0 +1,32 @@
+"""The cause that the history gives for a move follows from the events before it."""
+
+import pytest
+
+from gossipsa.core.model.effects import Report
+from gossipsa.daemon._features.history.recorder import Recorder
+from sim.schedule import parse_schedule
+from sim.standard import prepare_schedule
+from sim.virtual_clock import SECOND_NS
+
+
+@pytest.mark.parametrize(
+    ("passed_to", "cause"),
+    [("g2", "its service address stopped answering probes"), (None, "failback")],
+)
+def test_failed_probes_are_the_cause_only_if_they_moved_the_address(passed_to, cause):
+    run = prepare_schedule(parse_schedule("g2 c1; 0 service lan"), 1)
+    run.advance(SECOND_NS)
+    recorder = Recorder(
+        run.stage.cluster.hosts["g1"].process.core.inspection,
+        now_s=float,
+        unix_s=float,
+        fails_back=True,
+        last_holder=str,
+        changed=list,
+    )
+    for report in (
+        Report(event="address-unreachable", gateway=passed_to),
+        Report(event="address-left", gateway="g2", detail="192.0.2.100"),
+    ):
+        recorder.handlers[report.event](report)
+    assert [each.cause for each in recorder.take_changes()] == [cause]
