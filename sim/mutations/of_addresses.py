@@ -32,7 +32,9 @@ _FIRE = ServiceAddresses._fire
 
 def _never_yield(addresses: ServiceAddresses, known: Any, event: AddressEvent, now_ns: int) -> None:
     # Only g1: two such gateways would correct each other endlessly, which takes minutes to simulate.
-    if (addresses._me.gateway, known.state, event) != ("g1", AddressState.HELD, AddressEvent.CLAIMED):
+    # Nor does it pass the address on, as it would once the probes go to the other holder.
+    yields = known.state is AddressState.HELD and event in (AddressEvent.CLAIMED, AddressEvent.PASSED)
+    if not (yields and addresses._me.gateway == "g1"):
         _FIRE(addresses, known, event, now_ns)
 
 
