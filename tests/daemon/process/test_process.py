@@ -6,10 +6,12 @@ import contextlib
 import json
 import os
 import pty
+import queue
 import signal
 import socket
 import subprocess
 import sys
+import threading
 import time
 from collections.abc import Callable, Iterator
 from pathlib import Path
@@ -34,19 +36,25 @@ class Supervisor:
             "NOTIFY_SOCKET": str(path),
             "WATCHDOG_USEC": str(int(WATCHDOG_S * 1_000_000)),
         }
+        self._said: queue.SimpleQueue[str] = queue.SimpleQueue()
+        threading.Thread(target=self._listen, daemon=True).start()
+
+    def _listen(self) -> None:
+        """The socket holds only ten messages, and the daemon drops what does not fit."""
+        while True:
+            self._said.put(self._socket.recv(1000).decode())
 
     def wait_for(self, state: str) -> str:
         """Returns what began with that."""
-        self._socket.settimeout(WAIT_S)
-        while not (said := self._socket.recv(1000).decode()).startswith(state):
+        until_s = time.monotonic() + WAIT_S
+        while not (said := self._said.get(timeout=max(0, until_s - time.monotonic()))).startswith(state):
             pass
         return said
 
     def hears_within(self, seconds: float) -> bool:
-        self._socket.settimeout(seconds)
         try:
-            return bool(self._socket.recv(1000))
-        except TimeoutError:
+            return bool(self._said.get(timeout=seconds))
+        except queue.Empty:
             return False
 
     def forget(self) -> None:
