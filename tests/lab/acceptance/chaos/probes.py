@@ -116,15 +116,14 @@ class Probes:
         )
 
     def uncompared(self) -> list[str]:
-        """Return the clients of which neither twin received one of the last probes in some direction."""
+        """Name each client and direction in which neither twin received one of the last probes."""
         last = range(len(self._rounds_s))[-_LAST_ROUNDS:]
-        return sorted(
-            {
-                name
-                for name, direction in itertools.product(self.connected, (UP, DOWN))
-                if all(self._arrived[each.name, direction].isdisjoint(last) for each in self._clients[name])
-            }
-        )
+        found = []
+        for name, direction in itertools.product(sorted(self.connected), (UP, DOWN)):
+            newest = max(max(self._arrived[each.name, direction], default=0) for each in self._clients[name])
+            if newest not in last:
+                found.append(f"{name} {direction} for {self._rounds_s[-1] - self._rounds_s[newest]:.1f} s")
+        return found
 
     def _run(self) -> None:
         # On Linux this applies to one thread. Real clients do not wait for a gateway's processor either.
