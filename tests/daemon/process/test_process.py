@@ -59,10 +59,8 @@ class Supervisor:
 
     def forget(self) -> None:
         """What was said until now."""
-        self._socket.setblocking(False)
-        with contextlib.suppress(BlockingIOError):
-            while True:
-                self._socket.recv(1000)
+        while self.hears_within(0):
+            pass
 
 
 @pytest.fixture
