@@ -205,15 +205,23 @@ class Player:
         for fault in self._faults:
             if fault.forecast and not fault.played.result:
                 time.sleep(max(0.0, fault.lasts_until_s - time.time()))
-                lost = sum(
-                    bool(twin.tunnel()) for client, twin in self._clients.values() if not client.tunnel()
-                )
                 silent = sum(
                     self._may_wait(fault.played) and (client.is_asleep or client.habit != "talk")
                     for name, (client, _) in self._clients.items()
                     if name not in fault.played.spared
                 )
-                fault.played.result = fault.forecast.result(lost=lost, silent=silent)
+                fault.played.result = fault.forecast.result(
+                    lost=self._count_lost(fault.played), silent=silent
+                )
+
+    def _count_lost(self, fault: Played) -> int:
+        kept = [client for client, twin in self._clients.values() if twin.tunnel()]
+        lost = {client.name for client in kept if not client.tunnel()}
+        if CELLS[fault.step.arguments[0]].fault.is_unsafe:
+            # A stopping charon sends its DELETE once, so a client may not know that its session has ended.
+            ike_sas = inventory.ike_sas(filter(inventory.has_charon, self._lab.gateways))
+            lost.update(client.name for client in kept if not ike_sas[client.name])
+        return len(lost)
 
     def _may_wait(self, fault: Played) -> bool:
         return self._record.is_routed and CELLS[fault.step.arguments[0]].fault.predicted_as == FAILURE
