@@ -133,6 +133,8 @@ class Host:
         self.has_nftables = self.reports_unknown_keys = True
         self.boots = 0
         self.drops_esp = False
+        self.forwards_in_udp: dict[int, bool] = {}
+        """By inbound SPI, the encapsulation of the SAs that gossipsa has added without the IKE daemon."""
         """True while a firewall rule does so."""
         self._samples: dict[bytes, EspSample] = {}
         self.enrolment: Enrolment | None = None
@@ -468,8 +470,11 @@ class Host:
             self.ike_daemon.receive(data, source, destination)
 
     def _receive_esp(self, packet: bytes, source: Endpoint, destination: IpAddress) -> None:
-        is_in_udp, known = self._world.sends_in_udp(source), self._session_with(int.from_bytes(packet[:4]))
-        expects_udp = is_in_udp if known is None else is_encapsulated(known.state.ike_sa)
+        is_in_udp, spi = self._world.sends_in_udp(source), int.from_bytes(packet[:4])
+        known = self._session_with(spi)
+        expects_udp = (
+            is_encapsulated(known.state.ike_sa) if known else self.forwards_in_udp.get(spi, is_in_udp)
+        )
         is_dropped = self.drops_esp or is_in_udp not in (None, expects_udp)
         opened = None if is_dropped else self.kernel.open_inbound(packet, destination=destination)
         if not isinstance(opened, OpenedPacket):

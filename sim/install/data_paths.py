@@ -15,6 +15,7 @@ from gossipsa.backends.kernel.data_paths import NotInstalledError, OwnPolicy, ow
 from gossipsa.backends.kernel.memory_sad import Operation
 from gossipsa.backends.kernel.prefix import prefix_of
 from gossipsa.errors import KernelError
+from gossipsa.ikev2.nat_detection import is_encapsulated
 from gossipsa.ipsec.security_association import ClientState
 from sim.host import Host
 from sim.install.kernel_adapter import ask_kernel
@@ -96,6 +97,8 @@ class SimulatedDataPaths:
         ]
         answers = ask_kernel(self._host, Operation.ADD_SAS, kernel.add_sas, sas)
         if not any(answers):
+            for child in children:
+                self._host.forwards_in_udp[child.inbound_spi] = is_encapsulated(path.state.ike_sa)
             # Linux takes these in the message that adds the SA.
             answers = (*kernel.set_packet_limits(path.limits), *kernel.set_numbers(path.numbers))
         elif buffer.routes is not None:
