@@ -15,7 +15,8 @@ from sim.grid.schedules import ROWS, Row
 _COMMAND = "import sys; from sim.__main__ import main; sys.exit(main())"
 _NO_NEW_CHILD_SA = """
 from gossipsa.core.failover._takeover.late_rekeys import LateRekeys
-LateRekeys._recreate = lambda *_: None
+assert LateRekeys.recreate
+LateRekeys.recreate = lambda *_: None
 # The former owner must resume before the new owner has rekeyed.
 from sim.grid import schedules
 schedules.FAULTS["pause"] = "pause g1 +1000"
