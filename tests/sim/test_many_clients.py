@@ -64,8 +64,7 @@ def test_clients_of_an_address_that_is_passed_on_are_let_go_and_claimed_some_at_
     cluster.run_for(10 * SECOND_NS)
 
     assert all(cluster.serves(cluster.hosts["g2"], cluster.clients[name]) for name in passed)
-    # The first step has two batches: the clients with the newest keys, and the start of the backlog.
-    assert 0 < most["released"] <= 2 * BACKLOG_AT_ONCE < CLIENTS
+    assert 0 < most["released"] <= BACKLOG_AT_ONCE < CLIENTS
     assert 0 < most["claimed"] <= 2 * SLOTS
 
 

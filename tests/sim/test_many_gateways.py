@@ -4,7 +4,6 @@ from itertools import permutations
 
 import pytest
 
-from gossipsa.core.model.outbox import Outbox
 from gossipsa.core.model.settings import AddressSettings
 from sim.addresses.service_cluster import SERVICE_NETWORK, ServiceCluster
 from sim.checkers import Violation
@@ -22,15 +21,7 @@ class ManyAddresses(ServiceCluster):
         return AddressSettings(own=tuple(home + 2 * at for at in range(33)), takes=(SERVICE_NETWORK,))
 
 
-def test_survivor_with_more_addresses_than_one_gateway_may_own_is_still_heard(monkeypatch):
-    refusals, report = [], Outbox.report
-
-    def noting(outbox, event, **fields):
-        if event == "message-refused":
-            refusals.append(fields["detail"])
-        report(outbox, event, **fields)
-
-    monkeypatch.setattr(Outbox, "report", noting)
+def test_survivor_with_more_addresses_than_one_gateway_may_own_is_still_heard():
     mesh = ManyAddresses(
         ClusterSettings(gateways=2, clients=2, packet_interval_ns=S, is_watched=False), seed=1
     )
@@ -40,8 +31,7 @@ def test_survivor_with_more_addresses_than_one_gateway_may_own_is_still_heard(mo
     mesh.run_for(5 * S)
     Faults(mesh).restart_host("g1")
     mesh.run_for(20 * S)
-    # A hello can overtake its sender's introduction.
-    assert [each for each in refusals if not each.startswith("stranger")] == []
+    assert not mesh.statuses()["g1"].counts.get("message-refused")
     Faults(mesh).crash_host("g2")
     mesh.run_for(2 * S)
     assert len(mesh.hosts["g1"].has) == 66
