@@ -9,6 +9,11 @@ from sim.standard import run_schedule
 from sim.standby import is_armed, with_standby
 
 RUNS = {
+    "drained gateway has a lane left after sharing with the rebooted owner": (
+        713,
+        "g2 c1; 0 service route; 500 drain g1 +9000; 0 quirk c1 android; 0 quirk c1 nat; 0 sleep c1 +9000; "
+        "700 crash g2 +6000",
+    ),
     "dropped packet of a CHILD_SA whose keys are unknown": (
         23000383,
         "g4 c15; 0 timers short; 0 share off; 0 defer off; 0 rekey c1 ike; 0 rekey c2 ike; 0 rekey c3 "

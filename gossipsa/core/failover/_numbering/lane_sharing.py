@@ -38,6 +38,8 @@ _RETRY_MAX_NS = 60_000_000_000
 _LEFTOVER_NS = 3_000_000_000
 """How long lanes stay after their record has left. A former owner usually becomes a replica by then."""
 _HELD_BACK_MAX = 4
+_KEPT_WHEN_DRAINED = 2
+"""One for this gateway, and one for an owner that reboots: either may be the next to serve the client."""
 _HANDED_ON_AT_ONCE = 1_024
 _HANDED_ON_AT_EXIT = 20_000
 """Clients whose lanes a leaving gateway hands on, in one run. More would delay its farewell."""
@@ -80,8 +82,9 @@ class LaneSharing(FailoverComponent):
         if client not in self._replicator and not is_standby:
             for key, heirs in keys.items():
                 # A drained gateway may be the only standby. Without a lane, its takeover would depend on a
-                # rekey. It may also be switched off with that lane, so it keeps none if lanes are scarce.
-                keep = int(client in self._store and self._count(key) >= _HELD_BACK_MAX)
+                # rekey. It may also be switched off with its lanes, so it keeps none if they are scarce.
+                is_kept = client in self._store and self._count(key) >= _HELD_BACK_MAX
+                keep = _KEPT_WHEN_DRAINED if is_kept else 0
                 self._hand_on(key, heirs if owner is None else (owner.gateway, *heirs), keep=keep)
 
     def share_with(self, replica: GatewayInstance, client: ClientId) -> None:
