@@ -15,6 +15,7 @@ class OutboundWatch:
 
     def __init__(self) -> None:
         self._highest: dict[SaId, int] = {}
+        self._new: list[SaId] = []
         self._behind: set[SaId] = set()
 
     def set_back(
@@ -23,12 +24,15 @@ class OutboundWatch:
         """Return those of the `served` SAs whose next number is far below one that they have used."""
         for key in self._highest.keys() - sas.keys():
             del self._highest[key]
+        new, self._new = self._new, []
+        self._highest.update((key, sas[key].sent) for key in new if key in self._highest)
         for sa in changed:
             if sa.id not in served:
                 self._highest.pop(sa.id, None)
             elif sa.id not in self._highest:
                 # The dump may be older than the takeover, and show a number that a standby had prepared.
                 self._highest[sa.id] = 0
+                self._new.append(sa.id)
             elif sa.sent > self._highest[sa.id]:
                 self._highest[sa.id] = sa.sent
             else:

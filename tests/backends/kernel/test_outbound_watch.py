@@ -16,6 +16,7 @@ SA = SaId(7, CLIENT)
     [
         pytest.param([0, 5, 5, 1 << 28], [], id="a takeover"),
         pytest.param([0, 900, 100, 100, 200, 1 << 28], [100, 100, 200], id="set back, and reinstalled"),
+        pytest.param([900, 900, 100], [100], id="idle since the start"),
         pytest.param([0, 900, 895, 910], [], id="copied by charon while it sends"),
         pytest.param([1 << 28, 900], [], id="a prepared number was never used"),
         pytest.param([0, 900, None, 1], [], id="the SPI is used again"),

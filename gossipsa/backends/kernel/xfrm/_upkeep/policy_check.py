@@ -22,9 +22,10 @@ from gossipsa.backends.kernel.xfrm._codec.uapi import (
     UserPolicyInfoField,
     XfrmAttribute,
 )
-from gossipsa.backends.kernel.xfrm._spd.policies import decode_policy_record
+from gossipsa.backends.kernel.xfrm._spd.policies import PolicyRecord, decode_policy_record, remote_network
 from gossipsa.backends.kernel.xfrm._spd.policy_ledger import PolicyKey
 from gossipsa.errors import KernelError
+from gossipsa.ipsec.traffic_selector import Network
 
 _AT_ONCE = 256
 _ANY = 0
@@ -56,25 +57,36 @@ class PolicyCheck:
 
 async def _usable_reqids(policies: Mapping[PolicyKey, bytes], sas: Container[SaId]) -> set[int]:
     """Return the reqids whose traffic the policies pass in both directions. Raises NetlinkFormatError."""
-    reqids: dict[PolicyKey, int | None] = {}
+    passing: dict[PolicyKey, PolicyRecord | None] = {}
     async for keys in in_turns(tuple(policies), _AT_ONCE):
-        reqids.update((key, _passed_reqid(policies[key], sas)) for key in keys)
-    inbound: set[int | None] = set()
-    outbound: set[int] = set()
-    for (selector, direction, mark, interface_id), reqid in reqids.items():
+        passing.update((key, _if_passing(policies[key], sas)) for key in keys)
+    inbound: set[int] = set()
+    outbound: list[PolicyRecord] = []
+    open_to_any: set[Network] = set()
+    for (selector, direction, mark, interface_id), record in passing.items():
+        if record is None:
+            continue
         # A host in transport mode has no forward policy.
-        forwarded = reqids.get((selector, Direction.FORWARD, mark, interface_id), reqid)
-        if reqid and direction == Direction.OUT:
-            outbound.add(reqid)
-        elif direction == Direction.IN and forwarded in (reqid, _ANY):
-            inbound.add(reqid)
-    return outbound if _ANY in inbound else outbound & inbound
+        forward = passing.get((selector, Direction.FORWARD, mark, interface_id), record)
+        if direction == Direction.OUT and record.reqid:
+            outbound.append(record)
+        elif direction == Direction.IN and forward is not None and forward.reqid in (record.reqid, _ANY):
+            inbound.add(record.reqid)
+            if record.reqid == _ANY:
+                open_to_any.add(remote_network(record))
+    lengths = {network.prefixlen for network in open_to_any}
+
+    def is_open(network: Network) -> bool:
+        wider = (network.supernet(new_prefix=bits) for bits in lengths if bits <= network.prefixlen)
+        return not open_to_any.isdisjoint(wider)
+
+    return {each.reqid for each in outbound if each.reqid in inbound or is_open(remote_network(each))}
 
 
-def _passed_reqid(policy: bytes, sas: Container[SaId]) -> int | None:
+def _if_passing(policy: bytes, sas: Container[SaId]) -> PolicyRecord | None:
     record, layout = decode_policy_record(policy, 0, len(policy)), UserPolicyInfoField.layout
     if record is None or UserPolicyInfo(*layout.unpack_from(policy)).action != Action.ALLOW:
         return None
     kinds = (kind for kind, *_ in split_attributes(policy, layout.size, len(policy)))
     is_bypass = record.reqid == _ANY and XfrmAttribute.TMPL not in kinds
-    return None if is_bypass or (record.sa is not None and record.sa not in sas) else record.reqid
+    return None if is_bypass or (record.sa is not None and record.sa not in sas) else record

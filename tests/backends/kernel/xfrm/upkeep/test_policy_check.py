@@ -1,6 +1,7 @@
 """Which policies make an SA unusable. The chaos lab's `corrupt` changes real ones."""
 
 import socket
+from ipaddress import ip_network
 from types import SimpleNamespace
 
 import pytest
@@ -29,8 +30,10 @@ SAS = {SA: SimpleNamespace(reqid=1), FOREIGN: SimpleNamespace(reqid=2)}
 TUNNEL = {IN: {}, OUT: {}, FORWARD: {}}
 
 
-def policy(direction, reqid=1, spi=SA.spi, action=Action.ALLOW, templates=1):
-    selector = SELECTOR.pack(*Selector(family=socket.AF_INET))
+def policy(direction, reqid=1, spi=SA.spi, action=Action.ALLOW, templates=1, peer="10.96.0.1"):
+    end, network = "destination" if direction == OUT else "source", ip_network(peer)
+    ends = {end: pack_address(network.network_address), f"{end}_prefix_bits": network.prefixlen}
+    selector = SELECTOR.pack(*Selector(family=socket.AF_INET, **ends))
     info = UserPolicyInfo(selector=selector, direction=direction, action=action)
     template = UserTemplate(pack_address(CLIENT), spi.to_bytes(4), family=socket.AF_INET, reqid=reqid)
     return bytes(
@@ -60,6 +63,7 @@ async def results(listings):
         {**TUNNEL, OUT: {"spi": 9}},
         {**TUNNEL, IN: {"templates": 0}, FORWARD: {"templates": 0}},
         {},
+        pytest.param({OUT: {}, IN: {"reqid": 0, "peer": "10.97.0.0/16"}}, id="any SA of other peers"),
     ],
 )
 async def test_a_wrong_policy_counts_from_the_second_listing_to_its_repair(autojump_clock, wrong):
@@ -73,6 +77,7 @@ async def test_a_wrong_policy_counts_from_the_second_listing_to_its_repair(autoj
         pytest.param({IN: {}, OUT: {}}, id="transport"),
         pytest.param({**TUNNEL, OUT: {"spi": 0}}, id="trap"),
         pytest.param({**TUNNEL, IN: {"reqid": 0}, FORWARD: {"reqid": 0}}, id="any inbound SA"),
+        pytest.param({OUT: {}, IN: {"reqid": 0, "peer": "10.96.0.0/16"}}, id="any SA of the pool"),
     ],
 )
 async def test_a_usable_sa_raises_no_alarm(autojump_clock, right):
