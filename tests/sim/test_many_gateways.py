@@ -30,8 +30,12 @@ def test_survivor_with_more_addresses_than_one_gateway_may_own_is_still_heard():
     Faults(mesh).crash_host("g1")
     mesh.run_for(5 * S)
     Faults(mesh).restart_host("g1")
+    while not (counts := mesh.statuses()["g1"].counts).get("gateway-alive"):
+        # Without a session, g1 can refuse only a hello that has overtaken g2's introduction.
+        mesh.run_for(MS // 10)
+        assert mesh.clock.now_ns < 30 * S
     mesh.run_for(20 * S)
-    assert not mesh.statuses()["g1"].counts.get("message-refused")
+    assert mesh.statuses()["g1"].counts.get("message-refused") == counts.get("message-refused")
     Faults(mesh).crash_host("g2")
     mesh.run_for(2 * S)
     assert len(mesh.hosts["g1"].has) == 66
