@@ -30,7 +30,7 @@ SAS = {SA: SimpleNamespace(reqid=1), FOREIGN: SimpleNamespace(reqid=2)}
 TUNNEL = {IN: {}, OUT: {}, FORWARD: {}}
 
 
-def policy(direction, reqid=1, spi=SA.spi, action=Action.ALLOW, templates=1, peer="10.96.0.1"):
+def policy(direction, *, reqid=1, spi=SA.spi, action=Action.ALLOW, templates=1, peer="10.96.0.1"):
     end, network = "destination" if direction == OUT else "source", ip_network(peer)
     ends = {end: pack_address(network.network_address), f"{end}_prefix_bits": network.prefixlen}
     selector = SELECTOR.pack(*Selector(family=socket.AF_INET, **ends))
