@@ -212,7 +212,7 @@ def _values() -> Iterator[str]:
     yield "### Checks"
     yield (
         f"The checks of `gossipsa doctor` are {code_list(each.value for each in examination.Check)}. "
-        "[Troubleshooting](../troubleshooting.md) says what each one covers."
+        "[Checks](../internals/checks.md) says what each one covers."
     )
 
 

@@ -57,8 +57,8 @@ def add_status(parser: argparse.ArgumentParser) -> None:
     question.add_argument(
         "--ready",
         action="store_true",
-        help="for rolling upgrades: fail unless this gateway runs the installed version, has joined the mesh "
-        "and has its copies",
+        help="for rolling upgrades: fail unless this gateway runs the installed version, has joined the "
+        "mesh, has its copies and has no fault",
     )
     parser.set_defaults(command=_status)
 

@@ -43,8 +43,8 @@ def add_addresses(parser: argparse.ArgumentParser) -> None:
         "address. `rehearse` and `move` also work on the gateway that --to names.",
         "`list` shows each service address, the gateway that holds it, and its standbys.",
         "`rehearse` shows what a move would do. `move` moves the address and its clients to another gateway.",
-        "`pin` keeps the address on this gateway, even during a drain or a failback, unless the gateway "
-        "fails. `unpin` undoes that.",
+        "`pin` keeps the address on this gateway, even during a drain or a failback. `unpin` undoes that. "
+        "A failure, a failed check or a shutdown still moves the address, and ends the pin.",
         "`boot` works without the daemon: it adds this gateway's own addresses, unless another gateway "
         "answers on them. gossipsa-addresses.service runs it when the host starts.",
         examples=[

@@ -51,9 +51,10 @@ class Progress(msgspec.Struct, frozen=True, kw_only=True):
 def add_drain(parser: argparse.ArgumentParser) -> None:
     describe(
         parser,
-        "Clients stay connected while they move. The gateway takes over no clients until you run `gossipsa "
-        "undrain`, even after a reboot. charon still accepts new connections, so first take the gateway out "
-        "of DNS or the load balancer.",
+        "Clients stay connected while they move. The drain lasts until you run `gossipsa undrain`, even "
+        "after a reboot. Meanwhile the gateway takes no service address, and redirects clients to itself "
+        "only if their owner fails. charon still accepts new connections, so first take the gateway out of "
+        "DNS or the load balancer.",
         "A reboot, or a stop or restart of strongSwan's systemd unit, drains the gateway by itself. Before "
         "you stop charon in another way, wait until the drain has finished: charon disconnects the clients "
         "that it still has.",
