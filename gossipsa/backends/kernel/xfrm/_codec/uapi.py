@@ -50,6 +50,7 @@ class XfrmAttribute(IntEnum):
     LTIME_VAL = 9
     REPLAY_VAL = 10
     SRCADDR = 13
+    POLICY_TYPE = 16
     ALG_AEAD = 18
     ALG_AUTH_TRUNC = 20
     MARK = 21

@@ -443,22 +443,24 @@ def decode_own_policy(buffer: bytes | bytearray | memoryview, start: int, end: i
     # Fast path: nearly all policies belong to the IKE daemon.
     if end - start >= SELECTOR.size and _USER.unpack_from(buffer, start + _USER_OFFSET)[0] not in _OWN_USERS:
         return None
-    record = _decode_policy(buffer, start, end)
+    if (record := _decode_policy(buffer, start, end)) is None:
+        return None
     is_inbound_block = record.direction in _INBOUND and record.selector.user in _BLOCK_USERS
     return record if record.direction == Direction.OUT or is_inbound_block else None
 
 
 def decode_policy_record(buffer: bytes | bytearray | memoryview, start: int, end: int) -> PolicyRecord | None:
-    """Decode a NEWPOLICY message of a dump. Returns None for socket policies and gossipsa's own.
+    """Decode a NEWPOLICY message of a dump. Returns None for socket policies, sub-policies and our own.
 
     Raises:
         NetlinkFormatError: truncated or malformed.
     """
-    record = _decode_policy(buffer, start, end)
+    if (record := _decode_policy(buffer, start, end)) is None:
+        return None
     return None if record.direction > Direction.FORWARD or record.selector.user in _OWN_USERS else record
 
 
-def _decode_policy(buffer: bytes | bytearray | memoryview, start: int, end: int) -> PolicyRecord:
+def _decode_policy(buffer: bytes | bytearray | memoryview, start: int, end: int) -> PolicyRecord | None:
     if end - start < _INFO_BYTES:
         raise NetlinkFormatError("policy in a netlink dump is truncated")
     info = UserPolicyInfo(*UserPolicyInfoField.layout.unpack_from(buffer, start))
@@ -479,6 +481,9 @@ def _decode_policy(buffer: bytes | bytearray | memoryview, start: int, end: int)
                 mark = Mark(*MarkField.layout.unpack_from(buffer, value))
             elif kind == XfrmAttribute.IF_ID:
                 (interface_id,) = struct.unpack_from("=I", buffer, value)
+            elif kind == XfrmAttribute.POLICY_TYPE and any(struct.unpack_from("B", buffer, value)):
+                # Mobile IPv6 adds its headers with sub-policies. They have the selectors of IPsec's policies.
+                return None
     except struct.error as error:
         raise NetlinkFormatError("attribute of a policy is truncated") from error
     return PolicyRecord(selector, info.policy_index, info.direction, mark, interface_id, is_trap, sa, reqid)

@@ -33,9 +33,10 @@ _INFO = (UserPolicyInfoField.layout.size, 160)
 _ID = (UserPolicyIdField.layout.size, 60)
 """The size of the structure that a payload starts with, and the offset of the direction in it."""
 _DELETION, _MARK, _IF_ID = map(int, (XfrmMessageType.DELPOLICY, XfrmAttribute.MARK, XfrmAttribute.IF_ID))
+_TYPE = int(XfrmAttribute.POLICY_TYPE)
 
-PolicyKey = tuple[bytes, int, bytes, bytes]
-"""What identifies a policy in the kernel: its selector, direction, mark and interface ID."""
+PolicyKey = tuple[bytes, int, bytes, bytes, bool]
+"""What identifies a policy in the kernel: selector, direction, mark, interface ID, and True for type sub."""
 
 
 def decode_key(payload: bytes, layout: tuple[int, int] = _INFO) -> PolicyKey:
@@ -43,13 +44,15 @@ def decode_key(payload: bytes, layout: tuple[int, int] = _INFO) -> PolicyKey:
     size, direction_at = layout
     if len(payload) < size:
         raise NetlinkFormatError("policy in a netlink message is truncated")
-    mark = interface_id = b""
+    mark, interface_id, is_sub = b"", b"", False
     for kind, start, end in split_attributes(payload, size, len(payload)):
         if kind == _MARK:
             mark = payload[start:end].rstrip(b"\0")
         elif kind == _IF_ID:
             interface_id = payload[start:end].rstrip(b"\0")
-    return payload[: SELECTOR.size], payload[direction_at], mark, interface_id
+        elif kind == _TYPE:
+            is_sub = any(payload[start:end][:1])
+    return payload[: SELECTOR.size], payload[direction_at], mark, interface_id, is_sub
 
 
 class PreparedPolicy(bytearray):

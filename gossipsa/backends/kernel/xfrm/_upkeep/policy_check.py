@@ -63,11 +63,11 @@ async def _usable_reqids(policies: Mapping[PolicyKey, bytes], sas: Container[SaI
     inbound: set[int] = set()
     outbound: list[PolicyRecord] = []
     open_to_any: set[Network] = set()
-    for (selector, direction, mark, interface_id), record in passing.items():
+    for (selector, direction, mark, interface_id, is_sub), record in passing.items():
         if record is None:
             continue
         # A host in transport mode has no forward policy.
-        forward = passing.get((selector, Direction.FORWARD, mark, interface_id), record)
+        forward = passing.get((selector, Direction.FORWARD, mark, interface_id, is_sub), record)
         if direction == Direction.OUT and record.reqid:
             outbound.append(record)
         elif direction == Direction.IN and forward is not None and forward.reqid in (record.reqid, _ANY):

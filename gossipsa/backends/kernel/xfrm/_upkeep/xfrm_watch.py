@@ -165,5 +165,5 @@ class XfrmWatch:
 
 def _networks(key: PolicyKey) -> bytes:
     """Return the addresses in a policy's selector, the client's side first."""
-    selector, direction, _, _ = key
+    selector, direction = key[:2]
     return selector[:32] if direction == Direction.OUT else selector[16:32] + selector[:16]

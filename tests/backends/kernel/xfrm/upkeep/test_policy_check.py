@@ -1,6 +1,7 @@
 """Which policies make an SA unusable. The chaos lab's `corrupt` changes real ones."""
 
 import socket
+import struct
 from ipaddress import ip_network
 from types import SimpleNamespace
 
@@ -17,6 +18,7 @@ from gossipsa.backends.kernel.xfrm._codec.uapi import (
     Selector,
     UserPolicyInfo,
     UserTemplate,
+    XfrmAttribute,
     XfrmMessageType,
     pack_address,
 )
@@ -82,3 +84,18 @@ async def test_a_wrong_policy_counts_from_the_second_listing_to_its_repair(autoj
 )
 async def test_a_usable_sa_raises_no_alarm(autojump_clock, right):
     assert await results([right] * 3) == ([set()] * 3, 0)
+
+
+@pytest.mark.parametrize(("main", "found"), [((IN, OUT), set()), ((OUT,), {SA})])
+async def test_a_home_agents_sub_policies_neither_hide_nor_replace_those_of_ipsec(
+    autojump_clock, main, found
+):
+    async def listed():
+        of_type_sub = struct.pack("=HHB7x", 10, XfrmAttribute.POLICY_TYPE, 1)
+        encoded = [*map(policy, main), *(policy(each, reqid=0, spi=0) + of_type_sub for each in (IN, OUT))]
+        return {decode_key(each): each for each in encoded}
+
+    check = policy_check.PolicyCheck(listed)
+    await check.unusable(SAS, {SA})
+    await trio.sleep(3)
+    assert await check.unusable(SAS, {SA}) == found
