@@ -90,7 +90,7 @@ class SyntheticClient:
         await self._repeat({Probe(index, is_large=True) for index in pinged}, LARGE_S)
         for index, target in enumerate(self._targets):
             if target.port != PING:
-                await self._send(build_reset(self._address, target, Probe(index).label(self._token)))
+                await self._close(Probe(index), target)
         return self._replies
 
     async def _send_flows(self) -> None:
@@ -105,7 +105,12 @@ class SyntheticClient:
                     await self._receive(set(flows))
         for probe, target in flows.items():
             if probe.flow == socket.IPPROTO_TCP:
-                await self._send(build_reset(self._address, target, probe.label(self._token)))
+                await self._close(probe, target)
+
+    async def _close(self, probe: Probe, target: Endpoint) -> None:
+        # A refusal ends the conntrack entry, so a further segment would leave without source NAT.
+        if probe not in self._replies.refused:
+            await self._send(build_reset(self._address, target, probe.label(self._token)))
 
     async def _repeat(self, probes: set[Probe], timeout_s: float) -> None:
         replies = self._replies
