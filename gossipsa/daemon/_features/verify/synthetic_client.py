@@ -86,7 +86,8 @@ class SyntheticClient:
         await self._repeat({Probe(index) for index in range(len(self._targets))}, timeout_s)
         if with_flows:
             await self._send_flows()
-        pinged = [each.target for each in self._replies.answered if self._targets[each.target].port == PING]
+        answered = (each.target for each in self._replies.answered if not each.flow)
+        pinged = [index for index in answered if self._targets[index].port == PING]
         await self._repeat({Probe(index, is_large=True) for index in pinged}, LARGE_S)
         for index, target in enumerate(self._targets):
             if target.port != PING:
