@@ -149,7 +149,8 @@ class Drill(Testbed):
                 self._wait_for_doctor(first)
                 self._operator.follow(self._failover_test[_AFTER_REBOOT])
         self._try_ha_port("reboot", first)
-        self._cut(max(self._gateways, key=_kernel_sas), "second cut")
+        # In a tie, the first gateway stays up: the last client may connect to its own address.
+        self._cut(max((*others, first), key=_kernel_sas), "second cut")
         self._add_client(self._deployment.newcomers[1])
         with self._traffic("end", self._gateways, interval_s=0.25):
             time.sleep(3)

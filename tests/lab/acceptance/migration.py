@@ -84,7 +84,10 @@ class Migration(Testbed):
         self._check("keepalived waits", lambda: not self._with_keepalived())
         self._type(others[0].host, others[0].text, says="Run this command again on each gateway")
         self._serves("after the last undo", "beta", *group)
-        self._operator.follow(others[1:])
+        self._operator.follow(others[1:2])
+        # keepalived now stops beta's strongSwan, whose unit runs gossipsa until the package is gone.
+        self._serves("after keepalived's return", "alpha", *group)
+        self._operator.follow(others[2:])
         self._is_as_before(*group)
 
     def two_groups(self) -> None:

@@ -39,7 +39,8 @@ def refused_rekeys(results: Path) -> dict[str, Any]:
         _edit(swanctl, proposals, proposals + _GROUP)
         later = f"{_LATER_CHILD} {{\n remote_ts = {_KIND.inner_networks}\n {proposals}\n }}"
         _edit(swanctl, "children {", f"children {{\n {later}")
-        _edit(charon.directory / "strongswan.conf", "reuse_ikesa = no", "")
+        # Like Windows, it cannot be told to reconnect.
+        _edit(charon.directory / "strongswan.conf", "reuse_ikesa = no", "follow_redirects = no")
         charon.start()
         charon.wait_ready()
         _initiate(charon, CHILD)
