@@ -19,7 +19,7 @@ from gossipsa.identifiers import GatewayName
 
 _TOPIC = "leases"
 MESSAGES = Topic(_TOPIC, numbers=range(5 << 56, 6 << 56))
-_PATIENCE_S = 1.0
+_PATIENCE_S, _LOOK_S = 1.0, 0.05
 _QUEUED_MAX = 256
 
 Hex = Annotated[str, msgspec.Meta(pattern=r"^[0-9a-f]+\Z", max_length=WINDOW // 4)]
@@ -91,8 +91,13 @@ class Exchange:
             answer = AnswerGateway(number=question.number, answer=encode_share(self._share(pool)))
             await self._tell(SayToGateway(to=sender, message=answer))
 
-    async def ask(self, gateways: Collection[GatewayName], pool: Range) -> dict[GatewayName, Share]:
-        """Return the answers that arrive in time. Each was made after this call began."""
+    async def ask(
+        self, gateways: Collection[GatewayName], pool: Range, *, live: Callable[[], Collection[GatewayName]]
+    ) -> dict[GatewayName, Share]:
+        """Return the answers that arrive in time. Each was made after this call began.
+
+        A gateway that is no longer `live` is not waited for: its successor needs free addresses now.
+        """
         number = MESSAGES.numbers[int.from_bytes(os.urandom(7))]
         self._waiting[number], answers = trio.open_memory_channel[tuple[GatewayName, bytes]](len(gateways))
         question = AskGateway(number=number, topic=_TOPIC, subject=str(pool))
@@ -101,8 +106,10 @@ class Exchange:
             for name in gateways:
                 await self._tell(SayToGateway(to=name, message=question))
             while len(shares) < len(gateways):
-                name, data = await answers.receive()
-                with suppress(ValueError):
+                with trio.move_on_after(_LOOK_S) as pause, suppress(ValueError):
+                    name, data = await answers.receive()
                     shares[name] = decode_share(data, pool)
+                if pause.cancelled_caught and ({*gateways} - shares.keys()).isdisjoint(live()):
+                    break
         del self._waiting[number]
         return shares

@@ -229,7 +229,7 @@ class LeaseHost(LeaseWatcher):
         return bits_of(pool.offsets(present)) & ~unseen
 
     async def ask(self, gateways: Collection[GatewayName], pool: Range) -> Mapping[GatewayName, Share]:
-        return await self.exchange.ask(gateways, pool)
+        return await self.exchange.ask(gateways, pool, live=self.live_peers)
 
     async def count(self, pool: str) -> tuple[int, int] | None:
         return await count_leases(self._placeholders.session, pool)
