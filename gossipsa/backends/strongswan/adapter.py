@@ -493,6 +493,9 @@ class Charon:
                     self._follower.deleted_unseen.remove(spis)
                     self._follower.ike_sa_lost(spis)
                 listed = await self._follower.list_all(session)
+                # An interrupted activation has left a borrowed address, at which a rekey would put its SAs.
+                with suppress(CharonUnavailableError):
+                    await self._follower.send_owed(session.wire_formats)
                 unfinished: list[ListedIkeSa] = []
                 async for some in in_turns(clients, CLIENTS_A_TURN):
                     for each in some:

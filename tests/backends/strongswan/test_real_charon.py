@@ -974,7 +974,7 @@ async def test_adoption_undoes_a_borrowed_address(gateway: RealCharon, client: R
     async with beside(gateway) as follower:
         assert await follower.charon.adopt_clients([ImportClient(client=name, state=state)]) == (name,)
         assert follower.charon._known(name).ike_sa.remote == state.ike_sa.remote
-        await eventually(lambda: is_at(state.ike_sa.remote))
+        assert await is_at(state.ike_sa.remote)
 
 
 async def test_without_charon_every_request_is_refused(gateway: RealCharon, client: RealCharon) -> None:

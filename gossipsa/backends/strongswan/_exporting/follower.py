@@ -55,7 +55,7 @@ from gossipsa.backends.strongswan._ha.ha_socket import HaSocket
 from gossipsa.backends.strongswan._ha.lease_messages import is_placeholder
 from gossipsa.backends.strongswan._ha.receive_queue import ReceiveQueue
 from gossipsa.backends.strongswan._ha.sa_translation import spis_of, uncarried_child
-from gossipsa.backends.strongswan._importing.import_plan import remote_address_message
+from gossipsa.backends.strongswan._importing.import_plan import remote_address_message, with_barrier
 from gossipsa.backends.strongswan._importing.listing import CharonListing
 from gossipsa.backends.strongswan._importing.stand_ins import CONNECTION_IF_ID
 from gossipsa.backends.strongswan._importing.suitability import plugin_obstacle
@@ -311,7 +311,7 @@ class CharonFollower:
         if sa.state == ESTABLISHED:
             if self._is_borrowed(sa.remote) and not self._is_borrowed(state.ike_sa.remote):
                 # An activation was interrupted.
-                self.owe([remote_address_message(state.ike_sa, state.ike_sa.remote)])
+                self.owe(with_barrier([remote_address_message(state.ike_sa, state.ike_sa.remote)]))
                 sa = replace(sa, remote=state.ike_sa.remote)
             self.amend(client, state := as_listed(state, sa))
             if state.lacks_keys and not self.unknown_keys.has(client):
