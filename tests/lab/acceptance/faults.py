@@ -22,6 +22,7 @@ from tests.lab.acceptance.traffic import Flow
 from tests.lab.clear_text import ClearPacket
 
 OWNER, STANDBY = "amsterdam", "brussels"
+_REPORTED_S = 10
 _WEB = "198.18.0.80"
 """A host on the internet, which clients reach through masquerading."""
 _OWN_POOL, _ALL_POOLS = "10.99.2.0/24", "10.99.0.0/16"
@@ -64,6 +65,9 @@ class SitesWithFaults(SitesWithBird):
                 drills = json.loads(broken.pop("text"))["results"]
                 results.update((each["standby"], each) for each in drills if each["owner"] == OWNER)
             found[name] = {"broken": broken, "results": results, "repaired": verify("--owner", OWNER)}
+        # The standby comes last until the third gateway has repeated its drill too, and has reported that.
+        verify()
+        time.sleep(_REPORTED_S)
         return found
 
 
