@@ -15,6 +15,8 @@ from tests import resume
 from tests.lab.acceptance.chaos.summary import HistorySummary
 
 LEDGER = Path(__file__).with_name(f"{__version__}.jsonl")
+UNFINISHED = LEDGER.with_name(f"{__version__}-unfinished")
+"""Each test's result for the suites that still have work, from which `tests/run` resumes in another clone."""
 FILES = "files of `pytest --record` or `sim campaign --record`, or the lab's summaries.jsonl"
 
 
@@ -46,6 +48,15 @@ def read(file: Path) -> list[Entry]:
         is_finished=not resume.unfinished(file).exists(),
     )
     return [suite]
+
+
+def keep_if_unfinished(record: Path, suite: SuiteSummary, directory: Path = UNFINISHED) -> None:
+    kept = directory / f"{suite.name}.results"
+    if suite.is_finished and not suite.outcomes.get("failed"):
+        kept.unlink(missing_ok=True)
+    else:
+        directory.mkdir(exist_ok=True)
+        kept.write_bytes(record.read_bytes())
 
 
 def _decode(line: bytes, number: int) -> Entry:

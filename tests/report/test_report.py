@@ -9,7 +9,7 @@ from msgspec.structs import replace
 from sim.results import Source
 from tests.lab.acceptance.chaos.history import History
 from tests.lab.acceptance.chaos.summary import summarise
-from tests.report.ledger import LEDGER, SuiteSummary, check, merged, read
+from tests.report.ledger import LEDGER, SuiteSummary, check, keep_if_unfinished, merged, read
 from tests.report.page import PAGE, filled
 
 
@@ -35,6 +35,16 @@ def test_an_unfinished_suite_is_shown_as_such(tmp_path):
     (tmp_path / "lab.results.unfinished").touch()
     page = filled(PAGE.read_text(), read(tmp_path / "lab.results"))
     assert "| `lab` (not finished) | 1 | 1 | 0 |" in page
+
+
+def test_single_results_are_kept_until_their_suite_has_passed(tmp_path):
+    record, kept = tmp_path / "lab.results", tmp_path / "kept/lab.results"
+    record.write_text("passed 1.0 abc one\nfailed 2.0 abc two\n")
+    keep_if_unfinished(record, *read(record), kept.parent)
+    assert kept.read_text() == record.read_text()
+    record.write_text(record.read_text() + "passed 2.0 def two\n")
+    keep_if_unfinished(record, *read(record), kept.parent)
+    assert not kept.exists()
 
 
 def test_a_part_of_a_suite_does_not_replace_it():
