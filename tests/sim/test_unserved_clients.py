@@ -56,6 +56,17 @@ def test_wrong_state_is_reported_and_repaired(mesh, kind):
     assert all(each.is_injected for each in repairs_in(watch.cluster.trace))
 
 
+@pytest.mark.parametrize("exchange", ["rekey c1 esp", "rekey c1 ike", "ask c1 esp", "roam c1"])
+def test_a_child_sa_that_is_lost_beside_an_exchange_is_reported_but_not_created_again(exchange):
+    watch = Watch(f"{PAIR}; 7400 {exchange}; 8000 corrupt c1 child; {LONG}")
+    assert "clients-not-served" in watch.at(8 + 15).conditions("g1")
+    assert not watch.has_traffic
+
+
+def test_a_child_sa_that_the_operator_closes_raises_no_alarm():
+    assert not Watch(f"{PAIR}; 8000 ask c1 close; {LONG}").at(8 + 15).events["client-not-served"]
+
+
 def test_a_client_that_refuses_rekeys_is_reinstalled_and_stays_protected():
     watch = Watch(f"{PAIR}; 0 quirk c1 windows; 0 drain g1 +2000; 8000 corrupt c1 deaf; 25000 crash g2 +9000")
     assert watch.at(28).has_traffic

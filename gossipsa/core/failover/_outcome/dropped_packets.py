@@ -37,26 +37,37 @@ class _Series(msgspec.Struct):
     has_passed_firewall: bool = False
 
 
+class _Ended(msgspec.Struct):
+    """A CHILD_SA that the IKE daemon has removed, with the last record that had it."""
+
+    record: ClientRecord
+    at_ns: int
+    in_exchange: bool
+    """The client or the operator may have deleted it, so it must not be created again."""
+
+
 class DroppedPackets(FailoverComponent):
     """Follows the samples by inbound SPI."""
 
     def __init__(self, shared: FailoverDependencies) -> None:
         super().__init__(shared)
         self._series: dict[int, _Series] = {}
-        self._lost: dict[int, tuple[ClientRecord, int]] = {}
-        """The last record with each CHILD_SA that vanished without an exchange, and when it did."""
+        self._lost: dict[int, _Ended] = {}
 
-    def changed_unasked(self, before: ClientRecord, state: ClientState, now_ns: int) -> None:
-        """Keep the keys of the CHILD_SAs that the IKE daemon has removed without telling the client."""
+    def children_ended(
+        self, before: ClientRecord, state: ClientState, *, in_exchange: bool, now_ns: int
+    ) -> None:
+        """Keep the keys of the CHILD_SAs that have ended without a successor. The client may not know."""
+        # Ordinary deletions must not take all the room.
+        room = _LOST_MAX // 2 if in_exchange else _LOST_MAX
         for child in before.state.children:
-            if not _has_like(state, child) and len(self._lost) < _LOST_MAX:
-                self._lost[child.inbound_spi] = before, now_ns
+            if not _has_like(state, child) and len(self._lost) < room:
+                self._lost[child.inbound_spi] = _Ended(before, now_ns, in_exchange)
 
-    def forget_lost(self, client: ClientId, *, since_ns: int) -> None:
-        for spi in [
-            spi for spi, (it, at_ns) in self._lost.items() if it.client == client and at_ns >= since_ns
-        ]:
-            del self._lost[spi]
+    def note_exchange(self, client: ClientId, *, since_ns: int) -> None:
+        for each in self._lost.values():
+            if each.record.client == client and each.at_ns >= since_ns:
+                each.in_exchange = True
 
     def is_known(self, spi: int) -> bool:
         return spi in self._lost or self._contexts.has_inbound_spi(spi)
@@ -68,13 +79,18 @@ class DroppedPackets(FailoverComponent):
             for spi, each in self._series.items()
             if spi not in event.accepted and now_ns - each.last_ns < _GAP_NS
         }
-        self._lost = {spi: each for spi, each in self._lost.items() if now_ns - each[1] < _LOST_NS}
+        self._lost = {spi: each for spi, each in self._lost.items() if self._is_needed(each, now_ns)}
         for sample in event.dropped:
             for client in self._replicator.index.all_with_inbound_spi(sample.spi):
                 if (context := self._contexts.ours(client)) is not None:
                     yield from self._judge(context, context.record, sample, now_ns)
-            if (lost := self._lost.get(sample.spi)) and (context := self._contexts.ours(lost[0].client)):
-                yield from self._judge(context, lost[0], sample, now_ns)
+            if (lost := self._lost.get(sample.spi)) and (context := self._contexts.ours(lost.record.client)):
+                yield from self._judge(context, lost.record, sample, now_ns)
+
+    def _is_needed(self, ended: _Ended, now_ns: int) -> bool:
+        client = ended.record.client
+        is_here = client in self._replicator or self._contexts.is_being_taken(client)
+        return is_here and now_ns - ended.at_ns < _LOST_NS
 
     def _judge(
         self, context: ClientContext, record: ClientRecord, sample: EspSample, now_ns: int
@@ -97,6 +113,8 @@ class DroppedPackets(FailoverComponent):
         series.has_passed_firewall |= not sample.is_from_link
         if not series.has_passed_firewall:
             symptom = Symptom.FILTERED
+        elif is_lost and self._lost[sample.spi].in_exchange:
+            symptom = Symptom.DELETED
         elif not sample.has_sa:
             symptom = Symptom.NO_CHILD_SA if is_lost else Symptom.NO_SA
         else:

@@ -36,7 +36,7 @@ class Repairs(FailoverComponent):
     def start(self, context: ClientContext, evidence: Evidence, *, is_first: bool, now_ns: int) -> str:
         """Return what was started, or "" if nothing safe can be done now."""
         symptom, state = evidence.symptom, _corrected(context.record.state, evidence)
-        if symptom in (Symptom.FILTERED, Symptom.REFUSED):
+        if symptom in (Symptom.FILTERED, Symptom.REFUSED, Symptom.DELETED):
             return ""
         if symptom is Symptom.UNANSWERED:
             self._ids.search(context, evidence.message_id, now_ns=now_ns)

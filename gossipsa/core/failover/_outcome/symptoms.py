@@ -19,6 +19,7 @@ class Symptom(StrEnum):
     BELOW_WINDOW = "the kernel drops its packets as replays"
     NO_SA = "one of its SAs or policies in the kernel is missing or wrong"
     NO_CHILD_SA = "it sends on a CHILD_SA that charon has lost"
+    DELETED = "it sends on a CHILD_SA that charon has deleted; have the client reconnect"
     NO_IKE_SA = "charon has lost its IKE_SA"
     DIFFERS = "its SAs in charon, in the kernel and in its record differ"
     IGNORED = "charon does not answer its IKE request"

@@ -90,15 +90,15 @@ class UnservedClients(FailoverComponent):
             self._differing.setdefault(context.client, now_ns)
         if before is not None and len(state.children) < len(before.state.children):
             has_asked = now_ns < context.whereabouts.may_delete_until_ns
-            if not has_asked and not self._freezes.exchanges.was_asked(state.ike_sa.spis):
-                self._packets.changed_unasked(before, state, now_ns)
+            in_exchange = has_asked or self._freezes.exchanges.was_asked(state.ike_sa.spis)
+            self._packets.children_ended(before, state, in_exchange=in_exchange, now_ns=now_ns)
 
     def hear_request(self, context: ClientContext, header: Header, data: bytes, now_ns: int) -> None:
         self.exchanges.hear_request(context, header, data, now_ns)
         if not is_empty(data):
             # This may be a DELETE, whose result the IKE daemon reports before or after it.
             context.whereabouts.may_delete_until_ns = now_ns + _REPORTED_NS
-            self._packets.forget_lost(context.client, since_ns=now_ns - _REPORTED_NS)
+            self._packets.note_exchange(context.client, since_ns=now_ns - _REPORTED_NS)
 
     def observed(self, event: EspObserved, *, now_ns: int) -> None:
         self._note_unknown([each for each in event.dropped if not self._packets.is_known(each.spi)], now_ns)
