@@ -7,8 +7,6 @@ from pathlib import Path
 
 from gossipsa import __version__
 from sim.results import CampaignSummary
-from tests.lab.acceptance.chaos.allowances import LIMITS
-from tests.lab.acceptance.chaos.judge import UNTIMED
 from tests.lab.acceptance.chaos.summary import HistorySummary
 from tests.report.ledger import Entry, SuiteSummary
 
@@ -64,10 +62,10 @@ def _histories(histories: Sequence[HistorySummary]) -> str:
 
 
 def _limits(histories: Iterable[HistorySummary]) -> str:
-    counts = Counter(dict.fromkeys((*LIMITS, UNTIMED), 0))
+    counts = Counter[str]()
     for each in histories:
         counts.update(each.limits)
-    return _table(("Excused limit", "Clients"), counts.most_common())
+    return _table(("Excused limit", "Clients"), counts.most_common()) if counts else "No client was excused."
 
 
 def _table(heads: Sequence[str], rows: Iterable[Sequence[object]]) -> str:
