@@ -36,6 +36,9 @@ def test_survivor_with_more_addresses_than_one_gateway_may_own_is_still_heard():
         assert mesh.clock.now_ns < 30 * S
     mesh.run_for(20 * S)
     assert mesh.statuses()["g1"].counts.get("message-refused") == counts.get("message-refused")
+    refused = [it for it in mesh.trace.notes if it.node == "g1" and it.text.startswith("message-refused")]
+    assert len(refused) == counts.get("message-refused", 0) <= 1
+    assert all("stranger" in each.text for each in refused)
     Faults(mesh).crash_host("g2")
     mesh.run_for(2 * S)
     assert len(mesh.hosts["g1"].has) == 66
