@@ -63,6 +63,14 @@ def test_a_child_sa_that_is_lost_beside_an_exchange_is_reported_but_not_created_
     assert not watch.has_traffic
 
 
+@pytest.mark.parametrize("restart", ["leave", "kill"])
+@pytest.mark.parametrize("mesh", [PAIR, f"{PAIR}; 0 quirk c1 nat", "g3 c1"])
+def test_a_restart_of_gossipsa_does_not_hide_a_lost_child_sa(mesh, restart):
+    watch = Watch(f"{mesh}; 8000 corrupt c1 child; 9000 {restart} g1 +2000; {LONG}")
+    assert "clients-not-served" in watch.at(11 + 15).conditions("g1")
+    assert not watch.has_traffic
+
+
 def test_a_child_sa_that_the_operator_closes_raises_no_alarm():
     assert not Watch(f"{PAIR}; 8000 ask c1 close; {LONG}").at(8 + 15).events["client-not-served"]
 

@@ -2,6 +2,7 @@
 
 A sample counts only if the record's key authenticates it, and no gateway is known to have accepted its
 sequence number. Several must follow each other, while the kernel accepts nothing under that SPI.
+A client without any CHILD_SA has no key to check. Its packets can raise the alarm, but start no repair.
 """
 
 from __future__ import annotations
@@ -36,6 +37,11 @@ class _Series(msgspec.Struct):
     count: int = 0
     has_passed_firewall: bool = False
 
+    def add(self, now_ns: int) -> bool:
+        """Count a sample, and return True once the series is long enough."""
+        self.last_ns, self.count = now_ns, self.count + 1
+        return self.count >= _SAMPLES_MIN and now_ns - self.first_ns >= _SPAN_NS
+
 
 class _Ended(msgspec.Struct):
     """A CHILD_SA that the IKE daemon has removed, with the last record that had it."""
@@ -53,6 +59,7 @@ class DroppedPackets(FailoverComponent):
         super().__init__(shared)
         self._series: dict[int, _Series] = {}
         self._lost: dict[int, _Ended] = {}
+        self._childless: dict[ClientId, _Series] = {}
 
     def children_ended(
         self, before: ClientRecord, state: ClientState, *, in_exchange: bool, now_ns: int
@@ -72,6 +79,13 @@ class DroppedPackets(FailoverComponent):
     def is_known(self, spi: int) -> bool:
         return spi in self._lost or self._contexts.has_inbound_spi(spi)
 
+    def persists_without_child(self, context: ClientContext, sample: EspSample, now_ns: int) -> bool:
+        """Count a packet with an unknown SPI from a client without a CHILD_SA. True once it keeps sending."""
+        is_awaited = context.installed.owes_child or context.record.state.uncarried
+        if is_awaited or sample.has_sa or sample.destination.address != context.ike_sa.local.address:
+            return False
+        return self._childless.setdefault(context.client, _Series(now_ns)).add(now_ns)
+
     def take(self, event: EspObserved, now_ns: int) -> Iterator[tuple[ClientContext, Evidence | None]]:
         """Yield the sender of each authentic new packet, with the evidence once that is enough."""
         self._series = {
@@ -80,6 +94,9 @@ class DroppedPackets(FailoverComponent):
             if spi not in event.accepted and now_ns - each.last_ns < _GAP_NS
         }
         self._lost = {spi: each for spi, each in self._lost.items() if self._is_needed(each, now_ns)}
+        self._childless = {
+            client: each for client, each in self._childless.items() if now_ns - each.last_ns < _GAP_NS
+        }
         for sample in event.dropped:
             for client in self._replicator.index.all_with_inbound_spi(sample.spi):
                 if (context := self._contexts.ours(client)) is not None:
@@ -109,7 +126,7 @@ class DroppedPackets(FailoverComponent):
         if (sequence := _authentic_number(record.state, child, sample.packet, above=floor)) is None:
             return
         self._series[sample.spi] = series
-        series.last_ns, series.sequence, series.count = now_ns, sequence, series.count + 1
+        series.sequence, is_enough = sequence, series.add(now_ns)
         series.has_passed_firewall |= not sample.is_from_link
         if not series.has_passed_firewall:
             symptom = Symptom.FILTERED
@@ -119,7 +136,6 @@ class DroppedPackets(FailoverComponent):
             symptom = Symptom.NO_CHILD_SA if is_lost else Symptom.NO_SA
         else:
             symptom = Symptom.DROPPED if sequence > window else Symptom.BELOW_WINDOW
-        is_enough = series.count >= _SAMPLES_MIN and now_ns - series.first_ns >= _SPAN_NS
         yield context, Evidence(symptom, child, sample) if is_enough else None
 
 

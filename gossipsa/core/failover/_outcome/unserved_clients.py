@@ -6,7 +6,8 @@ or to another program that has changed the client's state.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Callable, Iterator
+from itertools import chain
 
 import msgspec
 
@@ -19,7 +20,7 @@ from gossipsa.core.failover._state.client_context import ClientContext
 from gossipsa.core.failover._state.part import FailoverComponent, FailoverDependencies
 from gossipsa.core.failover._state.states import State
 from gossipsa.core.failover._switchover.freezes import Freezes
-from gossipsa.core.model._outcomes import EspObserved, EspSample
+from gossipsa.core.model._outcomes import EspObserved
 from gossipsa.core.model.ineligible_reasons import IneligibleReason
 from gossipsa.core.model.record import ClientRecord
 from gossipsa.identifiers import ClientId, IpAddress
@@ -101,8 +102,8 @@ class UnservedClients(FailoverComponent):
             self._packets.note_exchange(context.client, since_ns=now_ns - _REPORTED_NS)
 
     def observed(self, event: EspObserved, *, now_ns: int) -> None:
-        self._note_unknown([each for each in event.dropped if not self._packets.is_known(each.spi)], now_ns)
-        found = {context: each for context, each in self._gather(event, now_ns) if self._is_watched(context)}
+        gathered = chain(self._gather_unknown(event, now_ns), self._gather(event, now_ns))
+        found = {context: each for context, each in gathered if self._is_watched(context)}
         for context, evidence in found.items():
             self._raise(context, evidence, now_ns)
         for client, case in tuple(self._cases.items()):
@@ -119,12 +120,23 @@ class UnservedClients(FailoverComponent):
     def _is_here(self, client: ClientId) -> bool:
         return client in self._replicator or self._contexts.is_being_taken(client)
 
-    def _note_unknown(self, samples: Iterable[EspSample], now_ns: int) -> None:
-        senders = {(each.source.address, each.is_in_udp and each.source.port) for each in samples}
-        for context in [it for it in self._contexts.all_ours() if it.owned.is_presumed] if senders else ():
+    def _gather_unknown(self, event: EspObserved, now_ns: int) -> Iterator[tuple[ClientContext, Evidence]]:
+        """Match packets with unknown SPIs by their source. They cannot be authenticated."""
+        senders = {
+            (each.source.address, each.is_in_udp and each.source.port): each
+            for each in event.dropped
+            if not self._packets.is_known(each.spi)
+        }
+        for context in tuple(self._contexts.all_ours()) if senders else ():
+            if not (context.owned.is_presumed or context.record.state.is_bare):
+                continue
             address, port = context.remote.address, context.remote.port
-            if (address, port) in senders or (address, False) in senders:
+            if (sample := senders.get((address, port)) or senders.get((address, False))) is None:
+                continue
+            if context.owned.is_presumed:
                 self._quiet.unknown_spi_seen(context, now_ns)
+            elif self._packets.persists_without_child(context, sample, now_ns):
+                yield context, Evidence(Symptom.DELETED)
 
     def _gather(self, event: EspObserved, now_ns: int) -> Iterator[tuple[ClientContext, Evidence]]:
         """Later evidence says more about the repair, and replaces earlier evidence of the same client."""
