@@ -12,9 +12,11 @@ from gossipsa.core.model.replication_messages import RecordVersion
 from gossipsa.identifiers import Epoch
 from sim.checkers import Patience, watch
 from sim.cluster import Cluster, ClusterSettings
+from sim.fates import Fate
 from sim.faults import Faults
 from sim.habits import Lull
 from sim.marks import watched
+from sim.play import play
 from sim.schedule import parse_schedule
 from sim.standard import run_schedule
 from sim.virtual_clock import MILLISECOND_NS, SECOND_NS
@@ -115,6 +117,26 @@ def test_site_with_a_connection_at_each_of_two_gateways_keeps_both(seed: int) ->
     asserted = [line for line in cluster.trace.lines() if "asserted" in line]
     # Each says once that it hears the site.
     assert len(asserted) <= 2, asserted
+
+
+@pytest.mark.parametrize(("old", "new"), [("g1", "g2"), ("g2", "g1")])
+@pytest.mark.parametrize(
+    "faults",
+    [
+        "9000 leave {old} +4200; 12600 leave {new} +4000",
+        "0 tickets 0; 9000 leave {old} +4200; 12600 leave {new} +4000",
+        "0 tickets 0; 9000 cutoff {old} all +6000",
+    ],
+    ids=["restarts", "restarts without replicas", "partition without replicas"],
+)
+@pytest.mark.installs_singly
+def test_sleeping_client_keeps_its_new_connection(faults, old, new):
+    outcome = play(
+        f"g5 c1; 0 quirk c1 host; 0 reconnect c1 {old}; {faults.format(old=old, new=new)}; "
+        f"10800 reconnect c1 {new}; 10900 sleep c1 +20000"
+    )
+    assert (outcome.problem, outcome.fates) == ("", {CLIENT: Fate.RECONNECTED})
+    _is_served_at(new, outcome.cluster)
 
 
 def _site(connections):

@@ -110,7 +110,7 @@ class Ownership(Value, frozen=True):
     """The owner of a client, and the epoch of that ownership."""
 
     FIELDS_AT: ClassVar[dict[int, int]] = {1: 5}
-    HINTS: ClassVar[tuple[str, ...]] = ("ike_sa", "presumed")
+    HINTS: ClassVar[tuple[str, ...]] = ("ike_sa", "presumed", "is_unproven")
 
     client: SentClient
     owner: SentName
@@ -123,6 +123,8 @@ class Ownership(Value, frozen=True):
     """The IKE_SA of `connection`. It is the receiver's own if the owner found the client without a record."""
     presumed: Presumption | None = None
     """`ClientRecord.presumed`."""
+    is_unproven: bool = False
+    """True if nothing shows that `connection` is in use, or is newer than the receiver's."""
 
     @classmethod
     def of(cls, record: ClientRecord) -> Ownership:
@@ -136,7 +138,9 @@ class Ownership(Value, frozen=True):
         )
 
     @classmethod
-    def under_another_id(cls, old: RecordVersion, record: ClientRecord) -> Ownership:
+    def under_another_id(
+        cls, old: RecordVersion, record: ClientRecord, *, is_unproven: bool = False
+    ) -> Ownership:
         """Return the ownership of `record` for a former owner that knows the client only by the ID in
         `old`."""
         return cls(
@@ -147,6 +151,7 @@ class Ownership(Value, frozen=True):
             presumed=record.presumed,
             connection=RecordVersion.of(record),
             ike_sa=record.state.ike_sa.spis,
+            is_unproven=is_unproven,
         )
 
 

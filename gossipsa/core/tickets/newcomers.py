@@ -222,7 +222,9 @@ class Newcomers(FailoverComponent):
                 self._due_ns = now_ns
                 continue
             epoch = Epoch.above(context.record.epoch.counter, sender.boot)
-            rival = Rival(sender.gateway, epoch, connection=found.version, is_same=is_same)
+            rival = Rival(
+                sender.gateway, epoch, connection=found.version, is_same=is_same, is_unproven=not is_same
+            )
             self._conflicts.meet(context, rival, now_ns=now_ns)
 
 

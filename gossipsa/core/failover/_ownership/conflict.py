@@ -11,9 +11,10 @@ Otherwise it yields, and the rival reclaims the client unless it receives traffi
 only time, because each gateway sends in its own lanes.
 
 If the client has reconnected to another gateway, the two have different client IDs and unrelated IKE_SAs, and
-each may believe that its connection is the newer one. So a silent client first gets a liveness check from
-both, and answers on the IKE_SA that it still has. If it answers neither, one gateway yields before the other
-would. If both keep receiving traffic, the peer has two connections, as a site may, and both stay.
+each may believe that its connection is the newer one. So a silent client first gets a liveness check, and
+answers on the IKE_SA that it still has. Silence alone decides nothing, because the client may be asleep: a
+gateway yields only if the other connection is known to be newer or in use. Otherwise both stay until the
+client wakes up. If both keep receiving traffic, the peer has two connections, as a site may, and both stay.
 """
 
 from __future__ import annotations
@@ -129,7 +130,8 @@ class Conflicts(FailoverComponent):
                 self.give_up(case, rival, now_ns=now_ns)
             case ResolvedOwner.CONNECTED_TWICE:
                 case.whereabouts.heard_beside = None
-                self._queue_liveness_check(case, rival)
+                if not _is_undecided(case, rival):
+                    self._queue_liveness_check(case, rival)
             case ResolvedOwner.CONTESTED:
                 self._contest(case, rival, now_ns)
         return not case.is_ours
@@ -161,6 +163,28 @@ class Conflicts(FailoverComponent):
         contest = case.whereabouts.contest
         if contest is not None and now_ns - contest.since_ns >= FRESH_NS:
             self.overtake(case, contest.rival, now_ns=now_ns)
+        self.end_undecided(case, now_ns=now_ns)
+
+    def leave_undecided(self, case: ClientContext, rival: Rival) -> None:
+        """Keep a silent client in spite of an unproven rival, and have that rival check its connection."""
+        case.whereabouts.undecided = rival
+        self._announce_under_rival_id(case, rival, is_unproven=True)
+
+    def end_undecided(self, case: ClientContext, *, now_ns: int) -> None:
+        """Keep a client that has woken up here, if a rival still has its other connection."""
+        rival, case.whereabouts.undecided = case.whereabouts.undecided, None
+        if rival is not None:
+            # mark: woken-client-decides
+            self.overtake(case, rival, now_ns=now_ns)
+
+    def prove(self, case: ClientContext, rival: Rival, *, now_ns: int) -> None:
+        """Answer an unproven rival, if the connection here is known to be newer or in use."""
+        evidence, found_ns = case.whereabouts, case.installed.found_ns
+        # The first counters after an adoption show packets of any age.
+        since_ns = now_ns - RECENT_NS if found_ns is None else max(now_ns - RECENT_NS, found_ns + FRESH_NS)
+        is_newer = rival.connection is not None and rival.connection.client in evidence.older
+        if is_newer or evidence.is_heard_since(since_ns):
+            self._announce_under_rival_id(case, rival)
 
     def hear_claim(self, case: ClientContext, rival: Rival, *, now_ns: int) -> None:
         """Answer a claim for an owned client with an ownership announcement.
@@ -222,13 +246,15 @@ class Conflicts(FailoverComponent):
             self._announcer.tell(rival.gateway, record.client)
         self._rekeys.schedule(record.client, now_ns=now_ns)
 
-    def _announce_under_rival_id(self, context: ClientContext, rival: Rival) -> None:
+    def _announce_under_rival_id(
+        self, context: ClientContext, rival: Rival, *, is_unproven: bool = False
+    ) -> None:
         """Announce the ownership to a rival that knows the client under another ID. Otherwise do nothing."""
         if rival.connection is None:
             return
         if not rival.is_same:
             context.whereabouts.heard_beside = rival.connection.client
-        ownership = Ownership.under_another_id(rival.connection, context.record)
+        ownership = Ownership.under_another_id(rival.connection, context.record, is_unproven=is_unproven)
         self._outbox.send(rival.gateway, AnnounceOwnership(ownerships=(ownership,)))
 
     def give_up(
@@ -286,7 +312,7 @@ class Conflicts(FailoverComponent):
             self._deadlines.set(
                 Due.CONTEST, context, now_ns + PATIENCE_NS + (FRESH_NS if yields_second else 0)
             )
-        elif contest.rival.epoch < rival.epoch:
+        elif rival.outranks(contest.rival):
             context.whereabouts.contest_with(rival, contest.since_ns)
 
     def _yield_silent(self, context: ClientContext, now_ns: int) -> None:
@@ -302,7 +328,8 @@ class Conflicts(FailoverComponent):
 
     def _queue_liveness_check(self, context: ClientContext, rival: Rival) -> None:
         """Queue a liveness check of the client, sent once no takeover is running (rule J3)."""
-        context.whereabouts.to_ask = rival
+        if rival.outranks(context.whereabouts.to_ask):
+            context.whereabouts.to_ask = rival
         self._contexts.note_changed(context)
 
     def _end_contest(self, context: ClientContext) -> None:
@@ -323,6 +350,14 @@ def _has_one_ike_sa(context: ClientContext, rival: Rival) -> bool:
     earlier = context.record.state.ike_sas[:-1]
     # mark: confirmed-updates-compared
     return rival.obeyed is None or all(each.spis != rival.obeyed.spis for each in earlier)
+
+
+def _is_undecided(context: ClientContext, rival: Rival) -> bool:
+    """True if the client has already left a liveness check for this unproven rival unanswered."""
+    known = context.whereabouts.undecided
+    if known is None or known.connection is None or rival.connection is None or not rival.is_unproven:
+        return False
+    return (known.holder, known.connection.client) == (rival.holder, rival.connection.client)
 
 
 def _has_recent_traffic(context: ClientContext, now_ns: int) -> bool:

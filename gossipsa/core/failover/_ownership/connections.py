@@ -48,6 +48,12 @@ def has_spoken(before: ClientState, after: ClientState) -> bool:
     )
 
 
+def _is_new(record: ClientRecord) -> bool:
+    """True if the connection has just been established, as far as its record shows."""
+    is_unused = not record.counters and record.first_untaken is None
+    return is_unused and record.epoch.counter == 1 and record.found_ike_sa is None
+
+
 def _is_later_state(state: ClientState, other: ClientState) -> bool:
     """Compare two states of one IKE_SA. True if `state` has the CHILD_SAs' keys, and is further advanced.
 
@@ -147,7 +153,8 @@ class Connections(FailoverComponent):
             if self._has_living_owner(old):
                 if is_new:
                     # That owner decides by the client's traffic (conflict.py).
-                    self._announce_replacement(old, case.record)
+                    is_found = case.record.found_ike_sa is not None and case.whereabouts.heard_ns is None
+                    self._announce_replacement(old, case.record, is_unproven=is_found)
             elif self._is_replaced_by(old, case.record):
                 self._drop_replaced(old, case.record, now_ns)
 
@@ -179,6 +186,7 @@ class Connections(FailoverComponent):
                     RecordVersion.of(record),
                     is_same,
                     record.presumed,
+                    is_unproven=not (is_same or _is_new(record)),
                 )
                 self._conflicts.meet(context, rival, now_ns=now_ns)
         for old in self._store.twins(record):
@@ -206,9 +214,9 @@ class Connections(FailoverComponent):
                     # mark: copy-of-found-client-dropped
                     self._drop_replaced(old, record, now_ns)
             elif self._has_living_owner(old):
-                if known is None:
+                if known is None or known.epoch.boot != record.epoch.boot:
                     # mark: older-connection-claimed
-                    self._announce_replacement(old, record)
+                    self._announce_replacement(old, record, is_unproven=not _is_new(record))
             elif is_newest and self._is_replaced_by(old, record):
                 self._drop_replaced(old, record, now_ns)
 
@@ -256,7 +264,8 @@ class Connections(FailoverComponent):
         for context in self.served_here(record):
             # mark: owner-told-of-twin
             if record.client not in context.whereabouts.beside:
-                self._announce_replacement(record, context.record)
+                is_unproven = record.client not in context.whereabouts.older
+                self._announce_replacement(record, context.record, is_unproven=is_unproven)
                 return True
         return False
 
@@ -321,7 +330,9 @@ class Connections(FailoverComponent):
                 if holder != self._me and is_current(self._peers, holder):
                     self._outbox.send(holder.gateway, AnnounceOwnership(ownerships=(ownership,)))
 
-    def _announce_replacement(self, old: ClientRecord, new: ClientRecord) -> None:
+    def _announce_replacement(
+        self, old: ClientRecord, new: ClientRecord, *, is_unproven: bool = False
+    ) -> None:
         """Tell the owner of `old` that the peer is connected elsewhere, under the client ID of `new`."""
-        ownership = Ownership.under_another_id(RecordVersion.of(old), new)
+        ownership = Ownership.under_another_id(RecordVersion.of(old), new, is_unproven=is_unproven)
         self._outbox.send(old.owner, AnnounceOwnership(ownerships=(ownership,)))

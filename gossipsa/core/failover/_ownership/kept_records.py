@@ -227,12 +227,15 @@ class KeptRecords(FailoverComponent):
             ownership.connection,
             is_same=self._connections.is_same(context, ownership),
             presumed=ownership.presumed,
+            is_unproven=ownership.is_unproven,
         )
         if ownership.owner == self._me.gateway:
             # A replica reports an epoch of this gateway, perhaps of an earlier instance. Stay above it.
             if context.record.epoch < ownership.epoch:
                 self._conflicts.overtake(context, rival, now_ns=now_ns)
             return False
+        if rival.is_unproven and not rival.is_same and ownership.owner == sender.gateway:
+            self._conflicts.prove(context, rival, now_ns=now_ns)
         if (
             ownership.connection is not None
             and not rival.is_same

@@ -28,10 +28,16 @@ class Rival(msgspec.Struct, frozen=True):
     daemon when no copy was left, and gave it a new ID. Only one of the two gateways can keep it."""
     presumed: Presumption | None = None
     """Set if the client has not confirmed the rival."""
+    is_unproven: bool = False
+    """True if `connection` may be the one that the peer has abandoned."""
 
     @property
     def holder(self) -> GatewayInstance:
         return GatewayInstance(self.gateway, self.epoch.boot)
+
+    def outranks(self, other: Rival | None) -> bool:
+        """True if this rival, rather than the other, is to get a client that stays silent."""
+        return other is None or (not self.is_unproven, self.epoch) > (not other.is_unproven, other.epoch)
 
 
 @dataclass(slots=True)
@@ -94,6 +100,6 @@ class Move:
             self.rival = None
 
     def meet(self, rival: Rival) -> None:
-        """Record a rival. Of several, the one with the highest epoch gets a client that does not answer."""
-        if self.rival is None or self.rival.epoch < rival.epoch:
+        """Record a rival, unless an earlier one outranks it."""
+        if rival.outranks(self.rival):
             self.rival = rival

@@ -322,8 +322,10 @@ class Reclaim(FailoverComponent):
         # The client may have ignored our message IDs. Its traffic still shows that it is here.
         is_heard = cause is Event.UNANSWERED and context.whereabouts.is_heard_since(now_ns - FRESH_NS)
         if rival is not None and cause is Event.UNANSWERED and is_there and not is_heard:
-            self._conflicts.give_up(context, rival, now_ns=now_ns)
-            return
+            if not rival.is_unproven:
+                self._conflicts.give_up(context, rival, now_ns=now_ns)
+                return
+            self._conflicts.leave_undecided(context, rival)
         is_repeat = rival is None and not handover.is_called
         # A client that ignored this gateway too was asleep, and has not declined the target.
         sendings = handover.phase.sendings if isinstance(handover.phase, Reclaiming) else 0
@@ -358,6 +360,7 @@ class Reclaim(FailoverComponent):
     def answered_late(self, case: ClientContext, *, now_ns: int) -> None:
         """Handle an answer that arrives after the reclaim timed out. The record proves it to any rival."""
         self._ceilings.go_above_target(case, now_ns=now_ns)
+        self._conflicts.end_undecided(case, now_ns=now_ns)
         case.whereabouts.stayed_ns = None
         # mark: reclaim-answered-late
         self._outbox.report("client-kept", client=case.client, detail="the client confirmed the reclaim late")
