@@ -139,6 +139,18 @@ def test_sleeping_client_keeps_its_new_connection(faults, old, new):
     _is_served_at(new, outcome.cluster)
 
 
+@pytest.mark.installs_singly
+def test_abandoned_connection_is_given_up_once_the_client_has_woken_at_the_other_gateway():
+    with watched(["woken-client-decides"]) as reached:
+        outcome = play(
+            "g5 c1; 0 quirk c1 host; 0 reconnect c1 g2; 9000 leave g2 +4200; 12600 leave g1 +4000; "
+            "10800 reconnect c1 g1; 10900 sleep c1 +20000"
+        )
+    assert reached
+    assert not outcome.problem
+    assert not outcome.cluster.hosts["g2"].kernel.routes()
+
+
 def _site(connections):
     cluster = Cluster(
         ClusterSettings(gateways=2, clients=connections, connections_a_peer=connections), seed=1

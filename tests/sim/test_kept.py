@@ -44,7 +44,8 @@ def test_schedule_breaks_no_promise_with_unarmed_standbys(kept: Kept) -> None:
 
 def test_every_mark_in_the_core_belongs_to_a_schedule() -> None:
     unused = set(marked_lines()) - {mark for kept in SCHEDULES for mark in kept.marks} - set(RUNS)
-    unused -= {"several-records-checked", "rival-without-client"}  # See test_connections.py.
+    # See test_connections.py.
+    unused -= {"several-records-checked", "rival-without-client", "woken-client-decides"}
     # test_campaign.py skips the first statement, and test_unknown_holder.py reaches the second.
     assert unused == {"copies-stored", "released-before-its-address-came"}
 

@@ -37,7 +37,9 @@ RUNS = {
 @pytest.mark.parametrize("mark", RUNS)
 def test_schedule_reaches_its_mark_and_breaks_no_promise(mark: str, monkeypatch: pytest.MonkeyPatch) -> None:
     named = Ownership.under_another_id
-    monkeypatch.setattr(Ownership, "under_another_id", lambda old, new: replace(named(old, new), ike_sa=None))
+    monkeypatch.setattr(
+        Ownership, "under_another_id", lambda old, new, **_: replace(named(old, new), ike_sa=None)
+    )
     seed, schedule = RUNS[mark]
     with watched([mark]) as reached:
         outcome = run_schedule(parse_schedule(schedule), seed)
