@@ -45,6 +45,7 @@ def test_procedures_work_on_one_mesh(tmp_path: Path) -> None:
             blocks = {page: _BLOCK.findall((DOCS / f"{page}.md").read_text()) for page in PAGES}
             create, add, *blocks["authority"] = blocks["authority"]
             blocks["operations"].insert(0, add)
+            blocks["upgrade"] += _BLOCK.findall((DOCS.parent / "CHANGELOG.md").read_text())
             # The mesh still accepts version 0.1.0, so that the upgrade can be ended.
             run_commands(hosts, create.replace(" --current-protocol-only", ""))
             for page in PAGES:
