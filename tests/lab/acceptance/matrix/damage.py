@@ -31,7 +31,10 @@ def after_a_move(injection: Injection) -> Injection:
 
     def inject(mesh: Mesh, victim: Gateway) -> Iterator[None]:
         _move_away(mesh, victim)
-        clients, before = _clients(mesh), _routes(*mesh.gateways)
+        clients = _clients(mesh)
+        # The drill that follows a move has a host route too, for a few seconds.
+        virtual_ips = {address for each in clients.values() for address in each}
+        before = {each for each in _routes(*mesh.gateways) if "/" in each or each in virtual_ips}
 
         def has_routes() -> bool:
             """A history's clients may log off or reconnect meanwhile, and each takes its route along."""
