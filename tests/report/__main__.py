@@ -40,8 +40,9 @@ def main() -> None:
         parser.error(f"version {LEDGER.stem} has no results yet. Name {FILES}")
     PAGE.write_text(filled(PAGE.read_text(), entries))
     LEDGER.write_bytes(msgspec.json.Encoder().encode_lines(entries))
-    for earlier in set(LEDGER.parent.glob("*.*.*.jsonl")) - {LEDGER}:
-        earlier.unlink()
+    for earlier in LEDGER.parent.glob("*.*.*"):
+        if earlier.is_file() and not earlier.name.startswith(LEDGER.stem):
+            earlier.unlink()
     for earlier in set(LEDGER.parent.glob("*-unfinished")) - {UNFINISHED}:
         shutil.rmtree(earlier)
     for record, suite in suites.items():
