@@ -1,4 +1,4 @@
-"""The current code reads every field of the state files that version 0.6.0 has added."""
+"""The current code reads every field of the state files that version 0.6.0 has added, and the reverse."""
 
 import json
 import subprocess
@@ -34,12 +34,33 @@ EndFile(state, report=print)._write(ends, True)
 write_sites(state, [ip_network("10.1.0.0/16"), ip_address("2001:db8::7")])
 print(msgspec.json.encode(ends).decode())
 """
+_READ = """
+import sys
+from pathlib import Path
+
+import msgspec
+
+from gossipsa.daemon._features.ends.end_file import EndFile
+
+print(msgspec.json.encode(EndFile(Path(sys.argv[1]), report=print).ends).decode())
+"""
+
+
+def _run_release(program, state):
+    return json.loads(subprocess.check_output([sys.executable, "-c", program, state], cwd=LATEST.source()))
 
 
 def test_ended_sessions_and_moved_sites_open(tmp_path):
-    written = json.loads(
-        subprocess.check_output([sys.executable, "-c", _STORE, tmp_path], cwd=LATEST.source())
-    )
+    written = _run_release(_STORE, tmp_path)
     assert len(written) == 4
-    assert json.loads(msgspec.json.encode(EndFile(tmp_path, report=print).ends)) == written
+    # `Ownership.is_unproven` is newer, and gets its default.
+    expected = [[client, kind, last and [*last, False]] for client, kind, last in written]
+    assert json.loads(msgspec.json.encode(EndFile(tmp_path, report=print).ends)) == expected
     assert read_sites(tmp_path) == (ip_network("10.1.0.0/16"), ip_address("2001:db8::7"))
+
+
+def test_ended_sessions_open_after_a_rollback(tmp_path):
+    written = _run_release(_STORE, tmp_path)
+    file = EndFile(tmp_path, report=print)
+    file._write(file.ends, True)
+    assert _run_release(_READ, tmp_path) == written

@@ -50,8 +50,6 @@ class OwnershipEvidence(msgspec.Struct, gc=False):
     contest: Contest | None = None
     to_ask: Rival | None = None
     """The rival for which a liveness check is queued: the client is silent here, and also connected there."""
-    undecided: Rival | None = None
-    """An unproven rival whose liveness check got no answer here. The client's next packet decides."""
     heard_beside: ClientId | None = None
     """The same peer's connection at another gateway, if this connection stayed active in spite of it."""
     older: frozenset[ClientId] = frozenset()
@@ -90,6 +88,8 @@ class OwnershipEvidence(msgspec.Struct, gc=False):
     """What another gateway has last reported as received from the client."""
     rekey_wanted_ns: int | None = None
     """Since when a rekey has been waiting for a pause in those requests."""
+    undecided: Rival | None = None
+    """An unproven rival whose liveness check got no answer here. The client's next packet decides."""
 
     @property
     def keeps_keys(self) -> bool:
