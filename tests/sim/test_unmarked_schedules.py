@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import pytest
 
+from sim.play import play
 from sim.schedule import parse_schedule
 from sim.standard import run_schedule
 from sim.standby import is_armed, with_standby
@@ -333,3 +334,12 @@ def test_schedule_breaks_no_promise(name: str, is_swapped: bool) -> None:
 def test_three_holders_of_one_address_break_no_promise(seed: int, armed: bool) -> None:
     _, schedule = RUNS["client heard at a new address gets every retransmission"]
     assert not run_schedule(with_standby(parse_schedule(schedule), armed=armed), seed).problem
+
+
+def test_sleeping_client_keeps_its_new_connection_while_gossipsa_restarts_at_both() -> None:
+    schedule = (
+        "g5 c4; 0 service route; 0 rekey c2 ike; 0 defer off; 0 quirk c2 nat; 2879 burst c3 11767; "
+        "6611 leave g3 +4213; 7045 rekey c1 esp; 8410 reconnect c3 g2; 8501 sleep c3 +16803; "
+        "10256 leave g2 +4058"
+    )
+    assert not play(schedule, 1798997667).problem
