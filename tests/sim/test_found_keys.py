@@ -2,6 +2,8 @@
 
 import pytest
 
+from sim.fates import Fate
+from sim.play import play
 from tests.sim.test_quiet_clients import after, receives
 
 START = "g2 c1; 0 service lan; 0 quirk c1 host; 0 quirk c1 no-dpd"
@@ -22,3 +24,13 @@ def test_key_from_during_a_restart_gets_lanes(habit):
 def test_key_that_the_previous_instance_knew_gets_no_lanes_again():
     faults = "500 oneway g1 g2 all +300; 510 rekey c1 esp; 750 kill g1 +3000; 30000 ask c1"
     assert lacks_lanes(after(14, f"{START}; {WINDOWS}; {faults}"))
+
+
+@pytest.mark.parametrize("habit", ["0 quirk c1 no-dpd", WINDOWS])
+def test_failback_waits_until_the_keys_are_known(habit):
+    faults = "300 crash g1 +12000; 4000 leave g2 +3000; 6000 sleep c1 +20000; 40000 ask c1"
+    outcome = play(f"g2 c1; 0 service lan; {habit}; 0 return 1000; {faults}")
+    assert (outcome.problem, outcome.fates) == ("", {"c1": Fate.SERVED})
+    # Windows refuses the rekey that would reveal them.
+    served_at = outcome.cluster.gateway_of(outcome.cluster.clients["c1"]).name
+    assert served_at == ("g2" if habit == WINDOWS else "g1")

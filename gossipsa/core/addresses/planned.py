@@ -81,7 +81,7 @@ class PlannedPasses(AddressComponent):
         return to if now_ns - since_ns >= _INCOMPLETE_NS else None
 
     def home(self, known: ServiceAddress, now_ns: int) -> GatewayName | None:
-        """For failback: the address's home gateway, if it has been healthy for long enough."""
+        """For failback: the address's home gateway, if it has long been healthy and no session is at risk."""
         home = self._standbys.homes().get(known.address)
         if not self._takeover.return_after_ns or home is None or known.address in self._settings.own:
             return None
@@ -92,7 +92,7 @@ class PlannedPasses(AddressComponent):
         well_since_ns = self._alive_since_ns.get(home)
         is_well = well_since_ns is not None and now_ns - well_since_ns >= wait_ns
         is_able = is_well and self._peers.takes_clients(home) and self._could_serve_all(known, home, now_ns)
-        return home if is_able else None
+        return home if is_able and not self._clients.awaits_keys(known.address) else None
 
     def _could_serve_all(self, known: ServiceAddress, name: GatewayName, now_ns: int) -> bool:
         """True if the gateway has copies of all the address's clients, which only the holder can reach."""

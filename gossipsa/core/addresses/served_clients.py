@@ -85,6 +85,11 @@ class AddressClients:
         copies = (owned.copies.get(holder) for owned in self._owned_at(address) if holder)
         return any(copy is not None and copy.is_unchecked for copy in copies)
 
+    def awaits_keys(self, address: IpAddress) -> bool:
+        """True if a client of the address has ESP keys that no other gateway can get before a rekey."""
+        records = (owned.record for owned in self._owned_at(address))
+        return any(record.awaits_keys or record.state.lacks_keys for record in records)
+
     def has_copies_of_awaited(self, address: IpAddress, name: GatewayName) -> bool:
         """True if a gateway has copies of all clients of the address that are waiting to be taken over.
 
