@@ -10,6 +10,8 @@ from msgspec.structs import replace
 from gossipsa.core.gateway import Gateway
 from gossipsa.core.model.settings import GatewaySettings
 from sim.checkers import Checker, Patience
+from sim.fates import Fate
+from sim.play import play
 from sim.process import Core
 from sim.schedule import parse_schedule
 from sim.standard import draw_schedule, run_schedule
@@ -135,3 +137,23 @@ def test_a_group_moves_to_and_from_a_release_without_groups(old: str, action: st
     assert outcome.cluster.trace.counts["client-moved"]
     assert outcome.cluster.trace.counts["address-held"] > 2
     assert not outcome.cluster.trace.counts["address-contested"]
+
+
+@pytest.mark.parametrize(
+    ("earlier", "faults"),
+    [
+        ("g1", "9000 cutoff g1 all +6000"),
+        ("g2", "9000 cutoff g1 all +6000"),
+        ("g2", "9000 leave g1 +4200; 12600 leave g2 +4000"),
+    ],
+)
+def test_sleeping_client_keeps_its_new_connection_beside_an_earlier_release(earlier, faults):
+    def make_core(**arguments):
+        return (LatestCore if arguments["keyring"].name == earlier else Gateway)(**arguments)
+
+    outcome = play(
+        f"g3 c1; 0 tickets 0; 0 quirk c1 host; 0 reconnect c1 g1; {faults}; "
+        "10800 reconnect c1 g2; 10900 sleep c1 +20000",
+        make_core=make_core,
+    )
+    assert (outcome.problem, outcome.fates) == ("", {"c1": Fate.RECONNECTED})
