@@ -68,7 +68,7 @@ class InputRouter:
                             parts.reclaim.left_to_us(client, redirector, now_ns=now_ns)
                     parts.message_id_sync.changed(ours, now_ns=now_ns)
                     if state.lacks_keys:
-                        parts.quiet_clients.lacks_keys(ours, now_ns)
+                        parts.quiet_clients.lacks_keys(ours, now_ns, before)
                     if was_presumed and not ours.owned.is_presumed:
                         parts.quiet_clients.confirmed(ours, now_ns)
             case inputs.ClientDeleted(client=client):

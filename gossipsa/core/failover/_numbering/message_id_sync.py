@@ -158,7 +158,9 @@ class MessageIdSync(FailoverComponent):
                 self._deadlines.set(Due.ERASED, context, now_ns)
                 continue
             ids.first_answered = min(ids.first_answered, ids.ignored)
-            if context.is_asked and _counts_ivs(context.ike_sa):
+            # Without a record, a request from before this instance is not known.
+            may_be_asked = context.is_asked or (context.record.awaits_keys and not ids.is_certain)
+            if may_be_asked and _counts_ivs(context.ike_sa):
                 # The aborted request would be encrypted again under the same ID.
                 self._repair.suspend(context, now_ns=now_ns)
             # mark: client-ahead-reported

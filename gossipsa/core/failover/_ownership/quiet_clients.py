@@ -19,6 +19,7 @@ from gossipsa.core.failover._state.states import State
 from gossipsa.core.failover._takeover.late_rekeys import LateRekeys
 from gossipsa.core.model._outcomes import EspSample
 from gossipsa.core.model._wiring import Unwired
+from gossipsa.core.model.record import ClientRecord
 from gossipsa.identifiers import ClientId, Endpoint
 from gossipsa.ikev2.authenticity import is_recent_request
 from gossipsa.ikev2.header import Header
@@ -143,7 +144,7 @@ class QuietClients(FailoverComponent):
         if not self._deadlines.has(Due.OWN_REKEY, context):
             self._deadlines.set(Due.OWN_REKEY, context, now_ns + _UNANSWERED_NS)
 
-    def lacks_keys(self, context: ClientContext, now_ns: int) -> None:
+    def lacks_keys(self, context: ClientContext, now_ns: int, before: ClientRecord | None = None) -> None:
         """Handle the IKE daemon's report of a client that has a CHILD_SA with unknown keys."""
         ids = context.watch_message_ids()
         if not self._deadlines.has(Due.UNKNOWN_KEYS, context):
@@ -152,7 +153,9 @@ class QuietClients(FailoverComponent):
             # The request is the adapter's rekey, or else DPD, which must not be put off more than once.
             if not ids.has_suspended:
                 self.rekey_requested(context, now_ns)
-            if context.is_asleep:
+            # Starting again at each of the client's own requests would put a leap off for good.
+            is_new = before is None or before.state.ike_sa.message_id_initiator != ids.reported
+            if context.is_asleep and is_new:
                 self._repair.begin_again(context, now_ns=now_ns)
 
     def _ask_for_keys(self, context: ClientContext, now_ns: int) -> None:
