@@ -78,12 +78,14 @@ class FailoverPlan:
             return next(owned.refusals[each] for each in owned.record.replicas if each in owned.copies)
         if self._protection is not None and (reason := self._protection.obstacle(owned)):
             return reason
-        if self._protection is not None and (unable := self._protection.unable_next_holder(owned)):
-            # The address's other standbys leave its clients to its holder.
-            address = owned.record.state.ike_sa.local.address
-            if all(self._can_hold(each.gateway, address) for each in self._able(owned)):
+        address, able = owned.record.state.ike_sa.local.address, self._able(owned)
+        # A standby that could hold the client's service address leaves the client to its holder.
+        if self._protection is not None and able and all(self._can_hold(it.gateway, address) for it in able):
+            if unable := self._protection.unable_next_holder(owned):
                 refusals = (why for holder, why in owned.refusals.items() if holder.gateway == unable)
                 return next(refusals, _NOT_CHECKED)
+            if self._protection.stays_here(address):
+                return f"{NO_COPY}: no standby would take over {address}; undrain or repair one"
         if (standby := self.taker(owned)) is not None:
             if any(holder.gateway == standby and owned.is_endangered_at(holder) for holder in owned.copies):
                 return _NO_LANE
@@ -140,7 +142,7 @@ class FailoverPlan:
             if owned is not None:
                 able, is_unproven = self._able(owned), False
                 if reason := self.why_unprotected(owned):
-                    reason = NO_COPY if reason is _NO_COPY else IneligibleReason.of(reason).value
+                    reason = NO_COPY if reason.startswith(NO_COPY) else IneligibleReason.of(reason).value
                     left[reason] += 1
                 else:
                     carried[able[0].gateway] += 1
@@ -172,7 +174,7 @@ class FailoverPlan:
                     reason = self._protection.obstacle_of_copy(kept.unpack())
                 if not reason and standby == self._own and self._store.lacks_numbers(client):
                     reason = "" if kept.unpack().is_rekeyed_on_waking else _NO_LANE
-                if standby is None:
+                if standby is None or self._lacks_next_holder(kept):
                     left[IneligibleReason.of(reason) if reason else NO_COPY] += 1
                 elif not reason:
                     carried[standby] += 1
@@ -181,6 +183,13 @@ class FailoverPlan:
                     left[IneligibleReason.NOT_CHECKED if kept.obstacle else IneligibleReason.of(reason)] += 1
             yield None
         yield _rehearsal(gateway, carried, left, by=self._own)
+
+    def _lacks_next_holder(self, kept: PackedRecord) -> bool:
+        """True if all replicas would wait for a service address that none of them takes."""
+        if self._protection is None or not self._protection.is_service_address(kept.address):
+            return False
+        living = (each.gateway for each in kept.replicas if is_running(self._mesh, each))
+        return all(self._can_hold(it, kept.address) and not self._mesh.takes_clients(it) for it in living)
 
     def _first_of(self, kept: PackedRecord) -> GatewayName | None:
         """Return the first live replica. Only this gateway's own refusal is known here and considered."""

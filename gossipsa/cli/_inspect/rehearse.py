@@ -144,5 +144,5 @@ def _armed(config: Path, rehearsal: Rehearsal) -> dict[str, int]:
 def why_left(reason: str) -> str:
     """The explanation of a reason in `Rehearsal.left`."""
     if reason == _NO_COPY:
-        return "no-copy: no live gateway has a usable copy of their state yet"
+        return "no-copy: no gateway that could take them over has a usable copy of their state"
     return f"{reason}: clients {IneligibleReason.of(reason).summary}"

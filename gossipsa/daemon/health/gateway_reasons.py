@@ -265,7 +265,7 @@ def _without_live_holder(each: AddressStatus, status: GatewayStatus) -> Iterator
     else:
         cause = f"no gateway holds its service address {each.address}"
     remedy = (
-        "`gossipsa addresses` and `gossipsa events` show why. To take it over, run "
+        "`gossipsa addresses` and `gossipsa events` show why. To take it over, undrain a standby, or run "
         f"`gossipsa addresses move {each.address} --force` on a standby"
     )
     yield reason(Condition.ADDRESS_NOT_SERVED, Check.ADDRESSES, name, cause, remedy)

@@ -114,6 +114,13 @@ class OwnerChecks:
         able = self._able(owned) if standby else []
         return standby if able and standby not in able else None
 
+    def stays_here(self, address: IpAddress) -> bool:
+        """True for a service address of this gateway that no standby would take."""
+        return bool(self._addresses.is_address_here(address)) and self._first_standby(address) is None
+
+    def is_service_address(self, address: IpAddress) -> bool:
+        return self._addresses.is_service_address(address)
+
     @staticmethod
     def hear_verdict(owned: OwnedRecord | None, sender: GatewayInstance, verdict: EligibilityVerdict) -> None:
         """Note whether a replica has checked its copy of a local client."""
