@@ -2,13 +2,16 @@
 
 The command refuses a list that would expel gateways by accident.
 Expelling a revoked gateway is intended. Expelling one whose authority was retired before its identity was
-renewed is not, and could dissolve the whole mesh.
+renewed is not, and could dissolve the whole mesh. It also refuses a list that would undo a revocation, as
+one from an outdated copy of the authority's files does.
 """
 
 from __future__ import annotations
 
 import argparse
 import base64
+import sys
+import time
 from collections.abc import Callable, Iterator
 from pathlib import Path
 
@@ -16,11 +19,15 @@ import msgspec
 
 from gossipsa.cli._common.asking import add_config, add_json, ask, ask_summary, print_json
 from gossipsa.cli.command_parser import describe
+from gossipsa.daemon.config import load_configuration
 from gossipsa.errors import GossipsaError
 from gossipsa.key_files import read_trust_list
 from gossipsa.plain_text import plural
 from gossipsa.wire.codec import encode
-from gossipsa.wire.trust import Refusal, TrustList
+from gossipsa.wire.levels import OLDEST_LEVEL
+from gossipsa.wire.trust import Refusal, TrustList, serial_of_level
+
+_SPECIAL_SERIALS = {serial_of_level(OLDEST_LEVEL): "the handshake of 0.1.0"}
 
 
 def add_trust(parser: argparse.ArgumentParser) -> None:
@@ -45,8 +52,8 @@ def add_trust(parser: argparse.ArgumentParser) -> None:
     parser.add_argument(
         "--force",
         action="store_true",
-        help="install the list even if it expels gateways that were not revoked: those with an identity from "
-        "a retired authority, or with a refused version",
+        help="install the list even if it undoes revocations, or expels gateways that were not revoked: "
+        "those with an identity from a retired authority, or with a refused version",
     )
     parser.set_defaults(command=_trust)
 
@@ -54,9 +61,12 @@ def add_trust(parser: argparse.ArgumentParser) -> None:
 def _trust(options: argparse.Namespace) -> None:
     trust = read_trust_list(options.file)
     text = base64.b64encode(encode(trust)).decode()
+    status = msgspec.convert(ask_summary(options.config), KnownMesh)
+    if trust.version > status.identity.trust_version and not options.force:
+        _refuse_undone_revocations(trust, options.config, status.identity.trust_version)
     handover = hand_over(
         trust,
-        msgspec.convert(ask_summary(options.config), KnownMesh),
+        status,
         lambda: ask(options.config, "trust", trust=text),
         dry_run=options.dry_run,
         force=options.force,
@@ -66,6 +76,40 @@ def _trust(options: argparse.Namespace) -> None:
         return
     for line in handover.lines():
         print(line)
+
+
+def _refuse_undone_revocations(trust: TrustList, config: Path, version: int) -> None:
+    """Compare a list with the stored one of the version that the daemon uses. Raises GossipsaError."""
+    try:
+        configuration = load_configuration(config)
+        current = configuration.keyring(unix_s=int(time.time())).trust
+        if current.version != version:
+            raise GossipsaError(f"the daemon has not stored version {version}")
+    except GossipsaError as error:
+        # A revocation is urgent, so an error elsewhere must not hold it up.
+        print(f"gossipsa: warning: not checked whether the list undoes revocations: {error}", file=sys.stderr)
+        return
+    if current.accepts(trust) and (undone := _undone(current, trust)):
+        raise GossipsaError(
+            f"trust list version {trust.version} was not installed: it lacks the revocation of "
+            f"{', '.join(undone)}, which version {version} has. It was probably made from an outdated copy "
+            f"of the authority's files. Copy {configuration.state_directory / 'trust'} to the "
+            "authority, and repeat your changes. To install the list anyway, use --force"
+        )
+
+
+def _undone(current: TrustList, newer: TrustList) -> list[str]:
+    """What the current list revokes, and the newer one does not."""
+    until_s = {each.name: each.until_s for each in newer.revoked_names}
+    names = [each.name for each in current.revoked_names if until_s.get(each.name, -1) < each.until_s]
+    serials = [each for each in current.revoked_serials if each not in newer.revoked_serials]
+    former = {key for each in current.successions for key in (each.predecessor, each.successor)}
+    retired = [each for each in newer.authorities if each in former and each not in current.authorities]
+    return [
+        *names,
+        *(_SPECIAL_SERIALS.get(each, f"serial {each.hex()}") for each in serials),
+        *(f"authority {each.hex()[:16]}" for each in retired),
+    ]
 
 
 class KnownIdentity(msgspec.Struct, frozen=True, kw_only=True):

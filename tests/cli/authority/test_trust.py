@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import shutil
 from pathlib import Path
 
 import msgspec
@@ -13,7 +14,7 @@ from gossipsa.wire.authority import add_successor, retire, revoke
 from gossipsa.wire.identity import MeshIdentity
 from gossipsa.wire.trust import TrustList
 from tests.authorities import AUTHORITY, NOW_S, SUCCESSOR, TRUST, identity_of
-from tests.cli.small_gateway import daemon_answering, enrol
+from tests.cli.small_gateway import STATUS, daemon_answering, enrol
 
 BOTH = add_successor(TRUST, AUTHORITY, SUCCESSOR.public)
 RETIRING = retire(BOTH, SUCCESSOR, AUTHORITY.public)
@@ -103,3 +104,36 @@ def test_trust_list_is_handed_to_the_daemon(config: Path, capsys: pytest.Capture
         assert main(["trust", str(config), "--config", str(config)]) == EXIT_CONFIGURATION
     assert asked == ["trust list version 1"]
     assert "is a gossipsa configuration file, not a trust list" in capsys.readouterr().err
+
+
+@pytest.mark.parametrize(
+    ("change", "named"), [("revoke --name x", "revocation of x,"), ("end-upgrade", "handshake of 0.1.0,")]
+)
+def test_list_from_an_outdated_copy_does_not_undo_a_revocation(config, capsys, change, named):
+    enrol(config)
+    current, copy = config.parent / "trust", config.parent / "copy"
+
+    def sign(file, change):
+        key = config.parent / "authority.key"
+        unlisted = ["--unlisted"] * change.startswith("revoke")
+        assert main(["authority", *change.split(), *unlisted, "--key", str(key), "--trust", str(file)]) == 0
+
+    def install(*options):
+        return main(["trust", str(copy), "--config", str(config), *options])
+
+    shutil.copy(current, copy)
+    sign(current, change)
+    sign(current, "revoke --name a1")
+    for name in ("a1", "a2", "a3"):
+        sign(copy, f"revoke --name {name}")
+    alone = msgspec.structs.replace(STATUS, members=())
+    with daemon_answering(config.parent / "a.sock", status=lambda: alone) as asked:
+        assert install("--dry-run") == install() != 0
+        assert named in capsys.readouterr().err
+        assert not asked
+        assert install("--force") == 0
+        shutil.copy(current, copy)
+        sign(copy, "revoke --name a2")
+        assert install() == 0
+        assert not capsys.readouterr().err
+    assert asked == ["trust list version 4"] * 2
