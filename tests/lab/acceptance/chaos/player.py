@@ -36,6 +36,8 @@ _MEETING_S = 0.4
 """The time between two clients whose actions meet a fault. The first one begins with the fault."""
 _SETTLE_S = 15.0
 """How long the mesh may take to be healthy after actions without a fault."""
+_EXAMINED_AGAIN_S = 30.0
+"""A gateway that examines itself between the reloads of two gateways reports their difference for so long."""
 _CLEAN_UP_S = 20.0
 _RESERVATION_S = 165.0
 """A charon that is killed during a rekey leaves an SPI without keys, which the kernel frees in this time."""
@@ -268,7 +270,8 @@ class Player:
 
     def _check(self, patience_s: float = RECOVERY_S, *, without_keys: Sequence[str] = ()) -> None:
         """Outside a fault, wait until the mesh is healthy and agrees with the control."""
-        until_s = time.time() + (0 if self._faults or self._is_stuck else patience_s)
+        from_s = max(time.time(), self._lab.reloaded_s + _EXAMINED_AGAIN_S)
+        until_s = time.time() if self._faults or self._is_stuck else from_s + patience_s
         while True:
             is_ready = not self._faults and comes_true(
                 lambda: self._lab.is_ready(without_keys_max=len(without_keys)),
