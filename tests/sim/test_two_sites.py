@@ -254,6 +254,11 @@ def test_drawn_faults_of_two_sites_break_no_promise(seed):
     assert play(str(draw_sites_schedule(seed)), seed).violation is None
 
 
+def test_planned_move_waits_for_a_rekey_whose_response_was_lost():
+    faults = "1361 lose from c1 3; 2649 idle c1 +22742; 2701 crash g1 +14560; 23792 drain g2 +9000"
+    assert not play(f"g2 c1; {SITES}; 0 quirk c1 android; {faults}", 8).problem
+
+
 @pytest.mark.parametrize(("fault", "lost"), [("", 0), ("; 500 crash g3 +9000; 500 crash g4 +9000", 2)])
 def test_rehearsal_counts_the_clients_without_a_copy_outside_the_site(fault, lost):
     cluster = after(5, f"g4 c2; {SITES}; {phone('c1')}{fault}")

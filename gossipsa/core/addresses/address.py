@@ -32,6 +32,7 @@ class ServiceAddress:
         "liveness",
         "lost_ns",
         "passed_to",
+        "planned_ns",
         "promised",
         "questions",
         "reason",
@@ -77,6 +78,8 @@ class ServiceAddress:
         self.rival: GatewayName | None = None
         """The standby that is taking the address instead of us."""
         self.passed_to: GatewayName | None = None
+        self.planned_ns: int | None = None
+        """When the move to `passed_to` was decided; None if it cannot wait."""
         self.reason = HoldReason.HOME
         self.since_ns = 0
         """When we became the holder."""

@@ -426,7 +426,7 @@ class ServiceAddresses(AddressComponent):
         if request.action is AddressAction.MOVE:
             standbys = (request.to,) if request.to else self._standbys.order(known.address)
             if standbys:
-                self.pass_on(known.address, standbys[0], now_ns=now_ns)
+                self.pass_on(known.address, standbys[0], now_ns=now_ns, can_wait=True)
         else:
             known.is_pinned = request.action is AddressAction.PIN
             self._remember_pins()
@@ -446,11 +446,16 @@ class ServiceAddresses(AddressComponent):
     def _remember_pins(self) -> None:
         self._outbox.do(RememberPins(addresses=tuple(each.address for each in self._known if each.is_pinned)))
 
-    def pass_on(self, address: IpAddress, to: GatewayName, *, now_ns: int) -> None:
-        """Pass an address that we hold, and its clients, to another gateway."""
+    def pass_on(self, address: IpAddress, to: GatewayName, *, now_ns: int, can_wait: bool = False) -> None:
+        """Pass an address that we hold, and its clients, to another gateway.
+
+        Args:
+            can_wait: False if the IKE daemon here has lost the clients.
+        """
         known = self._known.get(address)
         if known is not None and known.state is AddressState.HELD:
-            known.passed_to = to
+            can_wait = can_wait and not self.reachability.is_lost(known, now_ns)
+            known.passed_to, known.planned_ns = to, now_ns if can_wait else None
             if self.reachability.is_enabled:
                 self._news.tell(to)
             self._pass_when_idle(known, now_ns)
@@ -476,16 +481,19 @@ class ServiceAddresses(AddressComponent):
         if known.passed_to is None or not self._peers.is_live(known.passed_to):
             known.passed_to = None
             self._thaw(address)
-        elif self._clients.has_any(address) and not self._freeze(address, known.passed_to, now_ns):
+        elif self._clients.has_any(address) and not self._freeze(known, known.passed_to, now_ns):
             self._passing.set(address, now_ns + POLL_NS)
         else:
             self._fire(known, AddressEvent.PASSED, now_ns)
 
-    def _freeze(self, address: IpAddress, to: GatewayName, now_ns: int) -> bool:
+    def _freeze(self, known: ServiceAddress, to: GatewayName, now_ns: int) -> bool:
         """Stop the clients of all addresses of a group. Return True once they can move."""
         if self._freezes is None or (target := self._peers.holder(to)) is None:
             return True
-        are_ready = [self._freezes.address(each, target, now_ns=now_ns) for each in self.members(address)]
+        members, planned_ns = self.members(known.address), known.planned_ns
+        if planned_ns is not None and self._freezes.awaits_retransmission(members, planned_ns, now_ns):
+            return False
+        are_ready = [self._freezes.address(each, target, now_ns=now_ns) for each in members]
         return all(are_ready)
 
     def _thaw(self, address: IpAddress) -> None:
@@ -792,6 +800,7 @@ class ServiceAddresses(AddressComponent):
         if known.address in self._passing or (known.is_pinned and not self._is_faulty):
             return
         to = self._planned.keeper(known, now_ns)
+        can_wait = to is None
         if to is None and self._is_draining:
             to = self._planned.heir(known, now_ns, but=self.failed_moves.avoided(known.address, now_ns))
             if to is None and self._is_faulty:
@@ -810,7 +819,7 @@ class ServiceAddresses(AddressComponent):
             known.returns += to is not None
             to = to or self._planned.better_holder(known, now_ns)
         if to is not None:
-            self.pass_on(known.address, to, now_ns=now_ns)
+            self.pass_on(known.address, to, now_ns=now_ns, can_wait=can_wait)
 
     def _has_heard_all(self, now_ns: int) -> bool:
         """True once all holders have had time to advertise their addresses."""

@@ -12,7 +12,7 @@ whether its client is then contacted.
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Collection, Iterator
 
 import msgspec
 
@@ -104,6 +104,15 @@ class Exchanges:
         """True if an address has no rekey in flight, except in the IKE daemon's later requests."""
         return not any(
             each.is_open(asked_by_ns, now_ns) and each.local == local for each in self._recent.values()
+        )
+
+    def awaits_response(self, addresses: Collection[IpAddress], asked_by_ns: int, now_ns: int) -> bool:
+        """True if a request from before `asked_by_ns` is unanswered, and has had no second chance yet."""
+        return any(
+            each.answered < each.asked
+            and now_ns - _OPEN_NS < each.asked_ns <= asked_by_ns
+            and each.local in addresses
+            for each in self._recent.values()
         )
 
     def unanswered_at(self, local: IpAddress) -> Iterator[tuple[IkeSpis, int]]:

@@ -12,6 +12,7 @@ client therefore stays frozen after its switchover, until the IKE daemon has wor
 
 from __future__ import annotations
 
+from collections.abc import Collection
 from enum import Enum, auto
 
 import msgspec
@@ -98,6 +99,14 @@ class Freezes:
         if freeze.has_failed:
             return Readiness.UNFROZEN
         return Readiness.FROZEN if freeze.has_settled(now_ns) else Readiness.NOT_YET
+
+    def awaits_retransmission(self, addresses: Collection[IpAddress], asked_by_ns: int, now_ns: int) -> bool:
+        """True while the IKE daemon is about to repeat an early request to a client of these addresses.
+
+        It may be a rekey whose response was lost. No other gateway could finish that, and Android ends a
+        session over a second rekey.
+        """
+        return not self.is_urgent and self.exchanges.awaits_response(addresses, asked_by_ns, now_ns)
 
     def address(self, address: IpAddress, target: GatewayInstance, *, now_ns: int) -> bool:
         """Stop the clients of a service address. Return True once it can move."""
