@@ -1,5 +1,6 @@
 """How faults are made. Each generator strikes a gateway, yields while the fault lasts, and repairs it."""
 
+import math
 import signal
 import time
 from collections.abc import Callable, Iterator
@@ -103,9 +104,14 @@ def killed(unit: str) -> Injection:
 
 def hung(unit: str) -> Injection:
     def inject(mesh: Mesh, victim: Gateway) -> Iterator[None]:
-        victim.signal(unit.format(layout=mesh.layout), signal.SIGSTOP)
+        name = unit.format(layout=mesh.layout)
+        victim.signal(name, signal.SIGSTOP)
+        # systemd's watchdog aborts a gossipsa that stays stopped.
+        aborted = victim.expect_failure(name, within_s=math.inf) if name == "gossipsa" else None
         yield
-        victim.signal(unit.format(layout=mesh.layout), signal.SIGCONT)
+        victim.signal(name, signal.SIGCONT)
+        if aborted is not None:
+            aborted.by_watchdog, aborted.until_s = True, time.monotonic() + 2
 
     return inject
 
