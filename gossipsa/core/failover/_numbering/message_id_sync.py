@@ -93,6 +93,8 @@ class MessageIdSync(FailoverComponent):
         if (ids := case.window) is not None:
             expected = case.ike_sa.message_id_responder
             ids.follow(case.ike_sa.message_id_initiator)
+            if ids.crossed == expected - 1:
+                ids.uncached, ids.is_erased, ids.crossed = ids.crossed, True, None
             if ids.uncached != expected - 1:
                 ids.uncached = None
                 # mark: client-ahead-again
@@ -120,6 +122,8 @@ class MessageIdSync(FailoverComponent):
             ids.request = data
             if not self._deadlines.has(Due.IGNORED, case):
                 self._deadlines.set(Due.IGNORED, case, now_ns + _REPORT_DELAY_NS)
+        if case.window is not None:
+            case.window.heard = header.message_id
         if case.is_put_off:
             # The client has had no request that it could have ignored.
             return

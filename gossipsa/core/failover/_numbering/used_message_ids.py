@@ -194,6 +194,8 @@ class UsedMessageIds(FailoverComponent):
         if ids is None or ids.skipping is None:
             return
         message_id, ids.skipping, ids.declined_ns = ids.skipping, None, None
+        if is_applied and ids.ignored is None and ids.heard == case.ike_sa.message_id_responder:
+            ids.crossed = ids.heard
         if self._ike_daemon.is_hung and not is_applied:
             self._missed.setdefault(case.client, (ids, ids.passed))
         # A switchover must go on without the IKE daemon, so the record takes the skip in its place.

@@ -321,6 +321,10 @@ class MessageIds(msgspec.Struct, gc=False):
     """The request with the ID `ignored`."""
     has_unknown_spi: bool = False
     """True if ESP with an unknown SPI has come from the client's address, so it may have rekeyed."""
+    heard: int | None = None
+    """The ID in the header of the client's latest request."""
+    crossed: int | None = None
+    """A request that crossed a skip. The IKE daemon's report of its response may follow the erasure."""
 
     @property
     def end(self) -> int:

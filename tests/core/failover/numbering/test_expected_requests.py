@@ -185,3 +185,22 @@ def test_ike_daemon_that_was_told_replaces_the_keys_that_others_had(taker: Taker
     assert [each.outbound_spi for each in taker.outbox.effects if isinstance(each, RekeyChild)] == [
         key.outbound_spi for key in keys
     ]
+
+
+@pytest.mark.parametrize("order", ["request skip report", "request report skip", "skip request report"])
+def test_response_that_a_skip_has_erased_is_made_again(taker, order):
+    """The answer to a skip can overtake the IKE daemon's report of a response from before that skip."""
+    case, liveness_check = taker.case, request(taker.state.ike_sa, EXPECTED)
+    taker.repair.confirm(case, now_ns=taker.now_ns)
+    for step in order.split():
+        if step == "request":
+            taker.hear(liveness_check)
+        elif step == "skip":
+            taker.repair.skipped(case, is_applied=True, now_ns=taker.now_ns)
+            taker.windows.has(case)
+        else:
+            taker.replicator.change(CLIENT, with_expected(case.record.state, EXPECTED + 1))
+            taker.windows.changed(case, now_ns=taker.now_ns)
+    taker.hear(liveness_check)
+    is_erased = not order.startswith("skip")
+    assert (case.has_question, case.window.is_erased) == (is_erased, is_erased)
