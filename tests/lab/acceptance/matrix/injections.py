@@ -1,5 +1,6 @@
 """How faults are made. Each generator strikes a gateway, yields while the fault lasts, and repairs it."""
 
+import contextlib
 import math
 import signal
 import time
@@ -107,11 +108,12 @@ def hung(unit: str) -> Injection:
         name = unit.format(layout=mesh.layout)
         victim.signal(name, signal.SIGSTOP)
         # systemd's watchdog aborts a gossipsa that stays stopped.
-        aborted = victim.expect_failure(name, within_s=math.inf) if name == "gossipsa" else None
+        aborted = victim.expect_failure("gossipsa", within_s=math.inf if name == "gossipsa" else -1)
+        aborted.by_watchdog = True
         yield
-        victim.signal(name, signal.SIGCONT)
-        if aborted is not None:
-            aborted.by_watchdog, aborted.until_s = True, time.monotonic() + 2
+        with contextlib.suppress(FileNotFoundError, ProcessLookupError):
+            victim.signal(name, signal.SIGCONT)
+        aborted.until_s = min(aborted.until_s, time.monotonic() + 2)
 
     return inject
 
