@@ -185,11 +185,12 @@ class FailoverPlan:
         yield _rehearsal(gateway, carried, left, by=self._own)
 
     def _lacks_next_holder(self, kept: PackedRecord) -> bool:
-        """True if all replicas would wait for a service address that none of them takes."""
-        if self._protection is None or not self._protection.is_service_address(kept.address):
+        """True if all replicas would wait for a service address, and all are drained."""
+        mesh, address = self._mesh, kept.address
+        if not (self._protection and mesh.is_draining(self._own) and self._protection.binds_clients(address)):
             return False
-        living = (each.gateway for each in kept.replicas if is_running(self._mesh, each))
-        return all(self._can_hold(it, kept.address) and not self._mesh.takes_clients(it) for it in living)
+        others = (it.gateway for it in kept.replicas if it.gateway != self._own and is_running(mesh, it))
+        return all(self._can_hold(it, address) and mesh.is_draining(it) for it in others)
 
     def _first_of(self, kept: PackedRecord) -> GatewayName | None:
         """Return the first live replica. Only this gateway's own refusal is known here and considered."""

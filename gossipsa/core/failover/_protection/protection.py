@@ -118,8 +118,9 @@ class OwnerChecks:
         """True for a service address of this gateway that no standby would take."""
         return bool(self._addresses.is_address_here(address)) and self._first_standby(address) is None
 
-    def is_service_address(self, address: IpAddress) -> bool:
-        return self._addresses.is_service_address(address)
+    def binds_clients(self, address: IpAddress) -> bool:
+        """True for a service address that this gateway could hold. It redirects none of its clients."""
+        return self._addresses.binds_clients(address)
 
     @staticmethod
     def hear_verdict(owned: OwnedRecord | None, sender: GatewayInstance, verdict: EligibilityVerdict) -> None:

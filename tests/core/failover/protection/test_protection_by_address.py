@@ -156,7 +156,10 @@ def test_client_keeps_its_standby_while_an_update_is_in_flight_but_no_longer():
 def test_drained_standbys_of_the_address_do_not_protect_its_clients(monkeypatch):
     """They neither take the address nor redirect its clients."""
     monkeypatch.setitem(ADDRESSES, "far", ADDRESSES["near"])
-    assert not client_status(refused_by="", conditions=0, drained=("near",)).unprotected_because
+    cores = connected(refused_by="", conditions=0, drained=("near",))
+    for asked in ("owner", "far"):
+        *_, rehearsal = cores.cores[asked].inspection.rehearse("owner")
+        assert not rehearsal.left
     cores = connected(refused_by="", conditions=0, drained=("near", "far"))
     (client,) = cores.cores["owner"].status(now_ns=cores.now_ns).clients
     assert client.unprotected_because.startswith(f"no-copy: no standby would take over {FLOATING}")
