@@ -101,7 +101,7 @@ def test_moves_do_not_postpone_a_rekey():
         ("0 kill g1 +100; 4000 drain g1 +20000", {}, "not known for certain"),
         ("490 hang g1 +4000; 500 drain g1 +20000", {}, "charon there did not report in time"),
         ("0 nofilter g1; 500 drain g1 +20000", {}, "could not hold back"),
-        ("400 oneway g1 c1 ike +300; 450 ask c1; 600 drain g1 +20000", {}, "middle of an IKE exchange"),
+        ("400 oneway g1 c1 ike +5000; 450 ask c1; 600 drain g1 +20000", {}, "middle of an IKE exchange"),
         ("500 drain g1 +20000", {"make_core": with_takeover(rekey_after_planned_move=True)}, "is set"),
     ],
 )
@@ -110,6 +110,13 @@ def test_a_client_that_misses_a_condition_is_rekeyed(faults, planted, why):
     assert not outcome.problem
     assert why in notes(outcome, "move-not-silent")[0].text
     assert notes(outcome, "client-rekeyed")[-1].node == "g2"
+
+
+def test_one_lost_request_only_delays_a_silent_move():
+    outcome = play(f"{PAIR}; {NO_DPD}; 400 oneway g1 c1 ike +300; 450 ask c1; 600 drain g1 +20000", 2)
+    assert not outcome.problem
+    assert notes(outcome, "client-moved")
+    assert not notes(outcome, "move-not-silent")
 
 
 @pytest.mark.parametrize("older", ["g1", "g2"])
