@@ -81,8 +81,15 @@ def test_a_client_that_refuses_rekeys_is_reinstalled_and_stays_protected():
     assert (watch.events["client-served-again"], watch.events["no-lane"]) == (1, 0)
 
 
-def test_a_drain_does_not_hide_a_wrong_replay_window():
-    assert Watch(f"{PAIR}; 5000 corrupt c1 window; 8000 drain g1 +40000").at(35).has_traffic
+@pytest.mark.parametrize("corrupted_ms", [2000, 4300, 4900, 5200, 6300, 7200])
+@pytest.mark.parametrize("event", ["drain g1 +40000", "rekey c1 esp", "kill g1 +2000", "charon g1 +1000"])
+def test_no_event_hides_a_wrong_replay_window(event, corrupted_ms):
+    assert Watch(f"{PAIR}; 5000 {event}; {corrupted_ms} corrupt c1 window; {LONG}").at(32).has_traffic
+
+
+def test_a_wrong_replay_window_that_no_rekey_can_cure_is_reported_after_a_move():
+    watch = Watch(f"{PAIR}; 0 quirk c1 windows; 4900 corrupt c1 window; 5000 drain g1 +40000; {LONG}")
+    assert "clients-not-served" in watch.at(20).conditions("g2")
 
 
 def test_the_last_lanes_are_not_spent():
@@ -117,6 +124,30 @@ def test_replayed_and_forged_packets_cause_nothing(move, is_forged):
         cluster.clock.after(second * SECOND_NS, partial(receive, sent, client.endpoint, client.gateway))
     watch.at(30)
     assert not watch.events["client-not-served"] + watch.events["client-rekeyed"]
+
+
+def replay_early_packets(faults):
+    watch = Watch(f"{PAIR}; 0 quirk c1 no-dpd; {faults}; 200000 nofilter g1").at(2)
+    cluster, client = watch.cluster, watch.cluster.clients["c1"]
+    packets = [*cluster.wiretap["c1"]][-15:]
+    assert len(packets) == 15
+    receive = watch.at(20).cluster.gateway_of(client).receive_esp
+    for second, packet in enumerate(packets):
+        cluster.clock.after(second * SECOND_NS, partial(receive, packet, client.endpoint, client.gateway))
+    return watch
+
+
+@pytest.mark.parametrize("move", ["0 share", "9000 drain g1 +1000"])
+def test_old_packets_cause_nothing_below_a_window_that_has_worked(move):
+    watch = replay_early_packets(f"{move}; 15000 idle c1 +40000").at(45)
+    assert not watch.events["client-not-served"] + watch.events["client-rekeyed"]
+
+
+def test_old_packets_below_an_untried_window_cost_a_sleeping_client_nothing():
+    watch = replay_early_packets("15000 sleep c1 +200000; 17000 drain g1 +1000")
+    assert watch.at(40).events["client-not-served"]
+    assert watch.at(240).has_traffic
+    assert with_fates(watch.run.finish()).fates == {"c1": Fate.SERVED}
 
 
 @pytest.mark.parametrize(

@@ -20,6 +20,12 @@ class _Inbound(NamedTuple):
     packets: int
     received: int
     accepted: int
+    has_worked: bool = False
+    """True once the SA has accepted a packet between two readings."""
+
+    def describe(self, sample: EspSample) -> EspSample:
+        doubtful = 0 if self.has_worked else max(self.accepted - _LOST_MAX, 0)
+        return replace(sample, has_sa=True, accepted=self.accepted, doubtful=doubtful)
 
 
 class InboundWatch:
@@ -49,7 +55,7 @@ class InboundWatch:
             if sample.spi not in accepted:
                 sa_id = SaId(sample.spi, sample.destination.address)
                 known = self._sas.get(sa_id) if sa_id in sas else None
-                dropped[sa_id] = replace(sample, has_sa=True, accepted=known.accepted) if known else sample
+                dropped[sa_id] = known.describe(sample) if known else sample
         return EspObserved(accepted=accepted, dropped=tuple(dropped.values()))
 
     def _has_accepted(self, sa: KernelSa) -> bool:
@@ -62,5 +68,5 @@ class InboundWatch:
             accepted = before.received + packets
         else:
             accepted = sa.received if packets else before.accepted + sa.received - before.received
-        self._sas[sa.id] = _Inbound(sa.packets, sa.received, accepted)
+        self._sas[sa.id] = _Inbound(sa.packets, sa.received, accepted, before.has_worked or packets > 0)
         return packets > 0

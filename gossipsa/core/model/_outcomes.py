@@ -21,6 +21,8 @@ class EspSample(msgspec.Struct, frozen=True, kw_only=True, gc=False):
     has_sa: bool = False
     accepted: int = 0
     """The kernel may have accepted any sequence number up to this one."""
+    doubtful: int = 0
+    """Numbers below this one count too: no reading has shown the SA's window at work, so it may be wrong."""
 
     @property
     def spi(self) -> int:

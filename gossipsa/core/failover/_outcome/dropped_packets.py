@@ -1,7 +1,8 @@
 """Finds the clients whose authentic packets the kernel drops.
 
 A sample counts only if the record's key authenticates it, and no gateway is known to have accepted its
-sequence number. Several must follow each other, while the kernel accepts nothing under that SPI.
+sequence number. Only a replay window that has been seen to work is taken as such knowledge.
+Several samples must follow each other, while the kernel accepts nothing under that SPI.
 A client without any CHILD_SA has no key to check. Its packets can raise the alarm, but start no repair.
 """
 
@@ -123,7 +124,9 @@ class DroppedPackets(FailoverComponent):
         closed = (each.received for each in context.whereabouts.closed if each.inbound_spi == sample.spi)
         series = self._series.get(sample.spi) or _Series(now_ns)
         floor = max(sample.accepted if sample.has_sa else window, series.sequence, *closed)
-        if (sequence := _authentic_number(record.state, child, sample.packet, above=floor)) is None:
+        sequence = _number_of(sample, near=floor)
+        is_new = sequence > floor or series.sequence < sequence < sample.doubtful
+        if not is_new or not _is_authentic(record.state, child, sample.packet, sequence):
             return
         self._series[sample.spi] = series
         series.sequence, is_enough = sequence, series.add(now_ns)
@@ -144,13 +147,18 @@ def _has_like(state: ClientState, child: ChildSa) -> bool:
     return any((each.local_selectors, each.remote_selectors) == traffic for each in state.children)
 
 
-def _authentic_number(state: ClientState, child: ChildSa, packet: bytes, *, above: int) -> int | None:
+def _number_of(sample: EspSample, *, near: int) -> int:
+    """Return the packet's 64-bit sequence number, or 0 if it is too short to have one."""
     with suppress(CallerError, PeerError):
-        sequence = peek_esp(packet).sequence_low | (above >> 32 << 32)
-        parent = next((each for each in state.ike_sas if each.spis == child.ike_spis), None)
-        if sequence > above and parent is not None:
+        return peek_esp(sample.packet).sequence_low | (near >> 32 << 32)
+    return 0
+
+
+def _is_authentic(state: ClientState, child: ChildSa, packet: bytes, sequence: int) -> bool:
+    with suppress(CallerError, PeerError):
+        if parent := next((each for each in state.ike_sas if each.spis == child.ike_spis), None):
             keys = child_keys_of(parent, child)
             inbound = keys.responder_to_initiator if child.we_initiated else keys.initiator_to_responder
             open_esp(packet, inbound, sequence_high=sequence >> 32 if child.esn else None)
-            return sequence
-    return None
+            return True
+    return False
