@@ -41,6 +41,7 @@ _IN_CI = {
     ("redirect", 2, "phone"): "crash",
     ("redirect", 3, "busy"): "crash pause",
     ("route", 2, "busy"): "crash drain",
+    ("route", 3, "phone"): "long-hang",
     ("tickets", 2, "busy"): "crash drain pause",
 }
 """The faults that are not marked `long`, by method, gateways and client."""

@@ -106,7 +106,9 @@ class Active:
     imported_by: int | None = None
     """As in `Passive`. None if the client connected here, or was adopted."""
     requests: list[IkeDatagram] = field(default_factory=list, compare=False)
-    """The IKE requests that it was given at the activation. It ignores one with an unexpected message ID."""
+    """The client's last IKE requests. The IKE daemon ignores one with an unexpected message ID."""
+    redelivered: list[IkeDatagram] = field(default_factory=list, compare=False)
+    """Those that are about to be captured again. Keeping them would repeat their redelivery for good."""
 
 
 @dataclass(frozen=True, slots=True)

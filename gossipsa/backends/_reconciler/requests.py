@@ -22,6 +22,8 @@ from gossipsa.ipsec.security_association import ChildSa
 E = TypeVar("E", bound=Effect)
 
 NOT_HELD = "the IKE daemon does not have the client"
+REQUESTS_MAX, REQUEST_BYTES_MAX = 8, 8_192
+"""The limits on the datagrams kept for one client. One request may have several fragments."""
 _REPORTED_S = 0.5
 """The core learns of the IKE daemon's request within this time."""
 
@@ -53,11 +55,33 @@ async def expect_requests(host: Host, batch: Batch) -> None:
     await host.calls.ike(idle, host.ike.expect_requests, lambda e: effect_of(e, ExpectRequest))
     host.report_failures("request-unexpected", batch)
     for entry in idle:
-        # After a long wait for the import, the client's next retransmission is a minute away.
+        # The client's next retransmission may be a minute away, or this may have been its last.
         assert isinstance(entry.phase, Active)
         expected, kept = effect_of(entry, ExpectRequest).message_id, entry.phase.requests
-        entry.phase = Active(entry.phase.imported_by)
-        await redeliver(host, (each for each in kept if decode_header(each.data).message_id == expected))
+        due = [each for each in kept if decode_header(each.data).message_id == expected]
+        entry.phase = Active(entry.phase.imported_by, redelivered=due.copy())
+        await redeliver(host, due)
+
+
+def keep(requests: list[IkeDatagram], datagram: IkeDatagram) -> bool:
+    """Add a request or a fragment of one, and return True, unless it is there already or finds no room."""
+    size = sum(len(each.data) for each in (datagram, *requests))
+    if datagram in requests or len(requests) >= REQUESTS_MAX or size > REQUEST_BYTES_MAX:
+        return False
+    requests.append(datagram)
+    return True
+
+
+def keep_last(phase: Active, datagram: IkeDatagram) -> None:
+    """Keep an active client's request instead of its earlier ones, in case the IKE daemon ignores it."""
+    if datagram in phase.redelivered:
+        phase.redelivered.remove(datagram)
+        return
+    this = datagram.source, decode_header(datagram.data).message_id
+    phase.requests[:] = (
+        it for it in phase.requests if (it.source, decode_header(it.data).message_id) == this
+    )
+    keep(phase.requests, datagram)
 
 
 async def redeliver(host: Host, requests: Iterable[IkeDatagram]) -> None:

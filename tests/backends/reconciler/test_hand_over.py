@@ -7,7 +7,7 @@ from collections.abc import Sequence
 import pytest
 
 from gossipsa.backends._reconciler.hand_over import FAILURES_MAX
-from gossipsa.backends._reconciler.reconciler import REQUESTS_MAX
+from gossipsa.backends._reconciler.requests import REQUESTS_MAX
 from gossipsa.backends.kernel.backend import (
     IkeDatagram,
 )

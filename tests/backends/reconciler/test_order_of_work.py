@@ -98,6 +98,18 @@ async def test_a_request_whose_response_was_lost_needs_no_further_retransmission
     assert bench.paths.redelivered == [request]
 
 
+async def test_a_request_that_an_active_client_sends_in_vain_is_redelivered_once(bench, autojump_clock):
+    client, state = await _carried(bench)
+    bench.reconciler.hear(_request(state, 1))
+    await bench.wait(1)
+    bench.paths.redelivered.clear()
+    request = _request(state, 5)
+    for _ in ("retransmitted", "captured again"):
+        bench.reconciler.hear(request)
+        await bench.do(ExpectRequest(client=client, message_id=5))
+        assert bench.paths.redelivered == [request]
+
+
 async def test_a_roaming_client_goes_before_liveness_checks(bench, autojump_clock):
     clients = await carried(bench, import_s=0.01)
     *_, roaming = clients
