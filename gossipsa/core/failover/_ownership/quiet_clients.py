@@ -131,7 +131,8 @@ class QuietClients(FailoverComponent):
 
     def abort_ike_rekey(self, context: ClientContext, now_ns: int) -> None:
         """Save a session whose IKE rekey gets no answer. Only an import takes an IKE_SA out of that state."""
-        if context.state is State.OURS and not context.is_contested:
+        # An import would remove a CHILD_SA whose keys are unknown, and its policies.
+        if context.state is State.OURS and not context.is_contested and not context.record.state.lacks_keys:
             self._reinstall(context, "the client has not answered a rekey of its IKE_SA", now_ns)
 
     def _reinstall(self, context: ClientContext, why: str, now_ns: int) -> None:

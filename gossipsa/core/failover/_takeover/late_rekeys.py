@@ -57,6 +57,8 @@ _DELETION_NS = 1_000_000_000
 """By then the IKE daemon has reported a deletion, and a client that disconnects has deleted its IKE_SA."""
 _YIELDED_NS = 300_000_000
 """By then the former owner has heard of the new one. A client that is being reinstalled is not announced."""
+_KEYS_NS = 1_000_000_000
+"""How often a reinstallation that waits for unknown keys is tried."""
 _BEFORE_REKEY = "the client is being reinstalled with the IKE_SA from before its rekey"
 NAT_CONDITIONS = 0b1111
 """The bits of `IkeSa.conditions` that an address update sets: `NatCondition`, and their summary."""
@@ -287,6 +289,10 @@ class LateRekeys(FailoverComponent):
         if context.state is not State.OURS or context.is_contested or (ids := context.window) is None:
             return
         if ids.ignored is None or ids.ignored != context.ike_sa.message_id_responder - 1:
+            return
+        if context.record.state.lacks_keys:
+            # The reinstallation would remove the CHILD_SA and its policies. A rekey is about to reveal them.
+            self._deadlines.set(Due.ERASED, context, now_ns + _KEYS_NS)
             return
         self._outbox.report("answer-lost", client=context.client, detail="the client is being reinstalled")
         state = context.record.state.with_message_ids(
