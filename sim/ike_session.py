@@ -389,6 +389,9 @@ class IkeSession:
 
     def expect(self, message_id: int, *, is_repeated: bool, undelivered_spi: int = 0) -> None:
         """Set the message ID of the peer's next request: a later one, or the last one if `is_repeated`."""
+        if not message_id:
+            # charon's ha plugin takes 0 for a missing value.
+            return
         under_way = self._in_flight
         self._abort()
         if under_way is not None and under_way.spis == self.state.ike_sa.spis:

@@ -158,6 +158,7 @@ def test_old_packets_below_an_untried_window_cost_a_sleeping_client_nothing():
         "0 hang g1 +20000",
         "500 crash g1 +9000; 20000 drain g2 +5000",
         "500 lose from c1 1; 500 roam c1 nat",
+        "0 quirk c1 no-dpd; 0 rekey c1 ike; 3000 lose to c1 1; 3000 roam c1; 3500 crash g1 +9000",
     ],
 )
 def test_ordinary_events_need_no_backstop(faults):

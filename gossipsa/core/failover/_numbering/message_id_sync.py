@@ -9,7 +9,8 @@ message ID, and mistake the old response for the new one. used_message_ids.py re
 
 One charon must not answer a request twice. It derives the IVs of counter modes from the message IDs, and
 would refuse to encrypt its next message. strongSwan 6 also keeps a pointer to a CHILD_SA that the first
-answer has created. Such a client is imported again (late_rekeys.py).
+answer has created. Such a client is imported again (late_rekeys.py). So is one that repeats request 0, the
+first after an IKE rekey, because charon cannot be given that ID.
 """
 
 from __future__ import annotations
@@ -158,7 +159,8 @@ class MessageIdSync(FailoverComponent):
                 self._deadlines.set(Due.IGNORED, context, now_ns + _REPORT_DELAY_NS)
                 continue
             is_repeated = ids.ignored < context.ike_sa.message_id_responder
-            if is_repeated and ids.is_erased and (ids.undelivered_spi or _counts_ivs(context.ike_sa)):
+            is_unsafe = ids.is_erased and (ids.undelivered_spi or _counts_ivs(context.ike_sa))
+            if is_repeated and (is_unsafe or not ids.ignored):
                 self._deadlines.set(Due.ERASED, context, now_ns)
                 continue
             ids.first_answered = min(ids.first_answered, ids.ignored)

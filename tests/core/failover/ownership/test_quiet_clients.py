@@ -5,6 +5,7 @@ from msgspec.structs import replace
 
 from gossipsa.core.failover._state.client_context import Rival
 from gossipsa.core.failover._state.client_contexts import Due
+from gossipsa.core.failover._state.client_contexts import Due
 from gossipsa.core.failover._state.states import State
 from gossipsa.core.model.effects import ActivateClient, RekeyChild, RemoveClient, Report, SendIke
 from gossipsa.ipsec.security_association import Uncarried
@@ -136,6 +137,23 @@ def test_unanswered_ike_rekey_ends_in_a_reinstallation():
     gateway.quiet_clients.abort_ike_rekey(context, NOW)
     assert (context.state, context.attempt.with_address) == (State.QUEUED, None)
     assert gateway.done(Report)[0].event == "client-ahead"
+
+
+def test_unanswered_ike_rekey_does_not_cost_a_child_sa_with_unknown_keys(gateway):
+    gateway.quiet_clients.abort_ike_rekey(gateway.own(WITHOUT_KEYS), NOW)
+    assert not gateway.done(RemoveClient)
+
+
+def test_lost_response_is_made_again_only_once_the_keys_are_known(gateway):
+    context = gateway.own(WITHOUT_KEYS)
+    gateway.replicator.change(CLIENT, context.record.state.with_message_ids(initiator=10, responder=5))
+    context.watch_message_ids().ignored = 4
+    gateway.cases.deadlines.set(Due.ERASED, context, NOW)
+    gateway.tick(3 * S)
+    assert not gateway.done(RemoveClient)
+    gateway.replicator.change(CLIENT, STATE.with_message_ids(initiator=10, responder=5))
+    gateway.tick(6 * S)
+    assert gateway.done(RemoveClient)
 
 
 def test_unanswered_rekey_is_suspended_although_more_are_requested(gateway):
