@@ -5,7 +5,6 @@ from msgspec.structs import replace
 
 from gossipsa.core.failover._state.client_context import Rival
 from gossipsa.core.failover._state.client_contexts import Due
-from gossipsa.core.failover._state.client_contexts import Due
 from gossipsa.core.failover._state.states import State
 from gossipsa.core.model.effects import ActivateClient, RekeyChild, RemoveClient, Report, SendIke
 from gossipsa.ipsec.security_association import Uncarried
