@@ -9,8 +9,8 @@ message ID, and mistake the old response for the new one. used_message_ids.py re
 
 One charon must not answer a request twice. It derives the IVs of counter modes from the message IDs, and
 would refuse to encrypt its next message. strongSwan 6 also keeps a pointer to a CHILD_SA that the first
-answer has created. Such a client is imported again (late_rekeys.py). So is one that repeats request 0, the
-first after an IKE rekey, because charon cannot be given that ID.
+answer has created. Nor can charon be given the ID 0, with which each IKE_SA begins. late_rekeys.py then
+answers a liveness check itself, and imports the client again for any other request.
 """
 
 from __future__ import annotations

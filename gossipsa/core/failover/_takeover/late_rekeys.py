@@ -37,12 +37,13 @@ from gossipsa.core.failover._state.part import FailoverComponent, FailoverDepend
 from gossipsa.core.failover._state.redirect import Redirect, with_endpoints
 from gossipsa.core.failover._state.states import Event, State
 from gossipsa.core.failover._takeover.installing import message_ids_for
-from gossipsa.core.model.effects import RemoveClient
+from gossipsa.core.model.effects import RemoveClient, SendIke
 from gossipsa.core.model.record import ClientRecord
 from gossipsa.core.model.replication_messages import RecordCopy
 from gossipsa.errors import CallerError
 from gossipsa.identifiers import ClientId, Endpoint
 from gossipsa.ikev2._empty_messages import is_empty
+from gossipsa.ikev2._liveness_checks import response_to_check
 from gossipsa.ikev2._rekey_requests import rekey_nonces
 from gossipsa.ikev2.errors import IkeMessageError
 from gossipsa.ikev2.message import open_message, peek_header
@@ -285,10 +286,15 @@ class LateRekeys(FailoverComponent):
         self.take_again(context, record, attempt, now_ns)
 
     def _answer_again(self, context: ClientContext, now_ns: int) -> None:
-        """Reinstall a client as it was before its last request, whose response the IKE daemon has lost."""
+        """Replace a response that the IKE daemon has lost. Only an empty one needs no reinstallation."""
         if context.state is not State.OURS or context.is_contested or (ids := context.window) is None:
             return
         if ids.ignored is None or ids.ignored != context.ike_sa.message_id_responder - 1:
+            return
+        if response := response_to_check(ids.request, context.ike_sa, self._entropy):
+            ids.ignored, ids.request = None, b""
+            self._outbox.report("answer-lost", client=context.client)
+            self._outbox.do(SendIke(source=context.ike_sa.local, destination=context.remote, data=response))
             return
         if context.record.state.lacks_keys:
             # The reinstallation would remove the CHILD_SA and its policies. A rekey is about to reveal them.

@@ -7,7 +7,10 @@ from gossipsa.core.failover._state.client_context import Rival
 from gossipsa.core.failover._state.client_contexts import Due
 from gossipsa.core.failover._state.states import State
 from gossipsa.core.model.effects import ActivateClient, RekeyChild, RemoveClient, Report, SendIke
+from gossipsa.ikev2.message import open_message
+from gossipsa.ikev2.sa_keys import ike_keys_of
 from gossipsa.ipsec.security_association import Uncarried
+from tests.core.failover.numbering.test_expected_requests import request
 from tests.core.failover.one_gateway import (
     ADDRESS,
     CLIENT,
@@ -153,6 +156,20 @@ def test_lost_response_is_made_again_only_once_the_keys_are_known(gateway):
     gateway.replicator.change(CLIENT, STATE.with_message_ids(initiator=10, responder=5))
     gateway.tick(6 * S)
     assert gateway.done(RemoveClient)
+
+
+def test_lost_response_to_a_liveness_check_needs_no_reinstallation(gateway):
+    context = gateway.own(WITHOUT_KEYS)
+    gateway.replicator.change(CLIENT, context.record.state.with_message_ids(initiator=10, responder=5))
+    ids = context.watch_message_ids()
+    ids.ignored, ids.request = 4, request(context.ike_sa, 4)
+    gateway.cases.deadlines.set(Due.ERASED, context, NOW)
+    gateway.tick(S)
+    [sent] = gateway.done(SendIke)
+    response = open_message(sent.data, ike_keys_of(context.ike_sa))
+    assert (response.is_response, response.message_id, response.payloads) == (True, 4, ())
+    assert not context.has_question
+    assert not gateway.done(RemoveClient)
 
 
 def test_unanswered_rekey_is_suspended_although_more_are_requested(gateway):

@@ -1,0 +1,36 @@
+"""Answers a client's liveness check, which changes no state (RFC 7296 section 2.4)."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+
+from msgspec.structs import replace
+
+from gossipsa.errors import CallerError
+from gossipsa.ikev2.errors import IkeMessageError
+from gossipsa.ikev2.message import open_message, seal_message
+from gossipsa.ikev2.nat_detection import NAT_DETECTION_TYPES
+from gossipsa.ikev2.notify import Notify
+from gossipsa.ikev2.registry import ExchangeType
+from gossipsa.ikev2.sa_keys import ike_keys_of
+from gossipsa.ipsec.security_association import IkeSa
+
+
+def response_to_check(request: bytes, ike_sa: IkeSa, entropy: Callable[[int], bytes]) -> bytes | None:
+    """Return an empty response, or None if the message is not the peer's authentic liveness check.
+
+    A client behind NAT adds NAT detection payloads. Without them in the response, it assumes no change.
+    """
+    try:
+        keys = ike_keys_of(ike_sa)
+        check = open_message(request, keys)
+    except (IkeMessageError, CallerError):
+        return None
+    if check.is_response or check.is_initiator == ike_sa.we_initiated:
+        return None
+    is_plain = all(isinstance(it, Notify) and it.type in NAT_DETECTION_TYPES for it in check.payloads)
+    if check.exchange != ExchangeType.INFORMATIONAL or not is_plain:
+        return None
+    response = replace(check, is_initiator=ike_sa.we_initiated, is_response=True, payloads=())
+    # The IKE daemon has already used the IV that follows from the message ID.
+    return seal_message(response, keys, iv=entropy(keys.suite.iv_bytes))
