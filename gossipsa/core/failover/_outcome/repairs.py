@@ -56,8 +56,8 @@ class Repairs(FailoverComponent):
             return "a new CHILD_SA"
         if state.ike_sa.remote != context.ike_sa.remote:
             context.note_heard_at(state.ike_sa.remote)
-        self._late_rekeys.reinstall(context, state, now_ns, request=evidence.request)
-        return "a reinstallation"
+        has_begun = self._late_rekeys.reinstall(context, state, now_ns, request=evidence.request)
+        return "a reinstallation" if has_begun else ""
 
     def _rekey(self, context: ClientContext, evidence: Evidence, now_ns: int) -> str:
         if postpone_rekey(context, now_ns=now_ns):

@@ -31,6 +31,7 @@ _IDLE_NS = 3_000_000_000
 _ASK_AGAIN_NS = 60_000_000_000
 _UPDATED_NS = 3_000_000_000
 """A client that wakes up on another network has by then told the IKE daemon."""
+_ROAMED = "the client roamed with its former owner"
 
 
 class QuietClients(FailoverComponent):
@@ -119,10 +120,8 @@ class QuietClients(FailoverComponent):
         if not _is_elsewhere(context) or not self._advertised_addresses.is_address_here(address):
             self._rekeys.replace_keys(context, now_ns=now_ns)
             self._rekeys.hurry(context.client, now_ns=now_ns)
-        elif context.state is not State.OURS or context.is_contested or self._awaits_answer(context):
+        elif self._awaits_answer(context) or not self._reinstall(context, _ROAMED, now_ns):
             self._deadlines.set(Due.ROAMED, context, now_ns + _UPDATED_NS)
-        else:
-            self._reinstall(context, "the client roamed with its former owner", now_ns)
 
     def _awaits_answer(self, context: ClientContext) -> bool:
         """The IKE daemon follows a roaming client by itself, once it can answer it."""
@@ -131,13 +130,14 @@ class QuietClients(FailoverComponent):
 
     def abort_ike_rekey(self, context: ClientContext, now_ns: int) -> None:
         """Save a session whose IKE rekey gets no answer. Only an import takes an IKE_SA out of that state."""
-        # An import would remove a CHILD_SA whose keys are unknown, and its policies.
-        if context.state is State.OURS and not context.is_contested and not context.record.state.lacks_keys:
-            self._reinstall(context, "the client has not answered a rekey of its IKE_SA", now_ns)
+        self._reinstall(context, "the client has not answered a rekey of its IKE_SA", now_ns)
 
-    def _reinstall(self, context: ClientContext, why: str, now_ns: int) -> None:
-        self._outbox.report("client-ahead", client=context.client, detail=f"{why}, and is being reinstalled")
-        self._late_rekeys.reinstall(context, context.record.state, now_ns)
+    def _reinstall(self, context: ClientContext, why: str, now_ns: int) -> bool:
+        """Return False if the client cannot be reinstalled now."""
+        if context.state is not State.OURS or context.is_contested:
+            return False
+        cause = "client-ahead", f"{why}, and is being reinstalled"
+        return self._late_rekeys.reinstall(context, context.record.state, now_ns, cause=cause)
 
     def rekey_requested(self, context: ClientContext, now_ns: int) -> None:
         """Watch a rekey that a plain gateway would not have started."""

@@ -296,23 +296,33 @@ class LateRekeys(FailoverComponent):
             self._outbox.report("answer-lost", client=context.client)
             self._outbox.do(SendIke(source=context.ike_sa.local, destination=context.remote, data=response))
             return
-        if context.record.state.lacks_keys:
-            # The reinstallation would remove the CHILD_SA and its policies. A rekey is about to reveal them.
-            self._deadlines.set(Due.ERASED, context, now_ns + _KEYS_NS)
-            return
-        self._outbox.report("answer-lost", client=context.client, detail="the client is being reinstalled")
         state = context.record.state.with_message_ids(
             initiator=context.ike_sa.message_id_initiator, responder=ids.ignored
         )
         children = tuple(each for each in state.children if each.inbound_spi != ids.undelivered_spi)
-        self.reinstall(
-            context, msgspec.structs.replace(state, children=children), now_ns, request=ids.request
-        )
+        state = msgspec.structs.replace(state, children=children)
+        cause = "answer-lost", "the client is being reinstalled"
+        if not self.reinstall(context, state, now_ns, request=ids.request, cause=cause):
+            self._deadlines.set(Due.ERASED, context, now_ns + _KEYS_NS)
 
     def reinstall(
-        self, context: ClientContext, state: ClientState, now_ns: int, *, request: bytes = b""
-    ) -> None:
-        """Take an owned client over again, with a corrected state that has no new keys."""
+        self,
+        context: ClientContext,
+        state: ClientState,
+        now_ns: int,
+        *,
+        request: bytes = b"",
+        cause: tuple[str, str] | None = None,
+    ) -> bool:
+        """Take an owned client over again, with a corrected state. `cause` is an event and its detail.
+
+        Returns False, and does nothing, while a CHILD_SA's keys are unknown. That SA would be removed with
+        its policies, and the client's traffic would leave in the clear.
+        """
+        if context.record.state.lacks_keys:
+            return False
+        if cause is not None:
+            self._outbox.report(cause[0], client=context.client, detail=cause[1])
         spis, address = {each.outbound_spi for each in state.children}, context.ike_sa.local.address
         keys = tuple(key for key in context.record.keys if key.outbound_spi in spis)
         record = msgspec.structs.replace(context.record, state=state, keys=keys).with_counters(())
@@ -322,6 +332,7 @@ class LateRekeys(FailoverComponent):
             attempt.with_address = address
         attempt.heard_at(context.remote)
         self.take_again(context, record, attempt, now_ns)
+        return True
 
     def take_again(
         self, context: ClientContext, record: ClientRecord, attempt: TakeoverAttempt, now_ns: int

@@ -146,6 +146,17 @@ def test_unanswered_ike_rekey_does_not_cost_a_child_sa_with_unknown_keys(gateway
     assert not gateway.done(RemoveClient)
 
 
+def test_roamed_client_is_reinstalled_only_once_its_keys_are_known(gateway):
+    context = gateway.own(WITHOUT_KEYS)
+    context.note_heard_at(ELSEWHERE)
+    gateway.quiet_clients.found_ahead(context, NOW)
+    gateway.tick(3 * S)
+    assert not gateway.done(RemoveClient)
+    gateway.replicator.change(CLIENT, STATE)
+    gateway.tick(6 * S)
+    assert context.attempt.remote == ELSEWHERE
+
+
 def test_lost_response_is_made_again_only_once_the_keys_are_known(gateway):
     context = gateway.own(WITHOUT_KEYS)
     gateway.replicator.change(CLIENT, context.record.state.with_message_ids(initiator=10, responder=5))
