@@ -208,3 +208,12 @@ def test_phone_that_wakes_is_served_by_its_rebooted_gateway():
 def test_presumed_client_is_found_where_only_its_former_owner_knew_it(lan):
     faults = "500 divide g1,c1|g2 +3000; 2000 roam c1; 3000 crash g1 +9000; 7000 ask c1"
     assert events_of(f"g2 c1; {lan}; {faults}")["client-presumed"]
+
+
+def test_standbys_that_take_turns_do_not_both_redirect_a_client_that_wakes_up():
+    """The client calls g1, which has rebooted, while g2 redirects it. The claim of g1 reaches g2 late."""
+    sleeper = "g2 c1; 0 sleep c1 +16000; 500 crash g1 +8000; 16050 rekey c1 esp"
+    outcome = play(f"{sleeper}; 15000 cutoff g2 stream +4000", 0)
+    assert not outcome.problem
+    events = outcome.cluster.trace.counts
+    assert (events["client-moved"], events["client-yielded"]) == (1, 0)

@@ -145,6 +145,11 @@ class TakeoverAttempt:
         return cls(record.owner, record.epoch, record.epoch, record.epoch, record.is_brought)
 
     @property
+    def takes_turns(self) -> bool:
+        """True if the client has had to wait for a redirect, which other replicas may be sending too."""
+        return self.held_until_ns is not None and self.with_address is None
+
+    @property
     def may_be_overtaken(self) -> bool:
         """True if gateways other than the record's replicas may hold a newer version of it."""
         return self.released or self.is_brought or self.has_lost_rival or self.held_until_ns is not None

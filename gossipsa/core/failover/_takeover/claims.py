@@ -7,6 +7,10 @@ depend on them, so a replica that does not answer is skipped after a short wait.
 The exception is a dead gateway with many clients, which nearby replicas share (priority.py). Such a replica
 can be seconds behind with its answers. Without them, both replicas would redirect the same clients and slow
 each other down. So a busy replica is awaited for as long as claims or answers keep arriving from it.
+
+Replicas that take turns in redirecting a silent client also wait longer for each other. One of them is
+probably redirecting when the client wakes up. It would use message IDs that the other's IKE daemon needs, and
+that daemon deletes the IKE_SA if it gets the response to such a request.
 """
 
 from __future__ import annotations
@@ -41,6 +45,8 @@ _WORK_MAX_NS = 20_000_000
 """The same cap per claimed client, used if it is higher: the replica has as many takeovers of its own."""
 _BUSY_NS = 10_000_000_000
 """A replica with many takeovers counts as busy for this long after its last claim or answer."""
+_TURN_NS = 10_000_000_000
+"""The longest wait for a live replica whose turn it may be. Android gives up a request after 15 s."""
 
 
 class Claims(FailoverComponent):
@@ -124,15 +130,15 @@ class Claims(FailoverComponent):
 
     def _claim_timed_out(self, context: ClientContext, now_ns: int) -> None:
         """Timeout of `claiming`: skip the replicas that have not answered, unless one is busy (rule R3)."""
-        if any(now_ns < self._busy_until_ns.get(name, 0) for name in context.attempt.claiming.asked):
+        attempt = context.attempt
+        is_busy = any(now_ns < self._busy_until_ns.get(name, 0) for name in attempt.claiming.asked)
+        if is_busy or (attempt.takes_turns and now_ns < attempt.claimed_ns + _TURN_NS):
             # Wait in short steps, so that the wait for the silent replicas ends once the busy one answers.
             self._contexts.wait(context, until_ns=now_ns + self._settings.claim_wait_ns)
             return
-        for name in context.attempt.claiming.asked:
-            self._note_answer_time(context.attempt, name, now_ns)
-        self._outbox.report(
-            "claim-unanswered", client=context.client, count=len(context.attempt.claiming.asked)
-        )
+        for name in attempt.claiming.asked:
+            self._note_answer_time(attempt, name, now_ns)
+        self._outbox.report("claim-unanswered", client=context.client, count=len(attempt.claiming.asked))
         self._contexts.fire(context, Event.CLAIM_WON, now_ns=now_ns)
 
     def _note_busy(self, name: GatewayName, now_ns: int, *, has_many: bool = False) -> None:

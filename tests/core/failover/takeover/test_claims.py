@@ -1,5 +1,7 @@
 """Whom a taker awaits."""
 
+import pytest
+
 from gossipsa.core.failover._numbering.numbers import TakerNumbers
 from gossipsa.core.failover._state.attempt import Claiming, TakeoverAttempt
 from gossipsa.core.failover._state.states import Event, State
@@ -33,4 +35,21 @@ def test_silent_holder_is_awaited_no_longer_than_one_that_is_at_work(monkeypatch
     granted = ClaimAnswer(client=CLIENT, claimed=epoch, verdict=ClaimVerdict.GRANTED, known=epoch)
     claims.hear_answers(BUSY, AnswerClaims(answers=(granted,)), now_ns=SECOND)
     cases.deadlines.tick(now_ns=2 * SECOND)
+    assert case.state is State.QUEUED
+
+
+@pytest.mark.parametrize(("held_until_ns", "waits_s"), [(None, 1), (3600 * SECOND, 10)])
+def test_silent_replica_is_awaited_longer_once_the_standbys_take_turns(held_until_ns, waits_s):
+    shared = make_shared(ME, peers=AllLive())
+    cases, epoch = shared.cases, RIVAL.epoch
+    attempt = TakeoverAttempt(OTHER, epoch, epoch, epoch, False, phase=Claiming({BUSY.gateway: None}))
+    attempt.held_until_ns = held_until_ns
+    case = cases.begin_takeover(CLIENT, attempt, now_ns=0)
+    cases.fire(case, Event.TURN_CAME, now_ns=0)
+    cases.wait(case, until_ns=SECOND)
+    dead_gateways = DeadGateways(shared, turns=TakeoverPriority(shared))
+    module.Claims(shared, numbers=TakerNumbers(shared), dead_gateways=dead_gateways)
+    for now_s in range(1, waits_s + 1):
+        assert case.state is State.CLAIMING
+        cases.deadlines.tick(now_ns=now_s * SECOND)
     assert case.state is State.QUEUED
