@@ -8,7 +8,7 @@ from gossipsa.core.model import failover_messages as takeover
 from gossipsa.core.model import flows
 from gossipsa.core.model import replication_messages as replication
 from gossipsa.core.model import ticket_messages as tickets
-from gossipsa.core.model._ends import EndSessions
+from gossipsa.core.model._ends import EndSessions, HandOverEnd
 from gossipsa.core.model._final_states import AskForReleases, TellFinalStates
 from gossipsa.core.model.outbox import StateMessage
 from gossipsa.core.parts import Parts
@@ -40,6 +40,8 @@ def route_message(
     match message:
         case EndSessions():
             parts.ended_sessions.hear(message, now_ns=now_ns)
+        case HandOverEnd():
+            parts.ended_sessions.hear_hand_over(message, now_ns=now_ns)
         case TellFinalStates():
             parts.final_states.hear(sender, message, now_ns=now_ns)
         case AskForReleases(clients=clients):

@@ -24,6 +24,8 @@ def fares(fate, method, faults, size="g2 c3", **planted):
     [
         (LAN, "500 terminate c1 gently; 510 drain g1 +20000"),
         (LAN, "500 terminate c1 gently; 2000 crash g1 +20000"),
+        (LAN, "500 terminate c1 gently; 2000 kill g2 +500; 6000 drain g1 +20000"),
+        (ROUTE, "500 terminate c1 gently; 2000 crash g2 +1000; 7000 drain g1 +20000"),
         (LAN, "100 ask c1; 3000 terminate c1 gently; 3010 drain g1 +20000"),
         (LAN, "100 ask c1 ike; 3000 terminate c1 gently; 5000 charon g1 +500"),
         (LAN, "500 drain g1 +20000; 6000 terminate c1 gently"),

@@ -60,6 +60,16 @@ class EndSessions(Value, frozen=True, tag=106):
     ends: Annotated[tuple[SessionEnd, ...], ListLength]
 
 
+class HandOverEnd(Value, frozen=True, tag=107):
+    """To the new holder of a service address: send this ended session's client the DELETE from there."""
+
+    NEW_AT: ClassVar[int] = 2
+
+    end: SessionEnd
+    record: ClientRecord
+    """The session's last record. The receiver does not store it."""
+
+
 class EndsRestored(Input, frozen=True):
     """What `RememberEnds` has stored. Only a driver that sends this gets the two effects of this module."""
 

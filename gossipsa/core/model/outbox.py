@@ -9,7 +9,7 @@ from gossipsa.core.model import failover_messages as takeover
 from gossipsa.core.model import flows
 from gossipsa.core.model import replication_messages as replication
 from gossipsa.core.model import ticket_messages as tickets
-from gossipsa.core.model._ends import EndSessions
+from gossipsa.core.model._ends import EndSessions, HandOverEnd
 from gossipsa.core.model._final_states import AskForReleases, TellFinalStates
 from gossipsa.core.model.effects import Effect, Report
 from gossipsa.identifiers import ClientId, GatewayName
@@ -51,6 +51,7 @@ StateMessage = (
     | takeover.AskImports
     | takeover.TellImports
     | EndSessions
+    | HandOverEnd
     | TellFinalStates
     | AskForReleases
     | addresses.TellAddresses

@@ -15,7 +15,7 @@ from gossipsa.core.failover._state.client_context import ClientContext, Rival
 from gossipsa.core.failover._state.part import FailoverComponent, FailoverDependencies
 from gossipsa.core.failover._state.states import AT_TARGET, State
 from gossipsa.core.failover._takeover.takeovers import Takeovers
-from gossipsa.core.model._ends import EndKind, EndSessions, SessionEnd, TerminateClient
+from gossipsa.core.model._ends import EndKind, EndSessions, HandOverEnd, SessionEnd, TerminateClient
 from gossipsa.core.model.effects import RemoveClient
 from gossipsa.core.model.failover_messages import Ownership
 from gossipsa.core.model.inputs import Deletion
@@ -178,6 +178,14 @@ class EndedSessions(FailoverComponent):
             if end.last is None or end.last.client == end.client:
                 self._ends.add(end)
                 self._apply(end.client, now_ns)
+
+    def hear_hand_over(self, message: HandOverEnd, *, now_ns: int) -> None:
+        """Continue a former holder's DELETEs. A record that this gateway has itself takes precedence."""
+        record = message.record
+        self.hear(EndSessions(ends=(message.end,)), now_ns=now_ns)
+        end = self._ends.get(record.client)
+        if end is not None and end.kind >= EndKind.TERMINATED and record.is_sound and end.covers(record):
+            self._farewells.begin(record, may_be_ahead=end.kind is EndKind.ORDERED, now_ns=now_ns)
 
     def mentioned(self, sender: GatewayName, clients: Iterable[ClientId]) -> None:
         """Tell a gateway which of the clients in its message have ended, ahead of any other answer."""

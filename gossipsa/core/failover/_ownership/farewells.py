@@ -10,16 +10,18 @@ import msgspec
 from msgspec.structs import replace
 
 from gossipsa.core.failover._state.part import FailoverComponent, FailoverDependencies
-from gossipsa.core.model._ends import ENDS_MAX
+from gossipsa.core.failover._state.redirect import with_endpoints
+from gossipsa.core.model._ends import ENDS_MAX, HandOverEnd
 from gossipsa.core.model.effects import SendIke
 from gossipsa.core.model.record import ClientRecord
 from gossipsa.core.timers import Timers
 from gossipsa.errors import CallerError
-from gossipsa.identifiers import ClientId, Endpoint
+from gossipsa.identifiers import Endpoint
 from gossipsa.ikev2._reconnect import delete_requests
 from gossipsa.ikev2.authenticity import is_authentic
 from gossipsa.ikev2.header import Header
 from gossipsa.ipsec.security_association import MESSAGE_ID_MAX, IkeSa, IkeSpis
+from gossipsa.wire._capabilities import Capability
 
 _MS = 1_000_000
 _FIRST_NS = 300 * _MS
@@ -33,13 +35,15 @@ _SPREAD, _IDS_MAX = 3, 32
 
 
 class _Farewell(msgspec.Struct, gc=False):
-    client: ClientId
+    record: ClientRecord
     ike_sa: IkeSa
     message_ids: range
     until_ns: int
     first_delete: int
     """From this message ID on, all requests were DELETEs."""
     is_answered: bool = False
+    is_sending: bool = False
+    """True from a DELETE until the address's next holder has been told to continue."""
 
 
 class Farewells(FailoverComponent):
@@ -73,7 +77,7 @@ class Farewells(FailoverComponent):
         ids = range(max(0, first - _SPREAD), min(last + _SPREAD * may_be_ahead, MESSAGE_ID_MAX) + 1)
         if ike_sa.spis not in self._farewells and len(self._farewells) < ENDS_MAX:
             self._farewells[ike_sa.spis] = _Farewell(
-                record.client,
+                record,
                 ike_sa,
                 ids[:_IDS_MAX],
                 now_ns + _LASTS_NS,
@@ -98,12 +102,12 @@ class Farewells(FailoverComponent):
     def tick(self, *, now_ns: int) -> None:
         for spis in self._due.pop_due(now_ns, at_most=1) if now_ns >= self._paced_ns else ():
             farewell, self._paced_ns = self._farewells.pop(spis), now_ns + _PACE_NS
-            if farewell.is_answered or self._ended.get(farewell.client) is None:
+            if farewell.is_answered or self._ended.get(farewell.record.client) is None:
                 continue
             try:
                 self._send(farewell, now_ns)
             except CallerError as error:
-                self._outbox.report("record-unusable", client=farewell.client, detail=str(error))
+                self._outbox.report("record-unusable", client=farewell.record.client, detail=str(error))
                 continue
             if now_ns < farewell.until_ns:
                 self._farewells[spis] = farewell
@@ -114,5 +118,18 @@ class Farewells(FailoverComponent):
         address = ike_sa.local.address
         is_here = addresses.is_address_here(address) or not addresses.is_service_address(address)
         if is_here and not self._isolation.was_cut_off(now_ns=now_ns):
+            farewell.is_sending = True
             for _, data in delete_requests(ike_sa, farewell.message_ids, self._entropy):
                 self._outbox.do(SendIke(source=ike_sa.local, destination=ike_sa.remote, data=data))
+        elif farewell.is_sending and not is_here:
+            self._hand_over(farewell)
+
+    def _hand_over(self, farewell: _Farewell) -> None:
+        """The address's new holder may never have had the record, or may have restarted since."""
+        record, ike_sa = farewell.record, farewell.ike_sa
+        holder = self._advertised_addresses.other_holder(ike_sa.local.address)
+        end = self._ended.get(record.client)
+        if end is not None and holder and self._peers.can(holder.gateway, Capability.SESSION_ENDS):
+            farewell.is_sending = False
+            state = with_endpoints(record.state, local=ike_sa.local, remote=ike_sa.remote)
+            self._outbox.send(holder.gateway, HandOverEnd(end=end, record=replace(record, state=state)))

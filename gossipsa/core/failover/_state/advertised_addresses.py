@@ -243,13 +243,17 @@ class AdvertisedAddresses:
         """See `Places`."""
         return self._places is not None and self._places.is_used(address)
 
+    def other_holder(self, address: IpAddress) -> GatewayInstance | None:
+        """See `Places`."""
+        return self._places.other_holder(address) if self._places is not None else None
+
     def has_other_holder(self, address: IpAddress) -> bool:
         """True if another live gateway advertises a service address that we do not hold."""
-        return self._places is not None and self._places.other_holder(address) is not None
+        return self.other_holder(address) is not None
 
     def is_held_without_copies(self, address: IpAddress, replicas: tuple[GatewayInstance, ...]) -> bool:
         """True if the only gateway that can serve the address's clients is not among their replicas."""
-        holder = self._places.other_holder(address) if self._places is not None else None
+        holder = self.other_holder(address)
         return holder is not None and holder not in replicas and self.binds_clients(address)
 
     def is_copied_to_holder(self, owned: OwnedRecord) -> bool:

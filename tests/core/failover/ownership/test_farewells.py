@@ -5,12 +5,12 @@ from ipaddress import ip_address
 import pytest
 
 from gossipsa.core.failover._state.attempt import TakeoverAttempt
-from gossipsa.core.model._ends import EndKind, EndSessions, SessionEnd
+from gossipsa.core.model._ends import EndKind, EndSessions, HandOverEnd, SessionEnd
 from gossipsa.core.model.effects import SendIke
 from gossipsa.core.model.failover_messages import Ownership
 from gossipsa.core.model.inputs import Deletion
 from gossipsa.core.model.sent_request import SentRequest
-from gossipsa.identifiers import Endpoint
+from gossipsa.identifiers import Endpoint, Epoch
 from gossipsa.ikev2.message import Message, open_message, peek_header, seal_message
 from gossipsa.ikev2.payloads import Delete
 from gossipsa.ikev2.registry import ProtocolId
@@ -21,6 +21,7 @@ from tests.core.failover.one_gateway import (
     ELSEWHERE,
     MS,
     NOW,
+    SPARE,
     STATE,
     OneGateway,
     S,
@@ -101,6 +102,32 @@ def test_nothing_is_sent_to_a_client_that_may_be_served_elsewhere(change):
     gateway = ended()
     change(gateway)
     assert not sent(gateway)
+
+
+@pytest.mark.parametrize("has_sent", [False, True])
+def test_gateway_that_was_sending_hands_over_once_when_the_address_leaves(has_sent):
+    gateway = ended()
+    if has_sent:
+        sent(gateway)
+    gateway.lose_address()
+    gateway.farewells.tick(now_ns=NOW + 5 * S)
+    assert list(gateway.sent(HandOverEnd)) == [SPARE] * has_sent
+    gateway.farewells.tick(now_ns=NOW + 9 * S)
+    assert not gateway.sent(HandOverEnd)
+
+
+@pytest.mark.parametrize(
+    ("kind", "lives_on", "is_told"),
+    [(EndKind.TERMINATED, False, True), (EndKind.TERMINATED, True, False), (EndKind.CLOSED, False, False)],
+)
+def test_new_holder_continues_unless_it_knows_better(kind, lives_on, is_told):
+    gateway, record = OneGateway(), record_of()
+    if lives_on:
+        gateway.keep(record_of(epoch=Epoch(record.epoch.counter + 1, record.epoch.boot)))
+    message = HandOverEnd(SessionEnd(CLIENT, kind, Ownership.of(record)), record)
+    gateway.ended_sessions.hear_hand_over(message, now_ns=NOW)
+    assert bool(sent(gateway)) == is_told
+    assert (CLIENT in gateway.store) == lives_on
 
 
 @pytest.mark.parametrize("is_taking", [False, True])
