@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import socket
 import subprocess
+import time
 from collections.abc import Iterator
 from ipaddress import ip_address
 
@@ -105,6 +106,10 @@ def test_a_change_after_a_burst_of_notifications_is_seen() -> None:
 )
 def test_hosts_are_asked(present: str, absent: str) -> None:
     here, nowhere = ip_address(present), ip_address(absent)
+    # Even with `nodad`, the kernel adds the local route of an IPv6 address in the background.
+    until_s = time.monotonic() + _ANSWER_S
+    while not subprocess.check_output(["ip", f"-{here.version}", "route", "show", "table", "local", present]):
+        assert time.monotonic() < until_s
 
     async def main() -> None:
         assert await check_ping(here, timeout_s=_ANSWER_S) == ""
