@@ -157,3 +157,18 @@ def test_sleeping_client_keeps_its_new_connection_beside_an_earlier_release(earl
         make_core=make_core,
     )
     assert (outcome.problem, outcome.fates) == ("", {"c1": Fate.RECONNECTED})
+
+
+def test_the_latest_release_skips_the_hand_over_of_an_ended_session():
+    def make_core(**arguments):
+        return (LatestCore if arguments["keyring"].name == "g2" else Gateway)(**arguments)
+
+    outcome = play(
+        "g2 c3; 0 service lan; 0 share; 0 sleep c1 +14000; 500 terminate c1 gently; "
+        "2000 kill g2 +500; 6000 drain g1 +20000",
+        2,
+        make_core=make_core,
+    )
+    assert not outcome.problem
+    assert outcome.fates == {"c1": Fate.TERMINATED, "c2": Fate.SERVED, "c3": Fate.SERVED}
+    assert outcome.cluster.trace.counts["messages-skipped"] == 1
