@@ -26,13 +26,15 @@ sim: the speed of the simulator, with whole gateways and clients.
 simmesh: membership in simulated meshes over many sites, and Lifeguard's experiment.
 compiled: the core compiled by mypyc, against the same source in Python. Needs gcc and Debian's python3-dev.
 
-The first eight need root. Raw results stay in the directory of results.
+The first eight need root. Raw results stay in the directory of results. If a table fails, the others still
+run, and the exit status is 1.
 """
 
 from __future__ import annotations
 
 import argparse
 import sys
+import traceback
 from collections.abc import Callable, Iterator
 
 import msgspec
@@ -69,10 +71,17 @@ def main() -> int:
     options = _parser().parse_args()
     use_real_clock()
     console = Console(width=None if sys.stdout.isatty() else 140)
+    failures = []
     for name in options.tables or _TABLES:
-        for table in _TABLES[name](options):
-            console.print(table)
-    return 0
+        try:
+            for table in _TABLES[name](options):
+                console.print(table)
+        except Exception as error:
+            # A whole run takes hours, and the tables are independent.
+            traceback.print_exc()
+            failures.append(f"{name} failed: {error}\n")
+    sys.stderr.writelines(failures)
+    return 1 if failures else 0
 
 
 def _parser() -> argparse.ArgumentParser:
@@ -118,12 +127,14 @@ def _failover(options: argparse.Namespace) -> Iterator[Table]:
 
 def _mass(options: argparse.Namespace) -> Iterator[Table]:
     use_real_clock(options.slowdown)
-    for clients in options.invented:
-        for table in mass.mass_table(options.results.resolve(), clients):
-            if options.slowdown > 1:
-                table.title = f"{table.title}, as if {options.slowdown} times as fast"
-            yield table
-    use_real_clock()
+    try:
+        for clients in options.invented:
+            for table in mass.mass_table(options.results.resolve(), clients):
+                if options.slowdown > 1:
+                    table.title = f"{table.title}, as if {options.slowdown} times as fast"
+                yield table
+    finally:
+        use_real_clock()
 
 
 def _faults(options: argparse.Namespace) -> Iterator[Table]:
