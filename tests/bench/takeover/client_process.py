@@ -2,8 +2,8 @@
 
 Arguments: packets a second of each client. Prints its port, and reads the name of a file with the clients
 from standard input. Then they send. Further lines are questions, answered by one line of JSON each:
-`moved GATEWAY` tells how many at least have left the gateway at that endpoint; `saw GATEWAY STARTED KILLED
-ENDED` what they saw, with the gateway that was killed and times in nanoseconds.
+`moved` and `served` count the clients that have moved, and that have had a packet since. `saw GATEWAY STARTED
+KILLED ENDED` reports what they saw, with the gateway that was killed and times in nanoseconds.
 """
 
 from __future__ import annotations
@@ -46,7 +46,8 @@ class Crowd:
         self._udp = udp
         self._interval_ns = round(interval_s * 1e9)
         self.clients = [Client(client=client, state=state) for client, state in offered]
-        self.unmoved = list(self.clients)
+        self.moved: set[ClientId] = set()
+        self.served: set[ClientId] = set()
         self._by_spi: dict[bytes, Client] = {}
         for client, (_, state) in zip(self.clients, offered, strict=True):
             self._by_spi[state.ike_sa.spis.initiator] = client
@@ -92,6 +93,10 @@ class Crowd:
                 answer = client.receive(data, source=source, now_ns=time.monotonic_ns())
                 if answer is not None:
                     self._transmit(answer)
+                if client.moves:
+                    self.moved.add(client.client)
+                    if client.packets and client.packets[-1].gateway == client.gateway:
+                        self.served.add(client.client)
 
     def _transmit(self, datagram: Datagram) -> None:
         to = datagram.destination
@@ -105,14 +110,12 @@ class Crowd:
 
 
 def _answer(crowd: Crowd, question: str) -> object:
-    verb, gateway, *times = question.split()
+    verb, *arguments = question.split()
+    if verb != "saw":
+        return len({"moved": crowd.moved, "served": crowd.served}[verb])
+    gateway, *times = arguments
     address, _, port = gateway.rpartition(":")
     killed = Endpoint(ip_address(address), int(port))
-    if verb == "moved":
-        # Asked many times a second, on the processors that are measured: each is seen to move once.
-        while crowd.unmoved and crowd.unmoved[-1].gateway != killed:
-            crowd.unmoved.pop()
-        return len(crowd.clients) - len(crowd.unmoved)
     started_at_ns, killed_at_ns, ended_at_ns = map(int, times)
     run = Run(
         killed=killed,
