@@ -2,8 +2,8 @@
 
 Arguments: packets a second of each client. Prints its port, and reads the name of a file with the clients
 from standard input. Then they send. Further lines are questions, answered by one line of JSON each:
-`moved` and `served` count the clients that have moved, and that have had a packet since. `saw GATEWAY STARTED
-KILLED ENDED` reports what they saw, with the gateway that was killed and times in nanoseconds.
+`moved` counts the clients that have moved. `saw GATEWAY STARTED KILLED ENDED` reports what they saw, with the
+gateway that was killed and times in nanoseconds.
 """
 
 from __future__ import annotations
@@ -47,7 +47,6 @@ class Crowd:
         self._interval_ns = round(interval_s * 1e9)
         self.clients = [Client(client=client, state=state) for client, state in offered]
         self.moved: set[ClientId] = set()
-        self.served: set[ClientId] = set()
         self._by_spi: dict[bytes, Client] = {}
         for client, (_, state) in zip(self.clients, offered, strict=True):
             self._by_spi[state.ike_sa.spis.initiator] = client
@@ -95,8 +94,6 @@ class Crowd:
                     self._transmit(answer)
                 if client.moves:
                     self.moved.add(client.client)
-                    if client.packets and client.packets[-1].gateway == client.gateway:
-                        self.served.add(client.client)
 
     def _transmit(self, datagram: Datagram) -> None:
         to = datagram.destination
@@ -110,10 +107,9 @@ class Crowd:
 
 
 def _answer(crowd: Crowd, question: str) -> object:
-    verb, *arguments = question.split()
-    if verb != "saw":
-        return len({"moved": crowd.moved, "served": crowd.served}[verb])
-    gateway, *times = arguments
+    if question.strip() == "moved":
+        return len(crowd.moved)
+    _, gateway, *times = question.split()
     address, _, port = gateway.rpartition(":")
     killed = Endpoint(ip_address(address), int(port))
     started_at_ns, killed_at_ns, ended_at_ns = map(int, times)

@@ -36,7 +36,7 @@ _OWN_PACKETS_A_SECOND = 10
 _START_TIMEOUT_S = 60.0
 _COPIES_TIMEOUT_S = 120.0
 _STANDSTILL_S = 60.0
-"""A run ends when no further client has moved, or been served, for this long."""
+"""A run ends when no further client has moved for this long."""
 _ASKED_EVERY_S = 0.5
 _COUNTED_EVERY_S = 0.1
 _BEFORE_S = 4.0
@@ -195,14 +195,22 @@ async def _kill(
     else:
         victim.kill()
 
+    moved = 0
+
+    async def more_have_moved() -> bool:
+        nonlocal moved
+        await trio.sleep(_COUNTED_EVERY_S)
+        before, moved = moved, int(await crowd.ask("moved"))
+        return moved > before
+
     answers_s = [0.0]
     async with trio.open_nursery() as nursery:
         nursery.start_soon(_ask_on, living[0], answers_s)
-        await _wait_for_all(crowd, "moved", clients)
+        while moved < clients and await comes_true(more_have_moved, _STANDSTILL_S):
+            pass
         nursery.cancel_scope.cancel()
     moved_at_ns = time.monotonic_ns()
     cpu_moved_s = [cpu_s(gateway.pid) for gateway in living]
-    await _wait_for_all(crowd, "served", clients)
     await trio.sleep(_AFTER_S)
     ended_at_ns = time.monotonic_ns()
     saw = await _saw(crowd, victim, started_at_ns, killed_at_ns, ended_at_ns)
@@ -241,20 +249,6 @@ async def _kill(
         longest_status_s=max(answers_s),
         peak_rss_mib=max(_peak_mib(gateway.pid) for gateway in living),
     )
-
-
-async def _wait_for_all(crowd: ClientProcess, question: str, clients: int) -> None:
-    """Also returns after a standstill."""
-    count = 0
-
-    async def has_grown() -> bool:
-        nonlocal count
-        await trio.sleep(_COUNTED_EVERY_S)
-        before, count = count, int(await crowd.ask(question))
-        return count > before
-
-    while count < clients and await comes_true(has_grown, _STANDSTILL_S):
-        pass
 
 
 async def _ask_on(gateway: GatewayProcess, answers_s: list[float]) -> None:
