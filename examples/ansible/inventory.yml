@@ -12,7 +12,7 @@ gateways:
     gamma:
       ansible_host: 192.0.2.30
   vars:
-    gossipsa_package: gossipsa_0.7.0-1_amd64.deb
+    gossipsa_package: gossipsa_0.8.0-1_amd64.deb
     gossipsa_mesh: example
     gossipsa_site: office
     gossipsa_standby_for: [192.0.2.100]

@@ -9,10 +9,10 @@ resources:
 images:
   - name: gossipsa
     newName: registry.example.org/gossipsa
-    newTag: 0.7.0
+    newTag: 0.8.0
   - name: gossipsa-strongswan
     newName: registry.example.org/gossipsa-strongswan
-    newTag: 0.7.0
+    newTag: 0.8.0
 # A change to one of these files gives the ConfigMap a new name, and so starts a rolling update.
 configMapGenerator:
   - name: gateway

@@ -4,10 +4,10 @@ from collections.abc import Generator
 
 import pytest
 
-from tests.releases.earlier_release import FIFTH, FOURTH, RELEASES, THIRD, NoHistoryError
+from tests.releases.earlier_release import FIFTH, FOURTH, RELEASES, SIXTH, THIRD, NoHistoryError
 
 FOR_SLOW_TESTS = [
-    pytest.param(each, marks=[pytest.mark.long] if each in (THIRD, FOURTH, FIFTH) else [])
+    pytest.param(each, marks=[pytest.mark.long] if each in (THIRD, FOURTH, FIFTH, SIXTH) else [])
     for each in RELEASES
 ]
 """All releases as parameters, of which `make test-all` runs three."""

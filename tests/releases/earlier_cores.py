@@ -25,7 +25,17 @@ from gossipsa.core.model.inputs import Input
 from gossipsa.identifiers import Secret
 from gossipsa.status import ClientStatus, GatewayStatus
 from gossipsa.wire.keyring import Keyring
-from tests.releases.earlier_release import BEFORE, FIFTH, FIRST, FOURTH, LATEST, THIRD, Release, made_once
+from tests.releases.earlier_release import (
+    BEFORE,
+    FIFTH,
+    FIRST,
+    FOURTH,
+    LATEST,
+    SIXTH,
+    THIRD,
+    Release,
+    made_once,
+)
 
 _OURS = "gossipsa"
 _IMPORT = re.compile(r"^(\s*(?:from|import) )gossipsa\b", re.MULTILINE)
@@ -108,10 +118,16 @@ class FifthCore(EarlierCore):
     release, package = FIFTH, "gossipsa_fifth"
 
 
+class SixthCore(EarlierCore):
+    """The core of version 0.6.0."""
+
+    release, package = SIXTH, "gossipsa_sixth"
+
+
 class LatestCore(EarlierCore):
     """The core of the latest release."""
 
-    release, package = LATEST, "gossipsa_sixth"
+    release, package = LATEST, "gossipsa_seventh"
 
 
 def translated(value: Any, to: str) -> Any:

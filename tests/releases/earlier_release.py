@@ -104,6 +104,8 @@ FOURTH = Release("f5ff3339")
 """Version 0.4.0."""
 FIFTH = Release("a51fcafb")
 """Version 0.5.0."""
-LATEST = Release("cd877a3d")
+SIXTH = Release("cd877a3d")
 """Version 0.6.0."""
-RELEASES = (FIRST, BEFORE, THIRD, FOURTH, FIFTH, LATEST)
+LATEST = Release("830d4b07")
+"""Version 0.7.0."""
+RELEASES = (FIRST, BEFORE, THIRD, FOURTH, FIFTH, SIXTH, LATEST)

@@ -1,4 +1,4 @@
-"""Writes the state files and setup records of 0.5.0 or 0.6.0. Run it in that source, after `record.py`.
+"""Writes the state files and setup records of 0.5.0 or later. Run it in that source, after `record.py`.
 
 The imports are that release's private paths, so they do not follow a move in the current package.
 """

@@ -10,7 +10,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.releases.earlier_release import FIFTH, FOURTH, LATEST, THIRD, Release
+from tests.releases.earlier_release import FIFTH, FOURTH, LATEST, SIXTH, THIRD, Release
 from tools.reference.pages import render
 
 _PINNED_COLUMNS = ("Type", "Label", "Answer", "Other fields")
@@ -36,7 +36,7 @@ def facts(page: str, *, by_section: bool) -> set[str]:
 
 
 @pytest.mark.parametrize("page", ["settings.md", "json.md", "events.md", "metrics.md"])
-@pytest.mark.parametrize("release", [THIRD, FOURTH, FIFTH, LATEST], ids=str)
+@pytest.mark.parametrize("release", [THIRD, FOURTH, FIFTH, SIXTH, LATEST], ids=str)
 def test_documented_names_and_types_are_kept(release: Release, page: str, tmp_path: Path) -> None:
     release.unpack(tmp_path, "docs/reference")
     by_section = page in ("settings.md", "json.md")

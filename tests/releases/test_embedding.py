@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 
 from tests.releases.conftest import FOR_SLOW_TESTS
-from tests.releases.earlier_release import BEFORE, FIFTH, FIRST, FOURTH, LATEST, ROOT, THIRD, Release
+from tests.releases.earlier_release import BEFORE, FIFTH, FIRST, FOURTH, LATEST, ROOT, SIXTH, THIRD, Release
 
 _IMPORT_ALL = """
 import importlib, pathlib
@@ -106,6 +106,12 @@ def test_the_released_demo_runs_the_current_daemon(release, tmp_path):
         pytest.param(FIFTH, "test_second_implementation.py", marks=pytest.mark.long),
         pytest.param(
             FIFTH,
+            "features/applications/test_applications.py::test_the_example_counts_a_failover",
+            marks=pytest.mark.long,
+        ),
+        pytest.param(SIXTH, "test_second_implementation.py", marks=pytest.mark.long),
+        pytest.param(
+            SIXTH,
             "features/applications/test_applications.py::test_the_example_counts_a_failover",
             marks=pytest.mark.long,
         ),

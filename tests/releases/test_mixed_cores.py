@@ -22,6 +22,7 @@ from tests.releases.earlier_cores import (
     FirstCore,
     FourthCore,
     LatestCore,
+    SixthCore,
     ThirdCore,
 )
 from tests.releases.simulated_upgrade import upgrade
@@ -32,6 +33,7 @@ EARLIER = [
     pytest.param(ThirdCore, marks=pytest.mark.long),
     pytest.param(FourthCore, marks=pytest.mark.long),
     pytest.param(FifthCore, marks=pytest.mark.long),
+    pytest.param(SixthCore, marks=pytest.mark.long),
     LatestCore,
 ]
 
@@ -54,6 +56,7 @@ def test_nobody_moves_while_gateways_are_upgraded_and_taken_back(earlier: type[E
         pytest.param(105, {"g1": FifthCore, "g3": FifthCore}, marks=pytest.mark.long),
         (105, {"g1": LatestCore, "g3": LatestCore}),
         pytest.param(106, {"g1": FourthCore, "g2": FifthCore}, marks=pytest.mark.long),
+        pytest.param(105, {"g1": SixthCore, "g3": SixthCore}, marks=pytest.mark.long),
     ],
 )
 def test_no_promise_is_broken_by_faults_while_releases_are_mixed(seed: int, cores: dict[str, type]) -> None:
@@ -104,7 +107,7 @@ def test_an_earlier_release_answers_the_claims_of_an_armed_standby(earlier: type
 
 
 @pytest.mark.parametrize(
-    "earlier", [ThirdCore, pytest.param(FourthCore, marks=pytest.mark.long), FifthCore, LatestCore]
+    "earlier", [ThirdCore, pytest.param(FourthCore, marks=pytest.mark.long), FifthCore, SixthCore, LatestCore]
 )
 def test_an_earlier_release_takes_over_a_lan_address(earlier: type[EarlierCore]) -> None:
     def make_core(**arguments: object) -> Core:
@@ -147,9 +150,10 @@ def test_a_group_moves_to_and_from_a_release_without_groups(old: str, action: st
         ("g2", "9000 leave g1 +4200; 12600 leave g2 +4000"),
     ],
 )
-def test_sleeping_client_keeps_its_new_connection_beside_an_earlier_release(earlier, faults):
+@pytest.mark.parametrize("core", [SixthCore, LatestCore])
+def test_sleeping_client_keeps_its_new_connection_beside_an_earlier_release(core, earlier, faults):
     def make_core(**arguments):
-        return (LatestCore if arguments["keyring"].name == earlier else Gateway)(**arguments)
+        return (core if arguments["keyring"].name == earlier else Gateway)(**arguments)
 
     outcome = play(
         f"g3 c1; 0 tickets 0; 0 quirk c1 host; 0 reconnect c1 g1; {faults}; "
@@ -159,9 +163,9 @@ def test_sleeping_client_keeps_its_new_connection_beside_an_earlier_release(earl
     assert (outcome.problem, outcome.fates) == ("", {"c1": Fate.RECONNECTED})
 
 
-def test_the_latest_release_skips_the_hand_over_of_an_ended_session():
+def test_version_0_6_skips_the_hand_over_of_an_ended_session():
     def make_core(**arguments):
-        return (LatestCore if arguments["keyring"].name == "g2" else Gateway)(**arguments)
+        return (SixthCore if arguments["keyring"].name == "g2" else Gateway)(**arguments)
 
     outcome = play(
         "g2 c3; 0 service lan; 0 share; 0 sleep c1 +14000; 500 terminate c1 gently; "

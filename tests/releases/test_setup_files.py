@@ -13,11 +13,11 @@ from tests.cli.conftest import gateway
 from tests.cli.setup.test_gateway import FILE, SWANCTL, files, run
 from tests.cli.setup.test_undo import UNDO, WITH_POOL
 from tests.daemon.test_setup_mesh import hosts, pytestmark
-from tests.releases.earlier_release import FIFTH, FOURTH, LATEST
+from tests.releases.earlier_release import FIFTH, FOURTH, LATEST, SIXTH
 
 __all__ = ["gateway", "hosts", "pytestmark"]
 
-WITH_SETUP = [pytest.param(FOURTH, marks=pytest.mark.long), FIFTH, LATEST]
+WITH_SETUP = [pytest.param(FOURTH, marks=pytest.mark.long), FIFTH, SIXTH, LATEST]
 
 
 def run_setup(release, directory, *arguments, piped=""):

@@ -1,4 +1,4 @@
-"""The current code reads every field of the files that `store_fifth.py` writes with 0.5.0 and 0.6.0."""
+"""The current code reads every field of the files that `store_fifth.py` writes with 0.5.0 and later."""
 
 from __future__ import annotations
 
@@ -20,11 +20,11 @@ from gossipsa.daemon._features.leases.ledger_file import LedgerFile
 from gossipsa.daemon._state.state_files import KnownGateway, read_gateways
 from gossipsa.ipsec.security_association import Identity
 from gossipsa.key_files import read_identities
-from tests.releases.earlier_release import FIFTH, LATEST, NoHistoryError
+from tests.releases.earlier_release import FIFTH, LATEST, SIXTH, NoHistoryError
 from tests.releases.test_stored_formats import RECORDED_BEFORE
 
 
-@pytest.fixture(scope="module", params=[FIFTH, LATEST], ids=str)
+@pytest.fixture(scope="module", params=[FIFTH, SIXTH, LATEST], ids=str)
 def stored(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactory) -> Path:
     try:
         source = request.param.source()

@@ -1,4 +1,4 @@
-"""The current code reads every field of the state files that version 0.6.0 has added, and the reverse."""
+"""The current code reads every field of the state files that exist since version 0.6.0, and the reverse."""
 
 import json
 import subprocess
@@ -6,10 +6,11 @@ import sys
 from ipaddress import ip_address, ip_network
 
 import msgspec
+import pytest
 
 from gossipsa.daemon._features.ends.end_file import EndFile
 from gossipsa.daemon._state.state_files import read_sites
-from tests.releases.earlier_release import LATEST
+from tests.releases.earlier_release import LATEST, SIXTH
 
 _STORE = """
 import sys
@@ -46,21 +47,25 @@ print(msgspec.json.encode(EndFile(Path(sys.argv[1]), report=print).ends).decode(
 """
 
 
-def _run_release(program, state):
-    return json.loads(subprocess.check_output([sys.executable, "-c", program, state], cwd=LATEST.source()))
+def _run_release(release, program, state):
+    return json.loads(subprocess.check_output([sys.executable, "-c", program, state], cwd=release.source()))
 
 
-def test_ended_sessions_and_moved_sites_open(tmp_path):
-    written = _run_release(_STORE, tmp_path)
+@pytest.mark.parametrize(
+    ("release", "defaults"), [(SIXTH, [False]), (LATEST, [])], ids=[str(SIXTH), str(LATEST)]
+)
+def test_ended_sessions_and_moved_sites_open(release, defaults, tmp_path):
+    written = _run_release(release, _STORE, tmp_path)
     assert len(written) == 4
-    # `Ownership.is_unproven` is newer, and gets its default.
-    expected = [[client, kind, last and [*last, False]] for client, kind, last in written]
+    # `Ownership.is_unproven` is newer than 0.6.0, and gets its default.
+    expected = [[client, kind, last and [*last, *defaults]] for client, kind, last in written]
     assert json.loads(msgspec.json.encode(EndFile(tmp_path, report=print).ends)) == expected
     assert read_sites(tmp_path) == (ip_network("10.1.0.0/16"), ip_address("2001:db8::7"))
 
 
-def test_ended_sessions_open_after_a_rollback(tmp_path):
-    written = _run_release(_STORE, tmp_path)
+@pytest.mark.parametrize("release", [SIXTH, LATEST], ids=str)
+def test_ended_sessions_open_after_a_rollback(release, tmp_path):
+    written = _run_release(release, _STORE, tmp_path)
     file = EndFile(tmp_path, report=print)
     file._write(file.ends, True)
-    assert _run_release(_READ, tmp_path) == written
+    assert _run_release(release, _READ, tmp_path) == written

@@ -46,7 +46,7 @@ from gossipsa.wire.keyring import Keyring
 from gossipsa.wire.levels import OLDEST_LEVEL
 from gossipsa.wire.signing import SigningKey
 from gossipsa.wire.text_form import TextKind, from_text, to_text
-from tests.releases.earlier_release import BEFORE, FIFTH, LATEST, THIRD, Release
+from tests.releases.earlier_release import BEFORE, FIFTH, LATEST, SIXTH, THIRD, Release
 
 RECORDED = Path(__file__).parents[1] / "vectors" / "format_1"
 RECORDED_BEFORE = RECORDED.with_name("stored_before")
@@ -143,7 +143,7 @@ def _record_with(release: Release, directory: Path) -> None:
         subprocess.run([sys.executable, "-P", script, directory], cwd=release.source(), check=True)
 
 
-@pytest.mark.parametrize("release", [THIRD, FIFTH, LATEST], ids=str)
+@pytest.mark.parametrize("release", [THIRD, FIFTH, SIXTH, LATEST], ids=str)
 def test_enrolment_keys_pins_and_radius_sessions_open(release: Release, tmp_path: Path) -> None:
     stored = tmp_path / "stored"
     _record_with(release, stored)
@@ -161,7 +161,7 @@ def test_enrolment_keys_pins_and_radius_sessions_open(release: Release, tmp_path
     [
         _copy_recording,
         _record_with_release_before,
-        *(pytest.param(partial(_record_with, each), id=str(each)) for each in (THIRD, FIFTH, LATEST)),
+        *(pytest.param(partial(_record_with, each), id=str(each)) for each in (THIRD, FIFTH, SIXTH, LATEST)),
     ],
 )
 def test_files_introduced_by_the_second_release_open(store: Callable[[Path], None], tmp_path: Path) -> None:
