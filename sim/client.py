@@ -56,8 +56,7 @@ class Client:
     ) -> None:
         self.name = name
         self.endpoint = state.ike_sa.local
-        self.kernel = SimulatedKernel(random_bytes=random.randbytes)
-        self.session = IkeSession(state, owner=self, clock=clock, random=random)
+        self.kernel, self.session = self._new_parts(state, clock, random)
         self.spis_ever: set[str] = set()
         """All outbound SPIs ever used, in hex. A record with none of them is of an earlier connection."""
         self.is_dismissed = False
@@ -253,6 +252,12 @@ class Client:
 
     def session_confused(self, session: IkeSession) -> None:
         self.session_gave_up(session)
+
+    def _new_parts(
+        self, state: ClientState, clock: VirtualClock, random: Random
+    ) -> tuple[SimulatedKernel, IkeSession]:
+        kernel = SimulatedKernel(random_bytes=random.randbytes)
+        return kernel, IkeSession(state, owner=self, clock=clock, random=random)
 
     def _move_outbound(self, session: IkeSession, child: ChildSa, old: KernelSa) -> None:
         """Reinstall the SA for the new address with its old sequence number, as charon does."""

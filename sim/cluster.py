@@ -11,7 +11,7 @@ from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass, field, replace
 from functools import partial
 from ipaddress import IPv4Address
-from typing import IO, ClassVar, Protocol
+from typing import IO, Any, ClassVar, Protocol
 
 import msgspec
 
@@ -25,7 +25,7 @@ from gossipsa.core.model.settings import (
 )
 from gossipsa.core.swim.settings import LAN, SwimSettings
 from gossipsa.identifiers import BootId, Endpoint, IpAddress
-from gossipsa.ipsec.security_association import ChildSa
+from gossipsa.ipsec.security_association import ChildSa, ClientState
 from gossipsa.status import ClientStatus, GatewayStatus
 from gossipsa.wire.keyring import Keyring
 from sim.client import Client
@@ -36,11 +36,23 @@ from sim.ike_daemon import DaemonSession
 from sim.ike_session import CHARON_WAITS_NS, SHORT_WAITS_NS
 from sim.mesh_authority import START_S, MeshAuthority
 from sim.nat import KEEPALIVE_NS
+from sim.negotiation import client_name
 from sim.network import Network, Traffic, Weather
-from sim.observations import ClientConnected, ClientDismissed, ClientMoved, EspDelivered, Observation
+from sim.observations import (
+    ClientConnected,
+    ClientDismissed,
+    ClientMoved,
+    EspDelivered,
+    Milestone,
+    MilestoneReached,
+    Observation,
+)
 from sim.process import Core, Process
 from sim.random_streams import RandomStreams
 from sim.standby import TakeoverPaths
+from sim.timers.lifetimes import Lifetimes
+from sim.timers.timed_client import TimedClient
+from sim.timers.timed_session import TimedSession
 from sim.trace import Trace
 from sim.virtual_clock import MILLISECOND_NS, SECOND_NS, VirtualClock
 
@@ -110,6 +122,10 @@ class ClusterSettings:
     """Whether each service address is in one place (rule R10), as with `lan`, and unlike with `route`."""
     ike_waits_ns: tuple[int, ...] = CHARON_WAITS_NS
     """How long a gateway's IKE daemon waits after each transmission of a request."""
+    lifetimes: Mapping[str, Lifetimes] = field(default_factory=dict)
+    """By client: the gateways' settings for its connection. If empty, no IKE daemon or client has timers."""
+    own_lifetimes: Mapping[str, Lifetimes] = field(default_factory=dict)
+    """By client: its own settings."""
 
     def with_short_timers(self) -> ClusterSettings:
         """Let retries and rekeys come sooner, so that more of them meet a fault."""
@@ -124,6 +140,7 @@ class Cluster:
 
     Args:
         make_core, make_driver: replaced by tests that plant bugs.
+        clock: to run beside another cluster.
     """
 
     make_host: ClassVar[type[Host]] = Host
@@ -137,9 +154,10 @@ class Cluster:
         make_driver: Callable[..., Driver] = Driver,
         make_client: Callable[..., Client] = Client,
         copy_trace_to: IO[str] | None = None,
+        clock: VirtualClock | None = None,
     ) -> None:
         self.settings = settings
-        self.clock = VirtualClock()
+        self.clock = clock or VirtualClock()
         self.streams = RandomStreams(seed)
         self.trace = Trace(self.clock, copy_to=copy_trace_to)
         self.network = Network(
@@ -154,6 +172,8 @@ class Cluster:
         self._make_core = make_core
         self._make_driver = make_driver
         self._make_client = make_client
+        if settings.lifetimes:
+            self._make_client = self._make_timed_client
         self.paths = TakeoverPaths()
         self.hosts = {
             name: self.make_host(
@@ -170,6 +190,7 @@ class Cluster:
         for host in self.hosts.values():
             host.import_delay_max_ns, host.arms = settings.import_delay_max_ns, settings.arms
             host.forwards_early, host.ike_waits_ns = settings.forwards_early, settings.ike_waits_ns
+            host.lifetimes = settings.lifetimes
             host.named_peers = frozenset(name for name, quirk in settings.quirks if quirk is Quirk.NAMED)
         self._by_mesh = {host.mesh: host for host in self.hosts.values()}
         self._by_ike = {host.ike_address: host for host in self.hosts.values()}
@@ -197,11 +218,12 @@ class Cluster:
         self._sampled: dict[str, dict[str, ClientStatus]] | None = None
         """The cached result of `holders`, during one round of sampling."""
         self.rekey_times = {
-            (f"c{number}", child): seconds
-            for number in range(1, settings.clients + 1)
-            for child, seconds in (("", 14_400), ("net", 3_600))
+            (name, child): each.rekey_time
+            for name in (f"c{number}" for number in range(1, settings.clients + 1))
+            for lifetimes in (settings.lifetimes.get(name, Lifetimes()),)
+            for child, each in (("", lifetimes), ("net", lifetimes.child))
         }
-        """The configured `rekey_time` values. Only gossipsa acts on them, not the simulated IKE daemons."""
+        """The configured `rekey_time` values. Without `lifetimes`, only gossipsa acts on them."""
         self.configured_children: dict[str, ChildSa] = {}
         self.started_at: dict[str, str] = {}
         """The gateway that each client connected to."""
@@ -268,6 +290,10 @@ class Cluster:
         client.session.reconnect = lambda to: self._follow_redirect(client, number, to)
         self._generate_traffic(client)
         return client
+
+    def _make_timed_client(self, name: str, state: ClientState, **named: Any) -> Client:
+        tell = partial(self.note_milestone, name)
+        return TimedClient(name, state, lifetimes=self.settings.own_lifetimes, tell=tell, **named)
 
     def _follow_redirect(self, client: Client, number: int, to: IpAddress) -> None:
         """Reconnect a client to the address in a REDIRECT, as soon as an IKE daemon answers there."""
@@ -498,6 +524,12 @@ class Cluster:
             self._observers[kind] = observers
         for watcher in observers:
             watcher.observe(observation)
+
+    def note_milestone(self, node: str, session: TimedSession, milestone: Milestone, spi: int) -> None:
+        client, spis = client_name(session.state), session.state.ike_sa.spis
+        if milestone not in (Milestone.IKE_NEGOTIATED, Milestone.SA_NEGOTIATED):
+            self.trace.note(node, f"{milestone} of {client}")
+        self.observe(MilestoneReached(milestone=milestone, client=client, node=node, ike_spis=spis, spi=spi))
 
     def start_process(self, host: Host, boot: BootId) -> Process:
         assert host.enrolment is not None

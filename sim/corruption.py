@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping
+from functools import partial
 
 from msgspec.structs import replace
 
@@ -11,7 +12,7 @@ from gossipsa.ikev2.nat_detection import NatCondition, is_encapsulated
 from sim.cluster import Cluster
 from sim.host import Host
 from sim.ike_daemon import DaemonSession
-from sim.observations import FaultInjected
+from sim.observations import CounterSetBack, FaultInjected
 
 _FAR = 200
 
@@ -51,6 +52,14 @@ def _raise_own_id(_: Host, known: DaemonSession) -> None:
         known.session.check_peer()
 
 
+def _set_counter_back(cluster: Cluster, host: Host, known: DaemonSession) -> None:
+    for sa in host.kernel.outbound_sas(known.state.ike_sa.remote.address)[-1:]:
+        cluster.observe(CounterSetBack(key=host.kernel.key_name(sa.id)))
+        host.kernel.set_back(sa.id, _FAR)
+
+
+_COUNTER = "counter"
+"""This kind reuses sequence numbers whatever gossipsa does, so no campaign draws it."""
 CORRUPTIONS: Mapping[str, Callable[[Host, DaemonSession], None]] = {
     "encapsulation": _flip_encapsulation,
     "window": _advance_window,
@@ -63,8 +72,8 @@ CORRUPTIONS: Mapping[str, Callable[[Host, DaemonSession], None]] = {
 
 def corrupt(cluster: Cluster, name: str, kind: str) -> None:
     """Does nothing unless a gateway serves the client. Raises ValueError for an unknown kind."""
-    if kind not in CORRUPTIONS:
-        raise ValueError(f"it takes a client and one of {', '.join(CORRUPTIONS)}")
+    if kind not in (*CORRUPTIONS, _COUNTER):
+        raise ValueError(f"it takes a client and one of {', '.join(CORRUPTIONS)}, {_COUNTER}")
     client = cluster.clients.get(name)
     known = cluster.gateway_side(client) if client else None
     if client and known and known.state.children and not known.session.is_passive:
@@ -72,4 +81,4 @@ def corrupt(cluster: Cluster, name: str, kind: str) -> None:
         host.note(f"corrupted {kind} of {name} client={known.client.hex()[:8]}")
         cluster.disturbed_ns = cluster.clock.now_ns
         cluster.observe(FaultInjected(fault="corrupted", node=host.name))
-        CORRUPTIONS[kind](host, known)
+        CORRUPTIONS.get(kind, partial(_set_counter_back, cluster))(host, known)

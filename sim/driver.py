@@ -28,6 +28,7 @@ from sim.install.ike_adapter import SimulatedIkeAdapter
 from sim.install.kernel_adapter import SimulatedKernelAdapter
 from sim.install.runtime import VirtualRuntime
 from sim.install.steps import Steps
+from sim.install.witness import Witness
 from sim.process import Process
 from sim.virtual_clock import SECOND_NS
 
@@ -100,6 +101,7 @@ class Driver:
         self.reconciler = _Reconciler(loop, repairs=True, arms=host.arms and bool(host.import_delay_max_ns))
         loop.driver = self.reconciler.driver = self
         host.note_deleted_sas = self.reconciler.suspect
+        host.witness = self._witness = Witness(self.reconciler.unrepaired)
         host.hear_ike = self.reconciler.hear
         host.note_ike_daemon = self.reconciler.ike_daemon_started
         runtime.start_soon(self.reconciler.run)
@@ -144,6 +146,7 @@ class Driver:
                 self._report(effect)
             case effects.OwnedClientChanged():
                 self.reconciler.follow(effect)
+                self._witness.follow(effect)
             case effects.NoteClientNetworks() | effects.RecheckLinks() | effects.AttachmentChanged():
                 # Simulated hosts have no default route, no late link events and no applications.
                 pass

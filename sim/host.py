@@ -7,13 +7,12 @@ from __future__ import annotations
 
 import hashlib
 from collections import OrderedDict, deque
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
 from functools import partial
 from random import Random
 from typing import Protocol
 
 from gossipsa.backends.install.packet_limits import creator_limit, needs_fence
-from gossipsa.backends.kernel._inbound_watch import InboundWatch
 from gossipsa.backends.kernel.backend import IkeDatagram, SaId
 from gossipsa.backends.kernel.memory_sad import InboundDrop, OpenedPacket, Operation
 from gossipsa.core.addresses._probes import AddressProbeReceived, is_address_probe
@@ -40,6 +39,7 @@ from sim.host_clock import HostClock
 from sim.ike_daemon import DaemonSession, SimulatedIkeDaemon
 from sim.ike_filter import SimulatedIkeFilter
 from sim.install.step_faults import StepFaults
+from sim.install.witness import Witness
 from sim.kernel import SimulatedKernel
 from sim.mesh_authority import Enrolment
 from sim.observations import (
@@ -50,11 +50,16 @@ from sim.observations import (
     FaultInjected,
     GatewayEmptied,
     IkeSealed,
+    Milestone,
     Observation,
     SentUnsealed,
 )
 from sim.process import Process
 from sim.standby import TakeoverPaths
+from sim.timers.lifetimes import Lifetimes
+from sim.timers.timed_daemon import TimedIkeDaemon
+from sim.timers.timed_kernel import TimedKernel
+from sim.timers.timed_session import TimedSession
 from sim.trace import Trace
 from sim.tracking.checks import TrackedChecks
 from sim.virtual_clock import MICROSECOND_NS, SECOND_NS, VirtualClock
@@ -89,6 +94,8 @@ class HostWorld(Protocol):
     ) -> None: ...
 
     def observe(self, observation: Observation) -> None: ...
+
+    def note_milestone(self, node: str, session: TimedSession, milestone: Milestone, spi: int) -> None: ...
 
     def start_process(self, host: Host, boot: BootId) -> Process:
         """Create the core and the driver of a new process."""
@@ -167,14 +174,17 @@ class Host:
         self._awaits_ike_daemon: Process | None = None
         """The process that has found the IKE daemon hung."""
         self.paths = world.paths
-        # The cluster sets these five from its `ClusterSettings`.
+        # The cluster sets these six from its `ClusterSettings`.
         self.import_delay_max_ns: int
         self.named_peers: frozenset[str]
         self.arms: bool
         self.forwards_early: bool
         self.ike_waits_ns: tuple[int, ...]
+        self.lifetimes: Mapping[str, Lifetimes]
         self.hear_ike: Callable[[IkeDatagram], None] = lambda _: None
         """Shows an IKE message to the driver of the current process."""
+        self.witness = Witness()
+        """The driver of each process replaces it."""
         self.note_ike_daemon: Callable[[inputs.IkeDaemonStarted], None] = lambda _: None
         """Tells that driver of the IKE daemon."""
         self.note_deleted_sas: Callable[[list[SaId] | None], None] = lambda _: None
@@ -243,7 +253,7 @@ class Host:
         self.host_clock = HostClock(self.clock, uptime_ns=uptime_ns)
         self.refusals.clear()
         self.deleted_unseen.clear()
-        self.kernel = SimulatedKernel(
+        self.kernel = (partial(TimedKernel, self.clock) if self.lifetimes else SimulatedKernel)(
             random_bytes=self.random_stream("kernel", self._powered).randbytes,
             carries=lambda address: self._world.may_carry(self, address),
         )
@@ -343,7 +353,15 @@ class Host:
         if self.ike_daemon is not None or not self.is_up:
             return
         self._ike_daemons += 1
-        self.ike_daemon = SimulatedIkeDaemon(
+        make: Callable[..., SimulatedIkeDaemon] = SimulatedIkeDaemon
+        if self.lifetimes:
+            make = partial(
+                TimedIkeDaemon,
+                lifetimes=self.lifetimes,
+                draws=self.random_stream("lifetimes", self._ike_daemons),
+                tell=partial(self._world.note_milestone, self.name),
+            )
+        self.ike_daemon = make(
             world=self,
             kernel=self.kernel,
             clock=self.clock,
@@ -560,6 +578,7 @@ class Host:
                 first=header.sequence_low,
                 last=header.sequence_low,
                 source=self.kernel.source_of(sa_id),
+                spi=header.spi,
             )
         )
         self._world.send_to_client_or_gateway(
@@ -673,8 +692,6 @@ class Host:
         return tuple(counters)
 
     def _read_counters_every(self, process: Process) -> None:
-        watch = InboundWatch()
-
         def read() -> None:
             if not process.is_alive:
                 return
@@ -685,9 +702,8 @@ class Host:
             if counters and process.is_running:
                 process.feed(inputs.CountersRead(counters=counters))
             samples, self._samples = self._samples, {}
-            if (counters or samples) and process.is_running:
-                sas = {sa.id: sa for sa in self.kernel.sas()}
-                process.feed(watch.take(sas, sas.values(), samples.values()))
+            if (counters or samples or self.witness.clients) and process.is_running:
+                process.feed(self.witness.take({sa.id: sa for sa in self.kernel.sas()}, samples.values()))
             self.clock.after(COUNTER_INTERVAL_NS, read)
 
         self.clock.after(self.random_stream("counters", self.boots).randrange(COUNTER_INTERVAL_NS), read)

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections import Counter, deque
 from collections.abc import Callable, Iterable, Iterator
 from random import Random
-from typing import Protocol
+from typing import Any, Protocol
 
 import msgspec
 
@@ -375,7 +375,7 @@ class SimulatedIkeDaemon:
 
     def _add(self, client: ClientId, state: ClientState, *, is_passive: bool) -> DaemonSession:
         added = DaemonSession(client, self._world)
-        added.session = IkeSession(
+        added.session = self._new_session(
             state,
             owner=self,
             clock=self._clock,
@@ -389,6 +389,9 @@ class SimulatedIkeDaemon:
         self._sessions.append(added)
         self._keep_policies(added.session, state.children)
         return added
+
+    def _new_session(self, state: ClientState, **named: Any) -> IkeSession:
+        return IkeSession(state, **named)
 
     def _keep_policies(self, session: IkeSession, children: Iterable[ChildSa]) -> None:
         """Keep an outbound policy for each network behind a client, while any CHILD_SA needs it."""

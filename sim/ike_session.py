@@ -41,7 +41,7 @@ _ANDROID_WAITS_NS = tuple(ms * MILLISECOND_NS for ms in (500, 1_000, 2_000, 4_00
 _AWAITS_DELETE_NS = 180_000 * MILLISECOND_NS
 """How long Android waits for the DELETE that ends the peer's rekey."""
 _STUCK_SENDINGS = 4
-_RETRY_MIN_NS, _RETRY_MAX_NS = 5_000 * MILLISECOND_NS, 15_000 * MILLISECOND_NS
+RETRY_MIN_NS, RETRY_MAX_NS = 5_000 * MILLISECOND_NS, 15_000 * MILLISECOND_NS
 """charon's RETRY_INTERVAL and RETRY_JITTER."""
 
 _PRIVATE_ENDPOINT = Endpoint(ip_address("192.168.1.2"), 4500)
@@ -292,12 +292,12 @@ class IkeSession:
         )
 
     def _refused_child(self, pattern: ChildSa, answer: Message, *, is_rekey: bool) -> None:
-        if _has_notify(answer, NotifyType.TEMPORARY_FAILURE):
+        if has_notify(answer, NotifyType.TEMPORARY_FAILURE):
             self._clock.after(
-                self._random.randrange(_RETRY_MIN_NS, _RETRY_MAX_NS),
+                self._random.randrange(RETRY_MIN_NS, RETRY_MAX_NS),
                 lambda: self._ask_for_child(pattern, is_rekey=is_rekey),
             )
-        elif is_rekey and _has_notify(answer, NotifyType.CHILD_SA_NOT_FOUND):
+        elif is_rekey and has_notify(answer, NotifyType.CHILD_SA_NOT_FOUND):
             # RFC 7296 section 2.25.1: the peer has lost the CHILD_SA. charon drops it and creates a new one.
             self._remove_child(pattern.outbound_spi)
             self._ask_for_child(pattern, is_rekey=False)
@@ -324,6 +324,8 @@ class IkeSession:
                     exchange_r=negotiation.body_of(answer.payloads, PayloadType.KE),
                     we_initiated=True,
                 )
+            else:
+                self._refused_ike_rekey()
             self._report()
 
         payloads: tuple[Payload, ...] = (
@@ -341,6 +343,9 @@ class IkeSession:
             )
         )
 
+    def _refused_ike_rekey(self) -> None:
+        """Only a session with timers tries again."""
+
     def update_addresses(self) -> None:
         """Notify the peer of this side's new address (RFC 4555 section 3.5)."""
         self._ask(
@@ -352,8 +357,10 @@ class IkeSession:
             )
         )
 
-    def dismiss(self) -> None:
+    def dismiss(self, *, is_urgent: bool = False) -> None:
         """Delete the IKE_SA, once the peer has answered or the request has timed out."""
+        if is_urgent:
+            self._waiting.clear()
         self._ask(
             _Request(
                 exchange=ExchangeType.INFORMATIONAL,
@@ -542,9 +549,9 @@ class IkeSession:
 
     def _answer_informational(self, message: Message, source: Endpoint) -> tuple[Payload, ...] | None:
         answer: list[Payload] = []
-        if Quirk.NO_MOBIKE in self.quirks and any(_has_notify(message, kind) for kind in _MOVING):
+        if Quirk.NO_MOBIKE in self.quirks and any(has_notify(message, kind) for kind in _MOVING):
             return ()
-        if any(_has_notify(message, kind) for kind in NAT_DETECTION_TYPES):
+        if any(has_notify(message, kind) for kind in NAT_DETECTION_TYPES):
             # Answer NAT detection payloads, as RFC 4555 section 3.5 requires and stock clients do.
             answer += self._nat_detection(source)
             self._detect_nat(message, source)
@@ -798,5 +805,5 @@ class IkeSession:
             self._owner.session_changed(self)
 
 
-def _has_notify(message: Message, kind: NotifyType) -> bool:
+def has_notify(message: Message, kind: NotifyType) -> bool:
     return any(isinstance(payload, Notify) and payload.type == kind for payload in message.payloads)

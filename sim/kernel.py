@@ -138,6 +138,11 @@ class SimulatedKernel(MemorySad):
         new = self._sas[inbound].new
         return new.source == source.address and (not new.encapsulation or new.encapsulation[0] == source.port)
 
+    def set_back(self, sa_id: SaId, numbers: int) -> None:
+        """Lower an SA's sequence number, which gossipsa's own interface refuses."""
+        sa = self._sas[sa_id]
+        sa.sent = max(0, sa.sent - numbers)
+
     def use_up(self, sa: KernelSa, packets: int) -> int:
         """Counts packets as sent, as far as the limit allows. Returns the last number used."""
         last = min(sa.sent + packets, sa.packet_limit)

@@ -2,9 +2,12 @@
 
 from __future__ import annotations
 
+from enum import StrEnum
+
 import msgspec
 
 from gossipsa.identifiers import IpAddress
+from gossipsa.ipsec.security_association import IkeSpis
 
 
 class Observation(msgspec.Struct, frozen=True, kw_only=True):
@@ -22,6 +25,7 @@ class EspSent(Observation, frozen=True):
     last: int
     source: IpAddress
     """The packets' outer source address."""
+    spi: int = 0
 
 
 class SentUnsealed(Observation, frozen=True):
@@ -96,6 +100,39 @@ class ClientForgotten(Observation, frozen=True):
 
     client: str
     gateway: str
+
+
+class Milestone(StrEnum):
+    """What happens to a session with timers. A rekey may also have been requested by gossipsa."""
+
+    IKE_NEGOTIATED = "ike-negotiated"
+    SA_NEGOTIATED = "sa-negotiated"
+    """One direction of a CHILD_SA that this side has negotiated is installed."""
+    IKE_REKEY = "ike-rekey"
+    CHILD_REKEY = "child-rekey"
+    IKE_EXPIRY = "ike-expiry"
+    CHILD_EXPIRY = "child-expiry"
+    DPD = "dpd"
+    INACTIVITY = "inactivity"
+    GAVE_UP = "gave-up"
+
+
+class MilestoneReached(Observation, frozen=True):
+    """A milestone of one end of a session."""
+
+    milestone: Milestone
+    client: str
+    node: str
+    """The gateway, or the client itself."""
+    ike_spis: IkeSpis
+    spi: int
+    """The ESP SA concerned; 0 for the IKE_SA."""
+
+
+class CounterSetBack(Observation, frozen=True):
+    """Another program lowered the sequence number of an outbound SA."""
+
+    key: str
 
 
 class FaultInjected(Observation, frozen=True):

@@ -6,6 +6,8 @@ be served at all, so that the liveness checkers do not demand the impossible.
 
 from __future__ import annotations
 
+from collections.abc import Sequence
+
 from sim.checkers.checker import Checker, Patience, Violation
 from sim.checkers.clients_are_served import ClientsAreServed
 from sim.checkers.convergence import Convergence
@@ -53,8 +55,10 @@ CHECKERS: tuple[type[Checker], ...] = (
 )
 
 
-def watch(cluster: Cluster, patience: Patience) -> tuple[Checker, ...]:
-    """Attach all checkers to a cluster that has not started yet."""
-    checkers = tuple(checker(cluster, patience) for checker in CHECKERS)
+def watch(
+    cluster: Cluster, patience: Patience, kinds: Sequence[type[Checker]] = CHECKERS
+) -> tuple[Checker, ...]:
+    """Attach checkers to a cluster that has not started yet."""
+    checkers = tuple(checker(cluster, patience) for checker in kinds)
     cluster.watchers.extend(checkers)
     return checkers

@@ -6,7 +6,19 @@ from bisect import bisect_right
 
 from sim.checkers.checker import Checker, Patience
 from sim.cluster import Cluster
-from sim.observations import ClientConnected, ClientMoved, EspDelivered, EspSent, IkeSealed, Observation
+from sim.observations import (
+    ClientConnected,
+    ClientMoved,
+    CounterSetBack,
+    EspDelivered,
+    EspSent,
+    IkeSealed,
+    Observation,
+)
+from sim.virtual_clock import SECOND_NS
+
+_NOTICED_NS = 3 * SECOND_NS
+"""Two readings of the counters show that one was set back, and a block follows."""
 
 
 class _NumbersUsed:
@@ -32,17 +44,30 @@ class _NumbersUsed:
 
 
 class NumbersAreUsedOnce(Checker):
-    """No sequence number is sent twice under one key, by any gateway."""
+    """No sequence number is sent twice under one key, by any gateway.
 
-    observes = (EspSent,)
+    If another program sets a counter back, its key may be used only until gossipsa can have noticed that.
+    """
+
+    observes = (EspSent, CounterSetBack)
 
     def __init__(self, cluster: Cluster, patience: Patience) -> None:
         super().__init__(cluster, patience)
         self._used: dict[str, _NumbersUsed] = {}
+        self._set_back_ns: dict[str, int] = {}
 
     def observe(self, observation: Observation) -> None:
+        if isinstance(observation, CounterSetBack):
+            self._set_back_ns.setdefault(observation.key, self.now_ns)
         if not isinstance(observation, EspSent):
             return
+        if (set_back_ns := self._set_back_ns.get(observation.key)) is not None:
+            if self.now_ns - set_back_ns <= _NOTICED_NS:
+                return
+            raise self.violated(
+                f"{observation.gateway} still uses key {observation.key} ({observation.client}), "
+                "whose counter was set back"
+            )
         used = self._used.setdefault(observation.key, _NumbersUsed())
         found = used.add(observation.first, observation.last, observation.gateway)
         if found is not None:

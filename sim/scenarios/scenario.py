@@ -10,7 +10,7 @@ from random import Random
 from typing import IO, Any
 
 from gossipsa.core.gateway import Gateway
-from sim.checkers import Checker, Patience, Violation, watch
+from sim.checkers import CHECKERS, Checker, Patience, Violation, watch
 from sim.client import Client
 from sim.cluster import Cluster, ClusterSettings, Watcher
 from sim.driver import Driver
@@ -108,14 +108,14 @@ class Run:
     def advance(self, until_ns: int) -> None:
         """Run until this time after the warm-up."""
         if self.violation is None:
-            with self._judged():
+            with self.judged():
                 self.stage.cluster.clock.run_until(SECOND_NS + WARM_UP_NS + until_ns)
 
     def finish(self) -> Outcome:
         """Run to the end, and make the final checks."""
         cluster, seed = self.stage.cluster, self.stage.cluster.streams.seed
         if self.violation is None:
-            with self._judged():
+            with self.judged():
                 _run_until_rest(cluster, self.checkers, self.scenario)
                 for checker in self.checkers:
                     checker.settle()
@@ -132,7 +132,8 @@ class Run:
         )
 
     @contextmanager
-    def _judged(self) -> Iterator[None]:
+    def judged(self) -> Iterator[None]:
+        """Keep a violation or an exception of the block as the run's `violation`."""
         try:
             with shared_crypto():
                 yield
@@ -158,6 +159,7 @@ def prepare(
     make_client: Callable[..., Client] = Client,
     make_cluster: Callable[..., Cluster] = Cluster,
     make_watchers: Sequence[Callable[[Cluster], Watcher]] = (),
+    kinds_of_checker: Sequence[type[Checker]] = CHECKERS,
     copy_trace_to: IO[str] | None = None,
 ) -> Run:
     """Build a scenario's cluster, and schedule its start and its faults.
@@ -180,7 +182,7 @@ def prepare(
         make_client=make_client,
         copy_trace_to=copy_trace_to,
     )
-    checkers = watch(cluster, scenario.patience)
+    checkers = watch(cluster, scenario.patience, kinds_of_checker)
     cluster.watchers[:0] = [make_watcher(cluster) for make_watcher in make_watchers]
     stage = Stage(cluster=cluster, faults=Faults(cluster), random=cluster.streams.stream("script"))
     scenario.script(stage)

@@ -1,0 +1,43 @@
+"""What the daemon's `EspWitness` tells the core with each reading of the counters, on a simulated host."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable, Mapping
+
+from msgspec.structs import replace
+
+from gossipsa.backends.install.client_parts import sa_ids
+from gossipsa.backends.kernel._inbound_watch import InboundWatch
+from gossipsa.backends.kernel._outbound_watch import OutboundWatch
+from gossipsa.backends.kernel.backend import KernelSa, SaId
+from gossipsa.core.model._outcomes import EspObserved, EspSample
+from gossipsa.core.model.effects import OwnedClientChanged
+from gossipsa.identifiers import ClientId
+from gossipsa.ipsec.security_association import ClientState
+
+
+class Witness:
+    """Runs the daemon's watches. Simulated hosts have no foreign policies, and refuse no replies.
+
+    Args:
+        unrepaired: returns the clients whose SAs the reconciler has failed to restore.
+    """
+
+    def __init__(self, unrepaired: Callable[[], Iterable[ClientId]] = tuple) -> None:
+        self.clients: dict[ClientId, ClientState] = {}
+        """The owned clients."""
+        self._inbound, self._outbound = InboundWatch(), OutboundWatch()
+        self._unrepaired = unrepaired
+
+    def follow(self, change: OwnedClientChanged) -> None:
+        if change.after is None:
+            self.clients.pop(change.client, None)
+        else:
+            self.clients[change.client] = change.after.state
+
+    def take(self, sas: Mapping[SaId, KernelSa], samples: Iterable[EspSample]) -> EspObserved:
+        """Return the input that follows a dump of the SAs."""
+        observed = self._inbound.take(sas, sas.values(), samples)
+        served = {sa_id: client for client, state in self.clients.items() for sa_id in sa_ids(state)}
+        set_back = self._outbound.set_back(sas, sas.values(), served)
+        return replace(observed, damaged=frozenset((*self._unrepaired(), *map(served.__getitem__, set_back))))

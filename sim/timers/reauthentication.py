@@ -1,0 +1,28 @@
+"""A model of the daemon's `ReauthenticationTask`, which needs trio and VICI and so cannot run here."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+
+from sim.host import Host
+from sim.timers.timed_daemon import timed
+from sim.virtual_clock import SECOND_NS
+
+_ROUNDING_NS = 2 * SECOND_NS
+
+
+def enforce_deadlines(host: Host, deadline_ns: Callable[[str], int | None]) -> None:
+    """Delete the imported IKE_SAs that are `over_time` past the deadline with which their client connected.
+
+    Args:
+        deadline_ns: by client. It stands for the attachment of the client's record.
+    """
+    if host.process is None or not host.process.is_running:
+        return
+    for known in tuple(host.ike_daemon or ()):
+        session, due_ns = timed(known.session), deadline_ns(known.name)
+        if due_ns is None or session.reauth_ns is None or session.reauth_ns <= due_ns + _ROUNDING_NS:
+            continue
+        is_over = host.clock.now_ns >= due_ns + session.lifetimes.over_time * SECOND_NS + _ROUNDING_NS
+        if is_over and not session.is_deleting:
+            session.expire()
