@@ -2,6 +2,7 @@
 
 python -m sim --seed N                        one seed of the standard campaign, with its timeline
 python -m sim campaign --seeds 0..99 --jobs 2 many seeds; failing schedules are shrunk
+python -m sim --life --seed N                 the same for the campaign of ordinary life
 python -m sim replay 'SCHEDULE' --seed N      a schedule of faults, as printed by a campaign
 python -m sim grid                            every small schedule: one fault and one client action
 python -m sim kept                            the regression schedules
@@ -24,6 +25,7 @@ from sim.few_faults import draw_few_faults
 from sim.grid.runner import run_grid
 from sim.grid.schedules import CLIENTS, FAULTS, METHODS, ROWS
 from sim.kept import draw_near_kept, kept_schedules, look_through
+from sim.life.campaign import draw_life_schedule
 from sim.mutations.mutation import SEEDS_MAX
 from sim.mutations.table import print_table
 from sim.output_paths import output_directory, output_file
@@ -45,6 +47,7 @@ def main(arguments: list[str] | None = None) -> int:
         prog="python -m sim", description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter
     )
     parser.add_argument("--seed", type=int, dest="standard_seed", help="one seed of the standard campaign")
+    parser.add_argument("--life", action="store_true", dest="is_life", help="with --seed: of ordinary life")
     commands = parser.add_subparsers(dest="command")
     _add_campaign(commands.add_parser("campaign", help="many seeds of the standard campaign"))
     _add_replay(commands.add_parser("replay", help="a schedule of faults"))
@@ -60,7 +63,8 @@ def main(arguments: list[str] | None = None) -> int:
         parser.print_help()
         return 2
     if options.command is None:
-        return _draw(draw_schedule(options.standard_seed), options.standard_seed)
+        draw = draw_life_schedule if options.is_life else draw_schedule
+        return _draw(draw(options.standard_seed), options.standard_seed)
     judged: int = options.run(options)
     return judged
 
@@ -89,6 +93,7 @@ def _add_campaign(parser: argparse.ArgumentParser) -> None:
     parser.add_argument(
         "--tickets", action="store_true", help="clients store tickets, and gateways keep few copies or none"
     )
+    parser.add_argument("--life", action="store_true", help="ordinary life: lifetimes, sleepers, maintenance")
     parser.add_argument("--tracking", action="store_true", help="checks that the gateways track fail")
     parser.add_argument(
         "--without", metavar="MARK", help="skip the marked statement, to see which schedules depend on it"
@@ -152,6 +157,7 @@ def _add_scenario(parser: argparse.ArgumentParser) -> None:
 def _run_campaign(options: argparse.Namespace) -> int:
     draws: dict[str, Draw] = {
         "near_kept": draw_near_kept,
+        "life": draw_life_schedule,
         "tracking": draw_tracking_schedule,
         "sites": draw_sites_schedule,
         "service_addresses": draw_service_schedule,

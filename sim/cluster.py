@@ -257,7 +257,7 @@ class Cluster:
         self.watchers.clear()
         self._observers.clear()
 
-    def connect(self, name: str, number: int, gateway: Host) -> Client:
+    def connect(self, name: str, number: int, gateway: Host, *, address: IpAddress | None = None) -> Client:
         """Connect a client to a running gateway. A client that reconnects keeps its virtual IP."""
         assert gateway.ike_daemon is not None
         if name in self.clients:
@@ -275,7 +275,7 @@ class Cluster:
         ).with_quirks(quirks)
         state = gateway.ike_daemon.connect(
             name,
-            local=Endpoint(self.address_of(gateway), IKE_PORT),
+            local=Endpoint(address or self.address_of(gateway), IKE_PORT),
             remote=endpoint,
             habits=habits,
         )

@@ -47,6 +47,7 @@ from sim.observations import (
     ClientForgotten,
     EspAccepted,
     EspSent,
+    EventReported,
     FaultInjected,
     GatewayEmptied,
     IkeSealed,
@@ -204,6 +205,10 @@ class Host:
 
     def is_own(self, address: IpAddress) -> bool:
         """True for an address to which clients send."""
+        return address == self.ike_address
+
+    def is_here(self, address: IpAddress) -> bool:
+        """Return whether this host accepts packets for the address."""
         return address == self.ike_address
 
     def may_forward_early(self, address: IpAddress, client: str) -> bool:
@@ -659,6 +664,10 @@ class Host:
 
     def client_dismissed(self, daemon_session: DaemonSession) -> None:
         self._world.observe(ClientDismissed(client=daemon_session.name, gateway=self.name))
+
+    def reported(self, event: str, detail: str) -> None:
+        """Show the checkers one of gossipsa's events."""
+        self._world.observe(EventReported(gateway=self.name, event=event, detail=detail))
 
     def emptied(self, *, ends: bool) -> None:
         """Tell the checkers that a drain begins or ends."""

@@ -129,6 +129,14 @@ class MilestoneReached(Observation, frozen=True):
     """The ESP SA concerned; 0 for the IKE_SA."""
 
 
+class EventReported(Observation, frozen=True):
+    """A gateway's gossipsa reported an event to the operator."""
+
+    gateway: str
+    event: str
+    detail: str
+
+
 class CounterSetBack(Observation, frozen=True):
     """Another program lowered the sequence number of an outbound SA."""
 

@@ -7,6 +7,8 @@ from typing import Any
 
 from sim.checkers import Violation
 from sim.fates import Fate
+from sim.life.entries import has_lifetimes
+from sim.life.runner import run_life
 from sim.reach import Cause, Reach
 from sim.scenarios.scenario import Outcome, with_fates
 from sim.schedule import Schedule, parse_schedule
@@ -15,7 +17,10 @@ from sim.standard import run_schedule
 
 def play(text: str, seed: int = 1, **planted: Any) -> Outcome:
     """Run the text of a schedule, and find the fates. `planted` is as for `run_schedule`."""
-    return with_fates(run_schedule(parse_schedule(text), seed, **planted))
+    schedule = parse_schedule(text)
+    if has_lifetimes(schedule):
+        return run_life(schedule, seed, **planted)
+    return with_fates(run_schedule(schedule, seed, **planted))
 
 
 def judge(schedule: Schedule, seed: int, **planted: Any) -> tuple[Outcome, dict[str, Cause]]:
@@ -24,6 +29,8 @@ def judge(schedule: Schedule, seed: int, **planted: Any) -> tuple[Outcome, dict[
     Returns:
         The outcome, and what became of each broken client's keys.
     """
+    if has_lifetimes(schedule):
+        return run_life(schedule, seed, **planted), {}
     reach = Reach()
     with reach.tapped():
         outcome = with_fates(run_schedule(schedule, seed, **planted))

@@ -6,6 +6,7 @@ from collections.abc import Iterator
 
 from gossipsa.status import ClientStatus
 from sim.cluster import Cluster
+from sim.life.entries import has_lifetimes
 from sim.observations import Observation
 from sim.play import judge
 from sim.schedule import Schedule
@@ -86,7 +87,7 @@ def draw_timeline(schedule: Schedule, seed: int) -> Iterator[str]:
     """Run a schedule, and yield its timeline, chart and result as lines of text."""
     outcome, causes = judge(schedule, seed, make_watchers=(Timeline,))
     trace = outcome.cluster.trace
-    yield from trace.lines()
+    yield from trace.lines(lines_max=len(trace.notes)) if has_lifetimes(schedule) else trace.lines()
     yield ""
     yield from trace.chart()
     yield LEGEND

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import hashlib
 from collections import Counter
+from collections.abc import Callable
 from dataclasses import dataclass
 from typing import IO
 
@@ -35,6 +36,8 @@ class Trace:
         self._hash = hashlib.blake2b(digest_size=16)
         self._copy_to = copy_to
         self.notes: list[Note] = []
+        self.remark_to: Callable[[str, str], None] = lambda *_: None
+        """Is given each note's node and text, for the timeline of another cluster."""
         self.counts: Counter[str] = Counter()
         """How many notes began with each word, which is the event's name."""
         self._rows: dict[str, list[tuple[int, str]]] = {}
@@ -49,6 +52,7 @@ class Trace:
     def note(self, node: str, text: str) -> None:
         """Add an event to the hash and to the timeline."""
         self.record(node, text)
+        self.remark_to(node, text)
         self.counts[text.split(" ", 1)[0]] += 1
         if len(self.notes) < _NOTES_MAX:
             self.notes.append(Note(at_ns=self._clock.now_ns, node=node, text=text))

@@ -323,9 +323,9 @@ class ServiceCluster(Cluster):
         # If the holder's kernel refuses requests, no other gateway can step in.
         return self.hosts[host.name].is_here(address) and is_known and not any(host.refusals.values())
 
-    def connect(self, name: str, number: int, gateway: Host) -> Client:
+    def connect(self, name: str, number: int, gateway: Host, *, address: IpAddress | None = None) -> Client:
         self._served_by[name] = gateway.name
-        client = super().connect(name, number, gateway)
+        client = super().connect(name, number, gateway, address=address)
         if client.gateway in SERVICE_NETWORK:
             self._led_to[name, client.gateway] = self.hosts[gateway.name]
         return client

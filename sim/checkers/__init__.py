@@ -29,7 +29,7 @@ from sim.checkers.service_addresses import AddressesAreHeldOnce
 from sim.checkers.single_owner import SingleOwner
 from sim.cluster import Cluster
 
-__all__ = ["CHECKERS", "Checker", "Patience", "Violation", "watch"]
+__all__ = ["CHECKERS", "SAFETY_CHECKERS", "Checker", "Patience", "Violation", "watch"]
 
 CHECKERS: tuple[type[Checker], ...] = (
     NumbersAreUsedOnce,
@@ -53,6 +53,20 @@ CHECKERS: tuple[type[Checker], ...] = (
     MemoryIsBounded,
     Convergence,
 )
+SAFETY_CHECKERS: tuple[type[Checker], ...] = (
+    NumbersAreUsedOnce,
+    VectorsAreUsedOnce,
+    NoSendingBeforeAnswer,
+    NoDoubleDelivery,
+    NothingLeavesUnsealed,
+    NoReplayBeyondBound,
+    CorruptionIsRefused,
+    MovedOncePerFailure,
+    BystandersStay,
+    RecordsSurvive,
+    MemoryIsBounded,
+)
+"""The checkers that do not assume that every session lasts."""
 
 
 def watch(

@@ -1,0 +1,176 @@
+"""Draws the schedules of ordinary life: scaled lifetimes, the days of some clients, and an operator's work."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from random import Random
+
+from sim.habits import REFUSING_REKEYS, Quirk
+from sim.life.entries import GATEWAYS, OWN
+from sim.random_streams import RandomStreams
+from sim.schedule import Fault, Schedule
+
+_S = 1_000
+_IKE_REKEYS = 4
+"""A run lasts for this many of the longest `rekey_time`."""
+_TOPOLOGIES = (
+    ("lan", 2),
+    ("lan", 2),
+    ("lan", 3),
+    ("route", 2),
+    ("sites", 2),
+    ("sites", 4),
+    ("", 2),
+    ("", 3),
+)
+"""The `service` entry, which redirects lack, and the number of gateways."""
+_KINDS: tuple[tuple[Quirk, ...], ...] = (
+    (),
+    (Quirk.NO_DPD,),
+    (Quirk.NO_DPD, Quirk.HOST),
+    (Quirk.NO_DPD, Quirk.NAMED),
+    (Quirk.ANDROID,),
+    (Quirk.NO_REKEY, Quirk.HOST),
+)
+_WINDOWS = (Quirk.WINDOWS, Quirk.HOST, Quirk.NO_DPD)
+"""It is behind a NAT, and only a service address protects such clients."""
+_CALM_S = (60, 160)
+"""The time between two faults or pieces of maintenance."""
+
+
+def draw_life_schedule(seed: int) -> Schedule:
+    """The schedule of a seed."""
+    streams = RandomStreams(seed)
+    random = streams.stream("life")
+    service, count = random.choice(_TOPOLOGIES)
+    gateways = [f"g{number}" for number in range(1, count + 1)]
+    clients = [f"c{number}" for number in range(1, random.randint(3, 5) + 1)]
+    rekey_s = random.randrange(120, 300)
+    end_ms = _IKE_REKEYS * rekey_s * _S
+    faults = [Fault(0, "service", (service,))] if service else []
+    if random.random() < 0.5:
+        faults.append(Fault(0, "return", (str(random.choice((5, 20, 45)) * _S),)))
+    if random.random() < 0.2:
+        faults.append(Fault(0, "defer", ("off",)))
+    work = list(_operate(streams.stream("operator"), gateways, end_ms))
+    for name in clients:
+        own = streams.stream("life of", name)
+        quirks = own.choice((*_KINDS, _WINDOWS) if service else _KINDS)
+        if service and own.random() < 0.4:
+            quirks += (Quirk.NAT,)
+        faults += (Fault(0, "quirk", (name, each.value)) for each in quirks)
+        faults += _draw_lifetimes(own, name, rekey_s, refuses=not REFUSING_REKEYS.isdisjoint(quirks))
+        faults += _live(own, name, gateways, work, end_ms, may_nat=bool(service))
+    faults += (*work, Fault(end_ms, "end"))
+    return Schedule(count, len(clients), tuple(sorted(faults, key=lambda fault: fault.at_ms)))
+
+
+def _draw_lifetimes(random: Random, name: str, longest_s: int, *, refuses: bool) -> Iterator[Fault]:
+    """A client that `refuses` the gateway's rekeys makes its own in time, as Windows does."""
+    rekey_s = random.randrange(longest_s * 2 // 3, longest_s + 1)
+    over_s = random.choice((rekey_s // 10, rekey_s // 3, 200))
+    child_s = random.randrange(40, rekey_s)
+    life_s = child_s + random.choice((max(10, child_s // 10), child_s // 2, 200))
+    settings = {
+        "rekey_time": rekey_s,
+        "over_time": over_s,
+        "child.rekey_time": child_s,
+        "child.life_time": life_s,
+    }
+    if random.random() < 0.3:
+        settings |= {"rand_time": 0, "child.rand_time": 0}
+    else:
+        settings |= {
+            "rand_time": min(over_s, rekey_s // 4),
+            "child.rand_time": min(life_s - child_s, child_s // 4),
+        }
+    leaves_rekeys = refuses or random.random() < 0.2
+    if leaves_rekeys:
+        settings |= {"child.rekey_time": 0, "child.rand_time": 0}
+    if random.random() < 0.15:
+        settings["reauth_time"] = random.randrange(rekey_s * 3 // 2, rekey_s * 3)
+    if random.random() < 0.4:
+        settings["dpd_delay"] = random.choice((20, 60, 150))
+    if random.random() < 0.2:
+        settings["child.inactivity"] = random.randrange(20, child_s)
+    yield Fault(0, GATEWAYS, (name, *(f"{key}={value}" for key, value in settings.items())))
+    if refuses or random.random() < 0.4:
+        own_s = child_s if leaves_rekeys else random.randrange(40, 2 * child_s)
+        own = (f"rekey_time={random.randrange(rekey_s // 2, 2 * rekey_s)}", "over_time=600", "rand_time=20")
+        yield Fault(
+            0, OWN, (name, *own, f"child.rekey_time={own_s}", "child.life_time=0", "child.rand_time=8")
+        )
+
+
+def _operate(random: Random, gateways: Sequence[str], end_ms: int) -> Iterator[Fault]:
+    """Draw maintenance and single faults, one after the other."""
+    at_ms = random.randrange(10 * _S, _CALM_S[1] * _S)
+    while at_ms < end_ms - _CALM_S[1] * _S:
+        kind = random.choice(("drain", "drain", "reboot", "upgrade", "upgrade", "fault", "fault"))
+        # g1 has the clients of a routed address, and at least as many as any other gateway.
+        names = [random.choice(("g1", *gateways))]
+        if kind == "upgrade":
+            names = random.sample(gateways, len(gateways))
+            kind = random.choice(("leave", "leave", "charon", "drained charon", "reboot"))
+        for name in names:
+            work = _maintain(random, kind, name, at_ms)
+            yield from work
+            at_ms = max(each.at_ms + each.lasts_ms for each in work) + random.randrange(20 * _S, 45 * _S)
+        at_ms += random.randrange(*(each * _S for each in _CALM_S))
+
+
+def _maintain(random: Random, kind: str, name: str, at_ms: int) -> list[Fault]:
+    match kind:
+        case "drain":
+            return [Fault(at_ms, "drain", (name,), random.randrange(10 * _S, 120 * _S))]
+        case "leave" | "charon":
+            return [Fault(at_ms, kind, (name,), random.randrange(800, 2_500))]
+        case "fault":
+            kind = random.choice(("crash", "crash", "kill", "charon"))
+            return [Fault(at_ms, kind, (name,), random.randrange(_S, (60 if kind == "crash" else 6) * _S))]
+    down_ms = random.randrange(5 * _S, 40 * _S) if kind == "reboot" else random.randrange(_S, 5 * _S)
+    return [
+        Fault(at_ms, "drain", (name,), 20 * _S + down_ms + random.randrange(5 * _S, 30 * _S)),
+        Fault(at_ms + 20 * _S, "crash" if kind == "reboot" else "charon", (name,), down_ms),
+    ]
+
+
+def _live(
+    random: Random, name: str, gateways: Sequence[str], work: Sequence[Fault], end_ms: int, *, may_nat: bool
+) -> Iterator[Fault]:
+    """Draw what one client does, and the ends that the operator gives it."""
+    vanishes_ms = random.randrange(end_ms // 5, end_ms * 4 // 5) if random.random() < 0.4 else end_ms
+    at_ms = random.randrange(150 * _S)
+    while at_ms < vanishes_ms:
+        kind = random.choice(("sleep", "sleep", "idle", "receive", "roam", "roam", "line", "end"))
+        if kind == "end":
+            drains = [
+                each.at_ms for each in work if each.kind == "drain" and at_ms < each.at_ms < vanishes_ms
+            ]
+            if drains and random.random() < 0.6:
+                # A script that drains a gateway ends some sessions too.
+                at_ms = drains[0] + random.randrange(-20, 150)
+            own = _end(random, name, gateways, at_ms)
+        elif kind == "roam":
+            own = [
+                Fault(at_ms, kind, (name, *random.choice(((), ("nat",), ("public",)) if may_nat else ((),))))
+            ]
+        elif kind == "line":
+            starts = range(at_ms, at_ms + random.randrange(20, 90) * _S, 12 * _S)
+            own = [Fault(each, kind, (name,), random.randrange(_S, 10 * _S)) for each in starts]
+        else:
+            lasts_ms = random.randrange(5 * _S, random.choice((40, 90, 300)) * _S)
+            rebind = ("rebind",) if kind == "sleep" and random.random() < 0.2 else ()
+            own = [Fault(at_ms, kind, (name, *rebind), min(lasts_ms, end_ms - at_ms))]
+        yield from own
+        at_ms = max(each.at_ms + each.lasts_ms for each in own) + random.randrange(10 * _S, 250 * _S)
+    if vanishes_ms < end_ms:
+        yield Fault(vanishes_ms, "vanish", (name,))
+
+
+def _end(random: Random, name: str, gateways: Sequence[str], at_ms: int) -> list[Fault]:
+    kind, *words = random.choice(
+        (("quit",), ("terminate", "gently"), ("terminate", "force"), ("disconnect", random.choice(gateways)))
+    )
+    back_ms = at_ms + random.randrange(20 * _S, 90 * _S)
+    return [Fault(at_ms, kind, (name, *words)), Fault(back_ms, "connect", (name,))]

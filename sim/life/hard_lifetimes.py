@@ -1,0 +1,53 @@
+"""No key is used beyond its hard lifetime, counted from its negotiation."""
+
+from __future__ import annotations
+
+from sim.checkers import Checker, Patience
+from sim.cluster import Cluster
+from sim.life.births import Births
+from sim.observations import EspAccepted, EspSent, Observation
+from sim.timers.timed_daemon import timed
+from sim.virtual_clock import SECOND_NS
+
+_LATE_NS = 3 * SECOND_NS
+"""charon and gossipsa count whole seconds."""
+
+
+class KeysExpire(Checker):
+    """No ESP passes under a key that is older than `life_time`.
+
+    No IKE daemon keeps an IKE_SA beyond `rekey_time` and `over_time`, except to await its DELETE's response.
+    """
+
+    observes = (EspSent, EspAccepted)
+
+    def __init__(self, cluster: Cluster, ages: Births) -> None:
+        super().__init__(cluster, Patience())
+        self._ages = ages
+        self._active_ns: dict[tuple[str, str], int] = {}
+        """By gateway and client: since when its IKE daemon has served the client."""
+
+    def observe(self, observation: Observation) -> None:
+        assert isinstance(observation, EspSent | EspAccepted)
+        spi = observation.spi if isinstance(observation, EspSent) else int.from_bytes(observation.packet[:4])
+        life_s = self.cluster.settings.lifetimes[observation.client].child.life_time
+        if life_s and self._ages.age_ns(spi) > life_s * SECOND_NS + _LATE_NS:
+            raise self.violated(
+                f"{observation.gateway} uses an ESP key of {observation.client} that is "
+                f"{self._ages.age_ns(spi) // SECOND_NS} s old, with a life_time of {life_s} s"
+            )
+
+    def sample(self) -> None:
+        before, self._active_ns = self._active_ns, {}
+        for host in self.cluster.hosts.values():
+            for known in host.ike_daemon or ():
+                session, key = timed(known.session), (host.name, known.name)
+                if session.is_passive or session.is_deleting or not session.lifetimes.rekey_time:
+                    continue
+                self._active_ns[key] = before.get(key, self.now_ns)
+                hard_s = session.lifetimes.rekey_time + session.lifetimes.over_time
+                over_ns = self._ages.age_ns(session.state.ike_sa.spis) - hard_s * SECOND_NS
+                if min(over_ns, self.now_ns - self._active_ns[key]) > _LATE_NS:
+                    raise self.violated(
+                        f"{host.name} keeps an IKE_SA of {known.name} beyond its hard lifetime of {hard_s} s"
+                    )

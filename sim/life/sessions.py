@@ -1,0 +1,101 @@
+"""A client keeps its session as long as its twin does, and not much longer once it has gone."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+
+from sim.checkers import Checker, Patience
+from sim.cluster import Cluster
+from sim.life.device import Device
+from sim.timers.lifetimes import Lifetimes
+from sim.virtual_clock import SECOND_NS
+
+_PROVEN_NS = 5 * SECOND_NS
+"""A twin that meets the same end as its client has met it within this time."""
+_FRESH_NS = 2 * SECOND_NS
+_OUTAGE_NS = 50 * SECOND_NS
+"""Longer than the pause between two redirects, and between two of charon's retransmissions."""
+_ENDING_NS = 10 * SECOND_NS
+
+
+def is_on_record(cluster: Cluster, name: str) -> bool:
+    """Return whether an IKE daemon has the client, or a gateway owns it or is taking it over."""
+    hosts = cluster.hosts.values()
+    return any(known.name == name for host in hosts for known in host.ike_daemon or ()) or any(
+        entry.role != "replica" for entry in cluster.holders()[name].values()
+    )
+
+
+def rekey_interval_ns(lifetimes: Lifetimes) -> int:
+    """Return the longest time for which charon sends a silent client no request, apart from DPD."""
+    child = lifetimes.child
+    intervals = (child.rekey_time or child.life_time, lifetimes.rekey_time, lifetimes.reauth_time)
+    return min(filter(None, intervals), default=0) * SECOND_NS
+
+
+class _DeviceChecker(Checker):
+    def __init__(self, cluster: Cluster, devices: Mapping[str, Device]) -> None:
+        super().__init__(cluster, Patience())
+        self._devices = devices
+        self._since_ns: dict[str, int] = {}
+
+    def lasted_ns(self, device: Device, holds: bool) -> int:
+        """Return for how long a condition has held at every sample."""
+        if not holds:
+            self._since_ns.pop(device.name, None)
+            return 0
+        return self.now_ns - self._since_ns.setdefault(device.name, self.now_ns)
+
+
+class SessionsAreKept(_DeviceChecker):
+    """No client loses its session, or its traffic for long, while its twin has them.
+
+    Once a twin has lost its session, both reconnect. A mesh that has kept that session is not at fault.
+    """
+
+    def __init__(self, cluster: Cluster, devices: Mapping[str, Device]) -> None:
+        super().__init__(cluster, devices)
+        self._served_ns: dict[str, int] = {}
+
+    def sample(self) -> None:
+        for device in self._devices.values():
+            if device.has_connected and device.ended_ns is None:
+                self._check(device)
+
+    def _check(self, device: Device) -> None:
+        client, twin, name = device.client, device.twin, device.name
+        other = device.plain.gateway_side(twin)
+        if twin.is_dismissed or not device.is_served_anywhere(device.plain):
+            device.reconnect_soon()
+            other = None
+        is_proven = other is not None and not other.session.is_asking and not twin.session.is_asking
+        is_lost = client.is_dismissed or not (
+            is_on_record(self.cluster, name) or self.cluster.holders()[name]
+        )
+        is_lost = is_lost or client in self.cluster.told_to_reconnect
+        if self.lasted_ns(device, is_proven and is_lost and device.reachable_ns is not None) > _PROVEN_NS:
+            raise self.violated(f"{name} has lost its session, which its twin keeps")
+        is_lacking = self.now_ns - twin.served_ns < _FRESH_NS < self.now_ns - client.served_ns
+        if not is_lacking or other is None:
+            self._served_ns[name] = self.now_ns
+        elif self.now_ns - self._served_ns.setdefault(name, self.now_ns) > _OUTAGE_NS:
+            raise self.violated(f"{name} has had no traffic for {_OUTAGE_NS // SECOND_NS} s, unlike its twin")
+
+
+class SessionsEnd(_DeviceChecker):
+    """A client that has vanished or was ended goes within one rekey interval of its twin, and has no traffic."""
+
+    def sample(self) -> None:
+        for name, device in self._devices.items():
+            is_over = device.ended_ns is not None and not device.is_served_anywhere(device.plain)
+            late_ns = self.lasted_ns(device, is_over)
+            if late_ns <= _ENDING_NS:
+                continue
+            if self.now_ns - device.client.heard_ns < _FRESH_NS:
+                raise self.violated(f"{name} has traffic {late_ns // SECOND_NS} s after its twin's end")
+            if late_ns > self.allowed_ns(name) and is_on_record(self.cluster, name):
+                raise self.violated(f"{name} is still there {late_ns // SECOND_NS} s after its twin has gone")
+
+    def allowed_ns(self, name: str) -> int:
+        """Return how much longer than its twin a client may stay."""
+        return rekey_interval_ns(self.cluster.settings.lifetimes[name]) + _ENDING_NS
