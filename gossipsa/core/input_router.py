@@ -59,7 +59,7 @@ class InputRouter:
                     parts.freezes.exchanges.connected(state.ike_sa, now_ns=now_ns)
                 if (ours := parts.cases.ours(client)) is not None:
                     parts.unserved_clients.changed(ours, before, now_ns)
-                    parts.rekeys.keys.changed(ours, before, None if is_late else now_ns)
+                    parts.ages.changed(ours, before, None if is_late else now_ns)
                     if is_new:
                         parts.message_id_sync.found(ours, now_ns=now_ns)
                         parts.reconnections.connected(ours.record)
@@ -134,12 +134,14 @@ class InputRouter:
                     parts.imports.imported(client)
             case RekeyTimesListed():
                 parts.rekeys.keys.rekey_times = event.seconds
+                parts.lifetimes.listed(event, now_ns=now_ns)
             case ImportsRunning():
                 parts.ike_daemon.is_importing = event.is_running
             case inputs.ClientImported(client=client):
                 parts.outbox.report("client-imported", client=client)
                 parts.imports.imported(client)
                 if (ours := parts.cases.ours(client)) is not None:
+                    parts.imported(ours, now_ns)
                     parts.rekeys.replace_keys(ours, now_ns=now_ns)
             case inputs.ClientNotImported(client=client, reason=reason):
                 parts.outbox.report("client-not-imported", client=client, detail=reason)
@@ -155,7 +157,7 @@ class InputRouter:
             case inputs.ClientRemoved(client=client, epoch=epoch, counters=counters):
                 parts.removals.removed(client, counters)
                 parts.freezes.stops.removed(client)
-                parts.rekeys.forget(client)
+                parts.lifetimes.forget(client)
                 parts.imports.removed(client)
                 parts.departures.removed(client, counters)
                 parts.coordinator.removed(client, epoch, counters, now_ns=now_ns)
@@ -166,6 +168,8 @@ class InputRouter:
                 # mark: client-restored
                 parts.outbox.report("client-restored", client=client)
                 parts.imports.imported(client)
+                if (ours := parts.cases.ours(client)) is not None:
+                    parts.imported(ours, now_ns)
                 self._imported_from_record(client, now_ns)
             case inputs.ClientLost(client=client, epoch=epoch, reason=reason):
                 parts.outbox.report("client-lost", client=client, detail=reason)
@@ -251,7 +255,7 @@ class InputRouter:
     def _deleted(self, event: inputs.ClientDeleted, now_ns: int) -> None:
         parts, client = self._parts, event.client
         parts.freezes.stops.removed(client)
-        parts.rekeys.forget(client)
+        parts.lifetimes.forget(client)
         is_stopping = parts.planned_moves.is_stopping
         if is_stopping and event.how in _OF_A_SHUTDOWN and client in parts.replicator:
             # The drain was cut short. The address's new holder may be serving the client already.
@@ -283,9 +287,8 @@ class InputRouter:
         case = parts.cases.ours(client)
         if case is not None:
             case.installed.activated()
-            parts.message_id_sync.has(case)
-            parts.rekeys.replace_keys(case, now_ns=now_ns)
-            parts.awaited_keys.asked(case, now_ns=now_ns)
+            parts.message_id_sync.has(case, now_ns=now_ns)
+            parts.replace_keys(case, now_ns)
 
     def _ike_received(self, event: inputs.IkeReceived, now_ns: int) -> None:
         """Pass on an IKE message. It matters only if its client is being moved, or should be."""

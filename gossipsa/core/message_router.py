@@ -8,6 +8,7 @@ from gossipsa.core.model import failover_messages as takeover
 from gossipsa.core.model import flows
 from gossipsa.core.model import replication_messages as replication
 from gossipsa.core.model import ticket_messages as tickets
+from gossipsa.core.model._dates import TellClocks
 from gossipsa.core.model._ends import EndSessions, HandOverEnd
 from gossipsa.core.model._final_states import AskForReleases, TellFinalStates
 from gossipsa.core.model.outbox import StateMessage
@@ -44,6 +45,8 @@ def route_message(
             parts.ended_sessions.hear_hand_over(message, now_ns=now_ns)
         case TellFinalStates():
             parts.final_states.hear(sender, message, now_ns=now_ns)
+        case TellClocks():
+            parts.ages.clocks.hear(message, now_ns=now_ns)
         case AskForReleases(clients=clients):
             for client in clients:
                 parts.release_if_address_left(client, now_ns)

@@ -10,13 +10,14 @@ from random import Random
 
 from gossipsa.core.addresses.service_addresses import ServiceAddresses
 from gossipsa.core.attaching import Attaching
-from gossipsa.core.failover._numbering.kept_keys import IKE_SA
 from gossipsa.core.failover._numbering.lane_sharing import LaneSharing
+from gossipsa.core.failover._numbering.lifetimes import Lifetimes
 from gossipsa.core.failover._numbering.message_id_sync import MessageIdSync
 from gossipsa.core.failover._numbering.numbers import RaisedCeilings
 from gossipsa.core.failover._numbering.paced_rekeys import PacedRekeys
 from gossipsa.core.failover._numbering.used_message_ids import UsedMessageIds
 from gossipsa.core.failover._outcome.repairs import Repairs
+from gossipsa.core.failover._outcome.spoiled_keys import SpoiledKeys
 from gossipsa.core.failover._outcome.unserved_clients import UnservedClients
 from gossipsa.core.failover._ownership.confirmations import Confirmations
 from gossipsa.core.failover._ownership.conflict import Conflicts
@@ -44,6 +45,7 @@ from gossipsa.core.failover._state.client_contexts import ClientContexts
 from gossipsa.core.failover._state.isolation import Isolation
 from gossipsa.core.failover._state.notices import Notices
 from gossipsa.core.failover._state.part import FailoverDependencies
+from gossipsa.core.failover._state.rekeying import Need, Rekeying
 from gossipsa.core.failover._switchover.final_states import FinalStates
 from gossipsa.core.failover._switchover.freezes import Freezes
 from gossipsa.core.failover._switchover.handovers import Handovers
@@ -191,6 +193,8 @@ class Parts:
         takeovers = self.takeovers = self.coordinator.takeovers
         self.left_gateways = LeftGateways(shared, is_being_taken=self._is_being_taken)
         self.rekeys = PacedRekeys(shared)
+        self.ages = self.rekeys.keys.dates
+        takeovers.reinstallations.is_stopping = lambda address: self.freezes.stops.get(address) is not None
         self.ceilings = RaisedCeilings(shared)
         self.lane_sharing = LaneSharing(shared, rekeys=self.rekeys)
         self.departures: Departures = Departures(
@@ -230,7 +234,7 @@ class Parts:
         used = self.used_message_ids = UsedMessageIds(shared)
         takeovers.on_late_commit = self.committed
         self.quiet_clients = QuietClients(
-            shared, late_rekeys=takeovers.late_rekeys, repair=used, rekeys=self.rekeys
+            shared, reinstallations=takeovers.reinstallations, repair=used, rekeys=self.rekeys
         )
         self.confirmations = Confirmations(shared, repair=used)
         self.rekeys.ask_presumed = self.quiet_clients.ask
@@ -272,6 +276,10 @@ class Parts:
             coordinator=self.coordinator,
             outbox=outbox,
             entropy=entropy,
+        )
+        rekeying = Rekeying(shared)
+        self.tickets.office.rekey_ike_sa = lambda context, now_ns: (
+            not rekeying.ike_sa(context, Need.EXTRA, now_ns=now_ns)
         )
         self.awaited_keys = AwaitedKeys(shared, last_resort=self.last_resort)
         self.newcomers = Newcomers(
@@ -335,11 +343,21 @@ class Parts:
         )
         self.reconnections = Reconnections(shared, takeovers=takeovers, ends=self.ended_sessions)
         self.quiet_clients.is_lacking = self.imports.is_lacking
+        self.lifetimes = Lifetimes(shared, ages=self.ages, ids=used, is_lacking=self.imports.is_lacking)
+        self.quiet_clients.is_timing_out = self.lifetimes.is_waiting_for
+        self.spoiled_keys = SpoiledKeys(
+            shared, is_lacking=self.imports.is_lacking, replace_keys=self.replace_keys
+        )
+        self.adoption.on_adopted = self._adopted
         self.stalled_deletions = StalledDeletions()
         self.unserved_clients = UnservedClients(
             shared,
-            repairs=Repairs(shared, late_rekeys=takeovers.late_rekeys, ids=used, keys=self.rekeys.keys),
+            repairs=Repairs(
+                shared, reinstallations=takeovers.reinstallations, ids=used, keys=self.rekeys.keys
+            ),
             quiet=self.quiet_clients,
+            spoiled=self.spoiled_keys,
+            lifetimes=self.lifetimes,
             freezes=self.freezes,
             arrived=self.service_addresses.reachability.heard,
             is_lacking=self.imports.is_lacking,
@@ -382,12 +400,29 @@ class Parts:
     def committed(self, context: ClientContext, now_ns: int) -> None:
         """Watch the message IDs of a client that has just been taken over."""
         assert context.attempt.redirect is not None
-        context.whereabouts.negotiated_ns[IKE_SA] = now_ns
         self.final_states.committed(context)
+        self.lifetimes.imported(context, now_ns=now_ns)
+        self.spoiled_keys.block(context)
         self.freezes.exchanges.forget(context.ike_sa.spis)
         self.used_message_ids.taken_over(context, context.attempt.redirect, now_ns=now_ns)
         if context.is_put_off:
             self.confirmations.add(context, now_ns)
+
+    def imported(self, context: ClientContext, now_ns: int) -> None:
+        """Time the SAs of a client that the IKE daemon has imported apart from its commit."""
+        self.ages.imported(context)
+        self.lifetimes.imported(context, now_ns=now_ns)
+
+    def replace_keys(self, context: ClientContext, now_ns: int) -> None:
+        """Request the rekeys that a client is owed, and repeat those without which it has no traffic."""
+        self.rekeys.replace_keys(context, now_ns=now_ns)
+        self.awaited_keys.asked(context, now_ns=now_ns)
+
+    def _adopted(self, context: ClientContext, now_ns: int) -> None:
+        self.ages.adopted(context)
+        self.lifetimes.imported(context, now_ns=now_ns)
+        if self.spoiled_keys.block(context):
+            self.replace_keys(context, now_ns)
 
     def _heard(self, context: ClientContext, now_ns: int) -> None:
         self.service_addresses.reachability.heard(context.ike_sa.local.address, now_ns)

@@ -27,6 +27,8 @@ class Capability(IntFlag):
     """Sends and uses `TellFinalStates`, and heeds `AskForReleases`."""
     HYBRID = 128
     """In a hello: an ML-KEM key share follows. In a welcome: the session's keys depend on it."""
+    DATES = 256
+    """Keeps `ClientRecord.dates`, and accepts `TellClocks`."""
 
 
 OWN_CAPABILITIES = sum(Capability) - Capability.HYBRID

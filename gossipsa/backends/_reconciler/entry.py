@@ -144,6 +144,7 @@ class Step(IntEnum):
     INSPECT = auto()
     REPLACE_KEYS = auto()
     SEND = auto()
+    BLOCK = auto()
 
 
 class Retry(NamedTuple):

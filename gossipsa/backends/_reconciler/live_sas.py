@@ -69,6 +69,12 @@ async def renumber(host: Host, batch: Batch) -> None:
     host.report_failures("move-refused", batch, once_for=Step.RENUMBER)
 
 
+async def block(host: Host, batch: Batch) -> None:
+    """Stop the traffic to served clients whose keys must not be used any more."""
+    await host.blocks.add(batch)
+    host.report_failures("repair-failed", batch)
+
+
 class CreatorLimits:
     """Limits the SAs that this gateway negotiated, once their numbers are nearing the lanes."""
 

@@ -29,6 +29,8 @@ from gossipsa.backends.install.client_parts import sa_ids
 from gossipsa.backends.kernel.backend import IkeDatagram
 from gossipsa.core.model import effects, inputs
 from gossipsa.core.model._ike_daemon import NOT_INSTALLED
+from gossipsa.core.model._lifetimes import ExpireChild
+from gossipsa.core.model._outcomes import BlockClient
 from gossipsa.core.model.effects import Effect
 from gossipsa.identifiers import ClientId
 from gossipsa.ipsec.security_association import ClientState
@@ -63,6 +65,8 @@ ClientEffect = (
     | effects.RekeyChild
     | effects.RekeyIkeSa
     | effects.RekeyUnknownChildren
+    | ExpireChild
+    | BlockClient
     | Found
     | Changed
 )
@@ -100,6 +104,8 @@ def accept(host: Host, entry: Entry, effect: Effect) -> None:
             if isinstance(entry.goal, Serving):
                 entry.goal = Serving()
                 host.blocks.join_others(entry)
+        case BlockClient() if isinstance(entry.goal, Serving):
+            entry.goal, order.request = Serving(stays_blocked=True), Step.BLOCK
         case effects.RestoreClient():
             _restore(host, entry, effect)
         case effects.MoveNumbers(numbers=numbers) if isinstance(entry.goal, Serving):
@@ -120,7 +126,7 @@ def accept(host: Host, entry: Entry, effect: Effect) -> None:
             )
         case effects.ExpectRequest():
             order.request = Step.EXPECT_REQUEST
-        case effects.RekeyChild() | effects.RekeyIkeSa() | effects.RekeyUnknownChildren():
+        case effects.RekeyChild() | effects.RekeyIkeSa() | effects.RekeyUnknownChildren() | ExpireChild():
             order.request = Step.REKEY
         case Changed():
             _follow(host, entry, effect.state)

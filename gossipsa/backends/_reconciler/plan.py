@@ -45,7 +45,7 @@ def steps_for(entry: Entry, blocks: Blocks) -> Iterator[Step]:
     """Yield steps, the most pressing first. The loop takes the first that is not waiting for a retry."""
     goal, phase = type(entry.goal), type(entry.phase)
     request = entry.order.request if entry.order else None
-    if request is Step.CLOSE_WINDOW:
+    if request in (Step.CLOSE_WINDOW, Step.BLOCK):
         yield request
     if (goal, phase) in _UNBLOCKED:
         if entry.moves:

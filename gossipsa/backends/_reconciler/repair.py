@@ -7,15 +7,19 @@ the IKE daemon, which refuses it for a session that an operator or the client ha
 from __future__ import annotations
 
 from collections.abc import Container
+from contextlib import suppress
 
-from gossipsa.backends._reconciler.calls import Batch
+import trio
+
+from gossipsa.backends._reconciler.calls import TIMEOUT_S, Batch
 from gossipsa.backends._reconciler.entry import Entry, Step
 from gossipsa.backends._reconciler.host import Host
 from gossipsa.backends._reconciler.plan import REKEYS_MAX
 from gossipsa.backends._reconciler.requests import ask_each
 from gossipsa.backends.install.client_parts import Sas, children_in, outbound_id, sa_ids
 from gossipsa.core.model.effects import Report
-from gossipsa.errors import KernelError
+from gossipsa.errors import IkeDaemonError, KernelError
+from gossipsa.identifiers import ClientId
 from gossipsa.ikev2.rekey_support import refuses_child_rekeys
 from gossipsa.ipsec.security_association import ChildSa, ClientState
 
@@ -40,6 +44,8 @@ async def inspect(host: Host, batch: Batch) -> None:
                 host.ike.forget_child(entry.client, child)
     spis = {sa_id.spi for sa_id in sas}
     damaged = batch.where(lambda entry: set(_lost(entry.state, spis)) - set(entry.unusable))
+    expired = await _expired(host, damaged)
+    damaged = damaged.where(lambda entry: entry.client not in expired)
     # A busy core passes on the IKE daemon's report of a rekey or a new address late.
     damaged.where(lambda entry: _is_outdated(host, entry)).fail_all("the IKE daemon has newer SAs")
     if damaged:
@@ -52,6 +58,18 @@ async def inspect(host: Host, batch: Batch) -> None:
         entry.unusable = tuple(dict.fromkeys((*entry.unusable, *_lost(entry.state, spis))))
     for entry in batch.errors:
         entry.is_suspect = True
+
+
+async def _expired(host: Host, batch: Batch) -> Container[ClientId]:
+    """Return the clients whose CHILD_SA the IKE daemon is deleting, as it does after the hard lifetime.
+
+    That lasts until a silent client has timed out. The next sweep looks at the others' SAs again.
+    """
+    ask = getattr(host.ike, "deleting_children", None)
+    if ask is not None and batch:
+        with suppress(IkeDaemonError, trio.TooSlowError), host.runtime.fail_after(TIMEOUT_S):
+            return set(await ask([entry.client for entry in batch]))
+    return ()
 
 
 async def replace_keys(host: Host, batch: Batch) -> None:

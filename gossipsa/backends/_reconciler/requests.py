@@ -12,8 +12,9 @@ from gossipsa.backends._reconciler.calls import TIMEOUT_S, Batch
 from gossipsa.backends._reconciler.entry import Active, Entry
 from gossipsa.backends._reconciler.host import Host
 from gossipsa.backends.ike_daemon import ActivateIkeSa
-from gossipsa.backends.install.client_parts import inbound_id
+from gossipsa.backends.install.client_parts import inbound_id, sa_pairs
 from gossipsa.backends.kernel.backend import IkeDatagram, SaId
+from gossipsa.core.model._lifetimes import ExpireChild
 from gossipsa.core.model.effects import ActivateClient, Effect, ExpectRequest, RekeyChild, RekeyIkeSa
 from gossipsa.errors import GossipsaError, IkeDaemonUnavailableError, KernelError
 from gossipsa.ikev2.header import decode_header
@@ -93,8 +94,14 @@ async def redeliver(host: Host, requests: Iterable[IkeDatagram]) -> None:
 
 
 async def rekey(host: Host, batch: Batch) -> None:
-    """Rekey CHILD_SAs by a soft expiry in the kernel, which is cheap. Ask the IKE daemon for the rest."""
-    ike = host.ike
+    """Rekey or end CHILD_SAs by an expiry in the kernel, which is cheap. Ask the IKE daemon for the rest."""
+    ike, expire = host.ike, getattr(host.kernel, "expire", None)
+
+    def ending(entry: Entry) -> list[SaId]:
+        effect = effect_of(entry, Effect)
+        if not ike.heeds_expiry or not isinstance(effect, ExpireChild):
+            return []
+        return [sa for pair in sa_pairs(effect.state) if pair[0].spi == effect.outbound_spi for sa in pair]
 
     def expiring(entry: Entry) -> list[SaId]:
         effect = effect_of(entry, Effect)
@@ -107,6 +114,9 @@ async def rekey(host: Host, batch: Batch) -> None:
             case RekeyChild():
                 for child in _children(effect):
                     await (ike.delete_child if effect.by_deletion else ike.rekey_child)(entry.client, child)
+            case ExpireChild():
+                for child in _children(effect):
+                    await ike.delete_child(entry.client, child)
             case RekeyIkeSa():
                 await ike.rekey_ike_sa(entry.client)
             case _:
@@ -115,6 +125,10 @@ async def rekey(host: Host, batch: Batch) -> None:
     expired = Batch(filter(expiring, _held(batch)))
     await host.calls.kernel(expired, host.kernel.expire_softly, expiring)
     done = set(expired)
+    if expire is not None:
+        ended = Batch(filter(ending, batch))
+        await host.calls.kernel(ended, expire, ending)
+        done.update(ended)
     await ask_each(host, batch.where(lambda entry: entry not in done), ask)
     host.report_failures("rekey-refused", batch)
 
@@ -140,5 +154,5 @@ def _held(batch: Batch) -> Batch:
     return batch
 
 
-def _children(effect: RekeyChild) -> list[ChildSa]:
+def _children(effect: RekeyChild | ExpireChild) -> list[ChildSa]:
     return [child for child in effect.state.children if child.outbound_spi == effect.outbound_spi]

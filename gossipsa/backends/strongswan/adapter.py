@@ -33,6 +33,7 @@ from gossipsa.backends.strongswan._exporting.follower import (
     CharonSession,
     CounterName,
 )
+from gossipsa.backends.strongswan._exporting.lifetimes import listed_lifetimes
 from gossipsa.backends.strongswan._files.configured_children import ConfiguredChildren
 from gossipsa.backends.strongswan._ha.ha_attributes import Attribute, MessageType
 from gossipsa.backends.strongswan._ha.ha_codec import HaMessage, IkeId, encode_in_each
@@ -64,6 +65,7 @@ from gossipsa.backends.strongswan._vici.sa_listing import (
 from gossipsa.backends.strongswan.errors import CharonRefusedError, CharonUnavailableError
 from gossipsa.backends.strongswan.segments import segment_of
 from gossipsa.backends.strongswan.settings import CharonSettings
+from gossipsa.core.model._final_states import RekeyTimesListed
 from gossipsa.core.model._ike_daemon import UNINTERRUPTIBLE
 from gossipsa.core.model._ikev1 import Ikev1Peer
 from gossipsa.core.model._wiring import require_wired
@@ -235,8 +237,17 @@ class Charon:
         return self._follower.session.connections or {} if self._follower.is_up else {}
 
     def rekey_times(self) -> dict[tuple[str, str], int]:
-        """Return the settings for `RekeyTimesListed`."""
+        """Return the `rekey_time` of each loaded connection and child."""
         return rekey_times(self.connections())
+
+    async def lifetimes(self) -> RekeyTimesListed:
+        """Return the timers of the loaded connections, completed from charon's files."""
+        await self._configured.read()
+        return listed_lifetimes(self.connections(), self._configured.lifetimes)
+
+    async def deleting_children(self, clients: Sequence[ClientId]) -> set[ClientId]:
+        """Return the clients of which charon is deleting a CHILD_SA. Raises IkeDaemonError."""
+        return await self._follower.requests.deleting_children(clients)
 
     async def report_after_others(self, event: IkeDaemonEvent) -> None:
         """Emit an event behind all that charon has reported, unless it hangs. Raises IkeDaemonError."""

@@ -7,6 +7,7 @@ from typing import Annotated, ClassVar
 
 from msgspec import Meta
 
+from gossipsa.core.model._lifetimes import Lifetime
 from gossipsa.core.model.inputs import Input
 from gossipsa.core.model.replication_messages import ListLength
 from gossipsa.identifiers import U32, U64, Epoch, SentClient
@@ -61,3 +62,5 @@ class RekeyTimesListed(Input, frozen=True):
 
     seconds: Mapping[tuple[str, str], int]
     """By the names of connection and child, or "" for the IKE_SA. 0 means never."""
+    lifetimes: Mapping[tuple[str, str], Lifetime] = {}
+    """All timers, as far as they are known, by the same names. For the others, the defaults are assumed."""

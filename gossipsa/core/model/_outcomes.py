@@ -4,8 +4,10 @@ from __future__ import annotations
 
 import msgspec
 
+from gossipsa.core.model.effects import Effect
 from gossipsa.core.model.inputs import Input
 from gossipsa.identifiers import ClientId, Endpoint
+from gossipsa.ipsec.security_association import ClientState
 
 
 class EspSample(msgspec.Struct, frozen=True, kw_only=True, gc=False):
@@ -40,3 +42,12 @@ class EspObserved(Input, frozen=True):
     """The owned clients whose SAs the driver has failed to restore, or no policy can use."""
     refused: frozenset[ClientId] = frozenset()
     """The owned clients that have just sent, and to which the host refuses to send."""
+    set_back: frozenset[tuple[ClientId, int]] = frozenset()
+    """The owned clients' outbound SPIs whose counter is far below a number that an earlier reading showed."""
+
+
+class BlockClient(Effect, frozen=True):
+    """Block a served client's outbound traffic until `UnblockClient`. Only follows `EspObserved.set_back`."""
+
+    client: ClientId
+    state: ClientState

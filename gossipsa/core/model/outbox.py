@@ -9,6 +9,7 @@ from gossipsa.core.model import failover_messages as takeover
 from gossipsa.core.model import flows
 from gossipsa.core.model import replication_messages as replication
 from gossipsa.core.model import ticket_messages as tickets
+from gossipsa.core.model._dates import TellClocks
 from gossipsa.core.model._ends import EndSessions, HandOverEnd
 from gossipsa.core.model._final_states import AskForReleases, TellFinalStates
 from gossipsa.core.model.effects import Effect, Report
@@ -54,6 +55,7 @@ StateMessage = (
     | HandOverEnd
     | TellFinalStates
     | AskForReleases
+    | TellClocks
     | addresses.TellAddresses
     | addresses.AskForAddress
     | addresses.AnswerForAddress

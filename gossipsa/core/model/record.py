@@ -8,6 +8,7 @@ from typing import Annotated, ClassVar
 import msgspec
 from msgspec import Meta
 
+from gossipsa.core.model._dates import SaDates
 from gossipsa.core.model._presumption import Presumption, digest_of
 from gossipsa.core.model.attachments import Attachments
 from gossipsa.core.model.sent_request import SentRequest
@@ -74,7 +75,7 @@ class ClientRecord(Value, frozen=True):
     """The state of one client that its owner replicates."""
 
     FIELDS_AT: ClassVar[dict[int, int]] = {1: 13}
-    HINTS: ClassVar[tuple[str, ...]] = ("route_offset", "attachments", "presumed")
+    HINTS: ClassVar[tuple[str, ...]] = ("route_offset", "attachments", "presumed", "dates", "spoiled")
 
     client: SentClient
     owner: SentName
@@ -106,6 +107,10 @@ class ClientRecord(Value, frozen=True):
     """Values of applications and of gossipsa itself. Versions 0.1.0 and 0.2.0 discard them."""
     presumed: Presumption | None = None
     """Set while the client has not confirmed this owner, which serves it because it holds its address."""
+    dates: SaDates | None = None
+    """When the SAs were negotiated. Versions up to 0.7.0 discard this field and the next."""
+    spoiled: Annotated[tuple[U32, ...], Meta(max_length=CHILDREN_MAX)] = ()
+    """The outbound SPIs of keys whose counter was set back. Nothing may be sent under them."""
 
     def attachment(self, name: str) -> bytes | None:
         """Return the value of an attachment, or None if the client has none of that name."""

@@ -12,6 +12,7 @@ from collections.abc import Callable, Iterable, Iterator, Mapping, Set
 
 import msgspec
 
+from gossipsa.core.model._dates import SaDates
 from gossipsa.core.model._wiring import Unwired
 from gossipsa.core.model.attachments import Attachments
 from gossipsa.core.model.record import ROUTE_OFFSET_MAX, ClientRecord, KeyNumbers, received_by
@@ -397,6 +398,24 @@ class Replicator:
         owned = self._owned[client]
         if attachments != owned.record.attachments:
             self._bump(owned, msgspec.structs.replace(owned.record, attachments=attachments))
+
+    def date(self, client: ClientId, dates: SaDates) -> None:
+        """Replace an owned client's dates. They join a change that no replica has been sent yet."""
+        owned = self._owned[client]
+        if dates == owned.record.dates:
+            return
+        record = msgspec.structs.replace(owned.record, dates=dates)
+        if all(max(copy.sent, copy.acknowledged) < owned.since for copy in owned.copies.values()):
+            owned.record = record
+        else:
+            self._bump(owned, record)
+
+    def spoil(self, client: ClientId, outbound_spi: int) -> None:
+        """Record that nothing may be sent under one of an owned client's keys."""
+        owned = self._owned[client]
+        spis = (key.outbound_spi for key in owned.record.keys)
+        spoiled = tuple(spi for spi in spis if spi == outbound_spi or spi in owned.record.spoiled)
+        self._bump(owned, msgspec.structs.replace(owned.record, spoiled=spoiled))
 
     def take_changed(self) -> dict[ClientId, ClientRecord | None]:
         """Return the clients that were owned, changed or disowned since the last call, with their records

@@ -14,8 +14,8 @@ from __future__ import annotations
 from gossipsa.core.failover._state.client_context import ClientContext
 from gossipsa.core.failover._state.client_contexts import Due
 from gossipsa.core.failover._state.part import FailoverComponent, FailoverDependencies
+from gossipsa.core.failover._state.rekeying import Need, Rekeying
 from gossipsa.core.failover._takeover.last_resort import LastResort
-from gossipsa.core.model.effects import RekeyChild
 from gossipsa.errors import CallerError
 from gossipsa.ikev2._reconnect import REDIRECT_SUPPORTED
 from gossipsa.ikev2.errors import IkeMessageError
@@ -23,7 +23,6 @@ from gossipsa.ikev2.header import Header
 from gossipsa.ikev2.message import open_message
 from gossipsa.ikev2.notify import Notify
 from gossipsa.ikev2.registry import ExchangeType, NotifyType
-from gossipsa.ikev2.rekey_support import refuses_child_rekeys
 from gossipsa.ikev2.sa_keys import ike_keys_of
 from gossipsa.ipsec.security_association import IkeSa
 
@@ -44,6 +43,7 @@ class AwaitedKeys(FailoverComponent):
     def __init__(self, shared: FailoverDependencies, *, last_resort: LastResort | None = None) -> None:
         super().__init__(shared)
         self._last_resort = last_resort
+        self._rekeying = Rekeying(shared)
         self._deadlines.on(Due.NEW_KEYS, self._ask_again)
 
     def asked(self, case: ClientContext, *, now_ns: int) -> None:
@@ -66,19 +66,19 @@ class AwaitedKeys(FailoverComponent):
             # Windows creates a new one, and so keeps its session. A site might replace only some of several.
             if case.record.virtual_addresses or len(case.record.keys) == 1:
                 installed.owes_child = True
-                self._replace(case, by_deletion=True)
+                self._replace(case, now_ns, by_deletion=True)
 
-    def _replace(self, context: ClientContext, *, by_deletion: bool) -> None:
-        client, state = context.client, context.record.state
-        for spi in sorted(context.installed.unusable):
-            self._outbox.do(RekeyChild(client=client, state=state, outbound_spi=spi, by_deletion=by_deletion))
+    def _replace(self, context: ClientContext, now_ns: int, *, by_deletion: bool) -> None:
+        spis = sorted(context.installed.unusable)
+        self._rekeying.children(context, spis, Need.BLOCKED, by_deletion=by_deletion, now_ns=now_ns)
 
     def _ask_again(self, context: ClientContext, now_ns: int) -> None:
         installed = context.installed
         has_unusable = installed.unusable and (context.record.keys or installed.rekey_wait_ns >= _LONGEST_NS)
         if not has_unusable and not _lacks_child(context):
             return
-        if context.owned.is_presumed or context.is_asleep or (_lacks_child(context) and context.has_question):
+        is_waiting = self._rekeying.why_not_rekey(context, Need.BLOCKED, now_ns=now_ns)
+        if is_waiting or (_lacks_child(context) and context.has_question):
             # Silence is no refusal. Nor can a client ask for a CHILD_SA while another request is pending.
             self.asked(context, now_ns=now_ns)
             return
@@ -98,7 +98,7 @@ class AwaitedKeys(FailoverComponent):
             self._deadlines.set(Due.NEW_KEYS, context, now_ns + _LONGEST_NS)
             return
         if context.record.keys:
-            self._replace(context, by_deletion=is_last or refuses_child_rekeys(context.ike_sa))
+            self._replace(context, now_ns, by_deletion=is_last)
         if not is_last:
             self._deadlines.set(Due.NEW_KEYS, context, now_ns + installed.rekey_wait_ns)
         else:

@@ -85,15 +85,17 @@ class TicketHolders:
             holding.first_change, holding.rekeyed_ns = known.first_change, known.rekeyed_ns
         self._holders[client] = holding
 
-    def take_rekey(self, client: ClientId, *, now_ns: int) -> bool:
+    def is_rekey_due(self, client: ClientId, *, now_ns: int) -> bool:
         """True if a client that has just fetched is due for an IKE_SA rekey because of a revocation."""
         holding = self._holders[client]
-        if holding.first_change >= self._revocation:
-            return False
-        if holding.rekeyed_ns is not None and now_ns - holding.rekeyed_ns < _REKEY_NS:
-            return False
-        holding.rekeyed_ns = now_ns
-        return True
+        is_recent = holding.rekeyed_ns is not None and now_ns - holding.rekeyed_ns < _REKEY_NS
+        return holding.first_change < self._revocation and not is_recent
+
+    def take_rekey(self, client: ClientId, *, now_ns: int) -> bool:
+        """Like `is_rekey_due`, and note that the rekey is requested."""
+        if is_due := self.is_rekey_due(client, now_ns=now_ns):
+            self._holders[client].rekeyed_ns = now_ns
+        return is_due
 
     def changed(self, *, is_revocation: bool = False, now_ns: int) -> None:
         """Start a round of prompts, because a gateway has provided its first key or has been revoked."""

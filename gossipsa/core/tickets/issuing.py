@@ -14,7 +14,8 @@ import msgspec
 
 from gossipsa.core.failover._state.client_context import ClientContext
 from gossipsa.core.failover._state.client_contexts import ClientContexts
-from gossipsa.core.model.effects import RekeyIkeSa, SendIke
+from gossipsa.core.model._wiring import Unwired
+from gossipsa.core.model.effects import SendIke
 from gossipsa.core.model.members import Members, path_delay_ns
 from gossipsa.core.model.outbox import Outbox
 from gossipsa.core.model.ticket import (
@@ -121,6 +122,8 @@ class TicketOffice:
         self._givers: dict[GatewayName, bytes] = {}
         """Every gateway that has given us a key, with the public key of its mesh identity."""
         self._holders = TicketHolders(replicator)
+        self.rekey_ike_sa: Callable[[ClientContext, int], bool] = Unwired("TicketOffice.rekey_ike_sa", False)
+        """Returns False if the rekey has to wait, which it then does until the next fetch."""
 
     def hear(self, datagram: TicketDatagram, source: Endpoint, destination: Endpoint, *, now_ns: int) -> None:
         """Answer a datagram if it is an authentic `FetchTicket` from the agent of one of our clients."""
@@ -139,8 +142,9 @@ class TicketOffice:
         answer = seal(about, issued, key=key, nonce=self._entropy(NONCE_BYTES))
         self._outbox.do(SendIke(source=destination, destination=source, data=answer))
         self._holders.fetched(client, about, source=source, destination=destination, keys=keys)
-        if _may_be_rekeyed(context) and self._holders.take_rekey(client, now_ns=now_ns):
-            self._outbox.do(RekeyIkeSa(client=client, state=owned.record.state))
+        is_due = self._holders.is_rekey_due(client, now_ns=now_ns)
+        if is_due and self.rekey_ike_sa(context, now_ns):
+            self._holders.take_rekey(client, now_ns=now_ns)
 
     def holders(self) -> tuple[ClientId, ...]:
         """See `TicketHolders.clients`."""
@@ -311,11 +315,6 @@ class TicketOffice:
 
 def _refusal(owner: bytes, reason: str) -> tuple[Issued, tuple[bytes, ...]]:
     return Issued(owner=owner, edition=b"", lifetime_s=0, places=(), reason=reason), ()
-
-
-def _may_be_rekeyed(context: ClientContext) -> bool:
-    """False while the client awaits a response on its IKE_SA, or its ownership is contested."""
-    return not context.has_question and not context.is_contested
 
 
 def _channel_key_of(owned: OwnedRecord, inbound_spi: int) -> Secret | None:

@@ -49,7 +49,7 @@ class Tickets:
         self._given_keys = given_keys
         self._standing_by = standing_by
         self._outbox = outbox
-        self._office = TicketOffice(
+        self.office = TicketOffice(
             me=me,
             peers=peers,
             keyring=keyring,
@@ -74,7 +74,7 @@ class Tickets:
         """Handle a datagram from a client agent. Returns the client if it added a new record here."""
         datagram = event.datagram
         if datagram.kind is FetchTicket:
-            self._office.hear(datagram, event.source, event.destination, now_ns=now_ns)
+            self.office.hear(datagram, event.source, event.destination, now_ns=now_ns)
             return None
         match open_clear(datagram):
             case StandBy() as message:
@@ -86,7 +86,7 @@ class Tickets:
     def hear(self, sender: GatewayInstance, message: AskForTicketKey | GiveTicketKey, *, now_ns: int) -> None:
         """Handle another gateway's request for a ticket key, or its answer to ours."""
         if isinstance(message, GiveTicketKey):
-            self._office.hear_key(sender.gateway, message, now_ns=now_ns)
+            self.office.hear_key(sender.gateway, message, now_ns=now_ns)
             return
         key = self._given_keys.give(sender, now_ns=now_ns)
         if key is not None:
@@ -94,7 +94,7 @@ class Tickets:
 
     def holders(self) -> tuple[ClientId, ...]:
         """The clients that may have a ticket from us."""
-        return self._office.holders()
+        return self.office.holders()
 
     def gateway_alive(self, name: GatewayName) -> None:
         self._brought.gateway_alive(name)
@@ -104,17 +104,17 @@ class Tickets:
 
     def gateway_lost(self, name: GatewayName) -> None:
         """Handle a gateway that failed, left or was expelled."""
-        self._office.gateway_lost(name)
+        self.office.gateway_lost(name)
         if name not in self._keyring:
             self._given_keys.forget(name)
 
     def gateway_failed(self, name: GatewayName, *, now_ns: int) -> None:
         """Ask a dead gateway's clients for their tickets. Call after `gateway_lost`."""
-        self._office.gateway_failed(name, now_ns=now_ns)
+        self.office.gateway_failed(name, now_ns=now_ns)
         self._brought.gateway_failed(name, now_ns=now_ns)
 
     def gateway_restarted(self, name: GatewayName) -> None:
-        self._office.gateway_restarted(name)
+        self.office.gateway_restarted(name)
         self._standing_by.owner_restarted(name)
 
     def resume_nobody(self) -> None:
@@ -123,15 +123,15 @@ class Tickets:
 
     def tick(self, *, now_ns: int) -> None:
         """Send the due key requests, prompts and ticket requests."""
-        self._office.tick(now_ns=now_ns)
+        self.office.tick(now_ns=now_ns)
         self._brought.tick(now_ns=now_ns)
 
     def next_deadline_ns(self, *, now_ns: int) -> int | None:
-        return earliest(self._office.next_deadline_ns(), self._brought.next_deadline_ns(now_ns=now_ns))
+        return earliest(self.office.next_deadline_ns(), self._brought.next_deadline_ns(now_ns=now_ns))
 
     def forget_old(self, *, now_ns: int) -> None:
         """Expire keys, keepalives and unused records, and check for revocations. Call once a second."""
-        self._office.look_around(now_ns=now_ns)
+        self.office.look_around(now_ns=now_ns)
         self._given_keys.forget_old(now_ns=now_ns)
         if self._keyring.own_refusal() is not None:
             self._brought.forget_all(now_ns=now_ns)

@@ -8,7 +8,7 @@ from contextlib import suppress
 import trio
 from msgspec.structs import replace
 
-from gossipsa.backends.install.client_parts import sa_ids
+from gossipsa.backends.install.client_parts import sa_ids, sa_pairs
 from gossipsa.backends.kernel._inbound_watch import InboundWatch
 from gossipsa.backends.kernel._outbound_watch import OutboundWatch
 from gossipsa.backends.kernel.backend import KernelSa, SaId
@@ -71,10 +71,16 @@ class EspWitness:
                 self._replies.suspect(address)
         refused = await self._replies.among(clients, observed.accepted)
         damaged = self._damaged()
-        set_back = self._outbound.set_back(sas, changed, served)
-        if unusable := set_back | await self._policies.unusable(sas, served):
+        behind = self._outbound.set_back(sas, changed, served)
+        set_back = frozenset(
+            (client, outbound.spi)
+            for client, state in (clients.items() if behind else ())
+            for outbound, _ in sa_pairs(state)
+            if outbound in behind
+        )
+        if unusable := await self._policies.unusable(sas, served):
             damaged |= {client for client, state in clients.items() if not unusable.isdisjoint(sa_ids(state))}
-        return replace(observed, damaged=damaged, refused=refused)
+        return replace(observed, damaged=damaged, refused=refused, set_back=set_back)
 
 
 async def watch_blocks(lift_surplus: Callable[[], Awaitable[None]]) -> None:

@@ -232,6 +232,10 @@ class XfrmKernel:
     async def expire_softly(self, ids: Sequence[SaId]) -> tuple[Answer, ...]:
         return await self._associations.expire_softly(ids)
 
+    async def expire(self, ids: Sequence[SaId]) -> tuple[Answer, ...]:
+        """End SAs as their hard lifetime would, which makes the IKE daemon delete their CHILD_SA."""
+        return await self._associations.expire(ids)
+
     async def block_outbound(self, blocks: Sequence[OutboundBlock]) -> tuple[Answer, ...]:
         is_unknown = any(block.scope is None for block in blocks)
         interfaces = await dump_tunnel_interfaces(self._route) if is_unknown else ()

@@ -125,6 +125,19 @@ class OpenRequests:
             with trio.move_on_after(_SETTLE_S):
                 await self._list(held, may_list_all=self._table.client_count <= _FEW_CLIENTS)
 
+    async def deleting_children(self, clients: Iterable[ClientId]) -> set[ClientId]:
+        """Return those of the clients for which a DELETE of a CHILD_SA is unanswered or queued."""
+        wanted = {spis: client for client in clients if (spis := self._table.ike_sa_of(client))}
+        path, timeout_ns = self._settings.vici_path, self._settings.command_timeout_ns
+        with closing(ViciCommands(path, timeout_ns=timeout_ns)) as commands:
+            listing, listed = CharonListing(commands, listing_sas_max=0), {}
+            for client in wanted.values() if len(wanted) <= _FEW_CLIENTS else ():
+                if number := self._numbers.get(client):
+                    listed.update(await listing.ike_sas(unique_id=number))
+            if wanted.keys() - listed.keys():
+                listed = await listing.ike_sas()
+        return {wanted[spis] for spis in wanted.keys() & listed.keys() if listed[spis].is_deleting_child}
+
     async def run(self) -> None:
         pause_s = OVERDUE_S
         while True:

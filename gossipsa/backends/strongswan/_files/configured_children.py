@@ -21,6 +21,7 @@ from gossipsa.backends.strongswan._files.charon_configuration import (
 )
 from gossipsa.backends.strongswan._files.child_settings import ALL_BITS, child_of_conn, child_settings, number
 from gossipsa.backends.strongswan._files.configuration_file import find_file, find_swanctl_file, is_enabled
+from gossipsa.backends.strongswan._files.lifetime_settings import ConfiguredLifetimes, configured_lifetimes
 
 _READ_AGAIN_S = 60.0
 """This finds a new file in an included directory that had none."""
@@ -36,6 +37,7 @@ class ConfiguredChildren:
     def __init__(self) -> None:
         self.policies: ChildPolicies = {}
         self.inheriting: Mapping[tuple[str, str], Mapping[str, str]] = {}
+        self.lifetimes: ConfiguredLifetimes = {}
         self._versions: dict[Path, int] = {}
         self._read_s = -math.inf
         self._reading = trio.Lock()
@@ -77,6 +79,7 @@ class ConfiguredChildren:
                 if inherited:
                     inheriting[names] = own | inherited
         self.policies, self.inheriting = policies, inheriting
+        self.lifetimes = configured_lifetimes(configuration)
 
 
 def _policy(settings: Mapping[str, str], charon: Mapping[str, str]) -> ChildPolicy:

@@ -69,6 +69,7 @@ class ListedIkeSa:
     """True while charon awaits a response."""
     is_deleting: bool = field(default=False, compare=False)
     """True if charon has sent or queued a DELETE of this IKE_SA, and no rekey has replaced it."""
+    is_deleting_child: bool = field(default=False, compare=False)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -152,6 +153,9 @@ def ike_sas_in(message: ViciMessage) -> Iterator[ListedIkeSa]:
             is_asking="tasks-active" in section,
             is_deleting=text(section, "state") != "REKEYED"
             and any("IKE_DELETE" in section.get(queue, ()) for queue in ("tasks-queued", "tasks-active")),
+            is_deleting_child=any(
+                "CHILD_DELETE" in section.get(queue, ()) for queue in ("tasks-queued", "tasks-active")
+            ),
             is_creating_child=any(
                 task in ("CHILD_CREATE", "QUICK_MODE")
                 for queue in ("tasks-queued", "tasks-active", "tasks-passive")

@@ -61,7 +61,7 @@ class MessageIdSync(FailoverComponent):
             if not case.record.state.lacks_keys:
                 self.asks(case, now_ns=now_ns)
 
-    def has(self, case: ClientContext) -> None:
+    def has(self, case: ClientContext, *, now_ns: int) -> None:
         """Note that the IKE daemon was given message IDs, and therefore has no cached response."""
         ids, expected = case.watch_message_ids(), case.ike_sa.message_id_responder
         ids.uncached, ids.is_erased = expected - 1, expected > ids.first_answered
@@ -77,7 +77,7 @@ class MessageIdSync(FailoverComponent):
             return
         # mark: found-client-rekeyed
         if case.whereabouts.taken is None and case.record.state.is_bare and not ids.has_leapt:
-            self._repair.repeat_rekeys(case, ())
+            self._repair.repeat_rekeys(case, (), now_ns=now_ns)
 
     def asks(self, case: ClientContext, *, now_ns: int) -> None:
         """Note that the IKE daemon is about to send the client a request, which it will report later."""

@@ -16,12 +16,12 @@ from __future__ import annotations
 
 from gossipsa.core.failover._numbering.paced_rekeys import (
     PacedRekeys,  # noqa: F401 - for the simulator of 0.6.0
-    replacement,
 )
 from gossipsa.core.failover._state.attempt import TakeoverAttempt
 from gossipsa.core.failover._state.client_context import ClientContext, OthersClaims
 from gossipsa.core.failover._state.client_contexts import Due
 from gossipsa.core.failover._state.part import FailoverComponent, FailoverDependencies
+from gossipsa.core.failover._state.rekeying import Need, Rekeying
 from gossipsa.core.model.effects import MoveNumbers, OutboundNumbers
 from gossipsa.core.model.failover_messages import ClientClaim, CloseWindows
 from gossipsa.core.model.inputs import PacketLimitReached
@@ -150,6 +150,7 @@ class RaisedCeilings(FailoverComponent):
     def __init__(self, shared: FailoverDependencies) -> None:
         super().__init__(shared)
         self._ledger = shared.ledger
+        self._rekeying = Rekeying(shared)
         self._deadlines.on(Due.CEILING, self.use_known)
 
     def packet_limit_reached(self, event: PacketLimitReached, *, now_ns: int) -> None:
@@ -163,7 +164,7 @@ class RaisedCeilings(FailoverComponent):
         record = context.record
         self._outbox.report("fence-hit" if event.hard else "fence-near", client=record.client)
         if event.hard or not refuses_child_rekeys(record.state.ike_sa):
-            self._outbox.do(replacement(record, event.outbound_spi))
+            self._rekeying.children(context, (event.outbound_spi,), Need.LIMIT, now_ns=now_ns)
         ceiling = record.ceiling_of(event.outbound_spi)
         if ceiling >= SHARED_FIRST and not event.hard:
             self._go_above(context, event.outbound_spi, ceiling, now_ns)
@@ -181,7 +182,7 @@ class RaisedCeilings(FailoverComponent):
             # mark: lane-exhausted-on-return
             if not self._go_above(case, outbound_spi, above, now_ns):
                 # The client may drop lower numbers as replays now, so only a new key helps.
-                self._outbox.do(replacement(record, outbound_spi))
+                self._rekeying.children(case, (outbound_spi,), Need.LIMIT, now_ns=now_ns)
 
     def hear_last_numbers(
         self, message: CloseWindows, *, now_ns: int, sender: GatewayName | None = None

@@ -10,36 +10,22 @@ from __future__ import annotations
 
 from collections import deque
 
-from gossipsa.core.failover._numbering.kept_keys import IKE_SA, KeptKeys
+from gossipsa.core.failover._numbering.kept_keys import KeptKeys
 from gossipsa.core.failover._state.client_context import ClientContext
-from gossipsa.core.failover._state.client_contexts import Action, Due
-from gossipsa.core.failover._state.contact import WAKING_NS, postpone_rekey
+from gossipsa.core.failover._state.client_contexts import Action
+from gossipsa.core.failover._state.contact import WAKING_NS
 from gossipsa.core.failover._state.part import FailoverComponent, FailoverDependencies
+from gossipsa.core.failover._state.rekeying import Need, Obstacle, Rekeying
 from gossipsa.core.model._wiring import Unwired
-from gossipsa.core.model.effects import RekeyChild, RekeyIkeSa
-from gossipsa.core.model.record import ClientRecord
 from gossipsa.core.timers import Timers, earliest
 from gossipsa.identifiers import ClientId
 from gossipsa.ikev2.rekey_support import refuses_child_rekeys
 
-_IKE_REKEY_DELAY_NS = 60_000_000_000
-"""Delay before an IKE_SA from a ticket is rekeyed. The client may still retransmit a request that it sent to
-its former gateway, and that can be answered only on the old IKE_SA."""
 REKEY_REQUESTS_MAX = 3
 """Rekey requests for one key. A request can be lost, so one is not enough."""
 REKEY_OVERDUE_NS = 60_000_000_000
 _AT_ONCE = 16
 """Rekeys that are requested together share the runs of the core, and the frames to the replicas."""
-
-
-def replacement(record: ClientRecord, outbound_spi: int) -> RekeyChild:
-    """Return the effect that replaces a key at once, by deletion if the client is known to refuse a rekey."""
-    return RekeyChild(
-        client=record.client,
-        state=record.state,
-        outbound_spi=outbound_spi,
-        by_deletion=refuses_child_rekeys(record.state.ike_sa),
-    )
 
 
 class PacedRekeys(FailoverComponent):
@@ -49,8 +35,7 @@ class PacedRekeys(FailoverComponent):
         super().__init__(shared)
         self.keys = KeptKeys(shared)
         self._waiting: Timers[ClientId] = Timers()
-        self._aging: Timers[ClientId] = Timers()
-        """When the next `rekey_time` of each moved client ends."""
+        self._rekeying = Rekeying(shared)
         self._next_ns = 0
         self._requested: deque[tuple[int, ClientId, int]] = deque()
         """Each key's first request, oldest first: when it is overdue, the client, and the outbound SPI."""
@@ -58,7 +43,6 @@ class PacedRekeys(FailoverComponent):
         """Like `_waiting`, for the clients that go first."""
         self.ask_presumed: Action = Unwired("PacedRekeys.ask_presumed", None)
         """Called instead of a rekey that cannot wait until a presumed client sends."""
-        self._deadlines.on(Due.NEW_IKE_SA, self._replace_ike_sa)
 
     def schedule(self, client: ClientId, *, now_ns: int) -> None:
         if self._settings.rekey_after_takeover and client not in self._waiting:
@@ -74,9 +58,8 @@ class PacedRekeys(FailoverComponent):
         if case.owned.is_presumed:
             self._ask_if_short(case, now_ns)
             return
-        self._time_keys(case)
-        for outbound_spi in sorted(case.installed.unusable):
-            self._outbox.do(replacement(case.record, outbound_spi))
+        if case.installed.unusable:
+            self._rekeying.children(case, sorted(case.installed.unusable), Need.BLOCKED, now_ns=now_ns)
         if self._replicator.keys_to_replace(case.record):
             self.schedule(case.client, now_ns=now_ns)
 
@@ -98,13 +81,9 @@ class PacedRekeys(FailoverComponent):
         self._waiting.cancel(client)
         self._hurried.cancel(client)
 
-    def forget(self, client: ClientId) -> None:
-        """Stop timing the keys of a client that has left."""
-        self._aging.cancel(client)
-
     def _open_queues(self) -> tuple[Timers[ClientId], ...]:
         """A hung IKE daemon accepts no request, and keeps its keys when it resumes. So the rekeys wait."""
-        return () if self._ike_daemon.is_hung else (self._hurried, self._waiting, self._aging)
+        return () if self._ike_daemon.is_hung else (self._hurried, self._waiting)
 
     def tick(self, *, now_ns: int) -> None:
         """Report overdue rekeys, and request the next ones. Their average pace is the configured one."""
@@ -112,9 +91,8 @@ class PacedRekeys(FailoverComponent):
         for queue in self._open_queues():
             if now_ns < self._next_ns:
                 return
-            step = self._rekey_aged if queue is self._aging else self._rekey_if_needed
             due = queue.pop_due(now_ns, at_most=min(_AT_ONCE, 1 + len(queue) // _AT_ONCE))
-            sent = sum(step(context, now_ns) for context in map(self._contexts.ours, due) if context)
+            sent = sum(self._rekey_if_needed(each, now_ns) for each in map(self._contexts.ours, due) if each)
             self._next_ns = now_ns + sent * self._settings.rekey_interval_ns
 
     def _rekey_if_needed(self, context: ClientContext, now_ns: int) -> bool:
@@ -123,10 +101,14 @@ class PacedRekeys(FailoverComponent):
         self.cancel(client)
         if context.whereabouts.keeps_keys:
             return self._check_kept_keys(context, now_ns)
-        if not context.owned.is_presumed and (until_ns := postpone_rekey(context, now_ns=now_ns)):
-            self._hurried.set(client, until_ns)
+        wait = self._rekeying.why_not_rekey(context, Need.EXTRA, now_ns=now_ns)
+        if wait is None:
+            self._request(context, now_ns)
+        elif wait.until_ns is not None:
+            self._hurried.set(client, wait.until_ns)
             return False
-        self._rekey(context, now_ns)
+        elif wait.obstacle is Obstacle.UNCONFIRMED:
+            self._ask_if_short(context, now_ns)
         return True
 
     def _check_kept_keys(self, context: ClientContext, now_ns: int) -> bool:
@@ -146,41 +128,6 @@ class PacedRekeys(FailoverComponent):
         self.ask_presumed(context, now_ns)
         return True
 
-    def _time_keys(self, context: ClientContext, after_ns: int | None = None) -> None:
-        due = [each for each in self.keys.due_ns(context).values() if after_ns is None or each > after_ns]
-        if due:
-            self._aging.set(context.client, min(due))
-
-    def _rekey_aged(self, context: ClientContext, now_ns: int) -> bool:
-        """Do what the IKE daemon would have done now if the client had not moved."""
-        client, state = context.client, context.record.state
-        if context.owned.is_presumed:
-            # `replace_keys` follows the confirmation.
-            return False
-        due = [spi for spi, due_ns in self.keys.due_ns(context).items() if due_ns <= now_ns]
-        if due and (until_ns := postpone_rekey(context, now_ns=now_ns)):
-            self._aging.set(client, until_ns)
-            return False
-        for spi in due:
-            if spi == IKE_SA:
-                self._outbox.do(RekeyIkeSa(client=client, state=state))
-            elif not refuses_child_rekeys(context.ike_sa):
-                self._outbox.do(RekeyChild(client=client, state=state, outbound_spi=spi))
-        self._time_keys(context, after_ns=now_ns)
-        return bool(due)
-
-    def _rekey(self, context: ClientContext, now_ns: int) -> None:
-        if context.owned.is_presumed:
-            self._ask_if_short(context, now_ns)
-            return
-        if (ids := context.window) is not None and context.is_asleep:
-            # The client cannot answer yet. The end of the repair requests the rekey.
-            ids.owes_rekey = True
-            return
-        self._request(context, now_ns)
-        if _has_ticket_ike_sa(context) and not self._deadlines.has(Due.NEW_IKE_SA, context):
-            self._deadlines.set(Due.NEW_IKE_SA, context, now_ns + _IKE_REKEY_DELAY_NS)
-
     def next_deadline_ns(self) -> int | None:
         overdue_ns = self._requested[0][0] if self._requested else None
         due_ns = earliest(*(queue.next_deadline_ns() for queue in self._open_queues()))
@@ -198,13 +145,9 @@ class PacedRekeys(FailoverComponent):
                 )
                 self._outbox.report("rekey-skipped", client=context.client, detail=detail)
             return
-        for spi, times in asked.items():
-            if times == 1:
-                self._requested.append((now_ns + REKEY_OVERDUE_NS, context.client, spi))
-            if times <= REKEY_REQUESTS_MAX:
-                self._outbox.do(
-                    RekeyChild(client=context.client, state=context.record.state, outbound_spi=spi)
-                )
+        self._requested += ((now_ns + REKEY_OVERDUE_NS, context.client, spi) for spi in asked.keys() - before)
+        spis = (spi for spi, times in asked.items() if times <= REKEY_REQUESTS_MAX)
+        self._rekeying.children(context, spis, Need.EXTRA, now_ns=now_ns)
 
     def _report_overdue(self, now_ns: int) -> None:
         while self._requested and self._requested[0][0] <= now_ns:
@@ -218,21 +161,3 @@ class PacedRekeys(FailoverComponent):
                     f"{REKEY_OVERDUE_NS // 10**9} s. If the client refuses, charon's log shows why"
                 )
                 self._outbox.report("rekey-overdue", client=client, detail=detail)
-
-    def _replace_ike_sa(self, context: ClientContext, now_ns: int) -> None:
-        if not _has_ticket_ike_sa(context):
-            return
-        if context.has_question:
-            self._deadlines.set(Due.NEW_IKE_SA, context, now_ns + _IKE_REKEY_DELAY_NS)
-        else:
-            self._outbox.do(RekeyIkeSa(client=context.client, state=context.record.state))
-
-
-def _has_ticket_ike_sa(context: ClientContext) -> bool:
-    """True if the client still uses the IKE_SA from its ticket.
-
-    That IKE_SA must be replaced: the ticket has crossed the public network, and other gateways can decrypt
-    it.
-    """
-    taken = context.whereabouts.taken
-    return taken is not None and taken.is_brought and taken.state.ike_sa.spis == context.ike_sa.spis

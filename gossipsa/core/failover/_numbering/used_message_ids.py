@@ -17,22 +17,22 @@ the IKE_SA on a response with the ID of its own request. docs/internals/failover
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Sequence
 
 from gossipsa.core.failover._state.client_context import ClientContext, MessageIds
 from gossipsa.core.failover._state.client_contexts import Due
-from gossipsa.core.failover._state.contact import RECENT_NS, WAKING_NS, may_contact, postpone_rekey
+from gossipsa.core.failover._state.contact import RECENT_NS, WAKING_NS, may_contact
 from gossipsa.core.failover._state.part import FailoverComponent, FailoverDependencies
 from gossipsa.core.failover._state.redirect import Redirect
+from gossipsa.core.failover._state.rekeying import Need, Rekeying
 from gossipsa.core.failover._state.states import AT_TARGET, State
-from gossipsa.core.model.effects import ActivateClient, RekeyChild, RekeyUnknownChildren
+from gossipsa.core.model.effects import ActivateClient
 from gossipsa.core.model.sent_request import SentRequest
 from gossipsa.errors import CallerError
 from gossipsa.identifiers import ClientId
 from gossipsa.ikev2.authenticity import is_authentic
 from gossipsa.ikev2.header import Header
 from gossipsa.ikev2.registry import PayloadType
-from gossipsa.ikev2.rekey_support import refuses_child_rekeys
 from gossipsa.ipsec.security_association import MESSAGE_ID_MAX
 
 RESERVED = 2
@@ -56,6 +56,7 @@ class UsedMessageIds(FailoverComponent):
     def __init__(self, shared: FailoverDependencies) -> None:
         super().__init__(shared)
         self._second = self._rounds = 0
+        self._rekeying = Rekeying(shared)
         self._deadlines.on(Due.UNTAKEN, self._retransmit)
         self._deadlines.on(Due.WOKEN, self._rekey_woken)
         self._deadlines.on(Due.CORRECTED, self._rekey_corrected)
@@ -265,10 +266,8 @@ class UsedMessageIds(FailoverComponent):
                 state = case.record.state
                 if ids.is_waiting and not (case.installed.unusable or state.is_bare or state.lacks_keys):
                     self._deadlines.set(Due.WOKEN, case, now_ns + WAKING_NS)
-                elif until_ns := postpone_rekey(case, now_ns=now_ns):
+                elif until_ns := self.repeat_rekeys(case, _spis_of(case), now_ns=now_ns):
                     self._deadlines.set(Due.WOKEN, case, until_ns)
-                else:
-                    self.repeat_rekeys(case, (key.outbound_spi for key in case.record.keys))
             if not case.owned.is_presumed:
                 # A client that echoes no cookie confirms only with its second response to one redirect.
                 ids.redirect = None
@@ -325,25 +324,25 @@ class UsedMessageIds(FailoverComponent):
             ids.has_leapt = True
             self._skip(case, ids)
 
-    def repeat_rekeys(self, case: ClientContext, outbound_spis: Iterable[int]) -> None:
-        """Wake the IKE daemon. Given a message ID, it postpones its requests until it gets another one."""
-        client, state = case.client, case.record.state
-        if case.is_contested or case.owned.is_presumed:
-            return
+    def repeat_rekeys(self, case: ClientContext, outbound_spis: Sequence[int], *, now_ns: int) -> int | None:
+        """Wake the IKE daemon. Given a message ID, it postpones its requests until it gets another one.
+
+        Returns when to try again, if the rekeys have to wait.
+        """
+        state, wait = case.record.state, None
         if state.is_bare or state.lacks_keys:
             # The client was found without a record, and the postponed rekeys reveal its CHILD_SAs.
             # mark: postponed-rekey-repeated
-            self._outbox.do(RekeyUnknownChildren(client=client))
-        for outbound_spi in () if refuses_child_rekeys(state.ike_sa) else outbound_spis:
-            self._outbox.do(RekeyChild(client=client, state=state, outbound_spi=outbound_spi))
+            wait = self._rekeying.unknown_children(case, now_ns=now_ns)
+        if outbound_spis:
+            wait = self._rekeying.children(case, outbound_spis, Need.EXTRA, now_ns=now_ns)
+        return None if wait is None else wait.until_ns
 
     def rekey_after_request(self, case: ClientContext, *, now_ns: int) -> None:
         """Repeat the rekeys that a corrected message ID has postponed, once the client has its response."""
         spis = () if case.whereabouts.keeps_keys else self._replicator.keys_to_replace(case.record)
-        if spis and (until_ns := postpone_rekey(case, now_ns=now_ns)):
+        if until_ns := self.repeat_rekeys(case, spis, now_ns=now_ns):
             self._deadlines.set(Due.CORRECTED, case, until_ns)
-        else:
-            self.repeat_rekeys(case, spis)
 
     def _rekey_corrected(self, context: ClientContext, now_ns: int) -> None:
         if context.is_ours:
@@ -423,6 +422,10 @@ class UsedMessageIds(FailoverComponent):
         if ids is not None and (ids.has_gap or (ids.redirect and not ids.is_certain and not ids.is_in_sync)):
             first = SentRequest(spis=ids.spis, message_id=ids.position)
         self._replicator.note_untaken(context.client, first)
+
+
+def _spis_of(context: ClientContext) -> list[int]:
+    return [key.outbound_spi for key in context.record.keys]
 
 
 def _can_wait(context: ClientContext, ids: MessageIds) -> bool:

@@ -12,11 +12,11 @@ from gossipsa.core.failover._numbering.kept_keys import KeptKeys
 from gossipsa.core.failover._numbering.used_message_ids import UsedMessageIds
 from gossipsa.core.failover._outcome.symptoms import Evidence, Symptom
 from gossipsa.core.failover._state.client_context import ClientContext
-from gossipsa.core.failover._state.contact import postpone_rekey
 from gossipsa.core.failover._state.part import FailoverComponent, FailoverDependencies
-from gossipsa.core.failover._takeover.late_rekeys import NAT_CONDITIONS, LateRekeys
+from gossipsa.core.failover._state.rekeying import Need, Rekeying
+from gossipsa.core.failover._takeover.late_rekeys import NAT_CONDITIONS
+from gossipsa.core.failover._takeover.reinstallations import Reinstallations
 from gossipsa.core.model._outcomes import EspSample
-from gossipsa.core.model.effects import RekeyChild
 from gossipsa.identifiers import Endpoint
 from gossipsa.ikev2.nat_detection import NatCondition, is_encapsulated
 from gossipsa.ikev2.rekey_support import refuses_child_rekeys
@@ -28,15 +28,21 @@ _NAT_ANY = 0b0001
 
 class Repairs(FailoverComponent):
     def __init__(
-        self, shared: FailoverDependencies, *, late_rekeys: LateRekeys, ids: UsedMessageIds, keys: KeptKeys
+        self,
+        shared: FailoverDependencies,
+        *,
+        reinstallations: Reinstallations,
+        ids: UsedMessageIds,
+        keys: KeptKeys,
     ) -> None:
         super().__init__(shared)
-        self._late_rekeys, self._ids, self._keys = late_rekeys, ids, keys
+        self._reinstallations, self._ids, self._keys = reinstallations, ids, keys
+        self._rekeying = Rekeying(shared)
 
     def start(self, context: ClientContext, evidence: Evidence, *, is_first: bool, now_ns: int) -> str:
         """Return what was started, or "" if nothing safe can be done now."""
         symptom, state = evidence.symptom, _corrected(context.record.state, evidence)
-        if symptom in (Symptom.FILTERED, Symptom.REFUSED, Symptom.DELETED):
+        if symptom in (Symptom.FILTERED, Symptom.REFUSED, Symptom.DELETED, Symptom.SET_BACK):
             return ""
         if symptom is Symptom.UNANSWERED:
             self._ids.search(context, evidence.message_id, now_ns=now_ns)
@@ -49,23 +55,20 @@ class Repairs(FailoverComponent):
         rekey_helps = symptom in (Symptom.DROPPED, Symptom.DIFFERS) and state.ike_sa == context.ike_sa
         if can_rekey and rekey_helps and (is_first or not can_reinstall):
             return self._rekey(context, evidence, now_ns)
-        if not can_reinstall:
+        if not can_reinstall or self._reinstallations.why_not_reinstall(context):
             return ""
         if symptom is Symptom.NO_CHILD_SA and evidence.child is not None:
-            self._late_rekeys.recreate(context, (evidence.child,), now_ns)
+            self._reinstallations.recreate(context, (evidence.child,), now_ns)
             return "a new CHILD_SA"
         if state.ike_sa.remote != context.ike_sa.remote:
             context.note_heard_at(state.ike_sa.remote)
-        has_begun = self._late_rekeys.reinstall(context, state, now_ns, request=evidence.request)
-        return "a reinstallation" if has_begun else ""
+        self._reinstallations.reinstall(context, state, now_ns, request=evidence.request)
+        return "a reinstallation"
 
     def _rekey(self, context: ClientContext, evidence: Evidence, now_ns: int) -> str:
-        if postpone_rekey(context, now_ns=now_ns):
-            return ""
-        state = context.record.state
-        for child in (evidence.child,) if evidence.child else state.children:
-            self._outbox.do(RekeyChild(client=context.client, state=state, outbound_spi=child.outbound_spi))
-        return "a rekey"
+        children = (evidence.child,) if evidence.child else context.record.state.children
+        spis = (child.outbound_spi for child in children)
+        return "" if self._rekeying.children(context, spis, Need.EXTRA, now_ns=now_ns) else "a rekey"
 
 
 def _corrected(state: ClientState, evidence: Evidence) -> ClientState:

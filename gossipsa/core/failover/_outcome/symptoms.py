@@ -18,6 +18,10 @@ class Symptom(StrEnum):
     DROPPED = "the kernel drops its authentic packets"
     BELOW_WINDOW = "the kernel drops its packets as replays"
     NO_SA = "one of its SAs or policies in the kernel is missing or wrong"
+    SET_BACK = (
+        "another program has set its ESP sequence number back, so traffic to it is blocked until it answers "
+        "a rekey"
+    )
     NO_CHILD_SA = "it sends on a CHILD_SA that charon has lost"
     DELETED = "it sends on a CHILD_SA that charon has deleted; have the client reconnect"
     NO_IKE_SA = "charon has lost its IKE_SA"

@@ -11,8 +11,10 @@ from itertools import chain
 
 import msgspec
 
+from gossipsa.core.failover._numbering.lifetimes import Lifetimes
 from gossipsa.core.failover._outcome.dropped_packets import DroppedPackets
 from gossipsa.core.failover._outcome.repairs import Repairs
+from gossipsa.core.failover._outcome.spoiled_keys import SpoiledKeys, is_blocked
 from gossipsa.core.failover._outcome.stuck_exchanges import AWAKE_NS, StuckExchanges
 from gossipsa.core.failover._outcome.symptoms import Evidence, Symptom
 from gossipsa.core.failover._ownership.quiet_clients import QuietClients
@@ -63,6 +65,8 @@ class UnservedClients(FailoverComponent):
         *,
         repairs: Repairs,
         quiet: QuietClients,
+        spoiled: SpoiledKeys,
+        lifetimes: Lifetimes,
         freezes: Freezes,
         arrived: Callable[[IpAddress, int], None],
         is_lacking: Callable[[ClientId], bool],
@@ -70,6 +74,7 @@ class UnservedClients(FailoverComponent):
         super().__init__(shared)
         self._repairs, self._quiet, self._freezes = repairs, quiet, freezes
         self._arrived, self._is_lacking = arrived, is_lacking
+        self._spoiled, self._lifetimes = spoiled, lifetimes
         self._packets = DroppedPackets(shared)
         self.exchanges = StuckExchanges(shared, freezes.exchanges)
         self._differing: dict[ClientId, int] = {}
@@ -103,7 +108,8 @@ class UnservedClients(FailoverComponent):
 
     def observed(self, event: EspObserved, *, now_ns: int) -> None:
         gathered = chain(self._gather_unknown(event, now_ns), self._gather(event, now_ns))
-        found = {context: each for context, each in gathered if self._is_watched(context)}
+        found = {context: each for context, each in gathered if self._is_watched(context, each, now_ns)}
+        found |= dict.fromkeys(self._spoiled.observed(event, now_ns), Evidence(Symptom.SET_BACK))
         for context, evidence in found.items():
             self._raise(context, evidence, now_ns)
         for client, case in tuple(self._cases.items()):
@@ -161,7 +167,10 @@ class UnservedClients(FailoverComponent):
         for context in filter(None, map(self._contexts.ours, sorted(event.refused))):
             yield context, Evidence(Symptom.REFUSED)
 
-    def _is_watched(self, context: ClientContext) -> bool:
+    def _is_watched(self, context: ClientContext, evidence: Evidence, now_ns: int) -> bool:
+        if evidence.symptom is Symptom.NO_SA and self._lifetimes.has_expired(context, now_ns=now_ns):
+            # The IKE daemon is replacing the CHILD_SA. A reinstallation would revive its key.
+            return False
         address, addresses = context.ike_sa.local.address, self._advertised_addresses
         is_here = addresses.is_address_here(address) or not addresses.is_service_address(address)
         return is_here and not context.installed.is_lost and _is_protected(context)
@@ -177,7 +186,9 @@ class UnservedClients(FailoverComponent):
         state, child = context.record.state, case.evidence.child
         if case.since_ns is None or context.client in self._differing or context.installed.unusable:
             return
-        if case.evidence.symptom is Symptom.IGNORED:
+        if case.evidence.symptom is Symptom.SET_BACK:
+            is_served, case.repair = not is_blocked(context), "a rekey"
+        elif case.evidence.symptom is Symptom.IGNORED:
             is_served = context.whereabouts.is_heard_since(case.seen_ns)
         elif case.evidence.symptom is Symptom.UNANSWERED and context.window is not None:
             is_served = context.window.is_in_sync
@@ -204,6 +215,7 @@ class UnservedClients(FailoverComponent):
         return bool(repair)
 
     def _is_busy(self, context: ClientContext) -> bool:
+        """True while a move, a conflict or an import can explain the evidence, and may cure it."""
         if context.state is not State.OURS or context.is_contested or context.open_call or context.ended_call:
             return True
         if self._ike_daemon.is_importing or not self._ike_daemon.is_running:
@@ -211,8 +223,7 @@ class UnservedClients(FailoverComponent):
         address, addresses = context.ike_sa.local.address, self._advertised_addresses
         if addresses.is_service_address(address) and not addresses.is_held_alone(address):
             return True
-        is_ending = self._shared.ended.get(context.client) is not None
-        return is_ending or self._is_lacking(context.client) or self._freezes.stops.get(address) is not None
+        return self._is_lacking(context.client) or self._freezes.stops.get(address) is not None
 
 
 def _is_protected(context: ClientContext) -> bool:

@@ -2,7 +2,8 @@
 
 The IKE daemon deletes a client that leaves one of its requests unanswered. So a presumed client is not
 rekeyed until it has answered a request of gossipsa, which never times out. Any client may fall asleep just
-before its rekey. That rekey is then suspended, and repeated when the client is back.
+before its rekey. That rekey is then suspended, and repeated when the client is back. A rekey that
+replaces one of the IKE daemon's own timers is never suspended (lifetimes.py).
 """
 
 from __future__ import annotations
@@ -16,9 +17,10 @@ from gossipsa.core.failover._state.client_contexts import Due
 from gossipsa.core.failover._state.contact import RECENT_NS
 from gossipsa.core.failover._state.part import FailoverComponent, FailoverDependencies
 from gossipsa.core.failover._state.states import State
-from gossipsa.core.failover._takeover.late_rekeys import LateRekeys
+from gossipsa.core.failover._takeover.reinstallations import Reinstallations
 from gossipsa.core.model._outcomes import EspSample
 from gossipsa.core.model._wiring import Unwired
+from gossipsa.core.model.effects import Report
 from gossipsa.core.model.record import ClientRecord
 from gossipsa.identifiers import ClientId, Endpoint
 from gossipsa.ikev2.authenticity import is_recent_request
@@ -43,13 +45,15 @@ class QuietClients(FailoverComponent):
         *,
         repair: UsedMessageIds,
         rekeys: PacedRekeys,
-        late_rekeys: LateRekeys,
+        reinstallations: Reinstallations,
     ) -> None:
         super().__init__(shared)
         self._repair = repair
         self._rekeys = rekeys
-        self._late_rekeys = late_rekeys
+        self._reinstallations = reinstallations
         self.is_lacking: Callable[[ClientId], bool] = Unwired("QuietClients.is_lacking", False)
+        self.is_timing_out: Callable[[ClientContext], bool] = Unwired("QuietClients.is_timing_out", False)
+        """True while the IKE daemon has a request that a plain gateway would have sent too."""
         self._deadlines.on(Due.ROAMED, self._follow)
         self._deadlines.on(Due.OWN_REKEY, self._suspend_rekey)
         self._deadlines.on(Due.UNKNOWN_KEYS, self._ask_for_keys)
@@ -134,13 +138,11 @@ class QuietClients(FailoverComponent):
 
     def _reinstall(self, context: ClientContext, why: str, now_ns: int) -> bool:
         """Return False if the client cannot be reinstalled now."""
-        if context.state is not State.OURS or context.is_contested:
-            return False
-        cause = "client-ahead", f"{why}, and is being reinstalled"
-        return self._late_rekeys.reinstall(context, context.record.state, now_ns, cause=cause)
+        cause = Report("client-ahead", client=context.client, detail=f"{why}, and is being reinstalled")
+        return self._reinstallations.reinstall(context, context.record.state, now_ns, cause=cause)
 
     def rekey_requested(self, context: ClientContext, now_ns: int) -> None:
-        """Watch a rekey that a plain gateway would not have started."""
+        """Watch a rekey that gossipsa has requested."""
         context.watch_message_ids()
         if not self._deadlines.has(Due.OWN_REKEY, context):
             self._deadlines.set(Due.OWN_REKEY, context, now_ns + _UNANSWERED_NS)
@@ -171,7 +173,7 @@ class QuietClients(FailoverComponent):
             self._repair.confirm(context, now_ns=now_ns)
 
     def _suspend_rekey(self, context: ClientContext, now_ns: int) -> None:
-        if not context.is_ours or (ids := context.window) is None:
+        if not context.is_ours or (ids := context.window) is None or self.is_timing_out(context):
             return
         is_overdue = now_ns - ids.since_ns >= _UNANSWERED_NS // 2
         if context.is_asked and is_overdue and not context.whereabouts.is_heard_since(now_ns - RECENT_NS):

@@ -20,6 +20,7 @@ from gossipsa.core.failover._state.part import FailoverComponent, FailoverDepend
 from gossipsa.core.failover._takeover.takeovers import Takeovers
 from gossipsa.core.model._ends import EndKind
 from gossipsa.core.model._presumption import Presumption
+from gossipsa.core.model.effects import Report
 from gossipsa.core.model.failover_messages import AnnounceOwnership, CorrectPresumption
 from gossipsa.core.model.record import ClientRecord
 from gossipsa.identifiers import ClientId, Epoch, GatewayInstance, GatewayName
@@ -85,7 +86,6 @@ class StaleCopies(FailoverComponent):
         """Take the client over again. A key for which this instance has no lane is replaced before use."""
         ours = context.record
         detail = "another replica has a newer copy, from which the client is being reinstalled"
-        self._outbox.report("client-ahead", client=ours.client, gateway=newer.owner, detail=detail)
         record = msgspec.structs.replace(
             newer.with_ceilings({key.outbound_spi: key.ceiling for key in ours.keys}),
             owner=ours.owner,
@@ -96,4 +96,6 @@ class StaleCopies(FailoverComponent):
         ).with_counters(ours.counters)
         attempt = TakeoverAttempt.of(record)
         attempt.released, attempt.with_address = True, context.ike_sa.local.address
-        self._takeovers.late_rekeys.take_again(context, record, attempt, now_ns)
+        cause = Report("client-ahead", newer.owner, ours.client, detail)
+        # If the client has to wait, the correction follows the next retransmission of the record again.
+        self._takeovers.reinstallations.take_again(context, record, attempt, now_ns, cause=cause)

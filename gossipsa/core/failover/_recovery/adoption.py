@@ -23,7 +23,7 @@ from gossipsa.core.failover._numbering.used_message_ids import UsedMessageIds
 from gossipsa.core.failover._ownership.connections import Connections
 from gossipsa.core.failover._ownership.own_clients import OwnClients
 from gossipsa.core.failover._state.client_context import ClientContext
-from gossipsa.core.failover._state.client_contexts import REMEMBERED_MAX
+from gossipsa.core.failover._state.client_contexts import REMEMBERED_MAX, Action
 from gossipsa.core.failover._state.part import FailoverComponent, FailoverDependencies
 from gossipsa.core.failover._state.redirect import with_endpoints
 from gossipsa.core.failover._state.states import INSTALLED
@@ -89,6 +89,7 @@ class Adoption(FailoverComponent):
     ) -> None:
         super().__init__(shared)
         self.before_release: Callable[[ClientContext], None] = Unwired("Adoption.before_release", None)
+        self.on_adopted: Action = Unwired("Adoption.on_adopted", None)
         self._keyring = keyring
         self._coordinator = coordinator
         self._removals = removals
@@ -435,6 +436,7 @@ class Adoption(FailoverComponent):
             # The client was taken over, and the previous instance may have died before rekeying it. Or the
             # record was made from a ticket, and has no CHILD_SA keys.
             self._rekeys.schedule(record.client, now_ns=now_ns)
+        self.on_adopted(context, now_ns)
 
     def _merge_duplicate(self, record: ClientRecord) -> ClientRecord:
         """Merge in a duplicate that the IKE daemon reported under a new ID while the search was in progress.

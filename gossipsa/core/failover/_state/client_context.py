@@ -72,8 +72,8 @@ class OwnershipEvidence(msgspec.Struct, gc=False):
     """When the client last answered a reclaim."""
     failed_moves: int = 0
     """How often the client has stayed here since the last drain began."""
-    negotiated_ns: dict[int, int] = {}
-    """When each SA of known age was negotiated, by outbound SPI: see kept_keys.py."""
+    kept_spis: frozenset[int] = frozenset()
+    """The outbound SPIs of the keys that the former owner of an exact move owed no rekey."""
     moved_exactly_ns: int | None = None
     """When the client came here in a planned move without being contacted. None once it needs a rekey."""
     asked_ns: int | None = None

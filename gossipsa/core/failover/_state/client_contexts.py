@@ -52,7 +52,7 @@ class Due(IntEnum):
     CEILING = auto()
     """numbers.py: stop waiting for replicas to acknowledge a raised ceiling."""
     NEW_IKE_SA = auto()
-    """paced_rekeys.py: rekey an IKE_SA that was restored from a ticket."""
+    """Unused: a released name."""
     NEW_KEYS = auto()
     """core/tickets/awaited_keys.py: ask the IKE daemon again for the rekey that unblocks the client."""
     LATE_REKEY = auto()

@@ -15,8 +15,6 @@ RECENT_NS = 2_500_000_000
 WAKING_NS = 5_000_000_000
 """A rekey costs Android its IKE_SA while a request of its own is open, such as its liveness check on waking.
 If the request or its response was lost, Android repeats it within 4 s."""
-_POSTPONED_NS = 8_000_000_000
-"""Longer than Android repeats one request. Some clients never pause for `WAKING_NS`."""
 
 
 def may_contact_clients_of(
@@ -42,16 +40,3 @@ def may_contact(context: ClientContext, isolation: Isolation, *, now_ns: int) ->
     return not (
         isolation.was_cut_off(now_ns=now_ns) or (is_repeated_reclaim and isolation.is_presumed(now_ns=now_ns))
     )
-
-
-def postpone_rekey(context: ClientContext, *, now_ns: int) -> int | None:
-    """Return until when a rekey has to wait for a pause in the client's requests; None to request it now."""
-    evidence, state = context.whereabouts, context.record.state
-    wanted_ns, evidence.rekey_wanted_ns = evidence.rekey_wanted_ns or now_ns, None
-    if evidence.asked_ns is None or context.installed.unusable or state.is_bare or state.lacks_keys:
-        return None
-    until_ns = min(evidence.asked_ns + WAKING_NS, wanted_ns + _POSTPONED_NS)
-    if now_ns >= until_ns:
-        return None
-    evidence.rekey_wanted_ns = wanted_ns
-    return until_ns

@@ -8,6 +8,7 @@ from random import Random
 import msgspec
 
 from gossipsa.core.failover._state.advertised_addresses import AdvertisedAddresses
+from gossipsa.core.failover._state.client_context import ClientContext
 from gossipsa.core.failover._state.client_contexts import ClientContexts
 from gossipsa.core.failover._state.isolation import Isolation
 from gossipsa.core.failover._state.notices import Notices
@@ -77,6 +78,11 @@ class FailoverComponent:
         self._backlog = shared.backlog
         self._outbox = shared.outbox
         self._entropy = shared.entropy
+
+    def _has_ended(self, context: ClientContext) -> bool:
+        """True for an owned client whose session is known to have ended."""
+        end = self._shared.ended.get(context.client)
+        return end is not None and end.covers(context.record)
 
     @property
     def _moves_at_once(self) -> int:

@@ -8,11 +8,12 @@ contacted as after a failure.
 
 from __future__ import annotations
 
-from gossipsa.core.failover._numbering.kept_keys import IKE_SA, KeptKeys
+from gossipsa.core.failover._numbering.kept_keys import KeptKeys
 from gossipsa.core.failover._state.client_context import ClientContext
 from gossipsa.core.failover._state.part import FailoverComponent, FailoverDependencies
 from gossipsa.core.failover._state.states import State
 from gossipsa.core.failover._switchover.address_stops import AddressStops, Stop
+from gossipsa.core.model._dates import spi_of
 from gossipsa.core.model._final_states import FinalState, TellFinalStates
 from gossipsa.core.model._presumption import digest_of
 from gossipsa.core.model.replication_messages import in_parts
@@ -86,8 +87,7 @@ class FinalStates(FailoverComponent):
         """Take over the ages of a client's keys, and report why a planned move was not silent."""
         attempt = context.attempt
         state, heard_ns = self._received.pop(context.client, (None, 0))
-        if state is not None:
-            self._keys.inherit(context, state, stated_ns=heard_ns)
+        self._keys.inherit(context, state, stated_ns=heard_ns)
         if attempt.final is None and (state is not None or attempt.is_passed):
             why = _NOT_STATED if state is None else state.doubt or self._why_unused(context)
             self._outbox.report("move-not-silent", client=context.client, detail=why)
@@ -129,7 +129,8 @@ def _doubt(context: ClientContext, stop: Stop) -> str:
     if ids is None:
         return ""
     # A request that overtakes the IKE daemon's reports also has the IDs watched.
-    is_untouched = record.epoch.counter == 1 and IKE_SA in context.whereabouts.negotiated_ns
+    dated = (each.spi for each in record.dates.sas) if record.dates else ()
+    is_untouched = record.epoch.counter == 1 and spi_of(context.ike_sa) in dated
     is_certain = ids.is_certain or (is_untouched and not (ids.wanted or ids.is_restored))
     is_known = is_certain and ids.position == state.ike_sa.message_id_initiator
     return "" if is_known else "the message ID that it expects is not known for certain"

@@ -37,7 +37,8 @@ from gossipsa.core.failover._state.part import FailoverComponent, FailoverDepend
 from gossipsa.core.failover._state.redirect import Redirect, with_endpoints
 from gossipsa.core.failover._state.states import Event, State
 from gossipsa.core.failover._takeover.installing import message_ids_for
-from gossipsa.core.model.effects import RemoveClient, SendIke
+from gossipsa.core.failover._takeover.reinstallations import Reinstallations
+from gossipsa.core.model.effects import Report, SendIke
 from gossipsa.core.model.record import ClientRecord
 from gossipsa.core.model.replication_messages import RecordCopy
 from gossipsa.errors import CallerError
@@ -58,8 +59,8 @@ _DELETION_NS = 1_000_000_000
 """By then the IKE daemon has reported a deletion, and a client that disconnects has deleted its IKE_SA."""
 _YIELDED_NS = 300_000_000
 """By then the former owner has heard of the new one. A client that is being reinstalled is not announced."""
-_KEYS_NS = 1_000_000_000
-"""How often a reinstallation that waits for unknown keys is tried."""
+_REFUSED_NS = 1_000_000_000
+"""How often a reinstallation that has to wait is tried."""
 _BEFORE_REKEY = "the client is being reinstalled with the IKE_SA from before its rekey"
 NAT_CONDITIONS = 0b1111
 """The bits of `IkeSa.conditions` that an address update sets: `NatCondition`, and their summary."""
@@ -73,6 +74,8 @@ class _Probe(msgspec.Struct):
     redirect: Redirect
     request: bytes
     """The client's unanswered request on it, if any."""
+    is_answered: bool = False
+    """True while the reinstallation has to wait."""
 
 
 class LateRekeys(FailoverComponent):
@@ -80,7 +83,7 @@ class LateRekeys(FailoverComponent):
 
     def __init__(self, shared: FailoverDependencies, *, numbers: TakerNumbers) -> None:
         super().__init__(shared)
-        self._numbers = numbers
+        self.reinstallations = Reinstallations(shared, numbers=numbers, before=self._end_any)
         self._probes: dict[ClientId, _Probe] = {}
         self._clients: dict[IkeSpis, ClientId] = {}
         """The probed client, by the IKE_SA of its probe."""
@@ -155,12 +158,11 @@ class LateRekeys(FailoverComponent):
         context = self._probed_on(spis)
         if context is None or not self._probes[context.client].redirect.hear(data):
             return
-        probe = self._end(context)
         if context.state is State.REDIRECTING:
-            self._restart_takeover(context, probe, now_ns)
-        elif context.is_ours and context.in_takeover is None:
+            self._restart_takeover(context, self._end(context), now_ns)
+        else:
             # mark: reinstalled-after-late-rekey
-            self._reinstall(context, probe, now_ns)
+            self._reinstall(context, now_ns)
 
     def _restart_takeover(self, context: ClientContext, probe: _Probe, now_ns: int) -> None:
         """Correct the copy. The takeover finds its record outdated, and begins again at once."""
@@ -175,17 +177,19 @@ class LateRekeys(FailoverComponent):
         deleted = self._deleted.pop(context.client, ())
         if context.client in self._probes:
             self._send(context, now_ns)
-        elif (
-            deleted
-            and context.state is State.OURS
-            and not (context.is_contested or context.record.state.children)
-        ):
-            detail = "the client rekeyed a CHILD_SA with its former owner, and is getting a new one"
-            self._outbox.report("client-ahead", client=context.client, detail=detail)
-            self.recreate(context, deleted, now_ns)
+        elif deleted and context.is_ours and not context.record.state.children:
+            cause = _ahead(
+                context, "the client rekeyed a CHILD_SA with its former owner, and is getting a new one"
+            )
+            if not self.reinstallations.recreate(context, deleted, now_ns, cause=cause):
+                self._deleted[context.client] = deleted
+                self._deadlines.set(Due.LATE_REKEY, context, now_ns + _REFUSED_NS)
 
     def _send(self, context: ClientContext, now_ns: int) -> None:
         if context.client not in self._probes:
+            return
+        if self._probes[context.client].is_answered:
+            self._reinstall(context, now_ns)
             return
         redirect = self._probes[context.client].redirect
         is_taking = context.state is State.REDIRECTING
@@ -212,41 +216,32 @@ class LateRekeys(FailoverComponent):
         self._deadlines.cancel(Due.LATE_REKEY, context)
         return probe
 
-    def _reinstall(self, context: ClientContext, probe: _Probe, now_ns: int) -> None:
-        """Release an owned client, and take it over again with the former owner's SAs.
+    def _end_any(self, context: ClientContext) -> None:
+        if context.client in self._probes:
+            self._end(context)
 
-        Giving up ownership forfeits this instance's lanes, so the CHILD_SAs are rekeyed before any ESP is
-        sent. As in a switchover there is no claim: the former owner would refuse it.
+    def _reinstall(self, context: ClientContext, now_ns: int) -> None:
+        """Reinstall a client with the SAs of the probe that it has answered.
+
+        As in a switchover there is no claim: the former owner would refuse it.
         """
+        probe = self._probes[context.client]
+        if not context.is_ours or context.ike_sa.spis == probe.redirect.spis:
+            self._end(context)
+            return
         if _has_unknown_successor(context.record.state, probe.record.state):
             detail = "the client rekeyed its IKE_SA with its former owner, and is being reinstalled"
-            self._outbox.report(
-                "client-ahead", client=context.client, gateway=probe.record.owner, detail=detail
-            )
+            cause = Report("client-ahead", probe.record.owner, context.client, detail)
         else:
-            self._outbox.report("answer-lost", client=context.client, detail=_BEFORE_REKEY)
+            cause = Report("answer-lost", client=context.client, detail=_BEFORE_REKEY)
         record = _with_sas_of(context.record, probe)
         attempt = TakeoverAttempt.after_late_rekey(record, probe.redirect)
         attempt.request = probe.request
         if not self._advertised_addresses.is_service_address(probe.redirect.local.address):
             attempt.with_address = None
-        self.take_again(context, record, attempt, now_ns)
-
-    def recreate(self, context: ClientContext, lost: tuple[ChildSa, ...], now_ns: int) -> None:
-        """Take an owned client over again, with placeholders that have no lanes and are rekeyed at once."""
-        ours, ike_sa = context.record, context.ike_sa
-        placeholders = (
-            msgspec.structs.replace(each, ike_spis=ike_sa.spis, nonce_i=self._entropy(len(each.nonce_i)))
-            for each in lost
-        )
-        state = msgspec.structs.replace(ours.state, children=(*ours.state.children, *placeholders))
-        record = msgspec.structs.replace(ours.with_counters(()), state=state)
-        record = msgspec.structs.replace(record, keys=ours.keys + record.as_brought().keys[-len(lost) :])
-        attempt = TakeoverAttempt.of(record)
-        attempt.released = True
-        if self._advertised_addresses.is_address_here(ike_sa.local.address):
-            attempt.with_address = ike_sa.local.address
-        self.take_again(context, record, attempt, now_ns)
+        if not self.reinstallations.take_again(context, record, attempt, now_ns, cause=cause):
+            probe.is_answered = True
+            self._deadlines.set(Due.LATE_REKEY, context, now_ns + _REFUSED_NS)
 
     def _follow_update(self, context: ClientContext, now_ns: int) -> None:
         """Take an owned client over again, with the result of its last exchanges at the former owner."""
@@ -259,13 +254,12 @@ class LateRekeys(FailoverComponent):
         ours, address = context.record, context.ike_sa.local.address
         if not self._advertised_addresses.is_address_here(address):
             return
-        if context.state is not State.OURS or context.is_contested or context.is_asked:
+        if context.is_asked or self.reinstallations.why_not_reinstall(context):
             self._updated[context.client] = last
             self._deadlines.set(Due.LATE_UPDATE, context, now_ns + _YIELDED_NS)
             return
         what = "roamed across a NAT" if has_roamed else "rekeyed a CHILD_SA"
-        detail = f"the client {what} with its former owner, and is being reinstalled"
-        self._outbox.report("client-ahead", client=context.client, detail=detail)
+        cause = _ahead(context, f"the client {what} with its former owner, and is being reinstalled")
         if has_rekeyed:
             state = msgspec.structs.replace(ours.state, children=last.state.children)
             ours = msgspec.structs.replace(ours, state=state, keys=last.keys, counters=last.counters)
@@ -280,10 +274,9 @@ class LateRekeys(FailoverComponent):
                 initiator=state.ike_sa.message_id_initiator, responder=theirs.message_id_responder
             )
         record = msgspec.structs.replace(ours, state=state)
-        attempt = TakeoverAttempt.of(record)
-        attempt.released, attempt.with_address = True, address
+        attempt = self.reinstallations.attempt_for(context, record)
         attempt.heard_at(context.remote)
-        self.take_again(context, record, attempt, now_ns)
+        self.reinstallations.take_again(context, record, attempt, now_ns, cause=cause)
 
     def _answer_again(self, context: ClientContext, now_ns: int) -> None:
         """Replace a response that the IKE daemon has lost. Only an empty one needs no reinstallation."""
@@ -301,52 +294,13 @@ class LateRekeys(FailoverComponent):
         )
         children = tuple(each for each in state.children if each.inbound_spi != ids.undelivered_spi)
         state = msgspec.structs.replace(state, children=children)
-        cause = "answer-lost", "the client is being reinstalled"
-        if not self.reinstall(context, state, now_ns, request=ids.request, cause=cause):
-            self._deadlines.set(Due.ERASED, context, now_ns + _KEYS_NS)
+        cause = Report("answer-lost", client=context.client, detail="the client is being reinstalled")
+        if not self.reinstallations.reinstall(context, state, now_ns, request=ids.request, cause=cause):
+            self._deadlines.set(Due.ERASED, context, now_ns + _REFUSED_NS)
 
-    def reinstall(
-        self,
-        context: ClientContext,
-        state: ClientState,
-        now_ns: int,
-        *,
-        request: bytes = b"",
-        cause: tuple[str, str] | None = None,
-    ) -> bool:
-        """Take an owned client over again, with a corrected state. `cause` is an event and its detail.
 
-        Returns False, and does nothing, while a CHILD_SA's keys are unknown. That SA would be removed with
-        its policies, and the client's traffic would leave in the clear.
-        """
-        if context.record.state.lacks_keys:
-            return False
-        if cause is not None:
-            self._outbox.report(cause[0], client=context.client, detail=cause[1])
-        spis, address = {each.outbound_spi for each in state.children}, context.ike_sa.local.address
-        keys = tuple(key for key in context.record.keys if key.outbound_spi in spis)
-        record = msgspec.structs.replace(context.record, state=state, keys=keys).with_counters(())
-        attempt = TakeoverAttempt.of(record)
-        attempt.released, attempt.request = True, request
-        if self._advertised_addresses.is_address_here(address):
-            attempt.with_address = address
-        attempt.heard_at(context.remote)
-        self.take_again(context, record, attempt, now_ns)
-        return True
-
-    def take_again(
-        self, context: ClientContext, record: ClientRecord, attempt: TakeoverAttempt, now_ns: int
-    ) -> None:
-        """Replace an owned client's SAs with those of `record`, by a takeover without a claim."""
-        if context.client in self._probes:
-            self._end(context)
-        ours = self._contexts.disown(context, is_released=True)
-        self._outbox.do(RemoveClient(client=ours.client, epoch=ours.epoch, state=ours.state))
-        self._store.put(RecordCopy(record=record))
-        attempt.is_again = True
-        self._numbers.choose(attempt, record)
-        self._contexts.begin_takeover(ours.client, attempt, now_ns=now_ns)
-        self._contexts.fire(context, Event.OWNER_CONSENTED, now_ns=now_ns)
+def _ahead(context: ClientContext, detail: str) -> Report:
+    return Report("client-ahead", client=context.client, detail=detail)
 
 
 def spis_in_use(state: ClientState) -> tuple[IkeSpis, ...]:

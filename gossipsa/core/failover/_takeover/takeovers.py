@@ -75,6 +75,7 @@ class Takeovers(FailoverComponent):
         self._slots = TakeoverSlots(shared)
         self._retries = TakeoverRetries(shared, priority=turns, installs=self._installs)
         self.late_rekeys = LateRekeys(shared, numbers=numbers)
+        self.reinstallations = self.late_rekeys.reinstallations
         self.on_late_commit: Action = Unwired("Takeovers.on_late_commit", None)
         """Called after the commit of a client that had answered in a burst, or is presumed."""
         self.on_stand_by: Callable[[ClientRecord, int], None] = Unwired("Takeovers.on_stand_by", None)

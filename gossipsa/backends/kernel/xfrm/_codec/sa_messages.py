@@ -5,7 +5,7 @@ from __future__ import annotations
 import os
 from typing import Any
 
-from gossipsa.backends._netlink.framing import NLM_F_REPLACE
+from gossipsa.backends._netlink.framing import HEADER, NLM_F_REPLACE
 from gossipsa.backends.kernel.backend import NewSa, SaId, SetNumbers, SetPacketLimit
 from gossipsa.backends.kernel.number_setting import check_numbers, merge_window
 from gossipsa.backends.kernel.xfrm._codec.algorithms import algorithm_attributes
@@ -24,6 +24,7 @@ from gossipsa.backends.kernel.xfrm._codec.uapi import (
     ReplayStateEsn,
     UserSaId,
     UserSaInfo,
+    UserSaInfoField,
     XfrmAttribute,
     XfrmMessageType,
     family_of,
@@ -56,6 +57,13 @@ def encode_soft_expiry(record: SaRecord) -> bytearray:
     return encode(
         XfrmMessageType.EXPIRE, record.info, [] if record.mark is None else [("XFRMA_MARK", record.mark)]
     )
+
+
+def encode_hard_expiry(record: SaRecord) -> bytearray:
+    """Encode a hard EXPIRE. The kernel deletes the SA, and notifies the IKE daemon."""
+    message = encode_soft_expiry(record)
+    message[HEADER.size + UserSaInfoField.layout.size] = 1
+    return message
 
 
 def encode_numbers(change: SetNumbers, record: SaRecord) -> bytearray:

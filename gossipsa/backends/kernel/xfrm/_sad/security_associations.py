@@ -19,6 +19,7 @@ from gossipsa.backends.kernel.backend import Answer, KernelSa, NewSa, SaId, SetN
 from gossipsa.backends.kernel.xfrm._codec.messages import encode
 from gossipsa.backends.kernel.xfrm._codec.sa_copies import SaCopy, decode_sa_copy, encode_replacement
 from gossipsa.backends.kernel.xfrm._codec.sa_messages import (
+    encode_hard_expiry,
     encode_new_sa,
     encode_numbers,
     encode_packet_limit,
@@ -287,6 +288,9 @@ class SecurityAssociations:
     async def expire_softly(self, ids: Sequence[SaId]) -> tuple[Answer, ...]:
         """Trigger a soft expiry of each SA. `ExpiryMonitor` ignores it, since no packet limit is reached."""
         return await self._change(ids, ids, lambda _, record: encode_soft_expiry(record), "cannot expire")
+
+    async def expire(self, ids: Sequence[SaId]) -> tuple[Answer, ...]:
+        return await self._change(ids, ids, lambda _, record: encode_hard_expiry(record), "cannot expire")
 
     async def _change(
         self,

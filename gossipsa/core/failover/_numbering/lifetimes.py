@@ -1,0 +1,286 @@
+"""Runs the IKE daemon's timers for imported SAs, whose age it does not know (rule R18).
+
+An import restarts the timers for rekeys and hard lifetimes, and starts none for inactivity. Worse, a charon
+that had the client before still has its first timers, and finds the IKE_SA by its SPIs. So gossipsa does for
+each imported SA what the IKE daemon would have done, counted from the SA's negotiation. These requests time
+out as the IKE daemon's own do, which removes a client that has vanished.
+
+An IKE_SA of unknown age gets an extra rekey instead. kept_keys.py does that for CHILD_SAs.
+"""
+
+from __future__ import annotations
+
+import zlib
+from collections.abc import Callable, Iterator, Mapping
+from typing import NamedTuple
+
+import msgspec
+
+from gossipsa.core.failover._numbering.sa_ages import SaAges
+from gossipsa.core.failover._numbering.used_message_ids import UsedMessageIds
+from gossipsa.core.failover._state.client_context import ClientContext
+from gossipsa.core.failover._state.part import FailoverComponent, FailoverDependencies
+from gossipsa.core.failover._state.rekeying import Need, Rekeying
+from gossipsa.core.model._dates import MS, spi_of
+from gossipsa.core.model._ends import TerminateClient
+from gossipsa.core.model._final_states import RekeyTimesListed
+from gossipsa.core.model._lifetimes import ExpireChild, Lifetime
+from gossipsa.core.timers import BACKLOG_AT_ONCE, Timers, earliest
+from gossipsa.identifiers import ClientId
+
+_S = 1_000_000_000
+_REQUESTS_MAX, _REPEAT_MIN_NS = 3, 10 * _S
+"""A change of message IDs or a restart can lose a request. charon repeats a refused one by itself."""
+_GRACE_MAX_NS = 30 * _S
+"""A rekey that gossipsa could not request in time gets this long before the hard lifetime ends the SA."""
+_MOVED_NS = 10 * _S
+"""A client has repeated the requests that its move has delayed by then."""
+_IDLE_CHECKS = 10
+"""The counters are compared so often within `inactivity`."""
+_UNDATED_NS = 60 * _S
+"""The longest delay of an extra rekey. A client that has come by ticket may still retransmit a request to
+its former gateway, which can be answered only on the old IKE_SA."""
+_AWAKE_NS = 5 * _S
+_LACKING_NS = 10 * _S
+"""A deferred import restarts the timers itself. This covers an activation that is retried."""
+
+
+class _Sa(NamedTuple):
+    spi: int
+    is_child: bool
+    at_ns: int | None
+    lifetime: Lifetime
+
+    @property
+    def rekey_ns(self) -> int | None:
+        """The random part comes from the SPI, so every owner draws the same.
+
+        The IKE daemon's own draw is unknown. Its earliest deletion of an IKE_SA must not precede this rekey.
+        """
+        rekey_s, rand_s, hard_s = self.lifetime[:3]
+        if self.at_ns is None or not rekey_s:
+            return None
+        most_ns = min(rand_s, rekey_s) * _S
+        least_ns = 0 if self.is_child else max(0, most_ns - max(0, hard_s - rekey_s) * _S // 2)
+        draw = zlib.crc32(self.spi.to_bytes(8))
+        return self.at_ns + rekey_s * _S - least_ns - ((most_ns - least_ns) * draw >> 32)
+
+    @property
+    def end_ns(self) -> int | None:
+        if self.at_ns is None or not self.lifetime.hard_s:
+            return None
+        if self.is_child or (rekey_ns := self.rekey_ns) is None:
+            return self.at_ns + self.lifetime.hard_s * _S
+        return rekey_ns + self.margin_ns
+
+    @property
+    def margin_ns(self) -> int:
+        """The time that a rekey has. By default, that is a tenth of `rekey_time`."""
+        rekey_s, _, hard_s = self.lifetime[:3]
+        return max(0, hard_s - rekey_s) * _S if hard_s else rekey_s * _S // 10
+
+
+class _Progress(msgspec.Struct):
+    """What has been done about one SA since its import."""
+
+    since_ns: int
+    asked_ns: int | None = None
+    """When its rekey was first requested."""
+    requests: int = 0
+    is_ending: bool = False
+    counters: tuple[int, int] | None = None
+    used_ns: int = 0
+    """When the counters were first seen to have these values."""
+
+
+class Lifetimes(FailoverComponent):
+    """Has one deadline for each client with an imported SA.
+
+    Args:
+        is_lacking: True for an owned client that the IKE daemon does not have yet.
+    """
+
+    def __init__(
+        self,
+        shared: FailoverDependencies,
+        *,
+        ages: SaAges,
+        ids: UsedMessageIds,
+        is_lacking: Callable[[ClientId], bool],
+    ) -> None:
+        super().__init__(shared)
+        self._ages, self._ids, self._is_lacking = ages, ids, is_lacking
+        self._rekeying = Rekeying(shared)
+        self._lifetimes: Mapping[tuple[str, str], Lifetime] = {}
+        self._timers: Timers[ClientId] = Timers()
+        self._progress: dict[ClientId, dict[int, _Progress]] = {}
+        self._undated_ns = 0
+        """When the next IKE_SA of unknown age may be rekeyed."""
+
+    def listed(self, event: RekeyTimesListed, *, now_ns: int) -> None:
+        usual = {names: Lifetime(seconds, seconds // 10) for names, seconds in event.seconds.items()}
+        if (lifetimes := usual | dict(event.lifetimes)) != self._lifetimes:
+            self._lifetimes = lifetimes
+            for client in self._progress:
+                self._timers.set(client, now_ns)
+
+    def imported(self, context: ClientContext, *, now_ns: int) -> None:
+        """Start the timers of a client that the IKE daemon has imported, for this instance or another."""
+        if sas := tuple(self._imported_sas(context)):
+            self._progress[context.client] = {sa.spi: _Progress(now_ns) for sa in sas}
+            # Until then, a takeover has more urgent work.
+            self._timers.set(context.client, now_ns + _S)
+
+    def forget(self, client: ClientId) -> None:
+        self._timers.cancel(client)
+        self._progress.pop(client, None)
+
+    def is_waiting_for(self, context: ClientContext) -> bool:
+        """True while a timer's request is open. Nothing may keep the IKE daemon from giving it up."""
+        progress = self._progress.get(context.client, {})
+        return any(
+            (each := progress.get(sa.spi)) and sa.at_ns is not None and (each.requests or each.is_ending)
+            for sa in self._imported_sas(context)
+        )
+
+    def has_expired(self, context: ClientContext, *, now_ns: int) -> bool:
+        """True if a CHILD_SA has reached its hard lifetime, also one that the IKE daemon times itself."""
+        sas = (sa for sa, _ in self._sas(context) if sa.is_child)
+        return any((end_ns := sa.end_ns) is not None and now_ns >= end_ns - _S for sa in sas)
+
+    def next_deadline_ns(self) -> int | None:
+        return self._timers.next_deadline_ns()
+
+    def tick(self, *, now_ns: int) -> None:
+        for client in self._timers.pop_due(now_ns, at_most=BACKLOG_AT_ONCE):
+            context, known = self._contexts.ours(client), self._progress.pop(client)
+            if context is None or not (sas := tuple(self._imported_sas(context))):
+                continue
+            progress = self._progress[client] = {sa.spi: known.get(sa.spi) or _Progress(now_ns) for sa in sas}
+            if due_ns := earliest(*(self._run(context, sa, progress[sa.spi], now_ns) for sa in sas)):
+                self._timers.set(client, max(due_ns, now_ns + 1))
+
+    def _sas(self, context: ClientContext) -> Iterator[tuple[_Sa, bool]]:
+        """Yield each SA that has an entry among the dates, and whether it was imported."""
+        dates, ike_sa = self._ages.of(context), context.ike_sa
+        names = {spi_of(ike_sa): ""} | {
+            each.outbound_spi: each.name for each in context.record.state.children
+        }
+        for spi, name in names.items():
+            if (date := dates.get(spi)) is not None:
+                lifetime = self._lifetimes.get((ike_sa.connection, name), Lifetime(0))
+                at_ns = None if date.at_ms is None else date.at_ms * MS
+                yield _Sa(spi, bool(name), at_ns, lifetime), date.is_imported
+
+    def _imported_sas(self, context: ClientContext) -> Iterator[_Sa]:
+        return (sa for sa, is_imported in self._sas(context) if is_imported)
+
+    def _run(self, context: ClientContext, sa: _Sa, progress: _Progress, now_ns: int) -> int | None:
+        """Do what is due for one SA, and return when to look at it again."""
+        if progress.is_ending:
+            return None
+        if self._is_lacking(context.client):
+            return now_ns + _LACKING_NS
+        if sa.at_ns is None and not sa.is_child:
+            return self._replace_undated(context, sa, progress, now_ns)
+        return earliest(
+            self._rekey(context, sa, progress, now_ns),
+            self._expire(context, sa, progress, now_ns),
+            self._close_if_idle(context, sa, progress, now_ns),
+        )
+
+    def _rekey(self, context: ClientContext, sa: _Sa, progress: _Progress, now_ns: int) -> int | None:
+        if (due_ns := sa.rekey_ns) is None or progress.requests >= _REQUESTS_MAX:
+            return None
+        pause_ns = max(_REPEAT_MIN_NS, sa.margin_ns // _REQUESTS_MAX)
+        if progress.asked_ns is not None:
+            due_ns = progress.asked_ns + progress.requests * pause_ns
+        if now_ns < due_ns:
+            return due_ns
+        need = Need.TIMER_AFTER_MOVE if now_ns < progress.since_ns + _MOVED_NS else Need.TIMER
+        if progress.requests and context.is_asked:
+            wait = None
+        elif sa.is_child:
+            wait = self._rekeying.children(context, (sa.spi,), need, now_ns=now_ns)
+        else:
+            wait = self._rekeying.ike_sa(context, need, now_ns=now_ns)
+        if wait is not None:
+            return wait.until_ns
+        progress.asked_ns, progress.requests = progress.asked_ns or now_ns, progress.requests + 1
+        return progress.asked_ns + progress.requests * pause_ns
+
+    def _expire(self, context: ClientContext, sa: _Sa, progress: _Progress, now_ns: int) -> int | None:
+        if (end_ns := sa.end_ns) is None:
+            return None
+        if sa.lifetime.rekey_s and sa.margin_ns:
+            if progress.asked_ns is None:
+                return None
+            end_ns = max(end_ns, progress.asked_ns + min(sa.margin_ns, _GRACE_MAX_NS))
+        if now_ns < end_ns:
+            return end_ns
+        if wait := self._rekeying.why_not_rekey(context, Need.TIMER, now_ns=now_ns):
+            return wait.until_ns
+        progress.is_ending, client = True, context.client
+        self._outbox.do(
+            ExpireChild(client, context.record.state, sa.spi) if sa.is_child else TerminateClient(client)
+        )
+        return None
+
+    def _close_if_idle(self, context: ClientContext, sa: _Sa, progress: _Progress, now_ns: int) -> int | None:
+        """The time of the last packet is not replicated, so a move counts as activity."""
+        if progress.is_ending or not (limit_ns := sa.lifetime.inactivity_s * _S):
+            return None
+        read = context.record.counters_of(sa.spi)
+        if (counters := (read.sent, read.received) if read else (0, 0)) != progress.counters:
+            progress.counters, progress.used_ns = counters, now_ns
+        if now_ns < progress.used_ns + limit_ns:
+            return min(progress.used_ns + limit_ns, now_ns + max(_S, limit_ns // _IDLE_CHECKS))
+        if wait := self._rekeying.why_not_rekey(context, Need.TIMER, now_ns=now_ns):
+            return wait.until_ns
+        progress.is_ending = True
+        if sa.lifetime.closes_ike_sa and len(context.record.state.children) == 1:
+            self._outbox.do(TerminateClient(context.client))
+        else:
+            self._rekeying.children(context, (sa.spi,), Need.TIMER, by_deletion=True, now_ns=now_ns)
+        return None
+
+    def _replace_undated(
+        self, context: ClientContext, sa: _Sa, progress: _Progress, now_ns: int
+    ) -> int | None:
+        """Rekey an IKE_SA of unknown age once the client is known to be awake.
+
+        An IKE_SA from a ticket is replaced even if it has no lifetime: the ticket has crossed the public
+        network, and other gateways can decrypt it.
+        """
+        taken = context.whereabouts.taken
+        is_from_ticket = taken is not None and taken.is_brought and self._settings.rekey_after_takeover
+        if not (sa.lifetime.rekey_s or is_from_ticket) or progress.requests >= _REQUESTS_MAX:
+            return None
+        delay_ns = min(_UNDATED_NS, sa.margin_ns // 2) if sa.lifetime.rekey_s else _UNDATED_NS
+        if not is_from_ticket and (taken is None or self._me.gateway in (taken.home, *taken.former_owners)):
+            # This IKE daemon may still have the timers from the client's earlier stay.
+            delay_ns = min(delay_ns, self._settings.rekey_delay_ns)
+        due_ns = (
+            progress.since_ns + delay_ns if progress.asked_ns is None else progress.asked_ns + _UNDATED_NS
+        )
+        if now_ns < due_ns:
+            return due_ns
+        if not _is_awake(context, now_ns):
+            if self._rekeying.why_not_rekey(context, Need.TIMER, now_ns=now_ns) is None:
+                self._ids.confirm(context, now_ns=now_ns)
+            return now_ns + _AWAKE_NS // 2
+        if now_ns < self._undated_ns:
+            return self._undated_ns + _S
+        if context.is_asked:
+            return now_ns + _S
+        if wait := self._rekeying.ike_sa(context, Need.EXTRA, now_ns=now_ns):
+            return wait.until_ns or now_ns + _AWAKE_NS
+        self._undated_ns = max(self._undated_ns, now_ns - _S) + self._settings.rekey_interval_ns
+        progress.asked_ns, progress.requests = now_ns, progress.requests + 1
+        return now_ns + _UNDATED_NS
+
+
+def _is_awake(context: ClientContext, now_ns: int) -> bool:
+    ids = context.window
+    has_answered = ids is not None and ids.is_certain and ids.is_in_sync and ids.since_ns > now_ns - _AWAKE_NS
+    return has_answered or context.whereabouts.is_heard_since(now_ns - _AWAKE_NS)
