@@ -15,7 +15,7 @@ from gossipsa.core.failover._state.client_context import ClientContext
 from gossipsa.core.failover._state.client_contexts import Action
 from gossipsa.core.failover._state.contact import WAKING_NS
 from gossipsa.core.failover._state.part import FailoverComponent, FailoverDependencies
-from gossipsa.core.failover._state.rekeying import Need, Obstacle, Rekeying
+from gossipsa.core.failover._state.rekeying import Need, Obstacle, Rekeying, Wait
 from gossipsa.core.model._wiring import Unwired
 from gossipsa.core.timers import Timers, earliest
 from gossipsa.identifiers import ClientId
@@ -101,13 +101,11 @@ class PacedRekeys(FailoverComponent):
         self.cancel(client)
         if context.whereabouts.keeps_keys:
             return self._check_kept_keys(context, now_ns)
-        wait = self._rekeying.why_not_rekey(context, Need.EXTRA, now_ns=now_ns)
-        if wait is None:
-            self._request(context, now_ns)
-        elif wait.until_ns is not None:
+        wait = self._request(context, now_ns)
+        if wait is not None and wait.until_ns is not None:
             self._hurried.set(client, wait.until_ns)
             return False
-        elif wait.obstacle is Obstacle.UNCONFIRMED:
+        if wait is not None and wait.obstacle is Obstacle.UNCONFIRMED:
             self._ask_if_short(context, now_ns)
         return True
 
@@ -120,8 +118,7 @@ class PacedRekeys(FailoverComponent):
             return False
         context.whereabouts.moved_exactly_ns = None
         if refuses_child_rekeys(context.ike_sa):
-            self._request(context, now_ns)
-            return False
+            return self._rekey_if_needed(context, now_ns)
         self._outbox.report("move-not-silent", client=client, detail=why)
         # The client may be asleep, so the rekey follows its confirmation.
         self._replicator.presume(client, is_presumed=True)
@@ -133,21 +130,23 @@ class PacedRekeys(FailoverComponent):
         due_ns = earliest(*(queue.next_deadline_ns() for queue in self._open_queues()))
         return earliest(None if due_ns is None else max(due_ns, self._next_ns), overdue_ns)
 
-    def _request(self, context: ClientContext, now_ns: int) -> None:
+    def _request(self, context: ClientContext, now_ns: int) -> Wait | None:
         before = context.installed.rekeys_asked or {}
         asked = {spi: before.get(spi, 0) + 1 for spi in self._replicator.keys_to_replace(context.record)}
-        context.installed.count_rekey_requests(asked)
-        if refuses_child_rekeys(context.ike_sa):
-            if asked.keys() - before.keys():
-                detail = (
-                    "Windows clients behind a NAT refuse a rekey by the gateway, so the client keeps its "
-                    "keys until it starts a rekey itself"
-                )
-                self._outbox.report("rekey-skipped", client=context.client, detail=detail)
-            return
-        self._requested += ((now_ns + REKEY_OVERDUE_NS, context.client, spi) for spi in asked.keys() - before)
         spis = (spi for spi, times in asked.items() if times <= REKEY_REQUESTS_MAX)
-        self._rekeying.children(context, spis, Need.EXTRA, now_ns=now_ns)
+        if wait := self._rekeying.children(context, spis, Need.EXTRA, now_ns=now_ns):
+            return wait
+        context.installed.count_rekey_requests(asked)
+        first = [spi for spi in asked if spi not in before]
+        if not refuses_child_rekeys(context.ike_sa):
+            self._requested += ((now_ns + REKEY_OVERDUE_NS, context.client, spi) for spi in first)
+        elif first:
+            detail = (
+                "Windows clients behind a NAT refuse a rekey by the gateway, so the client keeps its "
+                "keys until it starts a rekey itself"
+            )
+            self._outbox.report("rekey-skipped", client=context.client, detail=detail)
+        return None
 
     def _report_overdue(self, now_ns: int) -> None:
         while self._requested and self._requested[0][0] <= now_ns:

@@ -17,7 +17,7 @@ the IKE_SA on a response with the ID of its own request. docs/internals/failover
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
 
 from gossipsa.core.failover._state.client_context import ClientContext, MessageIds
 from gossipsa.core.failover._state.client_contexts import Due
@@ -266,7 +266,9 @@ class UsedMessageIds(FailoverComponent):
                 state = case.record.state
                 if ids.is_waiting and not (case.installed.unusable or state.is_bare or state.lacks_keys):
                     self._deadlines.set(Due.WOKEN, case, now_ns + WAKING_NS)
-                elif until_ns := self.repeat_rekeys(case, _spis_of(case), now_ns=now_ns):
+                elif until_ns := self.repeat_rekeys(
+                    case, (key.outbound_spi for key in case.record.keys), now_ns=now_ns
+                ):
                     self._deadlines.set(Due.WOKEN, case, until_ns)
             if not case.owned.is_presumed:
                 # A client that echoes no cookie confirms only with its second response to one redirect.
@@ -324,7 +326,9 @@ class UsedMessageIds(FailoverComponent):
             ids.has_leapt = True
             self._skip(case, ids)
 
-    def repeat_rekeys(self, case: ClientContext, outbound_spis: Sequence[int], *, now_ns: int) -> int | None:
+    def repeat_rekeys(
+        self, case: ClientContext, outbound_spis: Iterable[int], *, now_ns: int = 0
+    ) -> int | None:
         """Wake the IKE daemon. Given a message ID, it postpones its requests until it gets another one.
 
         Returns when to try again, if the rekeys have to wait.
@@ -334,8 +338,8 @@ class UsedMessageIds(FailoverComponent):
             # The client was found without a record, and the postponed rekeys reveal its CHILD_SAs.
             # mark: postponed-rekey-repeated
             wait = self._rekeying.unknown_children(case, now_ns=now_ns)
-        if outbound_spis:
-            wait = self._rekeying.children(case, outbound_spis, Need.EXTRA, now_ns=now_ns)
+        if spis := tuple(outbound_spis):
+            wait = self._rekeying.children(case, spis, Need.EXTRA, now_ns=now_ns)
         return None if wait is None else wait.until_ns
 
     def rekey_after_request(self, case: ClientContext, *, now_ns: int) -> None:
@@ -422,10 +426,6 @@ class UsedMessageIds(FailoverComponent):
         if ids is not None and (ids.has_gap or (ids.redirect and not ids.is_certain and not ids.is_in_sync)):
             first = SentRequest(spis=ids.spis, message_id=ids.position)
         self._replicator.note_untaken(context.client, first)
-
-
-def _spis_of(context: ClientContext) -> list[int]:
-    return [key.outbound_spi for key in context.record.keys]
 
 
 def _can_wait(context: ClientContext, ids: MessageIds) -> bool:
