@@ -57,7 +57,7 @@ from sim.observations import (
 )
 from sim.process import Process
 from sim.standby import TakeoverPaths
-from sim.timers.lifetimes import Lifetimes
+from sim.timers.lifetimes import Lifetimes, as_listed
 from sim.timers.timed_daemon import TimedIkeDaemon
 from sim.timers.timed_kernel import TimedKernel
 from sim.timers.timed_session import TimedSession
@@ -289,7 +289,7 @@ class Host:
         if self.checks is not None:
             self.checks.start()
         process.feed(EndsRestored(ends=self.ends))
-        process.feed(RekeyTimesListed(seconds=self._world.rekey_times))
+        process.feed(RekeyTimesListed(seconds=self._world.rekey_times, lifetimes=as_listed(self.lifetimes)))
         if self.is_drained:
             process.feed(inputs.DrainRequested(draining=True))
         if self.ike_daemon is not None and self.ike_daemon.is_stalled:

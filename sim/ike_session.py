@@ -185,6 +185,12 @@ class IkeSession:
         return any(each.deletes_ike_sa for each in (*in_flight, *self._waiting))
 
     @property
+    def is_deleting_child(self) -> bool:
+        """True if a DELETE of a CHILD_SA is in flight or queued."""
+        in_flight = (self._in_flight.request,) if self._in_flight else ()
+        return any(each.deletes_child for each in (*in_flight, *self._waiting))
+
+    @property
     def is_rekeying_ike_sa(self) -> bool:
         return self._in_flight is not None and self._in_flight.request.rekeys_ike_sa
 

@@ -37,7 +37,7 @@ class SimulatedIkeAdapter:
 
     @property
     def heeds_expiry(self) -> bool:
-        return False
+        return bool(self._host.lifetimes)
 
     def events(self) -> NoReturn:
         raise AssertionError("a simulated host passes the IKE daemon's events to the core itself")
@@ -177,6 +177,11 @@ class SimulatedIkeAdapter:
 
     async def delete_child(self, client: ClientId, child: ChildSa) -> None:
         (await self._for_rekey(client)).session.delete_child(child.outbound_spi)
+
+    async def deleting_children(self, clients: Sequence[ClientId]) -> set[ClientId]:
+        if self._host.ike_daemon is None or self._is_behind:
+            raise IkeDaemonUnavailableError(_STALLED if self._is_behind else _DOWN)
+        return {each for each in clients if (known := self._find(each)) and known.session.is_deleting_child}
 
     def forget_child(self, client: ClientId, child: ChildSa) -> None:
         """Do nothing: a simulated IKE daemon deletes both SAs of a rekeyed CHILD_SA together."""

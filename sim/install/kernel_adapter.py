@@ -25,6 +25,7 @@ from gossipsa.identifiers import Endpoint
 from gossipsa.ipsec.traffic_selector import Network
 from sim.host import Host
 from sim.install.steps import Steps
+from sim.timers.timed_kernel import TimedKernel
 
 T = TypeVar("T")
 R = TypeVar("R")
@@ -84,8 +85,22 @@ class SimulatedKernelAdapter:
         return await self._change(Operation.DELETE_SAS, self._kernel.delete_sas, ids)
 
     async def expire_softly(self, ids: Sequence[SaId]) -> tuple[Answer, ...]:
-        """The simulated IKE daemon is asked for rekeys directly: see its adapter's `heeds_expiry`."""
-        raise KernelError("the simulated kernel cannot expire SAs", errno=errno.EOPNOTSUPP)
+        return await self._expire(ids, is_hard=False)
+
+    async def expire(self, ids: Sequence[SaId]) -> tuple[Answer, ...]:
+        return await self._expire(ids, is_hard=True)
+
+    async def _expire(self, ids: Sequence[SaId], *, is_hard: bool) -> tuple[Answer, ...]:
+        """An IKE daemon without timers is asked directly instead: see its adapter's `heeds_expiry`."""
+        if not isinstance(self._kernel, TimedKernel):
+            raise KernelError("the simulated kernel cannot expire SAs", errno=errno.EOPNOTSUPP)
+        await self._begin("expire SAs")
+        present = set(self._kernel.sa_ids())
+        for sa_id in ids:
+            self._kernel.expire(sa_id, is_hard=is_hard)
+        return tuple(
+            None if each in present else KernelError("no such SA", errno=errno.ESRCH) for each in ids
+        )
 
     async def block_outbound(self, blocks: Sequence[OutboundBlock]) -> tuple[Answer, ...]:
         return await self._change(Operation.BLOCK_OUTBOUND, self._kernel.block_outbound, blocks)

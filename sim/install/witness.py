@@ -39,5 +39,7 @@ class Witness:
         """Return the input that follows a dump of the SAs."""
         observed = self._inbound.take(sas, sas.values(), samples)
         served = {sa_id: client for client, state in self.clients.items() for sa_id in sa_ids(state)}
-        set_back = self._outbound.set_back(sas, sas.values(), served)
-        return replace(observed, damaged=frozenset((*self._unrepaired(), *map(served.__getitem__, set_back))))
+        set_back = frozenset(
+            (served[it], it.spi) for it in self._outbound.set_back(sas, sas.values(), served)
+        )
+        return replace(observed, damaged=frozenset(self._unrepaired()), set_back=set_back)

@@ -83,7 +83,8 @@ class AlarmsAreExplained(Checker):
     def _reasons(self) -> Iterator[tuple[str, bool]]:
         for host in self.cluster.running():
             assert host.process is not None
-            assert isinstance(core := host.process.core, Gateway)
+            core = host.process.core
+            assert isinstance(core, Gateway)
             # The daemon adds its latest rehearsal to the core's status.
             *_, rehearsal = core.inspection.rehearse(host.name)
             for reason in assess(replace(host.process.status(), rehearsal=rehearsal)).reasons:

@@ -1,4 +1,4 @@
-"""Draws the schedules of ordinary life: scaled lifetimes, the days of some clients, and an operator's work."""
+"""Draws the schedules of ordinary life: scaled lifetimes, what clients do, and an operator's work."""
 
 from __future__ import annotations
 

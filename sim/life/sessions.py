@@ -83,7 +83,7 @@ class SessionsAreKept(_DeviceChecker):
 
 
 class SessionsEnd(_DeviceChecker):
-    """A client that has vanished or was ended goes within one rekey interval of its twin, and has no traffic."""
+    """A vanished or ended client goes within one rekey interval of its twin, and has no traffic."""
 
     def sample(self) -> None:
         for name, device in self._devices.items():

@@ -47,7 +47,15 @@ class TimedKernel(SimulatedKernel):
         self._keep(limits)
         for seconds, is_hard in ((soft_s, False), (hard_s, True)):
             if seconds:
-                self._clock.after(seconds * SECOND_NS, partial(self._expire, limits, is_hard=is_hard))
+                self._clock.after(seconds * SECOND_NS, partial(self._reach, limits, is_hard=is_hard))
+
+    def expire(self, sa_id: SaId, *, is_hard: bool) -> None:
+        """Act as if the SA had reached a limit. An IKE daemon ignores the SAs that it has not installed."""
+        limits = self.time_limits.get(sa_id)
+        if is_hard:
+            self._delete(sa_id)
+        if limits is not None:
+            limits.expired(is_hard)
 
     def used_ns(self, spi: int) -> int:
         """Return when the SA with this SPI last carried a packet; 0 if never."""
@@ -80,11 +88,9 @@ class TimedKernel(SimulatedKernel):
         if (limits := self._by_spi_limits.get(spi)) is not None:
             limits.used_ns = self._clock.now_ns
 
-    def _expire(self, limits: TimeLimits, *, is_hard: bool) -> None:
+    def _reach(self, limits: TimeLimits, *, is_hard: bool) -> None:
         if self.time_limits.get(limits.id) is limits:
-            if is_hard:
-                self._delete(limits.id)
-            limits.expired(is_hard)
+            self.expire(limits.id, is_hard=is_hard)
 
     def _delete(self, sa_id: SaId) -> None:
         super()._delete(sa_id)

@@ -184,6 +184,10 @@ class TimedSession(IkeSession):
 
     # Overrides of `IkeSession`.
 
+    @property
+    def is_deleting_child(self) -> bool:
+        return super().is_deleting_child or any(map(self._child, self._expired))
+
     def activate(self, message_id_initiator: int) -> None:
         was_passive = self.is_passive
         super().activate(message_id_initiator)
