@@ -5,7 +5,8 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from gossipsa.backends._netlink.framing import HEADER, NetlinkFormatError
-from gossipsa.backends.kernel.xfrm._codec.uapi import UserSaInfo, UserSaInfoField, XfrmMessageType
+from gossipsa.backends.kernel.backend import SaId
+from gossipsa.backends.kernel.xfrm._codec.uapi import Mark, UserSaInfo, UserSaInfoField, XfrmMessageType
 from gossipsa.backends.kernel.xfrm._sad.traffic import decode_sa_events
 from gossipsa.daemon._features.radius.capture import decode_datagram
 from gossipsa.daemon._features.radius.packet import (
@@ -18,6 +19,8 @@ from gossipsa.daemon._features.radius.packet import (
 from gossipsa.daemon._features.radius.session import Request, Session, decode_session
 from gossipsa.daemon._features.radius.session_file import SavedState, decode_state
 from gossipsa.wire.codec import MessageDecodeError, encode
+from tests.backends.kernel.samples import CLIENT, CLIENT6, GATEWAY6
+from tests.backends.kernel.xfrm.migrating import encode_migration
 from tests.fuzz.target import Target, name_of
 
 _ATTRIBUTES = b"\x01\x07alice\x2c\x051-7"
@@ -30,13 +33,14 @@ _INVALID = (MessageDecodeError, RadiusFormatError)
 def targets() -> Iterator[Target]:
     state = SavedState(requests=(Request(status=StatusType.STOP, session=_SESSION),))
     new_sa = HEADER.pack(HEADER.size + len(_SA), XfrmMessageType.NEWSA, 0, 0, 0) + _SA
+    migration = bytes(encode_migration(SaId(7, CLIENT), CLIENT6, GATEWAY6, Mark(7, 0xFF)))
     for name, decoder, refuses, seed in (
         ("packet", decode_packet, (RadiusFormatError,), _PACKET),
         ("attributes", decode_attributes, (RadiusFormatError,), _ATTRIBUTES),
         ("datagram", decode_datagram, (), b"\x45" + bytes(27) + _PACKET),
         ("session", decode_session, _INVALID, encode(_SESSION)),
         ("state", decode_state, _INVALID, encode(state)),
-        ("sa-events", decode_sa_events, (NetlinkFormatError,), new_sa),
+        ("sa-events", decode_sa_events, (NetlinkFormatError,), new_sa + migration),
     ):
         yield Target(
             name=f"radius-{name}",

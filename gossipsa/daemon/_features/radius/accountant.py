@@ -101,6 +101,7 @@ class Accountant:
                 self._unlearned[client] = after.state, self._unlearned[client][1]
             if client in self.served:
                 self.served[client].follow(after.state)
+                self.served[client].carry_marks(self._ledger)
                 self.is_unsaved = True
 
     def charon_restarted(self, *, now: Now) -> None:
@@ -128,6 +129,7 @@ class Accountant:
             served.inherit(session.usage)
         elif saved is not None:
             served.restore(saved)
+            served.carry_marks(self._ledger)
 
     def _taken_over(self, client: ClientId, session: Session, now: Now) -> Session:
         key, session = session.key(client), replace(session, is_charons=False)

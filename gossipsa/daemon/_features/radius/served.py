@@ -69,6 +69,21 @@ class ServedSession:
         for outbound, inbound in sa_pairs(state):
             self.sas |= {outbound: False, inbound: True}
 
+    def carry_marks(self, ledger: TrafficLedger) -> None:
+        """Keep counting the SAs whose change of address the ledger has missed, as during a restart.
+
+        charon preserves an SA's counters when its client roams. The ledger cannot match the IDs itself,
+        because two clients may have chosen the same SPI.
+        """
+        latest: dict[tuple[int, bool], SaId] = {}
+        for sa, is_inbound in self.sas.items():
+            if ledger.knows(sa):
+                latest[sa.spi, is_inbound] = sa
+        for outbound, inbound in sa_pairs(self.state):
+            for sa, is_inbound in ((outbound, False), (inbound, True)):
+                if not ledger.knows(sa) and (before := latest.get((sa.spi, is_inbound))):
+                    ledger.migrate(before, sa)
+
     def take_charge(self, *, now: Now) -> None:
         """Start accounting for the session in charon's place."""
         self.session = replace(self.session, is_charons=False)

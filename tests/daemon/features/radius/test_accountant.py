@@ -6,6 +6,7 @@ from ipaddress import ip_address
 from pathlib import Path
 from random import Random
 
+import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 from msgspec.structs import replace
@@ -30,6 +31,7 @@ from gossipsa.daemon._features.radius.session_file import (
     read_state,
     write_state,
 )
+from gossipsa.identifiers import Endpoint
 from gossipsa.wire._relayed import ReportSessions, SeekSessions, Usage
 from gossipsa.wire.codec import encode
 from tests.client_states import make_client_state
@@ -128,6 +130,50 @@ def test_the_ledger_counts_each_byte_once(steps: list[tuple[str, int]]) -> None:
         ledger.read(sa, Traffic(stale), changes_before=changes)
         taken += ledger.take(sa).octets
     assert taken == sum(octets for _, octets in steps)
+
+
+@given(st.lists(st.tuples(st.integers(0, 2), st.integers(0, 1000), st.booleans())))
+def test_the_ledger_counts_each_byte_of_a_migrating_sa_once(steps: list[tuple[int, int, bool]]) -> None:
+    ids = [SaId(1, ip_address("192.0.2.1") + place) for place in range(3)]
+    ledger, sa, counter = TrafficLedger(), ids[0], 0
+    for place, octets, is_read in steps:
+        counter += octets
+        changes = ledger.changes
+        ledger.migrate(sa, ids[place])
+        ledger.read(sa, Traffic(counter), changes_before=changes)
+        sa = ids[place]
+        if is_read:
+            ledger.read(sa, Traffic(counter), changes_before=ledger.changes)
+    ledger.delete(sa, Traffic(counter))
+    assert sum(ledger.take(each).octets for each in ids) == counter
+    assert not any(map(ledger.is_live, ids))
+
+
+@pytest.mark.parametrize("roam", ["reinstalled", "migrated", "unreported", "during a restart"])
+def test_a_roaming_clients_traffic_is_counted_once(roam: str) -> None:
+    ike_sa = RECORD.state.ike_sa
+    ike_sa = replace(ike_sa, remote=Endpoint(ike_sa.remote.address + 1, ike_sa.remote.port))
+    roamed = replace(RECORD, state=replace(RECORD.state, ike_sas=(ike_sa,)))
+    before, after = (sa_pairs(each.state)[0][0] for each in (RECORD, roamed))
+    assert before != after
+    gateway = connected()
+    gateway.ledger.read(before, Traffic(1_000_000, 1_000), changes_before=gateway.ledger.changes)
+    gateway.read(10, 1)
+    if roam == "reinstalled":
+        gateway.ledger.delete(before, Traffic(1_000_200, 1_001))
+        gateway.ledger.set_mark(after, Traffic(1_000_200, 1_001))
+    elif roam == "migrated":
+        gateway.ledger.migrate(before, after)
+    if roam == "during a restart":
+        gateway = Gateway(gateway.accountant.served[CLIENT].save(CLIENT, gateway.ledger, at(1)))
+        gateway.arrive(roamed, OwnershipCause.CONNECTED, 2)
+    else:
+        change = OwnedClientChanged(client=CLIENT, before=RECORD, after=roamed, cause=OwnershipCause.UPDATED)
+        gateway.accountant.client_changed(change, now=at(2))
+    gateway.ledger.read(after, Traffic(1_000_500, 1_002), changes_before=gateway.ledger.changes)
+    gateway.read(10, 3)
+    usage = gateway.accountant.served[CLIENT].usage
+    assert (usage.bytes_out, usage.packets_out, usage.bytes_in) == (1_000_500, 1_002, 10)
 
 
 def test_charons_own_session_is_left_to_charon() -> None:

@@ -39,6 +39,7 @@ class XfrmMessageType(IntEnum):
     FLUSHPOLICY = 0x1D
     NEWAE = 0x1E
     GETAE = 0x1F
+    MIGRATE_STATE = 0x29
 
 
 class XfrmAttribute(IntEnum):
@@ -65,6 +66,7 @@ class Group(IntEnum):
     EXPIRE = 2
     SA = 3
     POLICY = 4
+    MIGRATE = 7
 
 
 class Direction(IntEnum):

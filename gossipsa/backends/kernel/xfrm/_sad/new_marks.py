@@ -1,4 +1,4 @@
-"""Notifications of new SAs that have a mark.
+"""Notifications of new and migrated SAs that have a mark.
 
 The kernel finds such an SA only if the request has its mark. Without these notifications, only a dump of all
 SAs could show that a missing SA does not exist.
@@ -13,6 +13,7 @@ from gossipsa.backends._netlink.framing import HEADER, NETLINK_XFRM
 from gossipsa.backends._netlink.sockets import NetlinkSocket
 from gossipsa.backends._packets import bpf
 from gossipsa.backends.kernel.backend import SaId
+from gossipsa.backends.kernel.xfrm._codec.migrations import MIGRATION, decode_migration
 from gossipsa.backends.kernel.xfrm._codec.sa_record import decode_mark
 from gossipsa.backends.kernel.xfrm._codec.uapi import (
     Group,
@@ -25,15 +26,23 @@ from gossipsa.backends.kernel.xfrm._codec.uapi import (
 _BUFFER_BYTES = 2 << 20
 _FIND_ATTRIBUTE = 0xFFFF_F00C
 """SKF_AD_NLATTR: loads the offset of attribute X, searching from offset A; 0 if there is none."""
-_IF_MARKED = (
-    bpf.Instruction(bpf.LOAD_CONSTANT, 0, 0, HEADER.size + UserSaInfoField.layout.size),
-    bpf.Instruction(bpf.SET_X, 0, 0, XfrmAttribute.MARK),
-    *bpf.if_all([(bpf.LOAD_WORD, _FIND_ATTRIBUTE, 0)], bpf.DROP),
-    bpf.ACCEPT,
-)
+
+
+def _if_marked(kind: XfrmMessageType, body_bytes: int) -> list[bpf.Instruction]:
+    """Accept a message of this type if a mark is among the attributes that follow its body."""
+    return bpf.if_all(
+        [(bpf.LOAD_HALF, 4, htons(kind))],
+        bpf.Instruction(bpf.LOAD_CONSTANT, 0, 0, HEADER.size + body_bytes),
+        bpf.Instruction(bpf.SET_X, 0, 0, XfrmAttribute.MARK),
+        *bpf.if_all([(bpf.LOAD_WORD, _FIND_ATTRIBUTE, 0)], bpf.DROP),
+        bpf.ACCEPT,
+    )
+
+
 _FILTER = (
-    *bpf.if_all([(bpf.LOAD_HALF, 4, htons(XfrmMessageType.NEWSA))], *_IF_MARKED),
-    *bpf.if_all([(bpf.LOAD_HALF, 4, htons(XfrmMessageType.UPDSA))], *_IF_MARKED),
+    *_if_marked(XfrmMessageType.NEWSA, UserSaInfoField.layout.size),
+    *_if_marked(XfrmMessageType.UPDSA, UserSaInfoField.layout.size),
+    *_if_marked(XfrmMessageType.MIGRATE_STATE, MIGRATION.size),
     bpf.DROP,
 )
 
@@ -42,7 +51,9 @@ class NewMarks(NetlinkSocket):
     """Collects from its construction on. Raises KernelError."""
 
     def __init__(self) -> None:
-        super().__init__(NETLINK_XFRM, receive_buffer_bytes=_BUFFER_BYTES, groups=(Group.SA,), only=_FILTER)
+        super().__init__(
+            NETLINK_XFRM, receive_buffer_bytes=_BUFFER_BYTES, groups=(Group.SA, Group.MIGRATE), only=_FILTER
+        )
 
     def take(self) -> dict[SaId, Mark] | None:
         """Return the marks since the last call; None if some were lost."""
@@ -58,5 +69,12 @@ class NewMarks(NetlinkSocket):
                     raise
                 is_complete = False
                 continue
-            if found := decode_mark(message, HEADER.size, len(message)):
+            if found := _decode(message):
                 marks[found[0]] = found[1]
+
+
+def _decode(message: memoryview) -> tuple[SaId, Mark] | None:
+    if HEADER.unpack_from(message)[1] != XfrmMessageType.MIGRATE_STATE:
+        return decode_mark(message, HEADER.size, len(message))
+    migration = decode_migration(message, HEADER.size, len(message))
+    return (migration.after, migration.mark) if migration and migration.mark else None

@@ -1,7 +1,8 @@
-"""Counts the traffic of SAs, also across their deletion and reinstallation.
+"""Counts the traffic of SAs, also across their deletion, reinstallation and migration.
 
 Polling alone would lose the bytes between the last reading and an SA's deletion. The kernel's notifications
-carry the counters with which an SA starts and ends, so the meter follows them too.
+carry the counters with which an SA starts and ends, so the meter follows them too. A migrated SA keeps its
+counters under a new ID.
 """
 
 from __future__ import annotations
@@ -19,12 +20,12 @@ from gossipsa.backends._netlink.framing import (
 )
 from gossipsa.backends._netlink.sockets import NetlinkSocket
 from gossipsa.backends.kernel.backend import SaId
+from gossipsa.backends.kernel.xfrm._codec.migrations import Migration, decode_migration
 from gossipsa.backends.kernel.xfrm._codec.sa_record import address_of, decode_usersa_info
-from gossipsa.backends.kernel.xfrm._codec.uapi import IPPROTO_ESP, XfrmMessageType
+from gossipsa.backends.kernel.xfrm._codec.uapi import IPPROTO_ESP, Group, XfrmMessageType
 from gossipsa.backends.kernel.xfrm._sad.security_associations import SecurityAssociations
 
 SAS_MAX = 1 << 19
-_GROUP_SA = 3  # XFRMNLGRP_SA
 _ATTRIBUTE_SA = 6  # XFRMA_SA
 _SA_ID_BYTES = 24  # xfrm_usersa_id
 _BUFFER_BYTES = 16 << 20
@@ -38,6 +39,14 @@ class Traffic(NamedTuple):
 
 
 _NONE = Traffic()
+
+
+class SaCounters(NamedTuple):
+    """The counters with which an SA was added or deleted."""
+
+    sa: SaId
+    counters: Traffic
+    is_new: bool
 
 
 @dataclass(slots=True)
@@ -66,9 +75,19 @@ class TrafficLedger:
     def mark(self, sa: SaId) -> Traffic:
         return self._live[sa].mark if sa in self._live else _NONE
 
+    def migrate(self, before: SaId, after: SaId) -> None:
+        """Continue counting an SA under its new ID. Traffic that was already read stays with the old one."""
+        if before == after:
+            return
+        mark = (self._find(before) or _Entry()).mark
+        # A reading of the old ID that is in progress would count traffic that the new ID also has.
+        self.set_mark(before, mark)
+        self.retire(before)
+        self.set_mark(after, mark)
+
     def read(self, sa: SaId, counters: Traffic, *, changes_before: int) -> None:
         """Take a reading, unless the SA was replaced since the reading began at `changes_before`."""
-        known = self._live.get(sa) or self._deleted.get(sa)
+        known = self._find(sa)
         if known is not None and known.changed > changes_before:
             return
         entry = self._entry(sa)
@@ -94,17 +113,24 @@ class TrafficLedger:
 
     def take(self, sa: SaId) -> Traffic:
         """Return the traffic since the last call."""
-        entry = self._live.get(sa) or self._deleted.get(sa) or _Entry()
+        entry = self._find(sa) or _Entry()
         traffic, entry.untaken = entry.untaken, _NONE
         return traffic
 
     def taken_until(self, sa: SaId) -> Traffic:
         """The kernel's counters up to which `take` has returned the traffic."""
-        entry = self._live.get(sa) or _Entry()
+        entry = self._find(sa) or _Entry()
         return Traffic(*(max(0, read - left) for read, left in zip(entry.mark, entry.untaken, strict=True)))
 
     def is_live(self, sa: SaId) -> bool:
         return sa in self._live
+
+    def knows(self, sa: SaId) -> bool:
+        """Return True if the SA has been read or reported, even if it has been deleted since."""
+        return self._find(sa) is not None
+
+    def _find(self, sa: SaId) -> _Entry | None:
+        return self._live.get(sa) or self._deleted.get(sa)
 
     def _entry(self, sa: SaId) -> _Entry:
         if sa not in self._live:
@@ -120,7 +146,9 @@ class TrafficMeter:
     def __init__(self, associations: SecurityAssociations, ledger: TrafficLedger) -> None:
         self._associations = associations
         self._ledger = ledger
-        self._socket = NetlinkSocket(NETLINK_XFRM, receive_buffer_bytes=_BUFFER_BYTES, groups=(_GROUP_SA,))
+        self._socket = NetlinkSocket(
+            NETLINK_XFRM, receive_buffer_bytes=_BUFFER_BYTES, groups=(Group.SA, Group.MIGRATE)
+        )
 
     async def run(self) -> None:
         """Follow the kernel's notifications until cancelled, and then close the socket."""
@@ -162,8 +190,11 @@ class TrafficMeter:
 
     def _take(self, buffer: memoryview) -> None:
         try:
-            for sa, counters, is_new in decode_sa_events(buffer):
-                (self._ledger.set_mark if is_new else self._ledger.delete)(sa, counters)
+            for event in decode_sa_events(buffer):
+                if isinstance(event, Migration):
+                    self._ledger.migrate(event.before, event.after)
+                else:
+                    (self._ledger.set_mark if event.is_new else self._ledger.delete)(event.sa, event.counters)
         except NetlinkFormatError:
             pass
         finally:
@@ -171,14 +202,16 @@ class TrafficMeter:
             self._socket.wipe()
 
 
-def decode_sa_events(buffer: bytes | memoryview) -> list[tuple[SaId, Traffic, bool]]:
-    """Return each added or deleted ESP SA, its counters, and whether it was added.
+def decode_sa_events(buffer: bytes | memoryview) -> list[SaCounters | Migration]:
+    """Return the additions, deletions and migrations of ESP SAs, in their order.
 
     Raises:
         NetlinkFormatError: truncated or malformed.
     """
-    events = []
+    events: list[SaCounters | Migration] = []
     for message in split_messages(buffer):
+        if message.type == XfrmMessageType.MIGRATE_STATE:
+            events += filter(None, [decode_migration(buffer, message.start, message.end)])
         places = [(message.start, message.end)] if message.type == XfrmMessageType.NEWSA else []
         if message.type == XfrmMessageType.DELSA:
             attributes = split_attributes(buffer, message.start + _SA_ID_BYTES, message.end)
@@ -188,7 +221,7 @@ def decode_sa_events(buffer: bytes | memoryview) -> list[tuple[SaId, Traffic, bo
             if info.protocol == IPPROTO_ESP:
                 sa = SaId(int.from_bytes(info.spi), address_of(info.destination, info.family))
                 counters = Traffic(info.current_bytes, info.current_packets)
-                events.append((sa, counters, message.type == XfrmMessageType.NEWSA))
+                events.append(SaCounters(sa, counters, message.type == XfrmMessageType.NEWSA))
     return events
 
 

@@ -93,15 +93,19 @@ def routing_notifications(*, protocol: int, own_port: int) -> Notifications:
 
 
 def xfrm_notifications(*, buffer_bytes: int) -> Notifications:
-    """Subscribe to changed policies and deleted SAs. Raises KernelError."""
+    """Subscribe to changed policies and to deleted and migrated SAs. Raises KernelError."""
     kinds = (
         *(XfrmMessageType.NEWPOLICY, XfrmMessageType.UPDPOLICY),
         *(XfrmMessageType.DELPOLICY, XfrmMessageType.FLUSHPOLICY),
-        *(XfrmMessageType.DELSA, XfrmMessageType.FLUSHSA),
+        *(XfrmMessageType.DELSA, XfrmMessageType.FLUSHSA, XfrmMessageType.MIGRATE_STATE),
     )
     patterns: list[_Pattern] = [(kind, {}) for kind in kinds]
     return Notifications(
-        NETLINK_XFRM, (Group.SA, Group.POLICY), patterns, own=OWN_SENDER, buffer_bytes=buffer_bytes
+        NETLINK_XFRM,
+        (Group.SA, Group.POLICY, Group.MIGRATE),
+        patterns,
+        own=OWN_SENDER,
+        buffer_bytes=buffer_bytes,
     )
 
 

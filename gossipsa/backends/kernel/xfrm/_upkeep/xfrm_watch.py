@@ -41,7 +41,7 @@ class XfrmWatch:
 
     Args:
         served: returns the outbound SAs of this gateway's clients.
-        suspect: is given the SAs that another program may have deleted; None for all of them.
+        suspect: is given the SAs that another program may have deleted or migrated; None for all of them.
     """
 
     def __init__(
@@ -101,8 +101,9 @@ class XfrmWatch:
                 self._missing[key] = trio.current_time() + (GRACE_S if sender else 0)
         elif kind == XfrmMessageType.FLUSHPOLICY:
             self._missing = dict.fromkeys(policies, trio.current_time())
-        elif kind == XfrmMessageType.DELSA:
+        elif kind in (XfrmMessageType.DELSA, XfrmMessageType.MIGRATE_STATE):
             # The IKE daemon's deletions count too: nothing else shows at once that a rekey has ended.
+            # Both messages begin with the ID that the SA had.
             sa = UserSaId(*UserSaIdField.layout.unpack_from(payload))
             self._suspect([SaId(int.from_bytes(sa.spi, "big"), address_of(sa.destination, sa.family))])
         elif kind == XfrmMessageType.FLUSHSA:
