@@ -117,8 +117,8 @@ def test_gateways_of_the_ticket_are_told_whose_client_knocks(laptop: Laptop) -> 
     assert len(laptop.sent(StandBy, after_s=1)) == 2
 
 
-def test_ticket_is_fetched_again_each_minute_and_kept_if_it_is_the_same(laptop: Laptop) -> None:
-    assert laptop.sent(FetchTicket, after_s=59) == []
+def test_ticket_is_fetched_again_with_each_keepalive_and_kept_if_it_is_the_same(laptop: Laptop) -> None:
+    assert laptop.sent(FetchTicket, after_s=19) == []
     ((_, fetch),) = laptop.sent(FetchTicket, after_s=1)
     assert isinstance(fetch, FetchTicket)
     assert fetch.edition == ISSUED.edition
@@ -142,7 +142,7 @@ def test_nobody_else_has_a_ticket_fetched(laptop: Laptop, fault: str) -> None:
     key = channel_key(b"x", b"") if fault == "other key" else KEY
     hint = seal(WORK.knock, Outdated(), key=key, nonce=bytes(24))
     assert not laptop.keeper.hear(SECOND if fault == "stranger" else FIRST, hint, now_ns=0)
-    assert laptop.sent(FetchTicket, after_s=59) == []
+    assert laptop.sent(FetchTicket, after_s=19) == []
 
 
 def test_ticket_is_brought_to_who_asks_and_signed_for_it_alone(laptop: Laptop) -> None:
@@ -167,7 +167,7 @@ def test_gateway_that_was_suspected_and_answers_is_no_news(laptop: Laptop) -> No
     assert len(laptop.sent(FetchTicket)) == 1
     assert laptop.status is TicketStatus.KEPT
     laptop.hear_issued(msgspec.structs.replace(ISSUED, ticket=b""))
-    assert laptop.sent(FetchTicket, after_s=59) == []
+    assert laptop.sent(FetchTicket, after_s=19) == []
     assert laptop.status is TicketStatus.KEPT
 
 
@@ -290,13 +290,63 @@ def test_nothing_that_could_not_be_sent_counts_as_unanswered(laptop: Laptop) -> 
 
 
 @pytest.mark.parametrize("change", ["taken over", "rekeyed"])
-def test_ticket_ends_with_what_it_names(laptop: Laptop, change: str) -> None:
+def test_ticket_is_not_current_after_a_change_of_what_it_names(laptop: Laptop, change: str) -> None:
     knock = PinholeKeepalive(IkeSpis(b"anothers", b"newspis!"), 7)
     changed = {"gateway": SECOND} if change == "taken over" else {"knock": knock}
     laptop.see(msgspec.structs.replace(WORK, **changed))
     assert laptop.status is TicketStatus.NONE
     laptop.hear_asked(THIRD)
     assert laptop.brings_to() == []
+
+
+def test_fetches_do_not_drift_away_from_the_keepalives(laptop: Laptop) -> None:
+    laptop.sent(StandBy)
+    for turn in range(1, 10):
+        assert laptop.sent(FetchTicket, after_s=19) == []
+        laptop.now_ns = turn * 20 * _S
+        due = [peek_datagram(each.data) for each in laptop.keeper.take_due(laptop.now_ns)]
+        assert [each.kind for each in due if each] == [FetchTicket, StandBy, StandBy]
+        laptop.now_ns += _S // 2
+        assert laptop.hear_issued(ISSUED)
+
+
+def move_to_silent_gateway(laptop: Laptop) -> None:
+    laptop.see(msgspec.structs.replace(WORK, gateway=SECOND))
+    for after_s in (0, 1, 1):
+        assert len(laptop.sent(FetchTicket, after_s=after_s)) == 1
+        assert not laptop.hear_asked(THIRD)
+    ((sent, message),) = laptop.sent(StandBy, after_s=1)
+    assert (sent.destination, message.insists) == (THIRD, True)
+
+
+def test_former_owners_ticket_is_presented_once_the_new_owner_is_silent(laptop: Laptop) -> None:
+    move_to_silent_gateway(laptop)
+    assert laptop.hear_asked(THIRD)
+    assert laptop.brings_to() == [THIRD]
+
+
+def test_former_owners_ticket_is_withheld_again_when_the_new_owner_answers(laptop: Laptop) -> None:
+    move_to_silent_gateway(laptop)
+    assert laptop.hear_asked(THIRD)
+    none = Issued(owner=MARKS[SECOND], edition=b"", lifetime_s=0, places=(), reason="no keys yet")
+    assert laptop.hear_issued(none, source=SECOND)
+    assert not laptop.hear_asked(THIRD)
+    assert laptop.brings_to() == []
+
+
+def test_new_owners_ticket_replaces_the_former_owners(laptop: Laptop) -> None:
+    move_to_silent_gateway(laptop)
+    issued = msgspec.structs.replace(ISSUED, owner=MARKS[SECOND], edition=b"edition2", ticket=b"newer")
+    assert laptop.hear_issued(issued, source=SECOND)
+    assert laptop.status is TicketStatus.KEPT
+    assert laptop.hear_asked(THIRD)
+    assert [resume.ticket for _, resume in laptop.sent(Resume)] == [b"newer"]
+
+
+def test_former_owners_ticket_is_dropped_if_the_new_owner_never_answers(laptop: Laptop) -> None:
+    move_to_silent_gateway(laptop)
+    assert [len(laptop.sent(StandBy, after_s=20)) for _ in range(9)] == [1] * 7 + [0] * 2
+    assert not laptop.hear_asked(THIRD)
 
 
 def test_ticket_ends_with_its_lifetime(laptop: Laptop) -> None:

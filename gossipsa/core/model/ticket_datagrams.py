@@ -9,7 +9,7 @@ The body is MessagePack. Between the agent and the owner it is encrypted and pre
 derived from the client's outbound ESP keys, which neither a local user of the client nor a host behind it
 knows.
 
-    agent -> owner    FetchTicket  encrypted  every minute, and after a change
+    agent -> owner    FetchTicket  encrypted  every 20 s, and after a change
     agent <- owner    Issued       encrypted  the ticket, and the gateways that can open it
     agent <- owner    Outdated     encrypted  fetch a new ticket now
     agent -> standby  StandBy                 a pinhole keepalive that names the owner

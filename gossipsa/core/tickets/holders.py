@@ -1,6 +1,6 @@
 """Tracks which of our clients have tickets, and which of them must fetch a new one now.
 
-Client agents fetch once a minute. That is too slow if a ticket's standbys have restarted and can no longer
+Client agents fetch every 20 s. That is too slow if a ticket's standbys have restarted and can no longer
 decrypt it, or if one was revoked and still can. Those agents are prompted in batches, and again if they do
 not fetch.
 

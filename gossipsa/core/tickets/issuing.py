@@ -56,7 +56,7 @@ GATEWAYS_MAX = 8
 _EDITION_KEY_BYTES = 32
 _S = 1_000_000_000
 _WANTED_NS = 300 * _S
-"""How long keys are kept after the last fetch. Agents fetch every minute."""
+"""How long keys are kept after the last fetch. Agents fetch at least once a minute."""
 _CHOSEN_NS = 60 * _S
 """How long the choice of standbys is kept. Vacancies are filled sooner."""
 _ASK_AGAIN_NS = 1 * _S
