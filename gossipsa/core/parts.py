@@ -427,6 +427,7 @@ class Parts:
     def _heard(self, context: ClientContext, now_ns: int) -> None:
         self.service_addresses.reachability.heard(context.ike_sa.local.address, now_ns)
         self.service_addresses.prove(context.ike_sa.local.address)
+        self.lifetimes.heard(context, now_ns)
         if context.is_put_off:
             self.confirmations.hurry(context)
         else:

@@ -92,7 +92,7 @@ def test_moves_do_not_postpone_a_rekey():
         host._world.rekey_times["c1", "net"] = 25
     outcome = run.finish()
     age_ns = notes(outcome, "client-rekeyed")[0].at_ns - notes(outcome, "client-connected")[0].at_ns
-    assert 24 * SECOND_NS < age_ns < 26 * SECOND_NS
+    assert 22 * SECOND_NS < age_ns < 26 * SECOND_NS  # By default, `rand_time` is about a tenth.
 
 
 @pytest.mark.parametrize(

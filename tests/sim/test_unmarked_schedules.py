@@ -343,3 +343,19 @@ def test_sleeping_client_keeps_its_new_connection_while_gossipsa_restarts_at_bot
         "10256 leave g2 +4058"
     )
     assert not play(schedule, 1798997667).problem
+
+
+def test_android_gets_only_the_delete_of_a_child_sa_that_its_former_owner_has_rekeyed() -> None:
+    phones = "".join(f"0 quirk c{number} nat; 0 quirk c{number} android; " for number in range(1, 5))
+    schedule = (
+        f"g4 c4; 0 service sites; {phones}722 sleep c3 +2540; 2517 charon g1 +7009; 3314 rekey c2 ike; "
+        "3649 lose to c3 1; 5684 lose from c1 2; 7776 receive c1 +16590; 7825 lose to c2 5; "
+        "9502 lose from c4 2; 11973 sleep c4 +16208; 17859 divide g1,g2|g3,g4 +1253"
+    )
+    assert not play(schedule, 1798997738).problem
+
+
+@pytest.mark.parametrize("seed", [1, 3])
+def test_rekey_that_a_stalled_gateway_and_its_successor_both_answer(seed: int) -> None:
+    schedule = "g2 c1; 0 service lan; 0 quirk c1 host; 500 pause g1 +1000; 490 rekey c1 esp; 9000 nofilter g1"
+    assert not play(schedule, seed).problem

@@ -50,6 +50,7 @@ class KeptKeys(FailoverComponent):
         owed = set(self._replicator.keys_to_replace(context.record))
         if evidence.keeps_keys and evidence.former is None:
             owed -= evidence.kept_spis
+        owed.update(context.record.spoiled)
         kept = (key.outbound_spi for key in context.record.keys if key.outbound_spi not in owed)
         return ages.get(spi_of(context.ike_sa), 0), tuple(
             KeyAge(spi, ages[spi]) for spi in kept if spi in ages

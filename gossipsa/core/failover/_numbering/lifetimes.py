@@ -91,6 +91,10 @@ class _Progress(msgspec.Struct):
     counters: tuple[int, int] | None = None
     used_ns: int = 0
     """When the counters were first seen to have these values."""
+    turn_ns: int | None = None
+    """When an IKE_SA of unknown age gets its extra rekey."""
+    is_silent: bool = False
+    """True while that waits for a sign of the client."""
 
 
 class Lifetimes(FailoverComponent):
@@ -114,8 +118,7 @@ class Lifetimes(FailoverComponent):
         self._lifetimes: Mapping[tuple[str, str], Lifetime] = {}
         self._timers: Timers[ClientId] = Timers()
         self._progress: dict[ClientId, dict[int, _Progress]] = {}
-        self._undated_ns = 0
-        """When the next IKE_SA of unknown age may be rekeyed."""
+        self._next_turn_ns = 0
 
     def listed(self, event: RekeyTimesListed, *, now_ns: int) -> None:
         usual = {names: Lifetime(seconds, seconds // 10) for names, seconds in event.seconds.items()}
@@ -130,6 +133,11 @@ class Lifetimes(FailoverComponent):
             self._progress[context.client] = {sa.spi: _Progress(now_ns) for sa in sas}
             # Until then, a takeover has more urgent work.
             self._timers.set(context.client, now_ns + _S)
+
+    def heard(self, context: ClientContext, now_ns: int) -> None:
+        progress = self._progress.get(context.client)
+        if progress is not None and any(each.is_silent for each in progress.values()):
+            self._timers.set(context.client, now_ns)
 
     def forget(self, client: ClientId) -> None:
         self._timers.cancel(client)
@@ -247,37 +255,44 @@ class Lifetimes(FailoverComponent):
     def _replace_undated(
         self, context: ClientContext, sa: _Sa, progress: _Progress, now_ns: int
     ) -> int | None:
-        """Rekey an IKE_SA of unknown age once the client is known to be awake.
-
-        An IKE_SA from a ticket is replaced even if it has no lifetime: the ticket has crossed the public
-        network, and other gateways can decrypt it.
-        """
-        taken = context.whereabouts.taken
-        is_from_ticket = taken is not None and taken.is_brought and self._settings.rekey_after_takeover
-        if not (sa.lifetime.rekey_s or is_from_ticket) or progress.requests >= _REQUESTS_MAX:
+        """Rekey an IKE_SA of unknown age in its turn, once the client is known to be awake."""
+        if (delay_ns := self._undated_delay_ns(context, sa)) is None or progress.requests >= _REQUESTS_MAX:
             return None
-        delay_ns = min(_UNDATED_NS, sa.margin_ns // 2) if sa.lifetime.rekey_s else _UNDATED_NS
-        if not is_from_ticket and (taken is None or self._me.gateway in (taken.home, *taken.former_owners)):
-            # This IKE daemon may still have the timers from the client's earlier stay.
-            delay_ns = min(delay_ns, self._settings.rekey_delay_ns)
-        due_ns = (
-            progress.since_ns + delay_ns if progress.asked_ns is None else progress.asked_ns + _UNDATED_NS
-        )
-        if now_ns < due_ns:
-            return due_ns
-        if not _is_awake(context, now_ns):
+        if progress.turn_ns is None:
+            if now_ns < progress.since_ns + delay_ns:
+                return progress.since_ns + delay_ns
+            progress.turn_ns = max(now_ns, self._next_turn_ns)
+            self._next_turn_ns = progress.turn_ns + self._settings.rekey_interval_ns
+        if now_ns < progress.turn_ns:
+            return progress.turn_ns
+        progress.is_silent = not _is_awake(context, now_ns)
+        if progress.is_silent:
+            # Unlike the rekey, gossipsa's own request never times out.
             if self._rekeying.why_not_rekey(context, Need.TIMER, now_ns=now_ns) is None:
                 self._ids.confirm(context, now_ns=now_ns)
-            return now_ns + _AWAKE_NS // 2
-        if now_ns < self._undated_ns:
-            return self._undated_ns + _S
+            return now_ns + (self._settings.hold_retry_ns if context.is_asleep else _S)
         if context.is_asked:
             return now_ns + _S
         if wait := self._rekeying.ike_sa(context, Need.EXTRA, now_ns=now_ns):
             return wait.until_ns or now_ns + _AWAKE_NS
-        self._undated_ns = max(self._undated_ns, now_ns - _S) + self._settings.rekey_interval_ns
-        progress.asked_ns, progress.requests = now_ns, progress.requests + 1
-        return now_ns + _UNDATED_NS
+        progress.turn_ns, progress.requests = now_ns + _UNDATED_NS, progress.requests + 1
+        return progress.turn_ns
+
+    def _undated_delay_ns(self, context: ClientContext, sa: _Sa) -> int | None:
+        """Return how soon after its import such an IKE_SA is rekeyed; None for never.
+
+        One from a ticket is replaced even if it has no lifetime: the ticket has crossed the public network,
+        and other gateways can decrypt it.
+        """
+        taken = context.whereabouts.taken
+        is_from_ticket = taken is not None and taken.is_brought
+        if not sa.lifetime.rekey_s:
+            return _UNDATED_NS if is_from_ticket and self._settings.rekey_after_takeover else None
+        delay_ns = min(_UNDATED_NS, sa.margin_ns // 2)
+        if taken is None or (self._me.gateway in (taken.home, *taken.former_owners) and not is_from_ticket):
+            # This IKE daemon may still have the timers from the client's earlier stay.
+            return min(delay_ns, self._settings.rekey_delay_ns)
+        return delay_ns
 
 
 def _is_awake(context: ClientContext, now_ns: int) -> bool:

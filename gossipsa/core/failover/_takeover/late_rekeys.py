@@ -22,6 +22,8 @@ the client may have closed this one on purpose, so it is done only if none is le
 The former owner may also have answered an address update that took the client across a NAT. The client
 does not repeat it, so the new owner reinstalls the client with the encapsulation in that gateway's record.
 It does the same with the CHILD_SAs from a rekey that was completed there, as during a partition.
+If both gateways have answered one rekey, nothing shows which answer the client has taken. Another rekey
+settles that, because a client that lacks the CHILD_SA gets a new one.
 """
 
 from __future__ import annotations
@@ -35,6 +37,7 @@ from gossipsa.core.failover._state.client_contexts import Due
 from gossipsa.core.failover._state.contact import may_contact
 from gossipsa.core.failover._state.part import FailoverComponent, FailoverDependencies
 from gossipsa.core.failover._state.redirect import Redirect, with_endpoints
+from gossipsa.core.failover._state.rekeying import Need, Rekeying
 from gossipsa.core.failover._state.states import Event, State
 from gossipsa.core.failover._takeover.installing import message_ids_for
 from gossipsa.core.failover._takeover.reinstallations import Reinstallations
@@ -84,6 +87,7 @@ class LateRekeys(FailoverComponent):
     def __init__(self, shared: FailoverDependencies, *, numbers: TakerNumbers) -> None:
         super().__init__(shared)
         self.reinstallations = Reinstallations(shared, numbers=numbers, before=self._end_any)
+        self._rekeying = Rekeying(shared)
         self._probes: dict[ClientId, _Probe] = {}
         self._clients: dict[IkeSpis, ClientId] = {}
         """The probed client, by the IKE_SA of its probe."""
@@ -97,7 +101,7 @@ class LateRekeys(FailoverComponent):
 
     def hear_of_record(self, case: ClientContext, record: ClientRecord, *, now_ns: int) -> None:
         """Look for an owned client's address update or IKE_SA rekey in a record with a lower epoch."""
-        if _has_missed_update(case, record.state.ike_sa) or _has_missed_rekey(case, record):
+        if _has_missed_update(case, record.state.ike_sa) or _has_later_child(case, record):
             self._updated[case.client] = record
             self._deadlines.set(Due.LATE_UPDATE, case, now_ns + _YIELDED_NS)
         is_here = self._advertised_addresses.is_address_here(case.ike_sa.local.address)
@@ -248,6 +252,11 @@ class LateRekeys(FailoverComponent):
         last = self._updated.pop(context.client, None)
         if last is None or not context.is_ours:
             return
+        if spis := _answered_twice(context.record.state, last.state):
+            if self._rekeying.children(context, spis, Need.EXTRA, now_ns=now_ns):
+                self._updated[context.client] = last
+                self._deadlines.set(Due.LATE_UPDATE, context, now_ns + _REFUSED_NS)
+            return
         theirs, has_rekeyed = last.state.ike_sa, _has_missed_rekey(context, last)
         if not (has_roamed := _has_missed_update(context, theirs)) and not has_rekeyed:
             return
@@ -379,6 +388,23 @@ def _has_missed_update(context: ClientContext, theirs: IkeSa) -> bool:
     return is_same_path and is_encapsulated(theirs) != is_encapsulated(ours) == is_encapsulated(
         taken.state.ike_sa
     )
+
+
+def _has_later_child(context: ClientContext, last: ClientRecord) -> bool:
+    """True if a former owner has negotiated a CHILD_SA after the version that was taken over."""
+    taken = context.whereabouts.taken
+    if taken is None or last.version <= taken.version:
+        return False
+    inherited = {each.inbound_spi for each in taken.state.children}
+    return any(each.inbound_spi not in inherited for each in last.state.children)
+
+
+def _answered_twice(ours: ClientState, theirs: ClientState) -> list[int]:
+    """Return the outbound SPIs of the CHILD_SAs for whose request the former owner has made another one."""
+    answers = {each.nonce_i: each.inbound_spi for each in theirs.children if not each.we_initiated}
+    return [
+        it.outbound_spi for it in ours.children if answers.get(it.nonce_i, it.inbound_spi) != it.inbound_spi
+    ]
 
 
 def _has_missed_rekey(context: ClientContext, last: ClientRecord) -> bool:

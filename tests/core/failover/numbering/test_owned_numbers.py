@@ -11,9 +11,8 @@ from gossipsa.core.failover._numbering.lane_sharing import LaneSharing
 from gossipsa.core.failover._numbering.numbers import RaisedCeilings, TakerNumbers
 from gossipsa.core.failover._numbering.paced_rekeys import REKEY_OVERDUE_NS, REKEY_REQUESTS_MAX, PacedRekeys
 from gossipsa.core.model._presumption import Presumption
-from gossipsa.core.model.effects import ActivateClient, MoveNumbers, RekeyChild, RekeyIkeSa
+from gossipsa.core.model.effects import ActivateClient, MoveNumbers, RekeyChild
 from gossipsa.core.model.inputs import ClientChanged, NumbersSpent, PacketLimitReached
-from gossipsa.core.model.record import BROUGHT
 from gossipsa.core.model.replication_messages import LaneShare, ShareLanes
 from gossipsa.identifiers import GatewayInstance
 from gossipsa.ikev2.nat_detection import NatCondition
@@ -242,39 +241,3 @@ def test_presumed_client_gets_no_rekey_and_is_asked_only_if_numbers_are_short(is
         rekeys.replace_keys(context, now_ns=MINUTE)
     assert not rekeys._outbox.effects
     assert bool(asked) == (lacks_numbers != "no gateway")
-
-
-def schedule_new_ike_sa(owner, *, is_from_ticket=True, minutes=(1,)):
-    """Let the client's CHILD_SAs be due for a rekey at these times, and return its context."""
-    rekeys, context = PacedRekeys(owner), owner.cases.ours(CLIENT)
-    context.whereabouts.taken_over(replace(context.record, sequence=BROUGHT if is_from_ticket else 5), 0)
-    for minute in minutes:
-        rekeys.schedule(CLIENT, now_ns=0)
-        rekeys.tick(now_ns=int(minute * MINUTE))
-    return context
-
-
-def has_rekeyed_ike_sa(owner, *, minute):
-    owner.cases.deadlines.tick(now_ns=int(minute * MINUTE))
-    return RekeyIkeSa in map(type, owner.outbox.effects)
-
-
-@pytest.mark.parametrize("is_from_ticket", [False, True])
-def test_ike_sa_from_a_ticket_is_replaced_a_minute_after_the_first_rekey(owner, is_from_ticket):
-    schedule_new_ike_sa(owner, is_from_ticket=is_from_ticket, minutes=(1, 1.5))
-    assert not has_rekeyed_ike_sa(owner, minute=1.9)
-    assert has_rekeyed_ike_sa(owner, minute=2) == is_from_ticket
-
-
-def test_ike_sa_from_a_ticket_stays_until_the_clients_request_is_answered(owner):
-    ids = schedule_new_ike_sa(owner).watch_message_ids()
-    ids.ignored = 7
-    assert not has_rekeyed_ike_sa(owner, minute=2)
-    ids.ignored = None
-    assert has_rekeyed_ike_sa(owner, minute=3)
-
-
-def test_ike_sa_that_has_replaced_the_tickets_is_not_rekeyed(owner):
-    context = schedule_new_ike_sa(owner)
-    context.owned.record = replace(context.record, state=make_client_state(Random(2)))
-    assert not has_rekeyed_ike_sa(owner, minute=2)

@@ -1,0 +1,49 @@
+"""A key is blocked if two readings after its import show that its counter was set back."""
+
+from random import Random
+
+import pytest
+
+from gossipsa.core.failover._outcome.spoiled_keys import SpoiledKeys
+from gossipsa.core.model._outcomes import BlockClient, EspObserved
+from gossipsa.identifiers import GatewayInstance
+from tests.client_states import make_client_state
+from tests.core.failover.ownership.test_conflict import AllLive
+from tests.core.failover.shared import make_shared
+
+CLIENT, STATE = bytes(16), make_client_state(Random(1))
+SPI = STATE.children[0].outbound_spi
+
+
+def after(readings):
+    """Each reading is normal (-), shows the counter behind (b), or does so during an import (i)."""
+    shared, rekeyed, blocked = make_shared(GatewayInstance("a", b"a" * 16), peers=AllLive()), [], []
+    context, reading = shared.cases.create(CLIENT, STATE), "-"
+    keys = SpoiledKeys(
+        shared, is_lacking=lambda _: reading == "i", replace_keys=lambda c, _: rekeyed.append(c)
+    )
+    for reading in readings:
+        set_back = frozenset(() if reading == "-" else {(CLIENT, SPI)})
+        blocked = list(keys.observed(EspObserved(accepted=frozenset(), set_back=set_back), 0))
+    return shared, context, keys, rekeyed, blocked
+
+
+@pytest.mark.parametrize("readings", ["b", "b-b", "iii", "iib-"])
+def test_decoy_of_an_import_blocks_nothing(readings):
+    shared, context, _, rekeyed, blocked = after(readings)
+    assert not any((shared.outbox.effects, rekeyed, blocked, context.record.spoiled))
+
+
+@pytest.mark.parametrize("readings", ["bb", "ibbbb", "bb--"])
+def test_key_is_blocked_and_replaced_once(readings):
+    shared, context, _, rekeyed, blocked = after(readings)
+    assert shared.outbox.effects == [BlockClient(CLIENT, STATE)]
+    assert rekeyed == blocked == [context]
+    assert context.record.spoiled == (SPI,)
+
+
+def test_next_owner_blocks_the_key_again():
+    shared, context, keys, _, _ = after("bb")
+    context.installed.end_ownership()
+    assert keys.block(context)
+    assert (len(shared.outbox.effects), context.installed.unusable) == (2, {SPI})
