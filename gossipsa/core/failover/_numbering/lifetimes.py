@@ -1,4 +1,4 @@
-"""Runs the IKE daemon's timers for imported SAs, whose age it does not know (rule R18).
+"""Runs the IKE daemon's timers for imported SAs, whose age it does not know (rule R19).
 
 An import restarts the timers for rekeys and hard lifetimes, and starts none for inactivity. Worse, a charon
 that had the client before still has its first timers, and finds the IKE_SA by its SPIs. So gossipsa does for
