@@ -111,6 +111,8 @@ class ClusterSettings:
     """From the start until the first client may connect."""
     is_watched: bool = True
     """False disables the sampling, ten times a second, for checkers and charts."""
+    calm_records_ns: int = 0
+    """While no node reports anything, samples reuse the gateways' records for this long."""
     swim: SwimSettings = LAN
     replication: ReplicationSettings = field(default_factory=ReplicationSettings)
     takeover: TakeoverSettings = field(default_factory=TakeoverSettings)
@@ -217,6 +219,7 @@ class Cluster:
         self._roams = 0
         self._sampled: dict[str, dict[str, ClientStatus]] | None = None
         """The cached result of `holders`, during one round of sampling."""
+        self._last_records: tuple[int, int, dict[str, dict[str, ClientStatus]]] = (0, 0, {})
         self.rekey_times = {
             (name, child): each.rekey_time
             for name in (f"c{number}" for number in range(1, settings.clients + 1))
@@ -700,6 +703,15 @@ class Cluster:
     def _mark_served(self, client: str, gateway: str) -> None:
         self.trace.mark(client, gateway[1:][-1])
 
+    def _sample_records(self) -> dict[str, dict[str, ClientStatus]]:
+        notes, until_ns, records = self._last_records
+        if notes != self.trace.notes_taken or self.clock.now_ns >= until_ns:
+            records = self.holders()
+            is_calm = notes == self.trace.notes_taken
+            until_ns = self.clock.now_ns + (self.settings.calm_records_ns if is_calm else 0)
+            self._last_records = self.trace.notes_taken, until_ns, records
+        return records
+
     def _sample(self) -> None:
         for host in self.hosts.values():
             self.trace.mark(host.name, host.symbol)
@@ -709,7 +721,7 @@ class Cluster:
         if not self.watchers:
             return
         # All watchers sample the same moment, so the records are collected once.
-        self._sampled = self.holders()
+        self._sampled = self._sample_records()
         try:
             for watcher in self.watchers:
                 watcher.sample()

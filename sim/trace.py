@@ -36,6 +36,7 @@ class Trace:
         self._hash = hashlib.blake2b(digest_size=16)
         self._copy_to = copy_to
         self.notes: list[Note] = []
+        self.notes_taken = 0
         self.remark_to: Callable[[str, str], None] = lambda *_: None
         """Is given each note's node and text, for the timeline of another cluster."""
         self.counts: Counter[str] = Counter()
@@ -52,6 +53,7 @@ class Trace:
     def note(self, node: str, text: str) -> None:
         """Add an event to the hash and to the timeline."""
         self.record(node, text)
+        self.notes_taken += 1
         self.remark_to(node, text)
         self.counts[text.split(" ", 1)[0]] += 1
         if len(self.notes) < _NOTES_MAX:

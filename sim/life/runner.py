@@ -88,6 +88,7 @@ def _make_mesh(schedule: Schedule, settings: ClusterSettings, **named: Any) -> C
     settings = replace(
         settings,
         packet_interval_ns=_PACKET_INTERVAL_NS,
+        calm_records_ns=SECOND_NS,
         peer_check_interval_ns=_PEER_CHECK_INTERVAL_NS,
         lifetimes=lifetimes_of(schedule, GATEWAYS),
         own_lifetimes=lifetimes_of(schedule, OWN),

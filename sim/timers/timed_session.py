@@ -219,6 +219,8 @@ class TimedSession(IkeSession):
         super()._replace_ike_sa(**named)
         self._scheduler.tell(self, Milestone.IKE_NEGOTIATED, 0)
         self._establish()
+        # The new IKE_SA starts the tasks that it has inherited.
+        self._later(0, self._next)
 
     def _receive_response(self, spis: IkeSpis, message: Message) -> None:
         if self._in_flight is not None and self._in_flight.message_id == message.message_id:
