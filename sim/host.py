@@ -42,6 +42,7 @@ from sim.install.step_faults import StepFaults
 from sim.install.witness import Witness
 from sim.kernel import SimulatedKernel
 from sim.mesh_authority import Enrolment
+from sim.nat import KEEPALIVE
 from sim.observations import (
     ClientDismissed,
     ClientForgotten,
@@ -500,7 +501,7 @@ class Host:
         )
         is_dropped = self.drops_esp or is_in_udp not in (None, expects_udp)
         opened = None if is_dropped else self.kernel.open_inbound(packet, destination=destination)
-        if not isinstance(opened, OpenedPacket):
+        if not isinstance(opened, OpenedPacket) and packet != KEEPALIVE:
             self._samples[packet[:4]] = EspSample(
                 source=source,
                 destination=Endpoint(destination, 4500),

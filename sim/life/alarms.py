@@ -23,6 +23,7 @@ _AFTERMATH_NS = 45 * SECOND_NS
 _APART_NS = 3 * SECOND_NS
 _MOVES = frozenset({"takeover-begun", "client-moved", "client-handed-over", "address-held"})
 _REPAIRS = frozenset({"client-not-served", "host-repaired", "repair-failed"})
+_REINSTALLED = "is being reinstalled"
 _OUTAGES = frozenset({Condition.CLIENTS_NOT_SERVED, Condition.ADDRESS_NOT_SERVED})
 _PLANNED = frozenset({"drain", "leave"})
 """These interrupt no client, so they explain neither a repair nor a report of an outage."""
@@ -52,6 +53,7 @@ class AlarmsAreExplained(Checker):
         self._causes = [_Cause(is_planned=False, ends_ns=self.now_ns + 10 * SECOND_NS, silent={})]
         """The first is the start of the mesh."""
         self._assessed_ns = 0
+        self._reasons_seen: dict[str, bool] = {}
 
     def note(self, fault: Fault) -> None:
         """Take an entry of the schedule, which begins now."""
@@ -63,8 +65,9 @@ class AlarmsAreExplained(Checker):
     def observe(self, observation: Observation) -> None:
         assert isinstance(observation, EventReported)
         event = observation.event
-        if event in WARNINGS or event in ERRORS or event in _MOVES:
-            self._require(f"{observation.gateway} reports {event} {observation.detail}", event in _REPAIRS)
+        is_repair = event in _REPAIRS or observation.detail.endswith(_REINSTALLED)
+        if is_repair or event in WARNINGS or event in ERRORS or event in _MOVES:
+            self._require(f"{observation.gateway} reports {event} {observation.detail}", is_repair)
 
     def sample(self) -> None:
         for cause in self._causes:
@@ -74,8 +77,10 @@ class AlarmsAreExplained(Checker):
                     cause.silent[name] = self.now_ns
         if self.now_ns - self._assessed_ns >= _APART_NS:
             self._assessed_ns = self.now_ns
-            for text, is_outage in self._reasons():
-                self._require(text, is_outage)
+            before, self._reasons_seen = self._reasons_seen, dict(self._reasons())
+            for text, is_outage in self._reasons_seen.items():
+                # An address has no holder for some milliseconds of a planned move.
+                self._require(text, is_outage and text in before)
 
     def _is_known(self, name: str) -> bool:
         return bool(self.cluster.holders().get(name))

@@ -59,6 +59,15 @@ class Device:
     def twin(self) -> Client:
         return self.plain.clients[self.name]
 
+    @property
+    def has_overstayed(self) -> bool:
+        """True from `over_time` after a deadline for reauthentication, when the settings end the session.
+
+        charon grants that time again with each rekey of the IKE_SA. gossipsa does not, for a moved client.
+        """
+        over_ns = self.mesh.settings.lifetimes[self.name].over_time * SECOND_NS
+        return self.deadline_ns is not None and self._clock.now_ns > self.deadline_ns + over_ns
+
     def connected(self) -> None:
         """Connect the twin, because the client has connected. Both get the same deadline."""
         known = self.mesh.gateway_side(self.client)

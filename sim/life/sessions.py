@@ -65,7 +65,7 @@ class SessionsAreKept(_DeviceChecker):
     def _check(self, device: Device) -> None:
         client, twin, name = device.client, device.twin, device.name
         other = device.plain.gateway_side(twin)
-        if twin.is_dismissed or not device.is_served_anywhere(device.plain):
+        if twin.is_dismissed or device.has_overstayed or not device.is_served_anywhere(device.plain):
             device.reconnect_soon()
             other = None
         is_proven = other is not None and not other.session.is_asking and not twin.session.is_asking
