@@ -60,6 +60,7 @@ class InputRouter:
                 if (ours := parts.cases.ours(client)) is not None:
                     parts.unserved_clients.changed(ours, before, now_ns)
                     parts.ages.changed(ours, before, None if is_late else now_ns)
+                    parts.lifetimes.changed(ours, before, now_ns)
                     if is_new:
                         parts.message_id_sync.found(ours, now_ns=now_ns)
                         parts.reconnections.connected(ours.record)

@@ -421,7 +421,7 @@ class Parts:
     def _adopted(self, context: ClientContext, now_ns: int) -> None:
         self.ages.adopted(context)
         self.lifetimes.imported(context, now_ns=now_ns)
-        if self.spoiled_keys.block(context):
+        if not self.lifetimes.has_expired(context, now_ns=now_ns) and self.spoiled_keys.block(context):
             self.replace_keys(context, now_ns)
 
     def _heard(self, context: ClientContext, now_ns: int) -> None:

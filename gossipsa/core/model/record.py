@@ -110,7 +110,7 @@ class ClientRecord(Value, frozen=True):
     dates: SaDates | None = None
     """When the SAs were negotiated. Versions up to 0.7.0 discard this field and the next."""
     spoiled: Annotated[tuple[U32, ...], Meta(max_length=CHILDREN_MAX)] = ()
-    """The outbound SPIs of keys whose counter was set back. Nothing may be sent under them."""
+    """Outbound SPIs under which nothing may be sent: the key has expired, or its counter was set back."""
 
     def attachment(self, name: str) -> bytes | None:
         """Return the value of an attachment, or None if the client has none of that name."""

@@ -279,6 +279,8 @@ class Arming(FailoverComponent):
         method, ranges = self.method_for(record), self._free_ranges(record)
         if method is None or not ranges or not record.state.children or self._has_rival(record):
             return None
+        if not ranges.keys().isdisjoint(record.spoiled):
+            return None
         remote = record.state.ike_sa.remote
         local = local_endpoint(remote, method.local, ike_port=self._ike_port)
         state, exchange = with_endpoints(record.state, local=local, remote=remote), None

@@ -25,13 +25,14 @@ from gossipsa.core.model._dates import MS, spi_of
 from gossipsa.core.model._ends import TerminateClient
 from gossipsa.core.model._final_states import RekeyTimesListed
 from gossipsa.core.model._lifetimes import ExpireChild, Lifetime
+from gossipsa.core.model.record import ClientRecord
 from gossipsa.core.timers import BACKLOG_AT_ONCE, Timers, earliest
 from gossipsa.identifiers import ClientId
 
 _S = 1_000_000_000
 _REQUESTS_MAX, _REPEAT_MIN_NS = 3, 10 * _S
 """A change of message IDs or a restart can lose a request. charon repeats a refused one by itself."""
-_GRACE_MAX_NS = 30 * _S
+_IKE_GRACE_NS, _CHILD_GRACE_NS = 30 * _S, 2 * _S
 """A rekey that gossipsa could not request in time gets this long before the hard lifetime ends the SA."""
 _MOVED_NS = 10 * _S
 """A client has repeated the requests that its move has delayed by then."""
@@ -48,6 +49,7 @@ _LACKING_NS = 10 * _S
 class _Sa(NamedTuple):
     spi: int
     is_child: bool
+    is_imported: bool
     at_ns: int | None
     lifetime: Lifetime
 
@@ -87,7 +89,9 @@ class _Progress(msgspec.Struct):
     asked_ns: int | None = None
     """When its rekey was first requested."""
     requests: int = 0
-    is_ending: bool = False
+    endings: int = 0
+    ended_ns: int = 0
+    """How often, and when last, its end was requested."""
     counters: tuple[int, int] | None = None
     used_ns: int = 0
     """When the counters were first seen to have these values."""
@@ -98,7 +102,7 @@ class _Progress(msgspec.Struct):
 
 
 class Lifetimes(FailoverComponent):
-    """Has one deadline for each client with an imported SA.
+    """Has one deadline for each owned client.
 
     Args:
         is_lacking: True for an owned client that the IKE daemon does not have yet.
@@ -129,9 +133,15 @@ class Lifetimes(FailoverComponent):
 
     def imported(self, context: ClientContext, *, now_ns: int) -> None:
         """Start the timers of a client that the IKE daemon has imported, for this instance or another."""
-        if sas := tuple(self._imported_sas(context)):
-            self._progress[context.client] = {sa.spi: _Progress(now_ns) for sa in sas}
-            # Until then, a takeover has more urgent work.
+        client = context.client
+        self._progress[client] = {sa.spi: _Progress(now_ns) for sa in self._sas(context) if sa.is_imported}
+        # Until then, a takeover has more urgent work.
+        self._timers.set(client, now_ns + (_S if self._is_lacking(client) else 0))
+
+    def changed(self, context: ClientContext, before: ClientRecord | None, now_ns: int) -> None:
+        """Time the SAs that the IKE daemon has just negotiated."""
+        if before is None or before.dates is not context.record.dates:
+            self._progress.setdefault(context.client, {})
             self._timers.set(context.client, now_ns + _S)
 
     def heard(self, context: ClientContext, now_ns: int) -> None:
@@ -147,13 +157,13 @@ class Lifetimes(FailoverComponent):
         """True while a timer's request is open. Nothing may keep the IKE daemon from giving it up."""
         progress = self._progress.get(context.client, {})
         return any(
-            (each := progress.get(sa.spi)) and sa.at_ns is not None and (each.requests or each.is_ending)
-            for sa in self._imported_sas(context)
+            (each := progress.get(sa.spi)) and sa.at_ns is not None and (each.requests or each.endings)
+            for sa in self._sas(context)
         )
 
     def has_expired(self, context: ClientContext, *, now_ns: int) -> bool:
         """True if a CHILD_SA has reached its hard lifetime, also one that the IKE daemon times itself."""
-        sas = (sa for sa, _ in self._sas(context) if sa.is_child)
+        sas = (sa for sa in self._sas(context) if sa.is_child)
         return any((end_ns := sa.end_ns) is not None and now_ns >= end_ns - _S for sa in sas)
 
     def next_deadline_ns(self) -> int | None:
@@ -162,33 +172,40 @@ class Lifetimes(FailoverComponent):
     def tick(self, *, now_ns: int) -> None:
         for client in self._timers.pop_due(now_ns, at_most=BACKLOG_AT_ONCE):
             context, known = self._contexts.ours(client), self._progress.pop(client)
-            if context is None or not (sas := tuple(self._imported_sas(context))):
+            if context is None:
                 continue
-            progress = self._progress[client] = {sa.spi: known.get(sa.spi) or _Progress(now_ns) for sa in sas}
-            if due_ns := earliest(*(self._run(context, sa, progress[sa.spi], now_ns) for sa in sas)):
+            sas = tuple(self._sas(context))
+            progress = {sa.spi: known.get(sa.spi) or _Progress(now_ns) for sa in sas if sa.is_imported}
+            self._progress[client] = progress
+            due = [self._note_expiry(context, sa, now_ns) for sa in sas if sa.is_child]
+            due += (self._run(context, sa, progress[sa.spi], now_ns) for sa in sas if sa.is_imported)
+            if due_ns := earliest(*due):
                 self._timers.set(client, max(due_ns, now_ns + 1))
 
-    def _sas(self, context: ClientContext) -> Iterator[tuple[_Sa, bool]]:
-        """Yield each SA that has an entry among the dates, and whether it was imported."""
+    def _sas(self, context: ClientContext) -> Iterator[_Sa]:
+        """Yield each SA that has an entry among the dates."""
         dates, ike_sa = self._ages.of(context), context.ike_sa
-        names = {spi_of(ike_sa): ""} | {
-            each.outbound_spi: each.name for each in context.record.state.children
-        }
-        for spi, name in names.items():
+        children = {each.outbound_spi: each.name for each in context.record.state.children}
+        for spi, name in {spi_of(ike_sa): "", **children}.items():
             if (date := dates.get(spi)) is not None:
                 lifetime = self._lifetimes.get((ike_sa.connection, name), Lifetime(0))
                 at_ns = None if date.at_ms is None else date.at_ms * MS
-                yield _Sa(spi, bool(name), at_ns, lifetime), date.is_imported
+                yield _Sa(spi, spi in children, date.is_imported, at_ns, lifetime)
 
-    def _imported_sas(self, context: ClientContext) -> Iterator[_Sa]:
-        return (sa for sa, is_imported in self._sas(context) if is_imported)
+    def _note_expiry(self, context: ClientContext, sa: _Sa, now_ns: int) -> int | None:
+        """Keep the next owner from using a key whose DELETE a silent client has not answered."""
+        if (end_ns := sa.end_ns) is None or now_ns < end_ns:
+            return end_ns
+        if sa.spi not in context.record.spoiled:
+            self._replicator.spoil(context.client, sa.spi)
+        return None
 
     def _run(self, context: ClientContext, sa: _Sa, progress: _Progress, now_ns: int) -> int | None:
         """Do what is due for one SA, and return when to look at it again."""
-        if progress.is_ending:
-            return None
         if self._is_lacking(context.client):
             return now_ns + _LACKING_NS
+        if progress.endings:
+            return self._end(context, sa, progress, now_ns)
         if sa.at_ns is None and not sa.is_child:
             return self._replace_undated(context, sa, progress, now_ns)
         return earliest(
@@ -223,34 +240,41 @@ class Lifetimes(FailoverComponent):
         if sa.lifetime.rekey_s and sa.margin_ns:
             if progress.asked_ns is None:
                 return None
-            end_ns = max(end_ns, progress.asked_ns + min(sa.margin_ns, _GRACE_MAX_NS))
-        if now_ns < end_ns:
-            return end_ns
+            grace_ns = _CHILD_GRACE_NS if sa.is_child else _IKE_GRACE_NS
+            end_ns = max(end_ns, progress.asked_ns + min(sa.margin_ns, grace_ns))
+        return end_ns if now_ns < end_ns else self._end(context, sa, progress, now_ns)
+
+    def _end(self, context: ClientContext, sa: _Sa, progress: _Progress, now_ns: int) -> int | None:
+        """End an SA that has expired or is idle. Like a rekey, that is repeated if the SA stays."""
+        if progress.endings >= _REQUESTS_MAX:
+            return None
+        if now_ns < progress.ended_ns + _REPEAT_MIN_NS and progress.endings:
+            return progress.ended_ns + _REPEAT_MIN_NS
+        if progress.endings and context.is_asked:
+            return now_ns + _REPEAT_MIN_NS
         if wait := self._rekeying.why_not_rekey(context, Need.TIMER, now_ns=now_ns):
             return wait.until_ns
-        progress.is_ending, client = True, context.client
-        self._outbox.do(
-            ExpireChild(client, context.record.state, sa.spi) if sa.is_child else TerminateClient(client)
-        )
-        return None
+        client, state = context.client, context.record.state
+        is_idle = (end_ns := sa.end_ns) is None or now_ns < end_ns
+        if not sa.is_child or (is_idle and sa.lifetime.closes_ike_sa and len(state.children) == 1):
+            self._outbox.do(TerminateClient(client))
+        elif is_idle:
+            self._rekeying.children(context, (sa.spi,), Need.TIMER, by_deletion=True, now_ns=now_ns)
+        else:
+            self._outbox.do(ExpireChild(client, state, sa.spi))
+        progress.endings, progress.ended_ns = progress.endings + 1, now_ns
+        return now_ns + _REPEAT_MIN_NS
 
     def _close_if_idle(self, context: ClientContext, sa: _Sa, progress: _Progress, now_ns: int) -> int | None:
         """The time of the last packet is not replicated, so a move counts as activity."""
-        if progress.is_ending or not (limit_ns := sa.lifetime.inactivity_s * _S):
+        if progress.endings or not (limit_ns := sa.lifetime.inactivity_s * _S):
             return None
         read = context.record.counters_of(sa.spi)
         if (counters := (read.sent, read.received) if read else (0, 0)) != progress.counters:
             progress.counters, progress.used_ns = counters, now_ns
         if now_ns < progress.used_ns + limit_ns:
             return min(progress.used_ns + limit_ns, now_ns + max(_S, limit_ns // _IDLE_CHECKS))
-        if wait := self._rekeying.why_not_rekey(context, Need.TIMER, now_ns=now_ns):
-            return wait.until_ns
-        progress.is_ending = True
-        if sa.lifetime.closes_ike_sa and len(context.record.state.children) == 1:
-            self._outbox.do(TerminateClient(context.client))
-        else:
-            self._rekeying.children(context, (sa.spi,), Need.TIMER, by_deletion=True, now_ns=now_ns)
-        return None
+        return self._end(context, sa, progress, now_ns)
 
     def _replace_undated(
         self, context: ClientContext, sa: _Sa, progress: _Progress, now_ns: int

@@ -63,7 +63,7 @@ class TakerNumbers(FailoverComponent):
         attempt.raise_epoch(record.epoch, self._me.boot)
         attempt.use_numbers(self.free_ranges(record))
         if len(attempt.ranges) < len(record.keys):
-            if not record.is_brought:
+            if not record.is_brought and not _has_spoiled_key(record):
                 self._outbox.report("no-lane", client=record.client, gateway=attempt.owner)
             return False
         return True
@@ -90,7 +90,7 @@ class TakerNumbers(FailoverComponent):
     def free_ranges(self, record: ClientRecord) -> dict[int, NumberRange]:
         """Return this instance's first range above all numbers that may have been sent, by outbound SPI.
 
-        Keys without a usable lane are left out.
+        Spoiled keys, and those without a usable lane, are left out.
         """
         ranges = {}
         context = self._contexts.get(record.client)
@@ -109,9 +109,13 @@ class TakerNumbers(FailoverComponent):
                 # This gateway released the client. A replica may have served it since, without telling us.
                 above += ROUND_PACKETS
             numbers = self._ledger.choose((record.client, key.outbound_spi, key.creator), above=above)
-            if numbers is not None:
+            if numbers is not None and key.outbound_spi not in record.spoiled:
                 ranges[key.outbound_spi] = numbers
         return ranges
+
+
+def _has_spoiled_key(record: ClientRecord) -> bool:
+    return any(map(record.ceiling_of, record.spoiled))
 
 
 def _claims_explain_ceilings(claims: OthersClaims, record: ClientRecord | PackedRecord) -> bool:

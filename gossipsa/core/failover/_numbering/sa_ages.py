@@ -15,6 +15,9 @@ from gossipsa.identifiers import BootId, GatewayName
 from gossipsa.ipsec.security_association import ClientState
 from gossipsa.wire._capabilities import Capability
 
+_FOUND_MS = 10_000
+"""The reports on a client show within this time whether it predates them."""
+
 
 class SaAges(FailoverComponent):
     """Maintains `ClientRecord.dates`."""
@@ -40,8 +43,9 @@ class SaAges(FailoverComponent):
                 dates[spi] = known[spi]
             elif now_ns is not None and spi not in old:
                 dates[spi] = SaDate(spi, now_ns // MS)
-        if is_found and (before is None or before.state.ike_sa.spis == context.ike_sa.spis):
-            dates.pop(spi_of(context.ike_sa), None)
+        is_same = before is None or before.state.ike_sa.spis == context.ike_sa.spis
+        if is_found and is_same and _is_recent(dates.get(spi_of(context.ike_sa)), now_ns):
+            del dates[spi_of(context.ike_sa)]
         self._store_dates(context, dates.values())
 
     def imported(self, context: ClientContext, stated_ms: Mapping[int, int] | None = None) -> None:
@@ -86,6 +90,13 @@ def _predates_report(record: ClientRecord) -> bool:
     ike_sa = record.state.ike_sa
     has_asked = ike_sa.message_id_initiator > (2 if ike_sa.we_initiated else 0)
     return record.epoch.counter == 1 and (has_asked or record.state.lacks_keys)
+
+
+def _is_recent(date: SaDate | None, now_ns: int | None) -> bool:
+    """Later on, a client is without a CHILD_SA for other reasons, such as a hard lifetime."""
+    if date is None or date.at_ms is None or date.is_imported or now_ns is None:
+        return False
+    return now_ns // MS - date.at_ms < _FOUND_MS
 
 
 def _records_in(message: StateMessage) -> Iterable[ClientRecord]:

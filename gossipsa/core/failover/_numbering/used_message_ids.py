@@ -274,7 +274,7 @@ class UsedMessageIds(FailoverComponent):
                 # A client that echoes no cookie confirms only with its second response to one redirect.
                 ids.redirect = None
             ids.is_reclaim = ids.has_leapt = ids.is_waiting = ids.owes_rekey = ids.has_suspended = False
-            ids.has_unknown_spi = False
+            ids.has_unknown_spi, ids.resent_ns = False, None
         return False
 
     def begin_again(self, case: ClientContext, *, now_ns: int) -> None:
@@ -311,10 +311,19 @@ class UsedMessageIds(FailoverComponent):
             return
         self._deadlines.set(Due.UNTAKEN, case, now_ns + wait_ns)
 
+    def woke(self, case: ClientContext, *, now_ns: int) -> None:
+        """Give a client that has slept through the IKE daemon's request the time to get it again."""
+        ids = case.window
+        if ids is not None and ids.is_waiting and ids.resent_ns is None and _only_daemon_asks(ids):
+            # By default, charon's next pause is 4 s plus 0.8 times the age of the request.
+            ids.resent_ns = now_ns + _URGENT_NS + (now_ns - ids.since_ns) * 4 // 5
+
     def leap(self, case: ClientContext, *, now_ns: int) -> None:
         """Skip further IDs if the client, which is known to use this gateway, is overdue with a response."""
         ids = case.window
         if ids is None or ids.is_in_sync or case.is_contested or ids.passed < ids.wanted:
+            return
+        if _only_daemon_asks(ids) and now_ns < (ids.resent_ns or 0):
             return
         is_urgent = case.record.awaits_keys or case.installed.unusable or case.has_question or ids.is_reclaim
         is_urgent = is_urgent or case.owned.is_presumed
@@ -426,6 +435,12 @@ class UsedMessageIds(FailoverComponent):
         if ids is not None and (ids.has_gap or (ids.redirect and not ids.is_certain and not ids.is_in_sync)):
             first = SentRequest(spis=ids.spis, message_id=ids.position)
         self._replicator.note_untaken(context.client, first)
+
+
+def _only_daemon_asks(ids: MessageIds) -> bool:
+    """True if nothing but the IKE daemon's unanswered request suggests that the client is ahead."""
+    has_signs = ids.is_reclaim or ids.has_unknown_spi or ids.ignored is not None
+    return ids.is_certain and not ids.has_gap and not has_signs
 
 
 def _can_wait(context: ClientContext, ids: MessageIds) -> bool:

@@ -109,7 +109,9 @@ class UnservedClients(FailoverComponent):
     def observed(self, event: EspObserved, *, now_ns: int) -> None:
         gathered = chain(self._gather_unknown(event, now_ns), self._gather(event, now_ns))
         found = {context: each for context, each in gathered if self._is_watched(context, each, now_ns)}
-        found |= dict.fromkeys(self._spoiled.observed(event, now_ns), Evidence(Symptom.SET_BACK))
+        for context in self._spoiled.observed(event, now_ns):
+            if not self._lifetimes.has_expired(context, now_ns=now_ns):
+                found[context] = Evidence(Symptom.SET_BACK)
         for context, evidence in found.items():
             self._raise(context, evidence, now_ns)
         for client, case in tuple(self._cases.items()):

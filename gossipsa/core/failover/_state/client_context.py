@@ -325,6 +325,8 @@ class MessageIds(msgspec.Struct, gc=False):
     """The ID in the header of the client's latest request."""
     crossed: int | None = None
     """A request that crossed a skip. The IKE daemon's report of its response may follow the erasure."""
+    resent_ns: int | None = None
+    """By then the IKE daemon has repeated its open request to a client that has slept through it."""
 
     @property
     def end(self) -> int:

@@ -36,7 +36,7 @@ class Owner:
         self.lifetimes = Lifetimes(
             shared, ages=self.ages, ids=UsedMessageIds(shared), is_lacking=lambda _: self.is_lacking
         )
-        self.contexts = []
+        self.contexts, self.effects = [], []
         for number in range(clients):
             state = make_client_state(Random(seed + number))
             context = self.context = shared.cases.create(number.to_bytes(16), state)
@@ -56,7 +56,7 @@ class Owner:
                 context.whereabouts.hear(due_ns)
             self.lifetimes.tick(now_ns=max(due_ns, self.now_s * S))
             seen += ((type(each), max(due_ns / S, self.now_s)) for each in self.shared.outbox.effects)
-            self.effects, self.shared.outbox.effects = self.shared.outbox.effects, []
+            self.effects, self.shared.outbox.effects = self.shared.outbox.effects or self.effects, []
         self.now_s = until_s
         return seen
 
@@ -91,11 +91,15 @@ def test_rekeys_are_spread_over_rand_time_alike_at_each_owner():
     ],
 )
 def test_sa_that_is_not_replaced_ends_at_its_hard_lifetime(settings, expected):
-    assert Owner(**settings).run(9_999) == list(zip(expected, (100, 120, 140, 160), strict=True))
+    assert Owner(**settings).run(169) == list(zip(expected, (100, 120, 140, 160), strict=True))
 
 
 def test_key_without_rekeys_ends_at_its_hard_lifetime():
-    assert Owner(child=Lifetime(0, 60, 60)).run(9_999) == [(ExpireChild, 60)]
+    assert Owner(child=Lifetime(0, 60, 60)).run(9_999) == [
+        (ExpireChild, 60),
+        (ExpireChild, 70),
+        (ExpireChild, 80),
+    ]
 
 
 def test_unknown_hard_lifetime_ends_nothing():
@@ -105,7 +109,7 @@ def test_unknown_hard_lifetime_ends_nothing():
 
 def test_overdue_rekey_gets_its_chance_before_the_hard_lifetime_applies():
     seen = Owner(ike=Lifetime(100, 0, 160), at_s=500).run(9_999)
-    assert (first(seen, RekeyIkeSa), first(seen, TerminateClient)) == (501, 531)
+    assert (first(seen, RekeyIkeSa), first(seen, TerminateClient)) == (500, 530)
 
 
 def test_timers_wait_for_the_import_and_for_a_hung_ike_daemon():
@@ -132,7 +136,10 @@ def test_sas_that_the_ike_daemon_has_negotiated_are_left_to_it():
     before = owner.context.record
     owner.shared.replicator.change(before.client, make_client_state(Random(2)))
     owner.ages.changed(owner.context, before, 20 * S)
-    assert not owner.run(9_999)
+    assert not owner.run(129)
+    assert not owner.context.record.spoiled
+    assert not owner.run(130)
+    assert owner.context.record.spoiled == (owner.context.record.keys[0].outbound_spi,)
     assert owner.lifetimes.next_deadline_ns() is None
 
 
@@ -143,7 +150,7 @@ def test_child_sa_is_closed_after_its_inactivity(closes, expected):
     assert not owner.run(90)
     used = SaCounters(outbound_spi=child.outbound_spi, inbound_spi=child.inbound_spi, sent=7, received=0)
     owner.shared.replicator.update_counters(owner.context.client, (used,))
-    ((kind, at_s),) = owner.run(9_999)
+    (kind, at_s), *_ = owner.run(205)
     assert kind is expected
     assert 190 <= at_s <= 200
     assert closes or owner.effects[0].by_deletion
