@@ -11,6 +11,7 @@ The modules:
     notices                batches per-client mesh messages
     isolation              whether this gateway is cut off
     contact                whether a client may be contacted
+    rekeying               whether a client is rekeyed now
     advertised_addresses   which gateway addresses a client is given
     redirect               the MOBIKE address update and its response
     client_label           names a client in an event

@@ -13,6 +13,7 @@ The modules:
     installing             installs and removes a client's SAs
     activation_retries     repeats an activation that the IKE daemon has failed
     late_rekeys            a former owner answered an IKE_SA rekey after the takeover
+    reinstallations        whether an owned client may be taken over again, and how
     pinholes               NAT pinholes that the client agent keeps open
     last_resort            tells a client to reconnect (RFC 5685)
     announcer              announces a new owner
