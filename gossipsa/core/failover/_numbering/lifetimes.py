@@ -313,7 +313,8 @@ class Lifetimes(FailoverComponent):
         if not sa.lifetime.rekey_s:
             return _UNDATED_NS if is_from_ticket and self._settings.rekey_after_takeover else None
         delay_ns = min(_UNDATED_NS, sa.margin_ns // 2)
-        if taken is None or (self._me.gateway in (taken.home, *taken.former_owners) and not is_from_ticket):
+        earlier = context.record.former_owners if taken is None else (taken.home, *taken.former_owners)
+        if not is_from_ticket and (self._me.gateway in earlier or (taken is None and earlier)):
             # This IKE daemon may still have the timers from the client's earlier stay.
             return min(delay_ns, self._settings.rekey_delay_ns)
         return delay_ns

@@ -25,6 +25,8 @@ class SaAges(FailoverComponent):
     def __init__(self, shared: FailoverDependencies) -> None:
         super().__init__(shared)
         self.clocks = Clocks(shared.me.boot)
+        self.has_predecessor = False
+        """True if gossipsa has run before beside the same IKE daemon."""
 
     def of(self, context: ClientContext) -> dict[int, SaDate]:
         """Return the dates of an owned client's SAs on this instance's clock, by SPI."""
@@ -44,8 +46,11 @@ class SaAges(FailoverComponent):
             elif now_ns is not None and spi not in old:
                 dates[spi] = SaDate(spi, now_ns // MS)
         is_same = before is None or before.state.ike_sa.spis == context.ike_sa.spis
-        if is_found and is_same and _is_recent(dates.get(spi_of(context.ike_sa)), now_ns):
-            del dates[spi_of(context.ike_sa)]
+        if is_found and is_same and _is_doubtful(dates.get(spi := spi_of(context.ike_sa)), now_ns):
+            dates.pop(spi, None)
+            if self.has_predecessor:
+                # The previous instance may have imported it.
+                dates[spi] = SaDate(spi, None, is_imported=True)
         self._store_dates(context, dates.values())
 
     def imported(self, context: ClientContext, stated_ms: Mapping[int, int] | None = None) -> None:
@@ -92,11 +97,11 @@ def _predates_report(record: ClientRecord) -> bool:
     return record.epoch.counter == 1 and (has_asked or record.state.lacks_keys)
 
 
-def _is_recent(date: SaDate | None, now_ns: int | None) -> bool:
+def _is_doubtful(date: SaDate | None, now_ns: int | None) -> bool:
     """Later on, a client is without a CHILD_SA for other reasons, such as a hard lifetime."""
-    if date is None or date.at_ms is None or date.is_imported or now_ns is None:
-        return False
-    return now_ns // MS - date.at_ms < _FOUND_MS
+    if date is None or date.at_ms is None:
+        return True
+    return not date.is_imported and now_ns is not None and now_ns // MS - date.at_ms < _FOUND_MS
 
 
 def _records_in(message: StateMessage) -> Iterable[ClientRecord]:

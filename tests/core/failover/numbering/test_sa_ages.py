@@ -98,6 +98,9 @@ def test_report_from_a_backlog_dates_nothing():
 def test_ike_sa_that_was_found_has_no_date(state):
     _, ages, context = connected(state)
     assert not ages.of(context)
+    ages.has_predecessor = True
+    ages.changed(context, None, None)
+    assert ages.of(context) == {IKE: SaDate(IKE, None, is_imported=True)}
 
 
 @pytest.mark.parametrize(("former_owners", "expected"), [((), {}), (("b",), {IKE: None, CHILD: None})])
