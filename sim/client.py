@@ -62,7 +62,9 @@ class Client:
         """All outbound SPIs ever used, in hex. A record with none of them is of an earlier connection."""
         self.is_dismissed = False
         self.is_terminated = False
-        """Whether an operator has ended this connection."""
+        """Whether an operator or the client itself has ended this connection."""
+        self.has_quit = False
+        """Whether the client has sent a DELETE of its own. It is dismissed by the response."""
         self.nat: NatMapping | None = None
         self.lulls: list[Lull] = []
         """The lulls in progress, which may overlap."""

@@ -31,9 +31,9 @@ class Fate(StrEnum):
     RECONNECTED = "reconnected"
     """Like `SERVED`, but over a new connection."""
     TERMINATED = "terminated"
-    """The operator has ended its session, and no gateway serves it."""
+    """The operator or the client has ended its session, and no gateway serves it."""
     REVIVED = "revived"
-    """The operator has ended its session, but a gateway still serves it."""
+    """Its session was ended, but a gateway still serves it."""
     ENCAPSULATION = "wrong encapsulation"
     """It and its gateway disagree on whether ESP travels in UDP, so real kernels would drop its traffic."""
     LOST_SESSION = "told to reconnect"
@@ -51,6 +51,7 @@ class Fate(StrEnum):
 
 def find_fates(cluster: Cluster) -> dict[str, Fate]:
     """Test every client of a repaired cluster. This sends IKE requests, and advances the clock."""
+    _wait(cluster, _ANSWER_NS, lambda: not any(map(_is_quitting, cluster.clients.values())))
     _wait(
         cluster,
         _RECOVERY_NS,
@@ -106,7 +107,10 @@ def _defect(cluster: Cluster, name: str) -> Fate | None:
     """Return what the client visibly lacks, if anything."""
     client = cluster.clients[name]
     if client.is_terminated:
-        return Fate.REVIVED if _is_alive_somewhere(cluster, client) else Fate.TERMINATED
+        if not _is_alive_somewhere(cluster, client):
+            return Fate.TERMINATED
+        # Until a gateway has answered the client's DELETE, only the client knows of the end.
+        return Fate.UNANSWERED if client.has_quit and not client.is_dismissed else Fate.REVIVED
     silence_ns = cluster.clock.now_ns - min(client.received_ns, client.heard_ns)
     if silence_ns > max(SECOND_NS, 2 * cluster.settings.packet_interval_ns):
         return Fate.NO_TRAFFIC
@@ -116,6 +120,10 @@ def _defect(cluster: Cluster, name: str) -> Fate | None:
     if is_encapsulated(known.state.ike_sa) != client.session.is_behind_nat:
         return Fate.ENCAPSULATION
     return None
+
+
+def _is_quitting(client: Client) -> bool:
+    return client.has_quit and client.session.is_deleting
 
 
 def _is_alive_somewhere(cluster: Cluster, client: Client) -> bool:

@@ -17,6 +17,7 @@ from sim.addresses.service_cluster import ServiceCluster
 from sim.addresses.sites import SitesCluster
 from sim.cluster import Cluster
 from sim.corruption import CORRUPTIONS, corrupt
+from sim.ends import END_KINDS, EVERYWHERE, draw_end_before_step
 from sim.faults import Faults
 from sim.habits import Lull, Quirk
 from sim.install.step_faults import PROCEDURES, Interruption
@@ -582,6 +583,24 @@ def _interrupt(scene: Scene, words: Words, lasts_ns: int) -> None:
     )
 
 
+def _terminate(faults: Faults, name: str, words: Words, _: int) -> None:
+    if words[:1] not in ((), ("gently",), ("force",)) or words[1:] not in ((), (EVERYWHERE,)):
+        raise ValueError(f"it takes a client, optionally 'gently' or 'force', and then '{EVERYWHERE}'")
+    faults.terminate(name, *words[:1], is_everywhere=EVERYWHERE in words)
+
+
+def _end_before_step(scene: Scene, words: Words, _: int) -> None:
+    """Arm an end of a session for the first procedure, on any gateway, that reaches the step."""
+    procedure, step, kind, *arguments = words
+    if procedure not in PROCEDURES or kind not in END_KINDS:
+        raise ValueError(f"it takes a procedure, a step, and an entry of {', '.join(END_KINDS)}")
+    end = Fault(0, kind, tuple(arguments))
+    scene.faults.interrupt(
+        scene.cluster.hosts,
+        Interruption(procedure=procedure, step=int(step), strike=lambda _: inflict(scene, end)),
+    )
+
+
 def _slow_steps(scene: Scene, words: Words, lasts_ns: int) -> None:
     (step_max_us,) = words
     scene.faults.slow_steps(int(step_max_us) * MICROSECOND_NS, lasts_ns)
@@ -747,12 +766,15 @@ KINDS: Mapping[str, FaultKind] = MappingProxyType(
             draw=_client,
             inflict=_for_a_node(lambda faults, name, words, _: faults.ask(name, *words[:1])),
         ),
-        "terminate": FaultKind(
+        # Drawn from a random stream of their own, by sim/ends.py.
+        "before": FaultKind(weight=0, lasts_ms=None, draw=draw_end_before_step, inflict=_end_before_step),
+        "quit": FaultKind(
             weight=0,
             lasts_ms=None,
             draw=_client,
-            inflict=_for_a_node(lambda faults, name, words, _: faults.terminate(name, *words[:1])),
+            inflict=_for_a_node(lambda faults, name, _, __: faults.quit(name)),
         ),
+        "terminate": FaultKind(weight=0, lasts_ms=None, draw=_client, inflict=_for_a_node(_terminate)),
         "disconnect": FaultKind(
             weight=0,
             lasts_ms=None,

@@ -237,14 +237,31 @@ class Faults:
         else:
             known.session.check_peer()
 
-    def terminate(self, name: str, how: str = "") -> None:
-        """The operator ends a client's session at its gateway, if the IKE daemon there has it.
+    def quit(self, name: str) -> None:
+        """The client deletes its IKE_SA, and retransmits that request like any other."""
+        client = self._cluster.clients[name]
+        if not client.is_dismissed and not client.is_terminated:
+            self._tell("quit", name)
+            client.is_terminated = client.has_quit = True
+            client.session.dismiss()
+
+    def terminate(self, name: str, how: str = "", *, is_everywhere: bool = False) -> None:
+        """The operator ends a client's session at its gateway, if the IKE daemon there serves it.
 
         With `force` or `gently`, the client uses its session until it gets the DELETE. Otherwise it leaves.
+
+        Args:
+            is_everywhere: ask every gateway, as a RADIUS server does with a Disconnect-Request.
         """
         client = self._cluster.clients[name]
-        daemon, known = self._cluster.gateway_of(client).ike_daemon, self._cluster.gateway_side(client)
-        if daemon is not None and known is not None and not daemon.is_stalled:
+        spis = client.session.state.ike_sa.spis
+        for host in self._cluster.hosts.values() if is_everywhere else (self._cluster.gateway_of(client),):
+            if (daemon := host.ike_daemon) is None or daemon.is_stalled or host.is_paused:
+                continue
+            known = next((each for each in daemon if each.state.ike_sa.spis == spis), None)
+            # charon destroys the passive IKE_SA of an unfinished import without any report.
+            if known is None or known.session.is_passive:
+                continue
             self._tell("terminated", name)
             client.is_terminated = True
             if not how:
@@ -255,13 +272,20 @@ class Faults:
                 daemon.terminate(known)
 
     def disconnect(self, name: str, gateway: str) -> None:
-        """The operator runs `gossipsa disconnect` on a gateway."""
+        """The operator runs `gossipsa disconnect` on a gateway, which asks the others for the session."""
         cluster = self._cluster
-        ids = sorted({ClientId(bytes.fromhex(each.client)) for each in cluster.holders()[name].values()})
-        if ids and (host := cluster.hosts.get(gateway)) is not None and host.process is not None:
+        host = cluster.hosts.get(gateway)
+        if host is None or host.process is None or host not in cluster.running():
+            return
+        ids = {
+            ClientId(bytes.fromhex(record.client))
+            for holder, record in cluster.holders()[name].items()
+            if cluster.network.passes(gateway, holder, Traffic.STREAM)
+        }
+        if ids:
             self._tell("terminated", name)
             cluster.clients[name].is_terminated = True
-            host.process.feed(EndsOrdered(clients=tuple(ids)))
+            host.process.feed(EndsOrdered(clients=tuple(sorted(ids))))
 
     def rekey(self, client: str, *, ike: bool) -> None:
         """The client rekeys its IKE_SA, or its newest CHILD_SA."""

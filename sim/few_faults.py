@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable
 
+from sim.ends import END_KINDS, with_end
 from sim.random_streams import RandomStreams
 from sim.schedule import Schedule
 
@@ -25,7 +26,9 @@ _OF_CLIENTS = ("burst", "idle", "rebind", "receive", "reconnect", "rekey", "roam
 def draw_few_faults(draw: Callable[[int], Schedule], count: int, seed: int) -> Schedule:
     """Keep `count` consecutive faults of the seed's schedule, its settings, and all that its clients do."""
     drawn = draw(seed)
-    faults = [each for each in drawn.faults if each.kind not in (*_SETTINGS, *_OF_CLIENTS)]
+    faults = [each for each in drawn.faults if each.kind not in (*_SETTINGS, *_OF_CLIENTS, *END_KINDS)]
     first = RandomStreams(seed).stream("few faults").randint(0, max(0, len(faults) - count))
     dropped = faults[:first] + faults[first + count :]
-    return Schedule(drawn.gateways, drawn.clients, tuple(it for it in drawn.faults if it not in dropped))
+    kept = tuple(each for each in drawn.faults if each not in dropped)
+    # The end is drawn again, so that it lies near a fault that is left.
+    return with_end(Schedule(drawn.gateways, drawn.clients, kept), seed)

@@ -6,7 +6,6 @@ from dataclasses import replace
 from typing import Any
 
 from sim.checkers import Violation
-from sim.fates import Fate
 from sim.reach import Cause, Reach
 from sim.scenarios.scenario import Outcome, with_fates
 from sim.schedule import Schedule, parse_schedule
@@ -33,7 +32,7 @@ def judge(schedule: Schedule, seed: int, **planted: Any) -> tuple[Outcome, dict[
     causes = {name: reach.cause(clients[name]) for name, fate in fates.items() if fate.is_broken}
     has_several = sum(each.lasts_ms > 0 for each in schedule.faults) > 1
     avoidable = (Cause.RACE,) if has_several else (Cause.RACE, Cause.TIMEOUT)
-    lost = [name for name, cause in causes.items() if cause in avoidable or fates[name] is Fate.REVIVED]
+    lost = [name for name, cause in causes.items() if cause in avoidable]
     if lost:
         text = ", ".join(f"{name}: {fates[name]}" for name in lost)
         outcome = replace(outcome, violation=Violation("SessionsSurvive", cluster.clock.now_ns, text))

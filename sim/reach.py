@@ -26,8 +26,9 @@ from sim.addresses.service_cluster import SERVICE_NETWORK
 from sim.client import Client
 from sim.cluster import Cluster
 from sim.habits import REFUSING_REKEYS, Quirk
-from sim.host import Host
-from sim.ike_daemon import DaemonSession
+from sim.host import COUNTER_INTERVAL_NS, Host
+from sim.ike_daemon import DaemonSession, SimulatedIkeDaemon
+from sim.ike_session import IkeSession
 from sim.mutations.mutation import patched
 from sim.process import Process
 from sim.scenarios.scenario import WARM_UP_NS
@@ -44,6 +45,7 @@ class Cause(StrEnum):
     POWER = "every host with its keys lost power"
     RESTARTS = "every daemon with its keys restarted"
     TIMEOUT = "the faults outlasted its retransmissions"
+    UNNOTICED = "its gateway died within a second of an unanswered DELETE"
     RACE = "a running daemon has had its keys"
 
 
@@ -67,6 +69,8 @@ class Reach:
         """The same for the copies of the warm-up. One without facts is withdrawn."""
         self._first_copies: dict[tuple[_Holder, ClientId], tuple[Fact, ...]] = {}
         self._timed_out: set[Client] = set()
+        self._deleting_ns: dict[IkeSession, int] = {}
+        self._unnoticed: set[IkeSpis] = set()
         self._cluster: Cluster
 
     @contextmanager
@@ -81,6 +85,8 @@ class Reach:
             (Host, "receive_ike", self._note_packet),
             (Host, "client_changed", self._note_session),
             (Client, "session_gave_up", self._note_timeout),
+            (IkeSession, "dismiss", self._note_delete),
+            (SimulatedIkeDaemon, "stop", self._note_death),
         )
         with ExitStack() as stack:
             for owner, name, note in taps:
@@ -91,8 +97,14 @@ class Reach:
         """Return whether the fact has reached a host that has kept its power since."""
         return any(each.host.is_up and each.host.kernel is each.kernel for each in self._holders_of(fact))
 
+    def is_end_unnoticed(self, client: Client) -> bool:
+        """Return whether the client's gateway died while its DELETE was new and unanswered (limits.md)."""
+        return client.session.state.ike_sa.spis in self._unnoticed
+
     def cause(self, client: Client) -> Cause:
         """Classify a broken client."""
+        if client.is_terminated and (client.is_dismissed or not client.has_quit):
+            return Cause.UNNOTICED if self.is_end_unnoticed(client) else Cause.RACE
         facts = newest_facts(client)
         if not all(map(self.has_survived, facts)):
             return Cause.POWER
@@ -155,6 +167,15 @@ class Reach:
             client
         ):
             self._timed_out.add(client)
+
+    def _note_delete(self, _: None, session: IkeSession) -> None:
+        self._deleting_ns.setdefault(session, self._cluster.clock.now_ns)
+
+    def _note_death(self, _: None, daemon: SimulatedIkeDaemon) -> None:
+        for known in daemon:
+            since_ns = self._deleting_ns.get(known.session)
+            if since_ns is not None and self._cluster.clock.now_ns - since_ns <= COUNTER_INTERVAL_NS:
+                self._unnoticed.add(known.state.ike_sa.spis)
 
     def _note_session(self, _: None, host: Host, known: DaemonSession) -> None:
         self._add(_facts(known.state), _Holder(host, host.kernel, host.ike_daemon))

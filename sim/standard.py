@@ -15,6 +15,7 @@ from sim.addresses.service_cluster import ServiceCluster
 from sim.addresses.sites import RepliesArrive, SitesCluster
 from sim.checkers import Patience
 from sim.cluster import ClusterSettings
+from sim.ends import with_end
 from sim.fault_kinds import (
     KINDS,
     Scene,
@@ -104,6 +105,11 @@ _WORST = (
 
 def draw_schedule(seed: int) -> Schedule:
     """The schedule of a seed."""
+    return with_end(draw_faults(seed), seed)
+
+
+def draw_faults(seed: int) -> Schedule:
+    """The schedule of a seed, in which no session is ended. The other campaigns build on it."""
     random = RandomStreams(seed).stream("schedule")
     gateways, clients = random.randrange(3, 6), random.randrange(2, 6)
     if RandomStreams(seed).stream("pair").random() < _PAIRS:

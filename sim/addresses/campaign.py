@@ -5,10 +5,11 @@ from __future__ import annotations
 from collections.abc import Iterator
 from random import Random
 
+from sim.ends import with_end
 from sim.fault_kinds import draw_fault, draw_forwarding
 from sim.random_streams import RandomStreams
 from sim.schedule import Fault, Schedule
-from sim.standard import FAULTS_MS, draw_schedule
+from sim.standard import FAULTS_MS, draw_faults
 
 _KINDS = ("linger", "waver", "deny")
 _FAULTS_MAX = 3
@@ -44,7 +45,7 @@ def _draw_nats(random: Random, drawn: Schedule) -> Iterator[Fault]:
 
 def draw_service_schedule(seed: int) -> Schedule:
     """Draw the seed's standard schedule, and add up to three service address faults."""
-    drawn = draw_schedule(seed)
+    drawn = draw_faults(seed)
     random = RandomStreams(seed).stream("service schedule")
     gateways = [f"g{number}" for number in range(1, drawn.gateways + 1)]
     faults = list(drawn.faults)
@@ -59,7 +60,8 @@ def draw_service_schedule(seed: int) -> Schedule:
         faults += draw_forwarding(random, FAULTS_MS // 2)
         if random.random() < _CROWDED:
             clients = 3 * drawn.gateways
-    return Schedule(drawn.gateways, clients, tuple(sorted(faults, key=lambda fault: fault.at_ms)))
+    schedule = Schedule(drawn.gateways, clients, tuple(sorted(faults, key=lambda fault: fault.at_ms)))
+    return with_end(schedule, seed)
 
 
 def draw_sites_schedule(seed: int) -> Schedule:
@@ -87,4 +89,5 @@ def draw_sites_schedule(seed: int) -> Schedule:
             faults.append(Fault(at_ms, kind, (random.choice((gateways[0], *gateways)),), lasts_ms))
         at_ms += lasts_ms + random.randrange(_BETWEEN_MS, 2 * _BETWEEN_MS)
     faults += (draw_fault(random, "lose", random.randrange(FAULTS_MS), gateways, [each]) for each in clients)
-    return Schedule(count, len(clients), tuple(sorted(faults, key=lambda fault: fault.at_ms)))
+    schedule = Schedule(count, len(clients), tuple(sorted(faults, key=lambda fault: fault.at_ms)))
+    return with_end(schedule, seed)

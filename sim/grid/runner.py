@@ -9,9 +9,10 @@ from concurrent.futures import ProcessPoolExecutor
 from dataclasses import dataclass, replace
 from functools import partial
 
+from sim.client import Client
 from sim.fates import Fate
 from sim.fault_kinds import Scene, inflict
-from sim.grid.schedules import CLIENT, Row
+from sim.grid.schedules import CLIENT, REPAIRS, Row
 from sim.reach import Reach, newest_facts
 from sim.scenarios.scenario import WARM_UP_NS, Run, with_fates
 from sim.schedule import Fault, Schedule
@@ -20,6 +21,12 @@ from sim.virtual_clock import MILLISECOND_NS, SECOND_NS
 
 _REST_S = 2
 """Shorter than in a campaign, because the test of the client's fate follows."""
+_REPAIRED_MS = 10_000
+"""A repair or a failback begins within this time after the mesh seems to have settled."""
+_ENDING_MS = 5_000
+"""An ended session has no traffic this long after its end or the fault. One DELETE may be lost."""
+_EVENTS = ("address-", "answer-lost", "client", "draining", "moved", "redirect-sent", "takeover-", "host-")
+"""The beginnings of the notes that mark the steps of a move or a repair."""
 _FORK = multiprocessing.get_context("fork")
 _say = partial(print, flush=True)
 
@@ -32,9 +39,13 @@ class Cell:
     problem: str
     """A violation, or the fate of a client that has lost its session. Empty if all is well."""
     is_unavoidable: bool
-    """The client was lost, and its newest keys or address never reached a surviving gateway."""
+    """The client was lost, and its newest keys or address never reached a surviving gateway.
+
+    Or it was revived, because its gateway died before gossipsa could notice the unanswered DELETE.
+    """
     moved_ms: int | None
     """When the client first moved."""
+    events_ms: tuple[int, ...]
 
     @property
     def has_failed(self) -> bool:
@@ -47,13 +58,18 @@ def run_row(row: Row, *, seed: int = 0, is_fine: bool = False) -> list[Cell]:
     run = prepare_schedule(
         schedule, row.seed(seed), later={each.kind for each in row.actions(None, is_fine=False)}
     )
-    run.scenario = replace(run.scenario, healed_s=schedule.healed_ms / 1_000, rest_s=_REST_S)
+    settles_ms = _REPAIRED_MS if row.fault in (*REPAIRS, "failback") else 0
+    run.scenario = replace(run.scenario, rest_s=_REST_S)
     with reach.tapped():
         run.advance(0)
-        cells = [_in_fork(partial(_finish, run, reach, schedule))]
-        for action in row.actions(cells[0].moved_ms, is_fine=is_fine):
-            run.advance(action.at_ms * MILLISECOND_NS)
-            cells.append(_in_fork(partial(_finish, run, reach, schedule, action)))
+        cells = [_in_fork(partial(_finish, run, reach, schedule, settles_ms=settles_ms))]
+        if row.ends_session:
+            actions = row.ends(cells[0].events_ms, is_fine=is_fine)
+        else:
+            actions = [(each,) for each in row.actions(cells[0].moved_ms, is_fine=is_fine)]
+        for entries in actions:
+            run.advance(entries[0].at_ms * MILLISECOND_NS)
+            cells.append(_in_fork(partial(_finish, run, reach, schedule, *entries)))
     return cells
 
 
@@ -74,32 +90,50 @@ def run_grid(
     return failed
 
 
-def _finish(run: Run, reach: Reach, schedule: Schedule, action: Fault | None = None) -> Cell:
+def _finish(run: Run, reach: Reach, schedule: Schedule, *action: Fault, settles_ms: int = 0) -> Cell:
     cluster = run.stage.cluster
     client = cluster.clients[CLIENT]
     # What the client had before its action has had the time to reach a standby.
     older = newest_facts(client)
-    if action is not None:
-        schedule = Schedule(schedule.gateways, schedule.clients, (*schedule.faults, action))
-        inflict(Scene(cluster=cluster, faults=run.stage.faults, schedule=schedule), action)
-        longer_s = action.lasts_ms / 1_000
-        run.scenario = replace(
-            run.scenario, healed_s=schedule.healed_ms / 1_000, duration_s=run.scenario.duration_s + longer_s
-        )
+    schedule = Schedule(schedule.gateways, schedule.clients, (*schedule.faults, *action))
+    for entry in action:
+        inflict(Scene(cluster=cluster, faults=run.stage.faults, schedule=schedule), entry)
+    run.scenario = replace(
+        run.scenario,
+        healed_s=(schedule.healed_ms + settles_ms) / 1_000,
+        duration_s=run.scenario.duration_s + sum(each.lasts_ms for each in action) / 1_000,
+    )
     run.stage.after(schedule.healed_ms / 1_000, run.stage.faults.heal)
-    outcome = with_fates(run.finish())
+    outcome = run.finish()
+    events_ms = {_ms(each.at_ns) for each in cluster.trace.notes if each.text.startswith(_EVENTS)}
+    outcome = with_fates(outcome)
     fate = outcome.fates.get(CLIENT)
-    is_lost = fate not in (None, Fate.SERVED)
+    is_lost = fate not in (None, Fate.SERVED, Fate.TERMINATED)
     has_crash = any(fault.kind == "crash" for fault in schedule.faults)
     moves_ns = (note.at_ns for note in cluster.trace.notes if note.text.startswith("moved from"))
+    problem = str(fate if is_lost else outcome.violation or _late_traffic(client, schedule))
     return Cell(
         reproduction=f"python -m sim replay '{schedule}' --seed {outcome.seed}",
-        problem=str(fate if is_lost else outcome.violation or ""),
-        is_unavoidable=is_lost
-        and has_crash
-        and not all(map(reach.has_survived, newest_facts(client) - older)),
-        moved_ms=next(((at_ns - SECOND_NS - WARM_UP_NS) // MILLISECOND_NS for at_ns in moves_ns), None),
+        problem=problem,
+        is_unavoidable=bool(problem) and reach.is_end_unnoticed(client)
+        if client.is_terminated
+        else is_lost and has_crash and not all(map(reach.has_survived, newest_facts(client) - older)),
+        moved_ms=next(map(_ms, moves_ns), None),
+        events_ms=tuple(sorted(events_ms)),
     )
+
+
+def _late_traffic(client: Client, schedule: Schedule) -> str:
+    """Describe a session that has had traffic long after its end, although no gateway serves it now."""
+    due_ms = _ENDING_MS + max(
+        each.at_ms + (0 if each.kind == "drain" else each.lasts_ms) for each in schedule.faults
+    )
+    last_ms = _ms(max(client.received_ns, client.heard_ns))
+    return f"ended, but had traffic at {last_ms} ms" if client.is_terminated and last_ms > due_ms else ""
+
+
+def _ms(at_ns: int) -> int:
+    return (at_ns - SECOND_NS - WARM_UP_NS) // MILLISECOND_NS
 
 
 def _in_fork(work: Callable[[], Cell]) -> Cell:

@@ -3,9 +3,11 @@
 from __future__ import annotations
 
 import zlib
+from collections.abc import Sequence
 from dataclasses import dataclass
 from itertools import product
 
+from sim.grid.ends import ends_at
 from sim.schedule import Fault, Schedule, parse_schedule
 
 CLIENT = "c1"
@@ -17,12 +19,16 @@ _DRAIN_MS = 9_000
 _LULL_MS = 18_000
 """Outlasts all retransmissions of a redirect."""
 METHODS = {"redirect": "", "lan": "0 service lan", "route": "0 service route", "tickets": "0 tickets 0"}
-CLIENTS = ("busy", "phone")
-"""A phone behaves like Android and has lulls. At a service address, it is behind a NAT."""
+_STAYING, _ENDED = ("busy", "phone"), ("ended", "ended-phone")
+CLIENTS = (*_STAYING, *_ENDED)
+"""A phone behaves like Android and has lulls. At a service address, it is behind a NAT.
+
+The action of the other two is the end of the session. That phone sleeps, and so answers no DELETE.
+"""
 _OF_OWNERS = ("crash", "kill", "charon", "hang", "leave", "drain", "pause", "unplug")
 _OF_STANDBYS = ("crash", "kill", "charon", "hang", "pause", "unplug")
 _TARGET = "target-"
-FAULTS = {
+_FAULTS = {
     **{kind: f"{kind} g1 +{_SHORT_MS}" for kind in _OF_OWNERS},
     "cutoff": f"cutoff g1 all +{_SHORT_MS}",
     "switch": f"switch +{_SHORT_MS}",
@@ -32,6 +38,20 @@ FAULTS = {
     # The target's fault takes the place of the client's action.
     **{_TARGET + kind: f"drain g1 +{_DRAIN_MS}" for kind in _OF_STANDBYS},
 }
+_MOVES = (*_OF_OWNERS, "cutoff", "long-charon", "long-hang", "long-unplug", "failback")
+"""The faults during which sessions are ended."""
+_UNHEARD = "400 oneway g1 g2,g3 mesh,stream +1500"
+REPAIRS = {
+    **{f"corrupt-{kind}": f"corrupt c1 {kind}" for kind in ("encapsulation", "child", "deaf")},
+    "late-ike-rekey": "pause g1 +1000; 700 rekey c1 ike",
+    "late-child-rekey": "pause g1 +1000; 700 rekey c1 esp",
+    "unheard-rekey": f"unplug g1 +1500; {_UNHEARD}; 420 rekey c1 esp",
+    "unheard-nat": f"unplug g1 +1500; {_UNHEARD}; 420 roam c1 nat",
+    "unheard-roam": f"crash g1 +1500; {_UNHEARD}; 420 roam c1",
+    "lost-response": "charon g1 +200; 100 lose to c1 1; 400 rekey c1 ike",
+}
+"""The faults after which the client of a `lan` address is reinstalled, each for another reason."""
+FAULTS = {**_FAULTS, "failback": "crash g1 +1000; 0 return 1000", **REPAIRS}
 _BUSY_ACTIONS = (("rekey", (CLIENT, "ike")), ("rekey", (CLIENT, "esp")), ("roam", (CLIENT,)))
 _NAT_ACTIONS = (("rebind", (CLIENT,)), ("roam", (CLIENT, "public")))
 _AROUND_FAULT_MS = (-30, -10, 200)
@@ -52,15 +72,27 @@ class Row:
     def schedule(self) -> Schedule:
         """The schedule without an action."""
         entries = [f"g{self.gateways} c1", METHODS[self.method], f"{FAULT_MS} {FAULTS[self.fault]}"]
-        if self.client == "phone":
+        if self.fault in REPAIRS:
+            entries += (f"0 quirk {CLIENT} host", f"0 quirk {CLIENT} no-dpd")
+        if self.client.endswith("phone"):
             # Tickets need the client agent, which runs only beside strongSwan on Linux.
             quirks = ("no-dpd", "host") if self.method == "tickets" else ("android",)
             entries += (f"0 quirk {CLIENT} {quirk}" for quirk in quirks)
             if self._has_service_address:
                 entries.append(f"0 quirk {CLIENT} nat")
-            if self.fault.startswith(_TARGET):
+            if self.fault.startswith(_TARGET) or self.ends_session:
                 entries.append(f"0 sleep {CLIENT} +{_DRAIN_MS}")
         return parse_schedule("; ".join(entries))
+
+    @property
+    def ends_session(self) -> bool:
+        return self.client in _ENDED
+
+    def ends(self, events_ms: Sequence[int], *, is_fine: bool) -> list[tuple[Fault, ...]]:
+        """Return the entries of each end, given the times of the events in the run without one."""
+        gateways = [f"g{number}" for number in range(1, self.gateways + 1)]
+        times = [each for each in events_ms if each >= FAULT_MS]
+        return ends_at(times, CLIENT, gateways, is_awake=self.client == "ended", is_fine=is_fine)
 
     def seed(self, grid_seed: int) -> int:
         """Each row has its own seed, and so its own latencies and kind of client."""
@@ -103,4 +135,11 @@ class Row:
         return actions
 
 
-ROWS = tuple(Row(*each) for each in product(METHODS, (2, 3), FAULTS, CLIENTS))
+ROWS = tuple(
+    Row(*each)
+    for each in (
+        *product(METHODS, (2, 3), _FAULTS, _STAYING),
+        *product(METHODS, (2, 3), _MOVES, _ENDED),
+        *product(("lan",), (2, 3), REPAIRS, ("ended",)),
+    )
+)

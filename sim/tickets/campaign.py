@@ -2,15 +2,17 @@
 
 from __future__ import annotations
 
+from sim.ends import with_end
 from sim.random_streams import RandomStreams
 from sim.schedule import Fault, Schedule
-from sim.standard import draw_schedule
+from sim.standard import draw_faults
 
 _COPIES = ("0", "0", "0", "1")
 
 
 def draw_ticket_schedule(seed: int) -> Schedule:
     """Draw the seed's standard schedule, with tickets. Three seeds in four have no replicas."""
-    drawn = draw_schedule(seed)
+    drawn = draw_faults(seed)
     copies = RandomStreams(seed).stream("copies").choice(_COPIES)
-    return Schedule(drawn.gateways, drawn.clients, (Fault(0, "tickets", (copies,)), *drawn.faults))
+    schedule = Schedule(drawn.gateways, drawn.clients, (Fault(0, "tickets", (copies,)), *drawn.faults))
+    return with_end(schedule, seed)

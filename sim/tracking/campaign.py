@@ -2,10 +2,11 @@
 
 from __future__ import annotations
 
+from sim.ends import with_end
 from sim.fault_kinds import draw_fault
 from sim.random_streams import RandomStreams
 from sim.schedule import Fault, Schedule
-from sim.standard import FAULTS_MS, draw_schedule
+from sim.standard import FAULTS_MS, draw_faults
 
 _KINDS = ("break", "break", "break", "flap", "drain", "return")
 _FAULTS_MAX = 5
@@ -15,7 +16,7 @@ _OUTLASTS_MS = 27_000
 
 def draw_tracking_schedule(seed: int) -> Schedule:
     """Failing checks. Half of the seeds add the standard campaign's faults; a third use service addresses."""
-    drawn = draw_schedule(seed)
+    drawn = draw_faults(seed)
     random = RandomStreams(seed).stream("tracking schedule")
     gateways = [f"g{number}" for number in range(1, drawn.gateways + 1)]
     faults = list(drawn.faults) if random.random() < 0.5 else []
@@ -26,4 +27,5 @@ def draw_tracking_schedule(seed: int) -> Schedule:
     last = draw_fault(random, "break", random.randrange(FAULTS_MS), gateways, ())
     ends_ms = max(fault.at_ms + fault.lasts_ms for fault in (*faults, last)) + _OUTLASTS_MS
     faults.append(Fault(last.at_ms, last.kind, last.arguments, ends_ms - last.at_ms))
-    return Schedule(drawn.gateways, drawn.clients, tuple(sorted(faults, key=lambda fault: fault.at_ms)))
+    schedule = Schedule(drawn.gateways, drawn.clients, tuple(sorted(faults, key=lambda fault: fault.at_ms)))
+    return with_end(schedule, seed)
