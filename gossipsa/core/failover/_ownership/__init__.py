@@ -12,5 +12,7 @@ The modules:
     custody                keeps a record replicated while its client has no owner
     relays                 finds a client that roamed while it had no owner
     ended_sessions         keeps an ended session from returning
+    terminations           finds the deliberate ends that have crossed a move or a repair
+    last_messages          shows whether a DELETE exchange has ended an IKE_SA
     farewells              repeats the DELETE of a terminated session
 """

@@ -7,22 +7,27 @@ before the same run installs anything. So tickets, recovery and custody need no 
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable
+from functools import partial
 from itertools import islice
 
 from gossipsa.core.failover._ownership.conflict import Conflicts
 from gossipsa.core.failover._ownership.farewells import Farewells
+from gossipsa.core.failover._ownership.last_messages import LastMessages
+from gossipsa.core.failover._ownership.terminations import Termination, Terminations
 from gossipsa.core.failover._state.client_context import ClientContext, Rival
 from gossipsa.core.failover._state.part import FailoverComponent, FailoverDependencies
 from gossipsa.core.failover._state.states import AT_TARGET, State
 from gossipsa.core.failover._takeover.takeovers import Takeovers
-from gossipsa.core.model._ends import EndKind, EndSessions, HandOverEnd, SessionEnd, TerminateClient
+from gossipsa.core.model._ends import ENDS_MAX, EndKind, EndSessions, HandOverEnd, SessionEnd, TerminateClient
 from gossipsa.core.model.effects import RemoveClient
-from gossipsa.core.model.failover_messages import Ownership
+from gossipsa.core.model.failover_messages import AnnounceOwnership, Ownership
 from gossipsa.core.model.inputs import Deletion
 from gossipsa.core.model.record import ClientRecord
 from gossipsa.core.model.replication_messages import in_parts
 from gossipsa.core.timers import BACKLOG_AT_ONCE, Timers
 from gossipsa.identifiers import ClientId, GatewayName
+from gossipsa.ikev2.header import Header
+from gossipsa.ipsec.security_association import IkeSpis
 from gossipsa.wire._capabilities import Capability
 
 ORDERED = "ended by gossipsa disconnect, or terminated on a former owner"
@@ -70,6 +75,9 @@ class EndedSessions(FailoverComponent):
         self._forced: dict[ClientId, None] = {}
         """The last forced deletions, which may turn out to be a shutdown."""
         self._departed_ns = self._forced_ns = 0
+        self._terminations, self._last_messages = Terminations(), LastMessages()
+        self._unannounced: dict[GatewayName, list[Ownership]] = {}
+        """By missing former owner: the last ownerships of the sessions that it may still be serving."""
 
     # The local IKE daemon and the operator
 
@@ -93,15 +101,31 @@ class EndedSessions(FailoverComponent):
         return client in self._terminating
 
     def departed(self, record: ClientRecord, now_ns: int, *, is_switchover: bool = False) -> None:
-        """Note a former client. Its removal from the IKE daemon can still bring a DELETE to light."""
+        """Note a former client. Its removal from the IKE daemon can still bring a DELETE to light.
+
+        Args:
+            is_switchover: this gateway has passed the client or its address on, so its IKE_SA is not stale.
+        """
         self._departed[record.client] = None if is_switchover else Ownership.of(record)
         self._departed_ns = now_ns
+
+    def ike_received(self, header: Header, data: bytes, *, now_ns: int) -> None:
+        spis = IkeSpis(header.spi_i, header.spi_r)
+        if (context := self._contexts.ours(self._replicator.index.with_ike_sa(spis))) is not None:
+            self._last_messages.hear(header, data, context.ike_sa, now_ns)
+        else:
+            self._last_messages.hear(header, data, None, now_ns)
 
     def deleted(self, client: ClientId, how: Deletion, *, is_stopping: bool, now_ns: int) -> None:
         """Handle the IKE daemon's deletion of a client, before its record is dropped."""
         self._terminating.cancel(client)
+        if how is Deletion.PENDING or not is_stopping:
+            self._watch(client, how, now_ns)
         if (context := self._contexts.ours(client)) is None:
-            if how is Deletion.PENDING and client in self._departed and not self._is_cut_off(now_ns):
+            if how is not Deletion.CLOSED and how is not Deletion.FORCED and self._is_reinstalling(client):
+                # No freeze or other gateway is involved, so a timeout is genuine too.
+                self.order(() if is_stopping and how is Deletion.TIMEOUT else (client,))
+            elif how is Deletion.PENDING and client in self._departed and not self._is_cut_off(now_ns):
                 last = self._departed.pop(client)
                 kind = EndKind.TERMINATED if last else EndKind.ORDERED
                 self._publish(SessionEnd(client=client, kind=kind, last=last), self._peers.live())
@@ -111,6 +135,7 @@ class EndedSessions(FailoverComponent):
         end = SessionEnd(
             client=client, kind=kind, last=None if kind is EndKind.ORDERED else Ownership.of(record)
         )
+        self._announce_last(context)
         if how is Deletion.FORCED and self._misses_gateways():
             self._forced[client], self._forced_ns = None, now_ns
         if kind is EndKind.DOUBTFUL:
@@ -124,6 +149,46 @@ class EndedSessions(FailoverComponent):
         if kind is not EndKind.CLOSED:
             self._farewells.begin(record, may_be_ahead=False, is_sent=how is Deletion.FORCED, now_ns=now_ns)
 
+    def _watch(self, client: ClientId, how: Deletion, now_ns: int) -> None:
+        """Have the session ordered to end if this deletion turns out to have crossed a move or a repair."""
+        context, end = self._contexts.ours(client), self._ends.get(client)
+        if how is Deletion.TIMEOUT or (end is not None and end.kind is EndKind.ORDERED):
+            return
+        if how is Deletion.FORCED:
+            self._terminations.suspect_shutdown()
+        if context is None:
+            is_passed_on = client in self._departed and self._departed[client] is None
+            is_own_move = is_passed_on or self._is_reinstalling(client)
+        elif _may_have_new_owner(context):
+            return
+        else:
+            is_own_move = context.state in AT_TARGET
+        if not is_own_move and self._terminations.may_be_stale(now_ns):
+            return
+        is_deliberate: Callable[[], bool] | None = None
+        if how is Deletion.CLOSED:
+            if (record := context.record if context else self._store.get(client)) is None:
+                return
+            ike_sa = record.state.ike_sa
+            is_deliberate = partial(self._last_messages.before_deletion(ike_sa.spis, now_ns).ends, ike_sa)
+        is_crossed = context is None or is_own_move or context.is_contested
+        self._terminations.add(client, Termination(how is Deletion.FORCED, is_crossed, is_deliberate))
+
+    def _is_reinstalling(self, client: ClientId) -> bool:
+        context = self._contexts.single_takeover(client)
+        return context is not None and context.attempt.is_again
+
+    def _announce_last(self, context: ClientContext) -> None:
+        """A former owner without replicas never mentions the client, and so would keep its stale IKE_SA."""
+        if context.record.presumed is not None or self._replicator.keeps_copies:
+            return
+        last = Ownership.of(context.record)
+        for name in context.owned.former:
+            if self._peers.is_live(name):
+                self._outbox.send(name, AnnounceOwnership(ownerships=(last,)))
+            elif len(self._unannounced.setdefault(name, [])) < ENDS_MAX:
+                self._unannounced[name].append(last)
+
     def _leave_copies(self, client: ClientId, now_ns: int) -> None:
         """An isolated gateway has no copies dropped, because a standby may be waiting for the client."""
         if self._misses_gateways() and (
@@ -132,8 +197,7 @@ class EndedSessions(FailoverComponent):
             self._replicator.release(client)
 
     def _kind_of(self, context: ClientContext, how: Deletion, *, is_stopping: bool, now_ns: int) -> EndKind:
-        if context.installed.found_ns is not None and context.record.epoch.counter == 1:
-            # Recovery gives the first epoch to a client whose record has come from its new owner.
+        if _may_have_new_owner(context):
             return EndKind.DOUBTFUL
         if self._is_cut_off(now_ns):
             # The client has probably failed over, and only its stale IKE_SA has ended here.
@@ -166,6 +230,7 @@ class EndedSessions(FailoverComponent):
 
     def ike_daemon_exited(self, *, now_ns: int) -> None:
         """Take back the ends that were part of a shutdown. This gateway may be only a former owner."""
+        self._terminations.ike_daemon_exited()
         for client in self._forced:
             self._leave_copies(client, now_ns)
             if (end := self._ends.get(client)) is not None and end.kind is EndKind.TERMINATED:
@@ -196,6 +261,8 @@ class EndedSessions(FailoverComponent):
         """Repeat the ends whose clients may still be using their sessions."""
         for kind in (EndKind.ORDERED, EndKind.TERMINATED):
             self._send(name, list(islice(self._ends.newest(kind), _REPEATED_MAX))[::-1])
+        for some in in_parts(self._unannounced.pop(name, [])):
+            self._outbox.send(name, AnnounceOwnership(ownerships=some))
 
     def _publish(self, end: SessionEnd, to: Iterable[GatewayName]) -> None:
         self._ends.add(end)
@@ -231,6 +298,7 @@ class EndedSessions(FailoverComponent):
         if end is None or record is None or client in self._terminating:
             return
         if not end.covers(record):
+            self._terminations.crossed(client)
             if end.last is not None and (record.presumed or record).epoch > end.last.epoch:
                 self._ends.retract(end)
             return
@@ -268,7 +336,20 @@ class EndedSessions(FailoverComponent):
             self._apply(client, now_ns, is_overdue=True)
 
     def every_second(self, *, now_ns: int) -> None:
+        self.order(
+            self._terminations.review(
+                is_in_touch=not (self._is_cut_off(now_ns) or self._misses_gateways()),
+                has_ike_daemon=self._ike_daemon.is_running,
+                now_ns=now_ns,
+            )
+        )
+        self._last_messages.every_second(now_ns)
         if now_ns > self._departed_ns + _REMOVAL_NS:
             self._departed.clear()
         if now_ns > self._forced_ns + _SHUTDOWN_NS:
             self._forced.clear()
+
+
+def _may_have_new_owner(context: ClientContext) -> bool:
+    """Recovery gives the first epoch to a client whose record has come from its new owner."""
+    return context.installed.found_ns is not None and context.record.epoch.counter == 1

@@ -3,6 +3,7 @@
 The client's response to the standby can wait in this host's socket. charon reads it when the host resumes,
 and drops the IKE_SA without a word, because the response has the ID of its own next request. The session has
 not ended then. Only gossipsa's requests have a cookie, so a DELETE of either side is never mistaken for this.
+If charon had just sent a request of another kind under that ID, the deletion is reported as a forced one.
 """
 
 from __future__ import annotations
@@ -39,6 +40,7 @@ class StalledDeletions:
         self._until_ns = 0
         self._confused: set[ClientId] = set()
         self._held: Timers[ClientId] = Timers()
+        self._events: dict[ClientId, ClientDeleted] = {}
 
     def resume(self, now_ns: int) -> None:
         if now_ns >= self._until_ns + _READ_NS:
@@ -57,8 +59,9 @@ class StalledDeletions:
 
     def hold(self, event: ClientDeleted, now_ns: int) -> bool:
         """Return True if `settle` will get this deletion of an owned client."""
-        if now_ns >= self._until_ns or event.how is not Deletion.CLOSED:
+        if now_ns >= self._until_ns or event.how not in (Deletion.CLOSED, Deletion.FORCED):
             return False
+        self._events[event.client] = event
         self._held.set(event.client, now_ns + (0 if event.client in self._confused else _READ_NS))
         return True
 
@@ -67,4 +70,4 @@ class StalledDeletions:
 
     def tick(self, *, now_ns: int) -> None:
         for client in self._held.pop_due(now_ns):
-            self.settle(ClientDeleted(client=client), client in self._confused, now_ns)
+            self.settle(self._events.pop(client), client in self._confused, now_ns)

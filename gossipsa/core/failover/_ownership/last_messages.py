@@ -1,0 +1,76 @@
+"""Shows from a client's last IKE message whether a DELETE exchange has ended its IKE_SA.
+
+The IKE daemon reports that deletion like the one that a response to another gateway's request provokes, after
+which the session lives on.
+"""
+
+from __future__ import annotations
+
+import msgspec
+
+from gossipsa.errors import CallerError, PeerError
+from gossipsa.ikev2.header import Header
+from gossipsa.ikev2.message import open_message
+from gossipsa.ikev2.payloads import Delete
+from gossipsa.ikev2.registry import ExchangeType, ProtocolId
+from gossipsa.ikev2.sa_keys import ike_keys_of
+from gossipsa.ipsec.security_association import IkeSa, IkeSpis
+
+_KEPT_MAX, _BYTES_MAX = 4_096, 256
+_READ_NS = 100_000_000
+"""The IKE daemon's report can overtake gossipsa's copy of the message by this much."""
+_KEPT_NS = 5_000_000_000
+
+
+class LastMessage(msgspec.Struct, gc=False):
+    """The newest message on one IKE_SA. It is decrypted only if the answer matters."""
+
+    at_ns: int
+    data: bytes = b""
+    deleted_ns: int | None = None
+    is_ahead: bool = False
+    """True if the client has skipped a request. That may have been a rekey, whose old IKE_SA it deletes."""
+
+    def ends(self, ike_sa: IkeSa) -> bool:
+        """True for the client's DELETE, or its empty response to the IKE daemon's last request."""
+        try:
+            message = open_message(self.data, ike_keys_of(ike_sa))
+        except (CallerError, PeerError):
+            return False
+        if message.is_initiator == ike_sa.we_initiated or message.exchange != ExchangeType.INFORMATIONAL:
+            return False
+        if message.is_response:
+            return not message.payloads and message.message_id == ike_sa.message_id_initiator - 1
+        deletes = (each for each in message.payloads if isinstance(each, Delete))
+        return not self.is_ahead and any(each.protocol == ProtocolId.IKE for each in deletes)
+
+
+class LastMessages:
+    """The last messages of the IKE_SAs that were active in the past seconds."""
+
+    def __init__(self) -> None:
+        self._last: dict[IkeSpis, LastMessage] = {}
+
+    def hear(self, header: Header, data: bytes, ike_sa: IkeSa | None, now_ns: int) -> None:
+        """Keep a message. `ike_sa` is None unless this gateway has a record of the client."""
+        spis = IkeSpis(header.spi_i, header.spi_r)
+        last = self._last.get(spis) if ike_sa is None else self._of(spis, now_ns)
+        if last is None or (last.deleted_ns is not None and now_ns > last.deleted_ns + _READ_NS):
+            return
+        last.at_ns, last.data = now_ns, data if len(data) <= _BYTES_MAX else b""
+        if ike_sa is not None and not header.is_response:
+            last.is_ahead |= header.message_id > ike_sa.message_id_responder
+
+    def before_deletion(self, spis: IkeSpis, now_ns: int) -> LastMessage:
+        last = self._of(spis, now_ns)
+        last.at_ns = last.deleted_ns = now_ns
+        return last
+
+    def every_second(self, now_ns: int) -> None:
+        self._last = {spis: each for spis, each in self._last.items() if now_ns - each.at_ns < _KEPT_NS}
+
+    def _of(self, spis: IkeSpis, now_ns: int) -> LastMessage:
+        last = self._last.get(spis) or LastMessage(now_ns)
+        if len(self._last) < _KEPT_MAX:
+            self._last[spis] = last
+        return last

@@ -1,0 +1,100 @@
+"""Finds the sessions that were ended on purpose while another installation of them was beginning.
+
+An end normally yields to an owner that the client has confirmed since, because the IKE daemon also deletes
+stale IKE_SAs. That is wrong for a deliberate end that crosses a move, a takeover or a reinstallation: the
+client may confirm before it gets the DELETE, or may never get that. Such a session must end on every gateway.
+
+Three kinds of deletion are not deliberate:
+
+- A timeout. A freeze or a partition may have caused it.
+- A shutdown. It looks like a forced termination, until the IKE daemon exits or stops answering.
+- Any deletion on a gateway that has long been out of touch. Its clients have moved, so its IKE daemon finds
+  them inactive, and its operator may clear them away.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator
+
+import msgspec
+
+from gossipsa.core.failover._state.isolation import REJOINING_NS
+from gossipsa.identifiers import ClientId
+
+_S = 1_000_000_000
+_TAKEOVER_NS = 10 * _S
+"""A gateway notices within this time that it is out of touch, and its clients' takeovers have begun."""
+_STALL_NS = 3 * _S // 2
+"""A longer pause between two reviews shows that this daemon has stalled."""
+_SHUTDOWN_S, _SHUTDOWN_A_CLIENT_S = 3.0, 0.01
+"""After the last deletion of a shutdown, the IKE daemon exits or is reported as hung within this time.
+
+It is counted in reviews, so that a stall of this daemon does not use it up.
+"""
+_FORCED_KEPT_S = 120
+
+
+class Termination(msgspec.Struct):
+    """A deletion that may have been deliberate."""
+
+    is_forced: bool
+    is_crossed: bool
+    """True if another installation of the client is known to have begun."""
+    is_deliberate: Callable[[], bool] | None
+    """None if the way of the deletion shows that."""
+    reviews: int = 0
+
+
+class Terminations:
+    """The deletions of the last seconds, and how long this gateway has been out of touch with the mesh."""
+
+    def __init__(self) -> None:
+        self._recent: dict[ClientId, Termination] = {}
+        self._reviewed_ns: int | None = None
+        self._in_touch_ns: int | None = None
+        self._stale_until_ns = 0
+        self._shutdown_s = 0.0
+
+    def may_be_stale(self, now_ns: int) -> bool:
+        """True if other gateways may have been serving this one's clients for more than a few seconds."""
+        if self._in_touch_ns is None:
+            return True
+        return now_ns - self._in_touch_ns > _TAKEOVER_NS or now_ns < self._stale_until_ns
+
+    def add(self, client: ClientId, termination: Termination) -> None:
+        self._recent[client] = termination
+
+    def suspect_shutdown(self) -> None:
+        """Note a forced deletion. None counts until the IKE daemon has outlived them all."""
+        self._shutdown_s = max(self._shutdown_s + _SHUTDOWN_A_CLIENT_S, _SHUTDOWN_S)
+
+    def crossed(self, client: ClientId) -> None:
+        """Note that a record has turned up to which the client's end does not apply."""
+        if (termination := self._recent.get(client)) is not None:
+            termination.is_crossed = True
+
+    def ike_daemon_exited(self) -> None:
+        self._shutdown_s = 0.0
+        self._recent = {client: each for client, each in self._recent.items() if not each.is_forced}
+
+    def review(self, *, is_in_touch: bool, has_ike_daemon: bool, now_ns: int) -> Iterator[ClientId]:
+        """Yield the clients whose sessions must end everywhere. Call this every second."""
+        has_stalled = self._reviewed_ns is not None and now_ns - self._reviewed_ns > _STALL_NS
+        self._reviewed_ns = now_ns
+        if is_in_touch:
+            if self._in_touch_ns is not None and now_ns - self._in_touch_ns > _TAKEOVER_NS:
+                self._stale_until_ns = now_ns + REJOINING_NS
+            self._in_touch_ns = now_ns
+        self._shutdown_s = max(0.0, self._shutdown_s - 1)
+        may_shut_down = self._shutdown_s > 0 or not has_ike_daemon
+        for client, each in tuple(self._recent.items()):
+            each.reviews += 1
+            each.is_crossed |= has_stalled or not is_in_touch
+            if each.is_crossed and each.is_forced and may_shut_down:
+                if each.reviews > _FORCED_KEPT_S:
+                    del self._recent[client]
+            elif each.is_crossed and (each.is_deliberate is None or each.is_deliberate()):
+                del self._recent[client]
+                yield client
+            elif each.reviews * _S > _TAKEOVER_NS:
+                del self._recent[client]
