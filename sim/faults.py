@@ -246,7 +246,7 @@ class Faults:
             client.session.dismiss()
 
     def terminate(self, name: str, how: str = "", *, is_everywhere: bool = False) -> None:
-        """The operator ends a client's session at its gateway, if the IKE daemon there serves it.
+        """The operator ends a client's session at its gateway, if the IKE daemon there has it.
 
         With `force` or `gently`, the client uses its session until it gets the DELETE. Otherwise it leaves.
 
@@ -259,8 +259,7 @@ class Faults:
             if (daemon := host.ike_daemon) is None or daemon.is_stalled or host.is_paused:
                 continue
             known = next((each for each in daemon if each.state.ike_sa.spis == spis), None)
-            # charon destroys the passive IKE_SA of an unfinished import without any report.
-            if known is None or known.session.is_passive:
+            if known is None:
                 continue
             self._tell("terminated", name)
             client.is_terminated = True

@@ -129,7 +129,9 @@ def _late_traffic(client: Client, schedule: Schedule) -> str:
         each.at_ms + (0 if each.kind == "drain" else each.lasts_ms) for each in schedule.faults
     )
     last_ms = _ms(max(client.received_ns, client.heard_ns))
-    return f"ended, but had traffic at {last_ms} ms" if client.is_terminated and last_ms > due_ms else ""
+    # The client's own DELETE ends nothing before it arrives, and the client sends nothing afterwards.
+    is_late = client.is_terminated and not client.has_quit and last_ms > due_ms
+    return f"ended, but had traffic at {last_ms} ms" if is_late else ""
 
 
 def _ms(at_ns: int) -> int:
