@@ -333,6 +333,7 @@ class InputRouter:
         parts.relays.ike_received(header, data, source)
         parts.last_resort.ike_received(header, data)
         parts.farewells.ike_received(header, data, source)
+        parts.ended_sessions.ike_received(header, data, now_ns=now_ns)
         parts.freezes.exchanges.received(
             header, event.destination.address, is_owned=case is not None, now_ns=now_ns
         )

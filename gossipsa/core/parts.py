@@ -373,7 +373,9 @@ class Parts:
 
     def _released(self, record: ClientRecord, now_ns: int) -> None:
         self.departures.begin(record, now_ns)
-        self.ended_sessions.departed(record, now_ns)
+        stop = self.freezes.stops.get(record.state.ike_sa.local.address)
+        is_planned = stop is not None and stop.target is not None
+        self.ended_sessions.departed(record, now_ns, is_switchover=is_planned)
 
     def _handed_over(self, record: ClientRecord, target: Rival, now_ns: int) -> None:
         self.departures.handed_over(record, target, now_ns)
