@@ -40,6 +40,14 @@ class SessionEnd(Value, frozen=True):
     last: Ownership | None = None
     """The ownership in which the session ended; nil for `ORDERED`."""
 
+    def as_sent(self) -> SessionEnd:
+        """Return the end for other gateways.
+
+        An order keeps the ownership only where it has replaced another end, to announce that to versions up
+        to 0.5.0.
+        """
+        return SessionEnd(self.client, self.kind) if self.kind is EndKind.ORDERED else self
+
     def covers(self, record: ClientRecord) -> bool:
         """False if the client has confirmed the record's owner since, so that the session lives on."""
         if self.kind is EndKind.ORDERED:

@@ -273,7 +273,7 @@ class EndedSessions(FailoverComponent):
     def _send(self, name: GatewayName, ends: list[SessionEnd]) -> None:
         if ends and name != self._me.gateway and self._peers.can(name, Capability.SESSION_ENDS):
             for some in in_parts(ends):
-                self._outbox.send(name, EndSessions(ends=some))
+                self._outbox.send(name, EndSessions(ends=tuple(each.as_sent() for each in some)))
 
     # Records here
 
@@ -306,7 +306,9 @@ class EndedSessions(FailoverComponent):
             self._farewells.begin(record, may_be_ahead=end.kind is EndKind.ORDERED, now_ns=now_ns)
         if context is None:
             self._takeovers.drop_copy(client, record.epoch, now_ns=now_ns)
-        elif (last := end.last) is None or (end.kind is EndKind.TERMINATED and record.epoch >= last.epoch):
+        elif (last := end.as_sent().last) is None or (
+            end.kind is EndKind.TERMINATED and record.epoch >= last.epoch
+        ):
             # mark: ended-session-removed
             self._terminate(context, is_overdue=is_overdue, now_ns=now_ns)
         elif end.kind is EndKind.TERMINATED or record.presumed is not None:
@@ -336,13 +338,14 @@ class EndedSessions(FailoverComponent):
             self._apply(client, now_ns, is_overdue=True)
 
     def every_second(self, *, now_ns: int) -> None:
-        self.order(
-            self._terminations.review(
-                is_in_touch=not (self._is_cut_off(now_ns) or self._misses_gateways()),
-                has_ike_daemon=self._ike_daemon.is_running,
-                now_ns=now_ns,
-            )
+        crossed = self._terminations.review(
+            is_in_touch=not (self._is_cut_off(now_ns) or self._misses_gateways()),
+            has_ike_daemon=self._ike_daemon.is_running,
+            now_ns=now_ns,
         )
+        for client in crossed:
+            last = known.last if (known := self._ends.get(client)) else None
+            self._publish(SessionEnd(client=client, kind=EndKind.ORDERED, last=last), self._peers.live())
         self._last_messages.every_second(now_ns)
         if now_ns > self._departed_ns + _REMOVAL_NS:
             self._departed.clear()

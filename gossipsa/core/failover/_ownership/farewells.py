@@ -132,4 +132,6 @@ class Farewells(FailoverComponent):
         if end is not None and holder and self._peers.can(holder.gateway, Capability.SESSION_ENDS):
             farewell.is_sending = False
             state = with_endpoints(record.state, local=ike_sa.local, remote=ike_sa.remote)
-            self._outbox.send(holder.gateway, HandOverEnd(end=end, record=replace(record, state=state)))
+            self._outbox.send(
+                holder.gateway, HandOverEnd(end=end.as_sent(), record=replace(record, state=state))
+            )

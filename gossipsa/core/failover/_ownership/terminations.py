@@ -14,7 +14,7 @@ Three kinds of deletion are not deliberate:
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator
+from collections.abc import Callable
 
 import msgspec
 
@@ -77,8 +77,8 @@ class Terminations:
         self._shutdown_s = 0.0
         self._recent = {client: each for client, each in self._recent.items() if not each.is_forced}
 
-    def review(self, *, is_in_touch: bool, has_ike_daemon: bool, now_ns: int) -> Iterator[ClientId]:
-        """Yield the clients whose sessions must end everywhere. Call this every second."""
+    def review(self, *, is_in_touch: bool, has_ike_daemon: bool, now_ns: int) -> list[ClientId]:
+        """Return the clients whose sessions must end everywhere. Call this every second."""
         has_stalled = self._reviewed_ns is not None and now_ns - self._reviewed_ns > _STALL_NS
         self._reviewed_ns = now_ns
         if is_in_touch:
@@ -87,6 +87,7 @@ class Terminations:
             self._in_touch_ns = now_ns
         self._shutdown_s = max(0.0, self._shutdown_s - 1)
         may_shut_down = self._shutdown_s > 0 or not has_ike_daemon
+        ended = []
         for client, each in tuple(self._recent.items()):
             each.reviews += 1
             each.is_crossed |= has_stalled or not is_in_touch
@@ -95,6 +96,7 @@ class Terminations:
                     del self._recent[client]
             elif each.is_crossed and (each.is_deliberate is None or each.is_deliberate()):
                 del self._recent[client]
-                yield client
+                ended.append(client)
             elif each.reviews * _S > _TAKEOVER_NS:
                 del self._recent[client]
+        return ended
