@@ -123,7 +123,12 @@ class OpenRequests:
         ):
             await self._follower.catch_up()
             with trio.move_on_after(_SETTLE_S):
-                await self._list(held, may_list_all=self._table.client_count <= _FEW_CLIENTS)
+                # charon can begin a DELETE during a listing, and would not report it after the change.
+                listed: dict[ClientId, _Request] = {}
+                while new := {c: it for c in held if (it := self._open.get(c)) and it is not listed.get(c)}:
+                    listed |= new
+                    await self._list(new, may_list_all=self._table.client_count <= _FEW_CLIENTS)
+                    await self._follower.catch_up()
 
     async def deleting_children(self, clients: Iterable[ClientId]) -> set[ClientId]:
         """Return those of the clients for which a DELETE of a CHILD_SA is unanswered or queued."""

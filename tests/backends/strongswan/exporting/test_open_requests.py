@@ -112,3 +112,26 @@ async def test_only_session_that_ended_while_gossipsa_was_stopped_is_reported(ga
         await trio.sleep(0.1)
         assert await follower.charon.adopt_clients([ImportClient(client=name, state=state)]) == ()
         assert name in follower.deletions
+
+
+async def test_delete_that_begins_during_the_last_listing_is_found(gateway, client, monkeypatch):
+    await gateway.start()
+    async with beside(gateway) as follower:
+        requests = follower.charon.follower.requests
+        requests.is_followed = True
+        await connect(client, 0, QUIET)
+        await connect(client, 1, QUIET)
+        await follower.until(lambda: follower.charon.follower.table.client_count == 2)
+        names = list(follower.charon.follower.table.clients())
+        client.freeze()
+        take = requests._take
+
+        async def take_and_terminate_the_other(*arguments):
+            monkeypatch.undo()
+            await take(*arguments)
+            await gateway.request(*TERMINATE)
+
+        monkeypatch.setattr(requests, "_take", take_and_terminate_the_other)
+        await gateway.request("terminate", {"ike-id": "1", "timeout": "-1"})
+        await follower.charon.forget_clients(names)
+        await follower.until(lambda: follower.deletions == dict.fromkeys(names, Deletion.PENDING))
