@@ -104,6 +104,11 @@ def _finish(run: Run, reach: Reach, schedule: Schedule, *action: Fault, settles_
         duration_s=run.scenario.duration_s + sum(each.lasts_ms for each in action) / 1_000,
     )
     run.stage.after(schedule.healed_ms / 1_000, run.stage.faults.heal)
+    pending = (
+        _pending_in_drain(run, schedule)
+        if client.is_terminated and not (client.has_quit and client.is_asleep)
+        else ""
+    )
     outcome = run.finish()
     events_ms = {_ms(each.at_ns) for each in cluster.trace.notes if each.text.startswith(_EVENTS)}
     outcome = with_fates(outcome)
@@ -111,7 +116,7 @@ def _finish(run: Run, reach: Reach, schedule: Schedule, *action: Fault, settles_
     is_lost = fate not in (None, Fate.SERVED, Fate.TERMINATED)
     has_crash = any(fault.kind == "crash" for fault in schedule.faults)
     moves_ns = (note.at_ns for note in cluster.trace.notes if note.text.startswith("moved from"))
-    problem = str(fate if is_lost else outcome.violation or _late_traffic(client, schedule))
+    problem = str(fate if is_lost else outcome.violation or _late_traffic(client, schedule) or pending)
     return Cell(
         reproduction=f"python -m sim replay '{schedule}' --seed {outcome.seed}",
         problem=problem,
@@ -121,6 +126,16 @@ def _finish(run: Run, reach: Reach, schedule: Schedule, *action: Fault, settles_
         moved_ms=next(map(_ms, moves_ns), None),
         events_ms=tuple(sorted(events_ms)),
     )
+
+
+def _pending_in_drain(run: Run, schedule: Schedule) -> str:
+    """Describe a drain that still waits for a session long after its end. This advances the run."""
+    due_ms = schedule.faults[-1].at_ms + _ENDING_MS
+    if not any(each.kind == "drain" and due_ms < each.at_ms + each.lasts_ms for each in schedule.faults):
+        return ""
+    run.advance(due_ms * MILLISECOND_NS)
+    is_pending = any(each.unconfirmed for each in run.stage.cluster.statuses().values())
+    return "ended, but the drain waits for it" if is_pending else ""
 
 
 def _late_traffic(client: Client, schedule: Schedule) -> str:

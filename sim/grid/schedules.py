@@ -38,7 +38,15 @@ _FAULTS = {
     # The target's fault takes the place of the client's action.
     **{_TARGET + kind: f"drain g1 +{_DRAIN_MS}" for kind in _OF_STANDBYS},
 }
-_MOVES = (*_OF_OWNERS, "cutoff", "long-charon", "long-hang", "long-unplug", "failback")
+_MOVES = (
+    *(each for each in _OF_OWNERS if each != "drain"),
+    "cutoff",
+    "long-drain",
+    "long-charon",
+    "long-hang",
+    "long-unplug",
+    "failback",
+)
 """The faults during which sessions are ended."""
 _UNHEARD = "400 oneway g1 g2,g3 mesh,stream +1500"
 REPAIRS = {
@@ -51,7 +59,12 @@ REPAIRS = {
     "lost-response": "charon g1 +200; 100 lose to c1 1; 400 rekey c1 ike",
 }
 """The faults after which the client of a `lan` address is reinstalled, each for another reason."""
-FAULTS = {**_FAULTS, "failback": "crash g1 +1000; 0 return 1000", **REPAIRS}
+FAULTS = {
+    **_FAULTS,
+    "long-drain": f"drain g1 +{_DRAIN_MS}",
+    "failback": "crash g1 +1000; 0 return 1000",
+    **REPAIRS,
+}
 _BUSY_ACTIONS = (("rekey", (CLIENT, "ike")), ("rekey", (CLIENT, "esp")), ("roam", (CLIENT,)))
 _NAT_ACTIONS = (("rebind", (CLIENT,)), ("roam", (CLIENT, "public")))
 _AROUND_FAULT_MS = (-30, -10, 200)

@@ -14,9 +14,9 @@ from sim.grid.schedules import ROWS, Row
 
 _COMMAND = "import sys; from sim.__main__ import main; sys.exit(main())"
 _NO_NEW_CHILD_SA = """
-from gossipsa.core.failover._takeover.late_rekeys import LateRekeys
-assert LateRekeys.recreate
-LateRekeys.recreate = lambda *_: None
+from gossipsa.core.failover._takeover.reinstallations import Reinstallations
+assert Reinstallations.recreate
+Reinstallations.recreate = lambda *_, **__: True
 # The former owner must resume before the new owner has rekeyed.
 from sim.grid import schedules
 schedules.FAULTS["pause"] = "pause g1 +1000"
@@ -36,8 +36,10 @@ _IN_CI = {
         "busy",
     ): "crash kill charon leave drain pause unplug cutoff switch long-hang target-crash target-kill",
     ("lan", 2, "phone"): "crash drain long-switch standby-unplug target-crash",
+    ("lan", 2, "ended"): "long-drain unplug corrupt-encapsulation",
     ("lan", 3, "busy"): "crash drain",
     ("redirect", 2, "busy"): "crash kill charon drain pause unplug cutoff target-crash",
+    ("redirect", 2, "ended"): "long-drain",
     ("redirect", 2, "phone"): "crash",
     ("redirect", 3, "busy"): "crash pause",
     ("route", 2, "busy"): "crash drain",

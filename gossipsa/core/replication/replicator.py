@@ -511,6 +511,10 @@ class Replicator:
         """Return True for a released client until a new owner is known."""
         return client in self._released
 
+    def ended(self, client: ClientId) -> None:
+        """Note that a released client will get no new owner."""
+        self._released.pop(client, None)
+
     def succeeded(self, client: ClientId, owner: GatewayName) -> None:
         """Note the latest owner of a former client of ours."""
         self._released.pop(client, None)

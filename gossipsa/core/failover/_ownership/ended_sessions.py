@@ -7,7 +7,6 @@ before the same run installs anything. So tickets, recovery and custody need no 
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable
-from functools import partial
 from itertools import islice
 
 from gossipsa.core.failover._ownership.conflict import Conflicts
@@ -110,11 +109,9 @@ class EndedSessions(FailoverComponent):
         self._departed_ns = now_ns
 
     def ike_received(self, header: Header, data: bytes, *, now_ns: int) -> None:
-        spis = IkeSpis(header.spi_i, header.spi_r)
-        if (context := self._contexts.ours(self._replicator.index.with_ike_sa(spis))) is not None:
-            self._last_messages.hear(header, data, context.ike_sa, now_ns)
-        else:
-            self._last_messages.hear(header, data, None, now_ns)
+        client = self._replicator.index.with_ike_sa(IkeSpis(header.spi_i, header.spi_r))
+        context = self._contexts.ours(client)
+        self._last_messages.hear(header, data, context.ike_sa if context else None, now_ns)
 
     def deleted(self, client: ClientId, how: Deletion, *, is_stopping: bool, now_ns: int) -> None:
         """Handle the IKE daemon's deletion of a client, before its record is dropped."""
@@ -122,9 +119,10 @@ class EndedSessions(FailoverComponent):
         if how is Deletion.PENDING or not is_stopping:
             self._watch(client, how, now_ns)
         if (context := self._contexts.ours(client)) is None:
-            if how is not Deletion.CLOSED and how is not Deletion.FORCED and self._is_reinstalling(client):
-                # No freeze or other gateway is involved, so a timeout is genuine too.
-                self.order(() if is_stopping and how is Deletion.TIMEOUT else (client,))
+            # No freeze or other gateway is involved in a reinstallation, so a timeout is genuine too.
+            is_final = how is Deletion.PENDING or (how is Deletion.TIMEOUT and not is_stopping)
+            if is_final and self._is_reinstalling(client):
+                self.order((client,))
             elif how is Deletion.PENDING and client in self._departed and not self._is_cut_off(now_ns):
                 last = self._departed.pop(client)
                 kind = EndKind.TERMINATED if last else EndKind.ORDERED
@@ -169,8 +167,7 @@ class EndedSessions(FailoverComponent):
         if how is Deletion.CLOSED:
             if (record := context.record if context else self._store.get(client)) is None:
                 return
-            ike_sa = record.state.ike_sa
-            is_deliberate = partial(self._last_messages.before_deletion(ike_sa.spis, now_ns).ends, ike_sa)
+            is_deliberate = self._last_messages.before_deletion(record.state.ike_sa, now_ns).ends
         is_crossed = context is None or is_own_move or context.is_contested
         self._terminations.add(client, Termination(how is Deletion.FORCED, is_crossed, is_deliberate))
 
@@ -295,6 +292,8 @@ class EndedSessions(FailoverComponent):
     def _apply(self, client: ClientId, now_ns: int, *, is_overdue: bool = False) -> None:
         end, context = self._ends.get(client), self._contexts.ours(client)
         record = context.record if context else self._store.get(client)
+        if end is not None and end.kind is not EndKind.DOUBTFUL and (record is None or end.covers(record)):
+            self._replicator.ended(client)
         if end is None or record is None or client in self._terminating:
             return
         if not end.covers(record):

@@ -25,14 +25,16 @@ _KEPT_NS = 5_000_000_000
 class LastMessage(msgspec.Struct, gc=False):
     """The newest message on one IKE_SA. It is decrypted only if the answer matters."""
 
+    ike_sa: IkeSa
     at_ns: int
     data: bytes = b""
     deleted_ns: int | None = None
     is_ahead: bool = False
     """True if the client has skipped a request. That may have been a rekey, whose old IKE_SA it deletes."""
 
-    def ends(self, ike_sa: IkeSa) -> bool:
+    def ends(self) -> bool:
         """True for the client's DELETE, or its empty response to the IKE daemon's last request."""
+        ike_sa = self.ike_sa
         try:
             message = open_message(self.data, ike_keys_of(ike_sa))
         except (CallerError, PeerError):
@@ -52,25 +54,26 @@ class LastMessages:
         self._last: dict[IkeSpis, LastMessage] = {}
 
     def hear(self, header: Header, data: bytes, ike_sa: IkeSa | None, now_ns: int) -> None:
-        """Keep a message. `ike_sa` is None unless this gateway has a record of the client."""
+        """Keep a message. `ike_sa` is None unless this gateway owns the client."""
         spis = IkeSpis(header.spi_i, header.spi_r)
-        last = self._last.get(spis) if ike_sa is None else self._of(spis, now_ns)
+        last = self._last.get(spis) if ike_sa is None else self._of(ike_sa, now_ns)
         if last is None or (last.deleted_ns is not None and now_ns > last.deleted_ns + _READ_NS):
             return
         last.at_ns, last.data = now_ns, data if len(data) <= _BYTES_MAX else b""
-        if ike_sa is not None and not header.is_response:
-            last.is_ahead |= header.message_id > ike_sa.message_id_responder
+        if not header.is_response:
+            last.is_ahead |= header.message_id > last.ike_sa.message_id_responder
 
-    def before_deletion(self, spis: IkeSpis, now_ns: int) -> LastMessage:
-        last = self._of(spis, now_ns)
+    def before_deletion(self, ike_sa: IkeSa, now_ns: int) -> LastMessage:
+        last = self._of(ike_sa, now_ns)
         last.at_ns = last.deleted_ns = now_ns
         return last
 
     def every_second(self, now_ns: int) -> None:
         self._last = {spis: each for spis, each in self._last.items() if now_ns - each.at_ns < _KEPT_NS}
 
-    def _of(self, spis: IkeSpis, now_ns: int) -> LastMessage:
-        last = self._last.get(spis) or LastMessage(now_ns)
+    def _of(self, ike_sa: IkeSa, now_ns: int) -> LastMessage:
+        last = self._last.get(ike_sa.spis) or LastMessage(ike_sa, now_ns)
+        last.ike_sa = ike_sa
         if len(self._last) < _KEPT_MAX:
-            self._last[spis] = last
+            self._last[ike_sa.spis] = last
         return last

@@ -288,3 +288,13 @@ def test_end_that_is_taken_back_in_the_same_run_removes_nothing(gateway):
     gateway.ended.retract(end_of(CLOSED))
     gateway.ended_sessions.finish(now_ns=NOW)
     assert CLIENT in gateway.store
+
+
+@pytest.mark.parametrize("has_copy", [False, True])
+@pytest.mark.parametrize("kind", EndKind)
+def test_drain_does_not_wait_for_the_new_owner_of_an_ended_session(gateway, kind, has_copy):
+    record = gateway.cases.disown(gateway.own(MOVED), is_released=True)
+    if has_copy:
+        gateway.keep(record)
+    hear(gateway, end_of(kind, record))
+    assert gateway.replicator.is_released(CLIENT) == (kind is DOUBTFUL)

@@ -1,0 +1,109 @@
+"""Which deletions count as deliberate, and when."""
+
+import pytest
+
+from gossipsa.core.failover._ownership.last_messages import LastMessages
+from gossipsa.core.failover._ownership.stalled_deletions import StalledDeletions
+from gossipsa.core.failover._ownership.terminations import Termination, Terminations
+from gossipsa.core.model.inputs import ClientDeleted, Deletion
+from gossipsa.ikev2.message import Message, peek_header, seal_message
+from gossipsa.ikev2.notify import Notify
+from gossipsa.ikev2.payloads import Delete
+from gossipsa.ikev2.registry import ExchangeType, NotifyType, ProtocolId
+from gossipsa.ikev2.sa_keys import ike_keys_of
+from tests.core.failover.one_gateway import CLIENT, MS, NOW, STATE, OneGateway, S
+
+IKE_SA = STATE.ike_sa
+ASKED, EXPECTED = IKE_SA.message_id_initiator - 1, IKE_SA.message_id_responder
+DELETE, COOKIE = Delete(protocol=ProtocolId.IKE), Notify(type=NotifyType.COOKIE2, data=bytes(16))
+
+
+def ordered_at(terminations, seconds, *, out_of_touch=()):
+    """Review at each of these seconds, and return those at which the client's end is ordered."""
+    return [
+        each
+        for each in seconds
+        if terminations.review(
+            is_in_touch=each not in out_of_touch, has_ike_daemon=True, now_ns=NOW + each * S
+        )
+    ]
+
+
+@pytest.mark.parametrize(
+    ("seconds", "out_of_touch", "ordered"),
+    [(range(20), (), []), (range(20), (4, 5), [4]), (range(20), (12,), []), ((0, 5, 6), (), [5])],
+    ids=["healthy", "cut-off", "cut-off-later", "stalled"],
+)
+def test_end_becomes_an_order_only_if_a_takeover_may_have_crossed_it(seconds, out_of_touch, ordered):
+    terminations = Terminations()
+    terminations.add(CLIENT, Termination(is_forced=False, is_crossed=False, is_deliberate=None))
+    assert ordered_at(terminations, seconds, out_of_touch=out_of_touch) == ordered
+
+
+@pytest.mark.parametrize(("deletions", "second"), [(1, 3), (2_050, 24)])
+def test_ike_daemon_gets_more_time_to_exit_the_more_it_has_deleted(deletions, second):
+    terminations = Terminations()
+    terminations.add(CLIENT, Termination(is_forced=True, is_crossed=True, is_deliberate=None))
+    for _ in range(deletions):
+        terminations.suspect_shutdown()
+    assert ordered_at(terminations, range(1, 40)) == [second]
+
+
+@pytest.mark.parametrize(
+    ("away_s", "back_s", "is_stale"), [(8, 0, False), (12, 0, True), (12, 3, True), (12, 7, False)]
+)
+def test_gateway_is_stale_until_it_has_rejoined(away_s, back_s, is_stale):
+    terminations, last_s = Terminations(), away_s + back_s
+    ordered_at(terminations, range(last_s + 1), out_of_touch=range(1, away_s + 1))
+    assert terminations.may_be_stale(NOW + last_s * S) == is_stale
+
+
+def message(message_id, *payloads, is_response=False):
+    keys = ike_keys_of(IKE_SA)
+    opened = Message(
+        spi_i=IKE_SA.spis.initiator,
+        spi_r=IKE_SA.spis.responder,
+        exchange=ExchangeType.INFORMATIONAL,
+        is_initiator=not IKE_SA.we_initiated,
+        is_response=is_response,
+        message_id=message_id,
+        payloads=payloads,
+    )
+    return seal_message(opened, keys, iv=bytes(keys.suite.iv_bytes))
+
+
+@pytest.mark.parametrize("is_reported_first", [False, True])
+@pytest.mark.parametrize(
+    ("data", "ends"),
+    [
+        (message(EXPECTED, DELETE), True),
+        (message(ASKED, is_response=True), True),
+        (message(EXPECTED), False),
+        (message(EXPECTED + 1, DELETE), False),
+        (message(ASKED + 1, is_response=True), False),
+        (message(ASKED, COOKIE, is_response=True), False),
+        (message(EXPECTED, DELETE)[:-1] + b"x", False),
+    ],
+    ids=["delete", "response", "check", "after-unseen-rekey", "to-other-charon", "to-standby", "forged"],
+)
+def test_only_a_delete_exchange_shows_that_the_session_is_over(data, ends, is_reported_first):
+    messages = LastMessages()
+    if is_reported_first:
+        last = messages.before_deletion(IKE_SA, NOW)
+        messages.hear(peek_header(data), data, None, NOW + MS)
+    else:
+        messages.hear(peek_header(data), data, IKE_SA, NOW)
+        last = messages.before_deletion(IKE_SA, NOW + MS)
+    assert last.ends() == ends
+
+
+def test_rekey_that_a_response_to_a_standby_has_ended_after_a_stall_is_no_termination():
+    stalled, settled = StalledDeletions(), []
+    stalled.settle = lambda event, is_alive, _: settled.append((event, is_alive))
+    stalled.resume(NOW)
+    data = message(ASKED, COOKIE, is_response=True)
+    stalled.hear_response(OneGateway().own(), peek_header(data), data, NOW)
+    event = ClientDeleted(CLIENT, Deletion.FORCED)
+    assert stalled.hold(event, NOW)
+    stalled.tick(now_ns=NOW)
+    assert settled == [(event, True)]

@@ -1,0 +1,124 @@
+"""An end that crosses a move or a repair holds, and no other deletion is taken for one."""
+
+from dataclasses import replace
+
+import pytest
+
+from sim.ends import END_KINDS, with_end
+from sim.fates import Fate
+from sim.install.step_faults import Interruption
+from sim.play import judge
+from sim.reach import Cause
+from sim.scenarios.scenario import with_fates
+from sim.schedule import parse_schedule
+from sim.standard import draw_faults, draw_schedule, prepare_schedule
+from sim.virtual_clock import SECOND_NS as S
+
+CLIENT = "g2 c1; 0 quirk c1 host; 0 quirk c1 no-dpd"
+LAN, ROUTE, TICKETS = (f"{CLIENT}; 0 {each}" for each in ("service lan", "service route", "tickets 0"))
+ASLEEP = "0 sleep c1 +6000"
+
+
+def begin(text, *, until_s):
+    """Prepare a run that ends soon after that time, unless its client has yet to recover."""
+    run = prepare_schedule(parse_schedule(text), 2)
+    run.scenario = replace(run.scenario, healed_s=until_s, rest_s=1)
+    return run
+
+
+def fate_of(run):
+    outcome = with_fates(run.finish())
+    assert outcome.violation is None
+    return outcome.fates["c1"]
+
+
+@pytest.mark.parametrize("how", ["gently", "force"])
+@pytest.mark.parametrize("mesh", [LAN, f"{ROUTE}; {ASLEEP}"], ids=["lan", "route"])
+def test_termination_on_the_former_owner_of_an_address_holds(mesh, how):
+    text = f"{mesh}; 500 drain g1 +4000; 0 before remove 1 terminate c1 {how} everywhere"
+    assert fate_of(begin(text, until_s=5)) is Fate.TERMINATED
+
+
+def test_forced_termination_during_a_switchover_by_redirect_holds():
+    text = "g2 c1; 500 drain g1 +2000; 589 terminate c1 force everywhere"
+    assert judge(parse_schedule(text), 237)[0].fates == {"c1": Fate.TERMINATED}
+
+
+@pytest.mark.parametrize("how", ["gently", "force"])
+def test_planned_move_counts_although_a_gateway_has_long_been_missing(how):
+    end = f"12000 before remove 1 terminate c1 {how} everywhere"
+    text = f"{LAN.replace('g2', 'g3')}; 0 crash g3 +17000; 12000 drain g1 +4000; {end}"
+    assert fate_of(begin(text, until_s=17)) is Fate.TERMINATED
+
+
+@pytest.mark.parametrize("how", ["gently", "force"])
+@pytest.mark.parametrize("kind", ["encapsulation", "child"])
+def test_termination_that_meets_a_reinstallation_holds(kind, how):
+    end = f"4000 lose to c1 1; 4000 before remove 1 terminate c1 {how}"
+    assert fate_of(begin(f"{LAN}; 500 corrupt c1 {kind}; {end}; 9000 ask c1", until_s=10)) is Fate.TERMINATED
+
+
+@pytest.mark.parametrize("how", ["gently", "force"])
+@pytest.mark.parametrize("mesh", [LAN, CLIENT], ids=["lan", "redirect"])
+def test_termination_on_a_gateway_that_has_just_been_cut_off_holds(mesh, how):
+    text = f"{mesh}; 500 unplug g1 +4000; 900 terminate c1 {how} everywhere"
+    assert fate_of(begin(text, until_s=6)) is Fate.TERMINATED
+
+
+def test_client_that_confirms_a_standby_while_its_delete_is_answered_leaves_nothing_behind():
+    text = "g2 c1; 500 cutoff g1 all +2000; 975 quit c1"
+    assert judge(parse_schedule(text), 276)[0].fates == {"c1": Fate.TERMINATED}
+
+
+def test_former_owner_without_replicas_learns_of_the_end_after_a_long_partition():
+    run = begin(f"{TICKETS}; 500 unplug g1 +15000; 14000 quit c1", until_s=16)
+    assert fate_of(run) is Fate.TERMINATED
+
+
+@pytest.mark.parametrize("is_hung", [False, True], ids=["exits", "hangs"])
+def test_shutdown_of_the_former_owners_ike_daemon_ends_no_moved_session(is_hung):
+    run = begin(f"{LAN}; 500 drain g1 +9000", until_s=10)
+    faults, clock = run.stage.faults, run.stage.cluster.clock
+
+    def shut_down(name):
+        daemon = run.stage.cluster.hosts[name].ike_daemon
+        daemon.terminate(*daemon)
+        if is_hung:
+            faults.stall_ike_daemon(name, 7 * S)
+        clock.after(6 * S if is_hung else 3 * S // 2, lambda: faults.kill_ike_daemon(name))
+
+    faults.interrupt(["g1"], Interruption(procedure="remove", step=1, strike=shut_down))
+    assert fate_of(run) is Fate.SERVED
+    assert run.stage.cluster.trace.counts["ike-daemon-stopped"]
+
+
+@pytest.mark.parametrize(("how", "at_s"), [("dismiss", 13), ("terminate", 13), ("session_gave_up", 3)])
+def test_stale_ike_sa_is_cleared_away_without_harm(how, at_s):
+    run = begin(f"{LAN}; 500 unplug g1 +{at_s + 4}000", until_s=at_s + 8)
+    run.advance(at_s * S)
+    daemon = run.stage.cluster.hosts["g1"].ike_daemon
+    [known] = daemon
+    if how == "dismiss":
+        known.session.dismiss()
+    else:
+        getattr(daemon, how)(known if how == "terminate" else known.session)
+    assert fate_of(run) is Fate.SERVED
+
+
+def test_only_a_gateway_that_dies_within_a_second_of_a_gentle_termination_is_excused():
+    text = f"{LAN}; {ASLEEP}; 490 terminate c1 gently; 500 crash g1 +2000"
+    outcome, causes = judge(parse_schedule(text), 2)
+    assert (outcome.violation, causes) == (None, {"c1": Cause.UNNOTICED})
+    text = f"{LAN}; {ASLEEP}; 0 kill g1 +4000; 100 terminate c1 gently; 2000 crash g1 +2000"
+    assert "c1: revived" in str(judge(parse_schedule(text), 2)[0].violation)
+
+
+def test_campaign_draws_each_way_and_leaves_the_other_entries_alone():
+    ways = set()
+    for seed in range(200):
+        drawn, faults = draw_schedule(seed), draw_faults(seed)
+        assert tuple(each for each in drawn.faults if each.kind not in END_KINDS) == faults.faults
+        assert with_end(drawn, seed) == drawn
+        assert drawn.healed_ms == faults.healed_ms
+        ways.update(word for each in drawn.faults if each.kind in END_KINDS for word in str(each).split())
+    assert ways >= {*END_KINDS, "gently", "force", "everywhere"}
