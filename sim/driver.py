@@ -188,6 +188,6 @@ class Driver:
         detail = f" {effect.detail}" if effect.detail else ""
         client = f" client={effect.client.hex()[:8]}" if effect.client is not None else ""
         self.host.note(f"{effect.event}{about}{detail}{client}")
-        self.host.reported(effect.event, effect.detail)
+        self.host.reported(effect)
         if effect.event in ("draining", "undrained"):
             self.host.emptied(ends=effect.event == "undrained")

@@ -21,7 +21,7 @@ from gossipsa.core.model import inputs
 from gossipsa.core.model._ends import EndsRestored, SessionEnd
 from gossipsa.core.model._final_states import RekeyTimesListed
 from gossipsa.core.model._outcomes import EspSample
-from gossipsa.core.model.effects import AddressEffect, FreezeIke
+from gossipsa.core.model.effects import AddressEffect, FreezeIke, Report
 from gossipsa.core.model.pinhole_datagrams import decode_answer, decode_knock
 from gossipsa.core.model.ticket_datagrams import peek_datagram
 from gossipsa.core.tickets.resuming import HeardOfTicket
@@ -666,9 +666,12 @@ class Host:
     def client_dismissed(self, daemon_session: DaemonSession) -> None:
         self._world.observe(ClientDismissed(client=daemon_session.name, gateway=self.name))
 
-    def reported(self, event: str, detail: str) -> None:
+    def reported(self, report: Report) -> None:
         """Show the checkers one of gossipsa's events."""
-        self._world.observe(EventReported(gateway=self.name, event=event, detail=detail))
+        client = report.client.hex() if report.client else ""
+        self._world.observe(
+            EventReported(gateway=self.name, event=report.event, detail=report.detail, client=client)
+        )
 
     def emptied(self, *, ends: bool) -> None:
         """Tell the checkers that a drain begins or ends."""

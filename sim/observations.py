@@ -135,6 +135,8 @@ class EventReported(Observation, frozen=True):
     gateway: str
     event: str
     detail: str
+    client: str
+    """The client ID in hex, or empty."""
 
 
 class CounterSetBack(Observation, frozen=True):

@@ -2,28 +2,34 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping
-from dataclasses import dataclass
+from collections.abc import Collection, Iterator, Mapping
+from dataclasses import dataclass, field
 
 from msgspec.structs import replace
 
+from gossipsa.core.failover._outcome.symptoms import Symptom
 from gossipsa.core.gateway import Gateway
 from gossipsa.daemon._events.event_catalogue import ERRORS, WARNINGS
 from gossipsa.daemon.health.conditions import Condition
 from gossipsa.daemon.health.summary import assess
 from sim.checkers import Checker, Patience
 from sim.cluster import Cluster
+from sim.habits import Quirk
 from sim.life.device import Device
 from sim.observations import EventReported, Observation
 from sim.schedule import Fault
 from sim.virtual_clock import MILLISECOND_NS, SECOND_NS
 
+_STARTED_NS = 10 * SECOND_NS
 _AFTERMATH_NS = 45 * SECOND_NS
 """A mesh has settled this long after a cause has ended. A redirect is repeated every 30 s."""
+_RETRANSMITTED_NS = 90 * SECOND_NS
+"""charon repeats a request for this long."""
 _APART_NS = 3 * SECOND_NS
 _MOVES = frozenset({"takeover-begun", "client-moved", "client-handed-over", "address-held"})
 _REPAIRS = frozenset({"client-not-served", "host-repaired", "repair-failed"})
 _REINSTALLED = "is being reinstalled"
+_HELD = "could not take over"
 _OUTAGES = frozenset({Condition.CLIENTS_NOT_SERVED, Condition.ADDRESS_NOT_SERVED})
 _PLANNED = frozenset({"drain", "leave"})
 """These interrupt no client, so they explain neither a repair nor a report of an outage."""
@@ -35,14 +41,15 @@ class _Cause:
     is_planned: bool
     ends_ns: int
     """The end of its aftermath."""
-    silent: dict[str, int]
-    """The clients that could not answer meanwhile, each with the last time at which it could not."""
+    longer_ns: dict[str, int] = field(default_factory=dict)
+    """The same for each client that was silent meanwhile, and so could not follow a move."""
 
 
 class AlarmsAreExplained(Checker):
     """Warning events, moves and the reasons in `gossipsa status` occur only during and just after a cause.
 
-    A client that could not be reached then may cause warnings and moves until shortly after it is back.
+    A client that was silent then may cause warnings and moves, but no repairs, until just after it is back.
+    A bad line explains only that its client leaves a request unanswered.
     """
 
     observes = (EventReported,)
@@ -50,42 +57,59 @@ class AlarmsAreExplained(Checker):
     def __init__(self, cluster: Cluster, devices: Mapping[str, Device]) -> None:
         super().__init__(cluster, Patience())
         self._devices = devices
-        self._causes = [_Cause(is_planned=False, ends_ns=self.now_ns + 10 * SECOND_NS, silent={})]
-        """The first is the start of the mesh."""
+        self._causes = [_Cause(is_planned=False, ends_ns=self.now_ns + _STARTED_NS)]
+        self._bad_line_ns: dict[str, int] = {}
+        """By client: until when a request that its line has lost may stay unanswered."""
         self._assessed_ns = 0
         self._reasons_seen: dict[str, bool] = {}
 
     def note(self, fault: Fault) -> None:
         """Take an entry of the schedule, which begins now."""
-        if fault.kind in _OF_NETWORK or (fault.arguments and fault.arguments[0][:2] in self.cluster.hosts):
-            lasts_ns = fault.lasts_ms * MILLISECOND_NS + self.cluster.settings.takeover.return_after_ns
-            ends_ns = self.now_ns + lasts_ns + _AFTERMATH_NS
-            self._causes.append(_Cause(is_planned=fault.kind in _PLANNED, ends_ns=ends_ns, silent={}))
+        over_ns = self.now_ns + fault.lasts_ms * MILLISECOND_NS
+        nodes = fault.arguments[0].split(",") if fault.arguments else ()
+        if fault.kind == "line":
+            self._bad_line_ns[fault.arguments[0]] = over_ns + _RETRANSMITTED_NS
+        elif fault.kind in _OF_NETWORK or not self.cluster.hosts.keys().isdisjoint(nodes):
+            ends_ns = over_ns + self.cluster.settings.takeover.return_after_ns + _AFTERMATH_NS
+            self._causes.append(_Cause(is_planned=fault.kind in _PLANNED, ends_ns=ends_ns))
 
     def observe(self, observation: Observation) -> None:
         assert isinstance(observation, EventReported)
-        event = observation.event
-        is_repair = event in _REPAIRS or observation.detail.endswith(_REINSTALLED)
-        if is_repair or event in WARNINGS or event in ERRORS or event in _MOVES:
-            self._require(f"{observation.gateway} reports {event} {observation.detail}", is_repair)
+        event, detail = observation.event, observation.detail
+        is_repair = event in _REPAIRS or detail.endswith(_REINSTALLED)
+        if not (is_repair or event in WARNINGS or event in ERRORS or event in _MOVES):
+            return
+        names = [
+            name
+            for name, holders in self.cluster.holders().items()
+            if any(entry.client == observation.client for entry in holders.values())
+        ]
+        # docs/limits.md, "Clients that refuse rekeys".
+        if event == "rekey-overdue" and any(
+            (each, Quirk.NO_REKEY) in self.cluster.settings.quirks for each in names
+        ):
+            return
+        text = f"{observation.gateway} reports {event} {detail}".strip() + "".join(
+            f" of {it}" for it in names
+        )
+        self._require(text, names or self._devices, needs_fault=is_repair)
 
     def sample(self) -> None:
-        for cause in self._causes:
-            for name, device in self._devices.items():
-                is_open = self.now_ns < max(cause.ends_ns, cause.silent.get(name, 0) + _AFTERMATH_NS)
-                if is_open and device.reachable_ns is None and self._is_known(name):
-                    cause.silent[name] = self.now_ns
+        silent = [name for name, device in self._devices.items() if device.is_silent]
+        for name in filter(self.cluster.holders().get, silent):
+            for cause in self._causes:
+                if self.now_ns < cause.longer_ns.get(name, cause.ends_ns):
+                    failback_ns = self.cluster.settings.takeover.return_after_ns
+                    cause.longer_ns[name] = max(cause.ends_ns, self.now_ns + failback_ns + _AFTERMATH_NS)
         if self.now_ns - self._assessed_ns >= _APART_NS:
             self._assessed_ns = self.now_ns
             before, self._reasons_seen = self._reasons_seen, dict(self._reasons())
             for text, is_outage in self._reasons_seen.items():
                 # An address has no holder for some milliseconds of a planned move.
-                self._require(text, is_outage and text in before)
-
-    def _is_known(self, name: str) -> bool:
-        return bool(self.cluster.holders().get(name))
+                self._require(text, self._devices, needs_fault=is_outage and text in before)
 
     def _reasons(self) -> Iterator[tuple[str, bool]]:
+        """Yield what `gossipsa status` shows on each gateway, and whether it is an outage."""
         for host in self.cluster.running():
             assert host.process is not None
             core = host.process.core
@@ -96,13 +120,13 @@ class AlarmsAreExplained(Checker):
                 text = f"{host.name} is {reason.severity} ({reason.condition}: {reason.cause})"
                 yield text, reason.condition in _OUTAGES
 
-    def _require(self, text: str, needs_fault: bool) -> None:
+    def _require(self, text: str, clients: Collection[str], *, needs_fault: bool) -> None:
+        """Raise Violation unless a cause explains what happens to one of these clients."""
+        ends_ns = [self._bad_line_ns.get(name, 0) for name in clients if Symptom.UNANSWERED.value in text]
         for cause in self._causes:
-            if needs_fault:
-                if not cause.is_planned and self.now_ns < cause.ends_ns:
-                    return
-            elif self.now_ns < max(
-                (cause.ends_ns, *(at_ns + _AFTERMATH_NS for at_ns in cause.silent.values()))
-            ):
-                return
-        raise self.violated(f"{text.strip()}, which no fault or maintenance explains")
+            if not (needs_fault and cause.is_planned):
+                ends_ns.append(cause.ends_ns)
+                if not needs_fault or _HELD in text:
+                    ends_ns += (cause.longer_ns.get(name, 0) for name in clients)
+        if self.now_ns >= max(ends_ns):
+            raise self.violated(f"{text}, which no fault or maintenance explains")

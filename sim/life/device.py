@@ -60,6 +60,11 @@ class Device:
         return self.plain.clients[self.name]
 
     @property
+    def is_silent(self) -> bool:
+        """True while no ESP of the device reaches a gateway."""
+        return bool(self._lulls or self._outages)
+
+    @property
     def has_overstayed(self) -> bool:
         """True from `over_time` after a deadline for reauthentication, when the settings end the session.
 

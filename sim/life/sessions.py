@@ -4,8 +4,10 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 
+from sim.addresses.service_cluster import ServiceCluster
 from sim.checkers import Checker, Patience
 from sim.cluster import Cluster
+from sim.habits import Lull
 from sim.life.device import Device
 from sim.timers.lifetimes import Lifetimes
 from sim.virtual_clock import SECOND_NS
@@ -76,10 +78,17 @@ class SessionsAreKept(_DeviceChecker):
         if self.lasted_ns(device, is_proven and is_lost and device.reachable_ns is not None) > _PROVEN_NS:
             raise self.violated(f"{name} has lost its session, which its twin keeps")
         is_lacking = self.now_ns - twin.served_ns < _FRESH_NS < self.now_ns - client.served_ns
-        if not is_lacking or other is None:
+        if not is_lacking or other is None or self._waits_to_send(device):
             self._served_ns[name] = self.now_ns
         elif self.now_ns - self._served_ns.setdefault(name, self.now_ns) > _OUTAGE_NS:
             raise self.violated(f"{name} has had no traffic for {_OUTAGE_NS // SECOND_NS} s, unlike its twin")
+
+    def _waits_to_send(self, device: Device) -> bool:
+        """After a failure at a routed address, a client that only receives can wait (docs/limits.md)."""
+        is_routed = isinstance(self.cluster, ServiceCluster) and not self.cluster.settings.forwards_early
+        roles = {entry.role for entry in self.cluster.holders()[device.name].values()}
+        is_awaited = "owner" not in roles and bool(roles & {"held", "redirecting"})
+        return is_routed and is_awaited and set(device.client.lulls) == {Lull.RECEIVE}
 
 
 class SessionsEnd(_DeviceChecker):
