@@ -161,7 +161,7 @@ class Clients:
         return self._parts.unserved_clients
 
     def resume(self, now_ns: int) -> None:
-        """Begin the first run after a stall."""
+        """Handle a stall, which either the clock or another gateway's suspicion has shown."""
         self._parts.service_addresses.resume(now_ns)
         self._parts.stalled_deletions.resume(now_ns)
         self._parts.unserved_clients.exchanges.forget()

@@ -500,7 +500,11 @@ class Gateway:
     def _hear_message(self, sender: GatewayInstance, message: MeshMessage, now_ns: int) -> None:
         match message:
             case Gossip():
+                refuted = self._swim.refuted
                 self._membership.hear(sender, message, now_ns=now_ns)
+                if self._swim.refuted != refuted:
+                    # A suspended host's clock stands still, so only the suspicion shows its stall.
+                    self._clients.resume(now_ns)
                 self._is_probe_only = not message.packet.updates
             case OfferTrust():
                 self._trust.hear_offer(sender.gateway, message, now_ns=now_ns)

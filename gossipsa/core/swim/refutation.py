@@ -251,6 +251,8 @@ class Refutation:
 
     def __init__(self, node: Node) -> None:
         self._node = node
+        self.refuted = 0
+        """How many accusations this instance has refuted."""
         self._rivals = NameRivals(node.boot)
 
     @property
@@ -314,6 +316,7 @@ class Refutation:
         if self._node.own.refute(accusation, sender, now_ns=now_ns):
             self._node.news.push(self._node.own.update())
             self._node.health.worsen()
+            self.refuted += 1
         self._node.outbox.tell(sender, self._node.own.update())
 
     def _answer_rival(self, claim: Update, sender: GatewayName, now_ns: int) -> None:

@@ -143,6 +143,11 @@ class Swim:
         return self._node.refutation.name_lost
 
     @property
+    def refuted(self) -> int:
+        """How often this instance has learned that it was suspected or declared dead."""
+        return self._node.refutation.refuted
+
+    @property
     def health_score(self) -> int:
         """The local health score: 0 if healthy, up to `health_max` after stalls or signs of isolation."""
         return self._health.score
