@@ -18,6 +18,7 @@ from __future__ import annotations
 from gossipsa.core.failover._numbering.used_message_ids import UsedMessageIds
 from gossipsa.core.failover._state.client_context import ClientContext
 from gossipsa.core.failover._state.client_contexts import Due
+from gossipsa.core.failover._state.contact import RECENT_NS
 from gossipsa.core.failover._state.part import FailoverComponent, FailoverDependencies
 from gossipsa.core.model.effects import ExpectRequest
 from gossipsa.core.model.record import ClientRecord
@@ -61,7 +62,7 @@ class MessageIdSync(FailoverComponent):
             if not case.record.state.lacks_keys:
                 self.asks(case, now_ns=now_ns)
 
-    def has(self, case: ClientContext) -> None:
+    def has(self, case: ClientContext, *, now_ns: int = 0) -> None:
         """Note that the IKE daemon was given message IDs, and therefore has no cached response."""
         ids, expected = case.watch_message_ids(), case.ike_sa.message_id_responder
         ids.uncached, ids.is_erased = expected - 1, expected > ids.first_answered
@@ -77,7 +78,7 @@ class MessageIdSync(FailoverComponent):
             return
         # mark: found-client-rekeyed
         if case.whereabouts.taken is None and case.record.state.is_bare and not ids.has_leapt:
-            self._repair.repeat_rekeys(case, ())
+            self._repair.repeat_rekeys(case, (), now_ns=now_ns)
 
     def asks(self, case: ClientContext, *, now_ns: int) -> None:
         """Note that the IKE daemon is about to send the client a request, which it will report later."""
@@ -129,6 +130,8 @@ class MessageIdSync(FailoverComponent):
             # The client has had no request that it could have ignored.
             return
         if case.window and not case.window.is_in_sync and is_recent_request(header, data, case.ike_sa):
+            if not case.whereabouts.is_heard_since(now_ns - RECENT_NS):
+                self._repair.woke(case, now_ns=now_ns)
             self._repair.leap(case, now_ns=now_ns)
 
     def hear_from(

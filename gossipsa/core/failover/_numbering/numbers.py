@@ -16,12 +16,12 @@ from __future__ import annotations
 
 from gossipsa.core.failover._numbering.paced_rekeys import (
     PacedRekeys,  # noqa: F401 - for the simulator of 0.6.0
-    replacement,
 )
 from gossipsa.core.failover._state.attempt import TakeoverAttempt
 from gossipsa.core.failover._state.client_context import ClientContext, OthersClaims
 from gossipsa.core.failover._state.client_contexts import Due
 from gossipsa.core.failover._state.part import FailoverComponent, FailoverDependencies
+from gossipsa.core.failover._state.rekeying import Need, Rekeying
 from gossipsa.core.model.effects import MoveNumbers, OutboundNumbers
 from gossipsa.core.model.failover_messages import ClientClaim, CloseWindows
 from gossipsa.core.model.inputs import PacketLimitReached
@@ -63,7 +63,7 @@ class TakerNumbers(FailoverComponent):
         attempt.raise_epoch(record.epoch, self._me.boot)
         attempt.use_numbers(self.free_ranges(record))
         if len(attempt.ranges) < len(record.keys):
-            if not record.is_brought:
+            if not record.is_brought and not _has_spoiled_key(record):
                 self._outbox.report("no-lane", client=record.client, gateway=attempt.owner)
             return False
         return True
@@ -90,7 +90,7 @@ class TakerNumbers(FailoverComponent):
     def free_ranges(self, record: ClientRecord) -> dict[int, NumberRange]:
         """Return this instance's first range above all numbers that may have been sent, by outbound SPI.
 
-        Keys without a usable lane are left out.
+        Spoiled keys, and those without a usable lane, are left out.
         """
         ranges = {}
         context = self._contexts.get(record.client)
@@ -109,9 +109,13 @@ class TakerNumbers(FailoverComponent):
                 # This gateway released the client. A replica may have served it since, without telling us.
                 above += ROUND_PACKETS
             numbers = self._ledger.choose((record.client, key.outbound_spi, key.creator), above=above)
-            if numbers is not None:
+            if numbers is not None and key.outbound_spi not in record.spoiled:
                 ranges[key.outbound_spi] = numbers
         return ranges
+
+
+def _has_spoiled_key(record: ClientRecord) -> bool:
+    return any(map(record.ceiling_of, record.spoiled))
 
 
 def _claims_explain_ceilings(claims: OthersClaims, record: ClientRecord | PackedRecord) -> bool:
@@ -150,6 +154,7 @@ class RaisedCeilings(FailoverComponent):
     def __init__(self, shared: FailoverDependencies) -> None:
         super().__init__(shared)
         self._ledger = shared.ledger
+        self._rekeying = Rekeying(shared)
         self._deadlines.on(Due.CEILING, self.use_known)
 
     def packet_limit_reached(self, event: PacketLimitReached, *, now_ns: int) -> None:
@@ -163,7 +168,7 @@ class RaisedCeilings(FailoverComponent):
         record = context.record
         self._outbox.report("fence-hit" if event.hard else "fence-near", client=record.client)
         if event.hard or not refuses_child_rekeys(record.state.ike_sa):
-            self._outbox.do(replacement(record, event.outbound_spi))
+            self._rekeying.children(context, (event.outbound_spi,), Need.LIMIT, now_ns=now_ns)
         ceiling = record.ceiling_of(event.outbound_spi)
         if ceiling >= SHARED_FIRST and not event.hard:
             self._go_above(context, event.outbound_spi, ceiling, now_ns)
@@ -181,7 +186,7 @@ class RaisedCeilings(FailoverComponent):
             # mark: lane-exhausted-on-return
             if not self._go_above(case, outbound_spi, above, now_ns):
                 # The client may drop lower numbers as replays now, so only a new key helps.
-                self._outbox.do(replacement(record, outbound_spi))
+                self._rekeying.children(case, (outbound_spi,), Need.LIMIT, now_ns=now_ns)
 
     def hear_last_numbers(
         self, message: CloseWindows, *, now_ns: int, sender: GatewayName | None = None
