@@ -54,6 +54,7 @@ class Clients:
         random: Random,
         entropy: Callable[[int], bytes],
         called_owners: tuple[GatewayInstance, ...],
+        was_member: bool = False,
     ) -> None:
         self.final_releases = 0
         """How often `release_silent` has been called."""
@@ -71,6 +72,7 @@ class Clients:
             entropy=entropy,
             called_owners=called_owners,
         )
+        parts.ages.was_member = was_member
         self._scheduler = schedule_parts(parts)
         self._inputs = InputRouter(parts)
         self._is_draining = False

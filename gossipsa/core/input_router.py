@@ -205,7 +205,6 @@ class InputRouter:
             case inputs.ClientsAdopted():
                 if parts.service_addresses.places.has_predecessor:
                     parts.ike_daemon.expect_backlog(now_ns)
-                    parts.ages.has_predecessor = True
                 parts.imports.awaited(event.kernel_only)
                 parts.adoption.adopted(event, now_ns=now_ns)
                 parts.unused_routes.started(now_ns=now_ns)

@@ -344,6 +344,7 @@ class Parts:
         self.reconnections = Reconnections(shared, takeovers=takeovers, ends=self.ended_sessions)
         self.quiet_clients.is_lacking = self.imports.is_lacking
         self.lifetimes = Lifetimes(shared, ages=self.ages, ids=used, is_lacking=self.imports.is_lacking)
+        takeovers.retries.abandoned_ns = self.lifetimes.abandoned_ns
         self.quiet_clients.is_timing_out = self.lifetimes.is_waiting_for
         self.spoiled_keys = SpoiledKeys(
             shared, is_lacking=self.imports.is_lacking, replace_keys=self.replace_keys

@@ -36,6 +36,8 @@ _IKE_GRACE_NS, _CHILD_GRACE_NS = 30 * _S, 2 * _S
 """A rekey that gossipsa could not request in time gets this long before the hard lifetime ends the SA."""
 _MOVED_NS = 10 * _S
 """A client has repeated the requests that its move has delayed by then."""
+_GIVEN_UP_S = 165
+"""How long charon repeats a request by default."""
 _IDLE_CHECKS = 10
 """The counters are compared so often within `inactivity`."""
 _UNDATED_NS = 60 * _S
@@ -74,6 +76,14 @@ class _Sa(NamedTuple):
         if self.is_child or (rekey_ns := self.rekey_ns) is None:
             return self.at_ns + self.lifetime.hard_s * _S
         return rekey_ns + self.margin_ns
+
+    @property
+    def abandoned_ns(self) -> int | None:
+        """A rekey interval is added, because a client that is merely idle may not answer path tests."""
+        rekey_s, rand_s, hard_s = self.lifetime[:3]
+        if self.at_ns is None or not (rekey_s or hard_s):
+            return None
+        return self.at_ns + max(2 * rekey_s - rand_s, (rekey_s or hard_s) + _GIVEN_UP_S) * _S
 
     @property
     def margin_ns(self) -> int:
@@ -166,6 +176,10 @@ class Lifetimes(FailoverComponent):
         sas = (sa for sa in self._sas(context) if sa.is_child)
         return any((end_ns := sa.end_ns) is not None and now_ns >= end_ns - _S for sa in sas)
 
+    def abandoned_ns(self, record: ClientRecord) -> int | None:
+        """Return when a plain gateway would long have given up a client that has stayed silent."""
+        return earliest(*(sa.abandoned_ns for sa in self._sas_in(record)))
+
     def next_deadline_ns(self) -> int | None:
         return self._timers.next_deadline_ns()
 
@@ -183,9 +197,12 @@ class Lifetimes(FailoverComponent):
                 self._timers.set(client, max(due_ns, now_ns + 1))
 
     def _sas(self, context: ClientContext) -> Iterator[_Sa]:
+        return self._sas_in(context.record)
+
+    def _sas_in(self, record: ClientRecord) -> Iterator[_Sa]:
         """Yield each SA that has an entry among the dates."""
-        dates, ike_sa = self._ages.of(context), context.ike_sa
-        children = {each.outbound_spi: each.name for each in context.record.state.children}
+        dates, ike_sa = self._ages.clocks.local(record.dates), record.state.ike_sa
+        children = {each.outbound_spi: each.name for each in record.state.children}
         for spi, name in {spi_of(ike_sa): "", **children}.items():
             if (date := dates.get(spi)) is not None:
                 lifetime = self._lifetimes.get((ike_sa.connection, name), Lifetime(0))

@@ -25,8 +25,8 @@ class SaAges(FailoverComponent):
     def __init__(self, shared: FailoverDependencies) -> None:
         super().__init__(shared)
         self.clocks = Clocks(shared.me.boot)
-        self.has_predecessor = False
-        """True if gossipsa has run before beside the same IKE daemon."""
+        self.was_member = False
+        """True if an earlier instance has known other gateways, whose clients it may have imported."""
 
     def of(self, context: ClientContext) -> dict[int, SaDate]:
         """Return the dates of an owned client's SAs on this instance's clock, by SPI."""
@@ -48,8 +48,7 @@ class SaAges(FailoverComponent):
         is_same = before is None or before.state.ike_sa.spis == context.ike_sa.spis
         if is_found and is_same and _is_doubtful(dates.get(spi := spi_of(context.ike_sa)), now_ns):
             dates.pop(spi, None)
-            if self.has_predecessor:
-                # The previous instance may have imported it.
+            if self.was_member:
                 dates[spi] = SaDate(spi, None, is_imported=True)
         self._store_dates(context, dates.values())
 

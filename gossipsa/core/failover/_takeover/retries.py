@@ -1,10 +1,12 @@
 """Handles a takeover that does not succeed: yields to a rival, removes the SAs, retries, and gives up.
 
 An unanswered takeover runs `_remove`, then `_hold`, then `retry_or_give_up`. The client is retried until
-`hold_ns` has passed. The copy is then dropped.
+`hold_ns` has passed, or a plain gateway would have given it up. The copy is then dropped.
 """
 
 from __future__ import annotations
+
+from collections.abc import Callable
 
 from gossipsa.core.failover._state.attempt import TakeoverAttempt
 from gossipsa.core.failover._state.client_context import ClientContext
@@ -15,7 +17,9 @@ from gossipsa.core.failover._takeover.priority import TakeoverPriority
 from gossipsa.core.failover._takeover.serving import Reason, why_not_serve
 from gossipsa.core.failover._takeover.serving_facts import ClientFacts, Step
 from gossipsa.core.failover._takeover.sleepers import Sleepers
+from gossipsa.core.model._wiring import Unwired
 from gossipsa.core.model.failover_messages import OfferOutcome
+from gossipsa.core.model.record import ClientRecord
 from gossipsa.core.model.replication_messages import DropRecords, RecordVersion
 
 _REFUSED_NS = 500_000_000
@@ -32,6 +36,10 @@ class TakeoverRetries(FailoverComponent):
         self._priority = priority
         self._installs = installs
         self._sleepers = Sleepers(shared)
+        self.abandoned_ns: Callable[[ClientRecord], int | None] = Unwired(
+            "TakeoverRetries.abandoned_ns", None
+        )
+        """Returns when the lifetimes of a silent client's SAs end its hold."""
 
         self._contexts.when_entered(State.YIELDED, self._yield)
         self._contexts.when_waited(State.YIELDED, self._yield_timed_out)
@@ -98,6 +106,9 @@ class TakeoverRetries(FailoverComponent):
         attempt.has_failed = True
         hold_ns = self._hold_ns(context)
         held_until_ns = attempt.hold(until_ns=now_ns + hold_ns)
+        if not attempt.failure and self._is_abandoned(context, now_ns):
+            self._give_up(context, now_ns)
+            return
         wait_ns = self._settings.hold_retry_ns
         # mark: refused-address-client-retried
         if attempt.failure and attempt.with_address:
@@ -148,13 +159,22 @@ class TakeoverRetries(FailoverComponent):
         attempt, redirect = context.attempt, context.attempt.redirect
         until_ns = min(now_ns + self._settings.hold_retry_ns, attempt.held_until_ns or 0)
         is_waiting = self._why_not_retry(context, now_ns) is Reason.ASLEEP
-        if redirect and is_waiting and now_ns < until_ns and (tests := redirect.way_tests()) is not None:
+        if is_waiting and self._is_abandoned(context, now_ns):
+            self._give_up(context, now_ns)
+        elif redirect and is_waiting and now_ns < until_ns and (tests := redirect.way_tests()) is not None:
             # mark: sleeper-tested
             for effect in redirect.as_effects(tests):
                 self._outbox.do(effect)
             self._contexts.wait(context, until_ns=until_ns)
         else:
             self.retry_or_give_up(context, now_ns)
+
+    def _is_abandoned(self, context: ClientContext, now_ns: int) -> bool:
+        """True for a silent client whose keys are long overdue."""
+        record = self._store.get(context.client)
+        if record is None or (due_ns := self.abandoned_ns(record)) is None:
+            return False
+        return now_ns >= due_ns and self._why_not_retry(context, now_ns) is not Reason.OWNER_ALIVE
 
     def _why_not_retry(self, context: ClientContext, now_ns: int) -> Reason | None:
         return why_not_serve(ClientFacts(self._shared, context, Step.QUEUE, now_ns))
@@ -174,7 +194,9 @@ class TakeoverRetries(FailoverComponent):
     def await_address(self, context: ClientContext, now_ns: int) -> None:
         """Keep a client waiting until its service address comes here, for at most `hold_ns`."""
         until_ns = context.attempt.hold(until_ns=now_ns + self._hold_ns(context))
-        if now_ns >= until_ns:
+        # The holder needs its own attempt first, and may have to get the record from here.
+        has_waited = now_ns >= until_ns - self._hold_ns(context) + self._settings.hold_retry_ns
+        if now_ns >= until_ns or (has_waited and self._is_abandoned(context, now_ns)):
             self._give_up(context, now_ns)
         elif not self.leave_to_owner(context, now_ns):
             self._contexts.wait(context, until_ns=min(until_ns, now_ns + self._settings.hold_retry_ns))

@@ -73,7 +73,7 @@ class Takeovers(FailoverComponent):
         self._is_vetoed = is_vetoed
         self._installs = Installs(shared, numbers=numbers)
         self._slots = TakeoverSlots(shared)
-        self._retries = TakeoverRetries(shared, priority=turns, installs=self._installs)
+        self.retries = TakeoverRetries(shared, priority=turns, installs=self._installs)
         self.late_rekeys = LateRekeys(shared, numbers=numbers)
         self.reinstallations = self.late_rekeys.reinstallations
         self.on_late_commit: Action = Unwired("Takeovers.on_late_commit", None)
@@ -262,7 +262,7 @@ class Takeovers(FailoverComponent):
     def take_turn(self, case: ClientContext, now_ns: int) -> None:
         if self._why_not_install(case, now_ns):
             # mark: standby-waits-for-address
-            self._retries.await_address(case, now_ns)
+            self.retries.await_address(case, now_ns)
         else:
             self._slots.claim(case, now_ns)
 
@@ -277,7 +277,7 @@ class Takeovers(FailoverComponent):
         record = self._store.get(context.client)
         if record is None:
             self._contexts.fire(context, Event.SUPERSEDED, now_ns=now_ns)
-        elif not self._retries.leave_to_owner(context, now_ns):
+        elif not self.retries.leave_to_owner(context, now_ns):
             is_deferred = context.cause is Event.CLAIM_DEFERRED
             wait_ns = self._settings.claim_retry_ns if is_deferred else self._turn_ns(record)
             self._contexts.wait(context, until_ns=now_ns + wait_ns)
@@ -574,7 +574,7 @@ class Takeovers(FailoverComponent):
             self._send_redirect(case, now_ns)
         # mark: held-client-retried
         elif is_new and case.state is State.HELD:
-            self._retries.retry(case, now_ns)
+            self.retries.retry(case, now_ns)
         elif is_new and case.state is State.REMOVING:
             attempt.is_release_unused = True
 
@@ -585,7 +585,7 @@ class Takeovers(FailoverComponent):
             if context.state is State.REDIRECTING:
                 self._send_redirect(context, now_ns)
             elif context.state is State.HELD:
-                self._retries.retry_or_give_up(context, now_ns)
+                self.retries.retry_or_give_up(context, now_ns)
             elif context.state is State.INSTALLING:
                 self._probe_path(context.attempt)
 
@@ -626,7 +626,7 @@ class Takeovers(FailoverComponent):
         """Retry a held client now, because the cause of its failure may be gone."""
         context = self._contexts.detach(client)
         if context is not None and context.state is State.HELD:
-            self._retries.retry(context, now_ns)
+            self.retries.retry(context, now_ns)
 
     def ike_daemon_started(self, *, now_ns: int) -> None:
         """Retry the failed installations."""

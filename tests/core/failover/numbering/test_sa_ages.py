@@ -98,7 +98,7 @@ def test_report_from_a_backlog_dates_nothing():
 def test_ike_sa_that_was_found_has_no_date(state):
     _, ages, context = connected(state)
     assert not ages.of(context)
-    ages.has_predecessor = True
+    ages.was_member = True
     ages.changed(context, None, None)
     assert ages.of(context) == {IKE: SaDate(IKE, None, is_imported=True)}
 
