@@ -51,6 +51,9 @@ class Client:
         state: the SAs from the client's point of view.
     """
 
+    next_header = 4
+    """That of its ESP packets: IPv4. With 59, they are dummy packets."""
+
     def __init__(
         self, name: str, state: ClientState, *, world: ClientWorld, clock: VirtualClock, random: Random
     ) -> None:
@@ -202,7 +205,7 @@ class Client:
         if self.is_dismissed or self.lulls:
             return
         payload = serial.to_bytes(SERIAL_BYTES, "big") + self.name.encode()
-        sealed = self.kernel.seal_outbound(self._inner, payload)
+        sealed = self.kernel.seal_outbound(self._inner, payload, next_header=self.next_header)
         if sealed is not None:
             if self.nat is not None:
                 self.nat.is_announced = True

@@ -44,7 +44,12 @@ _DRAWN_QUIRKS = (
     Quirk.ANDROID,
 )
 """The other quirks remove a capability that a redirect or the last resort needs."""
-_HOST_FLAGS = {"unroute": "is_unreachable", "noprobe": "drops_probes", "firewall": "drops_esp"}
+_HOST_FLAGS = {
+    "unroute": "is_unreachable",
+    "noprobe": "drops_probes",
+    "firewall": "drops_esp",
+    "noike": "drops_ike",
+}
 _OFF = "off"
 _LINK_CHECK_LAG_NS = 150 * MILLISECOND_NS
 """With the check's own delay, a lost carrier counts after 0.4 s, as in the daemon."""

@@ -85,6 +85,8 @@ class InputRouter:
                 parts.own_clients.counters_read(counters, now_ns=now_ns)
             case EspObserved():
                 parts.service_addresses.reachability.counters_read(now_ns)
+                for address in event.used_addresses:
+                    parts.service_addresses.reachability.heard(address, now_ns)
                 parts.unserved_clients.observed(event, now_ns=now_ns)
             case FlowInput():
                 parts.flows.handle(event)

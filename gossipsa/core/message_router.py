@@ -149,6 +149,7 @@ def route_message(
             | addresses.AnswerForAddress()
             | addresses.GiveUpAddress()
             | addresses.PassAddress()
+            | addresses.ReportProbes()
         ):
             parts.service_addresses.hear(sender, message, now_ns=now_ns)
             if isinstance(message, addresses.PassAddress):

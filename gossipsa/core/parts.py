@@ -6,6 +6,7 @@ A new part is created here and gets one entry in `part_table.py`.
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator
+from functools import partial
 from random import Random
 
 from gossipsa.core.addresses.service_addresses import ServiceAddresses
@@ -360,7 +361,7 @@ class Parts:
             spoiled=self.spoiled_keys,
             lifetimes=self.lifetimes,
             freezes=self.freezes,
-            arrived=self.service_addresses.reachability.heard,
+            arrived=partial(self.service_addresses.reachability.heard, is_accepted=False),
             is_lacking=self.imports.is_lacking,
         )
         self.rules = JointRules(

@@ -445,8 +445,9 @@ class _DemoAddresses(AddressSettings, frozen=True):
 
 def _take_service_addresses(table: ConfigTable, kind: type[AddressSettings]) -> AddressSettings:
     own, takes = table.take_addresses("own", ()), table.take_networks("takes")
+    moves = table.take("move_when_unreachable", bool, True)
     with table.checking():
-        return kind(own=own, takes=takes)
+        return kind(own=own, takes=takes, move_when_unreachable=moves)
 
 
 def _take_charon(ike: ConfigTable) -> CharonSettings:

@@ -29,6 +29,8 @@ class Capability(IntFlag):
     """In a hello: an ML-KEM key share follows. In a welcome: the session's keys depend on it."""
     DATES = 256
     """Keeps `ClientRecord.dates`, and accepts `TellClocks`."""
+    PROBE_REPORTS = 512
+    """Sends and accepts `ReportProbes`, and returns an address that a trial move has not helped."""
 
 
 OWN_CAPABILITIES = sum(Capability) - Capability.HYBRID

@@ -49,6 +49,7 @@ class ServiceHost(Host):
         has: the service addresses on its interface, with their epoch counters.
         denies: requests to add an address fail.
         is_unreachable: no packet for a service address gets here, as when a provider filters the route.
+        drops_ike: a firewall rule has closed both IKE ports, at all of the host's addresses.
         stopped: what it has silenced for a planned move, since it last took an address.
     """
 
@@ -56,7 +57,7 @@ class ServiceHost(Host):
         super().__init__(name, world=world, **parts)
         self.home: IpAddress = self.ike_address + _FROM_OWN_TO_SERVICE
         self.has: dict[IpAddress, int] = {}
-        self.denies = self.is_unreachable = self.drops_probes = False
+        self.denies = self.is_unreachable = self.drops_probes = self.drops_ike = False
         self.stopped: set[IkeSpis | IpAddress] = set()
         self._lan = world
         self._free_at_ns: dict[IpAddress, int] = {}
@@ -130,6 +131,10 @@ class ServiceHost(Host):
         self._free_at_ns[address] = at_ns
         self._queued.setdefault(address, deque()).append(effect)
         self.clock.at(at_ns, partial(self._change, address, process))
+
+    def receive_ike(self, data: bytes, source: Endpoint, destination: Endpoint) -> None:
+        if not self.drops_ike:
+            super().receive_ike(data, source, destination)
 
     def send_ike_message(self, source: Endpoint, destination: Endpoint, data: bytes) -> None:
         # A kernel sends nothing from an address that it does not have.

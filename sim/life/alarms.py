@@ -7,7 +7,6 @@ from dataclasses import dataclass, field
 
 from msgspec.structs import replace
 
-from gossipsa.core.failover._outcome.symptoms import Symptom
 from gossipsa.core.gateway import Gateway
 from gossipsa.daemon._events.event_catalogue import ERRORS, WARNINGS
 from gossipsa.daemon.health.conditions import Condition
@@ -23,8 +22,6 @@ from sim.virtual_clock import MILLISECOND_NS, SECOND_NS
 _STARTED_NS = 10 * SECOND_NS
 _AFTERMATH_NS = 45 * SECOND_NS
 """A mesh has settled this long after a cause has ended. A redirect is repeated every 30 s."""
-_RETRANSMITTED_NS = 90 * SECOND_NS
-"""charon repeats a request for this long."""
 _APART_NS = 3 * SECOND_NS
 _MOVES = frozenset({"takeover-begun", "client-moved", "client-handed-over", "address-held"})
 _REPAIRS = frozenset({"client-not-served", "host-repaired", "repair-failed"})
@@ -49,7 +46,7 @@ class AlarmsAreExplained(Checker):
     """Warning events, moves and the reasons in `gossipsa status` occur only during and just after a cause.
 
     A client that was silent then may cause warnings and moves, but no repairs, until just after it is back.
-    A bad line explains only that its client leaves a request unanswered.
+    A bad line explains nothing.
     """
 
     observes = (EventReported,)
@@ -58,8 +55,6 @@ class AlarmsAreExplained(Checker):
         super().__init__(cluster, Patience())
         self._devices = devices
         self._causes = [_Cause(is_planned=False, ends_ns=self.now_ns + _STARTED_NS)]
-        self._bad_line_ns: dict[str, int] = {}
-        """By client: until when a request that its line has lost may stay unanswered."""
         self._assessed_ns = 0
         self._reasons_seen: dict[str, bool] = {}
 
@@ -67,9 +62,7 @@ class AlarmsAreExplained(Checker):
         """Take an entry of the schedule, which begins now."""
         over_ns = self.now_ns + fault.lasts_ms * MILLISECOND_NS
         nodes = fault.arguments[0].split(",") if fault.arguments else ()
-        if fault.kind == "line":
-            self._bad_line_ns[fault.arguments[0]] = over_ns + _RETRANSMITTED_NS
-        elif fault.kind in _OF_NETWORK or not self.cluster.hosts.keys().isdisjoint(nodes):
+        if fault.kind in _OF_NETWORK or not self.cluster.hosts.keys().isdisjoint(nodes):
             ends_ns = over_ns + self.cluster.settings.takeover.return_after_ns + _AFTERMATH_NS
             self._causes.append(_Cause(is_planned=fault.kind in _PLANNED, ends_ns=ends_ns))
 
@@ -122,7 +115,7 @@ class AlarmsAreExplained(Checker):
 
     def _require(self, text: str, clients: Collection[str], *, needs_fault: bool) -> None:
         """Raise Violation unless a cause explains what happens to one of these clients."""
-        ends_ns = [self._bad_line_ns.get(name, 0) for name in clients if Symptom.UNANSWERED.value in text]
+        ends_ns = []
         for cause in self._causes:
             if not (needs_fault and cause.is_planned):
                 ends_ns.append(cause.ends_ns)

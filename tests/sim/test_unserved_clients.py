@@ -48,7 +48,8 @@ class Watch:
 def test_wrong_state_is_reported_and_repaired(mesh, kind):
     watch = Watch(f"{mesh}; 8000 corrupt c1 {kind}; 38000 nofilter g1")
     watch.at(8 + 15)
-    assert watch.events["client-not-served"] == 1 or (kind == "id" and "drain" in mesh)
+    # A wrong message ID costs no traffic.
+    assert watch.events["client-not-served"] == (kind != "id")
     assert watch.at(8 + 30).has_traffic
     assert watch.events["client-served-again"] == watch.events["client-not-served"]
     outcome = with_fates(watch.run.finish())
@@ -192,11 +193,14 @@ def test_an_unreachable_address_goes_to_the_other_site_and_stays_there():
     assert address.holder in ("g3", "g4")
 
 
-def test_a_fault_that_all_share_moves_the_address_once():
-    watch = Watch(f"{SITES}; 20000 unroute g1 g2 +70000")
-    assert "address-not-served" in watch.at(89).conditions("g1")
-    assert (watch.events["address-left"], watch.address.unreached_at) == (1, ())
-    assert watch.at(95).has_traffic
+def test_a_fault_that_all_share_moves_the_address_there_and_back():
+    watch = Watch(f"{SITES}; 20000 unroute g1 g2 +130000")
+    assert watch.at(55).address.holder == "g2"
+    assert watch.at(70).address.holder == "g1"
+    assert "address-not-served" in watch.at(149).conditions("g1")
+    assert watch.at(155).has_traffic
+    address = watch.at(175).address
+    assert (watch.events["address-left"], address.reach, address.unreached_at) == (2, "answers", ())
 
 
 @pytest.mark.parametrize(
@@ -232,7 +236,7 @@ def test_the_address_of_a_rare_sender_moves_after_twice_its_pause():
 
 
 def test_probes_that_fail_again_and_again_move_an_idle_address_once():
-    faults = "; ".join(f"{at}000 noprobe g1 g2 +18000" for at in (20, 42, 64))
+    faults = "; ".join(f"{at}000 unroute g1 g2 +18000" for at in (20, 42, 64))
     watch = Watch(f"{PAIR}; 10000 sleep c1 +80000; {faults}")
     assert watch.at(85).events["address-left"] == 1
 
@@ -250,3 +254,23 @@ def test_a_new_clients_route_beats_those_of_earlier_holders():
     client = watch.cluster.connect("c3", 3, holder)
     watch.at(16)
     assert holder.kernel.route_generations()[client.behind] > earlier
+
+
+def test_dummy_packets_are_no_evidence():
+    watch = Watch(f"{PAIR}; 6000 firewall g1 +60000").at(5)
+    watch.cluster.clients["c1"].next_header = 59
+    assert not watch.at(40).events["client-not-served"]
+
+
+@pytest.mark.parametrize(
+    "before", ["", "; 1000 drain g1 +3000", "; 1000 crash g1 +3000", "; 1000 kill g1 +500"]
+)
+@pytest.mark.parametrize("direction", ["g1,g2 c1", "c1 g1,g2"])
+def test_line_that_loses_an_ike_rekey_causes_no_repair(before, direction):
+    lifetimes = "0 lifetimes c1 rekey_time=60 over_time=200 rand_time=0"
+    schedule = (
+        f"{PAIR}; 0 quirk c1 no-dpd; {lifetimes}{before}; 25000 oneway {direction} ike +75000; 130000 end"
+    )
+    outcome = play(schedule, 1)
+    assert not outcome.problem
+    assert not {"client-not-served", "client-ahead"} & outcome.cluster.trace.counts.keys()

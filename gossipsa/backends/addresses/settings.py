@@ -179,7 +179,13 @@ def with_groups(service: AddressSettings, host: AddressBackendSettings) -> Addre
         for first, others in host.companions.items()
     )
     takes, taking_ns = (*service.takes, *implied), round(host.command_timeout_s * 1e9) if host.command else 0
-    return type(service)(own=service.own, takes=takes, groups=groups, taking_ns=taking_ns)
+    return type(service)(
+        own=service.own,
+        takes=takes,
+        groups=groups,
+        taking_ns=taking_ns,
+        move_when_unreachable=service.move_when_unreachable,
+    )
 
 
 def take_linked(

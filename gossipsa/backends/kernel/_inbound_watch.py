@@ -56,7 +56,8 @@ class InboundWatch:
                 sa_id = SaId(sample.spi, sample.destination.address)
                 known = self._sas.get(sa_id) if sa_id in sas else None
                 dropped[sa_id] = known.describe(sample) if known else sample
-        return EspObserved(accepted=accepted, dropped=tuple(dropped.values()))
+        addresses = frozenset(each.destination for each in used)
+        return EspObserved(accepted=accepted, dropped=tuple(dropped.values()), used_addresses=addresses)
 
     def _has_accepted(self, sa: KernelSa) -> bool:
         before = self._sas.get(sa.id)

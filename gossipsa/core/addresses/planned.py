@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from collections.abc import Container
+
 from gossipsa.core.addresses.address import ServiceAddress
 from gossipsa.core.addresses.part import AddressComponent, AddressDependencies
 from gossipsa.core.model.members import drops_traffic
@@ -48,16 +50,21 @@ class PlannedPasses(AddressComponent):
             (name for name in standbys if name != but and self._could_serve_all(known, name, now_ns)), None
         )
 
-    def farthest(self, known: ServiceAddress, now_ns: int) -> GatewayName | None:
+    def farthest(
+        self, known: ServiceAddress, now_ns: int, *, among: Container[GatewayName] | None = None
+    ) -> GatewayName | None:
         """For an address that cannot be reached here: the standby that is least likely to share the fault."""
         unreached = self._standbys.unreached.get(known.address, ())
         well = (name for name in self._standbys.order(known.address) if not self._peers.faults(name))
-        able = (name for name in well if self._could_serve_all(known, name, now_ns))
+        able = (name for name in well if _is_in(name, among) and self._could_serve_all(known, name, now_ns))
         return max(able, key=lambda name: (name not in unreached, self._peers.separation(name)), default=None)
 
-    def refuge(self, known: ServiceAddress, now_ns: int) -> GatewayName | None:
+    def refuge(
+        self, known: ServiceAddress, now_ns: int, *, among: Container[GatewayName] | None = None
+    ) -> GatewayName | None:
         """For a gateway that cannot serve: the standby that could serve most clients of the address."""
-        standbys = [*filter(self._peers.is_healthy_enough, self._standbys.order(known.address))]
+        healthy = filter(self._peers.is_healthy_enough, self._standbys.order(known.address))
+        standbys = [name for name in healthy if _is_in(name, among)]
         if not standbys:
             return None
         kept = self._clients.count((known.address,), now_ns)[known.address].kept
@@ -104,3 +111,7 @@ class PlannedPasses(AddressComponent):
             return False
         is_overdue = now_ns - known.since_ns >= _ARRIVING_NS
         return is_overdue or self._clients.has_copies_of_awaited(known.address, name)
+
+
+def _is_in(name: GatewayName, among: Container[GatewayName] | None) -> bool:
+    return among is None or name in among

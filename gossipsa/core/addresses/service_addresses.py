@@ -18,7 +18,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Iterator
 
 from gossipsa.core.addresses._failed_moves import FailedMoves
-from gossipsa.core.addresses._probes import AddressProbeReceived
+from gossipsa.core.addresses._probes import AddressProbeReceived, ProbesHindered
 from gossipsa.core.addresses._reachability import Reachability
 from gossipsa.core.addresses._vacancies import Vacancies
 from gossipsa.core.addresses.address import ServiceAddress
@@ -49,6 +49,8 @@ from gossipsa.core.model.address_messages import (
     GiveUpAddress,
     HoldReason,
     PassAddress,
+    ProbedMove,
+    ReportProbes,
     TellAddresses,
 )
 from gossipsa.core.model.effects import LeaveAddress, ProveAddress, RememberPins, TakeAddress
@@ -282,6 +284,8 @@ class ServiceAddresses(AddressComponent):
             case AddressProbeReceived():
                 if self.reachability.receive(event, now_ns):
                     self._news.changed()
+            case ProbesHindered():
+                self.reachability.hindered(now_ns)
             case AddressTaken(address=address):
                 self._fire(self._known.meet(address), AddressEvent.TAKEN, now_ns)
             case AddressLeft(address=address):
@@ -369,6 +373,9 @@ class ServiceAddresses(AddressComponent):
         match message:
             case TellAddresses():
                 self._handle_advertisement(sender, message, now_ns)
+            case ReportProbes():
+                if self.reachability.hear_report(sender.gateway, message, now_ns):
+                    self._news.changed()
             case AskForAddress():
                 self._election.hear_question(sender, message, now_ns)
             case AnswerForAddress():
@@ -446,7 +453,15 @@ class ServiceAddresses(AddressComponent):
     def _remember_pins(self) -> None:
         self._outbox.do(RememberPins(addresses=tuple(each.address for each in self._known if each.is_pinned)))
 
-    def pass_on(self, address: IpAddress, to: GatewayName, *, now_ns: int, can_wait: bool = False) -> None:
+    def pass_on(
+        self,
+        address: IpAddress,
+        to: GatewayName,
+        *,
+        now_ns: int,
+        can_wait: bool = False,
+        move: ProbedMove = ProbedMove.NONE,
+    ) -> None:
         """Pass an address that we hold, and its clients, to another gateway.
 
         Args:
@@ -457,6 +472,7 @@ class ServiceAddresses(AddressComponent):
             can_wait = can_wait and not self.reachability.is_lost(known, now_ns)
             known.passed_to, known.planned_ns = to, now_ns if can_wait else None
             if self.reachability.is_enabled:
+                self.reachability.leaving(known, move)
                 self._news.tell(to)
             self._pass_when_idle(known, now_ns)
 
@@ -800,7 +816,7 @@ class ServiceAddresses(AddressComponent):
         if known.address in self._passing or (known.is_pinned and not self._is_faulty):
             return
         to = self._planned.keeper(known, now_ns)
-        can_wait = to is None
+        can_wait, move = to is None, ProbedMove.NONE
         if to is None and self._is_draining:
             to = self._planned.heir(known, now_ns, but=self.failed_moves.avoided(known.address, now_ns))
             if to is None and self._is_faulty:
@@ -808,18 +824,26 @@ class ServiceAddresses(AddressComponent):
                 if to is None and self._ike_daemon.is_stopped:
                     to = self.failed_moves.waiting_sender(known.address)
         elif to is None and self.reachability.is_lost(known, now_ns):
-            to = self._planned.farthest(known, now_ns) or self._planned.refuge(known, now_ns)
-            if to is not None:
-                self._outbox.report(
-                    "address-unreachable", gateway=to, detail=f"{known.address}: passing it on"
-                )
+            reached = self.reachability.reached(known) if self._settings.move_when_unreachable else ()
+            to = self._planned.farthest(known, now_ns, among=reached)
+            to, move = to or self._planned.refuge(known, now_ns, among=reached), ProbedMove.TRIAL
+        elif to is None and (former := self.reachability.has_failed_trial(known, now_ns)) is not None:
+            to, move = self._planned.refuge(known, now_ns, among=(former,)), ProbedMove.RETURN
+            can_wait = False
         elif to is None:
             to = self._planned.home(known, now_ns)
             to = None if to is None or self.reachability.has_failed_at(known, to) else to
             known.returns += to is not None
             to = to or self._planned.better_holder(known, now_ns)
         if to is not None:
-            self.pass_on(known.address, to, now_ns=now_ns, can_wait=can_wait)
+            if move is not ProbedMove.NONE:
+                what = (
+                    "passing it on"
+                    if move is ProbedMove.TRIAL
+                    else "the move has not helped; passing it back"
+                )
+                self._outbox.report("address-unreachable", gateway=to, detail=f"{known.address}: {what}")
+            self.pass_on(known.address, to, now_ns=now_ns, can_wait=can_wait, move=move)
 
     def _has_heard_all(self, now_ns: int) -> bool:
         """True once all holders have had time to advertise their addresses."""

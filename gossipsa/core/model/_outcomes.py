@@ -6,7 +6,7 @@ import msgspec
 
 from gossipsa.core.model.effects import Effect
 from gossipsa.core.model.inputs import Input
-from gossipsa.identifiers import ClientId, Endpoint
+from gossipsa.identifiers import ClientId, Endpoint, IpAddress
 from gossipsa.ipsec.security_association import ClientState
 
 
@@ -44,6 +44,8 @@ class EspObserved(Input, frozen=True):
     """The owned clients that have just sent, and to which the host refuses to send."""
     set_back: frozenset[tuple[ClientId, int]] = frozenset()
     """The owned clients' outbound SPIs whose counter is far below a number that an earlier reading showed."""
+    used_addresses: frozenset[IpAddress] = frozenset()
+    """The local addresses of the SAs in `accepted`, which include those of unprotected tunnels."""
 
 
 class BlockClient(Effect, frozen=True):

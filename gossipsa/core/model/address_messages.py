@@ -7,7 +7,7 @@ from typing import Annotated, ClassVar
 
 from msgspec import Meta
 
-from gossipsa.identifiers import U32, Epoch, GatewayInstance, IpAddress, SentName
+from gossipsa.identifiers import U16, U32, Epoch, GatewayInstance, IpAddress, SentName
 from gossipsa.wire.codec import Value
 
 ADDRESSES_MAX = 64
@@ -39,6 +39,15 @@ class Reach(IntEnum):
     SILENT = 5
 
 
+class ProbedMove(IntEnum):
+    """Why a holder is passing an address on, if failed probes are the cause."""
+
+    NONE = 0
+    TRIAL = 1
+    """The next holder returns it if it cannot be reached there either."""
+    RETURN = 2
+
+
 class Probing(Value, frozen=True):
     """The holder's request for probes, and what it knows about the path to its address."""
 
@@ -50,6 +59,7 @@ class Probing(Value, frozen=True):
     """The time since a client's last authentic packet."""
     failed_at: Annotated[tuple[GatewayInstance, ...], Meta(max_length=TAKERS_MAX)]
     """The earlier holders at which the address was silent, unlike at their successors."""
+    move: ProbedMove = ProbedMove.NONE
 
 
 class AddressClaim(Value, frozen=True):
@@ -168,4 +178,19 @@ class PassAddress(Value, frozen=True, tag=74):
     """The epoch under which the sender held the address."""
 
 
-AddressMessage = TellAddresses | AskForAddress | AnswerForAddress | GiveUpAddress | PassAddress
+class ReportProbes(Value, frozen=True, tag=124):
+    """Prober to holder: what the probes of an address cannot show, or could show only in a forgeable way."""
+
+    NEW_AT: ClassVar[int] = 2
+
+    address: IpAddress
+    epoch: Epoch
+    """That of the holder's claim."""
+    has_echo: bool
+    is_hindered: bool
+    """True if the sender's own host has dropped probes or echoes."""
+    tested_port: U16
+    """The port of the sender's own address at which a test has just arrived, or 0."""
+
+
+AddressMessage = ReportProbes | TellAddresses | AskForAddress | AnswerForAddress | GiveUpAddress | PassAddress

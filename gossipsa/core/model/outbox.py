@@ -61,6 +61,7 @@ StateMessage = (
     | addresses.AnswerForAddress
     | addresses.GiveUpAddress
     | addresses.PassAddress
+    | addresses.ReportProbes
     | tickets.AskForTicketKey
     | tickets.GiveTicketKey
     | tickets.TellOfFound

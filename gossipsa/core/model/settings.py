@@ -179,6 +179,9 @@ class AddressSettings(msgspec.Struct, frozen=True, kw_only=True):
     """Addresses that move together. The first of each group is in `own` or `takes`, and stands for all."""
     taking_ns: int = 0
     """How long one attempt to add an address may take, if that needs a provider's API."""
+    move_when_unreachable: bool = True
+    """Pass a service address to a standby if other gateways' probes no longer reach it here, and its clients'
+    packets have stopped. If false, that is only reported. A failed gateway's addresses move in any case."""
 
     def __post_init__(self) -> None:
         check_length("own", len(self.own), 0, 64)

@@ -28,6 +28,7 @@ if TYPE_CHECKING:
 
 _COUNTERS_A_READING_MAX = 256
 _PACKETS_AHEAD_MAX = 1000
+_IDLE_S = 5.0
 _LOOKUP_COST = 3
 """An estimate: looking up one SA takes as long as dumping this many."""
 POSTPONED_MAX_S, _POSTPONED_POLL_S = 5.0, 0.25
@@ -49,6 +50,7 @@ class CounterReader:
         interval_s: the time between dumps, and so how far a new owner's replay windows may lag.
         compare: is given each dump, to compare it with the records.
         observe: is given the traffic of each reading.
+        has_other_tunnels: true if there are IKEv1 peers, whose packets also show that an address works.
     """
 
     def __init__(
@@ -62,7 +64,9 @@ class CounterReader:
         compare: Callable[[Mapping[SaId, KernelSa]], Awaitable[None]] | None = None,
         observe: Callable[[list[Traffic]], None] = Unwired("CounterReader.observe", None),
         witness: EspWitness | None = None,
+        has_other_tunnels: Callable[[], object] = Unwired("CounterReader.has_other_tunnels", False),
     ) -> None:
+        self._has_other_tunnels = has_other_tunnels
         self._witness = witness
         self._observed: list[Input] = []
         self._addresses: Counter[IpAddress] = Counter()
@@ -119,11 +123,12 @@ class CounterReader:
     async def run(self, inputs: trio.MemorySendChannel[Input]) -> None:
         """Poll until cancelled, pausing while there are no clients."""
         while True:
-            if not self._clients:
+            while not self._clients and not self._has_other_tunnels():
                 if self._witness is not None:
                     self._witness.close()
                 self._awaited = trio.Event()
-                await self._awaited.wait()
+                with trio.move_on_after(_IDLE_S):
+                    await self._awaited.wait()
             await trio.sleep(self._interval_s)
             with trio.move_on_after(POSTPONED_MAX_S):
                 while getattr(self._backends, "is_taking_over", False):  # noqa: ASYNC110

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import errno
+from collections import Counter
 from collections.abc import Awaitable, Callable, Iterator
 from dataclasses import dataclass
 
@@ -11,7 +12,7 @@ import trio
 
 from gossipsa.backends.batches import batches
 from gossipsa.backends.kernel.backend import IkeDatagram, Kernel
-from gossipsa.core.addresses._probes import AddressProbeReceived, is_address_probe
+from gossipsa.core.addresses._probes import AddressProbeReceived, Leg, ProbesHindered, is_address_probe
 from gossipsa.core.failover._state.redirect import SendRedirect
 from gossipsa.core.failover._takeover.pinholes import PinholeKeepaliveReceived
 from gossipsa.core.model._wiring import Unwired
@@ -38,6 +39,8 @@ KNOCKS_A_SECOND_MAX = 1_000
 """The rate limit for pinhole keepalives and ticket datagrams; the excess is dropped on receipt. It is
 enough for 8,000 own clients and twice as many copies.
 """
+_PROBES_A_SECOND_MAX, _PROBES_A_SOURCE_MAX = 2_000, 600
+"""The limits for address probes. Each of three gateways sends two in 2 s for each of 256 addresses."""
 
 
 @dataclass(slots=True)
@@ -79,6 +82,10 @@ class IkeMessages:
         self._second = 0
         self._keepalives = 0
         """Rate-limited datagrams received in the current second."""
+        self._probes: Counter[IpAddress] = Counter()
+        self._probes_in_all = 0
+        self._has_dropped_probes = self._is_hindered = False
+        """The second is true once the core has been told in the current second."""
         self._counts = counts
         self._send, self._waiting = trio.open_memory_channel[SendIke](_WAITING_MAX)
 
@@ -133,6 +140,14 @@ class IkeMessages:
         except KernelError as error:
             if error.errno == errno.EPERM:
                 self._refused(effect.source.address)
+                if effect.data[0] in (Leg.PROBE, Leg.RECEIPT):
+                    await self._report_hindrance()
+
+    async def _report_hindrance(self) -> None:
+        self._begin_second()
+        if not self._is_hindered and self._tell is not None:
+            self._is_hindered = True
+            await self._tell(ProbesHindered())
 
     async def _report_unsent_redirect(self, effect: SendIke, error: KernelError) -> None:
         redirect = self._redirects.get(effect.client) if isinstance(effect, SendRedirect) else None
@@ -149,6 +164,9 @@ class IkeMessages:
             passed = list(self._as_inputs(received))
             self._counts.add(Count.IKE_MESSAGES_IGNORED, len(received) - len(passed))
             self._counts.add(Count.IKE_MESSAGES_PASSED, len(passed))
+            if self._has_dropped_probes:
+                self._has_dropped_probes = False
+                await self._report_hindrance()
             for arrival in gather(passed):
                 await inputs.send(arrival)
 
@@ -164,7 +182,7 @@ class IkeMessages:
                 if datagram.is_from_client and self._admit_keepalive():
                     yield HeardOfTicket(source=each.source, destination=each.destination, datagram=datagram)
             elif is_address_probe(each.data):
-                if self._admit_keepalive():
+                if self._admit_probe(each.source.address):
                     yield AddressProbeReceived(
                         source=each.source, destination=each.destination, data=each.data
                     )
@@ -172,12 +190,25 @@ class IkeMessages:
                 self._hear(each)
                 yield IkeReceived(source=each.source, destination=each.destination, data=each.data)
 
+    def _begin_second(self) -> None:
+        if (second := self._clock() // NS_PER_S) != self._second:
+            self._second, self._keepalives, self._probes_in_all, self._is_hindered = second, 0, 0, False
+            self._probes.clear()
+
     def _admit_keepalive(self) -> bool:
-        second = self._clock() // NS_PER_S
-        if second != self._second:
-            self._second, self._keepalives = second, 0
+        self._begin_second()
         self._keepalives += 1
         return self._keepalives <= KNOCKS_A_SECOND_MAX
+
+    def _admit_probe(self, source: IpAddress) -> bool:
+        """One source cannot displace the others. The core counts no silence while any probes are dropped."""
+        self._begin_second()
+        if self._probes[source] >= _PROBES_A_SOURCE_MAX or self._probes_in_all >= _PROBES_A_SECOND_MAX:
+            self._has_dropped_probes = True
+            return False
+        self._probes[source] += 1
+        self._probes_in_all += 1
+        return True
 
 
 def _route(effect: SendIke) -> str:

@@ -34,7 +34,8 @@ SERVICE_ADDRESSES = (
         "warning",
         "probes of a service address fail",
         "Other gateways no longer reach an address that this gateway holds. If its clients' packets have "
-        "stopped too, the address is passed on once, to the gateway that the event names.",
+        "stopped too, the address is passed on once, to the standby that the event names. It returns if it "
+        "cannot be reached there either.",
         action="Check all gateways' firewalls, and any routing daemon and provider's prefix filter.",
     ),
     EventKind(

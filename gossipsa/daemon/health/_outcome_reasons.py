@@ -33,12 +33,15 @@ def reach_reasons(each: AddressStatus) -> Iterator[Reason]:
     if each.reach == "silent":
         cause = (
             f"holds the service address {each.address}, but that has stopped answering other gateways' "
-            "probes, and no client's packet arrives"
+            "probes, and no client's packet arrives; the fault may be here or on those gateways"
         )
         yield reason(Condition.ADDRESS_NOT_SERVED, Check.ADDRESSES, each.holder, cause, _PATH)
     elif each.reach == "doubted":
-        cause = f"probes of the service address {each.address} fail, although other packets for it arrive"
-        remedy = "allow UDP ports 500 and 4500 between the other gateways and that address"
+        cause = (
+            f"probes of the service address {each.address} fail, although other packets for it arrive; the "
+            "fault may be here or on the gateways that probe it"
+        )
+        remedy = "allow UDP ports 500 and 4500 on all gateways, also between them and that address"
         yield reason(Condition.PATH_BLOCKED, Check.ADDRESSES, each.holder, cause, remedy)
     for name in each.unreached_at:
         cause = f"the service address {each.address} could not be reached when this gateway last held it"

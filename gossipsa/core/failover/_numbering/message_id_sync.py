@@ -18,7 +18,6 @@ from __future__ import annotations
 from gossipsa.core.failover._numbering.used_message_ids import UsedMessageIds
 from gossipsa.core.failover._state.client_context import ClientContext
 from gossipsa.core.failover._state.client_contexts import Due
-from gossipsa.core.failover._state.contact import RECENT_NS
 from gossipsa.core.failover._state.part import FailoverComponent, FailoverDependencies
 from gossipsa.core.model.effects import ExpectRequest
 from gossipsa.core.model.record import ClientRecord
@@ -130,8 +129,6 @@ class MessageIdSync(FailoverComponent):
             # The client has had no request that it could have ignored.
             return
         if case.window and not case.window.is_in_sync and is_recent_request(header, data, case.ike_sa):
-            if not case.whereabouts.is_heard_since(now_ns - RECENT_NS):
-                self._repair.woke(case, now_ns=now_ns)
             self._repair.leap(case, now_ns=now_ns)
 
     def hear_from(

@@ -48,6 +48,8 @@ _ROUNDS_A_SECOND = 100
 _SECOND_NS = 1_000_000_000
 _URGENT_NS, _PATIENT_NS = 5 * _SECOND_NS, 30 * _SECOND_NS
 """The wait before a leap, which aborts the IKE daemon's request: charon retransmits once, or three times."""
+_LAST_SENT_NS = 95 * _SECOND_NS
+"""By default, charon has then sent a request for the last time. It gives up 70 s later."""
 
 
 class UsedMessageIds(FailoverComponent):
@@ -102,11 +104,15 @@ class UsedMessageIds(FailoverComponent):
         self.begin_again(case, now_ns=now_ns)
 
     def search(self, case: ClientContext, expected: int, *, now_ns: int) -> None:
-        """Look on both sides of the IKE daemon's unanswered request, from the last ID known to be right."""
+        """Look below the IKE daemon's unanswered request, from the last ID known to be right.
+
+        That leaves the request alone, because the client's line may merely be losing it.
+        """
         ids = case.watch_message_ids()
-        ids.position, ids.is_certain, ids.has_leapt = min(ids.position, expected), False, True
-        ids.want(ids.end + LEFT_OUT_MAX)
-        self.take_up(case, now_ns=now_ns)
+        if not ids.is_doubted:
+            ids.is_doubted = True
+            ids.position = min(ids.position, expected, max(0, ids.reported - 1))
+            self.take_up(case, now_ns=now_ns)
 
     def reserve(self, case: ClientContext) -> None:
         """Skip IDs for a switchover's target, which finds them in the record's `first_untaken`."""
@@ -238,6 +244,8 @@ class UsedMessageIds(FailoverComponent):
         is_fragment = header.next_payload == PayloadType.SKF and ids.passed < position == ids.reported
         is_news = position > ids.position - (_REACH if is_searched else 0)
         if is_news and (is_fragment or is_authentic(data, case.ike_sa)):
+            if position > ids.position:
+                ids.asked_ns = None
             ids.position, ids.is_certain, ids.since_ns = position, True, now_ns
             self._deadlines.cancel(Due.UNTAKEN, case)
             if self.review(case, now_ns=now_ns) and position < ids.passed:
@@ -256,6 +264,7 @@ class UsedMessageIds(FailoverComponent):
                 return False
             ids.is_put_off = False
         if ids is not None and not ids.is_in_sync:
+            ids.asked_ns = ids.asked_ns or now_ns
             if not self._deadlines.has(Due.UNTAKEN, case):
                 ids.since_ns, ids.rounds = now_ns, 0
                 self._deadlines.set(Due.UNTAKEN, case, now_ns + _SECOND_NS)
@@ -274,7 +283,7 @@ class UsedMessageIds(FailoverComponent):
                 # A client that echoes no cookie confirms only with its second response to one redirect.
                 ids.redirect = None
             ids.is_reclaim = ids.has_leapt = ids.is_waiting = ids.owes_rekey = ids.has_suspended = False
-            ids.has_unknown_spi, ids.resent_ns = False, None
+            ids.has_unknown_spi, ids.is_doubted, ids.asked_ns = False, False, None
         return False
 
     def begin_again(self, case: ClientContext, *, now_ns: int) -> None:
@@ -311,22 +320,15 @@ class UsedMessageIds(FailoverComponent):
             return
         self._deadlines.set(Due.UNTAKEN, case, now_ns + wait_ns)
 
-    def woke(self, case: ClientContext, *, now_ns: int) -> None:
-        """Give a client that has slept through the IKE daemon's request the time to get it again."""
-        ids = case.window
-        if ids is not None and ids.is_waiting and ids.resent_ns is None and _only_daemon_asks(ids):
-            # By default, charon's next pause is 4 s plus 0.8 times the age of the request.
-            ids.resent_ns = now_ns + _URGENT_NS + (now_ns - ids.since_ns) * 4 // 5
-
     def leap(self, case: ClientContext, *, now_ns: int) -> None:
         """Skip further IDs if the client, which is known to use this gateway, is overdue with a response."""
         ids = case.window
         if ids is None or ids.is_in_sync or case.is_contested or ids.passed < ids.wanted:
             return
-        if _only_daemon_asks(ids) and now_ns < (ids.resent_ns or 0):
-            return
         is_urgent = case.record.awaits_keys or case.installed.unusable or case.has_question or ids.is_reclaim
         is_urgent = is_urgent or case.owned.is_presumed
+        if not is_urgent and _only_daemon_asks(ids) and now_ns < (ids.asked_ns or 0) + _LAST_SENT_NS:
+            return
         is_overdue = now_ns - ids.since_ns >= (_URGENT_NS if is_urgent or ids.has_leapt else _PATIENT_NS)
         gap = max(0, ids.end - ids.position)
         if is_overdue and gap < _REACH and case.state in (State.OURS, State.RECALLING):
@@ -439,8 +441,8 @@ class UsedMessageIds(FailoverComponent):
 
 def _only_daemon_asks(ids: MessageIds) -> bool:
     """True if nothing but the IKE daemon's unanswered request suggests that the client is ahead."""
-    has_signs = ids.is_reclaim or ids.has_unknown_spi or ids.ignored is not None
-    return ids.is_certain and not ids.has_gap and not has_signs
+    has_signs = ids.has_unknown_spi or ids.has_leapt or ids.wanted > ids.position
+    return not has_signs and (ids.is_doubted or (ids.is_certain and not ids.has_gap))
 
 
 def _can_wait(context: ClientContext, ids: MessageIds) -> bool:

@@ -29,6 +29,8 @@ _SAMPLES_MIN, _SPAN_NS = 3, 4_500_000_000
 """Leaves a retransmitted address update, and the specific repairs, time to act first."""
 _GAP_NS, _LOST_NS = 60 * _S, 300 * _S
 _LOST_MAX = 256
+_DUMMY = 59
+"""The next header of a packet that only hides a pause, and is meant to be dropped (RFC 4303 section 2.6)."""
 
 
 class _Series(msgspec.Struct):
@@ -126,7 +128,7 @@ class DroppedPackets(FailoverComponent):
         floor = max(sample.accepted if sample.has_sa else window, series.sequence, *closed)
         sequence = _number_of(sample, near=floor)
         is_new = sequence > floor or series.sequence < sequence < sample.doubtful
-        if not is_new or not _is_authentic(record.state, child, sample.packet, sequence):
+        if not is_new or not _is_authentic_traffic(record.state, child, sample.packet, sequence):
             return
         self._series[sample.spi] = series
         series.sequence, is_enough = sequence, series.add(now_ns)
@@ -154,11 +156,11 @@ def _number_of(sample: EspSample, *, near: int) -> int:
     return 0
 
 
-def _is_authentic(state: ClientState, child: ChildSa, packet: bytes, sequence: int) -> bool:
+def _is_authentic_traffic(state: ClientState, child: ChildSa, packet: bytes, sequence: int) -> bool:
     with suppress(CallerError, PeerError):
         if parent := next((each for each in state.ike_sas if each.spis == child.ike_spis), None):
             keys = child_keys_of(parent, child)
             inbound = keys.responder_to_initiator if child.we_initiated else keys.initiator_to_responder
-            open_esp(packet, inbound, sequence_high=sequence >> 32 if child.esn else None)
-            return True
+            opened = open_esp(packet, inbound, sequence_high=sequence >> 32 if child.esn else None)
+            return opened.next_header != _DUMMY
     return False

@@ -44,9 +44,6 @@ class Repairs(FailoverComponent):
         symptom, state = evidence.symptom, _corrected(context.record.state, evidence)
         if symptom in (Symptom.FILTERED, Symptom.REFUSED, Symptom.DELETED, Symptom.SET_BACK):
             return ""
-        if symptom is Symptom.UNANSWERED:
-            self._ids.search(context, evidence.message_id, now_ns=now_ns)
-            return "a search for its message ID"
         can_rekey = not refuses_child_rekeys(state.ike_sa)
         can_reinstall = self._keys.has_numbers_to_spare(context.record)
         if symptom is Symptom.BELOW_WINDOW:
@@ -64,6 +61,9 @@ class Repairs(FailoverComponent):
             context.note_heard_at(state.ike_sa.remote)
         self._reinstallations.reinstall(context, state, now_ns, request=evidence.request)
         return "a reinstallation"
+
+    def search(self, context: ClientContext, expected: int, now_ns: int) -> None:
+        self._ids.search(context, expected, now_ns=now_ns)
 
     def _rekey(self, context: ClientContext, evidence: Evidence, now_ns: int) -> str:
         children = (evidence.child,) if evidence.child else context.record.state.children

@@ -54,7 +54,7 @@ class StuckExchanges(FailoverComponent):
         self._awake_ns.clear()
 
     def review(self, now_ns: int) -> Iterator[tuple[ClientContext, Evidence]]:
-        yield from self._unanswered(now_ns)
+        """Yield the clients whose request the IKE daemon ignores."""
         for client, (spis, since_ns, evidence) in tuple(self._repeated.items()):
             context = self._contexts.ours(client)
             if (
@@ -67,7 +67,8 @@ class StuckExchanges(FailoverComponent):
             elif now_ns - since_ns >= _IGNORED_NS:
                 yield context, evidence
 
-    def _unanswered(self, now_ns: int) -> Iterator[tuple[ClientContext, Evidence]]:
+    def unanswered(self, now_ns: int) -> Iterator[tuple[ClientContext, int]]:
+        """Yield the clients that send but ignore a request, each with the ID that it last expected."""
         before, self._awake_ns = self._awake_ns, {}
         for spis, expected, asked_ns in self._exchanges.unanswered():
             context = self._contexts.ours(self._replicator.index.with_ike_sa(spis))
@@ -79,4 +80,4 @@ class StuckExchanges(FailoverComponent):
             since_ns = self._awake_ns[spis] = max(asked_ns, before.get(spis, now_ns - _S))
             wait_ns = max(_UNANSWERED_NS, _FIRST_WAIT_NS + since_ns - asked_ns)
             if evidence.is_heard_since(since_ns + wait_ns):
-                yield context, Evidence(Symptom.UNANSWERED, message_id=expected)
+                yield context, expected

@@ -27,7 +27,6 @@ class Symptom(StrEnum):
     NO_IKE_SA = "charon has lost its IKE_SA"
     DIFFERS = "its SAs in charon, in the kernel and in its record differ"
     IGNORED = "charon does not answer its IKE request"
-    UNANSWERED = "it sends traffic, but does not answer charon's IKE request"
 
 
 class Evidence(msgspec.Struct, frozen=True):
@@ -40,4 +39,4 @@ class Evidence(msgspec.Struct, frozen=True):
     """Its newest authentic packet."""
     request: bytes = b""
     message_id: int = 0
-    """That of `request`, or the one that the client has last been known to expect."""
+    """That of `request`."""

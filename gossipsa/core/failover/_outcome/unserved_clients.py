@@ -38,7 +38,6 @@ _AT_ONCE = 4
 """Repairs per reading of the counters."""
 _STUCK_MAX = 16
 """More stuck exchanges than this point to an overload or to the network, which repairs would not help."""
-_OF_IKE = (Symptom.IGNORED, Symptom.UNANSWERED)
 
 
 class _Case(msgspec.Struct):
@@ -108,7 +107,11 @@ class UnservedClients(FailoverComponent):
 
     def observed(self, event: EspObserved, *, now_ns: int) -> None:
         gathered = chain(self._gather_unknown(event, now_ns), self._gather(event, now_ns))
-        found = {context: each for context, each in gathered if self._is_watched(context, each, now_ns)}
+        found = {
+            context: each
+            for context, each in gathered
+            if self._is_watched(context) and not self._is_expiry(context, each, now_ns)
+        }
         for context in self._spoiled.observed(event, now_ns):
             if not self._lifetimes.has_expired(context, now_ns=now_ns):
                 found[context] = Evidence(Symptom.SET_BACK)
@@ -119,10 +122,10 @@ class UnservedClients(FailoverComponent):
                 del self._cases[client]
             elif (ours := self._contexts.ours(client)) is not None and ours not in found:
                 self._end_if_served(ours, case, event, now_ns)
-        is_general = sum(each.symptom in _OF_IKE for each in found.values()) > _STUCK_MAX
+        is_general = sum(each.symptom is Symptom.IGNORED for each in found.values()) > _STUCK_MAX
         started = 0
         for context, evidence in found.items():
-            if started < _AT_ONCE and not (is_general and evidence.symptom in _OF_IKE):
+            if started < _AT_ONCE and not (is_general and evidence.symptom is Symptom.IGNORED):
                 started += self._repair(context, self._cases[context.client], now_ns)
 
     def _is_here(self, client: ClientId) -> bool:
@@ -158,6 +161,10 @@ class UnservedClients(FailoverComponent):
         if self._ike_daemon.is_importing or not self._ike_daemon.is_running:
             self.exchanges.forget()
         yield from (each for each in self.exchanges.review(now_ns) if not self._is_lacking(each[0].client))
+        for context, expected in self.exchanges.unanswered(now_ns):
+            # The client's line may be the cause, and its traffic flows. So there is no alarm.
+            if self._is_watched(context) and not self._is_busy(context):
+                self._repairs.search(context, expected, now_ns)
         for context in filter(None, map(self._contexts.ours, sorted(event.damaged))):
             if context.whereabouts.is_heard_since(now_ns - AWAKE_NS):
                 yield context, Evidence(Symptom.NO_SA)
@@ -169,10 +176,11 @@ class UnservedClients(FailoverComponent):
         for context in filter(None, map(self._contexts.ours, sorted(event.refused))):
             yield context, Evidence(Symptom.REFUSED)
 
-    def _is_watched(self, context: ClientContext, evidence: Evidence, now_ns: int) -> bool:
-        if evidence.symptom is Symptom.NO_SA and self._lifetimes.has_expired(context, now_ns=now_ns):
-            # The IKE daemon is replacing the CHILD_SA. A reinstallation would revive its key.
-            return False
+    def _is_expiry(self, context: ClientContext, evidence: Evidence, now_ns: int) -> bool:
+        """The IKE daemon replaces an expired CHILD_SA. A reinstallation would revive its key."""
+        return evidence.symptom is Symptom.NO_SA and self._lifetimes.has_expired(context, now_ns=now_ns)
+
+    def _is_watched(self, context: ClientContext) -> bool:
         address, addresses = context.ike_sa.local.address, self._advertised_addresses
         is_here = addresses.is_address_here(address) or not addresses.is_service_address(address)
         return is_here and not context.installed.is_lost and _is_protected(context)
@@ -192,8 +200,6 @@ class UnservedClients(FailoverComponent):
             is_served, case.repair = not is_blocked(context), "a rekey"
         elif case.evidence.symptom is Symptom.IGNORED:
             is_served = context.whereabouts.is_heard_since(case.seen_ns)
-        elif case.evidence.symptom is Symptom.UNANSWERED and context.window is not None:
-            is_served = context.window.is_in_sync
         else:
             concerned = (each for each in state.children if child is None or each.name == child.name)
             is_served = any(each.inbound_spi in event.accepted for each in concerned)

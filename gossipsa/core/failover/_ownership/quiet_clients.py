@@ -62,7 +62,6 @@ class QuietClients(FailoverComponent):
         """Continue what has waited for a client's authentic packet."""
         ids = context.window
         if ids is not None and ids.is_waiting and now_ns - context.whereabouts.heard_before_ns > RECENT_NS:
-            self._repair.woke(context, now_ns=now_ns)
             self._repair.begin_again(context, now_ns=now_ns)
         self.ask(context, now_ns)
 

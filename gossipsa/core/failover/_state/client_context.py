@@ -325,8 +325,10 @@ class MessageIds(msgspec.Struct, gc=False):
     """The ID in the header of the client's latest request."""
     crossed: int | None = None
     """A request that crossed a skip. The IKE daemon's report of its response may follow the erasure."""
-    resent_ns: int | None = None
-    """By then the IKE daemon has repeated its open request to a client that has slept through it."""
+    asked_ns: int | None = None
+    """Since when the client has been at `position` without being in sync. Waking does not restart that."""
+    is_doubted: bool = False
+    """True if the repair was begun because an awake client leaves the IKE daemon's request unanswered."""
 
     @property
     def end(self) -> int:
