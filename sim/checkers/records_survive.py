@@ -11,6 +11,7 @@ from sim.cluster import Cluster
 from sim.observations import (
     ClientConnected,
     ClientForgotten,
+    EventReported,
     FaultInjected,
     GatewayEmptied,
     Observation,
@@ -53,9 +54,10 @@ class RecordsSurvive(Checker):
     - Nothing is required while another gateway's IKE daemon has a connection that the client abandoned,
       because only the client knows which connection is newer.
     - The guarantee ends `hold_ns` after the owner has left the mesh, or when the operator ends the session.
+    - With lifetimes, a standby may give a silent client up earlier. `SessionsAreKept` judges that.
     """
 
-    observes = (ClientConnected, ClientForgotten, FaultInjected, GatewayEmptied)
+    observes = (ClientConnected, ClientForgotten, EventReported, FaultInjected, GatewayEmptied)
 
     def __init__(self, cluster: Cluster, patience: Patience) -> None:
         super().__init__(cluster, patience)
@@ -65,6 +67,9 @@ class RecordsSurvive(Checker):
     def observe(self, observation: Observation) -> None:
         if isinstance(observation, ClientConnected | ClientForgotten):
             self._safe.pop(observation.client, None)
+        elif isinstance(observation, EventReported):
+            if observation.event == "client-given-up" and self.cluster.settings.lifetimes:
+                self._safe = {name: it for name, it in self._safe.items() if it.client != observation.client}
         elif isinstance(observation, FaultInjected):
             if observation.fault == "gossipsa-started":
                 self._emptied.discard(observation.node)

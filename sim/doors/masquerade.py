@@ -36,8 +36,8 @@ class MasqueradedCluster(Cluster):
         """By client and gateway: when the NAT mapping expires."""
         self._keepers: dict[str, PinholeKeeper] = {}
 
-    def connect(self, name: str, number: int, gateway: Host) -> Client:
-        client = super().connect(name, number, gateway)
+    def connect(self, name: str, number: int, gateway: Host, *, address: IpAddress | None = None) -> Client:
+        client = super().connect(name, number, gateway, address=address)
         for host in self.hosts.values():
             endpoint = client.endpoint
             if host is not gateway:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from dataclasses import replace
+from itertools import permutations
 
 from gossipsa.identifiers import IpAddress
 from sim.client import Client
@@ -125,9 +126,9 @@ class Device:
     def lose_line(self, duration_ns: int) -> None:
         """Lose all packets in both directions for that long. The device does not notice."""
         cuts = [
-            (cluster.network, cluster.network.cut(*ends, CLIENT_TRAFFIC))
+            (cluster.network, cluster.network.cut(sources, destinations, CLIENT_TRAFFIC))
             for cluster in (self.mesh, self.plain)
-            for ends in (([self.name], cluster.hosts), (cluster.hosts, [self.name]))
+            for sources, destinations in permutations(([self.name], list(cluster.hosts)))
         ]
         self._outages += 1
         self._tell("line-down")
@@ -148,12 +149,13 @@ class Device:
         self._tell("vanished")
 
     def quit(self) -> None:
-        """Send a DELETE, if the device is awake and has a session."""
+        """Stop all traffic and send a DELETE, if the device is awake and has a session."""
         if self.ended_ns is None and self.reachable_ns is not None:
             self.note_end()
             self._tell("quits")
             for each in (self.client, self.twin):
-                each.is_terminated = True
+                each.is_terminated = each.has_quit = True
+                each.begin_lull(Lull.IDLE)
                 each.session.dismiss()
 
     def note_end(self) -> None:

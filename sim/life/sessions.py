@@ -8,6 +8,8 @@ from sim.addresses.service_cluster import ServiceCluster
 from sim.checkers import Checker, Patience
 from sim.cluster import Cluster
 from sim.habits import Lull
+from sim.ike_daemon import DaemonSession
+from sim.ike_session import CHARON_WAITS_NS
 from sim.life.device import Device
 from sim.timers.lifetimes import Lifetimes
 from sim.virtual_clock import SECOND_NS
@@ -18,6 +20,8 @@ _FRESH_NS = 2 * SECOND_NS
 _OUTAGE_NS = 50 * SECOND_NS
 """Longer than the pause between two redirects, and between two of charon's retransmissions."""
 _ENDING_NS = 10 * SECOND_NS
+_GIVEN_UP_NS = sum(CHARON_WAITS_NS) + 15 * SECOND_NS
+"""An overdue request starts within some seconds of an import."""
 
 
 def is_on_record(cluster: Cluster, name: str) -> bool:
@@ -78,7 +82,8 @@ class SessionsAreKept(_DeviceChecker):
         if self.lasted_ns(device, is_proven and is_lost and device.reachable_ns is not None) > _PROVEN_NS:
             raise self.violated(f"{name} has lost its session, which its twin keeps")
         is_lacking = self.now_ns - twin.served_ns < _FRESH_NS < self.now_ns - client.served_ns
-        if not is_lacking or other is None or self._waits_to_send(device):
+        # A twin has traffic for a while after its hard lifetime, until its gateway's DELETE gets through.
+        if not is_lacking or other is None or other.session.is_deleting or self._waits_to_send(device):
             self._served_ns[name] = self.now_ns
         elif self.now_ns - self._served_ns.setdefault(name, self.now_ns) > _OUTAGE_NS:
             raise self.violated(f"{name} has had no traffic for {_OUTAGE_NS // SECOND_NS} s, unlike its twin")
@@ -92,9 +97,21 @@ class SessionsAreKept(_DeviceChecker):
 
 
 class SessionsEnd(_DeviceChecker):
-    """A vanished or ended client goes within one rekey interval of its twin, and has no traffic."""
+    """A vanished or ended client goes within one rekey interval of its twin, and has no traffic.
+
+    Runs scale lifetimes down, but not the time in which charon gives a request up. An import starts that time
+    again, so a client may also stay for that long after its last import.
+    """
+
+    def __init__(self, cluster: Cluster, devices: Mapping[str, Device]) -> None:
+        super().__init__(cluster, devices)
+        self._sessions: set[DaemonSession] = set()
+        self._imported_ns: dict[str, int] = {}
 
     def sample(self) -> None:
+        before = self._sessions
+        self._sessions = {known for host in self.cluster.hosts.values() for known in host.ike_daemon or ()}
+        self._imported_ns.update((known.name, self.now_ns) for known in self._sessions - before)
         for name, device in self._devices.items():
             is_over = device.ended_ns is not None and not device.is_served_anywhere(device.plain)
             late_ns = self.lasted_ns(device, is_over)
@@ -102,9 +119,7 @@ class SessionsEnd(_DeviceChecker):
                 continue
             if self.now_ns - device.client.heard_ns < _FRESH_NS:
                 raise self.violated(f"{name} has traffic {late_ns // SECOND_NS} s after its twin's end")
-            if late_ns > self.allowed_ns(name) and is_on_record(self.cluster, name):
+            is_late = late_ns > rekey_interval_ns(self.cluster.settings.lifetimes[name]) + _ENDING_NS
+            has_had_time = self.now_ns - self._imported_ns.get(name, 0) > _GIVEN_UP_NS
+            if is_late and has_had_time and is_on_record(self.cluster, name):
                 raise self.violated(f"{name} is still there {late_ns // SECOND_NS} s after its twin has gone")
-
-    def allowed_ns(self, name: str) -> int:
-        """Return how much longer than its twin a client may stay."""
-        return rekey_interval_ns(self.cluster.settings.lifetimes[name]) + _ENDING_NS

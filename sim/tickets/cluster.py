@@ -32,8 +32,8 @@ class TicketCluster(Cluster):
         self.helpers: dict[str, Keeper] = {}
         self._moved_ns: dict[str, int] = {}
 
-    def connect(self, name: str, number: int, gateway: Host) -> Client:
-        client = super().connect(name, number, gateway)
+    def connect(self, name: str, number: int, gateway: Host, *, address: IpAddress | None = None) -> Client:
+        client = super().connect(name, number, gateway, address=address)
         if name not in self.helpers:
             self.helpers[name] = Keeper(entropy=self.streams.stream(name, "helper").randbytes)
             self.clock.every(_LOOK_INTERVAL_NS, lambda: self._look(name))

@@ -1,0 +1,67 @@
+"""To its timers, a moved client is one that never moved. Every run is judged beside a plain gateway."""
+
+from __future__ import annotations
+
+import pytest
+
+from sim.life.campaign import draw_life_schedule
+from sim.play import judge, play
+
+LAN = "g2 c1; 0 service lan"
+LONG_CHILD = "0 lifetimes c1 child.rekey_time=40 child.life_time=600 child.rand_time=0"
+SHORT_CHILD = "0 lifetimes c1 child.rekey_time=20 child.life_time=25"
+SCHEDULES = {
+    "moved client vanishes": (
+        f"{LAN}; 0 lifetimes c1 child.rekey_time=30 child.life_time=205 child.rand_time=0; "
+        "10000 drain g1 +5000; 12000 vanish c1"
+    ),
+    "key of a vanished client expires": f"{LAN}; {SHORT_CHILD}; 12000 vanish c1",
+    "failback after a restart": (
+        f"{LAN}; 0 lifetimes c1 rekey_time=60 over_time=30 rand_time=0; 3000 leave g1 +1000; "
+        "32000 drain g1 +20000; 67000 drain g2 +20000; 110000 end"
+    ),
+    "hard lifetime without rekeys": (
+        f"{LAN}; 0 lifetimes c1 child.rekey_time=0 child.life_time=60; 30000 drain g1 +5000; 100000 end"
+    ),
+    "counter is set back": f"{LAN}; 0 lifetimes all; 30000 corrupt c1 counter; 60000 end",
+    "expired key is moved": f"{LAN}; {SHORT_CHILD}; 2000 vanish c1; 40000 drain g1 +9000",
+    "expired key fails over": f"{LAN}; {SHORT_CHILD}; 2000 vanish c1; 40000 crash g1 +9000",
+    "sleeper wakes during a deletion": (
+        f"{LAN}; 0 quirk c1 no-dpd; 0 lifetimes c1 child.rekey_time=0 child.life_time=81; "
+        "0 own-lifetimes c1 rekey_time=0 child.rekey_time=54 child.life_time=0; "
+        "10000 drain g1 +5000; 25000 sleep c1 +125000; 250000 end"
+    ),
+    "phone wakes during an IKE rekey": (
+        f"{LAN}; 0 quirk c1 android; 0 lifetimes c1 rekey_time=90 over_time=100 rand_time=0; "
+        "1000 drain g1 +3000; 80000 sleep c1 +45000; 200000 end"
+    ),
+    "restored client is without a CHILD_SA for a moment": (
+        f"{LAN}; 0 lifetimes c1 rekey_time=60 over_time=14 rand_time=0 child.rekey_time=0 child.life_time=40; "
+        "20000 charon g1 +1200; 100000 end"
+    ),
+    "vanished client is not redirected": f"g3 c1; {LONG_CHILD}; 2000 vanish c1; 10000 crash g1 +9000",
+    "vanished client is not restored": f"g2 c1; {SHORT_CHILD}; 2000 vanish c1; 60000 charon g1 +1000",
+}
+
+
+@pytest.mark.parametrize("name", SCHEDULES)
+def test_client_fares_like_its_twin(name):
+    assert not play(SCHEDULES[name]).problem
+
+
+def test_moved_client_is_rekeyed_before_its_own_hard_lifetime():
+    outcome = play(
+        f"{LAN}; 0 lifetimes c1 child.rekey_time=60 child.life_time=80; "
+        "0 own-lifetimes c1 child.rekey_time=0 child.life_time=60; 17000 drain g1 +5000; 70000 end"
+    )
+    assert not outcome.problem
+    assert outcome.cluster.trace.counts["child-rekey"]
+    assert not outcome.cluster.trace.counts["child-expiry"]
+
+
+@pytest.mark.ci
+@pytest.mark.parametrize("seed", [0])
+def test_ordinary_life_does_no_harm(seed):
+    outcome, _ = judge(draw_life_schedule(seed), seed)
+    assert not outcome.problem
+    assert outcome.cluster.trace.counts["ike-rekey"] > outcome.cluster.settings.clients
