@@ -52,9 +52,9 @@ def test_setting_turns_the_move_into_a_report(monkeypatch):
         create(gateway, settings=replace(settings, addresses=addresses), **rest)
 
     monkeypatch.setattr(Gateway, "__init__", reporting)
-    watch = Watch(f"{PAIR}; 20000 unroute g1 +60000; 50000 crash g1 +30000").at(49)
+    watch = Watch(f"{PAIR}; 20000 unroute g1 +60000; 20000 sleep c1 +60000; 50000 crash g1 +30000").at(49)
     assert (moves(watch), watch.address.reach) == (0, "silent")
-    assert watch.at(55).cluster.holders_of(watch.cluster.clients["c1"].gateway) == ["g2"]
+    assert watch.at(58).cluster.holders_of(watch.cluster.clients["c1"].gateway) == ["g2"]
 
 
 @pytest.fixture

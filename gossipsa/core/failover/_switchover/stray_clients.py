@@ -81,10 +81,13 @@ class StrayClients(FailoverComponent):
         """
         ike_sa = record.state.ike_sa
         is_whole = all(map(self._peers.is_live, self._isolation.last_failed))
-        if is_whole and not self._advertised_addresses.binds_clients(ike_sa.local.address):
+        is_bound = self._advertised_addresses.binds_clients(ike_sa.local.address)
+        if is_whole and not is_bound:
             # This gateway may have redirected the client, whose probes would soon time out.
             return False
-        if source == ike_sa.remote or (probe := open_message(data, ike_keys_of(ike_sa))).payloads:
+        # A client that roams into a NAT can keep its public address and port.
+        is_in_place = source == ike_sa.remote and not is_bound
+        if is_in_place or (probe := open_message(data, ike_keys_of(ike_sa))).payloads:
             return False
         last, count = self._probes.pop(record.client, (0, 0))
         count = count + 1 if last == probe.message_id else 1
