@@ -88,7 +88,10 @@ def test_path_probes_that_a_gateway_behind_a_partition_answers_cause_no_reclaim(
     assert keeper.hear(EXPECTED + 4)
 
 
-def test_path_probes_at_a_service_address_cause_no_reclaim(keeper, monkeypatch):
+@pytest.mark.parametrize("keeps_its_address", [False, True])
+def test_path_probes_at_a_service_address_cause_no_reclaim(keeper, monkeypatch, keeps_its_address):
+    if keeps_its_address:
+        monkeypatch.setitem(globals(), "ELSEWHERE", keeper.state.ike_sa.remote)
     monkeypatch.setattr(keeper.stray_clients._advertised_addresses, "binds_clients", lambda _: True)
     assert keeper.hear(EXPECTED, times=2) == []
     assert keeper.hear(EXPECTED)
