@@ -7,6 +7,7 @@ import trio
 from trio.testing import wait_all_tasks_blocked
 
 from gossipsa.backends.kernel.backend import IkeDatagram
+from gossipsa.core.addresses._probes import ProbesHindered
 from gossipsa.core.failover._takeover.pinholes import PinholeKeepaliveReceived
 from gossipsa.core.model.effects import SendIke
 from gossipsa.core.model.inputs import IkeReceived
@@ -111,3 +112,29 @@ async def test_knocks_reach_the_core_up_to_a_limit(nursery: trio.Nursery) -> Non
     now_ns += NS_PER_S
     assert await passed() == KNOCKS_A_SECOND_MAX
     nursery.cancel_scope.cancel()
+
+
+def _probes(sources: int, each: int) -> list[IkeDatagram]:
+    strangers = (Endpoint(IPv4Address("203.0.113.0") + number, 4500) for number in range(sources))
+    return [IkeDatagram(source, GATEWAY, b"\xa1\0\0") for source in strangers for _ in range(each)]
+
+
+@pytest.mark.parametrize(("sources", "each", "passes"), [(1, 10, True), (1, 5_000, True), (50, 100, False)])
+async def test_flood_of_probes_displaces_no_prober_unnoticed(nursery, sources, each, passes) -> None:
+    kernel, told, seen = RecordingKernel(), [], set()
+    inputs, arrivals = input_channel()
+
+    async def tell(event):
+        told.append(event)
+
+    async def collect():
+        async for arrival in arrivals:
+            seen.update(it.source for it in getattr(arrival, "inputs", (arrival,)))
+
+    nursery.start_soon(IkeMessages(kernel, counts=Counts(), clock=lambda: 0, tell=tell).receive, inputs)
+    nursery.start_soon(collect)
+    for datagram in (*_probes(sources, each), IkeDatagram(CLIENT, GATEWAY, b"\xa1\0\0")):
+        await kernel.incoming_ike.send(datagram)
+    await wait_all_tasks_blocked()
+    nursery.cancel_scope.cancel()
+    assert (CLIENT in seen, told) == (passes, [ProbesHindered()] * (each > 10))
