@@ -7,7 +7,8 @@ counters are no guide either: which one rises depends on the fault, and some fau
 
 from __future__ import annotations
 
-from collections.abc import Awaitable, Callable, Container, Mapping
+import math
+from collections.abc import Awaitable, Callable, Container, Mapping, Sequence
 from contextlib import suppress
 
 import trio
@@ -22,7 +23,12 @@ from gossipsa.backends.kernel.xfrm._codec.uapi import (
     UserPolicyInfoField,
     XfrmAttribute,
 )
-from gossipsa.backends.kernel.xfrm._spd.policies import PolicyRecord, decode_policy_record, remote_network
+from gossipsa.backends.kernel.xfrm._spd.policies import (
+    PolicyRecord,
+    decode_policy_record,
+    local_network,
+    remote_network,
+)
 from gossipsa.backends.kernel.xfrm._spd.policy_ledger import PolicyKey
 from gossipsa.errors import KernelError
 from gossipsa.ipsec.traffic_selector import Network
@@ -62,10 +68,11 @@ async def _usable_reqids(policies: Mapping[PolicyKey, bytes], sas: Container[SaI
         passing.update((key, _if_passing(policies[key], sas)) for key in keys)
     inbound: set[int] = set()
     outbound: list[PolicyRecord] = []
-    open_to_any: set[Network] = set()
-    for (selector, direction, mark, interface_id, is_sub), record in passing.items():
+    open_to_any: dict[PolicyKey, PolicyRecord] = {}
+    for key, record in passing.items():
         if record is None:
             continue
+        selector, direction, mark, interface_id, is_sub = key
         # A host in transport mode has no forward policy.
         forward = passing.get((selector, Direction.FORWARD, mark, interface_id, is_sub), record)
         if direction == Direction.OUT and record.reqid:
@@ -73,19 +80,62 @@ async def _usable_reqids(policies: Mapping[PolicyKey, bytes], sas: Container[SaI
         elif direction == Direction.IN and forward is not None and forward.reqid in (record.reqid, _ANY):
             inbound.add(record.reqid)
             if record.reqid == _ANY:
-                open_to_any.add(remote_network(record))
-    lengths = {network.prefixlen for network in open_to_any}
+                open_to_any[key] = record
+    usable = {each.reqid for each in outbound} & inbound
+    if open_to_any and (others := [each for each in outbound if each.reqid not in usable]):
+        usable |= await _passed_by_open(others, open_to_any, policies)
+    return usable
 
-    def is_open(network: Network) -> bool:
-        wider = (network.supernet(new_prefix=bits) for bits in lengths if bits <= network.prefixlen)
-        return not open_to_any.isdisjoint(wider)
 
-    return {each.reqid for each in outbound if each.reqid in inbound or is_open(remote_network(each))}
+async def _passed_by_open(
+    outbound: Sequence[PolicyRecord],
+    open_to_any: Mapping[PolicyKey, PolicyRecord],
+    policies: Mapping[PolicyKey, bytes],
+) -> set[int]:
+    """Return the reqids of those outbound policies whose inbound traffic meets a policy for any SA first."""
+    opened: dict[Network, list[tuple[PolicyRecord, int]]] = {}
+    own: dict[Network, list[tuple[PolicyRecord, int]]] = {}
+    async for keys in in_turns(tuple(key for key in policies if key[1] == Direction.IN), _AT_ONCE):
+        for key in keys:
+            if (record := decode_policy_record(policies[key], 0, len(policies[key]))) is not None:
+                ranked = record, _info(policies[key]).priority
+                (opened if key in open_to_any else own).setdefault(remote_network(record), []).append(ranked)
+    lengths = {network.prefixlen for network in opened}
+
+    def is_open(record: PolicyRecord) -> bool:
+        remote = remote_network(record)
+        wider = (remote.supernet(new_prefix=bits) for bits in lengths if bits <= remote.prefixlen)
+        # The lowest number takes precedence.
+        limit = min((rank for each, rank in own.get(remote, ()) if _covers(each, record)), default=math.inf)
+        return any(
+            rank < limit and _covers(each, record) for it in wider for each, rank in opened.get(it, ())
+        )
+
+    return {each.reqid async for part in in_turns(outbound, _AT_ONCE) for each in part if is_open(each)}
+
+
+def _covers(inbound: PolicyRecord, outbound: PolicyRecord) -> bool:
+    """Tell whether a policy matches all that an outbound policy's client sends, apart from the source."""
+    theirs, ours = inbound.selector, outbound.selector
+    wide, local = local_network(inbound), local_network(outbound)
+    return (
+        wide.prefixlen <= local.prefixlen
+        and local.network_address in wide
+        and theirs.protocol in (0, ours.protocol)
+        and (not any(theirs.source_port_mask) or theirs.source_port == ours.destination_port)
+        and (not any(theirs.destination_port_mask) or theirs.destination_port == ours.source_port)
+        and inbound.interface_id == outbound.interface_id
+        and (not inbound.scope.mask or inbound.scope == outbound.scope)
+    )
+
+
+def _info(policy: bytes) -> UserPolicyInfo:
+    return UserPolicyInfo(*UserPolicyInfoField.layout.unpack_from(policy))
 
 
 def _if_passing(policy: bytes, sas: Container[SaId]) -> PolicyRecord | None:
     record, layout = decode_policy_record(policy, 0, len(policy)), UserPolicyInfoField.layout
-    if record is None or UserPolicyInfo(*layout.unpack_from(policy)).action != Action.ALLOW:
+    if record is None or _info(policy).action != Action.ALLOW:
         return None
     kinds = (kind for kind, *_ in split_attributes(policy, layout.size, len(policy)))
     is_bypass = record.reqid == _ANY and XfrmAttribute.TMPL not in kinds

@@ -15,6 +15,7 @@ from gossipsa.backends.kernel.xfrm._codec.uapi import (
     SELECTOR,
     Action,
     Direction,
+    Mark,
     Selector,
     UserPolicyInfo,
     UserTemplate,
@@ -32,15 +33,19 @@ SAS = {SA: SimpleNamespace(reqid=1), FOREIGN: SimpleNamespace(reqid=2)}
 TUNNEL = {IN: {}, OUT: {}, FORWARD: {}}
 
 
-def policy(direction, *, reqid=1, spi=SA.spi, action=Action.ALLOW, templates=1, peer="10.96.0.1"):
-    end, network = "destination" if direction == OUT else "source", ip_network(peer)
-    ends = {end: pack_address(network.network_address), f"{end}_prefix_bits": network.prefixlen}
-    selector = SELECTOR.pack(*Selector(family=socket.AF_INET, **ends))
-    info = UserPolicyInfo(selector=selector, direction=direction, action=action)
-    template = UserTemplate(pack_address(CLIENT), spi.to_bytes(4), family=socket.AF_INET, reqid=reqid)
-    return bytes(
-        encode(XfrmMessageType.NEWPOLICY, info, [("XFRMA_TMPL", template)] * templates)[HEADER.size :]
+def policy(direction, *, reqid=1, spi=SA.spi, action=Action.ALLOW, templates=1, peer="10.96.0.1", **more):
+    networks, ends = [ip_network(peer), ip_network(more.get("local", "10.0.0.0/8"))], {}
+    for end, network in zip(
+        ("source", "destination"), networks[:: -1 if direction == OUT else 1], strict=True
+    ):
+        ends |= {end: pack_address(network.network_address), f"{end}_prefix_bits": network.prefixlen}
+    selector = SELECTOR.pack(*Selector(family=socket.AF_INET, **ends, **more.get("selected", {})))
+    info = UserPolicyInfo(
+        selector=selector, direction=direction, action=action, priority=more.get("priority", 9)
     )
+    template = UserTemplate(pack_address(CLIENT), spi.to_bytes(4), family=socket.AF_INET, reqid=reqid)
+    attributes = [("XFRMA_TMPL", template)] * templates + more.get("attributes", [])
+    return bytes(encode(XfrmMessageType.NEWPOLICY, info, attributes)[HEADER.size :])
 
 
 async def results(listings):
@@ -84,6 +89,36 @@ async def test_a_wrong_policy_counts_from_the_second_listing_to_its_repair(autoj
 )
 async def test_a_usable_sa_raises_no_alarm(autojump_clock, right):
     assert await results([right] * 3) == ([set()] * 3, 0)
+
+
+@pytest.mark.parametrize(
+    ("has_wrong_one", "foreign", "found"),
+    [
+        (False, {}, set()),
+        (False, {"local": "0.0.0.0/0"}, set()),
+        (False, {"local": "198.51.100.7"}, {SA}),
+        (False, {"local": "10.0.0.0/9"}, {SA}),
+        (False, {"attributes": [("XFRMA_IF_ID", 42)]}, {SA}),
+        (False, {"attributes": [("XFRMA_MARK", Mark(1, 1))]}, {SA}),
+        (False, {"selected": {"protocol": socket.IPPROTO_UDP}}, {SA}),
+        (False, {"selected": {"source_port": b"\0\7", "source_port_mask": b"\xff\xff"}}, {SA}),
+        (True, {}, {SA}),
+        (True, {"priority": 10}, {SA}),
+        (True, {"priority": 8}, set()),
+    ],
+)
+async def test_a_policy_for_any_sa_excuses_only_the_traffic_that_it_passes(
+    autojump_clock, has_wrong_one, foreign, found
+):
+    async def listed():
+        wrong = [policy(IN, reqid=2), policy(FORWARD, reqid=2)] * has_wrong_one
+        encoded = [policy(OUT), *wrong, policy(IN, reqid=0, peer="0.0.0.0/0", **foreign)]
+        return {decode_key(each): each for each in encoded}
+
+    check = policy_check.PolicyCheck(listed)
+    await check.unusable(SAS, {SA})
+    await trio.sleep(3)
+    assert await check.unusable(SAS, {SA}) == found
 
 
 @pytest.mark.parametrize(("main", "found"), [((IN, OUT), set()), ((OUT,), {SA})])
