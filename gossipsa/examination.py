@@ -89,6 +89,8 @@ class ConnectionDigest(msgspec.Struct, frozen=True, kw_only=True):
     """The reauthentication interval in seconds; 0 for none."""
     authority: str = ""
     """The topmost known issuer of the gateway's certificate, or `itself`. Empty if there is none."""
+    authority_key: str = ""
+    """The key ID of that issuer, in hexadecimal. Empty if it is unknown."""
 
 
 class RouteDigest(msgspec.Struct, frozen=True, kw_only=True):

@@ -63,8 +63,11 @@ from gossipsa.cli.host_setup.survey import HostSurvey, survey_host
 from gossipsa.daemon._features.routed.checks import check_routing, is_routed
 from gossipsa.daemon._state.state_files import read_gateways
 from gossipsa.daemon.config import Configuration, load_configuration
+from gossipsa.daemon.doctor._precautions import check_precautions
 from gossipsa.daemon.doctor.charon_checks import check_known_crash
+from gossipsa.daemon.doctor.host_facts import read_offload_modules
 from gossipsa.errors import ConfigurationError, GossipsaError
+from gossipsa.examination import Finding
 from gossipsa.key_files import take_text
 from gossipsa.wire.enrolment import Invitation
 from gossipsa.wire.enrolment_key import enrol
@@ -239,6 +242,9 @@ class GatewaySetup:
             yield f"the pools move to charon's ha plugin, because {self._why_ha}. See docs/pools.md."
         yield from self._addresses.warnings
         yield from (f"{each.cause}; {each.remedy}." for each in check_routing(planned))
+        for each in check_precautions(planned, survey.settings, read_offload_modules()):
+            cause = each.cause if isinstance(each, Finding) else f"not checked: {each.reason}"
+            yield f"{cause}; {each.remedy}."
         if self._restarts:
             yield from restart_warnings(survey)
         if planned.charon is not None and (self._restarts or self._identity is None):

@@ -10,7 +10,7 @@ from itertools import permutations
 from gossipsa.daemon._finding_codes import Code, acknowledgement
 from gossipsa.daemon.doctor.charon_facts import Certificate, CharonFacts, ConnectionFacts
 from gossipsa.daemon.doctor.remedies import RESTART_CHARON
-from gossipsa.examination import Check, Finding, GatewayDigest, named, problem, warning
+from gossipsa.examination import Check, ConnectionDigest, Finding, GatewayDigest, named, problem, warning
 from gossipsa.ikev2.identity_text import comparable, spellings
 
 _SOON = timedelta(days=30)
@@ -26,7 +26,7 @@ def check_logins(charon: CharonFacts, now: datetime, *, ignored: Collection[str]
     used: set[str] = set()
     for name, connection in sorted(charon.connections.items()):
         possible = [connection.presented] if connection.presented else candidates(charon, connection)
-        chain = _chain(charon, possible[-1]) if possible else []
+        chain = chain_of(charon, possible[-1]) if possible else []
         used.update(each.subject for each in chain)
         found += _check_dates(charon, chain, now, reload)
         if not any(fnmatchcase(f"connection {name}: login", each) for each in ignored):
@@ -71,7 +71,16 @@ def authority_of(charon: CharonFacts, connection: ConnectionFacts) -> str:
     if not (possible := candidates(charon, connection)):
         return ""
     own = connection.presented or possible[-1]
-    return _SELF_SIGNED if own.issuer == own.subject else _chain(charon, own)[-1].issuer
+    return _SELF_SIGNED if own.issuer == own.subject else chain_of(charon, own)[-1].issuer
+
+
+def authority_key_of(charon: CharonFacts, connection: ConnectionFacts) -> str:
+    """`ConnectionDigest.authority_key`. It is the same whether or not the root's certificate is loaded."""
+    if not (possible := candidates(charon, connection)):
+        return ""
+    chain = chain_of(charon, connection.presented or possible[-1])
+    issued = [each for each in chain if each.issuer != each.subject]
+    return issued[-1].issuer_key if issued else chain[0].key
 
 
 def compare_authorities(gateways: Mapping[str, GatewayDigest]) -> Iterator[Finding]:
@@ -83,16 +92,28 @@ def compare_authorities(gateways: Mapping[str, GatewayDigest]) -> Iterator[Findi
             item = f"connection {connection}: issuer"
             if own.local_identity != reference.local_identity or ours.ignores(item) or theirs.ignores(item):
                 continue
-            if own.authority and reference.authority not in ("", _SELF_SIGNED, own.authority):
-                found[name, own.authority] = (problem if own.authority == _SELF_SIGNED else warning)(
+            if issuers := _different_issuers(own, reference):
+                is_certain = own.authority == _SELF_SIGNED != reference.authority
+                found[name, own.authority] = (problem if is_certain else warning)(
                     Check.CERTIFICATES,
-                    f"the certificate of connection {connection!r} is issued by {own.authority}, and that "
-                    f"of {other} by {reference.authority}: clients that trust only the latter cannot log in",
+                    f"the certificate of connection {connection!r} is issued by {issuers[0]}, and that "
+                    f"of {other} by {issuers[1]}: clients that trust only the latter cannot log in",
                     f"use one authority, and install its intermediate certificates. {acknowledgement(item)}",
                     gateway=name,
                     code=Code.UNCERTAIN,
                 )
     yield from found.values()
+
+
+def _different_issuers(own: ConnectionDigest, reference: ConnectionDigest) -> list[str]:
+    """Describe both issuers, if they differ. An authority that was created twice differs only in its key."""
+    if not own.authority or not reference.authority:
+        return []
+    if own.authority != reference.authority:
+        return [] if reference.authority == _SELF_SIGNED else [own.authority, reference.authority]
+    if own.authority_key and reference.authority_key not in ("", own.authority_key):
+        return [f"{each.authority} (key ID {each.authority_key[:8]})" for each in (own, reference)]
+    return []
 
 
 def _check_methods(charon: CharonFacts, name: str, connection: ConnectionFacts) -> Iterator[Finding]:
@@ -147,7 +168,7 @@ def _has_name(certificate: Certificate, identity: str) -> bool:
     return comparable(identity) in (*certificate.names, *spellings(certificate.subject))
 
 
-def _chain(charon: CharonFacts, certificate: Certificate) -> list[Certificate]:
+def chain_of(charon: CharonFacts, certificate: Certificate) -> list[Certificate]:
     """A certificate and its loaded authorities."""
     chain, others = [certificate], _latest(charon)
     others.pop(certificate.subject, None)

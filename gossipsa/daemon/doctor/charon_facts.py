@@ -3,9 +3,11 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
+from contextlib import suppress
 from dataclasses import dataclass, field, replace
 from datetime import datetime
 from pathlib import Path
+from typing import TYPE_CHECKING
 
 import trio
 
@@ -14,6 +16,8 @@ from gossipsa.backends.strongswan._files.charon_configuration import (
     Source,
     read_charon_configuration,
 )
+from gossipsa.backends.strongswan._files.configuration_file import find_file, included_files, text_of
+from gossipsa.backends.strongswan._files.ipsec_conf import parse_lines
 from gossipsa.backends.strongswan._files.pool_listing import Pool as Pool  # noqa: PLC0414
 from gossipsa.backends.strongswan._files.pool_listing import list_pools
 from gossipsa.backends.strongswan._ha.lease_messages import CONNECTION as LEASE_CONNECTION
@@ -22,13 +26,18 @@ from gossipsa.backends.strongswan._vici.vici import ViciCommands, message_of
 from gossipsa.backends.strongswan._vici.vici_codec import ViciMessage, subsections, text
 from gossipsa.backends.strongswan.errors import CharonRefusedError, CharonUnavailableError
 from gossipsa.identifiers import IpAddress
-from gossipsa.ikev2.identity_text import identity_text
+from gossipsa.ikev2.identity_text import comparable, identity_text
 from gossipsa.ipsec.security_association import Identity
+
+if TYPE_CHECKING:
+    from cryptography import x509
 
 VICI_PATHS = (Path("/run/charon.vici"), Path("/var/run/charon.vici"), Path("/run/strongswan/charon.vici"))
 """Where distributions put the VICI socket."""
 _HA = "charon.plugins.ha."
 _ID_DN = 9
+_EAP_TLS = ("TLS", "EAP_TLS")
+_INCLUDES_MAX = 3
 _TIMEOUT_NS = 5 * 10**9
 _SHARED_KEY, _PUBLIC_KEY = "pre-shared key", "public key"
 
@@ -45,6 +54,22 @@ class Certificate:
     begins: datetime | None = None
     names: tuple[str, ...] = ()
     """Its subjectAltNames, in lower case."""
+    key: str = ""
+    """Its subjectKeyIdentifier in hexadecimal, or else the hash of its key, if that is of a known type."""
+    issuer_key: str = ""
+    """Its authorityKeyIdentifier in hexadecimal, if it has one."""
+    has_revocation_url: bool = False
+    """True if it names a CRL distribution point or an OCSP responder."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Crl:
+    """A certificate revocation list that charon has loaded or fetched. The times are in UTC."""
+
+    issuer: str
+    issuer_key: str
+    begins: datetime
+    ends: datetime
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -70,6 +95,10 @@ class ConnectionFacts:
     """True if charon answers a stranger's EAP login with its certificate, and asks no AAA server for that."""
     presented: Certificate | None = None
     """The certificate in that answer, if charon was asked."""
+    needs_revocation: bool = False
+    """True if it accepts a client's certificate only with current revocation information."""
+    remote_trust: tuple[str, ...] = ()
+    """The subjects of the authorities or certificates to which it limits its clients."""
 
     @property
     def is_shunt(self) -> bool:
@@ -100,6 +129,12 @@ class CharonFacts:
     """Its files, reduced to the connections that are loaded. `read_charon` leaves this empty."""
     changed_settings: frozenset[str] = frozenset()
     """Settings of the `ha` plugin whose file was modified after charon started."""
+    crls: tuple[Crl, ...] = ()
+    unreadable_crls: int = 0
+    authorities_with_url: frozenset[str] = frozenset()
+    """The `comparable` subjects of those that have `crl_uris` or `ocsp_uris`. Read only if there are CRLs."""
+    has_ca_section_with_url: bool = False
+    """True if ipsec.conf has such a URL, which VICI does not list. Read only if there are CRLs."""
 
     @property
     def has_known_settings(self) -> bool:
@@ -145,6 +180,11 @@ def find_charon(paths: Sequence[Path] = VICI_PATHS) -> CharonFacts:
         return replace(
             charon,
             configuration=files.reduced_to(loaded, has_stroke="stroke" in charon.plugins),
+            has_ca_section_with_url=bool(charon.crls)
+            and "stroke" in charon.plugins
+            and _has_revocation_url(
+                Path(files.settings.get("starter.config_file") or find_file().parent / "ipsec.conf")
+            ),
             # charon creates the socket when it starts, after reading strongswan.conf.
             changed_settings=frozenset(
                 name for name, file in files.origins.items() if name.startswith(_HA) and _is_newer(file, path)
@@ -159,13 +199,12 @@ async def read_charon(path: Path) -> CharonFacts:
     try:
         stats = await commands.request("stats")
         connections: dict[str, ConnectionFacts] = {}
-        certificates: list[Certificate] = []
+        listed: list[ViciMessage] = []
         await commands.stream(
             "list-conns", "list-conn", {}, lambda body: connections.update(_connections(message_of(body)))
         )
-        await commands.stream(
-            "list-certs", "list-cert", {}, lambda body: certificates.extend(_certificates(message_of(body)))
-        )
+        await commands.stream("list-certs", "list-cert", {}, lambda body: listed.append(message_of(body)))
+        crls = [_parse_crl(_data(each)) for each in listed if text(each, "type") == "X509_CRL"]
         pools = subsections(await _ask(commands, "get-pools"))
         algorithms = subsections(await _ask(commands, "get-algorithms"))
         plugins = stats.get("plugins")
@@ -185,7 +224,15 @@ async def read_charon(path: Path) -> CharonFacts:
             full_pools=tuple(
                 name for name, each in pools.items() if 0 < _number(each, "size") <= _number(each, "online")
             ),
-            certificates=tuple(certificates),
+            # Raw keys do not expire.
+            certificates=tuple(
+                parse_certificate(_data(each), has_private_key=text(each, "has_privkey") == "yes")
+                for each in listed
+                if text(each, "type") == "X509"
+            ),
+            crls=tuple(filter(None, crls)),
+            unreadable_crls=crls.count(None),
+            authorities_with_url=await _authorities_with_url(commands) if crls else frozenset(),
             shared_keys=_length(await _ask(commands, "get-shared")),
             private_keys=_length(await _ask(commands, "get-keys")),
             algorithms=frozenset(name for kind in algorithms.values() for name in kind),
@@ -220,6 +267,28 @@ async def _ask(commands: ViciCommands, command: str) -> ViciMessage:
         return {}
 
 
+async def _authorities_with_url(commands: ViciCommands) -> frozenset[str]:
+    bodies: list[bytes] = []
+    await commands.stream("list-authorities", "list-authority", {}, bodies.append)
+    return frozenset(
+        comparable(text(each, "cacert"))
+        for body in bodies
+        for each in subsections(message_of(body)).values()
+        if each.get("crl_uris") or each.get("ocsp_uris")
+    )
+
+
+def _has_revocation_url(ipsec_conf: Path, depth: int = 0) -> bool:
+    for line in parse_lines(text_of(ipsec_conf, {})):
+        if line.value and line.words[0].startswith(("crluri", "ocspuri")):
+            return True
+        if line.words[0] == "include" and line.words[1:] and depth < _INCLUDES_MAX:
+            included = included_files(ipsec_conf, line.words[1], {})
+            if any(_has_revocation_url(each, depth + 1) for each in included if each != ipsec_conf):
+                return True
+    return False
+
+
 def _connections(message: ViciMessage) -> Iterator[tuple[str, ConnectionFacts]]:
     sections = subsections(message)
     for name, listed in connections_in(message):
@@ -234,7 +303,10 @@ def _connections(message: ViciMessage) -> Iterator[tuple[str, ConnectionFacts]]:
         }
         methods = {key: text(each, "eap-type").removeprefix("EAP_").lower() for key, each in rounds.items()}
         first = next((key for key in rounds if key.startswith("remote")), "")
+        strict = [each for key, each in rounds.items() if key.startswith("remote") and _is_strict(each)]
         facts = ConnectionFacts(
+            needs_revocation=bool(strict),
+            remote_trust=tuple(subject for each in strict for subject in _trusted(each)),
             eap_methods=tuple(dict.fromkeys(filter(None, methods.values()))),
             begins_eap_locally=bool(methods.get(first))
             and (methods[first] != "radius" or text(rounds[first], "eap_id") == "%any"),
@@ -257,11 +329,21 @@ def _connections(message: ViciMessage) -> Iterator[tuple[str, ConnectionFacts]]:
         )
 
 
-def _certificates(message: ViciMessage) -> Iterator[Certificate]:
-    """The X.509 certificate of a list-cert event, which has it only as DER. Raw keys do not expire."""
-    if text(message, "type") == "X509":
-        der = text(message, "data").encode(errors="surrogateescape")
-        yield parse_certificate(der, has_private_key=text(message, "has_privkey") == "yes")
+def _is_strict(round_: ViciMessage) -> bool:
+    """VICI lists `revocation = strict` as GOOD, and `ifuri` as SKIPPED. Neither accepts an expired CRL."""
+    has_certificate = text(round_, "class") in (_PUBLIC_KEY, "any") or text(round_, "eap-type") in _EAP_TLS
+    return has_certificate and text(round_, "revocation") in ("GOOD", "SKIPPED")
+
+
+def _trusted(round_: ViciMessage) -> list[str]:
+    found = (round_.get(key) for key in ("certs", "cacerts"))
+    subjects = [subject for each in found if isinstance(each, list) for subject in each]
+    return subjects or list(filter(None, [text(round_, "ca_id")]))
+
+
+def _data(listed: ViciMessage) -> bytes:
+    """The DER of a list-cert event."""
+    return text(listed, "data").encode(errors="surrogateescape")
 
 
 def parse_certificate(der: bytes, *, has_private_key: bool) -> Certificate:
@@ -284,6 +366,16 @@ def parse_certificate(der: bytes, *, has_private_key: bool) -> Certificate:
             ends=parsed.not_valid_after_utc.replace(tzinfo=None),
             names=tuple(str(name.value).lower() for each in lists for name in each),
             has_private_key=has_private_key,
+            key=_own_key(parsed),
+            issuer_key=_issuer_key(parsed.extensions),
+            has_revocation_url=any(
+                isinstance(each.value, x509.CRLDistributionPoints)
+                or (
+                    isinstance(each.value, x509.AuthorityInformationAccess)
+                    and any(it.access_method == x509.OID_OCSP for it in each.value)
+                )
+                for each in parsed.extensions
+            ),
         )
     except (
         ValueError,
@@ -293,6 +385,44 @@ def parse_certificate(der: bytes, *, has_private_key: bool) -> Certificate:
         x509.UnsupportedGeneralNameType,
     ):
         return Certificate(subject="", ends=None, has_private_key=has_private_key)
+
+
+def _parse_crl(der: bytes) -> Crl | None:
+    """None for a CRL that is malformed, or has no date for the next one."""
+    from cryptography import x509  # noqa: PLC0415
+
+    with suppress(
+        ValueError, TypeError, x509.InvalidVersion, x509.DuplicateExtension, x509.UnsupportedGeneralNameType
+    ):
+        parsed = x509.load_der_x509_crl(der)
+        if parsed.next_update_utc is not None:
+            return Crl(
+                issuer=identity_text(Identity(_ID_DN, parsed.issuer.public_bytes())),
+                issuer_key=_issuer_key(parsed.extensions),
+                begins=parsed.last_update_utc.replace(tzinfo=None),
+                ends=parsed.next_update_utc.replace(tzinfo=None),
+            )
+    return None
+
+
+def _own_key(certificate: x509.Certificate) -> str:
+    from cryptography import exceptions, x509  # noqa: PLC0415
+
+    with suppress(x509.ExtensionNotFound):
+        return certificate.extensions.get_extension_for_class(x509.SubjectKeyIdentifier).value.digest.hex()
+    with suppress(ValueError, exceptions.UnsupportedAlgorithm):
+        return x509.SubjectKeyIdentifier.from_public_key(certificate.public_key()).digest.hex()
+    return ""
+
+
+def _issuer_key(extensions: x509.Extensions) -> str:
+    from cryptography import x509  # noqa: PLC0415
+
+    with suppress(x509.ExtensionNotFound):
+        return (
+            extensions.get_extension_for_class(x509.AuthorityKeyIdentifier).value.key_identifier or b""
+        ).hex()
+    return ""
 
 
 def _is_newer(file: Path, other: Path) -> bool:

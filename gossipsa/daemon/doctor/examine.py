@@ -19,14 +19,16 @@ from gossipsa.backends.strongswan.settings import CharonSettings
 from gossipsa.daemon._features.registry import FEATURES
 from gossipsa.daemon.config import Configuration
 from gossipsa.daemon.doctor._conntrack_check import check_conntrack
+from gossipsa.daemon.doctor._crl_checks import check_crls
 from gossipsa.daemon.doctor._forecast_check import check_forecast
 from gossipsa.daemon.doctor._input_checks import closed_ports, doubtful_ports
-from gossipsa.daemon.doctor._login_checks import authority_of
+from gossipsa.daemon.doctor._login_checks import authority_key_of, authority_of
 from gossipsa.daemon.doctor._many_clients_checks import (
     check_policy_hashing,
     check_route_dumps,
     check_route_events,
 )
+from gossipsa.daemon.doctor._precautions import check_precautions
 from gossipsa.daemon.doctor._presented_certificates import with_presented
 from gossipsa.daemon.doctor._program_checks import check_address_command, check_updown_scripts
 from gossipsa.daemon.doctor._site_checks import check_sites, marked_children, read_children
@@ -101,6 +103,8 @@ def examine(configuration: Configuration, *, is_running: bool) -> Examination:
         survey.add(_check_keepalived(host, configuration, charon))
     if configuration.xfrm is not None:
         survey.add(check_conntrack())
+    settings = charon.configuration.settings if charon else {}
+    survey.add(check_precautions(configuration, settings, host.offload_modules))
     survey.add(check_frr(configuration))
     survey.add(check_address_command(configuration))
     service = configuration.gateway.addresses
@@ -222,6 +226,7 @@ def _examine_charon(host: HostFacts, configuration: Configuration, survey: Surve
     )
     if host.knows(Check.CONNECTIONS):
         survey.add(check_configured_children(charon.configuration, interface_ids=host.interface_ids))
+    survey.add(check_crls(charon, now))
     survey.add(check_updown_scripts(charon.configuration))
     survey.add(check_forecast(charon.configuration, charon.plugins))
     if settings is not None:
@@ -294,6 +299,7 @@ def _with_charon(digest: GatewayDigest, charon: CharonFacts, ours: CharonSetting
                 local_identity=each.local_identity,
                 reauth_s=each.reauth_s,
                 authority=authority_of(charon, each),
+                authority_key=authority_key_of(charon, each),
             )
             for name, each in charon.connections.items()
         },

@@ -164,13 +164,6 @@ def _check_kernel(host: HostFacts, configuration: Configuration) -> Iterator[Fin
             f"IPv{version} forwarding is off: clients reach only this host",
             f"unless that is intended, run `sysctl -w {name}=1` and add the setting to /etc/sysctl.d/",
         )
-    for module in host.offload_modules:
-        yield warning(
-            Check.KERNEL,
-            f"with the kernel module {module}, the segments of a large packet from a virtual machine can be "
-            "encrypted with the same sequence number",
-            f"run `modprobe -r {module}`, and add `install {module} /bin/false` to /etc/modprobe.d/",
-        )
 
 
 def _is_taken(host: HostFacts, endpoint: Endpoint) -> bool:

@@ -108,11 +108,7 @@ def read_host(*, tries_esp: bool = False, expected: Iterable[IpAddress] = ()) ->
         mtus={name: mtu for name in names if (mtu := mtu_of(name)) is not None},
         udp=udp_listeners(),
         is_clock_set=is_clock_synchronised(gaps),
-        offload_modules=tuple(
-            module
-            for family, module in ((socket.AF_INET, "esp4_offload"), (socket.AF_INET6, "esp6_offload"))
-            if has_segmentation(family)
-        ),
+        offload_modules=read_offload_modules(),
         has_xfrm=(_PROC / "net" / "xfrm_stat").exists() or (_PROC / "sys/net/core/xfrm_acq_expires").exists(),
         forwards=frozenset(
             version
@@ -126,6 +122,12 @@ def read_host(*, tries_esp: bool = False, expected: Iterable[IpAddress] = ()) ->
         confirmed=frozenset(each for each in expected if source_address_for(each) == each),
         not_checked=tuple(gaps),
     )
+
+
+def read_offload_modules() -> tuple[str, ...]:
+    """The modules for ESP offload that are loaded or built in."""
+    modules = {socket.AF_INET: "esp4_offload", socket.AF_INET6: "esp6_offload"}
+    return tuple(module for family, module in modules.items() if has_segmentation(family))
 
 
 async def _read_tunnel_interfaces() -> list[TunnelInterface]:

@@ -37,7 +37,7 @@ def own_faults(status: GatewayStatus) -> tuple[Fault, ...]:
     reasons += (each for feature in FEATURES for each in feature.reasons([status]))
     reasons += outcome_reasons(status)
     firewall = (each for each in status.faults if each.by == status.name and each.check is Check.FIREWALL)
-    return (*_as_faults(reasons, by=status.name), *firewall)
+    return (*_as_faults((each for each in reasons if each.condition in _SHARED), by=status.name), *firewall)
 
 
 def compared_findings(digests: Mapping[str, GatewayDigest], *, own: str, is_complete: bool) -> list[Finding]:
@@ -55,12 +55,14 @@ def compared_findings(digests: Mapping[str, GatewayDigest], *, own: str, is_comp
 def compared_faults(
     digests: Mapping[str, GatewayDigest], *, own: str, is_complete: bool
 ) -> tuple[Fault, ...]:
-    findings = compared_findings(digests, own=own, is_complete=is_complete)
-    return tuple(_as_faults((finding_reason(each, own) for each in findings), by=own))
+    """Also the warning about different issuers: only a move would show that clients do not trust one."""
+    reasons = (finding_reason(it, own) for it in compared_findings(digests, own=own, is_complete=is_complete))
+    shown = (each for each in reasons if each.condition in _SHARED or each.check is Check.CERTIFICATES)
+    return tuple(_as_faults(shown, by=own))
 
 
 def _as_faults(reasons: Iterable[Reason], *, by: str) -> Iterator[Fault]:
-    for each in (each for each in reasons if each.condition in _SHARED):
+    for each in reasons:
         cause, remedy = each.cause[:_TEXT_MAX], each.remedy[:_TEXT_MAX]
         for name in (gateway[:_TEXT_MAX] for gateway in each.gateways):
             yield Fault(

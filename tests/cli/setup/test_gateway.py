@@ -6,6 +6,7 @@ import os
 import re
 import shlex
 import shutil
+import socket
 import subprocess
 import time
 from ipaddress import ip_network
@@ -13,6 +14,7 @@ from ipaddress import ip_network
 import pytest
 
 from gossipsa.backends import services
+from gossipsa.backends.kernel.xfrm._codec import offload_modules
 from gossipsa.cli._setup import terminal
 from gossipsa.cli._setup.keepalived.handover import why_not_stop
 from gossipsa.cli._setup.mesh import Mesh
@@ -22,6 +24,7 @@ from gossipsa.cli.commands import EXIT_CONFIGURATION, EXIT_FAILED
 from gossipsa.cli.host_setup.options import SetupOptions
 from gossipsa.cli.host_setup.survey import survey_host
 from gossipsa.core.swim.settings import WAN
+from gossipsa.daemon.doctor import _networkd
 from gossipsa.daemon.doctor.keepalived import Keepalived
 from gossipsa.daemon.doctor.keepalived_checks import check_keepalived
 from gossipsa.errors import ConfigurationError
@@ -309,3 +312,24 @@ def test_a_gateway_that_had_a_routed_address_can_change_its_method(gateway):
     run(gateway, "--yes --address-method route --service-address 192.0.2.100")
     run(gateway, "--yes --address-method lan")
     assert not gateway.configuration.address_means.announce_pools
+
+
+def test_precautions_are_checked_before_anything_changes(gateway, monkeypatch):
+    root = gateway.directory
+    for directory in ("modules/esp4_offload", "links"):
+        (root / directory).mkdir(parents=True)
+    gateway.write("wan.network", "[Match]\nName=wan\n")
+    gateway.write(f"links/{socket.if_nametoindex('wan')}", f"NETWORK_FILE={root}/wan.network\n")
+    monkeypatch.setattr(offload_modules, "_MODULES", root / "modules")
+    monkeypatch.setattr(_networkd, "_LINK_STATES", root / "links")
+    monkeypatch.setattr(_networkd, "_DIRECTORIES", ())
+    monkeypatch.setattr(_networkd, "is_running", lambda name: True)
+    printed = run(gateway, f"{FIRST} --dry-run", status=0)
+    for words in (
+        "module esp4_offload",
+        "ManageForeignRoutes=no",
+        "192.0.2.100 from wan",
+        "KeepConfiguration=static",
+    ):
+        assert re.search(f"warning: .*{words}", printed)
+    assert "10.0.0.100 from" not in printed

@@ -7,6 +7,8 @@ from msgspec.structs import replace
 
 from gossipsa.core.mesh.questions import AnswerGateway, AskGateway, HeardFromGateway
 from gossipsa.daemon.health._mesh_faults import MeshFaults
+from gossipsa.daemon.health.conditions import Condition
+from gossipsa.daemon.health.summary import assess
 from gossipsa.examination import Check, ConnectionDigest, Examination, GatewayDigest, problem
 from tests.daemon.health.test_faults import DROPPED, STATUS
 
@@ -22,6 +24,7 @@ class Node:
     def __init__(self, name, mesh):
         self.name, self.mesh, self.boot = name, mesh, bytes(16)
         self.known, self.forwards, self.notices, self.ends, self.is_muted = {}, (4,), 0, [], False
+        self.connections = {}
         self.watch = MeshFaults(
             self,
             status=self.status,
@@ -52,7 +55,7 @@ class Node:
         digest = GatewayDigest(
             unix_s=trio.current_time(),
             charon_version="6",
-            connections={},
+            connections=self.connections,
             pools={"p": "10.9.0.1"},
             forwards=self.forwards,
         )
@@ -132,6 +135,22 @@ class TestAlarm:
         assert a.faulty() == {"b"}
         del a.mesh["b"]
         assert not a.faulty()
+
+
+async def test_different_issuers_are_a_warning_in_status_while_they_last(pair, autojump_clock):
+    a, b = pair
+
+    async def reasons(issuer):
+        for node, authority in ((a, "CN=A"), (b, issuer)):
+            node.connections = {"staff": ConnectionDigest(authority=authority)}
+            await node.change()
+        health = assess(replace(a.status(), faults=a.watch.faults()))
+        return [
+            (each.condition, each.gateways) for each in health.reasons if each.check is Check.CERTIFICATES
+        ]
+
+    assert await reasons("CN=B") == [(Condition.CHECK_WARNING, ("a",)), (Condition.CHECK_WARNING, ("b",))]
+    assert await reasons("CN=A") == []
 
 
 async def test_restarted_gateway_is_told_of_a_standing_fault(pair, autojump_clock):
