@@ -6,6 +6,7 @@ A block is identified by its `Traffic`. Two connections of one peer have the sam
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Mapping
+from typing import Protocol, runtime_checkable
 
 from gossipsa.backends._reconciler.calls import Batch, Calls
 from gossipsa.backends._reconciler.entry import Entry
@@ -14,10 +15,18 @@ from gossipsa.backends._reconciler.scopes import Scopes
 from gossipsa.backends._reconciler.served import ServedTraffic
 from gossipsa.backends._reconciler.traffic import Traffic, why_unblockable
 from gossipsa.backends.install.shared_use import SharedUse
+from gossipsa.backends.kernel._scope import Scope
 from gossipsa.backends.kernel.backend import Kernel
+from gossipsa.backends.kernel.prefix import Prefix
 from gossipsa.errors import KernelError
 from gossipsa.identifiers import ClientId
 from gossipsa.ipsec.security_association import ClientState
+
+
+@runtime_checkable
+class _ListsInboundBlocks(Protocol):
+    async def inbound_blocks(self) -> Iterable[tuple[Prefix, Prefix | None, Scope]]:
+        """Return the blocks of inbound traffic, each as its outbound counterpart. Raises KernelError."""
 
 
 class Blocks:
@@ -184,6 +193,8 @@ class Blocks:
         """Lift the blocks that nothing holds from served clients, and return those. Raises KernelError."""
         listed = {Traffic(*pair) for pair in await self._calls.in_time(self._kernel.blocked_traffic())}
         listed |= await self._scopes.inherited_blocks()
+        if isinstance(self._kernel, _ListsInboundBlocks):
+            listed |= {Traffic(*each) for each in await self._calls.in_time(self._kernel.inbound_blocks())}
         async with self._changing:
             unheld = {each for each in listed if each not in self._held and each not in self.inherited}
             # A listing can be older than the removal of a block.

@@ -257,6 +257,9 @@ class XfrmKernel:
     async def scoped_blocks(self) -> list[tuple[Prefix, Prefix | None, Scope]]:
         return await self._policies.scoped_blocks()
 
+    async def inbound_blocks(self) -> list[tuple[Prefix, Prefix | None, Scope]]:
+        return await self._policies.inbound_blocks()
+
     async def scopes_of(self, ids: Sequence[SaId]) -> dict[SaId, Scope]:
         carriers = await self._associations.find_carriers(ids)
         return {each.id: scope_of(each.mark, each.interface_id) for each in carriers}

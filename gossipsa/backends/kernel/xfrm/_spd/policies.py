@@ -195,19 +195,30 @@ class Policies:
         """List the other blocks. Raises KernelError."""
         return await self._listed(_SCOPED_USER)
 
-    async def _listed(self, user: int) -> list[tuple[Prefix, Prefix | None, Scope]]:
-        own = await self._requests.dump(
-            encode(XfrmMessageType.GETPOLICY, UserPolicyId()), decode_own_policy, what="cannot list policies"
-        )
+    async def inbound_blocks(self) -> list[tuple[Prefix, Prefix | None, Scope]]:
+        """List the inbound blocks, each as the outbound one whose removal deletes it. Raises KernelError."""
+        records = [
+            record
+            async for record in paced(await self._own())
+            if record.selector.user in _BLOCK_USERS and record.direction != Direction.OUT
+        ]
+        self._inbound.update((each.selector, each.scope) for each in records)
         return [
-            (
-                prefix_of(remote_network(record)),
-                prefix_of(local_network(record)) if record.selector.source_prefix_bits else None,
-                record.scope,
-            )
-            async for record in paced(own)
+            (*_blocked_ends(each), PLAIN if each.selector.user == BLOCK_USER else each.scope)
+            async for each in paced(records)
+        ]
+
+    async def _listed(self, user: int) -> list[tuple[Prefix, Prefix | None, Scope]]:
+        return [
+            (*_blocked_ends(record), record.scope)
+            async for record in paced(await self._own())
             if record.selector.user == user and record.direction == Direction.OUT
         ]
+
+    async def _own(self) -> list[PolicyRecord]:
+        return await self._requests.dump(
+            encode(XfrmMessageType.GETPOLICY, UserPolicyId()), decode_own_policy, what="cannot list policies"
+        )
 
     def _scopes(self, block: OutboundBlock) -> list[Scope]:
         """Return the scopes in which a block needs a policy."""
@@ -287,6 +298,12 @@ class Policies:
         return await execute_groups(
             self._requests, messages, lambda index: f"{what} {_describe(blocks[index])}", done=done
         )
+
+
+def _blocked_ends(record: PolicyRecord) -> tuple[Prefix, Prefix | None]:
+    """Return the client's side of a block, and the gateway's unless that is any address."""
+    local = local_network(record)
+    return prefix_of(remote_network(record)), prefix_of(local) if local.prefixlen else None
 
 
 def _unused(records: Sequence[PolicyRecord], present: Container[SaId | None]) -> list[PolicyRecord]:
