@@ -11,12 +11,14 @@ from cryptography import x509
 from cryptography.hazmat.primitives import hashes, serialization
 from cryptography.hazmat.primitives.asymmetric import ec
 
+from gossipsa.backends.kernel.xfrm._codec import offload_modules
 from gossipsa.daemon.doctor._crl_checks import check_crls
 from gossipsa.daemon.doctor._login_checks import compare_authorities
 from gossipsa.daemon.doctor.charon_facts import find_charon
-from gossipsa.daemon.doctor.examine import _with_charon
-from gossipsa.examination import GatewayDigest
+from gossipsa.daemon.doctor.examine import _with_charon, examine
+from gossipsa.examination import Check, GatewayDigest
 from tests.daemon.doctor.local_charon import _PLUGINS, CHARON, needs_charon, running_charon
+from tests.daemon.doctor.test_examination import causes, configured
 
 pytestmark = needs_charon
 PEM, DER = serialization.Encoding.PEM, serialization.Encoding.DER
@@ -143,6 +145,16 @@ def test_expiry_is_reported_where_it_stops_logins(gateway, days, revocation, adm
     gateway.authority.publish(gateway.crl, days)
     with gateway.running(f"auth = pubkey\n revocation = {revocation}"):
         assert (gateway.admits_client(), gateway.severities()) == (admits, severities)
+
+
+def test_examination_reports_the_crl_and_the_hosts_precautions(gateway, monkeypatch):
+    (gateway.directory / "modules/esp6_offload").mkdir(parents=True)
+    monkeypatch.setattr(offload_modules, "_MODULES", gateway.directory / "modules")
+    gateway.authority.publish(gateway.crl, EXPIRED)
+    with gateway.running(plugins=""):
+        found = examine(configured(gateway.directory), is_running=True)
+    assert "the CRL of 'O=Müller, CN=CA' expired" in causes(found, Check.CERTIFICATES)
+    assert "module esp6_offload" in causes(found, Check.KERNEL, "warning")
 
 
 def test_expiry_is_uncertain_while_a_clients_certificate_could_name_a_url(gateway):
