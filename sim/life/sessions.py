@@ -11,6 +11,7 @@ from sim.habits import Lull
 from sim.ike_daemon import DaemonSession
 from sim.ike_session import CHARON_WAITS_NS
 from sim.life.device import Device
+from sim.observations import EventReported, Observation
 from sim.timers.lifetimes import Lifetimes
 from sim.virtual_clock import SECOND_NS
 
@@ -99,14 +100,21 @@ class SessionsAreKept(_DeviceChecker):
 class SessionsEnd(_DeviceChecker):
     """A vanished or ended client goes within one rekey interval of its twin, and has no traffic.
 
-    Runs scale lifetimes down, but not the time in which charon gives a request up. An import starts that time
-    again, so a client may also stay for that long after its last import.
+    Runs scale lifetimes down, but not the time in which charon gives a request up. An import or a reclaim
+    starts that time again, so a client may also stay for that long after the last of those.
     """
+
+    observes = (EventReported,)
 
     def __init__(self, cluster: Cluster, devices: Mapping[str, Device]) -> None:
         super().__init__(cluster, devices)
         self._sessions: set[DaemonSession] = set()
         self._imported_ns: dict[str, int] = {}
+
+    def observe(self, observation: Observation) -> None:
+        if isinstance(observation, EventReported) and observation.event == "client-kept":
+            reclaimed = (known for known in self._sessions if known.client.hex() == observation.client)
+            self._imported_ns.update((known.name, self.now_ns) for known in reclaimed)
 
     def sample(self) -> None:
         before = self._sessions

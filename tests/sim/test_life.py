@@ -36,8 +36,8 @@ SCHEDULES = {
         "1000 drain g1 +3000; 80000 sleep c1 +45000; 200000 end"
     ),
     "restored client is without a CHILD_SA for a moment": (
-        f"{LAN}; 0 lifetimes c1 rekey_time=60 over_time=14 rand_time=0 child.rekey_time=0 child.life_time=40; "
-        "20000 charon g1 +1200; 100000 end"
+        f"{LAN}; 0 lifetimes c1 rekey_time=60 over_time=14 rand_time=0 child.rekey_time=0 "
+        "child.life_time=40; 20000 charon g1 +1200; 100000 end"
     ),
     "vanished client is not redirected": f"g3 c1; {LONG_CHILD}; 2000 vanish c1; 10000 crash g1 +9000",
     "vanished client is not restored": f"g2 c1; {SHORT_CHILD}; 2000 vanish c1; 60000 charon g1 +1000",

@@ -87,7 +87,7 @@ BUGS = {
     ),
     "ended client has traffic": (
         f"{PAIR}; 0 lifetimes all; 0 disconnect c1 g1",
-        ignoring(TerminateClient, effects.RemoveClient),
+        ignoring(TerminateClient, effects.RemoveClient, effects.SendIke),
         "SessionsEnd.*has traffic",
     ),
     "old ESP key": (
