@@ -34,6 +34,8 @@ _KINDS: tuple[tuple[Quirk, ...], ...] = (
 )
 _WINDOWS = (Quirk.WINDOWS, Quirk.HOST, Quirk.NO_DPD)
 """It is behind a NAT, and only a service address protects such clients."""
+_ENDED_IN_DRAIN = 0.15
+"""The chance that a session ends just as a drain begins, as when one script does both."""
 _CALM_S = (60, 160)
 """The time between two faults or pieces of maintenance."""
 
@@ -61,6 +63,10 @@ def draw_life_schedule(seed: int) -> Schedule:
         faults += (Fault(0, "quirk", (name, each.value)) for each in quirks)
         faults += _draw_lifetimes(own, name, rekey_s, refuses=not REFUSING_REKEYS.isdisjoint(quirks))
         faults += _live(own, name, gateways, work, end_ms, may_nat=bool(service))
+    ends = streams.stream("ends in drains")
+    for drain in (each for each in work if each.kind == "drain"):
+        for name in (each for each in clients if ends.random() < _ENDED_IN_DRAIN):
+            faults += _end(ends, name, gateways, drain.at_ms + ends.randrange(-10, 100))
     faults += (*work, Fault(end_ms, "end"))
     return Schedule(count, len(clients), tuple(sorted(faults, key=lambda fault: fault.at_ms)))
 

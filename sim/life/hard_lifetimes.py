@@ -11,6 +11,8 @@ from sim.virtual_clock import SECOND_NS
 
 _LATE_NS = 3 * SECOND_NS
 """charon and gossipsa count whole seconds."""
+_REKEY_NS = 35 * SECOND_NS
+"""A move may have delayed the rekey of an IKE_SA, so that request gets this long after an import."""
 
 
 class KeysExpire(Checker):
@@ -47,7 +49,8 @@ class KeysExpire(Checker):
                 self._active_ns[key] = before.get(key, self.now_ns)
                 hard_s = session.lifetimes.rekey_time + session.lifetimes.over_time
                 over_ns = self._ages.age_ns(session.state.ike_sa.spis) - hard_s * SECOND_NS
-                if min(over_ns, self.now_ns - self._active_ns[key]) > _LATE_NS:
+                allowed_ns = _REKEY_NS if session.is_asking else _LATE_NS
+                if over_ns > _LATE_NS and self.now_ns - self._active_ns[key] > allowed_ns:
                     raise self.violated(
                         f"{host.name} keeps an IKE_SA of {known.name} beyond its hard lifetime of {hard_s} s"
                     )
