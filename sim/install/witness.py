@@ -6,7 +6,7 @@ from collections.abc import Callable, Iterable, Mapping
 
 from msgspec.structs import replace
 
-from gossipsa.backends.install.client_parts import sa_ids
+from gossipsa.backends.install.client_parts import sa_pairs
 from gossipsa.backends.kernel._inbound_watch import InboundWatch
 from gossipsa.backends.kernel._outbound_watch import OutboundWatch
 from gossipsa.backends.kernel.backend import KernelSa, SaId
@@ -38,8 +38,8 @@ class Witness:
     def take(self, sas: Mapping[SaId, KernelSa], samples: Iterable[EspSample]) -> EspObserved:
         """Return the input that follows a dump of the SAs."""
         observed = self._inbound.take(sas, sas.values(), samples)
-        served = {sa_id: client for client, state in self.clients.items() for sa_id in sa_ids(state)}
+        served = {pair[0]: (client, pair) for client, it in self.clients.items() for pair in sa_pairs(it)}
         set_back = frozenset(
-            (served[it], it.spi) for it in self._outbound.set_back(sas, sas.values(), served)
+            (served[it][0], it.spi) for it in self._outbound.set_back(sas, sas.values(), served)
         )
         return replace(observed, damaged=frozenset(self._unrepaired()), set_back=set_back)

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Container, Iterable, Mapping
+from collections.abc import Iterable, Mapping
 
 from gossipsa.backends.kernel.backend import KernelSa, SaId
 
@@ -15,23 +15,30 @@ class OutboundWatch:
 
     def __init__(self) -> None:
         self._highest: dict[SaId, int] = {}
+        self._pairs: dict[SaId, object] = {}
         self._new: list[SaId] = []
         self._behind: set[SaId] = set()
 
     def set_back(
-        self, sas: Mapping[SaId, KernelSa], changed: Iterable[KernelSa], served: Container[SaId]
+        self, sas: Mapping[SaId, KernelSa], changed: Iterable[KernelSa], served: Mapping[SaId, object]
     ) -> set[SaId]:
-        """Return those of the `served` SAs whose next number is far below one that they have used."""
-        for key in self._highest.keys() - sas.keys():
-            del self._highest[key]
+        """Return those of the `served` SAs whose next number is far below one that they have used.
+
+        Args:
+            served: maps each SA to its pair. A repeated rekey gives an outbound SPI a new key and counter.
+        """
+        replaced = [key for key in self._behind if served.get(key) != self._pairs[key]]
+        for key in {*replaced, *self._highest.keys() - sas.keys()}:
+            del self._highest[key], self._pairs[key]
         new, self._new = self._new, []
         self._highest.update((key, sas[key].sent) for key in new if key in self._highest)
         for sa in changed:
             if sa.id not in served:
                 self._highest.pop(sa.id, None)
-            elif sa.id not in self._highest:
+                self._pairs.pop(sa.id, None)
+            elif sa.id not in self._highest or served[sa.id] != self._pairs[sa.id]:
                 # The dump may be older than the takeover, and show a number that a standby had prepared.
-                self._highest[sa.id] = 0
+                self._highest[sa.id], self._pairs[sa.id] = 0, served[sa.id]
                 self._new.append(sa.id)
             elif sa.sent > self._highest[sa.id]:
                 self._highest[sa.id] = sa.sent

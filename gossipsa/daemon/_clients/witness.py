@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Awaitable, Callable, Collection, Container, Mapping
+from collections.abc import Awaitable, Callable, Collection, Mapping
 from contextlib import suppress
 
 import trio
@@ -58,7 +58,7 @@ class EspWitness:
         changed: Collection[KernelSa],
         clients: Mapping[ClientId, ClientState],
         addresses: Collection[IpAddress],
-        served: Container[SaId],
+        served: Mapping[SaId, object],
     ) -> EspObserved:
         """`addresses` are the local ones that have clients, and `served` has the clients' SAs."""
         observed = self._watch.take(sas, changed, self._samples)

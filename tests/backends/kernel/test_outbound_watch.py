@@ -26,6 +26,16 @@ def test_only_a_number_below_the_replay_window_counts(numbers, alarms):
     watch, found, before = OutboundWatch(), [], None
     for sent in numbers:
         sas = {} if sent is None else {SA: SimpleNamespace(id=SA, sent=sent)}
-        found += (sent for _ in watch.set_back(sas, sas.values() if sent != before else (), {SA}))
+        found += (sent for _ in watch.set_back(sas, sas.values() if sent != before else (), {SA: 1}))
         before = sent
     assert found == alarms
+
+
+@pytest.mark.parametrize("pairs", [[1, 1, 2, 2, 2], [1, 1, 1, 2, 2]], ids=["at once", "a reading later"])
+def test_repeated_rekey_starts_a_new_count_under_the_same_spi(pairs):
+    watch, before = OutboundWatch(), None
+    for sent, pair in zip([1 << 28, 1 << 29, 3, 3, 9], pairs, strict=True):
+        sas = {SA: SimpleNamespace(id=SA, sent=sent)}
+        behind = watch.set_back(sas, sas.values() if sent != before else (), {SA: pair})
+        assert not (behind and pair == 2)
+        before = sent

@@ -71,6 +71,9 @@ class DroppedPackets(FailoverComponent):
         # Ordinary deletions must not take all the room.
         room = _LOST_MAX // 2 if in_exchange else _LOST_MAX
         for child in before.state.children:
+            if child not in state.children:
+                # Earlier samples were sent while the CHILD_SA still existed.
+                self._series.pop(child.inbound_spi, None)
             if not _has_like(state, child) and len(self._lost) < room:
                 self._lost[child.inbound_spi] = _Ended(before, now_ns, in_exchange)
 
