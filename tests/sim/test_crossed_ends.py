@@ -65,9 +65,10 @@ def test_termination_on_a_gateway_that_has_just_been_cut_off_holds(mesh, how):
     assert fate_of(begin(text, until_s=6)) is Fate.TERMINATED
 
 
-def test_client_that_confirms_a_standby_while_its_delete_is_answered_leaves_nothing_behind():
-    text = "g2 c1; 500 cutoff g1 all +2000; 975 quit c1"
-    assert judge(parse_schedule(text), 276)[0].fates == {"c1": Fate.TERMINATED}
+@pytest.mark.parametrize(("size", "at_ms", "seed"), [("g2", 975, 276), ("g3", 1023, 34)])
+def test_client_that_confirms_a_standby_while_its_delete_is_answered_is_gone(size, at_ms, seed):
+    text = f"{size} c1; 500 cutoff g1 all +2000; {at_ms} quit c1"
+    assert judge(parse_schedule(text), seed)[0].fates == {"c1": Fate.TERMINATED}
 
 
 def test_former_owner_without_replicas_learns_of_the_end_after_a_long_partition():

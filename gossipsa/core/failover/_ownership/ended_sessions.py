@@ -251,7 +251,10 @@ class EndedSessions(FailoverComponent):
 
     def mentioned(self, sender: GatewayName, clients: Iterable[ClientId]) -> None:
         """Tell a gateway which of the clients in its message have ended, ahead of any other answer."""
-        ends = filter(None, map(self._ends.get, clients))
+        ends = list(filter(None, map(self._ends.get, clients)))
+        for end in ends:
+            # A short partition can begin and end between two reviews.
+            self._terminations.crossed(end.client)
         self._send(sender, [end for end in ends if end.kind is not EndKind.DOUBTFUL])
 
     def gateway_returned(self, name: GatewayName) -> None:

@@ -69,7 +69,7 @@ class Terminations:
         self._shutdown_s = max(self._shutdown_s + _SHUTDOWN_A_CLIENT_S, _SHUTDOWN_S)
 
     def crossed(self, client: ClientId) -> None:
-        """Note that a record has turned up to which the client's end does not apply."""
+        """Note that a record or a message shows the session alive after its deletion."""
         if (termination := self._recent.get(client)) is not None:
             termination.is_crossed = True
 
