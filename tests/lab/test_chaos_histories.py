@@ -5,7 +5,7 @@ import re
 import pytest
 
 from tests.lab.acceptance.chaos.cells import LAYOUTS, chains
-from tests.lab.acceptance.chaos.draw import MESHES, draw
+from tests.lab.acceptance.chaos.draw import MESHES, NOT_DRAWN_ACTIONS, draw
 from tests.lab.acceptance.chaos.history import ACTIONS, FIXED, MEETING, History, HistoryError
 from tests.lab.acceptance.chaos.mistakes import playable_mistakes
 from tests.lab.acceptance.manual import DOCS
@@ -28,7 +28,7 @@ def test_a_drawn_history_is_reproduced_by_its_seed_and_by_its_text(clients, mesh
 
 def test_every_action_is_drawn():
     steps = draw(1, clients=8, faults=400, mesh="mixed").steps
-    assert {each.verb for each in steps} >= {*ACTIONS, "reload", "failback", "upgrade"}
+    assert {*ACTIONS, "reload", "failback", "upgrade"} - {each.verb for each in steps} == {*NOT_DRAWN_ACTIONS}
     assert {each.meets.verb for each in steps if each.meets} == set(MEETING)
 
 

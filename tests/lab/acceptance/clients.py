@@ -28,7 +28,8 @@ class User:
         later_server: the address it connects to afterwards, if the manual changes that.
         network: the network of a branch office.
         is_transport: it is a host with a pre-shared key, which talks to the gateway itself in transport mode.
-        gateway_options: further lines for its own connection on the gateways.
+        gateway_options, gateway_child_options: further lines for its own connection on the gateways.
+        options, child_options: further lines for the connection on its own host.
         ike, esp: its proposals.
         is_initiator_only: it ignores an IKE_SA_INIT, as built-in clients do.
         dpd_delay_s: the interval of its liveness checks, or 0 for none.
@@ -47,6 +48,9 @@ class User:
     network: str = ""
     is_transport: bool = False
     gateway_options: str = ""
+    gateway_child_options: str = ""
+    options: str = ""
+    child_options: str = ""
     ike: str = "aes256gcm16-prfsha384-ecp384"
     esp: str = "aes256gcm16"
 
@@ -220,6 +224,7 @@ connections {{
         proposals = {user.ike}
         dpd_delay = {user.dpd_delay_s}
         {address}
+        {user.options}
         local {{
             auth = {own}
             id = {user.name}
@@ -233,6 +238,7 @@ connections {{
                 {selectors}
                 remote_ts = {"dynamic" if user.is_transport else f"{anywhere}/0"}
                 esp_proposals = {user.esp}
+                {user.child_options}
             }}
         }}
     }}

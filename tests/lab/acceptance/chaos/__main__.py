@@ -9,6 +9,7 @@ from tests.lab import systems
 from tests.lab.acceptance.chaos.cells import of_cells
 from tests.lab.acceptance.chaos.draw import MESHES, draw
 from tests.lab.acceptance.chaos.history import CLIENTS_MAX, FIXED, History, playable_cells
+from tests.lab.acceptance.chaos.ordinary_life import LIVELY_MESHES, draw_life
 from tests.lab.acceptance.chaos.record import HISTORY_FILE, SHORT_FILE
 from tests.lab.acceptance.chaos.series import play_all
 from tests.lab.scenario_job import REPOSITORY
@@ -28,6 +29,9 @@ def _parser() -> argparse.ArgumentParser:
     )
     parser.add_argument("--clients", type=int, default=8, help=f"for a seed: 1 to {CLIENTS_MAX}; default: 8")
     parser.add_argument("--faults", type=int, default=4, help="for a seed; default: 4")
+    parser.add_argument(
+        "--life", type=int, metavar="MINUTES", help="for a seed: so much ordinary life, instead of --faults"
+    )
     parser.add_argument("--mesh", choices=MESHES, help="for a seed; default: drawn from the seed")
     parser.add_argument("--print", action="store_true", help="only print the histories")
     parser.add_argument("--system", choices=systems.NAMES, default=systems.own().name)
@@ -36,6 +40,10 @@ def _parser() -> argparse.ArgumentParser:
 
 
 def _read(source: str, options: argparse.Namespace) -> tuple[str, History]:
+    if source.isdecimal() and options.life:
+        return f"life-{source}", draw_life(
+            int(source), clients=options.clients, minutes=options.life, mesh=options.mesh
+        )
     if source.isdecimal():
         return f"seed-{source}", draw(
             int(source), clients=options.clients, faults=options.faults, mesh=options.mesh
@@ -55,6 +63,10 @@ def main() -> int:
         parser.error(f"--clients is {options.clients}; choose 1 to {CLIENTS_MAX}")
     if options.faults < 0:
         parser.error(f"--faults is {options.faults}; choose 0 or more")
+    if options.life is not None and options.life < 1:
+        parser.error(f"--life is {options.life}; choose 1 or more minutes")
+    if options.life and options.mesh not in (None, *LIVELY_MESHES):
+        parser.error(f"--mesh is {options.mesh}; with --life, choose from {', '.join(LIVELY_MESHES)}")
     if options.mesh and not any(map(str.isdecimal, options.histories)):
         parser.error("--mesh applies only to seeds; a history names its mesh with `layout` and `previous`")
     histories = {}

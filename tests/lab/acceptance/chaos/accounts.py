@@ -4,6 +4,7 @@ import dataclasses
 from collections.abc import Iterable, Sequence
 
 from tests.lab.acceptance.chaos.layouts import Entrance
+from tests.lab.acceptance.chaos.timers import timers_of
 from tests.lab.acceptance.clients import SERVER_ID, User
 from tests.lab.client_kind import Authentication
 from tests.lab.stand_ins import STAND_INS
@@ -50,6 +51,14 @@ def user_for(name: str, traits: frozenset[str], number: int, entrances: Sequence
         network=f"{entrance.sites}.{100 + number}.0/24" if traits & {"site", "libreswan"} else "",
         settings=f"make_before_break = {'yes' if 'make-before-break' in traits else 'no'}",
     )
+    if timers := timers_of(traits):
+        user = dataclasses.replace(
+            user,
+            gateway_options=f"{user.gateway_options}\n{timers.gateway_options}",
+            gateway_child_options=timers.gateway_child_options,
+            options=timers.own_options,
+            child_options=timers.own_child_options,
+        )
     if "refuses-rekeys" in traits:
         # It insists on a PFS group that the gateways do not propose.
         return dataclasses.replace(user, esp="aes256gcm16-modp3072")
@@ -70,11 +79,10 @@ def for_road_warriors(entrances: Sequence[Entrance], *, names_addresses: bool) -
     """Return a swanctl.conf in which each entrance has a pool, for users with passwords and certificates."""
     text = ""
     for number, entrance in enumerate(entrances):
-        options = f"pools = pool{number}\nlocal_addrs = {entrance.address if names_addresses else '%any'}"
         for name, remote in _ROAD_WARRIORS.items():
             text += _CONNECTION.format(
                 name=f"{name}{number}",
-                options=options,
+                options=_pool(number, entrance.address if names_addresses else "%any"),
                 local=_CERTIFICATE,
                 remote=remote,
                 child=_TUNNEL.format("dynamic"),
@@ -90,8 +98,33 @@ def for_sites(users: Iterable[User]) -> str:
             options=each.gateway_options,
             local="auth = psk",
             remote=f"auth = psk\nid = {each.name}",
-            child=_TUNNEL.format(each.network) if each.network else "mode = transport",
+            child=(_TUNNEL.format(each.network) if each.network else "mode = transport")
+            + f"\n{each.gateway_child_options}",
         )
         for each in users
         if not each.has_virtual_ip
     )
+
+
+def for_single_road_warriors(users: Iterable[User], addresses: Sequence[str]) -> str:
+    """Return a connection for each road warrior with options. charon prefers it, since it names the identity.
+
+    Args:
+        addresses: those that the gateway's connections name, in the order of their pools.
+    """
+    return "".join(
+        _CONNECTION.format(
+            name=each.name,
+            options=(_pool(addresses.index(each.server), each.server) if addresses else _pool(0, "%any"))
+            + f"\n{each.gateway_options}",
+            local=_CERTIFICATE,
+            remote=f"{_ROAD_WARRIORS['devices' if each.has_certificate else 'staff']}\nid = {each.name}",
+            child=f"{_TUNNEL.format('dynamic')}\n{each.gateway_child_options}",
+        )
+        for each in users
+        if each.has_virtual_ip and each.gateway_options
+    )
+
+
+def _pool(number: int, address: str) -> str:
+    return f"pools = pool{number}\nlocal_addrs = {address}"

@@ -5,15 +5,16 @@ import time
 from collections.abc import Callable, Mapping, Sequence
 
 from tests.lab.acceptance.chaos import inventory
-from tests.lab.acceptance.chaos.allowances import CORRUPTED_S
-from tests.lab.acceptance.chaos.corruption import corrupt
+from tests.lab.acceptance.chaos.allowances import CORRUPTED_S, NEW_KEY_S
+from tests.lab.acceptance.chaos.corruption import corrupt, set_back
 from tests.lab.acceptance.chaos.devices import NAT_PORTS, Device, Tunnel, Twins
 from tests.lab.acceptance.chaos.history import EXCHANGES, EXPULSIONS, GATEWAY_REKEYS, HABITS
 from tests.lab.acceptance.chaos.lab import Lab
 from tests.lab.acceptance.chaos.probes import Probes
 from tests.lab.acceptance.chaos.record import Played
 from tests.lab.acceptance.chaos.router import forget_mapping, lose_next_ike
-from tests.lab.acceptance.matrix.mesh import comes_true
+from tests.lab.acceptance.gateway import Gateway
+from tests.lab.acceptance.matrix.mesh import HEALTHY, ask_status, comes_true
 from tests.lab.vici_client import ViciError
 
 _EXCHANGE_S = 28.0
@@ -24,6 +25,8 @@ _HANDSHAKES = ("connect", "reauth")
 _ENDS = (*_HANDSHAKES, "disconnect", "vanish", "terminate", "remove-user", *EXPULSIONS)
 _NOTICED_S = 6.0
 """Covers one retransmission of a DELETE."""
+_DRAIN_BEGINS_S, _IN_DRAIN_S = 20.0, 0.01
+"""A drain of a few clients takes a tenth of a second."""
 
 
 class Actions:
@@ -33,6 +36,7 @@ class Actions:
         self._lab, self._clients, self._probes = lab, clients, probes
         self._before: dict[Device, Tunnel | None] = {}
         self._failed: list[Device] = []
+        self._set_back_spis: dict[str, str] = {}
 
     def take(self, played: Played) -> None:
         self.prepare(played)
@@ -84,6 +88,10 @@ class Actions:
             _failing(
                 [each for each in self._devices(names) if not each.is_asleep], lambda it: not it.tunnel()
             )
+        if verb == "set-back":
+            played.set_back = self._set_back_spis
+            if all(each.state == HEALTHY for each in self._lab.statuses().values()):
+                played.unreported = [name for name in names if self._clients[name].client.is_asleep]
         failed = self._failed + _failing(list(self._before), lambda each: self._is_done(verb, each))
         for name in names:
             client, twin = self._clients[name]
@@ -162,6 +170,22 @@ class Actions:
         for device in devices:
             device.is_expelled = True
 
+    def expel_in_drain(self, gateway: Gateway, names: Sequence[str]) -> None:
+        """Wait until the gateway begins to drain, and expel its clients there in quick succession."""
+        found, ended = inventory.ike_sas([gateway]), []
+        with inventory.vici_of(gateway) as vici:
+            comes_true(lambda: (it := ask_status(gateway)) and it.draining, _DRAIN_BEGINS_S, interval_s=0.005)
+            for client, _ in map(self._clients.get, names):
+                for _, sa in found[client.name]:
+                    with contextlib.suppress(ViciError):
+                        vici.request("terminate", {"ike-id": sa["uniqueid"], "timeout": -1})
+                        client.is_expelled = True
+                        ended.append(client)
+                time.sleep(_IN_DRAIN_S)
+        # The operator looks for the other clients on their new gateway.
+        time.sleep(_REFUSAL_S)
+        self._expel([each for each in self._devices(names) if each not in ended])
+
     def _log_off(self, devices: list[Device]) -> None:
         self._disconnect_users(devices)
         for device in devices:
@@ -224,6 +248,17 @@ class Actions:
                 for child in (each for each in sa["child-sas"].values() if each["state"] == "INSTALLED"):
                     corrupt(gateway.name, child["spi-in"], accepts_rekeys=not device.refuses_rekeys)
         time.sleep(CORRUPTED_S)
+
+    def _set_back(self, devices: list[Device]) -> None:
+        """The twins are spared."""
+        found = inventory.ike_sas(filter(inventory.has_charon, self._lab.gateways))
+        self._set_back_spis = {}
+        for name, (client, _) in self._clients.items():
+            for gateway, sa in found[client.name] if client in devices else ():
+                for child in (each for each in sa["child-sas"].values() if each["state"] == "INSTALLED"):
+                    set_back(gateway.name, child["spi-out"])
+                    self._set_back_spis[child["spi-out"]] = name
+        time.sleep(NEW_KEY_S)
 
     def _sleep(self, devices: list[Device]) -> None:
         for device in devices:

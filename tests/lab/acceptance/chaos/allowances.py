@@ -2,10 +2,12 @@
 
 from collections.abc import Iterator
 
+from tests.lab.acceptance.chaos.aging import SLACK_S, woken_s
 from tests.lab.acceptance.chaos.answers import outage_limit_s
 from tests.lab.acceptance.chaos.history import EXCHANGES
 from tests.lab.acceptance.chaos.probes import UP
 from tests.lab.acceptance.chaos.record import Lag, Played, Record
+from tests.lab.acceptance.chaos.timers import CHILD_SA, GIVE_UP_S
 from tests.lab.acceptance.matrix.faults import CELLS, NO_LOSS, PLANNED_S
 
 ACTION_S = 2.0
@@ -14,6 +16,8 @@ RETRANSMISSIONS_S = 11.2
 """A request that meets a fault gets through with one of the client's first two retransmissions."""
 CORRUPTED_S, _REPAIRED_S = 30.0, 15.0
 """How long the repair of an injected corruption may take, and that of a race."""
+NEW_KEY_S = 10.0
+"""How long it may take to replace a key whose counter was set back."""
 REPAIRED = "gossipsa found a client without service, which no corruption explains"
 _BEFORE_S, _AFTER_S = 0.5, 2.0
 """A step also explains an outage that begins with a probe in flight, or shortly after the step's end."""
@@ -55,7 +59,31 @@ def allowance(lag: Lag, record: Record) -> tuple[float, Played | None]:
     allowed = [
         (limit_s, each) for each in steps if each.ended_s >= struck_s for limit_s in _limits_s(each, lag)
     ]
-    return max(reversed(allowed), key=lambda each: each[0], default=(NO_LOSS, None))
+    limit_s, step = max(reversed(allowed), key=lambda each: each[0], default=(NO_LOSS, None))
+    return max(limit_s, _blocked_s(lag, record)) + _renewal_s(lag, record), step
+
+
+def _blocked_s(lag: Lag, record: Record) -> float:
+    """A client whose counter was set back waits for a new key, from when it is awake."""
+    struck = (each for each in record.steps if lag.client in each.set_back.values())
+    began_s = [woken_s(each, lag.client, record) for each in struck]
+    return NEW_KEY_S if any(-_BEFORE_S <= lag.began_s - each <= _AFTER_S for each in began_s) else NO_LOSS
+
+
+def _renewal_s(lag: Lag, record: Record) -> float:
+    """A plain gateway also interrupts traffic to reauthenticate, or when a key without a rekey expires.
+
+    The twin's turn can come at another time.
+    """
+    if not (timers := record.timers.get(lag.client)):
+        return NO_LOSS
+    if any(abs(each - lag.began_s) < _BEFORE_S for each in record.handshakes_s.get(lag.client, ())):
+        # The probes follow a new virtual IP with the monitor's next reading.
+        return SLACK_S
+    keys = (each for each in record.keys.values() if (each.client, each.kind) == (lag.client, CHILD_SA))
+    if not timers.rekey and any(abs(each.first_s + timers.life - lag.began_s) < SLACK_S for each in keys):
+        return ACTION_S
+    return NO_LOSS
 
 
 def outage_max_s(played: Played, client: str) -> float:
@@ -127,6 +155,8 @@ def _limits_s(played: Played, lag: Lag) -> Iterator[float]:
         return
     if lag.client in played.step.arguments:
         yield CORRUPTED_S if played.step.verb == "corrupt" else ACTION_S
+    if lag.client in (played.meets or played).timed_out:
+        yield GIVE_UP_S
     if limit_s := outage_max_s(played, lag.client):
         yield limit_s
     if (action := played.meets) and lag.client in action.step.arguments and _covers(action, lag):

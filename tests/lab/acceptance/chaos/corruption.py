@@ -1,7 +1,4 @@
-"""Makes a client's inbound SA or a policy wrong in its gateway's kernel.
-
-Rewriting the outbound SA could reuse numbers.
-"""
+"""Makes a client's SA or policy wrong in its gateway's kernel."""
 
 import itertools
 import os
@@ -11,12 +8,14 @@ from collections.abc import Iterator
 
 from tests.lab.namespaces import socket_in
 
-_NEWSA, _DELSA, _GETSA = 0x10, 0x11, 0x12
+_NEWSA, _DELSA, _GETSA, _NEWAE = 0x10, 0x11, 0x12, 0x1E
 _AUTH, _CRYPT, _ENCAP, _LIFETIME, _REPLAY, _AEAD, _AUTH_TRUNC, _REPLAY_ESN = 1, 2, 4, 9, 10, 18, 20, 23
 _KEPT = (_AUTH, _CRYPT, _ENCAP, _REPLAY, _AEAD, _AUTH_TRUNC, _REPLAY_ESN)
 _INFO_BYTES = 224
 _GETPOLICY, _UPDPOLICY, _POLICY_BYTES, _TEMPLATE = 0x15, 0x19, 168, 5
 _OUT, _FORWARD = 1, 2
+_ACKNOWLEDGE, _DUMP, _REPLACE = 0x5, 0x301, 0x105
+_FLAGS = {_GETSA: _DUMP, _GETPOLICY: _DUMP, _NEWAE: _REPLACE}
 
 
 def _flip_encapsulation(attributes: dict[int, bytearray]) -> None:
@@ -46,33 +45,55 @@ _changes = itertools.cycle((_change_key, _FORWARD, _advance_window, _OUT, _flip_
 
 
 def corrupt(namespace: str, inbound_spi: str, *, accepts_rekeys: bool) -> None:
-    """Apply the next kind of change. Only a rekey may cure a replay window."""
+    """Apply the next kind of change, which leaves the outbound SA alone. Only a rekey may cure a window."""
     change = next(each for each in _changes if accepts_rekeys or each is not _advance_window)
     for sa in [*_xfrm(namespace, (_GETSA, b""))]:
-        info, rest, attributes = sa[:_INFO_BYTES], sa[_INFO_BYTES:], {}
+        info, attributes = sa[:_INFO_BYTES], _attributes(sa)
         if info[72:76].hex() != inbound_spi:
             continue
         if isinstance(change, int):
             _change_reqid(namespace, info[208:212], change)
             continue
-        while rest:
-            length, kind = struct.unpack_from("=HH", rest)
-            attributes[kind], rest = bytearray(rest[4:length]), rest[length + -length % 4 :]
         attributes = {kind: attributes[kind] for kind in _KEPT if kind in attributes} | {
             _LIFETIME: info[160:192]
         }
         change(attributes)
-        packed = (
-            struct.pack("=HH", 4 + len(it), kind) + it + bytes(-len(it) % 4)
-            for kind, it in attributes.items()
-        )
-        sa_id = info[56:76] + info[212:214] + info[76:77] + b"\0"
-        [*_xfrm(namespace, (_DELSA, sa_id), (_NEWSA, info + b"".join(packed)))]
+        [*_xfrm(namespace, (_DELSA, _sa_id(info)), (_NEWSA, info + _packed(attributes)))]
+
+
+def set_back(namespace: str, outbound_spi: str) -> None:
+    """Make an SA start its sequence numbers again."""
+    for sa in [*_xfrm(namespace, (_GETSA, b""))]:
+        if sa[72:76].hex() == outbound_spi:
+            attributes = _attributes(sa)
+            kind, at = (_REPLAY_ESN, 4) if _REPLAY_ESN in attributes else (_REPLAY, 0)
+            struct.pack_into("=I", attributes[kind], at, 1)
+            # struct xfrm_aevent_id has the SA's ID, its source, flags and its reqid.
+            event_id = _sa_id(sa) + sa[80:96] + bytes(4) + sa[208:212]
+            [*_xfrm(namespace, (_NEWAE, event_id + _packed({kind: attributes[kind]})))]
+
+
+def _sa_id(info: bytes) -> bytes:
+    return info[56:76] + info[212:214] + info[76:77] + b"\0"
+
+
+def _attributes(sa: bytes) -> dict[int, bytearray]:
+    rest, attributes = sa[_INFO_BYTES:], {}
+    while rest:
+        length, kind = struct.unpack_from("=HH", rest)
+        attributes[kind], rest = bytearray(rest[4:length]), rest[length + -length % 4 :]
+    return attributes
+
+
+def _packed(attributes: dict[int, bytearray]) -> bytes:
+    return b"".join(
+        struct.pack("=HH", 4 + len(it), kind) + it + bytes(-len(it) % 4) for kind, it in attributes.items()
+    )
 
 
 def _xfrm(namespace: str, *requests: tuple[int, bytes]) -> Iterator[bytes]:
     """Send the requests in one write, and yield the dumped objects."""
-    flags, unanswered = 0x301 if requests[0][0] in (_GETSA, _GETPOLICY) else 5, len(requests)
+    flags, unanswered = _FLAGS.get(requests[0][0], _ACKNOWLEDGE), len(requests)
     with socket_in(
         namespace, lambda: socket.socket(socket.AF_NETLINK, socket.SOCK_RAW, socket.NETLINK_XFRM)
     ) as link:

@@ -5,6 +5,7 @@ import dataclasses
 import os
 import re
 import signal
+import time
 from ipaddress import ip_network
 from pathlib import Path
 from typing import NamedTuple
@@ -55,6 +56,7 @@ class Device(Client):
     is_asleep = is_cut_off = refuses_rekeys = False
     is_expelled = False
     """Whether the operator has ended its session, and it has yet to notice."""
+    fell_asleep_s = 0.0
     roams_across_nat = True
     first_port = 41000
     """The start of the range from which its NAT chooses ports."""
@@ -72,7 +74,7 @@ class Device(Client):
 
     def set_asleep(self, is_asleep: bool) -> None:
         self._last_tunnel = self.tunnel()
-        self.is_asleep = is_asleep
+        self.is_asleep, self.fell_asleep_s = is_asleep, time.time()
         os.kill(self._pid, signal.SIGSTOP if is_asleep else signal.SIGCONT)
 
     def roam(self) -> None:

@@ -15,6 +15,7 @@ from tests.lab.acceptance.chaos.history import (
     History,
     playable_cells,
 )
+from tests.lab.acceptance.chaos.lifetimes import with_lifetimes
 from tests.lab.acceptance.chaos.mistakes import ON_A_LAN, mistake_of, playable_mistakes
 from tests.lab.acceptance.matrix.faults import ALL, CELLS, NO_LOSS, STANDBY
 
@@ -47,8 +48,10 @@ _KINDS = {
     "host": "transport",
     "refuser": "no-mobike refuses-rekeys",
 }
+NOT_DRAWN_ACTIONS = ("set-back",)
+"""It repeats sequence numbers, and could hide a fault that does the same."""
 _VERBS = (
-    *ACTIONS,
+    *(each for each in ACTIONS if each not in NOT_DRAWN_ACTIONS),
     *("sleep", "wake", "roam", "rekey-ike", "connect", "add-user") * 2,
     "connect",
     "talk",
@@ -69,9 +72,16 @@ _UNTIMED_EVERY = 4
 
 
 def draw(seed: int, *, clients: int, faults: int, mesh: str = "") -> History:
+    history = draw_faults(seed, clients=clients, faults=faults, mesh=mesh)
+    # Earlier releases lose the ages of keys, and never give up on a client that has vanished after a move.
+    return history if history.previous else with_lifetimes(history, random.Random(f"lifetimes {seed}"))
+
+
+def draw_faults(seed: int, *, clients: int, faults: int, mesh: str = "") -> History:
+    """Return a seed's history with charon's default lifetimes."""
     dice = random.Random(seed)
     (drawn,) = dice.choices(list(MESHES), list(MESHES.values()))
-    author = _Author(dice, mesh or drawn, f"# Seed {seed}")
+    author = Author(dice, mesh or drawn, f"# Seed {seed}")
     if seed % _UNTIMED_EVERY == 0:
         author.history.add("no-slowdown")
     author.declare(clients)
@@ -83,7 +93,7 @@ def draw(seed: int, *, clients: int, faults: int, mesh: str = "") -> History:
     return author.history
 
 
-class _Author:
+class Author:
     def __init__(self, dice: random.Random, mesh: str, title: str) -> None:
         self._dice, self.is_mixed = dice, mesh.startswith("mixed")
         layout = {"mixed": "pair", "previous": "pair", "mixed-sites": "sites", "one-pool": "sites"}.get(
@@ -103,7 +113,10 @@ class _Author:
         for index in range(clients):
             kind = kinds[index % len(kinds)]
             second = " second" if self.history.layout != "pair" and self._dice.random() < 0.4 else ""
-            self.history.add(f"client {kind}{1 + index // len(kinds)} {_KINDS[kind]}{second}")
+            self.history.add(f"client {kind}{1 + index // len(kinds)} {self._traits(kind)}{second}")
+
+    def _traits(self, kind: str) -> str:
+        return _KINDS[kind]
 
     def upgrade(self) -> None:
         self.history.add(f"upgrade {self.history.previous[0]}")

@@ -3,7 +3,8 @@
 from collections.abc import Mapping, Sequence
 
 from tests.lab.acceptance.chaos.devices import Device, LibreswanDevice
-from tests.lab.acceptance.chaos.record import Played, Record
+from tests.lab.acceptance.chaos.record import Key, Played, Record
+from tests.lab.acceptance.chaos.timers import CHILD_SA
 from tests.lab.capture import Exchange, IkePacket, Packets, repeated_sequence_numbers
 
 _SILENCE_S = 1.0
@@ -13,8 +14,12 @@ _RETRANSMISSION_S = 0.4
 
 def note_packets(record: Record, packets: Packets, clients: Mapping[str, Device]) -> None:
     record.esp_packets = len(packets.esp)
-    record.repeated_sequence_numbers = len(repeated_sequence_numbers(packets.esp))
+    # For these keys, the judge limits the time instead.
+    set_back = {int(spi, 16) for each in record.steps for spi in each.set_back}
+    repeated = repeated_sequence_numbers(packets.esp)
+    record.repeated_sequence_numbers = sum(spi not in set_back for spi, _ in repeated)
     senders = {address: name for name, each in clients.items() for address in each.public_addresses()}
+    _note_renewals(record, packets, senders)
     last_s: dict[str, float] = {}
     sent = [*((each.wall_ns, each.source) for each in (*packets.esp, *packets.ike)), *packets.keepalives]
     for sent_s, name in sorted((wall_ns / 1e9, senders[each]) for wall_ns, each in sent if each in senders):
@@ -32,6 +37,18 @@ def note_packets(record: Record, packets: Packets, clients: Mapping[str, Device]
     for action in filter(None, (each.meets for each in record.steps)):
         for name in action.failed:
             _note_failure(action, name, clients[name].public_addresses(), packets.ike)
+
+
+def _note_renewals(record: Record, packets: Packets, clients: Mapping[str, str]) -> None:
+    """`clients` has the name for each public address."""
+    for packet in (each for each in packets.esp if each.destination in clients):
+        spi, sent_s = f"{packet.spi:08x}", packet.wall_ns / 1e9
+        key = record.keys.setdefault(spi, Key(clients[packet.destination], CHILD_SA, sent_s))
+        key.first_s, key.used_s = min(key.first_s, sent_s), sent_s
+    for message in (each for each in packets.ike if each.exchange == Exchange.IKE_SA_INIT):
+        name = clients.get(message.source) or clients.get(message.destination)
+        if name in record.timers and record.timers[name].reauth:
+            record.handshakes_s.setdefault(name, []).append(message.wall_ns / 1e9)
 
 
 def _note_failure(action: Played, name: str, addresses: set[str], packets: Sequence[IkePacket]) -> None:

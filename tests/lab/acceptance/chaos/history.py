@@ -8,6 +8,7 @@ from pathlib import Path
 
 from tests.lab.acceptance.chaos.layouts import LAYOUTS
 from tests.lab.acceptance.chaos.mistakes import ON_A_LAN, mistake_of, playable_mistakes
+from tests.lab.acceptance.chaos.timers import NAMES, Timers, is_timer, timers_of
 from tests.lab.acceptance.matrix.faults import CELLS, cells_of
 
 CLIENTS_MAX = 50
@@ -34,14 +35,14 @@ GATEWAY_REKEYS = ("gateway-rekey", "gateway-rekey-ike")
 EXPULSIONS = ("expel", "log-off")
 """The operator ends a session, and the client does not leave by itself."""
 MEETING = (*EXCHANGES, "wake", "sleep", "new-port", "disconnect", "vanish")
-"""The actions that a fault can meet."""
+"""The actions that any fault can meet. A drain can also meet `expel`."""
 
 AWAKE, ASLEEP, OFFLINE, VANISHED, REMOVED = "awake", "asleep", "offline", "vanished", "removed"
 UNAWARE = "asleep without a session"
 ACTIONS = {
     **{
         verb: {AWAKE: AWAKE, ASLEEP: ASLEEP}
-        for verb in (*HABITS, "new-port", "roam", "lose", *GATEWAY_REKEYS)
+        for verb in (*HABITS, "new-port", "roam", "lose", *GATEWAY_REKEYS, "set-back")
     },
     **{verb: {AWAKE: OFFLINE, ASLEEP: UNAWARE} for verb in EXPULSIONS},
     **{verb: {AWAKE: AWAKE} for verb in ("download", "rekey", "rekey-ike", "reauth", "corrupt")},
@@ -64,7 +65,7 @@ _UNABLE = {
     "lose": {"ipv6"},
     "remove-user": {"apple"},  # It has a certificate, and no account.
     **{verb: {"libreswan"} for verb in ("terminate", *EXPULSIONS)},  # It would reconnect at once.
-    "gateway-rekey": {"refuses-rekeys"},
+    **{verb: {"refuses-rekeys"} for verb in ("gateway-rekey", "set-back")},
     **{verb: {"policed"} for verb in ("sleep", "vanish")},  # DPD would end it at an unknown step.
 }
 _OF_IDLE_STANDBY = ("outer-isolated", "outer-filtered")
@@ -130,6 +131,11 @@ class History:
     def gateways(self) -> list[str]:
         return [each.name for each in LAYOUTS[self.layout].gateways]
 
+    @property
+    def timers(self) -> dict[str, Timers]:
+        """Those of the clients that have any."""
+        return {name: found for name, traits in self.clients.items() if (found := timers_of(traits))}
+
     def add(self, line: str) -> None:
         match line.partition("#")[0].split():
             case []:
@@ -173,11 +179,16 @@ class History:
     def ending(self) -> list[Step]:
         """Return steps that repair everything, and prove that each client's tunnel and IKE_SA still work."""
         ended = History(self.text + "repair\n" * self.open_faults)
+        if ended.vanished_with_timers():
+            ended.add("time-out")
         for verb in ("wake", "talk", "rekey"):
             if names := ended.able_to(verb):
                 ended.add(f"{verb} {' '.join(names)}")
                 ended.add("wait 4")
         return [*ended.steps[len(self.steps) :], Step("check")]
+
+    def vanished_with_timers(self) -> list[str]:
+        return [name for name in self.timers if self.states[name] == VANISHED]
 
     def able_to(self, verb: str) -> list[str]:
         return [
@@ -205,7 +216,13 @@ class History:
         # With a suffix, it becomes the name of an interface.
         is_free = bool(re.fullmatch(r"[a-z][a-z0-9]{0,9}", name)) and name not in self.clients
         _require(is_free, "choose an unused name of up to 10 lower-case letters and digits")
-        _require(set(traits) <= set(TRAITS), f"unknown trait; choose from {', '.join(TRAITS)}")
+        timers = [each for each in traits if is_timer(each)]
+        traits = [each for each in traits if each not in timers]
+        _require(
+            set(traits) <= set(TRAITS),
+            f"unknown trait; choose from {', '.join(TRAITS)}, or write =SECONDS after {', '.join(NAMES)}",
+        )
+        _require(len({each.partition("=")[0] for each in timers}) == len(timers), "set each timer once")
         _require(
             len({"libreswan", "windows", "apple", "android", "refuses-rekeys"} & set(traits)) < 2,
             "choose one system",
@@ -229,7 +246,7 @@ class History:
             not self.steps and len(self.clients) < CLIENTS_MAX,
             f"declare at most {CLIENTS_MAX} clients, before the first step",
         )
-        self.clients[name], self.states[name] = frozenset(traits), AWAKE
+        self.clients[name], self.states[name] = frozenset((*traits, *timers)), AWAKE
 
     def _take(self, verb: str, arguments: list[str]) -> Step:
         """Check a step and note its effect."""
@@ -244,7 +261,7 @@ class History:
         match verb, arguments:
             case "wait", [seconds] if re.fullmatch(r"\d+(\.\d+)?", seconds):
                 pass
-            case "check" | "reload" | "predict" | "newcomer", []:
+            case "check" | "reload" | "predict" | "newcomer" | "time-out", []:
                 pass
             case "failback", []:
                 _require(self.layout != "sites", "this layout has no service address to move back")
@@ -257,7 +274,10 @@ class History:
                 can_be_forced = mistake_of(name).can_be_forced and self.layout in ON_A_LAN
                 _require(len(arguments) == 1 or can_be_forced, "a stop could end sessions; remove `anyway`")
             case "fault", [cell, "while", action, *names] if names:
-                _require(action in MEETING, f"a fault can meet {', '.join(MEETING)}")
+                _require(
+                    action in MEETING or (cell, action) == ("drain.owner", "expel"),
+                    f"a fault can meet {', '.join(MEETING)}, and drain.owner also expel",
+                )
                 return dataclasses.replace(self._take(verb, [cell]), meets=self._act(action, names))
             case "fault", [cell]:
                 cells = playable_cells(self.layout)
@@ -275,8 +295,8 @@ class History:
             case _:
                 raise HistoryError(
                     "write wait SECONDS, fault CELL [while ACTION CLIENTS], repair, mistake NAME [anyway], "
-                    f"check, reload, failback, predict, newcomer, upgrade GATEWAY, roll-back GATEWAY, "
-                    f"or clients after {', '.join(ACTIONS)}"
+                    "check, reload, failback, predict, newcomer, time-out, upgrade GATEWAY, "
+                    f"roll-back GATEWAY, or clients after {', '.join(ACTIONS)}"
                 )
         return Step(verb, tuple(arguments))
 

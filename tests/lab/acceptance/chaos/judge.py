@@ -1,12 +1,11 @@
 """Compares a history's record with the promise: a client fares no worse than its twin at a plain gateway."""
 
-import dataclasses
 import math
 import time
 from collections import Counter, defaultdict
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator
 
-from tests.lab.acceptance.chaos import answers, predictions
+from tests.lab.acceptance.chaos import aging, answers, predictions
 from tests.lab.acceptance.chaos.allowances import (
     HA_POOLS,
     REPAIRED,
@@ -16,23 +15,13 @@ from tests.lab.acceptance.chaos.allowances import (
     limit_of_lag,
     outage_max_s,
 )
-from tests.lab.acceptance.chaos.record import Check, ClientView, Lag, Played, Record
+from tests.lab.acceptance.chaos.record import Check, ClientView, Finding, Lag, Played, Record
 from tests.lab.acceptance.matrix.faults import CELLS
 from tests.lab.acceptance.matrix.mesh import HEALTHY, OFF
 
 _LATE_S, _UNTIMED_S = 3.0, 15.0
 """An outage that ends so long after its limit has only missed a time: with the slowdown, and without it."""
 UNTIMED = "Times are not judged without the slowdown"
-
-
-@dataclasses.dataclass(frozen=True)
-class Finding:
-    at_s: float
-    text: str
-    clients: Sequence[str] = ()
-    limit: str = ""
-    """The limit in docs/limits.md that explains it. Without one, it is a violation."""
-    is_missed_time: bool = False
 
 
 def violations(record: Record) -> list[Finding]:
@@ -103,7 +92,8 @@ def _findings(record: Record) -> Iterator[Finding]:
             first_seen.setdefault(each.text, each)
     yield from first_seen.values()
     yield from (Finding(*each) for each in record.incidents)
-    injected = [each for each in record.steps if each.step.verb in ("corrupt", "mistake")]
+    yield from aging.findings(record)
+    injected = [each for each in record.steps if each.step.verb in ("corrupt", "set-back", "mistake")]
     for at_s, text in record.alarms:
         if not any(each.began_s < at_s < each.ended_s for each in injected):
             yield Finding(at_s, text, [text], REPAIRED)

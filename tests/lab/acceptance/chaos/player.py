@@ -11,14 +11,17 @@ from typing import NamedTuple
 from gossipsa.errors import GossipsaError
 from tests.lab.acceptance.chaos import inventory
 from tests.lab.acceptance.chaos.actions import Actions
+from tests.lab.acceptance.chaos.aging import SLACK_S, UNASKED
 from tests.lab.acceptance.chaos.answers import Trial
 from tests.lab.acceptance.chaos.evidence import note_packets
 from tests.lab.acceptance.chaos.history import EXCHANGES, History, Step
 from tests.lab.acceptance.chaos.lab import Lab
 from tests.lab.acceptance.chaos.mistakes import VRRP
+from tests.lab.acceptance.chaos.monitor import Monitor
 from tests.lab.acceptance.chaos.predictions import Forecast
 from tests.lab.acceptance.chaos.probes import Probes
 from tests.lab.acceptance.chaos.record import Check, ClientView, Played, Record, Served, Session
+from tests.lab.acceptance.chaos.timers import GIVE_UP_S
 from tests.lab.acceptance.clients import ACCESS
 from tests.lab.acceptance.console import say
 from tests.lab.acceptance.gateway import Gateway
@@ -70,7 +73,11 @@ class Player:
             is_redirected=not lab.layout.service_address,
             is_routed=history.layout == "routed",
             has_ha_pools=inventory.has_ha_pools(lab.gateways[0]),
+            timers=history.timers,
         )
+        self._monitor = Monitor(lab, self._clients, self._record, self._probes)
+        self._vanished: set[str] = set()
+        """The clients with timers that have vanished since they last connected."""
         self._last_victim = lab.gateways[0]
         self._position = 0
         self._is_stuck = False
@@ -85,6 +92,7 @@ class Player:
                 self._take_all()
             finally:
                 self._probes.stop()
+                self._monitor.stop()
             record.uncompared = self._probes.uncompared()
             self._leave()
         except _ERRORS as error:
@@ -97,6 +105,7 @@ class Player:
                     next(fault.injection, None)
         record.incidents = [each for gateway in self._lab.gateways for each in gateway.incidents()]
         record.alarms = [it for each in self._lab.gateways for it in each.logged("event=client-not-served")]
+        record.unasked = sorted(self._unasked()) if record.timers else []
         record.lags = list(self._probes.lags())
         record.broken_downloads = sorted(self._probes.broken_downloads)
         for packet in (each for each in watch.stop() if each.protocol != VRRP):
@@ -105,9 +114,20 @@ class Player:
         self._probes.close()
         return record
 
+    def _unasked(self) -> Iterator[tuple[float, str]]:
+        for gateway in self._lab.gateways:
+            for at_s, text in gateway.logged("event="):
+                if at_s > self._record.steps[0].began_s and text.split("event=")[1].split()[0] in UNASKED:
+                    yield at_s, text
+
     def _take_all(self) -> None:
         """A fault strikes only a healthy mesh, so the history ends early if the mesh does not recover."""
+        self._monitor.start()
         self._take(Step("connect", tuple(self._clients)))
+        if self._record.timers:
+            # The gateways have only just loaded the clients' connections, one after the other.
+            self._check(_SETTLE_S)
+            self._record.ill_health.clear()
         for step in self._history.steps:
             if step.verb in ("fault", "mistake", "failback", "upgrade", "roll-back") and not self._faults:
                 self._check(_SETTLE_S)
@@ -127,6 +147,9 @@ class Player:
         say(step.text)
         played = Played(step, time.time(), position=self._position)
         self._record.steps.append(played)
+        action = step.meets or step
+        timed = [name for name in action.arguments if name in self._record.timers]
+        timed_out = list(filter(self._monitor.has_timed_out, timed))
         match step.verb:
             case "wait":
                 time.sleep(float(step.arguments[0]))
@@ -136,6 +159,8 @@ class Player:
                 self._check(_SETTLE_S)
             case "predict":
                 pass
+            case "time-out":
+                self._wait_for_timers()
             case "newcomer":
                 struck = [each.victim for each in self._faults]
                 entrance = min((self._last_victim, *self._lab.gateways), key=struck.count)
@@ -160,7 +185,38 @@ class Player:
             case _:
                 self._actions.take(played)
         played.ended_s = time.time()
+        self._vanished = self._vanished - set(timed) | set(timed if action.verb == "vanish" else ())
+        if action.verb == "wake":
+            (played.meets or played).timed_out = timed_out
+            self._await_gateways(
+                played.meets or played, [each for each in timed if each in self._probes.connected]
+            )
         self._reconnect_failed(played.meets or played)
+        self._probes.paused -= {name for name in timed if not self._clients[name].client.is_asleep}
+
+    def _wait_for_timers(self) -> None:
+        """Wait until the control has given up on the vanished twins, and the mesh has had its time too."""
+        intervals_s = {name: self._record.timers[name].interval_s for name in self._vanished}
+        longest_s = max(intervals_s.values(), default=0) + 2 * SLACK_S
+
+        def have_gone(side: int) -> bool:
+            return not any(self._monitor.sessions(name)[side] for name in intervals_s)
+
+        if not comes_true(lambda: have_gone(1), longest_s + 2 * GIVE_UP_S, interval_s=1):
+            raise RuntimeError(f"the control keeps a twin of {', '.join(intervals_s)}")
+        if not comes_true(lambda: have_gone(0), longest_s, interval_s=1):
+            self._keep_state()
+
+    def _await_gateways(self, woken: Played, names: Sequence[str]) -> None:
+        """A timed request reaches a woken client with its next retransmission, unless none is left."""
+        if not names:
+            return
+        time.sleep(SLACK_S)
+        comes_true(lambda: not any(map(self._monitor.is_busy, names)), GIVE_UP_S, interval_s=1)
+        for name in names:
+            has_client, has_twin = self._monitor.sessions(name)
+            if not has_twin or (name in woken.timed_out and not has_client):
+                (woken.failed_for_twin if has_client else woken.failed_for_both).append(name)
 
     def _strike(self, played: Played) -> None:
         cell = CELLS[played.step.arguments[0]]
@@ -189,7 +245,7 @@ class Player:
         injection = cell.fault.injection(self._lab, victim)
         with ThreadPoolExecutor() as threads:
             played.began_s = time.time()
-            meeting = threads.submit(self._meet, played.step.meets)
+            meeting = threads.submit(self._meet, played.step.meets, victim)
             next(injection)
             played.struck_s = time.time()
             self._faults.append(
@@ -247,7 +303,10 @@ class Player:
             time.sleep(_HISTORY_S)
             fault.played.result.history = fault.forecast.history_entry(fault.played.began_s)
 
-    def _meet(self, action: Step | None) -> None:
+    def _meet(self, action: Step | None, victim: Gateway) -> None:
+        if action and action.verb == "expel":
+            self._actions.expel_in_drain(victim, action.arguments)
+            return
         for name in action.arguments if action else ():
             self._actions.begin(action.verb, [name])
             time.sleep(_MEETING_S)
@@ -255,7 +314,9 @@ class Player:
     def _reconnect_failed(self, played: Played) -> None:
         """A user whose client is stuck connects again, so that the history can go on."""
         names = (*played.failed, *played.failed_for_twin, *played.failed_for_both)
-        if names and played.step.verb in EXCHANGES:
+        if played.step.verb == "wake":
+            names = tuple(each for each in names if each in self._probes.connected)
+        if names and played.step.verb in (*EXCHANGES, "wake"):
             self._keep_state()
             self._act("vanish", names)
             self._act("connect", names)
@@ -303,6 +364,11 @@ class Player:
         views = {}
         for name, twins in self._clients.items():
             client, tunnel = twins.client, None if twins.client.is_expelled else twins.client.tunnel()
+            if name in self._probes.connected and name in self._record.timers and not tunnel:
+                # It may be reauthenticating.
+                comes_true(client.tunnel, SLACK_S)
+                tunnel = client.tunnel()
+            has_lost_twin = name in self._record.timers and client.is_asleep and not ike_sas[twins.twin.name]
             gateway = tunnel.gateway if tunnel and self._record.is_redirected else client.user.server
             served = (
                 Served(len(ike_sas[each.name]), bool(peers & each.public_addresses())) for each in twins
@@ -314,6 +380,9 @@ class Player:
                 served=tuple(served) if hosts else None,
                 is_protected=client.name in protected,
                 keeps_unknown_keys=name in without_keys,
+                is_left_to_timers=name in self._vanished
+                or has_lost_twin
+                or self._monitor.has_timed_out(name),
                 lacks_virtual_ip=client.user.has_virtual_ip
                 and client.address not in protected.get(client.name, [client.address]),
             )

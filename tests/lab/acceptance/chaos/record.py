@@ -1,12 +1,44 @@
 """What was observed during one history. Times are in seconds of the wall clock."""
 
 import dataclasses
+from collections.abc import Sequence
 
 from tests.lab.acceptance.chaos.history import Step
 from tests.lab.acceptance.chaos.predictions import Prediction, Result
+from tests.lab.acceptance.chaos.timers import Timers
 from tests.lab.acceptance.matrix.mesh import Status
 
 HISTORY_FILE, SHORT_FILE, RECORD_FILE = "played.history", "short.history", "record.json"
+
+
+@dataclasses.dataclass(frozen=True)
+class Finding:
+    at_s: float
+    text: str
+    clients: Sequence[str] = ()
+    limit: str = ""
+    """The limit in docs/limits.md that explains it. Without one, it is a violation."""
+    is_missed_time: bool = False
+
+
+@dataclasses.dataclass
+class Key:
+    """An IKE_SA, or a gateway's outbound SA. It is no younger than its first sighting."""
+
+    client: str
+    kind: str
+    first_s: float
+    used_s: float = 0.0
+    """When a gateway last used it."""
+
+
+@dataclasses.dataclass
+class Overstay:
+    """The mesh has a session of a client that has gone, and the control has none of its twin."""
+
+    client: str
+    twin_gone_s: float
+    seen_s: float
 
 
 @dataclasses.dataclass
@@ -77,6 +109,12 @@ class Played:
     """Of a newcomer: whether it got no session, or no traffic."""
     answers: Answers | None = None
     """Of a mistake."""
+    set_back: dict[str, str] = dataclasses.field(default_factory=dict)
+    """Of `set-back`: the client of each SPI whose counter it has lowered."""
+    unreported: list[str] = dataclasses.field(default_factory=list)
+    """Of `set-back`: its sleepers, if all gateways report health afterwards."""
+    timed_out: list[str] = dataclasses.field(default_factory=list)
+    """Of `wake`: the clients that have slept for longer than the timers of their keys allow."""
 
 
 @dataclasses.dataclass(frozen=True)
@@ -119,11 +157,13 @@ class ClientView:
     """Whether it is shown as protected, but not with the virtual IP that it has."""
     keeps_unknown_keys: bool = False
     """Whether it refuses rekeys, and all daemons have just lost its keys."""
+    is_left_to_timers: bool = False
+    """Whether it has timers, and has vanished or slept too long for them. `aging.py` judges the former."""
 
     @property
     def agrees(self) -> bool:
         """Whether the mesh treats the client as the control treats its twin."""
-        if self.served is None:
+        if self.served is None or self.is_left_to_timers:
             return True
         own, twin = self.served
         if self.expected:
@@ -173,5 +213,16 @@ class Record:
     """The crashes in the gateways' journals that the history did not cause."""
     alarms: list[tuple[float, str]] = dataclasses.field(default_factory=list)
     """Each `client-not-served` in those journals."""
+    timers: dict[str, Timers] = dataclasses.field(default_factory=dict)
+    """Of the clients that have any. Only then does the monitor run."""
+    keys: dict[str, Key] = dataclasses.field(default_factory=dict)
+    """By their SPIs, from the monitor and the capture."""
+    overstays: list[Overstay] = dataclasses.field(default_factory=list)
+    ill_health: list[tuple[float, str]] = dataclasses.field(default_factory=list)
+    """Each of the monitor's readings in which a gateway was not healthy."""
+    unasked: list[tuple[float, str]] = dataclasses.field(default_factory=list)
+    """The moves and repairs in the journals while the monitor ran."""
+    handshakes_s: dict[str, list[float]] = dataclasses.field(default_factory=dict)
+    """When the capture shows an IKE_SA_INIT to or from each client that reauthenticates on a timer."""
     esp_packets: int = 0
     repeated_sequence_numbers: int = 0

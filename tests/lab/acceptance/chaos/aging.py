@@ -1,0 +1,78 @@
+"""The judge's rules for time passing: lifetimes, clients that have gone, and what the mesh does unasked."""
+
+import itertools
+from collections.abc import Iterator
+
+from tests.lab.acceptance.chaos.record import Finding, Played, Record
+
+SLACK_S = 4.0
+"""The monitor reads every 2 s, and charon counts in whole seconds."""
+BLOCKED_S = 5.0
+"""gossipsa reads the counters every second, and needs two readings to find one that was set back."""
+UNASKED = (
+    *("address-held", "takeover-begun"),
+    *("client-not-served", "host-repaired", "client-restored", "reconnect-requested", "fence-hit"),
+)
+"""The events of automatic moves and repairs."""
+_DISTURBING = ("fault", "mistake", "corrupt", "set-back", "failback", "upgrade", "roll-back")
+_RELOADING = ("reload", "add-user", "remove-user")
+_AFTER_S, _AFTER_RELOAD_S = 15.0, 45.0
+
+
+def findings(record: Record) -> Iterator[Finding]:
+    for spi, key in record.keys.items():
+        timers, age_s = record.timers.get(key.client), key.used_s - key.first_s
+        if timers and age_s > (hard_s := timers.hard_s(key.kind)) + SLACK_S:
+            text = f"{key.kind} {spi} of {key.client} is used for {age_s:.0f} s; its lifetime is {hard_s} s"
+            yield Finding(key.first_s + hard_s, text, [key.client])
+    for each in record.overstays:
+        interval_s, longer_s = record.timers[each.client].interval_s, each.seen_s - each.twin_gone_s
+        if longer_s > interval_s + SLACK_S:
+            text = (
+                f"{each.client} has gone, but its session stays at least {longer_s:.0f} s longer than "
+                f"its twin's; its rekey interval is {interval_s} s"
+            )
+            yield Finding(each.twin_gone_s + interval_s, text, [each.client])
+    for played in record.steps:
+        yield from _of_set_back(played, record)
+    for at_s, text in record.unasked:
+        if not _is_explained(at_s, record):
+            yield Finding(at_s, f"no fault or maintenance explains {text}")
+    unexplained = [each for each in record.ill_health if not _is_explained(each[0], record, is_health=True)]
+    # An alarm that lasts is one finding.
+    for (before_s, _), (at_s, text) in itertools.pairwise([(-_AFTER_S, ""), *unexplained]):
+        if at_s - before_s >= _AFTER_S:
+            yield Finding(at_s, f"no fault or maintenance explains that {text}")
+
+
+def _of_set_back(played: Played, record: Record) -> Iterator[Finding]:
+    for spi, name in played.set_back.items():
+        if (key := record.keys.get(spi)) and (used_s := key.used_s - played.began_s) > BLOCKED_S:
+            text = f"the key of {name} is used for {used_s:.0f} s after its counter was set back"
+            yield Finding(played.began_s + BLOCKED_S, text, [name])
+    if played.unreported:
+        text = f"all gateways report health, but {', '.join(played.unreported)} must be blocked"
+        yield Finding(played.ended_s, text, played.unreported)
+
+
+def _is_explained(at_s: float, record: Record, *, is_health: bool = False) -> bool:
+    for played in record.steps:
+        if played.step.verb in _DISTURBING:
+            until_s = max(
+                [played.ended_s, *(woken_s(played, each, record) for each in played.set_back.values())]
+            )
+            if played.began_s <= at_s <= until_s + _AFTER_S:
+                return True
+    # The gateways report that they differ if the operator has reloaded only some.
+    reloads = (each for each in record.steps if is_health and each.step.verb in _RELOADING)
+    return any(each.began_s <= at_s <= each.ended_s + _AFTER_RELOAD_S for each in reloads)
+
+
+def woken_s(set_back: Played, client: str, record: Record) -> float:
+    """Return when a client whose counter was set back could first answer a rekey."""
+    own = [each for each in record.steps if client in each.step.arguments]
+    before = [each.step.verb for each in own if each.began_s < set_back.began_s]
+    if [each for each in before if each in ("sleep", "wake")][-1:] != ["sleep"]:
+        return set_back.began_s
+    later_s = (each.began_s for each in own if each.step.verb == "wake" and each.began_s > set_back.began_s)
+    return next(later_s, record.steps[-1].ended_s)

@@ -1,0 +1,117 @@
+"""Reads the gateways' sessions, keys and health every few seconds, for what happens between the steps."""
+
+import contextlib
+import math
+import threading
+import time
+from collections.abc import Mapping, Sequence
+
+from tests.lab.acceptance.chaos import inventory
+from tests.lab.acceptance.chaos.devices import Twins
+from tests.lab.acceptance.chaos.lab import Lab
+from tests.lab.acceptance.chaos.probes import Probes
+from tests.lab.acceptance.chaos.record import Key, Overstay, Record
+from tests.lab.acceptance.chaos.timers import CHILD_SA, IKE_SA
+from tests.lab.acceptance.matrix.mesh import HEALTHY
+from tests.lab.vici_client import Message, ViciError
+
+INTERVAL_S = 2.0
+
+
+class Monitor:
+    """Adds to the record from `start` until `stop`."""
+
+    def __init__(self, lab: Lab, clients: Mapping[str, Twins], record: Record, probes: Probes) -> None:
+        self._lab, self._clients, self._record, self._probes = lab, clients, record, probes
+        self._sas: Mapping[str, Sequence[tuple[object, Message]]] = {}
+        self._overstays: dict[str, Overstay] = {}
+        self._stopping = threading.Event()
+        self._thread = threading.Thread(target=self._run, daemon=True)
+        self._error: Exception | None = None
+
+    def start(self) -> None:
+        if self._record.timers:
+            self._thread.start()
+
+    def stop(self) -> None:
+        self._stopping.set()
+        if self._thread.is_alive():
+            self._thread.join()
+        if self._error:
+            raise RuntimeError(f"the monitor has failed: {self._error!r}")
+
+    def sessions(self, name: str) -> list[bool]:
+        """Tell whether the mesh has a session of the client, and the control one of its twin."""
+        return [bool(self._sas.get(each.name)) for each in self._clients[name]]
+
+    def is_busy(self, name: str) -> bool:
+        """Tell whether a gateway waits for a response of the client or its twin."""
+        found = (sa for each in self._clients[name] for _, sa in self._sas.get(each.name, ()))
+        return any("tasks-active" in sa for sa in found)
+
+    def has_timed_out(self, name: str) -> bool:
+        """Tell whether a client sleeps, and has done so for longer than the timers of its keys allow."""
+        client, timers, now_s = self._clients[name].client, self._record.timers.get(name), time.time()
+        if not (timers and client.is_asleep):
+            return False
+        keys = [each for each in list(self._record.keys.values()) if each.client == name]
+        ages_s = {each.kind: now_s + INTERVAL_S - each.first_s for each in keys}
+        return timers.has_timed_out(ages_s, asleep_s=now_s - client.fell_asleep_s)
+
+    def _run(self) -> None:
+        try:
+            while not self._stopping.wait(INTERVAL_S):
+                self._read_health()
+                # A gateway can fail in the middle of a reading.
+                with contextlib.suppress(OSError, ViciError):
+                    self._read_sessions()
+        except Exception as error:
+            self._error = error
+
+    def _read_health(self) -> None:
+        at_s = time.time()
+        for name, status in self._lab.statuses().items():
+            if status.state != HEALTHY:
+                self._record.ill_health.append((at_s, f"{name} is {status.state}: {status.text}"))
+
+    def _read_sessions(self) -> None:
+        hosts = list(filter(inventory.has_charon, (*self._lab.gateways, self._lab.control)))
+        before_s = time.time()
+        self._sas = inventory.ike_sas(hosts)
+        for name, timers in self._record.timers.items():
+            for _, sa in self._sas[self._clients[name].client.name]:
+                self._note_keys(name, sa, before_s)
+            self._note_overstay(name, before_s)
+            if timers.reauth and name in self._probes.connected:
+                self._follow_addresses(name)
+            if self._clients[name].client.user.network and self.has_timed_out(name):
+                # Without its session, any gateway forwards packets for a site's network in the clear.
+                self._probes.paused.add(name)
+
+    def _note_keys(self, name: str, sa: Message, before_s: float) -> None:
+        """The capture shows the use of a CHILD_SA. An IKE_SA counts as used while charon leaves it alone."""
+        keys, now_s = self._record.keys, time.time()
+        ike_sa = keys.setdefault(sa["initiator-spi"], Key(name, IKE_SA, now_s))
+        if sa["state"] == "ESTABLISHED" and "tasks-active" not in sa:
+            ike_sa.used_s = before_s
+        for child in sa.get("child-sas", {}).values():
+            if "spi-out" in child:
+                keys.setdefault(child["spi-out"], Key(name, CHILD_SA, now_s))
+
+    def _note_overstay(self, name: str, at_s: float) -> None:
+        """A client can be in no charon while it moves, so only its twin's return ends an overstay."""
+        has_client, has_twin = self.sessions(name)
+        if has_twin or name in self._probes.connected:
+            self._overstays.pop(name, None)
+            return
+        overstay = self._overstays.setdefault(name, Overstay(name, at_s, -math.inf))
+        if has_client:
+            if overstay.seen_s < overstay.twin_gone_s:
+                self._record.overstays.append(overstay)
+            overstay.seen_s = at_s
+
+    def _follow_addresses(self, name: str) -> None:
+        """A timed reauthentication can change the virtual IP."""
+        for device in self._clients[name]:
+            if (tunnel := device.tunnel()) and tunnel.inner_address:
+                device.address = tunnel.inner_address

@@ -1,0 +1,83 @@
+"""A client's timers, which a history writes as traits such as `rekey=30`."""
+
+import dataclasses
+import math
+from collections.abc import Iterable
+
+IKE_SA, CHILD_SA = "IKE_SA", "CHILD_SA"
+LAST_RETRANSMISSION_S, GIVE_UP_S = 89.5, 165.0
+"""With charon's defaults, from a request's first transmission."""
+_EARLY_S = 10
+"""A client reauthenticates this long before its gateway's `reauth_time`."""
+
+
+@dataclasses.dataclass(frozen=True, kw_only=True)
+class Timers:
+    """Seconds in its connection on the gateways, or with `own_` on the client. 0 turns a timer off.
+
+    The defaults are charon's, except that nothing random is subtracted.
+    """
+
+    ike_rekey: int = 14400
+    ike_over: int = 1440
+    reauth: int = 0
+    dpd_delay: int = 0
+    rekey: int = 3600
+    life: int = 3960
+    rand: int = 0
+    own_rekey: int = 3600
+    own_life: int = 3960
+
+    @property
+    def gateway_options(self) -> str:
+        dpd = f"dpd_delay = {self.dpd_delay}\n" if self.dpd_delay else ""
+        return (
+            f"{dpd}rekey_time = {self.ike_rekey}\nreauth_time = {self.reauth}\n"
+            f"over_time = {self.ike_over}\nrand_time = 0"
+        )
+
+    @property
+    def gateway_child_options(self) -> str:
+        return f"rekey_time = {self.rekey}\nlife_time = {self.life}\nrand_time = {self.rand}"
+
+    @property
+    def own_options(self) -> str:
+        return f"over_time = {_EARLY_S}\nrand_time = 0"
+
+    @property
+    def own_child_options(self) -> str:
+        return f"rekey_time = {self.own_rekey}\nlife_time = {self.own_life}\nrand_time = 0"
+
+    @property
+    def interval_s(self) -> float:
+        """The gateway's shortest rekey interval."""
+        return min(self.due_s(IKE_SA), self.due_s(CHILD_SA))
+
+    def due_s(self, kind: str) -> float:
+        """Return the age by which the gateway sends a request for such an SA."""
+        times_s = (self.ike_rekey, self.reauth) if kind == IKE_SA else (self.rekey, self.life)
+        return min(filter(None, times_s), default=math.inf)
+
+    def hard_s(self, kind: str) -> float:
+        return self.due_s(kind) + self.ike_over if kind == IKE_SA else self.life or math.inf
+
+    def has_timed_out(self, ages_s: dict[str, float], *, asleep_s: float) -> bool:
+        """Tell whether a plain gateway could have given up on a sleeper whose keys have these ages."""
+        if any(age_s >= self.hard_s(kind) for kind, age_s in ages_s.items()):
+            return True
+        overdue_s = (age_s + self.rand - self.due_s(kind) for kind, age_s in ages_s.items())
+        unanswered_s = asleep_s if self.dpd_delay else min(asleep_s, max(overdue_s, default=0))
+        return unanswered_s >= LAST_RETRANSMISSION_S
+
+
+NAMES = tuple(each.name.replace("_", "-") for each in dataclasses.fields(Timers))
+
+
+def is_timer(trait: str) -> bool:
+    name, _, seconds = trait.partition("=")
+    return name in NAMES and seconds.isdecimal()
+
+
+def timers_of(traits: Iterable[str]) -> Timers | None:
+    pairs = [each.replace("-", "_").split("=") for each in traits if is_timer(each)]
+    return Timers(**{name: int(seconds) for name, seconds in pairs}) if pairs else None

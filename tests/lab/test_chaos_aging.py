@@ -1,0 +1,172 @@
+"""The chaos lab's timers: how they are written and drawn, and how the judge uses them. Needs no kernel."""
+
+import itertools
+from dataclasses import replace
+
+import pytest
+
+from tests.lab.acceptance.chaos.draw import draw, draw_faults
+from tests.lab.acceptance.chaos.evidence import note_packets
+from tests.lab.acceptance.chaos.history import VANISHED, History, HistoryError
+from tests.lab.acceptance.chaos.judge import violations
+from tests.lab.acceptance.chaos.ordinary_life import LIVELY_MESHES, draw_life
+from tests.lab.acceptance.chaos.probes import DOWN
+from tests.lab.acceptance.chaos.record import Key, Lag, Overstay, Played, Record
+from tests.lab.acceptance.chaos.timers import CHILD_SA, IKE_SA, Timers, is_timer
+from tests.lab.capture import EspPacket, Packets
+
+TIMERS = Timers(ike_rekey=60, ike_over=30, rekey=40, life=50)
+ALARM = "alpha is critical"
+MOVE = "beta: event=address-held"
+
+
+def _record(*lines, **seen):
+    """Step N lasts from 100 N to 100 N + 10. The first one connects."""
+    steps = History("\n".join(("client phone", "connect phone", *lines))).steps
+    played = [Played(step, 100 * number, 100 * number + 10) for number, step in enumerate(steps)]
+    return Record(steps=played, esp_packets=1, **{"timers": {"phone": TIMERS}, **seen})
+
+
+def _found(record):
+    return [each.text for each in violations(record)]
+
+
+def _lag(began_s, behind_s):
+    return [Lag("phone", DOWN, began_s, began_s + behind_s, behind_s)]
+
+
+@pytest.mark.parametrize(("kind", "hard_s"), [(CHILD_SA, 50), (IKE_SA, 90)])
+def test_a_key_must_not_be_used_beyond_its_hard_lifetime(kind, hard_s):
+    assert not _found(_record(keys={"c0": Key("phone", kind, 7, 7 + hard_s)}))
+    (text,) = _found(_record(keys={"c0": Key("phone", kind, 7, 12 + hard_s)}))
+    assert f"its lifetime is {hard_s} s" in text
+
+
+def test_a_vanished_client_may_stay_one_rekey_interval_longer_than_its_twin():
+    assert not _found(_record(overstays=[Overstay("phone", 200, 240)]))
+    (text,) = _found(_record(overstays=[Overstay("phone", 200, 245)]))
+    assert "45 s longer" in text
+
+
+@pytest.mark.parametrize(
+    ("line", "at_s", "is_alarm_explained", "is_move_explained"),
+    [
+        ("fault power-cut.owner", 105, True, True),
+        ("fault power-cut.owner", 99, False, False),
+        ("fault power-cut.owner", 130, False, False),
+        ("failback", 105, True, True),
+        ("reload", 140, True, False),
+        ("vanish phone", 105, False, False),
+        ("sleep phone", 105, False, False),
+    ],
+)
+def test_alarms_and_moves_need_a_fault_or_maintenance(line, at_s, is_alarm_explained, is_move_explained):
+    assert bool(_found(_record(line, ill_health=[(at_s, ALARM)]))) != is_alarm_explained
+    assert bool(_found(_record(line, unasked=[(at_s, MOVE)]))) != is_move_explained
+
+
+def test_a_lasting_alarm_is_one_finding():
+    readings = [(at_s, ALARM) for at_s in (*range(20, 80, 2), 150)]
+    assert [each.at_s for each in violations(_record(ill_health=readings))] == [20, 150]
+
+
+def test_only_a_key_without_a_rekey_may_interrupt_traffic_as_it_expires():
+    record = _record(keys={"c0": Key("phone", CHILD_SA, 20, 70)}, lags=_lag(70, 0.3))
+    unrekeyed = replace(record, timers={"phone": replace(TIMERS, rekey=0)})
+    assert _found(record)
+    assert not _found(unrekeyed)
+    assert _found(replace(unrekeyed, lags=_lag(50, 0.3)))
+    assert _found(replace(unrekeyed, lags=_lag(70, 3)))
+
+
+def test_a_timed_reauthentication_may_interrupt_traffic_only_where_the_capture_shows_it():
+    record = _record(handshakes_s={"phone": [70.1]})
+    assert not _found(replace(record, lags=_lag(70, 0.5)))
+    assert _found(replace(record, lags=_lag(60, 0.5)))
+
+
+@pytest.mark.parametrize(
+    ("timers", "age_s", "asleep_s", "has_timed_out"),
+    [
+        (Timers(rekey=40, life=300), 120, 120, False),
+        (Timers(rekey=40, life=300), 130, 120, True),
+        (Timers(rekey=40, life=300), 130, 60, False),
+        (Timers(rekey=40, life=60), 60, 25, True),
+        (Timers(dpd_delay=30), 100, 100, True),
+        (Timers(), 1000, 1000, False),
+    ],
+)
+def test_a_sleeper_times_out_only_by_the_ages_of_its_own_keys(timers, age_s, asleep_s, has_timed_out):
+    assert timers.has_timed_out({IKE_SA: age_s, CHILD_SA: age_s}, asleep_s=asleep_s) == has_timed_out
+
+
+def test_only_a_sleeper_that_has_timed_out_may_wait_after_it_wakes():
+    record = _record("sleep phone", "wake phone", lags=_lag(200, 40))
+    assert _found(record)
+    record.steps[-1].timed_out = ["phone"]
+    assert not _found(record)
+
+
+def test_a_key_whose_counter_was_set_back_must_be_blocked_and_replaced():
+    record = _record("set-back phone", timers={}, keys={"c0": Key("phone", CHILD_SA, 0, 102)})
+    record.steps[1].set_back = {"c0": "phone"}
+    assert not _found(replace(record, lags=_lag(100, 4)))
+    assert _found(replace(record, lags=_lag(100, 15)))
+    record.keys["c0"].used_s = 114
+    assert _found(record) == ["the key of phone is used for 14 s after its counter was set back"]
+
+
+def test_a_blocked_sleeper_is_reported_until_it_wakes_and_gets_a_key():
+    record = _record("sleep phone", "set-back phone", "wait 80", "wake phone", ill_health=[(390, ALARM)])
+    record.steps[2].set_back = {"c0": "phone"}
+    assert not _found(replace(record, lags=_lag(400, 5)))
+    assert _found(replace(record, ill_health=[(430, ALARM)]))
+    record.steps[2].unreported = ["phone"]
+    assert _found(record) == ["all gateways report health, but phone must be blocked"]
+
+
+def test_a_counter_that_was_set_back_excuses_no_repetition_under_another_key():
+    record = _record("set-back phone")
+    record.steps[1].set_back = {"000000c0": "phone"}
+    sent = [EspPacket(wall_ns=0, source="", destination="", spi=spi, sequence=1) for spi in (0xC0, 0xC1) * 2]
+    note_packets(record, Packets(ike=(), esp=tuple(sent)), {})
+    assert record.repeated_sequence_numbers == 1
+
+
+def test_timers_survive_an_excerpt_and_the_ending_waits_for_them():
+    history = History("client phone public rekey=0 life=50\nclient tv\nvanish *").excerpt(1)
+    assert history.timers == {"phone": Timers(rekey=0, life=50)}
+    assert [each.text for each in history.ending()] == ["time-out", "check"]
+
+
+@pytest.mark.parametrize("traits", ["rekey=soon", "lifetime=5", "rekey=5 rekey=6"])
+def test_a_wrong_timer_is_refused(traits):
+    with pytest.raises(HistoryError):
+        History(f"client phone {traits}")
+
+
+@pytest.mark.parametrize("mesh", LIVELY_MESHES)
+def test_lifetimes_add_only_timers_and_clients_that_vanish_for_good(mesh):
+    plain, timed = (each(3, clients=8, faults=6, mesh=mesh) for each in (draw_faults, draw))
+    (gone,) = (name for name, state in timed.states.items() if state != plain.states[name])
+    added = max(number for number, step in enumerate(timed.steps) if step.text == f"vanish {gone}")
+    assert timed.states[gone] == VANISHED
+    assert timed.steps[:added] + timed.steps[added + 1 :] == plain.steps
+    assert {name: set(filter(is_timer, it)) ^ it for name, it in timed.clients.items()} == plain.clients
+    assert timed.timers[gone].rand == 0
+
+
+@pytest.mark.parametrize("mesh", LIVELY_MESHES)
+def test_an_hour_of_ordinary_life_has_its_faults_far_apart(mesh):
+    history = draw_life(1, clients=10, minutes=60, mesh=mesh)
+    assert history.steps == draw_life(1, clients=10, minutes=60, mesh=mesh).steps
+    now_s, times_s = 0, set()
+    for step in history.steps:
+        now_s += int(step.arguments[0]) if step.verb == "wait" else 0
+        times_s |= {now_s} if step.verb in ("fault", "failback") else set()
+    times_s = sorted(times_s)
+    assert now_s == 3600
+    assert len(times_s) >= 10
+    assert min(later - earlier for earlier, later in itertools.pairwise(times_s)) >= 180
+    assert {"vanish", "sleep", "roam", "expel"} <= {each.verb for each in history.steps}
+    assert history.timers.keys() == history.clients.keys()
