@@ -6,6 +6,8 @@ be served at all, so that the liveness checkers do not demand the impossible.
 
 from __future__ import annotations
 
+from collections.abc import Sequence
+
 from sim.checkers.checker import Checker, Patience, Violation
 from sim.checkers.clients_are_served import ClientsAreServed
 from sim.checkers.convergence import Convergence
@@ -27,7 +29,7 @@ from sim.checkers.service_addresses import AddressesAreHeldOnce
 from sim.checkers.single_owner import SingleOwner
 from sim.cluster import Cluster
 
-__all__ = ["CHECKERS", "Checker", "Patience", "Violation", "watch"]
+__all__ = ["CHECKERS", "SAFETY_CHECKERS", "Checker", "Patience", "Violation", "watch"]
 
 CHECKERS: tuple[type[Checker], ...] = (
     NumbersAreUsedOnce,
@@ -51,10 +53,26 @@ CHECKERS: tuple[type[Checker], ...] = (
     MemoryIsBounded,
     Convergence,
 )
+SAFETY_CHECKERS: tuple[type[Checker], ...] = (
+    NumbersAreUsedOnce,
+    VectorsAreUsedOnce,
+    NoSendingBeforeAnswer,
+    NoDoubleDelivery,
+    NothingLeavesUnsealed,
+    NoReplayBeyondBound,
+    CorruptionIsRefused,
+    MovedOncePerFailure,
+    BystandersStay,
+    RecordsSurvive,
+    MemoryIsBounded,
+)
+"""The checkers that do not assume that every session lasts."""
 
 
-def watch(cluster: Cluster, patience: Patience) -> tuple[Checker, ...]:
-    """Attach all checkers to a cluster that has not started yet."""
-    checkers = tuple(checker(cluster, patience) for checker in CHECKERS)
+def watch(
+    cluster: Cluster, patience: Patience, kinds: Sequence[type[Checker]] = CHECKERS
+) -> tuple[Checker, ...]:
+    """Attach checkers to a cluster that has not started yet."""
+    checkers = tuple(checker(cluster, patience) for checker in kinds)
     cluster.watchers.extend(checkers)
     return checkers
