@@ -68,12 +68,16 @@ lab-sid: $(STAMP)
 	GOSSIPSA_LAB=required GOSSIPSA_LAB_SYSTEMS=sid $(BIN)/pytest -m lab tests/lab/test_takeover.py
 
 # A random history on a mesh, compared with a plain strongSwan gateway. Needs root.
-# SEED, CLIENTS, FAULTS and MESH choose what is drawn. HISTORY names files or fixed histories instead.
-chaos endurance: $(STAMP)
-	$(BIN)/python -m tests.lab.acceptance.chaos $(SEED) $(HISTORY) $(CLIENTS:%=--clients %) $(FAULTS:%=--faults %) $(MESH:%=--mesh %)
+# SEED, CLIENTS, FAULTS and MESH choose what is drawn, and LIFE draws so many minutes of ordinary life instead of faults.
+# HISTORY names files or fixed histories instead.
+CHAOS = $(BIN)/python -m tests.lab.acceptance.chaos $(SEED) $(HISTORY) $(MESH:%=--mesh %)
+chaos: $(STAMP)
+	$(CHAOS) $(CLIENTS:%=--clients %) $(FAULTS:%=--faults %) $(LIFE:%=--life %)
 
-endurance: CLIENTS = 25
-endurance: FAULTS = 60
+# Many faults, and then an hour of ordinary life, which runs even if the first history has failed.
+endurance: $(STAMP)
+	$(CHAOS) --clients $(or $(CLIENTS),25) --faults $(or $(FAULTS),60); status=$$?; \
+	$(CHAOS) --clients $(or $(CLIENTS),12) --life $(or $(LIFE),60) && exit $$status
 
 # The live page in a real Chromium: needs Debian's package chromium-driver.
 browser: $(STAMP)
