@@ -11,7 +11,7 @@ from tests.lab.acceptance.chaos.history import VANISHED, History, HistoryError
 from tests.lab.acceptance.chaos.judge import violations
 from tests.lab.acceptance.chaos.ordinary_life import LIVELY_MESHES, draw_life
 from tests.lab.acceptance.chaos.probes import DOWN
-from tests.lab.acceptance.chaos.record import Key, Lag, Overstay, Played, Record
+from tests.lab.acceptance.chaos.record import Key, Lag, Lapse, Overstay, Played, Record
 from tests.lab.acceptance.chaos.timers import CHILD_SA, IKE_SA, Timers, is_timer
 from tests.lab.capture import EspPacket, Packets
 
@@ -103,8 +103,28 @@ def test_a_sleeper_times_out_only_by_the_ages_of_its_own_keys(timers, age_s, asl
 def test_only_a_sleeper_that_has_timed_out_may_wait_after_it_wakes():
     record = _record("sleep phone", "wake phone", lags=_lag(200, 40))
     assert _found(record)
-    record.steps[-1].timed_out = ["phone"]
+    assert not _found(replace(record, lapses=[Lapse("phone", 190, 245)]))
+    assert _found(replace(record, lapses=[Lapse("phone", 150, 160)]))
+
+
+def test_clear_text_is_accepted_only_for_a_client_whose_timers_have_left_it_without_keys():
+    def found(destination, at_s):
+        leak = {f"10.0.8.80 > {destination} protocol 17": [at_s]}
+        lapses = [Lapse("phone", 150, 200)]
+        return _found(_record(clear_text=leak, lapses=lapses, inner_addresses={"phone": {"10.99.0.1"}}))
+
+    assert not found("10.99.0.1", 160)
+    assert found("10.99.0.1", 140)
+    assert found("10.99.0.2", 160)
+
+
+def test_a_lost_message_may_cost_a_client_with_timers_one_retransmission():
+    record = _record("lose phone", lags=_lag(150, 4), gateway_retransmissions_s={"phone": [153.9]})
     assert not _found(record)
+    assert _found(replace(record, gateway_retransmissions_s={}))
+    assert _found(replace(record, steps=record.steps[:1]))
+    assert _found(replace(record, lags=_lag(143, 11)))
+    assert _found(replace(record, timers={}))
 
 
 def test_a_key_whose_counter_was_set_back_must_be_blocked_and_replaced():

@@ -4,11 +4,13 @@ import itertools
 from collections.abc import Iterator
 
 from tests.lab.acceptance.chaos.record import Finding, Played, Record
+from tests.lab.acceptance.chaos.timers import CHILD_SA, GIVE_UP_S
 
 SLACK_S = 4.0
 """The monitor reads every 2 s, and charon counts in whole seconds."""
 BLOCKED_S = 5.0
 """gossipsa reads the counters every second, and needs two readings to find one that was set back."""
+_RECREATED_S, _HANDSHAKE_S = 2.0, 0.5
 UNASKED = (
     *("address-held", "takeover-begun"),
     *("client-not-served", "host-repaired", "client-restored", "reconnect-requested", "fence-hit"),
@@ -43,6 +45,33 @@ def findings(record: Record) -> Iterator[Finding]:
     for (before_s, _), (at_s, text) in itertools.pairwise([(-_AFTER_S, ""), *unexplained]):
         if at_s - before_s >= _AFTER_S:
             yield Finding(at_s, f"no fault or maintenance explains that {text}")
+
+
+def pause_s(client: str, at_s: float, record: Record, *, within_s: float = 0.0) -> float:
+    """Return how long a plain gateway could be without a CHILD_SA for a client whose keys are as old.
+
+    Args:
+        within_s: how long before `at_s` that pause may have begun.
+    """
+
+    def is_near(event_s: float, close_s: float) -> bool:
+        return -close_s < at_s - event_s < close_s + within_s
+
+    if any(each.client == client and each.began_s <= at_s <= each.ended_s for each in record.lapses):
+        return GIVE_UP_S
+    if any(is_near(each, _HANDSHAKE_S) for each in record.handshakes_s.get(client, ())):
+        # The probes follow a new virtual IP with the monitor's next reading.
+        return SLACK_S
+    timers = record.timers[client]
+    keys = (each for each in record.keys.values() if (each.client, each.kind) == (client, CHILD_SA))
+    expired_s = (each.first_s + timers.life for each in keys if not timers.rekey)
+    return _RECREATED_S if any(is_near(each, SLACK_S) for each in expired_s) else 0.0
+
+
+def is_unavoidable(packet: str, at_s: float, record: Record) -> bool:
+    """Tell whether clear text is for a client in such a pause. Only a firewall stops that, on any gateway."""
+    clients = (name for name, each in record.inner_addresses.items() if packet.split()[2] in each)
+    return any(pause_s(name, at_s, record, within_s=SLACK_S) for name in clients)
 
 
 def _of_set_back(played: Played, record: Record) -> Iterator[Finding]:

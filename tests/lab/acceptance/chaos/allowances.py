@@ -2,12 +2,11 @@
 
 from collections.abc import Iterator
 
-from tests.lab.acceptance.chaos.aging import SLACK_S, woken_s
+from tests.lab.acceptance.chaos.aging import pause_s, woken_s
 from tests.lab.acceptance.chaos.answers import outage_limit_s
 from tests.lab.acceptance.chaos.history import EXCHANGES
 from tests.lab.acceptance.chaos.probes import UP
 from tests.lab.acceptance.chaos.record import Lag, Played, Record
-from tests.lab.acceptance.chaos.timers import CHILD_SA, GIVE_UP_S
 from tests.lab.acceptance.matrix.faults import CELLS, NO_LOSS, PLANNED_S
 
 ACTION_S = 2.0
@@ -22,7 +21,7 @@ REPAIRED = "gossipsa found a client without service, which no corruption explain
 _BEFORE_S, _AFTER_S = 0.5, 2.0
 """A step also explains an outage that begins with a probe in flight, or shortly after the step's end."""
 _ADOPTION_S, _NEXT_REDIRECT_S = 4.0, 32.0
-_ROUND_TRIP_S = 0.15
+_ROUND_TRIP_S, _RETRANSMISSION_S = 0.15, 4.0
 _ABRUPT = ("power-cut", "pause")
 
 UNREPLICATED = "It connected, rekeyed or roamed across a NAT within one round trip before the failure"
@@ -60,7 +59,7 @@ def allowance(lag: Lag, record: Record) -> tuple[float, Played | None]:
         (limit_s, each) for each in steps if each.ended_s >= struck_s for limit_s in _limits_s(each, lag)
     ]
     limit_s, step = max(reversed(allowed), key=lambda each: each[0], default=(NO_LOSS, None))
-    return max(limit_s, _blocked_s(lag, record)) + _renewal_s(lag, record), step
+    return max(limit_s, _blocked_s(lag, record)) + _timed_s(lag, record), step
 
 
 def _blocked_s(lag: Lag, record: Record) -> float:
@@ -70,20 +69,21 @@ def _blocked_s(lag: Lag, record: Record) -> float:
     return NEW_KEY_S if any(-_BEFORE_S <= lag.began_s - each <= _AFTER_S for each in began_s) else NO_LOSS
 
 
-def _renewal_s(lag: Lag, record: Record) -> float:
-    """A plain gateway also interrupts traffic to reauthenticate, or when a key without a rekey expires.
-
-    The twin's turn can come at another time.
-    """
-    if not (timers := record.timers.get(lag.client)):
+def _timed_s(lag: Lag, record: Record) -> float:
+    """Return what a client's timers may add, since those of its twin strike at other times."""
+    if lag.client not in record.timers:
         return NO_LOSS
-    if any(abs(each - lag.began_s) < _BEFORE_S for each in record.handshakes_s.get(lag.client, ())):
-        # The probes follow a new virtual IP with the monitor's next reading.
-        return SLACK_S
-    keys = (each for each in record.keys.values() if (each.client, each.kind) == (lag.client, CHILD_SA))
-    if not timers.rekey and any(abs(each.first_s + timers.life - lag.began_s) < SLACK_S for each in keys):
-        return ACTION_S
-    return NO_LOSS
+    # For the same reason, `lose` can cost the two a different message.
+    loses = any(
+        each.step.verb == "lose" and lag.client in each.step.arguments and each.began_s < lag.began_s
+        for each in record.steps
+    )
+    repeats_s = (
+        *record.retransmissions_s.get(lag.client, ()),
+        *record.gateway_retransmissions_s.get(lag.client, ()),
+    )
+    has_waited = loses and any(abs(lag.ended_s - each) < _BEFORE_S for each in repeats_s)
+    return pause_s(lag.client, lag.began_s, record) + _RETRANSMISSION_S * has_waited
 
 
 def outage_max_s(played: Played, client: str) -> float:
@@ -155,8 +155,6 @@ def _limits_s(played: Played, lag: Lag) -> Iterator[float]:
         return
     if lag.client in played.step.arguments:
         yield CORRUPTED_S if played.step.verb == "corrupt" else ACTION_S
-    if lag.client in (played.meets or played).timed_out:
-        yield GIVE_UP_S
     if limit_s := outage_max_s(played, lag.client):
         yield limit_s
     if (action := played.meets) and lag.client in action.step.arguments and _covers(action, lag):

@@ -27,6 +27,7 @@ def note_packets(record: Record, packets: Packets, clients: Mapping[str, Device]
             record.silences_s.setdefault(name, []).append((last_s[name], sent_s))
         last_s[name] = sent_s
     first_s: dict[tuple[str, int], float] = {}
+    asked_s: dict[tuple[str, int], float] = {}
     for packet in (each for each in packets.ike if each.source in senders):
         name, sent_s = senders[packet.source], packet.wall_ns / 1e9
         if not packet.is_response:
@@ -34,6 +35,10 @@ def note_packets(record: Record, packets: Packets, clients: Mapping[str, Device]
                 record.retransmissions_s.setdefault(name, []).append(sent_s)
         elif packet.exchange == Exchange.CREATE_CHILD_SA and isinstance(clients[name], LibreswanDevice):
             record.libreswan_rekeys_s.setdefault(name, []).append(sent_s)
+    for packet in (each for each in packets.ike if each.destination in senders and not each.is_response):
+        sent_s = packet.wall_ns / 1e9
+        if sent_s > asked_s.setdefault((packet.spi_i, packet.message_id), sent_s) + _RETRANSMISSION_S:
+            record.gateway_retransmissions_s.setdefault(senders[packet.destination], []).append(sent_s)
     for action in filter(None, (each.meets for each in record.steps)):
         for name in action.failed:
             _note_failure(action, name, clients[name].public_addresses(), packets.ike)

@@ -97,8 +97,9 @@ def _findings(record: Record) -> Iterator[Finding]:
     for at_s, text in record.alarms:
         if not any(each.began_s < at_s < each.ended_s for each in injected):
             yield Finding(at_s, text, [text], REPAIRED)
-    for packet, times_s in record.clear_text.items():
-        yield Finding(times_s[0], f"clear text: {packet}, seen {len(times_s)} times")
+    for packet, seen_s in record.clear_text.items():
+        if times_s := [each for each in seen_s if not aging.is_unavoidable(packet, each, record)]:
+            yield Finding(times_s[0], f"clear text: {packet}, seen {len(times_s)} times")
     yield from (Finding(record.steps[-1].ended_s, text) for text in _of_whole_run(record))
 
 

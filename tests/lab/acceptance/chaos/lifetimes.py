@@ -42,8 +42,8 @@ def draw_timers(
         choices.append(f"{usual} dpd-delay={dice.randint(20, 60)}")
     if "libreswan" not in traits:
         choices.append(f"{usual} own-rekey={rekey_s - 10}")
-    # Between two CHILD_SAs, only the traffic of a virtual IP is kept from leaving in the clear.
-    if {"libreswan", "transport", "site"}.isdisjoint(traits):
+    # Between two CHILD_SAs, a host in transport mode itself sends in the clear.
+    if {"libreswan", "transport"}.isdisjoint(traits):
         choices.append(f"{ike} rekey=0 life={rekey_s + 60}")
         choices += [f"{usual} reauth={dice.randint(210, 400)}"] * may_reauthenticate
     return dice.choice(choices)

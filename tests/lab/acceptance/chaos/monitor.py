@@ -10,7 +10,7 @@ from tests.lab.acceptance.chaos import inventory
 from tests.lab.acceptance.chaos.devices import Twins
 from tests.lab.acceptance.chaos.lab import Lab
 from tests.lab.acceptance.chaos.probes import Probes
-from tests.lab.acceptance.chaos.record import Key, Overstay, Record
+from tests.lab.acceptance.chaos.record import Key, Lapse, Overstay, Record
 from tests.lab.acceptance.chaos.timers import CHILD_SA, IKE_SA
 from tests.lab.acceptance.matrix.mesh import HEALTHY
 from tests.lab.vici_client import Message, ViciError
@@ -25,6 +25,7 @@ class Monitor:
         self._lab, self._clients, self._record, self._probes = lab, clients, record, probes
         self._sas: Mapping[str, Sequence[tuple[object, Message]]] = {}
         self._overstays: dict[str, Overstay] = {}
+        self._lapses: dict[str, Lapse] = {}
         self._stopping = threading.Event()
         self._thread = threading.Thread(target=self._run, daemon=True)
         self._error: Exception | None = None
@@ -37,6 +38,8 @@ class Monitor:
         self._stopping.set()
         if self._thread.is_alive():
             self._thread.join()
+        for name in list(self._lapses):
+            self.note_recovery(name)
         if self._error:
             raise RuntimeError(f"the monitor has failed: {self._error!r}")
 
@@ -50,13 +53,24 @@ class Monitor:
         return any("tasks-active" in sa for sa in found)
 
     def has_timed_out(self, name: str) -> bool:
-        """Tell whether a client sleeps, and has done so for longer than the timers of its keys allow."""
-        client, timers, now_s = self._clients[name].client, self._record.timers.get(name), time.time()
-        if not (timers and client.is_asleep):
-            return False
+        """Tell whether a client has slept for longer than the timers of its keys allow."""
+        return name in self._lapses
+
+    def note_recovery(self, name: str) -> None:
+        """A client is awake, and has kept its session or given it up."""
+        if lapse := self._lapses.pop(name, None):
+            lapse.ended_s = time.time()
+
+    def _note_lapse(self, name: str) -> None:
+        client, timers, now_s = self._clients[name].client, self._record.timers[name], time.time()
+        if name in self._lapses or not client.is_asleep:
+            return
         keys = [each for each in list(self._record.keys.values()) if each.client == name]
-        ages_s = {each.kind: now_s + INTERVAL_S - each.first_s for each in keys}
-        return timers.has_timed_out(ages_s, asleep_s=now_s - client.fell_asleep_s)
+        # The newest keys come last. Each can be older than its first reading, and expire before the next.
+        ages_s = {each.kind: now_s + 2 * INTERVAL_S - each.first_s for each in keys}
+        if timers.has_timed_out(ages_s, asleep_s=now_s + INTERVAL_S - client.fell_asleep_s):
+            self._lapses[name] = Lapse(name, now_s, math.inf)
+            self._record.lapses.append(self._lapses[name])
 
     def _run(self) -> None:
         try:
@@ -84,9 +98,8 @@ class Monitor:
             self._note_overstay(name, before_s)
             if timers.reauth and name in self._probes.connected:
                 self._follow_addresses(name)
-            if self._clients[name].client.user.network and self.has_timed_out(name):
-                # Without its session, any gateway forwards packets for a site's network in the clear.
-                self._probes.paused.add(name)
+            self._record.inner_addresses.setdefault(name, set()).add(self._clients[name].client.address)
+            self._note_lapse(name)
 
     def _note_keys(self, name: str, sa: Message, before_s: float) -> None:
         """The capture shows the use of a CHILD_SA. An IKE_SA counts as used while charon leaves it alone."""

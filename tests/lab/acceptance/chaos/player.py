@@ -149,7 +149,6 @@ class Player:
         self._record.steps.append(played)
         action = step.meets or step
         timed = [name for name in action.arguments if name in self._record.timers]
-        timed_out = list(filter(self._monitor.has_timed_out, timed))
         match step.verb:
             case "wait":
                 time.sleep(float(step.arguments[0]))
@@ -187,12 +186,12 @@ class Player:
         played.ended_s = time.time()
         self._vanished = self._vanished - set(timed) | set(timed if action.verb == "vanish" else ())
         if action.verb == "wake":
-            (played.meets or played).timed_out = timed_out
             self._await_gateways(
                 played.meets or played, [each for each in timed if each in self._probes.connected]
             )
         self._reconnect_failed(played.meets or played)
-        self._probes.paused -= {name for name in timed if not self._clients[name].client.is_asleep}
+        for name in (each for each in timed if not self._clients[each].client.is_asleep):
+            self._monitor.note_recovery(name)
 
     def _wait_for_timers(self) -> None:
         """Wait until the control has given up on the vanished twins, and the mesh has had its time too."""
@@ -215,7 +214,7 @@ class Player:
         comes_true(lambda: not any(map(self._monitor.is_busy, names)), GIVE_UP_S, interval_s=1)
         for name in names:
             has_client, has_twin = self._monitor.sessions(name)
-            if not has_twin or (name in woken.timed_out and not has_client):
+            if not has_twin or (self._monitor.has_timed_out(name) and not has_client):
                 (woken.failed_for_twin if has_client else woken.failed_for_both).append(name)
 
     def _strike(self, played: Played) -> None:

@@ -46,8 +46,6 @@ class Probes:
         """Each with the inode of its namespace, which a reboot replaces."""
         self.connected: set[str] = set()
         """The clients to probe."""
-        self.paused: set[str] = set()
-        """Those of them that get no probes for now."""
         self._clients, self._server, self._interval_s = clients, server, interval_s
         sources = {
             "server": "",
@@ -133,7 +131,7 @@ class Probes:
         for number in itertools.count():
             self._rounds_s.append(time.time())
             self._run_applications()
-            for name in sorted(self.connected - self.paused):
+            for name in sorted(self.connected):
                 self._send(self._clients[name], number)
             with self._lock:
                 for download in list(self._downloads.values()):

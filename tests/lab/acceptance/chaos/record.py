@@ -42,6 +42,15 @@ class Overstay:
 
 
 @dataclasses.dataclass
+class Lapse:
+    """A client has slept for longer than the timers of its keys allow, and has not recovered yet."""
+
+    client: str
+    began_s: float
+    ended_s: float
+
+
+@dataclasses.dataclass
 class Watch:
     """A wait for the gateways to report an outage."""
 
@@ -113,8 +122,6 @@ class Played:
     """Of `set-back`: the client of each SPI whose counter it has lowered."""
     unreported: list[str] = dataclasses.field(default_factory=list)
     """Of `set-back`: its sleepers, if all gateways report health afterwards."""
-    timed_out: list[str] = dataclasses.field(default_factory=list)
-    """Of `wake`: the clients that have slept for longer than the timers of their keys allow."""
 
 
 @dataclasses.dataclass(frozen=True)
@@ -205,6 +212,8 @@ class Record:
     """When each kind of unencrypted packet was seen."""
     retransmissions_s: dict[str, list[float]] = dataclasses.field(default_factory=dict)
     """When the capture shows that each client repeated an IKE request."""
+    gateway_retransmissions_s: dict[str, list[float]] = dataclasses.field(default_factory=dict)
+    """When it shows that a gateway repeated one to each client."""
     silences_s: dict[str, list[tuple[float, float]]] = dataclasses.field(default_factory=dict)
     """When it shows that each client sent nothing for more than a second, not even a NAT keepalive."""
     libreswan_rekeys_s: dict[str, list[float]] = dataclasses.field(default_factory=dict)
@@ -218,6 +227,9 @@ class Record:
     keys: dict[str, Key] = dataclasses.field(default_factory=dict)
     """By their SPIs, from the monitor and the capture."""
     overstays: list[Overstay] = dataclasses.field(default_factory=list)
+    lapses: list[Lapse] = dataclasses.field(default_factory=list)
+    inner_addresses: dict[str, set[str]] = dataclasses.field(default_factory=dict)
+    """Those that each client with timers has had."""
     ill_health: list[tuple[float, str]] = dataclasses.field(default_factory=list)
     """Each of the monitor's readings in which a gateway was not healthy."""
     unasked: list[tuple[float, str]] = dataclasses.field(default_factory=list)
