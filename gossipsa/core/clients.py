@@ -54,6 +54,7 @@ class Clients:
         random: Random,
         entropy: Callable[[int], bytes],
         called_owners: tuple[GatewayInstance, ...],
+        was_member: bool = False,
     ) -> None:
         self.final_releases = 0
         """How often `release_silent` has been called."""
@@ -71,6 +72,7 @@ class Clients:
             entropy=entropy,
             called_owners=called_owners,
         )
+        parts.ages.was_member = was_member
         self._scheduler = schedule_parts(parts)
         self._inputs = InputRouter(parts)
         self._is_draining = False
@@ -161,7 +163,7 @@ class Clients:
         return self._parts.unserved_clients
 
     def resume(self, now_ns: int) -> None:
-        """Begin the first run after a stall."""
+        """Handle a stall, which either the clock or another gateway's suspicion has shown."""
         self._parts.service_addresses.resume(now_ns)
         self._parts.stalled_deletions.resume(now_ns)
         self._parts.unserved_clients.exchanges.forget()

@@ -344,6 +344,7 @@ class Parts:
         self.reconnections = Reconnections(shared, takeovers=takeovers, ends=self.ended_sessions)
         self.quiet_clients.is_lacking = self.imports.is_lacking
         self.lifetimes = Lifetimes(shared, ages=self.ages, ids=used, is_lacking=self.imports.is_lacking)
+        takeovers.retries.abandoned_ns = self.lifetimes.abandoned_ns
         self.quiet_clients.is_timing_out = self.lifetimes.is_waiting_for
         self.spoiled_keys = SpoiledKeys(
             shared, is_lacking=self.imports.is_lacking, replace_keys=self.replace_keys
@@ -391,7 +392,9 @@ class Parts:
 
     def _released(self, record: ClientRecord, now_ns: int) -> None:
         self.departures.begin(record, now_ns)
-        self.ended_sessions.departed(record, now_ns)
+        stop = self.freezes.stops.get(record.state.ike_sa.local.address)
+        is_planned = stop is not None and stop.target is not None
+        self.ended_sessions.departed(record, now_ns, is_switchover=is_planned)
 
     def _handed_over(self, record: ClientRecord, target: Rival, now_ns: int) -> None:
         self.departures.handed_over(record, target, now_ns)
@@ -421,12 +424,13 @@ class Parts:
     def _adopted(self, context: ClientContext, now_ns: int) -> None:
         self.ages.adopted(context)
         self.lifetimes.imported(context, now_ns=now_ns)
-        if self.spoiled_keys.block(context):
+        if not self.lifetimes.has_expired(context, now_ns=now_ns) and self.spoiled_keys.block(context):
             self.replace_keys(context, now_ns)
 
     def _heard(self, context: ClientContext, now_ns: int) -> None:
         self.service_addresses.reachability.heard(context.ike_sa.local.address, now_ns)
         self.service_addresses.prove(context.ike_sa.local.address)
+        self.lifetimes.heard(context, now_ns)
         if context.is_put_off:
             self.confirmations.hurry(context)
         else:

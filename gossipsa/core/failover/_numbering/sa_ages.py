@@ -15,6 +15,9 @@ from gossipsa.identifiers import BootId, GatewayName
 from gossipsa.ipsec.security_association import ClientState
 from gossipsa.wire._capabilities import Capability
 
+_FOUND_MS = 10_000
+"""The reports on a client show within this time whether it predates them."""
+
 
 class SaAges(FailoverComponent):
     """Maintains `ClientRecord.dates`."""
@@ -22,6 +25,8 @@ class SaAges(FailoverComponent):
     def __init__(self, shared: FailoverDependencies) -> None:
         super().__init__(shared)
         self.clocks = Clocks(shared.me.boot)
+        self.was_member = False
+        """True if an earlier instance has known other gateways, whose clients it may have imported."""
 
     def of(self, context: ClientContext) -> dict[int, SaDate]:
         """Return the dates of an owned client's SAs on this instance's clock, by SPI."""
@@ -40,8 +45,11 @@ class SaAges(FailoverComponent):
                 dates[spi] = known[spi]
             elif now_ns is not None and spi not in old:
                 dates[spi] = SaDate(spi, now_ns // MS)
-        if is_found and (before is None or before.state.ike_sa.spis == context.ike_sa.spis):
-            dates.pop(spi_of(context.ike_sa), None)
+        is_same = before is None or before.state.ike_sa.spis == context.ike_sa.spis
+        if is_found and is_same and _is_doubtful(dates.get(spi := spi_of(context.ike_sa)), now_ns):
+            dates.pop(spi, None)
+            if self.was_member:
+                dates[spi] = SaDate(spi, None, is_imported=True)
         self._store_dates(context, dates.values())
 
     def imported(self, context: ClientContext, stated_ms: Mapping[int, int] | None = None) -> None:
@@ -86,6 +94,13 @@ def _predates_report(record: ClientRecord) -> bool:
     ike_sa = record.state.ike_sa
     has_asked = ike_sa.message_id_initiator > (2 if ike_sa.we_initiated else 0)
     return record.epoch.counter == 1 and (has_asked or record.state.lacks_keys)
+
+
+def _is_doubtful(date: SaDate | None, now_ns: int | None) -> bool:
+    """Later on, a client is without a CHILD_SA for other reasons, such as a hard lifetime."""
+    if date is None or date.at_ms is None:
+        return True
+    return not date.is_imported and now_ns is not None and now_ns // MS - date.at_ms < _FOUND_MS
 
 
 def _records_in(message: StateMessage) -> Iterable[ClientRecord]:
