@@ -17,6 +17,8 @@ from gossipsa.wire._capabilities import Capability
 
 _FOUND_MS = 10_000
 """The reports on a client show within this time whether it predates them."""
+_TOLD_NS = 100 * MS
+"""A burst of records needs each clock once. If that frame is lost, so are records, which are sent again."""
 
 
 class SaAges(FailoverComponent):
@@ -27,6 +29,8 @@ class SaAges(FailoverComponent):
         self.clocks = Clocks(shared.me.boot)
         self.was_member = False
         """True if an earlier instance has known other gateways, whose clients it may have imported."""
+        self._told: set[tuple[GatewayName, BootId]] = set()
+        self._told_until_ns = 0
 
     def of(self, context: ClientContext) -> dict[int, SaDate]:
         """Return the dates of an owned client's SAs on this instance's clock, by SPI."""
@@ -74,15 +78,18 @@ class SaAges(FailoverComponent):
 
     def finish(self, *, now_ns: int) -> None:
         """Send the clocks ahead of this run's records."""
+        if now_ns >= self._told_until_ns:
+            self._told, self._told_until_ns = set(), now_ns + _TOLD_NS
         wanted: dict[GatewayName, dict[BootId, None]] = {}
         for name, message in self._outbox.messages:
             for record in _records_in(message):
-                if record.dates is not None:
+                if record.dates is not None and (name, record.dates.clock) not in self._told:
                     wanted.setdefault(name, {})[record.dates.clock] = None
         for name, clocks in wanted.items():
             readings = tuple(filter(None, (self.clocks.reading(each, now_ns=now_ns) for each in clocks)))
             if readings and self._peers.can(name, Capability.DATES):
                 self._outbox.messages.insert(0, (name, TellClocks(readings[:CLOCKS_MAX])))
+                self._told.update((name, each.clock) for each in readings[:CLOCKS_MAX])
 
 
 def _spis(state: ClientState) -> tuple[int, ...]:
