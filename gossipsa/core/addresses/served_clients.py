@@ -57,6 +57,8 @@ class AddressClients:
         self._copies = copies
         self._awaited = awaited
         self._peers = peers
+        self.with_ikev1: frozenset[IpAddress] = frozenset()
+        """The routed addresses that have IKEv1 peers, of which there are no records."""
         self._counted_ns = 0
         self._counted: dict[IpAddress, AddressClientCount] = {}
 
@@ -70,6 +72,8 @@ class AddressClients:
 
     def is_used(self, address: IpAddress) -> bool:
         """True if a client that we serve at the address has confirmed this gateway."""
+        if not self.with_ikev1.isdisjoint(self._members(address)):
+            return True
         return any(not getattr(owned, "is_presumed", False) for owned in self._owned_at(address))
 
     def has_copies(self, address: IpAddress, name: GatewayName) -> bool:

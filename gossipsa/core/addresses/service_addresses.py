@@ -20,6 +20,7 @@ from collections.abc import Callable, Iterable, Iterator
 from gossipsa.core.addresses._failed_moves import FailedMoves
 from gossipsa.core.addresses._probes import AddressProbeReceived
 from gossipsa.core.addresses._reachability import Reachability
+from gossipsa.core.addresses._route_ranks import RouteRanks, RoutesTracked
 from gossipsa.core.addresses._vacancies import Vacancies
 from gossipsa.core.addresses.address import ServiceAddress
 from gossipsa.core.addresses.advertisements import Advertisements
@@ -125,6 +126,7 @@ class ServiceAddresses(AddressComponent):
         self._inspection = AddressInspection(shared, self.reachability)
         self.places = AddressPlaces(shared, turns=self._priority, can_take=self._can_take, entropy=entropy)
         self.paths = self.places.paths
+        self._ranks = RouteRanks(shared, places=self.places)
         self._news = Advertisements(shared, copies=copies, paths=self.paths, reachability=self.reachability)
         self._timers: Timers[IpAddress] = Timers()
         """Timeouts and retries in the states ASKED, HELD, LEAVING and YIELDED."""
@@ -292,6 +294,8 @@ class ServiceAddresses(AddressComponent):
                 self._carry_out(event, now_ns)
             case RoutesExported(are_exported=are_exported):
                 self.places.are_routes_exported = are_exported
+            case RoutesTracked():
+                self._ranks.track(event)
             case GroupsChecked(obstacles=obstacles):
                 self._standbys.groups.own = obstacles
                 self._news.changed()
@@ -303,6 +307,7 @@ class ServiceAddresses(AddressComponent):
     def prove(self, address: IpAddress) -> None:
         """Note that clients' packets for an address arrive here, as an authentic one shows."""
         address = self._known.first(address)
+        self._ranks.prove(address)
         if self._unproven and address in self._unproven and self.places.is_held_alone(address):
             self._unproven.pop(address).is_proven = True
             self._outbox.do(ProveAddress(address=address))
@@ -402,6 +407,7 @@ class ServiceAddresses(AddressComponent):
         """At the end of a run of the core, update the packet listeners and send advertisements."""
         for address in tuple(filter(self.places.has_proof, self._unproven)):
             self.prove(address)
+        self._ranks.finish()
         for address, sources in self.paths.take_awaited().items():
             self._outbox.do(
                 ListenForClients(address=address, sources=sources, spis=self.paths.sought_at(address))
@@ -534,6 +540,8 @@ class ServiceAddresses(AddressComponent):
             return
         known.state = after
         self._unproven.pop(known.address, None)
+        if after not in OURS:
+            self._ranks.left(known.address)
         self._timers.cancel(known.address)
         if event is not AddressEvent.PASSED:
             if after in OURS or before is AddressState.HELD:
@@ -558,9 +566,9 @@ class ServiceAddresses(AddressComponent):
                     known.reason = HoldReason.PASSED if event is AddressEvent.GIVEN else HoldReason.TAKEN
                 was_held = known.claims or known.since_ns or known.heirs
                 is_unclaimed = event is AddressEvent.GRANTED and not was_held
-                self._outbox.do(
-                    TakeAddress(address=known.address, epoch=known.epoch, is_unclaimed=is_unclaimed)
-                )
+                self._ranks.taking(known)
+                epoch = self._ranks.announced_epoch(known)
+                self._outbox.do(TakeAddress(address=known.address, epoch=epoch, is_unclaimed=is_unclaimed))
             case AddressState.HELD:
                 self._hold(known, event, now_ns)
             case AddressState.LEAVING:
@@ -593,6 +601,7 @@ class ServiceAddresses(AddressComponent):
     def _hold(self, known: ServiceAddress, event: AddressEvent, now_ns: int) -> None:
         known.since_ns, known.is_proven = now_ns, False
         self.reachability.came(known, now_ns)
+        self._ranks.came(known)
         if self.places.is_in_one_place:
             self._unproven[known.address] = known
         known.left_ns = None
@@ -701,7 +710,7 @@ class ServiceAddresses(AddressComponent):
 
     def _announce_again(self, known: ServiceAddress) -> None:
         """Announce the address again. The network may last have learned it from a former holder."""
-        self._outbox.do(TakeAddress(address=known.address, epoch=known.epoch))
+        self._outbox.do(TakeAddress(address=known.address, epoch=self._ranks.announced_epoch(known)))
 
     def _handle_claim(self, sender: GatewayInstance, claim: AddressClaim, now_ns: int) -> None:
         name, known = sender.gateway, self._known.meet(claim.address)
@@ -776,6 +785,7 @@ class ServiceAddresses(AddressComponent):
             self._news.changed()
         self._news.review()
         self._withdraw_if_cut_off(now_ns)
+        self._ranks.review(has_heard_all=self._has_heard_all(now_ns), now_ns=now_ns)
         self._pass_due(now_ns)
         if self.has_host_addresses and self._has_heard_all(now_ns):
             self._vacancies.review(now_ns=now_ns)

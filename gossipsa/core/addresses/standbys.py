@@ -35,7 +35,7 @@ class Standbys:
         self._peers = peers
         self._copies = min(settings.replicas, TAKERS_MAX)
         # The membership of a released driver has no labels.
-        self._separation: Callable[[GatewayName], int] = getattr(peers, "separation", lambda _: 0)
+        self.separation: Callable[[GatewayName], int] = getattr(peers, "separation", lambda _: 0)
         self._distances = Distances(hysteresis_percent=settings.hysteresis_percent)
         self._homes: dict[GatewayName, frozenset[IpAddress]] = {}
         self._takes: dict[GatewayName, tuple[IpNetwork, ...]] = {}
@@ -81,7 +81,7 @@ class Standbys:
             )
         )
         if 0 < self._copies < len(able):
-            farthest = max(able, key=self._separation)
+            farthest = max(able, key=self.separation)
             if able.index(farthest) >= self._copies:
                 # mark: copy-outside-site
                 able.remove(farthest)

@@ -17,6 +17,7 @@ from gossipsa.backends._netlink.routes import TableRoute
 from gossipsa.backends.addresses.host import METRIC_FIRST, HostAddresses
 from gossipsa.backends.kernel.xfrm.kernel import XfrmKernel
 from gossipsa.backends.strongswan._files.charon_configuration import read_charon_configuration
+from gossipsa.core.addresses._route_ranks import AddressesProven
 from gossipsa.daemon._clients.upkeep import Upkeep
 from gossipsa.daemon._features.routed.checks import check_routing
 from gossipsa.daemon._features.routed.pool_routes import pools_in, wanted_routes
@@ -30,12 +31,15 @@ POOL = ip_network("10.99.1.0/24")
 ROUTED = '[addresses]\nby = "route"\ntakes = ["198.51.100.0/24"]\n'
 
 
-def routes_for(pools, **metrics):
+def routes_for(pools, *, proven=(ONE, TWO), present=(), **metrics):
     held = [
         SimpleNamespace(address={"ONE": ONE, "TWO": TWO}[name], interface=7, metric=each)
         for name, each in metrics.items()
     ]
-    return {(each.destination, each.metric) for each in wanted_routes(pools, held, TableRoute(254, POOL, 7))}
+    template = TableRoute(254, POOL, 7)
+    routes = [template._replace(metric=each) for each in present]
+    wanted = wanted_routes(pools, held, template, proven=proven, present=routes)
+    return {(each.destination, each.metric) for each in wanted}
 
 
 def test_a_pool_has_the_metric_of_its_own_address_and_no_route_without_it():
@@ -46,6 +50,13 @@ def test_a_pool_has_the_metric_of_its_own_address_and_no_route_without_it():
 def test_a_pool_of_any_address_follows_the_one_that_has_moved_most():
     assert routes_for({POOL: None}, ONE=900, TWO=800) == {(POOL, 800)}
     assert routes_for({POOL: None}) == set()
+
+
+def test_an_unproven_address_does_not_improve_the_metric_of_its_pool():
+    assert routes_for({POOL: None}, proven=(), ONE=800) == {(POOL, METRIC_FIRST)}
+    assert routes_for({POOL: None}, proven=(ONE,), ONE=900, TWO=800) == {(POOL, 900)}
+    assert routes_for({POOL: None}, proven=(), present=[900], ONE=800) == {(POOL, 900)}
+    assert routes_for({POOL: None}, proven=(), present=[800], ONE=900) == {(POOL, 900)}
 
 
 @pytest.mark.parametrize(
@@ -130,7 +141,15 @@ def test_pool_route_follows_the_address_and_spares_other_routes():
     )
     check = SimpleNamespace(name="route 0.0.0.0/0", state="ok")
     inspection = SimpleNamespace(tracked=lambda: [check])
-    task = RoutedTask(SimpleNamespace(configuration=lambda: configuration, inspection=inspection))
+    told = []
+
+    async def tell(event):
+        told.append((event.is_missing, event.with_ikev1))
+
+    ike = SimpleNamespace(ikev1_peers=lambda: [SimpleNamespace(local=TWO)])
+    task = RoutedTask(
+        SimpleNamespace(configuration=lambda: configuration, inspection=inspection, tell=tell, ike=ike)
+    )
     task._pools = {POOL: None}
     others = {(str(TWO), METRIC_FIRST), ("10.99.1.5", 1)}
     with network_namespace():
@@ -140,6 +159,9 @@ def test_pool_route_follows_the_address_and_spares_other_routes():
         for destination, metric in others:
             ip(f"route add {destination} dev held table 7 proto 99 metric {metric}")
         assert routes() == others
+        ip(f"address replace {ONE}/32 dev held metric {METRIC_FIRST - 1}")
+        assert routes() == others | {(str(POOL), METRIC_FIRST)}, "this site may be the one that is cut off"
+        task.effects[AddressesProven](AddressesProven(addresses=frozenset([ONE])))
         for metric in (METRIC_FIRST, METRIC_FIRST - 1):
             ip(f"address replace {ONE}/32 dev held metric {metric}")
             assert routes() == others | {(str(POOL), metric)}
@@ -147,5 +169,6 @@ def test_pool_route_follows_the_address_and_spares_other_routes():
         assert routes() == others, "a site without its provider draws no replies"
         check.state = "ok"
         assert routes() > others
+        assert told == [(False, {TWO}), (True, {TWO}), (False, {TWO})]
         method.announce_pools = False
         assert routes() == others

@@ -12,11 +12,13 @@ from gossipsa.backends.addresses.host import HostAddresses, is_floating
 from gossipsa.backends.addresses.route import DEVICE
 from gossipsa.backends.kernel.xfrm.kernel import XfrmKernel
 from gossipsa.backends.strongswan._files.charon_configuration import read_charon_configuration
+from gossipsa.core.addresses._route_ranks import AddressesProven, RoutesTracked
 from gossipsa.core.model.effects import Report
 from gossipsa.daemon._clients.counters import Traffic
 from gossipsa.daemon._features.routed.pool_routes import Pools, pools_in, route_pools
 from gossipsa.daemon._features.task import Daemon, Task
 from gossipsa.errors import KernelError
+from gossipsa.identifiers import IpAddress
 
 _READ_S = 10.0
 """How often charon's files are read."""
@@ -34,18 +36,35 @@ class RoutedTask(Task):
         self._problems: dict[str, str] = {}
         self._guarded: Pools | None = None
         self._heard_s = -_SILENT_S
+        self._tracked: RoutesTracked | None = None
+        self._proven: frozenset[IpAddress] = frozenset()
+        self._wait = trio.CancelScope()
+        """Cancelled when the routes must be checked at once."""
         self.hears_traffic = self._hear_traffic
+        self.effects[AddressesProven] = self._note_proven
+
+    def _note_proven(self, effect: AddressesProven) -> None:
+        self._proven = effect.addresses
+        self._wait.cancel()
 
     def _hear_traffic(self, traffic: list[Traffic]) -> None:
         if any(received > 0 for _, received, _ in traffic):
             self._heard_s = trio.current_time()
 
-    def _is_offline(self) -> bool:
-        """A site without its provider takes the other site's addresses, and must not draw their replies."""
+    async def _follow_tracked_routes(self) -> None:
         lacks_route = any(
             each.state == "failed" and each.name.startswith("route ")
             for each in self._daemon.inspection.tracked()
         )
+        peers = getattr(self._daemon.ike, "ikev1_peers", tuple)()
+        tracked = RoutesTracked(is_missing=lacks_route, with_ikev1=frozenset(each.local for each in peers))
+        if tracked != self._tracked:
+            self._tracked = tracked
+            await self._daemon.tell(tracked)
+
+    def _is_offline(self) -> bool:
+        """A site without its provider must not draw the replies for the clients that it has lost."""
+        lacks_route = self._tracked is not None and self._tracked.is_missing
         return lacks_route and trio.current_time() - self._heard_s >= _SILENT_S
 
     async def start(self, nursery: trio.Nursery) -> None:
@@ -79,15 +98,17 @@ class RoutedTask(Task):
             try:
                 with closing(HostAddresses()) as host, changes.subscribe(changes.ADDRESSES) as notifications:
                     while True:
+                        self._wait = trio.CancelScope()
                         await self._route(host)
                         self._note("route-refused", "")
-                        with trio.move_on_after(_REPAIR_S):
+                        with self._wait, trio.move_on_after(_REPAIR_S):
                             await changes.next_change(notifications)
             except KernelError as error:
                 self._note("route-refused", str(error))
                 await trio.sleep(_REPAIR_S)
 
     async def _route(self, host: HostAddresses) -> None:
+        await self._follow_tracked_routes()
         configuration = self._daemon.configuration()
         method, xfrm = configuration.address_means, configuration.xfrm
         assert xfrm is not None
@@ -99,7 +120,13 @@ class RoutedTask(Task):
         held = [each for each in await host.listed() if each.interface == device and is_floating(each.metric)]
         pools = self._pools if method.announce_pools and not self._is_offline() else {}
         await route_pools(
-            host, pools, held, table=xfrm.routing_table, protocol=xfrm.routing_protocol, device=device
+            host,
+            pools,
+            held,
+            proven=self._proven,
+            table=xfrm.routing_table,
+            protocol=xfrm.routing_protocol,
+            device=device,
         )
 
     def _note(self, event: str, problem: str) -> None:
