@@ -1,18 +1,22 @@
 """Faults of a whole data centre, of the WAN, and of the provider's routing."""
 
+import json
 import signal
 import time
 from collections.abc import Iterator
 
 from tests.lab.acceptance.deployment import INTERNET
 from tests.lab.acceptance.gateway import Gateway
-from tests.lab.acceptance.matrix.injections import Injection, power_cut
+from tests.lab.acceptance.matrix.injections import Injection, power_cut, typed
 from tests.lab.acceptance.matrix.mesh import Mesh, ask_status
 from tests.lab.acceptance.network import ip, shell
 from tests.lab.acceptance.two_data_centres import SERVICE_PREFIX, SITE_TABLES, set_wan, site_of
 
 LATE_S = 5.0
 CUT = "loss 100%"
+_SESSIONS_END_S = 38.0
+"""The page's hold time, and the time in which a gateway acts on a lost route."""
+_SESSIONS_RETURN_S = 12.0
 
 
 def gateways_beside(mesh: Mesh, victim: Gateway) -> list[Gateway]:
@@ -31,7 +35,35 @@ def site_cut(mesh: Mesh, victim: Gateway) -> Iterator[None]:
 def site_offline(mesh: Mesh, victim: Gateway) -> Iterator[None]:
     """The site loses the provider and the WAN. Its router still answers, and the inner network works."""
     site = site_of(victim.name)
-    yield from _cut_off(f"FORWARD -i {site}", f"FORWARD -o {site}", f"INPUT -i {site} -p tcp")
+    foreign = {prefix for prefix, each in _inner_routes().items() if each != site}
+    for _ in _cut_off(f"FORWARD -i {site}", f"FORWARD -o {site}", f"INPUT -i {site} -p tcp"):
+        yield
+        drawn = sorted(
+            prefix for prefix, each in _inner_routes().items() if each == site and prefix in foreign
+        )
+    if drawn:
+        raise RuntimeError(f"{site} was offline, and drew the other site's replies for {', '.join(drawn)}")
+
+
+def provider_returns_first(mesh: Mesh, victim: Gateway) -> Iterator[None]:
+    """A site is offline until its BGP sessions have ended. They are back before the WAN is."""
+    until_s = time.monotonic() + _SESSIONS_END_S
+    for _ in site_offline(mesh, victim):
+        yield
+        time.sleep(max(until_s - time.monotonic(), 0))
+        shell("iptables-legacy -F", namespace=INTERNET)
+        time.sleep(_SESSIONS_RETURN_S)
+
+
+def far_gossipsa_stop(mesh: Mesh, victim: Gateway) -> Iterator[None]:
+    """Stop gossipsa at the home of the second address. Its new clients then depend on the pool's route."""
+    yield from typed("systemctl stop gossipsa", "systemctl start gossipsa")(mesh, mesh.gateways[2])
+
+
+def _inner_routes() -> dict[str, str]:
+    """Return the site to which the inner router sends each pool, client and remote network."""
+    routes = json.loads(shell("ip -json route show proto bird", namespace="core"))
+    return {each["dst"]: each["dev"] for each in routes if each.get("dev") in SITE_TABLES}
 
 
 def site_drain(mesh: Mesh, victim: Gateway) -> Iterator[None]:

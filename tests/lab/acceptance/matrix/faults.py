@@ -156,6 +156,8 @@ FAULTS = (
     ),
     _of_site("site-cut", between_sites.site_cut, SITE_S),
     _of_site("site-offline", between_sites.site_offline, SITE_S),
+    _of_site("provider-returns-first", between_sites.provider_returns_first, SITE_S),
+    _of_routing("far-gossipsa-stop", between_sites.far_gossipsa_stop, NO_LOSS, OWNER, is_lasting=True),
     _of_site("site-drain", between_sites.site_drain, PLANNED_S, is_lasting=False),
     _of_routing("wan-cut", between_sites.wan(between_sites.CUT), NO_LOSS, ALL, is_lasting=True),
     _of_routing("wan-blip", between_sites.wan(between_sites.CUT, for_s=2), NO_LOSS, ALL),
