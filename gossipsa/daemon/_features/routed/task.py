@@ -13,6 +13,7 @@ from gossipsa.backends.addresses.route import DEVICE
 from gossipsa.backends.kernel.xfrm.kernel import XfrmKernel
 from gossipsa.backends.strongswan._files.charon_configuration import read_charon_configuration
 from gossipsa.core.addresses._route_ranks import AddressesProven, RoutesTracked
+from gossipsa.core.model._ikev1 import Ikev1Peer
 from gossipsa.core.model.effects import Report
 from gossipsa.daemon._clients.counters import Traffic
 from gossipsa.daemon._features.routed.pool_routes import Pools, pools_in, route_pools
@@ -56,7 +57,7 @@ class RoutedTask(Task):
             each.state == "failed" and each.name.startswith("route ")
             for each in self._daemon.inspection.tracked()
         )
-        peers = getattr(self._daemon.ike, "ikev1_peers", tuple)()
+        peers: tuple[Ikev1Peer, ...] = getattr(self._daemon.ike, "ikev1_peers", tuple)()
         tracked = RoutesTracked(is_missing=lacks_route, with_ikev1=frozenset(each.local for each in peers))
         if tracked != self._tracked:
             self._tracked = tracked
