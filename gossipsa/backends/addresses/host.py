@@ -157,10 +157,16 @@ class HostAddresses:
     async def route(
         self, address: IpAddress, interface: int, *, protocol: int, table: int, metric: int
     ) -> None:
-        """Replace the host route to an address, which a routing daemon announces. Raises KernelError."""
-        await self.unroute(address, protocol=protocol, table=table)
+        """Replace the host route to an address, which a routing daemon announces. Raises KernelError.
+
+        The new route comes first. Routers would follow a withdrawal, however short, and drop the packets.
+        """
         route = TableRoute(table, ip_network(address), interface, metric, protocol=protocol)
         await self.execute(encode_route(route, present=True), f"cannot add a route to {address}")
+        for each in await list_routes(self.requests, address.version, table=table, protocol=protocol):
+            if each.destination == route.destination and each.metric != metric:
+                request = encode_route(route._replace(interface=0, metric=each.metric), present=False)
+                await self.execute(request, f"cannot delete the route to {address}", done=errno.ESRCH)
 
     async def is_routed(self, placed: PlacedAddress, *, protocol: int, table: int) -> bool:
         """Tell whether the route that `route` adds is there. Raises KernelError."""

@@ -548,3 +548,22 @@ def test_a_host_takes_and_leaves_addresses():
         words, env={**os.environ, _INSIDE: "1"}, capture_output=True, text=True, check=False
     )
     assert done.returncode == 0, done.stdout + done.stderr
+
+
+@inside
+@pytest.mark.parametrize("address", [SERVICE, SERVICE_6])
+@pytest.mark.parametrize("counter", [0, EPOCH.counter, EPOCH.counter + 1])
+async def test_inside_announcing_an_address_again_never_withdraws_its_route(link, host, address, counter):
+    route = RouteBackend(host, interface="near", protocol=118, table=254)
+    await route.take(address, EPOCH)
+    execute, shown = host.execute, []
+
+    async def execute_and_look(*arguments, **named):
+        is_done = await execute(*arguments, **named)
+        shown.append(ip(f"-{address.version}", "route", "show", "proto", "118"))
+        return is_done
+
+    host.execute = execute_and_look
+    await route.take(address, Epoch(counter, EPOCH.boot))
+    assert all(shown)
+    assert re.findall(r"metric (\d+)", shown[-1]) == [str(METRIC_FIRST - counter)]
