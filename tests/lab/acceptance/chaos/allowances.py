@@ -2,6 +2,7 @@
 
 from collections.abc import Iterator
 
+from tests.lab.acceptance.chaos.aging import pause_s, woken_s
 from tests.lab.acceptance.chaos.answers import outage_limit_s
 from tests.lab.acceptance.chaos.history import EXCHANGES
 from tests.lab.acceptance.chaos.probes import UP
@@ -14,11 +15,13 @@ RETRANSMISSIONS_S = 11.2
 """A request that meets a fault gets through with one of the client's first two retransmissions."""
 CORRUPTED_S, _REPAIRED_S = 30.0, 15.0
 """How long the repair of an injected corruption may take, and that of a race."""
+NEW_KEY_S = 10.0
+"""How long it may take to replace a key whose counter was set back."""
 REPAIRED = "gossipsa found a client without service, which no corruption explains"
 _BEFORE_S, _AFTER_S = 0.5, 2.0
 """A step also explains an outage that begins with a probe in flight, or shortly after the step's end."""
 _ADOPTION_S, _NEXT_REDIRECT_S = 4.0, 32.0
-_ROUND_TRIP_S = 0.15
+_ROUND_TRIP_S, _RETRANSMISSION_S = 0.15, 4.0
 _ABRUPT = ("power-cut", "pause")
 
 UNREPLICATED = "It connected, rekeyed or roamed across a NAT within one round trip before the failure"
@@ -55,7 +58,32 @@ def allowance(lag: Lag, record: Record) -> tuple[float, Played | None]:
     allowed = [
         (limit_s, each) for each in steps if each.ended_s >= struck_s for limit_s in _limits_s(each, lag)
     ]
-    return max(reversed(allowed), key=lambda each: each[0], default=(NO_LOSS, None))
+    limit_s, step = max(reversed(allowed), key=lambda each: each[0], default=(NO_LOSS, None))
+    return max(limit_s, _blocked_s(lag, record)) + _timed_s(lag, record), step
+
+
+def _blocked_s(lag: Lag, record: Record) -> float:
+    """A client whose counter was set back waits for a new key, from when it is awake."""
+    struck = (each for each in record.steps if lag.client in each.set_back.values())
+    began_s = [woken_s(each, lag.client, record) for each in struck]
+    return NEW_KEY_S if any(-_BEFORE_S <= lag.began_s - each <= _AFTER_S for each in began_s) else NO_LOSS
+
+
+def _timed_s(lag: Lag, record: Record) -> float:
+    """Return what a client's timers may add, since those of its twin strike at other times."""
+    if lag.client not in record.timers:
+        return NO_LOSS
+    # For the same reason, `lose` can cost the two a different message.
+    loses = any(
+        each.step.verb == "lose" and lag.client in each.step.arguments and each.began_s < lag.began_s
+        for each in record.steps
+    )
+    repeats_s = (
+        *record.retransmissions_s.get(lag.client, ()),
+        *record.gateway_retransmissions_s.get(lag.client, ()),
+    )
+    has_waited = loses and any(abs(lag.ended_s - each) < _BEFORE_S for each in repeats_s)
+    return pause_s(lag.client, lag.began_s, record) + _RETRANSMISSION_S * has_waited
 
 
 def outage_max_s(played: Played, client: str) -> float:
