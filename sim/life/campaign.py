@@ -36,6 +36,8 @@ _WINDOWS = (Quirk.WINDOWS, Quirk.HOST, Quirk.NO_DPD)
 """It is behind a NAT, and only a service address protects such clients."""
 _ENDED_IN_DRAIN = 0.15
 """The chance that a session ends just as a drain begins, as when one script does both."""
+_FAILED_BACK = 0.6
+"""The chance that the operator brings the clients back after a drain, by draining the other gateways."""
 _CALM_S = (60, 160)
 """The time between two faults or pieces of maintenance."""
 
@@ -112,14 +114,17 @@ def _operate(random: Random, gateways: Sequence[str], end_ms: int) -> Iterator[F
     """Draw maintenance and single faults, one after the other."""
     at_ms = random.randrange(10 * _S, _CALM_S[1] * _S)
     while at_ms < end_ms - _CALM_S[1] * _S:
-        kind = random.choice(("drain", "drain", "reboot", "upgrade", "upgrade", "fault", "fault"))
+        kind = random.choice(("drain", "restart and drain", "reboot", "upgrade", "upgrade", "fault", "fault"))
         # g1 has the clients of a routed address, and at least as many as any other gateway.
         names = [random.choice(("g1", *gateways))]
         if kind == "upgrade":
             names = random.sample(gateways, len(gateways))
-            kind = random.choice(("leave", "leave", "charon", "drained charon", "reboot"))
+            kind = random.choice(("leave", "restart and drain", "charon", "drained charon", "reboot"))
         for name in names:
             work = _maintain(random, kind, name, at_ms)
+            if kind.endswith("drain") and random.random() < _FAILED_BACK:
+                back_ms = work[-1].at_ms + work[-1].lasts_ms + random.randrange(3 * _S, 10 * _S)
+                work += (Fault(back_ms, "drain", (each,), 10 * _S) for each in gateways if each != name)
             yield from work
             at_ms = max(each.at_ms + each.lasts_ms for each in work) + random.randrange(20 * _S, 45 * _S)
         at_ms += random.randrange(*(each * _S for each in _CALM_S))
@@ -129,6 +134,9 @@ def _maintain(random: Random, kind: str, name: str, at_ms: int) -> list[Fault]:
     match kind:
         case "drain":
             return [Fault(at_ms, "drain", (name,), random.randrange(10 * _S, 120 * _S))]
+        case "restart and drain":
+            drained_ms = at_ms + random.randrange(8 * _S, 30 * _S)
+            return [*_maintain(random, "leave", name, at_ms), *_maintain(random, "drain", name, drained_ms)]
         case "leave" | "charon":
             return [Fault(at_ms, kind, (name,), random.randrange(800, 2_500))]
         case "fault":
