@@ -365,7 +365,7 @@ MUTATIONS = (
             patched(conflict, "obeyed_later", lambda *_: None),
             patched(Notices, "leave_to", lambda *_: None),
         ),
-        first_seed=34,
+        first_seed=11,
     ),
     Mutation(
         name="routes_stay",
