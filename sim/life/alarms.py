@@ -30,6 +30,8 @@ _HELD = "could not take over"
 _OUTAGES = frozenset({Condition.CLIENTS_NOT_SERVED, Condition.ADDRESS_NOT_SERVED})
 _PLANNED = frozenset({"drain", "leave"})
 """These interrupt no client, so they explain neither a repair nor a report of an outage."""
+_MISTAKES = frozenset({"noike", "noprobe"})
+"""Firewall rules that hinder only probes. They explain alarms, but no move and no repair."""
 _OF_NETWORK = frozenset({"weather", "switch", "divide", "oneway", "interrupt", "corrupt", "steps", "lose"})
 
 
@@ -55,14 +57,16 @@ class AlarmsAreExplained(Checker):
         super().__init__(cluster, Patience())
         self._devices = devices
         self._causes = [_Cause(is_planned=False, ends_ns=self.now_ns + _STARTED_NS)]
-        self._assessed_ns = 0
+        self._mistake_ns = self._assessed_ns = 0
         self._reasons_seen: dict[str, bool] = {}
 
     def note(self, fault: Fault) -> None:
         """Take an entry of the schedule, which begins now."""
         over_ns = self.now_ns + fault.lasts_ms * MILLISECOND_NS
         nodes = fault.arguments[0].split(",") if fault.arguments else ()
-        if fault.kind in _OF_NETWORK or not self.cluster.hosts.keys().isdisjoint(nodes):
+        if fault.kind in _MISTAKES:
+            self._mistake_ns = over_ns + _AFTERMATH_NS
+        elif fault.kind in _OF_NETWORK or not self.cluster.hosts.keys().isdisjoint(nodes):
             ends_ns = over_ns + self.cluster.settings.takeover.return_after_ns + _AFTERMATH_NS
             self._causes.append(_Cause(is_planned=fault.kind in _PLANNED, ends_ns=ends_ns))
 
@@ -72,15 +76,14 @@ class AlarmsAreExplained(Checker):
         is_repair = event in _REPAIRS or detail.endswith(_REINSTALLED)
         if not (is_repair or event in WARNINGS or event in ERRORS or event in _MOVES):
             return
+        if self.now_ns < self._mistake_ns and not is_repair and event not in _MOVES:
+            return
         names = [
             name
             for name, holders in self.cluster.holders().items()
             if any(entry.client == observation.client for entry in holders.values())
         ]
-        # docs/limits.md, "Clients that refuse rekeys".
-        if event == "rekey-overdue" and any(
-            (each, Quirk.NO_REKEY) in self.cluster.settings.quirks for each in names
-        ):
+        if event == "rekey-overdue" and any(map(self._refuses_unrecognised, names)):
             return
         text = f"{observation.gateway} reports {event} {detail}".strip() + "".join(
             f" of {it}" for it in names
@@ -94,12 +97,19 @@ class AlarmsAreExplained(Checker):
                 if self.now_ns < cause.longer_ns.get(name, cause.ends_ns):
                     failback_ns = self.cluster.settings.takeover.return_after_ns
                     cause.longer_ns[name] = max(cause.ends_ns, self.now_ns + failback_ns + _AFTERMATH_NS)
-        if self.now_ns - self._assessed_ns >= _APART_NS:
+        if self.now_ns - self._assessed_ns >= _APART_NS and self.now_ns >= self._mistake_ns:
             self._assessed_ns = self.now_ns
             before, self._reasons_seen = self._reasons_seen, dict(self._reasons())
             for text, is_outage in self._reasons_seen.items():
                 # An address has no holder for some milliseconds of a planned move.
                 self._require(text, self._devices, needs_fault=is_outage and text in before)
+
+    def _refuses_unrecognised(self, name: str) -> bool:
+        """Only Windows behind a NAT is spared the rekey (docs/limits.md, "Clients that refuse rekeys")."""
+        session = self._devices[name].client.session
+        return Quirk.NO_REKEY in session.quirks or (
+            Quirk.WINDOWS in session.quirks and not session.is_behind_nat
+        )
 
     def _reasons(self) -> Iterator[tuple[str, bool]]:
         """Yield what `gossipsa status` shows on each gateway, and whether it is an outage."""

@@ -6,7 +6,7 @@ from collections.abc import Iterator, Sequence
 from random import Random
 
 from sim.habits import REFUSING_REKEYS, Quirk
-from sim.life.entries import GATEWAYS, OWN
+from sim.life.entries import GATEWAYS, OWN, STANDBYS
 from sim.random_streams import RandomStreams
 from sim.schedule import Fault, Schedule
 
@@ -38,6 +38,8 @@ _ENDED_IN_DRAIN = 0.15
 """The chance that a session ends just as a drain begins, as when one script does both."""
 _FAILED_BACK = 0.6
 """The chance that the operator brings the clients back after a drain, by draining the other gateways."""
+_MISTAKEN = 0.4
+"""The chance of a wrong firewall rule in a calm period that is long enough."""
 _CALM_S = (60, 160)
 """The time between two faults or pieces of maintenance."""
 
@@ -65,6 +67,8 @@ def draw_life_schedule(seed: int) -> Schedule:
         faults += (Fault(0, "quirk", (name, each.value)) for each in quirks)
         faults += _draw_lifetimes(own, name, rekey_s, refuses=not REFUSING_REKEYS.isdisjoint(quirks))
         faults += _live(own, name, gateways, work, end_ms, may_nat=bool(service))
+    if service:
+        faults += _make_mistakes(streams.stream("mistakes"), gateways, work, end_ms)
     ends = streams.stream("ends in drains")
     for drain in (each for each in work if each.kind == "drain"):
         for name in (each for each in clients if ends.random() < _ENDED_IN_DRAIN):
@@ -147,6 +151,20 @@ def _maintain(random: Random, kind: str, name: str, at_ms: int) -> list[Fault]:
         Fault(at_ms, "drain", (name,), 20 * _S + down_ms + random.randrange(5 * _S, 30 * _S)),
         Fault(at_ms + 20 * _S, "crash" if kind == "reboot" else "charon", (name,), down_ms),
     ]
+
+
+def _make_mistakes(
+    random: Random, gateways: Sequence[str], work: Sequence[Fault], end_ms: int
+) -> Iterator[Fault]:
+    """Draw firewall rules that hinder the probes of addresses, for some of the calm periods."""
+    calm_ms = 10 * _S
+    for each in (*work, Fault(end_ms, "end")):
+        lasts_ms = random.randrange(20 * _S, 40 * _S)
+        at_ms = each.at_ms - lasts_ms - 15 * _S
+        if at_ms >= calm_ms and random.random() < _MISTAKEN:
+            kind, names = random.choice((("noike", (STANDBYS,)), ("noprobe", tuple(gateways))))
+            yield Fault(at_ms, kind, names, lasts_ms)
+        calm_ms = max(calm_ms, each.at_ms + each.lasts_ms + _CALM_S[0] * _S)
 
 
 def _live(

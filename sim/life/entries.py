@@ -13,6 +13,8 @@ from sim.timers.lifetimes import Lifetimes, parse_lifetimes
 from sim.virtual_clock import MILLISECOND_NS
 
 GATEWAYS, OWN = "lifetimes", "own-lifetimes"
+STANDBYS = "standbys"
+"""For `noike`: the gateways that hold no service address at that time."""
 _NO_TIMERS = ("rekey_time=0", "child.rekey_time=0")
 _ENDS = ("terminate", "disconnect")
 _FOR_BOTH = ("roam", "rebind", "rekey", "ask")
@@ -51,7 +53,11 @@ def carry_out(fault: Fault, scene: Scene, twins: Scene, devices: Mapping[str, De
     device = devices.get(fault.arguments[0]) if fault.arguments else None
     if fault.kind in (GATEWAYS, OWN, "end"):
         return
-    if fault.kind not in (*_OF_DEVICES, *_ENDS, *_FOR_BOTH):
+    if fault.kind == "noike" and fault.arguments == (STANDBYS,):
+        holders = {name for names in scene.cluster.address_holders().values() for name in names}
+        standbys = tuple(name for name in scene.cluster.hosts if name not in holders)
+        inflict(scene, Fault(fault.at_ms, fault.kind, standbys, fault.lasts_ms))
+    elif fault.kind not in (*_OF_DEVICES, *_ENDS, *_FOR_BOTH):
         inflict(scene, fault)
     elif device is None or not device.has_connected:
         return

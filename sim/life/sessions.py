@@ -86,8 +86,18 @@ class SessionsAreKept(_DeviceChecker):
         # A twin has traffic for a while after its hard lifetime, until its gateway's DELETE gets through.
         if not is_lacking or other is None or other.session.is_deleting or self._waits_to_send(device):
             self._served_ns[name] = self.now_ns
-        elif self.now_ns - self._served_ns.setdefault(name, self.now_ns) > _OUTAGE_NS:
-            raise self.violated(f"{name} has had no traffic for {_OUTAGE_NS // SECOND_NS} s, unlike its twin")
+        elif self.now_ns - self._served_ns.setdefault(name, self.now_ns) > (
+            limit_ns := self._outage_ns(device)
+        ):
+            raise self.violated(f"{name} has had no traffic for {limit_ns // SECOND_NS} s, unlike its twin")
+
+    def _outage_ns(self, device: Device) -> int:
+        """Hindered probes must not interrupt a client, unless it may await a request that it has missed."""
+        is_hindered = isinstance(self.cluster, ServiceCluster) and any(
+            host.drops_ike or host.drops_probes for host in self.cluster.hosts.values()
+        )
+        is_steady = device.reachable_ns is not None and self.now_ns - device.reachable_ns > _OUTAGE_NS
+        return SECOND_NS if is_hindered and is_steady else _OUTAGE_NS
 
     def _waits_to_send(self, device: Device) -> bool:
         """After a failure at a routed address, a client that only receives can wait (docs/limits.md)."""

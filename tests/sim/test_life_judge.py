@@ -115,6 +115,16 @@ BUGS = {
         "AlarmsAreExplained.*address-held",
     ),
     "needless status": ("g2 c1; 0 lifetimes all; 10000 end", DrainsStandby, "AlarmsAreExplained.*g. is "),
+    "move for a mistake": (
+        f"{PAIR}; 0 lifetimes all; 10000 noprobe g1 g2 +20000",
+        DrainsItself,
+        "AlarmsAreExplained.*address-held",
+    ),
+    "outage during a mistake": (
+        f"{PAIR}; 0 lifetimes all; 50000 noprobe g1 g2 +9000; 50000 firewall g1 +5000",
+        Driver,
+        "SessionsAreKept.*no traffic for 1 s",
+    ),
     "counter set back": (
         f"{PAIR}; 0 lifetimes all; 20000 sleep c1 +20000; 21000 corrupt c1 counter",
         ignoring(BlockClient),
