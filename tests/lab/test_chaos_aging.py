@@ -7,10 +7,11 @@ from pathlib import Path
 import pytest
 
 from gossipsa.core.failover._outcome import symptoms
+from tests.lab.acceptance.chaos.aging import RESTARTED, STOPPED
 from tests.lab.acceptance.chaos.draw import draw, draw_faults
-from tests.lab.acceptance.chaos.evidence import note_packets
+from tests.lab.acceptance.chaos.evidence import note_events, note_packets
 from tests.lab.acceptance.chaos.history import VANISHED, History, HistoryError
-from tests.lab.acceptance.chaos.judge import SET_BACK, violations
+from tests.lab.acceptance.chaos.judge import SET_BACK, exceptions, violations
 from tests.lab.acceptance.chaos.ordinary_life import LIVELY_MESHES, draw_life
 from tests.lab.acceptance.chaos.probes import DOWN
 from tests.lab.acceptance.chaos.record import Key, Lag, Lapse, Overstay, Played, Record
@@ -65,6 +66,30 @@ def test_a_vanished_client_may_stay_one_rekey_interval_longer_than_its_twin():
 def test_alarms_and_moves_need_a_fault_or_maintenance(line, at_s, is_alarm_explained, is_move_explained):
     assert bool(_found(_record(line, ill_health=[(at_s, ALARM)]))) != is_alarm_explained
     assert bool(_found(_record(line, unasked=[(at_s, MOVE)]))) != is_move_explained
+
+
+@pytest.mark.parametrize(
+    ("moved_s", "reclaimed_s", "is_limit"), [(110, 0, True), (20, 110, True), (20, 0, False)]
+)
+def test_a_vanished_client_may_stay_longer_after_a_move_that_the_journals_show(
+    moved_s, reclaimed_s, is_limit
+):
+    record = _record(overstays=[Overstay("phone", 200, 300)])
+    lines = [
+        (moved_s, 'beta: event=client-moved client=c1 detail="identity phone-mesh"'),
+        (reclaimed_s, "beta: event=client-kept client=c1 detail=unanswered"),
+        (150, 'beta: event=client-moved client=c2 detail="identity laptop-mesh"'),
+    ]
+    note_events(record, sorted(lines))
+    assert (RESTARTED in exceptions(record), bool(_found(record))) == (is_limit, not is_limit)
+
+
+def test_only_a_moved_key_may_outlive_its_lifetime_and_only_while_gossipsa_is_stopped():
+    record = _record("fault gossipsa-stop.owner", keys={"c0": Key("phone", CHILD_SA, 50, 110)})
+    moved = replace(record, moves_s={"phone": [70]})
+    assert exceptions(moved) == {STOPPED: 1}
+    assert _found(record)
+    assert _found(replace(moved, keys={"c0": Key("phone", CHILD_SA, 50, 120)}))
 
 
 def test_a_lasting_alarm_is_one_finding():

@@ -52,6 +52,7 @@ class Actions:
         if verb == "connect":
             for device in self._devices(names):
                 device.disconnect()
+                device.new_port_s = 0.0
         self._before = {
             each: each.tunnel()
             for each in self._devices(names)
@@ -273,6 +274,7 @@ class Actions:
     def _new_port(self, devices: list[Device]) -> None:
         for device in devices:
             device.first_port += NAT_PORTS
+            device.new_port_s = device.new_port_s or time.time()
         self._lab.configure_router()
         for device in devices:
             forget_mapping(device)

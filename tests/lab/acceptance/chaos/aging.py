@@ -16,6 +16,9 @@ UNASKED = (
     *("client-not-served", "host-repaired", "client-restored", "reconnect-requested", "fence-hit"),
 )
 """The events of automatic moves and repairs."""
+RESTARTED = "A move restarts `inactivity` and `dpd_delay`, and the 165 s"
+STOPPED = "While gossipsa is stopped, the lifetimes count from the move"
+_WITHOUT_DAEMON = ("fault gossipsa-stop.owner", "fault gossipsa-hang.owner")
 _DISTURBING = ("fault", "mistake", "corrupt", "set-back", "failback", "upgrade", "roll-back")
 _RELOADING = ("reload", "add-user", "remove-user")
 _AFTER_S, _AFTER_RELOAD_S = 15.0, 45.0
@@ -26,7 +29,14 @@ def findings(record: Record) -> Iterator[Finding]:
         timers, age_s = record.timers.get(key.client), key.used_s - key.first_s
         if timers and age_s > (hard_s := timers.hard_s(key.kind)) + SLACK_S:
             text = f"{key.kind} {spi} of {key.client} is used for {age_s:.0f} s; its lifetime is {hard_s} s"
-            yield Finding(key.first_s + hard_s, text, [key.client])
+            is_stopped = any(
+                each.step.text.startswith(_WITHOUT_DAEMON)
+                and each.began_s < key.first_s + hard_s + SLACK_S
+                and key.used_s < each.ended_s + SLACK_S
+                and any(key.first_s < at_s < each.began_s for at_s in record.moves_s.get(key.client, ()))
+                for each in record.steps
+            )
+            yield Finding(key.first_s + hard_s, text, [key.client], STOPPED * is_stopped)
     for each in record.overstays:
         interval_s, longer_s = record.timers[each.client].interval_s, each.seen_s - each.twin_gone_s
         if longer_s > interval_s + SLACK_S:
@@ -34,7 +44,9 @@ def findings(record: Record) -> Iterator[Finding]:
                 f"{each.client} has gone, but its session stays at least {longer_s:.0f} s longer than "
                 f"its twin's; its rekey interval is {interval_s} s"
             )
-            yield Finding(each.twin_gone_s + interval_s, text, [each.client])
+            moves_s = (at_s for at_s in record.moves_s.get(each.client, ()) if at_s < each.seen_s)
+            is_restarted = any(each.seen_s < at_s + GIVE_UP_S + interval_s + SLACK_S for at_s in moves_s)
+            yield Finding(each.twin_gone_s + interval_s, text, [each.client], RESTARTED * is_restarted)
     for played in record.steps:
         yield from _of_set_back(played, record)
     for at_s, text in record.unasked:

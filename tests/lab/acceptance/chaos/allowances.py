@@ -2,7 +2,7 @@
 
 from collections.abc import Iterator
 
-from tests.lab.acceptance.chaos.aging import pause_s, woken_s
+from tests.lab.acceptance.chaos.aging import RESTARTED, STOPPED, pause_s, woken_s
 from tests.lab.acceptance.chaos.answers import outage_limit_s
 from tests.lab.acceptance.chaos.history import EXCHANGES
 from tests.lab.acceptance.chaos.probes import UP
@@ -43,6 +43,8 @@ LIMITS = (
     LIBRESWAN,
     HA_POOLS,
     UNKNOWN_KEYS,
+    RESTARTED,
+    STOPPED,
 )
 """As docs/limits.md words them."""
 

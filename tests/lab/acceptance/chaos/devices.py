@@ -56,7 +56,7 @@ class Device(Client):
     is_asleep = is_cut_off = refuses_rekeys = False
     is_expelled = False
     """Whether the operator has ended its session, and it has yet to notice."""
-    fell_asleep_s = 0.0
+    fell_asleep_s = new_port_s = 0.0
     roams_across_nat = True
     first_port = 41000
     """The start of the range from which its NAT chooses ports."""

@@ -1,7 +1,9 @@
-"""Takes what the judge needs from the capture of the clients' traffic."""
+"""Takes what the judge needs from the capture of the clients' traffic, and from the gateways' events."""
 
+import re
 from collections.abc import Mapping, Sequence
 
+from tests.lab.acceptance.chaos.aging import UNASKED
 from tests.lab.acceptance.chaos.devices import Device, LibreswanDevice
 from tests.lab.acceptance.chaos.record import Key, Played, Record
 from tests.lab.acceptance.chaos.timers import CHILD_SA
@@ -10,6 +12,20 @@ from tests.lab.capture import Exchange, IkePacket, Packets, repeated_sequence_nu
 _SILENCE_S = 1.0
 _RETRANSMISSION_S = 0.4
 """Copies of a request that follow sooner are its fragments, or probes of further paths."""
+
+
+def note_events(record: Record, lines: Sequence[tuple[float, str]]) -> None:
+    """The lines of all gateways' journals are in the order of their times."""
+    names: dict[str, str] = {}
+    for at_s, text in (each for each in lines if each[0] > record.steps[0].began_s):
+        fields = dict(re.findall(r"\b(event|client)=(\S+)", text))
+        if fields.get("event") in UNASKED:
+            record.unasked.append((at_s, text))
+        elif fields.get("event") in ("client-moved", "client-kept"):
+            if found := re.search(r"identity (\w+)-mesh", text):
+                names[fields["client"]] = found[1]
+            if name := names.get(fields["client"]):
+                record.moves_s.setdefault(name, []).append(at_s)
 
 
 def note_packets(record: Record, packets: Packets, clients: Mapping[str, Device]) -> None:

@@ -142,7 +142,7 @@ def _of_sessions(check: Check) -> Iterator[Finding]:
 def _of_client(view: ClientView) -> str:
     if view.actual and view.actual != view.expected:
         return f"has {view.actual} instead of {view.expected}"
-    if not view.actual and view.twin_has_session:
+    if not view.actual and view.twin_has_session and not view.is_left_to_timers:
         return "has lost its session"
     if view.actual and view.lacks_virtual_ip:
         return "is shown as protected, but not with its virtual IP"

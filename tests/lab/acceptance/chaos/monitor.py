@@ -53,7 +53,7 @@ class Monitor:
         return any("tasks-active" in sa for sa in found)
 
     def has_timed_out(self, name: str) -> bool:
-        """Tell whether a client has slept for longer than the timers of its keys allow."""
+        """Tell whether a client has been out of reach for longer than the timers of its keys allow."""
         return name in self._lapses
 
     def note_recovery(self, name: str) -> None:
@@ -63,12 +63,17 @@ class Monitor:
 
     def _note_lapse(self, name: str) -> None:
         client, timers, now_s = self._clients[name].client, self._record.timers[name], time.time()
-        if name in self._lapses or not client.is_asleep:
+        has_request = any("tasks-active" in sa for _, sa in self._sas[client.name])
+        if not (has_request or client.is_asleep) and client.habit == "talk":
+            client.new_port_s = 0.0
+        # A gateway learns a NAT's new port only from the client's traffic.
+        away_s = [client.fell_asleep_s * client.is_asleep, client.new_port_s * has_request]
+        if name in self._lapses or not any(away_s):
             return
         keys = [each for each in list(self._record.keys.values()) if each.client == name]
         # The newest keys come last. Each can be older than its first reading, and expire before the next.
         ages_s = {each.kind: now_s + 2 * INTERVAL_S - each.first_s for each in keys}
-        if timers.has_timed_out(ages_s, asleep_s=now_s + INTERVAL_S - client.fell_asleep_s):
+        if timers.has_timed_out(ages_s, asleep_s=now_s + INTERVAL_S - min(filter(None, away_s))):
             self._lapses[name] = Lapse(name, now_s, math.inf)
             self._record.lapses.append(self._lapses[name])
 

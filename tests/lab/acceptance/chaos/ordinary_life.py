@@ -14,7 +14,13 @@ _PAUSE_S = (10, 40)
 """Between two actions."""
 _MARGINS_S = (30, *ROOMY_S)
 _ENDS = ("vanish", "vanish", "disconnect", "terminate", *EXPULSIONS)
-_VERBS = (*HABITS, *_ENDS, "new-port", "lose", *("talk", "roam", "sleep", "wake", "wake", "connect") * 2)
+_VERBS = (
+    *HABITS,
+    *_ENDS,
+    "new-port",
+    "lose",
+    *("talk", "roam", "sleep", "wake", "wake", "connect", "connect") * 2,
+)
 _MAINTENANCE = (
     ("drain.owner",),
     ("reboot.owner",),

@@ -11,9 +11,9 @@ from typing import NamedTuple
 from gossipsa.errors import GossipsaError
 from tests.lab.acceptance.chaos import inventory
 from tests.lab.acceptance.chaos.actions import Actions
-from tests.lab.acceptance.chaos.aging import SLACK_S, UNASKED
+from tests.lab.acceptance.chaos.aging import SLACK_S
 from tests.lab.acceptance.chaos.answers import Trial
-from tests.lab.acceptance.chaos.evidence import note_packets
+from tests.lab.acceptance.chaos.evidence import note_events, note_packets
 from tests.lab.acceptance.chaos.history import EXCHANGES, History, Step
 from tests.lab.acceptance.chaos.lab import Lab
 from tests.lab.acceptance.chaos.mistakes import VRRP
@@ -105,7 +105,8 @@ class Player:
                     next(fault.injection, None)
         record.incidents = [each for gateway in self._lab.gateways for each in gateway.incidents()]
         record.alarms = [it for each in self._lab.gateways for it in each.logged("event=client-not-served")]
-        record.unasked = sorted(self._unasked()) if record.timers else []
+        if record.timers:
+            note_events(record, sorted(it for each in self._lab.gateways for it in each.logged("event=")))
         record.lags = list(self._probes.lags())
         record.broken_downloads = sorted(self._probes.broken_downloads)
         for packet in (each for each in watch.stop() if each.protocol != VRRP):
@@ -113,12 +114,6 @@ class Player:
         note_packets(record, capture.stop(), {name: each.client for name, each in self._clients.items()})
         self._probes.close()
         return record
-
-    def _unasked(self) -> Iterator[tuple[float, str]]:
-        for gateway in self._lab.gateways:
-            for at_s, text in gateway.logged("event="):
-                if at_s > self._record.steps[0].began_s and text.split("event=")[1].split()[0] in UNASKED:
-                    yield at_s, text
 
     def _take_all(self) -> None:
         """A fault strikes only a healthy mesh, so the history ends early if the mesh does not recover."""
@@ -185,13 +180,12 @@ class Player:
                 self._actions.take(played)
         played.ended_s = time.time()
         self._vanished = self._vanished - set(timed) | set(timed if action.verb == "vanish" else ())
-        if action.verb == "wake":
-            self._await_gateways(
-                played.meets or played, [each for each in timed if each in self._probes.connected]
-            )
         self._reconnect_failed(played.meets or played)
-        for name in (each for each in timed if not self._clients[each].client.is_asleep):
-            self._monitor.note_recovery(name)
+        if action.verb == "wake" and timed:
+            # A timed request reaches a woken client with its next retransmission, unless none is left.
+            time.sleep(SLACK_S)
+            comes_true(lambda: not any(map(self._monitor.is_busy, timed)), GIVE_UP_S, interval_s=1)
+        self._reconnect_timed_out()
 
     def _wait_for_timers(self) -> None:
         """Wait until the control has given up on the vanished twins, and the mesh has had its time too."""
@@ -206,16 +200,24 @@ class Player:
         if not comes_true(lambda: have_gone(0), longest_s, interval_s=1):
             self._keep_state()
 
-    def _await_gateways(self, woken: Played, names: Sequence[str]) -> None:
-        """A timed request reaches a woken client with its next retransmission, unless none is left."""
-        if not names:
-            return
-        time.sleep(SLACK_S)
-        comes_true(lambda: not any(map(self._monitor.is_busy, names)), GIVE_UP_S, interval_s=1)
-        for name in names:
-            has_client, has_twin = self._monitor.sessions(name)
-            if not has_twin or (self._monitor.has_timed_out(name) and not has_client):
-                (woken.failed_for_twin if has_client else woken.failed_for_both).append(name)
+    def _reconnect_timed_out(self) -> None:
+        """A user connects again if timers have ended the session, or that of the twin."""
+        monitor, awake = (
+            self._monitor,
+            [name for name in self._record.timers if not self._clients[name].client.is_asleep],
+        )
+        settled = [name for name in awake if not monitor.is_busy(name)]
+        connected = [name for name in settled if name in self._probes.connected]
+        of_control = inventory.ike_sas([self._lab.control]) if connected else {}
+        if names := [
+            name
+            for name in connected
+            if not of_control[self._clients[name].twin.name]
+            or (monitor.has_timed_out(name) and not monitor.sessions(name)[0])
+        ]:
+            self._reconnect(names)
+        for name in settled:
+            monitor.note_recovery(name)
 
     def _strike(self, played: Played) -> None:
         cell = CELLS[played.step.arguments[0]]
@@ -313,14 +315,15 @@ class Player:
     def _reconnect_failed(self, played: Played) -> None:
         """A user whose client is stuck connects again, so that the history can go on."""
         names = (*played.failed, *played.failed_for_twin, *played.failed_for_both)
-        if played.step.verb == "wake":
-            names = tuple(each for each in names if each in self._probes.connected)
-        if names and played.step.verb in (*EXCHANGES, "wake"):
+        if names and played.step.verb in EXCHANGES:
             self._keep_state()
-            self._act("vanish", names)
-            self._act("connect", names)
-            if missing := set(names) - self._probes.connected:
-                raise RuntimeError(f"{', '.join(sorted(missing))} or their twins cannot connect")
+            self._reconnect(names)
+
+    def _reconnect(self, names: Sequence[str]) -> None:
+        self._act("vanish", names)
+        self._act("connect", names)
+        if missing := set(names) - self._probes.connected:
+            raise RuntimeError(f"{', '.join(sorted(missing))} or their twins cannot connect")
 
     def _act(self, verb: str, names: Sequence[str]) -> None:
         played = Played(Step(verb, tuple(names)), time.time(), position=self._position)
@@ -367,7 +370,7 @@ class Player:
                 # It may be reauthenticating.
                 comes_true(client.tunnel, SLACK_S)
                 tunnel = client.tunnel()
-            has_lost_twin = name in self._record.timers and client.is_asleep and not ike_sas[twins.twin.name]
+            has_lost_twin = name in self._record.timers and bool(hosts) and not ike_sas[twins.twin.name]
             gateway = tunnel.gateway if tunnel and self._record.is_redirected else client.user.server
             served = (
                 Served(len(ike_sas[each.name]), bool(peers & each.public_addresses())) for each in twins

@@ -43,7 +43,7 @@ class Overstay:
 
 @dataclasses.dataclass
 class Lapse:
-    """A client has slept for longer than the timers of its keys allow, and has not recovered yet."""
+    """From when a client has been out of reach for longer than its keys' timers allow, until it recovers."""
 
     client: str
     began_s: float
@@ -165,7 +165,7 @@ class ClientView:
     keeps_unknown_keys: bool = False
     """Whether it refuses rekeys, and all daemons have just lost its keys."""
     is_left_to_timers: bool = False
-    """Whether it has timers, and has vanished or slept too long for them. `aging.py` judges the former."""
+    """Whether its timers may have ended its session or its twin's. `aging.py` judges one that stays."""
 
     @property
     def agrees(self) -> bool:
@@ -227,6 +227,8 @@ class Record:
     keys: dict[str, Key] = dataclasses.field(default_factory=dict)
     """By their SPIs, from the monitor and the capture."""
     overstays: list[Overstay] = dataclasses.field(default_factory=list)
+    moves_s: dict[str, list[float]] = dataclasses.field(default_factory=dict)
+    """When the journals show that each client with timers was moved or reclaimed."""
     lapses: list[Lapse] = dataclasses.field(default_factory=list)
     inner_addresses: dict[str, set[str]] = dataclasses.field(default_factory=dict)
     """Those that each client with timers has had."""
