@@ -92,6 +92,15 @@ def test_only_a_moved_key_may_outlive_its_lifetime_and_only_while_gossipsa_is_st
     assert _found(replace(moved, keys={"c0": Key("phone", CHILD_SA, 50, 120)}))
 
 
+@pytest.mark.parametrize(("name", "may_alarm"), [("standby-firewall", True), ("rate-limit", False)])
+def test_a_nuisance_explains_no_move_and_no_lost_packet(name, may_alarm):
+    record = _record()
+    record.steps.append(Played(History(f"client phone rekey=40\nnuisance {name}").steps[0], 100, 140))
+    assert _found(replace(record, unasked=[(110, MOVE)]))
+    assert _found(replace(record, lags=_lag(135, 0.1)))
+    assert bool(_found(replace(record, ill_health=[(110, ALARM)]))) != may_alarm
+
+
 def test_a_lasting_alarm_is_one_finding():
     readings = [(at_s, ALARM) for at_s in (*range(20, 80, 2), 150)]
     assert [each.at_s for each in violations(_record(ill_health=readings))] == [20, 150]

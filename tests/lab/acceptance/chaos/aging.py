@@ -3,6 +3,7 @@
 import itertools
 from collections.abc import Iterator
 
+from tests.lab.acceptance.chaos.nuisances import IMPAIRING
 from tests.lab.acceptance.chaos.record import Finding, Played, Record
 from tests.lab.acceptance.chaos.timers import CHILD_SA, GIVE_UP_S
 
@@ -104,6 +105,9 @@ def _is_explained(at_s: float, record: Record, *, is_health: bool = False) -> bo
             )
             if played.began_s <= at_s <= until_s + _AFTER_S:
                 return True
+        is_impairing = played.step.verb == "nuisance" and played.step.arguments[0] in IMPAIRING
+        if is_health and is_impairing and played.began_s <= at_s <= played.ended_s:
+            return True
     # The gateways report that they differ if the operator has reloaded only some.
     reloads = (each for each in record.steps if is_health and each.step.verb in _RELOADING)
     return any(each.began_s <= at_s <= each.ended_s + _AFTER_RELOAD_S for each in reloads)

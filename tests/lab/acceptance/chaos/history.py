@@ -8,6 +8,7 @@ from pathlib import Path
 
 from tests.lab.acceptance.chaos.layouts import LAYOUTS
 from tests.lab.acceptance.chaos.mistakes import ON_A_LAN, mistake_of, playable_mistakes
+from tests.lab.acceptance.chaos.nuisances import NUISANCES
 from tests.lab.acceptance.chaos.timers import NAMES, Timers, is_timer, timers_of
 from tests.lab.acceptance.matrix.faults import CELLS, cells_of
 
@@ -256,7 +257,7 @@ class History:
                 bool(cell and cell.fault.predicted_as),
                 "after `predict`, write a stop or power cut without `while`",
             )
-        if verb in ("failback", "upgrade", "roll-back", "predict", "mistake"):
+        if verb in ("failback", "upgrade", "roll-back", "predict", "mistake", "nuisance"):
             _require(not self.open_faults, "this needs a healthy mesh; write `repair` first")
         match verb, arguments:
             case "wait", [seconds] if re.fullmatch(r"\d+(\.\d+)?", seconds):
@@ -273,6 +274,10 @@ class History:
                 _require(not self.previous, "an earlier release gives other answers")
                 can_be_forced = mistake_of(name).can_be_forced and self.layout in ON_A_LAN
                 _require(len(arguments) == 1 or can_be_forced, "a stop could end sessions; remove `anyway`")
+            case "nuisance", [name]:
+                _require(name in NUISANCES, f"unknown nuisance; choose from {', '.join(NUISANCES)}")
+                _require(self.layout == "pair" and not self.previous, "this needs a pair of this version")
+                _require(bool(self.timers), "give a client timers, so that the monitor runs")
             case "fault", [cell, "while", action, *names] if names:
                 _require(
                     action in MEETING or (cell, action) == ("drain.owner", "expel"),
@@ -296,7 +301,7 @@ class History:
                 raise HistoryError(
                     "write wait SECONDS, fault CELL [while ACTION CLIENTS], repair, mistake NAME [anyway], "
                     "check, reload, failback, predict, newcomer, time-out, upgrade GATEWAY, "
-                    f"roll-back GATEWAY, or clients after {', '.join(ACTIONS)}"
+                    f"roll-back GATEWAY, nuisance NAME, or clients after {', '.join(ACTIONS)}"
                 )
         return Step(verb, tuple(arguments))
 

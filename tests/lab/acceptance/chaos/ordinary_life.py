@@ -6,6 +6,7 @@ import random
 from tests.lab.acceptance.chaos.draw import MESHES, Author
 from tests.lab.acceptance.chaos.history import ASLEEP, AWAKE, EXPULSIONS, HABITS, History, playable_cells
 from tests.lab.acceptance.chaos.lifetimes import ROOMY_S, draw_timers
+from tests.lab.acceptance.chaos.nuisances import NUISANCES
 
 LIVELY_MESHES = ("pair", "active", "sites", "routed")
 _QUIET_S = (180, 360)
@@ -64,10 +65,13 @@ class _Chronicler(Author):
         dice, history = self._dice, self.history
         faults = [each for each in _FAULTS if each in playable_cells(history.layout)]
         maintenance = itertools.cycle(dice.sample(_MAINTENANCE, len(_MAINTENANCE)))
+        nuisances = itertools.cycle(dice.sample(list(NUISANCES), len(NUISANCES)))
         events = itertools.cycle(("maintenance", "failback", "fault", "maintenance"))
         while left_s := left_s - self._write_quiet_time(min(left_s, dice.randint(*_QUIET_S))):
             history.add("")
             event = next(events)
+            if event == "failback" and history.layout == "pair":
+                history.add(f"nuisance {next(nuisances)}")
             if event == "failback" and history.layout != "sites":
                 history.add(event)
             else:

@@ -18,6 +18,7 @@ from tests.lab.acceptance.chaos.history import EXCHANGES, History, Step
 from tests.lab.acceptance.chaos.lab import Lab
 from tests.lab.acceptance.chaos.mistakes import VRRP
 from tests.lab.acceptance.chaos.monitor import Monitor
+from tests.lab.acceptance.chaos.nuisances import NUISANCES
 from tests.lab.acceptance.chaos.predictions import Forecast
 from tests.lab.acceptance.chaos.probes import Probes
 from tests.lab.acceptance.chaos.record import Check, ClientView, Played, Record, Served, Session
@@ -47,6 +48,9 @@ _RESERVATION_S = 165.0
 _HISTORY_S = 2.0
 """How long a healthy mesh may take to complete its failover history."""
 _ERRORS = (RuntimeError, OSError, subprocess.SubprocessError, GossipsaError, ViciError)
+_OF_HEALTHY_MESH = ("fault", "mistake", "nuisance", "failback", "upgrade", "roll-back")
+_PAUSE_S, _RESUMED_S = 35.0, 5.0
+"""During a nuisance. Probes need less than the pause to move an address."""
 _OF_TWO_GATEWAYS = ("rolling-reboot", "drain-target-cut", "drain-target-kill", "maintenance-night")
 
 
@@ -124,7 +128,7 @@ class Player:
             self._check(_SETTLE_S)
             self._record.ill_health.clear()
         for step in self._history.steps:
-            if step.verb in ("fault", "mistake", "failback", "upgrade", "roll-back") and not self._faults:
+            if step.verb in _OF_HEALTHY_MESH and not self._faults:
                 self._check(_SETTLE_S)
             if self._is_stuck:
                 break
@@ -174,6 +178,9 @@ class Player:
                 Trial(self._lab, self._probes, self._clients, played).play()
                 self._check()
                 time.sleep(max(0.0, played.answers.returns_s - time.time()) * self._probes.is_any_behind())
+            case "nuisance":
+                self._endure(step.arguments[0])
+                self._check()
             case "repair":
                 self._repair()
             case _:
@@ -186,6 +193,17 @@ class Player:
             time.sleep(SLACK_S)
             comes_true(lambda: not any(map(self._monitor.is_busy, timed)), GIVE_UP_S, interval_s=1)
         self._reconnect_timed_out()
+
+    def _endure(self, nuisance: str) -> None:
+        """The clients pause, since their packets would prove that the address works."""
+        habits = {device: device.habit for twins in self._clients.values() for device in twins}
+        for device in habits:
+            device.habit = "idle"
+        with NUISANCES[nuisance](self._lab):
+            time.sleep(_PAUSE_S)
+            for device, habit in habits.items():
+                device.habit = habit
+            time.sleep(_RESUMED_S)
 
     def _wait_for_timers(self) -> None:
         """Wait until the control has given up on the vanished twins, and the mesh has had its time too."""
