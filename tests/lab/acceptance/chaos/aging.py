@@ -3,6 +3,7 @@
 import itertools
 from collections.abc import Iterator
 
+from tests.lab.acceptance.chaos.nuisances import IMPAIRING
 from tests.lab.acceptance.chaos.record import Finding, Played, Record
 from tests.lab.acceptance.chaos.timers import CHILD_SA, GIVE_UP_S
 
@@ -16,6 +17,9 @@ UNASKED = (
     *("client-not-served", "host-repaired", "client-restored", "reconnect-requested", "fence-hit"),
 )
 """The events of automatic moves and repairs."""
+RESTARTED = "A move restarts `inactivity` and `dpd_delay`, and the 165 s"
+STOPPED = "While gossipsa is stopped, the lifetimes count from the move"
+_WITHOUT_DAEMON = ("fault gossipsa-stop.owner", "fault gossipsa-hang.owner")
 _DISTURBING = ("fault", "mistake", "corrupt", "set-back", "failback", "upgrade", "roll-back")
 _RELOADING = ("reload", "add-user", "remove-user")
 _AFTER_S, _AFTER_RELOAD_S = 15.0, 45.0
@@ -26,7 +30,14 @@ def findings(record: Record) -> Iterator[Finding]:
         timers, age_s = record.timers.get(key.client), key.used_s - key.first_s
         if timers and age_s > (hard_s := timers.hard_s(key.kind)) + SLACK_S:
             text = f"{key.kind} {spi} of {key.client} is used for {age_s:.0f} s; its lifetime is {hard_s} s"
-            yield Finding(key.first_s + hard_s, text, [key.client])
+            is_stopped = any(
+                each.step.text.startswith(_WITHOUT_DAEMON)
+                and each.began_s < key.first_s + hard_s + SLACK_S
+                and key.used_s < each.ended_s + SLACK_S
+                and any(key.first_s < at_s < each.began_s for at_s in record.moves_s.get(key.client, ()))
+                for each in record.steps
+            )
+            yield Finding(key.first_s + hard_s, text, [key.client], STOPPED * is_stopped)
     for each in record.overstays:
         interval_s, longer_s = record.timers[each.client].interval_s, each.seen_s - each.twin_gone_s
         if longer_s > interval_s + SLACK_S:
@@ -34,7 +45,9 @@ def findings(record: Record) -> Iterator[Finding]:
                 f"{each.client} has gone, but its session stays at least {longer_s:.0f} s longer than "
                 f"its twin's; its rekey interval is {interval_s} s"
             )
-            yield Finding(each.twin_gone_s + interval_s, text, [each.client])
+            moves_s = (at_s for at_s in record.moves_s.get(each.client, ()) if at_s < each.seen_s)
+            is_restarted = any(each.seen_s < at_s + GIVE_UP_S + interval_s + SLACK_S for at_s in moves_s)
+            yield Finding(each.twin_gone_s + interval_s, text, [each.client], RESTARTED * is_restarted)
     for played in record.steps:
         yield from _of_set_back(played, record)
     for at_s, text in record.unasked:
@@ -92,6 +105,9 @@ def _is_explained(at_s: float, record: Record, *, is_health: bool = False) -> bo
             )
             if played.began_s <= at_s <= until_s + _AFTER_S:
                 return True
+        is_impairing = played.step.verb == "nuisance" and played.step.arguments[0] in IMPAIRING
+        if is_health and is_impairing and played.began_s <= at_s <= played.ended_s:
+            return True
     # The gateways report that they differ if the operator has reloaded only some.
     reloads = (each for each in record.steps if is_health and each.step.verb in _RELOADING)
     return any(each.began_s <= at_s <= each.ended_s + _AFTER_RELOAD_S for each in reloads)
