@@ -54,7 +54,6 @@ class Clients:
         random: Random,
         entropy: Callable[[int], bytes],
         called_owners: tuple[GatewayInstance, ...],
-        was_member: bool = False,
     ) -> None:
         self.final_releases = 0
         """How often `release_silent` has been called."""
@@ -72,7 +71,6 @@ class Clients:
             entropy=entropy,
             called_owners=called_owners,
         )
-        parts.ages.was_member = was_member
         self._scheduler = schedule_parts(parts)
         self._inputs = InputRouter(parts)
         self._is_draining = False
@@ -155,6 +153,7 @@ class Clients:
 
     def start(self, *, is_alone: bool, now_ns: int) -> None:
         """Begin to recover the previous instance's clients. `is_alone`: there is no gateway to ask."""
+        self._parts.ages.was_member = not is_alone
         self._parts.adoption.start(is_alone=is_alone, now_ns=now_ns)
         self._parts.service_addresses.start(now_ns=now_ns)
 

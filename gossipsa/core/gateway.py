@@ -166,7 +166,6 @@ class Gateway:
             random=random,
             entropy=entropy,
             called_owners=called_owners,
-            was_member=bool(remembered),
         )
         self._membership = MembershipChanges(
             swim=self._swim,

@@ -406,6 +406,7 @@ class Parts:
         assert context.attempt.redirect is not None
         self.final_states.committed(context)
         self.lifetimes.imported(context, now_ns=now_ns)
+        self.lifetimes.spoil_overdue(context, now_ns=now_ns)
         self.spoiled_keys.block(context)
         self.freezes.exchanges.forget(context.ike_sa.spis)
         self.used_message_ids.taken_over(context, context.attempt.redirect, now_ns=now_ns)

@@ -7,6 +7,7 @@ from dataclasses import dataclass, field
 
 from msgspec.structs import replace
 
+from gossipsa.core.failover._outcome.symptoms import Symptom
 from gossipsa.core.gateway import Gateway
 from gossipsa.daemon._events.event_catalogue import ERRORS, WARNINGS
 from gossipsa.daemon.health.conditions import Condition
@@ -58,12 +59,14 @@ class AlarmsAreExplained(Checker):
         self._devices = devices
         self._causes = [_Cause(is_planned=False, ends_ns=self.now_ns + _STARTED_NS)]
         self._mistake_ns = self._assessed_ns = 0
+        self._was_set_back = False
         self._reasons_seen: dict[str, bool] = {}
 
     def note(self, fault: Fault) -> None:
         """Take an entry of the schedule, which begins now."""
         over_ns = self.now_ns + fault.lasts_ms * MILLISECOND_NS
         nodes = fault.arguments[0].split(",") if fault.arguments else ()
+        self._was_set_back |= fault.kind == "corrupt" and "counter" in fault.arguments
         if fault.kind in _MISTAKES:
             self._mistake_ns = over_ns + _AFTERMATH_NS
         elif fault.kind in _OF_NETWORK or not self.cluster.hosts.keys().isdisjoint(nodes):
@@ -76,6 +79,8 @@ class AlarmsAreExplained(Checker):
         is_repair = event in _REPAIRS or detail.endswith(_REINSTALLED)
         if not (is_repair or event in WARNINGS or event in ERRORS or event in _MOVES):
             return
+        if detail == Symptom.SET_BACK.value and not self._was_set_back:
+            raise self.violated(f"{observation.gateway} reports a counter that nobody has set back")
         if self.now_ns < self._mistake_ns and not is_repair and event not in _MOVES:
             return
         names = [

@@ -40,6 +40,17 @@ SCHEDULES = {
         "child.life_time=40; 20000 charon g1 +1200; 100000 end"
     ),
     "vanished client is not redirected": f"g3 c1; {LONG_CHILD}; 2000 vanish c1; 10000 crash g1 +9000",
+    "key expires during a hold": (
+        f"g2 c1; 0 service route; {SHORT_CHILD}; 2000 vanish c1; 15000 crash g1 +15000"
+    ),
+    "held sleeper reconnects to its rebooted owner": (
+        "g3 c1; 0 lifetimes all; 2000 sleep c1 +40000; 5000 crash g1 +10000; 42100 reconnect c1 g1; "
+        "130000 end"
+    ),
+    "both gateways restart after a move": (
+        f"{LAN}; 0 lifetimes c1 rekey_time=100 child.rekey_time=60; 30000 drain g1 +10000; "
+        "50000 leave g1 +3000; 50000 leave g2 +3000; 130000 end"
+    ),
     "vanished client is not restored": f"g2 c1; {SHORT_CHILD}; 2000 vanish c1; 60000 charon g1 +1000",
 }
 
@@ -57,6 +68,17 @@ def test_moved_client_is_rekeyed_before_its_own_hard_lifetime():
     assert not outcome.problem
     assert outcome.cluster.trace.counts["child-rekey"]
     assert not outcome.cluster.trace.counts["child-expiry"]
+
+
+def test_key_that_expired_before_a_failover_is_replaced_without_a_warning():
+    outcome = play(
+        f"{LAN}; 0 quirk c1 host; 0 quirk c1 no-dpd; 0 quirk c1 nat; 0 lifetimes all rekey_time=1000 "
+        "child.rekey_time=100 child.life_time=110 child.rand_time=0; 80000 sleep c1 +70000; "
+        "125000 crash g1 +10000; 170000 end",
+        3,
+    )
+    assert not outcome.problem
+    assert not outcome.cluster.trace.counts["move-refused"]
 
 
 @pytest.mark.ci

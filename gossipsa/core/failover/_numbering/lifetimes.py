@@ -176,6 +176,12 @@ class Lifetimes(FailoverComponent):
         sas = (sa for sa in self._sas(context) if sa.is_child)
         return any((end_ns := sa.end_ns) is not None and now_ns >= end_ns - _S for sa in sas)
 
+    def spoil_overdue(self, context: ClientContext, *, now_ns: int) -> None:
+        """Spoil the keys that have expired while the client had no owner."""
+        for sa in tuple(self._sas(context)):
+            if sa.is_child:
+                self._note_expiry(context, sa, now_ns - _CHILD_GRACE_NS)
+
     def abandoned_ns(self, record: ClientRecord) -> int | None:
         """Return when a plain gateway would long have given up a client that has stayed silent."""
         return earliest(*(sa.abandoned_ns for sa in self._sas_in(record)))

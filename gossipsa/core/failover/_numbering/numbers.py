@@ -228,7 +228,7 @@ class RaisedCeilings(FailoverComponent):
         `use_known` later gives the range to the kernel. Return False if there is no such range.
         """
         record, raising = context.record, context.installed.raising or {}
-        if outbound_spi in raising:
+        if outbound_spi in raising or outbound_spi in record.spoiled:
             return True
         key = next(key for key in record.keys if key.outbound_spi == outbound_spi)
         numbers = self._ledger.choose((record.client, key.outbound_spi, key.creator), above=above)

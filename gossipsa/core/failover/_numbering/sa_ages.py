@@ -28,7 +28,7 @@ class SaAges(FailoverComponent):
         super().__init__(shared)
         self.clocks = Clocks(shared.me.boot)
         self.was_member = False
-        """True if an earlier instance has known other gateways, whose clients it may have imported."""
+        """True if this gateway knows of others, whose clients an earlier instance may have imported."""
         self._told: set[tuple[GatewayName, BootId]] = set()
         self._told_until_ns = 0
 

@@ -57,16 +57,19 @@ class SpoiledKeys(FailoverComponent):
 
     def block(self, context: ClientContext) -> bool:
         """Block a client whose record has a spoiled key. Return False if there is nothing new to block."""
-        record = context.record
-        spis = {key.outbound_spi for key in record.keys}.intersection(record.spoiled)
-        if spis:
+        if spis := _spoiled(context):
             self._blocked[context.client] = None
         if spis <= context.installed.unusable:
             return False
         context.installed.unusable |= spis
-        self._outbox.do(BlockClient(client=context.client, state=record.state))
+        self._outbox.do(BlockClient(client=context.client, state=context.record.state))
         return True
 
 
 def is_blocked(context: ClientContext) -> bool:
-    return not context.installed.unusable.isdisjoint(context.record.spoiled)
+    return not context.installed.unusable.isdisjoint(_spoiled(context))
+
+
+def _spoiled(context: ClientContext) -> set[int]:
+    """The record still lists a key whose CHILD_SA has been deleted."""
+    return {key.outbound_spi for key in context.record.keys}.intersection(context.record.spoiled)

@@ -208,7 +208,7 @@ class Connections(FailoverComponent):
         else:
             is_newest = not predecessors or has_spoken(known.unpack().state, record.state)
         for old in predecessors:
-            if old.owner == record.owner:
+            if old.owner == record.owner and not self._is_lost_by_owner(old, record):
                 # One IKE daemon has both connections, and handles duplicates itself.
                 if self._is_found_again(old, record):
                     # mark: copy-of-found-client-dropped
@@ -305,6 +305,11 @@ class Connections(FailoverComponent):
         """True if the owner has restarted, and has rebuilt `old` with its keys under a new client ID."""
         is_rebuilt = old.state.shares_ike_sa(new.state) and not new.state.is_bare
         return is_rebuilt and old.epoch.boot != new.epoch.boot and self._has_living_owner(new)
+
+    def _is_lost_by_owner(self, old: ClientRecord, new: ClientRecord) -> bool:
+        """True if the peer has connected anew to a gateway that has lost `old` in a reboot."""
+        is_orphan = self._contexts.is_being_taken(old.client) and not self._has_living_owner(old)
+        return is_orphan and _is_new(new) and not old.state.shares_ike_sa(new.state)
 
     def _had_several(self, record: ClientRecord) -> bool:
         """True if the record's owner had other connections of the same peer.
