@@ -30,6 +30,23 @@ def test_standbys_whose_ike_ports_are_closed_get_no_address(mesh, closed):
     assert watch.at(85).has_traffic
 
 
+@pytest.mark.parametrize("closed_s", [20, 45, 52, 60, 68])
+def test_repair_of_a_standbys_firewall_moves_nothing(closed_s):
+    quiet = "0 quirk c1 host; 0 quirk c1 no-dpd; 30000 idle c1 +120000"
+    watch = Watch(f"g2 c1; 0 service lan; {quiet}; 32000 cutoff g2 ike +{closed_s}000").at(closed_s + 62)
+    assert (moves(watch), watch.address.reach) == (0, "answers")
+
+
+def test_standby_that_cannot_send_gets_no_address():
+    watch = Watch(f"{PAIR}; {PAUSE}; 27000 oneway g2 g1,c1 ike +90000").at(80)
+    assert (moves(watch), watch.address.reach) == (0, "silent")
+
+
+def test_address_leaves_a_holder_whose_ports_close_on_a_busy_client():
+    watch = Watch(f"{PAIR}; 0 quirk c1 nat; 25000 oneway g2,c1 g1 ike +90000; 25000 oneway c1 g1 esp +90000")
+    assert (watch.at(42).address.holder, moves(watch), watch.has_traffic) == ("g2", 1, True)
+
+
 def test_address_stays_and_is_reported_if_no_gateway_can_be_reached():
     watch = Watch(f"{PAIR}; {PAUSE}; 25000 noike g1 g2 +90000").at(80)
     assert (moves(watch), watch.address.reach) == (0, "silent")

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import math
 from collections import Counter
 
 from gossipsa.core.addresses._probes import RECEIPT_PORT, AddressProbeReceived, Leg, encode_probe
@@ -28,6 +29,7 @@ class Prober(AddressComponent):
         self._nat_port = shared.settings.ike_port
         self._unanswered: Counter[IpAddress] = Counter()
         self._is_hindered = False
+        self._reviews, self._tested_reviews = 0, -math.inf
 
     def hear_claim(self, known: ServiceAddress, claim: AddressClaim) -> None:
         if claim.probing is not None and claim.probing.reach is Reach.CHECKING:
@@ -39,7 +41,7 @@ class Prober(AddressComponent):
         self._is_hindered = True
 
     def review(self, reviews: int) -> None:
-        is_hindered, self._is_hindered = self._is_hindered, False
+        self._reviews, is_hindered, self._is_hindered = reviews, self._is_hindered, False
         for known in self._known:
             if (claim := self._asking(known)) is None or claim.probing is None:
                 self._unanswered.pop(known.address, None)
@@ -64,12 +66,23 @@ class Prober(AddressComponent):
             if claim is None or claim.probing is None or event.data != encode_probe(leg, name, claim.epoch):
                 continue
             if leg is Leg.TEST:
+                self._answer_test(event, claim.epoch)
                 self._report(known, tested_port=event.destination.port)
                 continue
             self._unanswered.pop(known.address, None)
             self._send(known, Leg.RECEIPT)
             if name not in claim.probing.witnesses:
                 self._report(known, has_echo=True)
+
+    def _answer_test(self, test: AddressProbeReceived, epoch: Epoch) -> None:
+        if self._reviews > self._tested_reviews + 2 * TEST_REVIEWS:
+            # The fault may have been this gateway's, and be over. Slow probes would show that too late.
+            self._unanswered = Counter(
+                {it: min(n, _UNANSWERED_MAX - 2) for it, n in self._unanswered.items()}
+            )
+        self._tested_reviews = self._reviews
+        data = encode_probe(Leg.THANKS, self._me.gateway, epoch)
+        self._outbox.do(SendIke(source=test.destination, destination=test.source, data=data))
 
     def test(
         self, name: GatewayName, address: IpAddress, epoch: Epoch, *, but: frozenset[int] = frozenset()

@@ -7,7 +7,8 @@
 
 So the holder learns that both directions and both ports work. The last datagram only makes the receipts an
 established flow, which a firewall's limit on new flows does not count. Before the address moves, a TEST goes
-to both ports of the standby's own address. charon discards a datagram of three bytes without a log line.
+to both ports of the standby's own address, which answers with THANKS. charon discards a datagram of three
+bytes without a log line.
 """
 
 from __future__ import annotations

@@ -10,8 +10,10 @@ returns if that has not helped.
 
 from __future__ import annotations
 
-from collections import deque
+from collections import Counter, deque
+from collections.abc import Iterable
 from dataclasses import dataclass, field
+from typing import NamedTuple
 
 from gossipsa.core.addresses._prober import PROBE_REVIEWS, TEST_REVIEWS, Prober
 from gossipsa.core.addresses._probes import RECEIPT_PORT, AddressProbeReceived, Leg, encode_probe
@@ -32,6 +34,7 @@ _SUSPECT_REVIEWS, _FAILED_REVIEWS, _CONVERGING_REVIEWS = 5, 9, 3
 time."""
 _HINDERED_NS = (_FAILED_REVIEWS + _CONVERGING_REVIEWS) * _S
 _SLOW_PROBES_NS = (2 * TEST_REVIEWS + 1) * _S
+_RETRY_REVIEWS = 2 * PROBE_REVIEWS + 1
 _TRIAL_NS = 30 * _S
 _GUESSES_MAX = 64
 """A tag has only 16 bits. After so many wrong ones, a holding accepts no new witness."""
@@ -46,6 +49,11 @@ _TEXTS = {
     Reach.SILENT: "it has stopped answering other gateways' probes, and no client's packet arrives",
     Reach.DOUBTED: "some probes get no answer, although it is reached by clients or by other probes",
 }
+
+
+class _Tested(NamedTuple):
+    first_review: int
+    last_review: int
 
 
 @dataclass(slots=True)
@@ -76,8 +84,10 @@ class _Watch:
     guesses: int = 0
     hindered_ns: dict[GatewayName, int] = field(default_factory=dict)
     """By prober, until when its silence means nothing."""
-    tested: dict[tuple[GatewayName, int], int] = field(default_factory=dict)
-    """By standby and port, the last review in which a test arrived."""
+    tested: dict[tuple[GatewayName, int], _Tested] = field(default_factory=dict)
+    """By standby and port, the tests that have lately arrived."""
+    answered: set[tuple[GatewayName, int]] = field(default_factory=set)
+    """Those whose answer has arrived here."""
     suspect_reviews: int = 0
     came_by: ProbedMove = ProbedMove.NONE
     leaves_by: ProbedMove = ProbedMove.NONE
@@ -147,6 +157,8 @@ class Reachability(AddressComponent):
         if leg in (Leg.ECHO, Leg.TEST) and self.is_enabled:
             self._prober.receive(event)
         known = self._known.get(event.destination.address)
+        if leg is Leg.THANKS and known is None:
+            self._note_answer(event)
         if leg not in (Leg.PROBE, Leg.RECEIPT) or known is None or (watch := self._watch_of(known)) is None:
             return False
         names = [each for each in watch.missed if event.data == encode_probe(leg, each, known.epoch)]
@@ -157,6 +169,12 @@ class Reachability(AddressComponent):
             watch.probed_ns = now_ns
             self._note(watch, name, leg, now_ns)
         return self._judge(known, watch, now_ns)
+
+    def _note_answer(self, event: AddressProbeReceived) -> None:
+        for address, watch in self._watches.items():
+            for name in watch.missed if watch.suspect_reviews else ():
+                if event.data == encode_probe(Leg.THANKS, name, self._known[address].epoch):
+                    watch.answered.add((name, event.destination.port))
 
     def hear_report(self, sender: GatewayName, report: ReportProbes, now_ns: int) -> bool:
         """Return True if the claim has changed."""
@@ -170,7 +188,8 @@ class Reachability(AddressComponent):
         if report.is_hindered:
             watch.hindered_ns[sender] = now_ns + _HINDERED_NS
         if report.tested_port in self._ports:
-            watch.tested[sender, report.tested_port] = self._reviews
+            before = watch.tested.get(key := (sender, report.tested_port))
+            watch.tested[key] = _Tested(before.first_review if before else self._reviews, self._reviews)
         return self._judge(known, watch, now_ns)
 
     def _note(self, watch: _Watch, name: GatewayName, leg: Leg, now_ns: int) -> None:
@@ -212,20 +231,36 @@ class Reachability(AddressComponent):
         missed = [count for name, count in watch.missed.items() if name in watch.witnesses]
         is_suspect = min(missed, default=0) >= _SUSPECT_REVIEWS and not _is_vetoed(watch)
         turn, watch.suspect_reviews = watch.suspect_reviews % TEST_REVIEWS, watch.suspect_reviews + 1
+        oldest = self._reviews - TEST_REVIEWS - 1
+        watch.tested = {
+            key: it for key, it in watch.tested.items() if is_suspect and it.last_review >= oldest
+        }
         if not is_suspect:
             watch.suspect_reviews = 0
-            watch.tested.clear()
+            watch.answered.clear()
         elif turn == 0 or watch.suspect_reviews == 2:
             for name in watch.missed:
                 arrived = frozenset(port for each, port in watch.tested if each == name and turn)
                 self._prober.test(name, known.address, known.epoch, but=arrived)
 
     def reached(self, known: ServiceAddress) -> frozenset[GatewayName]:
-        """Return the standbys at which tests have just arrived on both IKE ports."""
-        watch = self._watch_of(known)
-        tested = watch.tested.items() if watch else ()
-        fresh = {key for key, review in tested if self._reviews - review <= TEST_REVIEWS + 1}
-        return frozenset(name for name, _ in fresh if all((name, port) in fresh for port in self._ports))
+        """Return the standbys that tests have just reached on both IKE ports, and that would help.
+
+        One that has only now been reached gets time to probe again. If its answers are missing, it may be
+        unable to send, or this host to receive. Then the clients must have stopped together with the probes.
+        """
+        if (watch := self._watch_of(known)) is None:
+            return frozenset()
+        is_ours = watch.heard_ns >= watch.receipt_ns - _S
+        return self._on_both_ports(
+            key
+            for key, tested in watch.tested.items()
+            if self._reviews >= tested.first_review + _RETRY_REVIEWS and (is_ours or key in watch.answered)
+        )
+
+    def _on_both_ports(self, tests: Iterable[tuple[GatewayName, int]]) -> frozenset[GatewayName]:
+        counts = Counter(name for name, _ in tests)
+        return frozenset(name for name, count in counts.items() if count == len(self._ports))
 
     def has_failed_trial(self, known: ServiceAddress, now_ns: int) -> GatewayName | None:
         """Return the former holder if a move for failed probes has not helped."""
@@ -311,7 +346,7 @@ class Reachability(AddressComponent):
         if (
             watch.proven
             and watch.probed_ns > max(watch.receipt_ns + _IN_FLIGHT_NS, now_ns - _SLOW_PROBES_NS)
-            and not self.reached(known)
+            and not self._on_both_ports(watch.tested)
         ):
             # Probes still arrive here, and nothing arrives at the standbys.
             return Reach.DOUBTED
