@@ -62,6 +62,8 @@ class Client:
         self.kernel, self.session = self._new_parts(state, clock, random)
         self.spis_ever: set[str] = set()
         """All outbound SPIs ever used, in hex. A record with none of them is of an earlier connection."""
+        self.ike_spis_ever: set[str] = set()
+        """The same for IKE_SAs, in runs with lifetimes, where a client may lack a CHILD_SA for long."""
         self.is_dismissed = False
         self.is_terminated = False
         """Whether an operator or the client itself has ended this connection."""
@@ -153,6 +155,7 @@ class Client:
             not self.spis_ever.isdisjoint(record.inbound_spis)
             # The record has no CHILD_SA yet, or one from a concurrent rekey that the client never saw.
             or record.ike_spis == str(self.session.state.ike_sa.spis)
+            or record.ike_spis in self.ike_spis_ever
         )
 
     def leave(self) -> None:

@@ -530,6 +530,10 @@ class Cluster:
 
     def note_milestone(self, node: str, session: TimedSession, milestone: Milestone, spi: int) -> None:
         client, spis = client_name(session.state), session.state.ike_sa.spis
+        if milestone is Milestone.IKE_NEGOTIATED and (current := self.clients.get(client)) is not None:
+            both = {str(each.spis) for each in session.state.ike_sas}
+            if current.session.knows(session.state.ike_sas[-2:][0].spis):
+                current.ike_spis_ever |= both
         if milestone not in (Milestone.IKE_NEGOTIATED, Milestone.SA_NEGOTIATED):
             self.trace.note(node, f"{milestone} of {client}")
         self.observe(MilestoneReached(milestone=milestone, client=client, node=node, ike_spis=spis, spi=spi))

@@ -39,6 +39,9 @@ SCHEDULES = {
         f"{LAN}; 0 lifetimes c1 rekey_time=60 over_time=14 rand_time=0 child.rekey_time=0 "
         "child.life_time=40; 20000 charon g1 +1200; 100000 end"
     ),
+    "client without a CHILD_SA is rekeyed": (
+        f"{LAN}; 0 lifetimes c1 rekey_time=3 over_time=10 rand_time=0 child.inactivity=2; 0 idle c1 +60000"
+    ),
     "vanished client is not redirected": f"g3 c1; {LONG_CHILD}; 2000 vanish c1; 10000 crash g1 +9000",
     "vanished client is not restored": f"g2 c1; {SHORT_CHILD}; 2000 vanish c1; 60000 charon g1 +1000",
 }
@@ -60,8 +63,9 @@ def test_moved_client_is_rekeyed_before_its_own_hard_lifetime():
 
 
 @pytest.mark.ci
-@pytest.mark.parametrize("seed", [0])
+@pytest.mark.parametrize("seed", [1, 2, 5, 6, 8, 22])
 def test_ordinary_life_does_no_harm(seed):
+    """The seeds cover a pair with each kind of address, three gateways, two sites and redirects."""
     outcome, _ = judge(draw_life_schedule(seed), seed)
     assert not outcome.problem
     assert outcome.cluster.trace.counts["ike-rekey"] > outcome.cluster.settings.clients
