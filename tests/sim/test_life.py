@@ -46,6 +46,10 @@ SCHEDULES = {
     "key expires during a hold": (
         f"g2 c1; 0 service route; {SHORT_CHILD}; 2000 vanish c1; 15000 crash g1 +15000"
     ),
+    "key expires during a reclaim": (
+        f"{LAN}; 0 lifetimes c1 child.rekey_time=20 child.life_time=45 child.rand_time=0; 2000 vanish c1; "
+        "20000 drain g1 +40000; 25000 crash g1 +14000"
+    ),
     "held sleeper reconnects to its rebooted owner": (
         "g3 c1; 0 lifetimes all; 2000 sleep c1 +40000; 5000 crash g1 +10000; 42100 reconnect c1 g1; "
         "130000 end"

@@ -6,6 +6,7 @@ import math
 import sys
 import time
 from collections.abc import Callable
+from contextlib import suppress
 from functools import partial
 from pathlib import Path
 
@@ -19,7 +20,7 @@ from gossipsa.errors import GossipsaError
 from gossipsa.plain_text import plural
 from gossipsa.status import AddressStatus, GatewayStatus
 
-_POLL_S = 0.2
+_POLL_S, _ASKING_S = 0.2, 2.0
 _TIMEOUT_S = 10.0
 """How long to wait without any progress."""
 _SETTLED_S = 3.0
@@ -83,7 +84,7 @@ def fetch(config: Path, before: AddressStatus, own: str) -> None:
     address, served = before.address, before.kept.get(own, 0) - (before.waiting or 0)
     is_confirmed = _watch_departures(partial(_status_of, config, before.holder))
     ask(config, "request-address", address=address)
-    _wait_until_held(config, address, own)
+    _wait_until_held(config, address, own, asked=before.holder)
     _keep_or_undo(config, before)
     excused = (before.clients or 0) - served
     _wait_for_clients(
@@ -145,13 +146,19 @@ def _address_in(status: GatewayStatus, address: str) -> AddressStatus:
     )
 
 
-def _wait_until_held(config: Path, address: str, to: str) -> None:
+def _wait_until_held(config: Path, address: str, to: str, *, asked: str | None = None) -> None:
+    """Repeat the request to `asked`, which ignores it until it too counts `to` as a standby."""
     began_s, limit_s = time.monotonic(), _TIMEOUT_S
+    asked_s = began_s
     while time.monotonic() - began_s < limit_s:
         time.sleep(_POLL_S)
         found = _address_in(own_status(config), address)
         if found.holder == to and found.state != "taking":
             return
+        if asked and found.holder == asked and time.monotonic() - asked_s >= _ASKING_S:
+            asked_s = time.monotonic()
+            with suppress(DaemonRefusedError):
+                ask(config, "request-address", address=address)
         is_moving = found.state in ("taking", "leaving") or (found.state == "yielded" and not found.holder)
         limit_s = _TAKING_S if is_moving else _TIMEOUT_S
     raise GossipsaError(

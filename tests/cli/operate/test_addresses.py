@@ -173,6 +173,20 @@ def test_clients_may_log_off_during_a_move(daemon, capsys):
     assert "2 sessions ended during the move" in capsys.readouterr().out
 
 
+def test_request_that_the_holder_has_ignored_is_repeated(monkeypatch):
+    requests = []
+
+    def status(_):
+        moved = msgspec.structs.replace(FAR, holder="a", state="held")
+        return msgspec.structs.replace(STATUS, addresses=(moved if len(requests) > 1 else FAR,))
+
+    monkeypatch.setattr(_address_move, "_ASKING_S", 0.05)
+    monkeypatch.setattr(_address_move, "own_status", status)
+    monkeypatch.setattr(_address_move, "ask", lambda _, op, **__: requests.append(op))
+    _address_move._wait_until_held(None, FAR.address, "a", asked="b")
+    assert requests == ["request-address"] * 2
+
+
 def test_a_move_waits_for_copies_that_are_on_their_way():
     views = (msgspec.structs.replace(HELD, kept={"b": copies}) for copies in range(4))
     assert _address_move.await_copies(views.__next__, next(views), "b").kept == {"b": 3}

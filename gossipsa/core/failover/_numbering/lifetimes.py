@@ -275,10 +275,11 @@ class Lifetimes(FailoverComponent):
             return progress.ended_ns + _REPEAT_MIN_NS
         if progress.endings and context.is_asked:
             return now_ns + _REPEAT_MIN_NS
-        if wait := self._rekeying.why_not_rekey(context, Need.TIMER, now_ns=now_ns):
+        is_idle = (end_ns := sa.end_ns) is None or now_ns < end_ns
+        need = Need.EXPIRY if sa.is_child and not is_idle else Need.TIMER
+        if wait := self._rekeying.why_not_rekey(context, need, now_ns=now_ns):
             return wait.until_ns
         client, state = context.client, context.record.state
-        is_idle = (end_ns := sa.end_ns) is None or now_ns < end_ns
         if not sa.is_child or (is_idle and sa.lifetime.closes_ike_sa and len(state.children) == 1):
             self._outbox.do(TerminateClient(client))
         elif is_idle:

@@ -30,6 +30,8 @@ class Need(Enum):
     """The IKE daemon would rekey it now if it had never moved."""
     TIMER_AFTER_MOVE = auto()
     """The same just after a move, which may have made the client repeat a request."""
+    EXPIRY = auto()
+    """Its key has reached its hard lifetime, which the kernel too would enforce during a move."""
     EXTRA = auto()
     """A plain gateway would not rekey it, so the rekey must not endanger its session."""
 
@@ -54,6 +56,7 @@ _OBSTACLES = {
     Need.BLOCKED: (Obstacle.ENDED, Obstacle.UNCONFIRMED, Obstacle.ASLEEP),
     Need.TIMER: _OF_TIMER,
     Need.TIMER_AFTER_MOVE: (*_OF_TIMER, Obstacle.ASKING),
+    Need.EXPIRY: (Obstacle.ENDED, Obstacle.NO_IKE_DAEMON),
     Need.EXTRA: (
         Obstacle.ENDED,
         Obstacle.UNCONFIRMED,
@@ -86,7 +89,7 @@ class Rekeying(FailoverComponent):
             elif self._applies(obstacle, context, now_ns):
                 if obstacle is Obstacle.ASLEEP:
                     context.watch_message_ids().owes_rekey = True
-                is_timed = need in (Need.TIMER, Need.TIMER_AFTER_MOVE)
+                is_timed = need in (Need.TIMER, Need.TIMER_AFTER_MOVE, Need.EXPIRY)
                 return Wait(obstacle, now_ns + _RETRY_NS if is_timed else None)
         return None
 

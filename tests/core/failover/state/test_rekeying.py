@@ -32,7 +32,10 @@ def fall_asleep(_, context):
 
 CASES = {
     Obstacle.ENDED: (lambda shared, _: shared.ended.add(SessionEnd(CLIENT, EndKind.ORDERED)), set(Need)),
-    Obstacle.NO_IKE_DAEMON: (lambda shared, _: shared.ike_daemon.stopped(is_hung=True), TIMERS),
+    Obstacle.NO_IKE_DAEMON: (
+        lambda shared, _: shared.ike_daemon.stopped(is_hung=True),
+        {*TIMERS, Need.EXPIRY},
+    ),
     Obstacle.CONTESTED: (
         lambda _, context: context.whereabouts.contest_with(Rival("b", context.record.epoch), 0),
         {*TIMERS, Need.EXTRA},
