@@ -11,7 +11,6 @@ returns if that has not helped.
 from __future__ import annotations
 
 from collections import Counter, deque
-from collections.abc import Iterable
 from dataclasses import dataclass, field
 from typing import NamedTuple
 
@@ -34,7 +33,7 @@ _SUSPECT_REVIEWS, _FAILED_REVIEWS, _CONVERGING_REVIEWS = 5, 9, 3
 time."""
 _HINDERED_NS = (_FAILED_REVIEWS + _CONVERGING_REVIEWS) * _S
 _SLOW_PROBES_NS = (2 * TEST_REVIEWS + 1) * _S
-_RETRY_REVIEWS = 2 * PROBE_REVIEWS + 1
+_RETRY_REVIEWS = 2 * PROBE_REVIEWS
 _TRIAL_NS = 30 * _S
 _GUESSES_MAX = 64
 """A tag has only 16 bits. After so many wrong ones, a holding accepts no new witness."""
@@ -246,21 +245,23 @@ class Reachability(AddressComponent):
     def reached(self, known: ServiceAddress) -> frozenset[GatewayName]:
         """Return the standbys that tests have just reached on both IKE ports, and that would help.
 
-        One that has only now been reached gets time to probe again. If its answers are missing, it may be
-        unable to send, or this host to receive. Then the clients must have stopped together with the probes.
+        If a standby's answers are missing, it may be unable to send, or this host to receive. Then the
+        clients must have stopped together with the probes.
         """
         if (watch := self._watch_of(known)) is None:
             return frozenset()
         is_ours = watch.heard_ns >= watch.receipt_ns - _S
-        return self._on_both_ports(
-            key
-            for key, tested in watch.tested.items()
-            if self._reviews >= tested.first_review + _RETRY_REVIEWS and (is_ours or key in watch.answered)
+        return frozenset(
+            name
+            for name in self._tested(watch)
+            if is_ours or all((name, port) in watch.answered for port in self._ports)
         )
 
-    def _on_both_ports(self, tests: Iterable[tuple[GatewayName, int]]) -> frozenset[GatewayName]:
-        counts = Counter(name for name, _ in tests)
-        return frozenset(name for name, count in counts.items() if count == len(self._ports))
+    def _tested(self, watch: _Watch) -> set[GatewayName]:
+        """A standby that has only now been reached gets time to probe again."""
+        since = self._reviews - _RETRY_REVIEWS
+        counts = Counter(name for (name, _), it in watch.tested.items() if it.first_review <= since)
+        return {name for name, count in counts.items() if count == len(self._ports)}
 
     def has_failed_trial(self, known: ServiceAddress, now_ns: int) -> GatewayName | None:
         """Return the former holder if a move for failed probes has not helped."""
@@ -346,7 +347,7 @@ class Reachability(AddressComponent):
         if (
             watch.proven
             and watch.probed_ns > max(watch.receipt_ns + _IN_FLIGHT_NS, now_ns - _SLOW_PROBES_NS)
-            and not self._on_both_ports(watch.tested)
+            and not self._tested(watch)
         ):
             # Probes still arrive here, and nothing arrives at the standbys.
             return Reach.DOUBTED
