@@ -349,7 +349,6 @@ class Coordinator(FailoverComponent):
         self, sender: GatewayInstance, versions: tuple[RecordVersion, ...], *, now_ns: int
     ) -> None:
         """Take over clients that their live owner has released, for example after a restart."""
-        # mark: leaving-starts-no-takeover
         if self._is_leaving:
             return
         copies = {

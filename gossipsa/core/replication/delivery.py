@@ -95,7 +95,6 @@ class Delivery:
                 if room <= 0:
                     break
                 room -= 1
-            # mark: lost-copy-kept
             elif client in lost:
                 continue
             found.append(client)

@@ -52,3 +52,12 @@ def test_many_more_amendments_than_records_fill_a_frame(whole, frames):
     # The rest waits no longer than any record.
     assert delivery.next_deadline_ns() == 20_000_001
     assert len(delivery.take_due(now_ns=20_000_001)) == 600 - sum(frames)
+
+
+def test_record_that_has_changed_while_it_was_lost_is_sent_once():
+    settings = ReplicationSettings()
+    delivery = Delivery(settings)
+    delivery.add(CLIENTS[0])
+    assert delivery.take_due(now_ns=0) == CLIENTS[:1]
+    delivery.add(CLIENTS[0])
+    assert delivery.take_due(now_ns=settings.resend_interval_ns) == CLIENTS[:1]

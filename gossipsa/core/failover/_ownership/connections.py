@@ -243,7 +243,6 @@ class Connections(FailoverComponent):
         if other.obeyed is not None and other.obeyed.spis == case.ike_sa.spis:
             return True
         if other.ike_sa == case.ike_sa.spis:
-            # mark: twin-known-before-its-copy
             return True
         kept = self._store.get(other.connection.client)
         return kept is not None and kept.state.shares_ike_sa(case.record.state)

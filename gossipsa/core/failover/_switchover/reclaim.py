@@ -237,7 +237,6 @@ class Reclaim(FailoverComponent):
 
     def _reclaim_now(self, context: ClientContext) -> None:
         self._deadlines.cancel(Due.CALL_BACK, context)
-        # mark: leaving-starts-no-reclaim
         if self._is_leaving:
             return
         self._due[context.client] = context

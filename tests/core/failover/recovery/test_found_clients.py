@@ -12,6 +12,7 @@ from gossipsa.core.failover._ownership.connections import Connections
 from gossipsa.core.failover._ownership.own_clients import OwnClients
 from gossipsa.core.failover._takeover.pinholes import NatPinholes
 from gossipsa.core.failover.coordinator import Coordinator
+from gossipsa.core.model.failover_messages import Ownership
 from gossipsa.core.model.replication_messages import RecordVersion
 from gossipsa.identifiers import ClientId
 from tests.client_states import make_client_state
@@ -58,3 +59,14 @@ def test_client_is_heard_by_child_sas_that_it_made_and_not_by_those_it_was_asked
     assert whereabouts.heard_ns is None
     own.changed(client, state, now_ns=SPOKE_NS)
     assert (whereabouts.heard_ns == SPOKE_NS) == is_heard
+
+
+@pytest.mark.parametrize("is_same", [False, True])
+def test_announcement_alone_shows_that_another_gateway_has_found_the_same_ike_sa(is_same):
+    owner = Owner()
+    record = owner.case.record
+    state = record.state if is_same else make_client_state(Random(2))
+    found = msgspec.structs.replace(record, client=ClientId(bytes([2]) * 16), owner="z", state=state)
+    told = Ownership.under_another_id(RecordVersion.of(record), found)
+    connections = Connections(owner.shared, takeovers=None, conflicts=owner.conflicts)
+    assert connections.is_same(owner.case, told) is is_same
