@@ -67,6 +67,15 @@ def test_client_fares_like_its_twin(name):
     assert not play(SCHEDULES[name]).problem
 
 
+@pytest.mark.xfail(strict=True, reason="the new owner accepts packets under the expired key for about 5 s")
+def test_expired_key_of_a_client_that_sends_does_not_fail_over():
+    outcome = play(
+        f"{LAN}; 0 quirk c1 no-dpd; 0 lifetimes c1 child.rekey_time=20 child.life_time=75 child.rand_time=0; "
+        "2000 sleep c1 +65000; 80000 crash g1 +15000"
+    )
+    assert not outcome.problem
+
+
 def test_moved_client_is_rekeyed_before_its_own_hard_lifetime():
     outcome = play(
         f"{LAN}; 0 lifetimes c1 child.rekey_time=60 child.life_time=80; "
