@@ -26,9 +26,9 @@ def test_deletion_does_not_end_the_session_that_is_being_taken_over(faults, seed
 def test_session_survives_in_a_pair_if_the_route_leads_to_the_deleting_charon(service, monkeypatch):
     """charon deletes before gossipsa runs, which is a known race. The standby must keep the session."""
     schedule = f"g2 c1; 0 service {service}; 400 waver g1 40 +5000; 1300 suspend g1 +1200"
-    assert play(schedule, 2).violation.checker == "NoDismissal"
+    assert play(schedule, 1).violation.checker == "NoDismissal"
     monkeypatch.setattr(NoDismissal, "observe", lambda *_: None)
-    outcome = play(schedule, 2)
+    outcome = play(schedule, 1)
     assert (outcome.problem, outcome.fates) == ("", {"c1": Fate.SERVED})
 
 

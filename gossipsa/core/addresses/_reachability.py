@@ -164,7 +164,8 @@ class Reachability(AddressComponent):
         watch.guesses += not names
         for name in names:
             data = encode_probe(Leg.ECHO if leg is Leg.PROBE else Leg.THANKS, name, known.epoch)
-            self._outbox.do(SendIke(source=event.destination, destination=event.source, data=data))
+            if leg is Leg.PROBE or self._reports(name):
+                self._outbox.do(SendIke(source=event.destination, destination=event.source, data=data))
             watch.probed_ns = now_ns
             self._note(watch, name, leg, now_ns)
         return self._judge(known, watch, now_ns)
