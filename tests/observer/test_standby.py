@@ -96,9 +96,9 @@ def test_observer_derives_the_keys_of_the_vectors() -> None:
     assert (sk_d, ours.key, theirs.key) == (VECTORS["sk_d"], VECTORS["sk_er"], VECTORS["sk_ei"])
     assert (outbound.key, inbound.key) == (VECTORS["esp_outbound_key"], VECTORS["esp_inbound_key"])
     assert ike_keys(RECORD.state.ike_sas[0])[0] == VECTORS["first_sk_d"]
-    # The observer does not announce the capability for `presumed`, and so omits that field.
-    *known, presumed = PUT[1][0][0]
-    assert (pack(RECORD), presumed) == (pack(known), None)
+    # The observer does not announce the capabilities for the last three fields, and so omits them.
+    *known, presumed, dates, spoiled = PUT[1][0][0]
+    assert (pack(RECORD), presumed, dates, spoiled) == (pack(known), None, None, [])
 
 
 def test_observer_produces_the_takeover_of_the_vectors() -> None:

@@ -153,3 +153,9 @@ def test_a_holder_with_only_ikev1_peers_keeps_its_address_when_the_other_site_re
     assert sites.far_holder()
     sites.until(9)
     assert sites.cluster.holders_of(sites.cluster.address) == ["g1"]
+
+
+def test_an_address_that_was_added_at_boot_leaves_the_worst_metric_once_it_is_proven(monkeypatch):
+    sites = Sites(monkeypatch, CUT_OFF.format(5000))
+    sites.until(0.4)
+    assert sites.counter("g1") == 1

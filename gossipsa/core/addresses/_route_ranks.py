@@ -47,6 +47,8 @@ class RouteRanks(AddressComponent):
         self._places = places
         self._unproven: dict[IpAddress, ServiceAddress] = {}
         self._demoted: set[IpAddress] = set()
+        self._from_boot: set[IpAddress] = set()
+        """Found with the worst metric, as `addresses boot` adds them. A cut-off site's routes would tie."""
         self._proven: frozenset[IpAddress] = frozenset()
         self._told = self._proven
         self._lacks_route: bool | None = None
@@ -72,12 +74,15 @@ class RouteRanks(AddressComponent):
     def came(self, known: ServiceAddress) -> None:
         if not self._places.is_in_one_place:
             self._unproven[known.address] = known
+            if known.reason is HoldReason.FOUND and not known.was_left_here:
+                self._from_boot.add(known.address)
             if known.reason is not HoldReason.FOUND and self._is_in_contact(known):
                 self.prove(known.address)
 
     def left(self, address: IpAddress) -> None:
         self._unproven.pop(address, None)
         self._demoted.discard(address)
+        self._from_boot.discard(address)
         self._proven = self._proven.difference(self._settings.members(address))
 
     def prove(self, address: IpAddress) -> None:
@@ -97,6 +102,9 @@ class RouteRanks(AddressComponent):
                 self.prove(address)
         if self._lacks_route is not None and self._told != self._proven:
             self._told = self._proven
+            for address in sorted(self._from_boot & self._proven, key=str):
+                self._from_boot.remove(address)
+                self._outbox.do(TakeAddress(address=address, epoch=self._known[address].epoch))
             self._outbox.do(AddressesProven(addresses=self._proven))
 
     def review(self, *, has_heard_all: bool, now_ns: int) -> None:
