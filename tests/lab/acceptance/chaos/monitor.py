@@ -118,12 +118,16 @@ class Monitor:
 
     def _note_overstay(self, name: str, at_s: float) -> None:
         """A client can be in no charon while it moves, so only its twin's return ends an overstay."""
-        has_client, has_twin = self.sessions(name)
+        _, has_twin = self.sessions(name)
         if has_twin or name in self._probes.connected:
             self._overstays.pop(name, None)
             return
         overstay = self._overstays.setdefault(name, Overstay(name, at_s, -math.inf))
-        if has_client:
+        # A newer IKE_SA is of a client that is connecting again, a moment before its twin.
+        keys = (
+            self._record.keys[sa["initiator-spi"]] for _, sa in self._sas[self._clients[name].client.name]
+        )
+        if any(each.first_s < overstay.twin_gone_s for each in keys):
             if overstay.seen_s < overstay.twin_gone_s:
                 self._record.overstays.append(overstay)
             overstay.seen_s = at_s
