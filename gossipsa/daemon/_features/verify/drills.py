@@ -7,6 +7,8 @@ import os
 import random
 import secrets
 import socket
+import zlib
+from collections import defaultdict
 from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 
@@ -46,6 +48,7 @@ _SET_UP_S = 12.0
 """The part of a drill's lifetime that is left for the exchanges before and after its packets."""
 _LAST_WORD_S = 1.0
 _RETRY_S = (0.3, 1.5)
+_PORTS = range(49_152, 61_000)
 _FIRST_GENERATION = 2
 """That of a client's route after its first failover."""
 
@@ -98,6 +101,8 @@ class Drills:
         self._settings = settings
         self._standbys = standbys
         self._results: list[DrillResult] = []
+        self._answers_ike: dict[Endpoint, bool] = {}
+        self._asking: defaultdict[Endpoint, trio.Lock] = defaultdict(trio.Lock)
         self._end_s = trio.current_time() + RUN_S
 
     async def run(self, pools: Sequence[DrillPool]) -> list[DrillResult]:
@@ -180,16 +185,26 @@ class Drills:
             with trio.socket.socket(
                 socket.AF_INET if local.version == 4 else socket.AF_INET6, socket.SOCK_DGRAM
             ) as udp:
-                await udp.bind((str(local), 0))
+                await _bind(udp, local, address)
                 carry = self._carry(drill, address, Endpoint(public, udp.getsockname()[1]), generation)
                 result, is_busy = await self._drill(subject, carry, udp, theirs)
             if result.outcome == "works" and self._probe_port:
-                result = await _with_logins(result, Endpoint(theirs, self._probe_port))
+                result = await self._with_logins(result, Endpoint(theirs, self._probe_port))
             return result, is_busy
         except OSError as error:
             return replace(
                 subject, cause=f"{self._name} cannot send from {local} to {theirs}: {error}"
             ), False
+
+    async def _with_logins(self, result: DrillResult, endpoint: Endpoint) -> DrillResult:
+        """One test serves all drills through a standby."""
+        async with self._asking[endpoint]:
+            if endpoint not in self._answers_ike:
+                self._answers_ike[endpoint] = await answers_ike(endpoint)
+        if self._answers_ike[endpoint]:
+            return replace(result, answers_ike=True)
+        note = f"not checked: new logins, because {result.standby} does not answer IKE at {endpoint}"
+        return replace(result, answers_ike=False, notes=(*result.notes, note))
 
     def _carry(self, drill: _Drill, address: IpAddress, client: Endpoint, generation: int) -> Carry:
         networks = [each for each in drill.child.networks if each.version == address.version]
@@ -288,11 +303,12 @@ class Drills:
         return answers
 
 
-async def _with_logins(result: DrillResult, endpoint: Endpoint) -> DrillResult:
-    if await answers_ike(endpoint):
-        return replace(result, answers_ike=True)
-    note = f"not checked: new logins, because {result.standby} does not answer IKE at {endpoint}"
-    return replace(result, answers_ike=False, notes=(*result.notes, note))
+async def _bind(udp: trio.socket.SocketType, local: IpAddress, address: IpAddress) -> None:
+    """Repeated drills use the same port if they can, because a firewall may limit new flows."""
+    try:
+        await udp.bind((str(local), _PORTS[zlib.crc32(address.packed) % len(_PORTS)]))
+    except OSError:
+        await udp.bind((str(local), 0))
 
 
 def _refused(subject: DrillResult, gateway: str, answer: Answer) -> tuple[DrillResult, bool]:
