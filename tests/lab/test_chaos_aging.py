@@ -136,6 +136,11 @@ def test_a_sleeper_times_out_only_by_the_ages_of_its_own_keys(timers, age_s, asl
     assert timers.has_timed_out({IKE_SA: age_s, CHILD_SA: age_s}, asleep_s=asleep_s) == has_timed_out
 
 
+def test_a_rekey_does_not_postpone_a_sleepers_reauthentication():
+    timers, ages_s = Timers(reauth=300), {IKE_SA: 100, CHILD_SA: 100}
+    assert [timers.has_timed_out(ages_s, asleep_s=20, login_s=each) for each in (290, 300)] == [False, True]
+
+
 def test_only_a_sleeper_that_has_timed_out_may_wait_after_it_wakes():
     record = _record("sleep phone", "wake phone", lags=_lag(200, 40))
     assert _found(record)

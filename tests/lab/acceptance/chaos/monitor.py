@@ -26,6 +26,7 @@ class Monitor:
         self._sas: Mapping[str, Sequence[tuple[object, Message]]] = {}
         self._overstays: dict[str, Overstay] = {}
         self._lapses: dict[str, Lapse] = {}
+        self._logins_s: dict[str, float] = {}
         self._stopping = threading.Event()
         self._thread = threading.Thread(target=self._run, daemon=True)
         self._error: Exception | None = None
@@ -73,7 +74,9 @@ class Monitor:
         keys = [each for each in list(self._record.keys.values()) if each.client == name]
         # The newest keys come last. Each can be older than its first reading, and expire before the next.
         ages_s = {each.kind: now_s + 2 * INTERVAL_S - each.first_s for each in keys}
-        if timers.has_timed_out(ages_s, asleep_s=now_s + INTERVAL_S - min(filter(None, away_s))):
+        asleep_s = now_s + INTERVAL_S - min(filter(None, away_s))
+        login_s = now_s + 2 * INTERVAL_S - self._logins_s.get(name, now_s)
+        if timers.has_timed_out(ages_s, asleep_s=asleep_s, login_s=login_s):
             self._lapses[name] = Lapse(name, now_s, math.inf)
             self._record.lapses.append(self._lapses[name])
 
@@ -110,6 +113,9 @@ class Monitor:
         """The capture shows the use of a CHILD_SA. An IKE_SA counts as used while charon leaves it alone."""
         keys, now_s = self._record.keys, time.time()
         ike_sa = keys.setdefault(sa["initiator-spi"], Key(name, IKE_SA, now_s))
+        if "initiator" not in sa:
+            # After its own rekey, a gateway counts as the initiator.
+            self._logins_s[name] = max(ike_sa.first_s, self._logins_s.get(name, 0))
         if sa["state"] == "ESTABLISHED" and "tasks-active" not in sa:
             ike_sa.used_s = before_s
         for child in sa.get("child-sas", {}).values():

@@ -61,8 +61,10 @@ class Timers:
     def hard_s(self, kind: str) -> float:
         return self.due_s(kind) + self.ike_over if kind == IKE_SA else self.life or math.inf
 
-    def has_timed_out(self, ages_s: dict[str, float], *, asleep_s: float) -> bool:
-        """Tell whether a plain gateway could have given up on a sleeper whose keys have these ages."""
+    def has_timed_out(self, ages_s: dict[str, float], *, asleep_s: float, login_s: float = 0.0) -> bool:
+        """Tell whether a sleeper with keys and a login of these ages could lose a plain gateway's session."""
+        if 0 < self.reauth <= login_s:
+            return True
         if any(age_s >= self.hard_s(kind) for kind, age_s in ages_s.items()):
             return True
         overdue_s = (age_s + self.rand - self.due_s(kind) for kind, age_s in ages_s.items())
