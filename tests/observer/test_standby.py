@@ -217,7 +217,7 @@ def test_conflict_rule(point: int | None, keeps: int, asks_to_reclaim: int) -> N
 def test_restarted_owner_gets_its_record_and_may_release_it() -> None:
     b = Standby()
     b.roles.hear_message("a", boot("d"), [Message.RECALL_RECORDS, 0], 0.0)
-    *known, _presumed = PUT[1][0][0]
+    *known, _presumed, _dates, _spoiled = PUT[1][0][0]
     assert b.last(Message.RETURN_RECORDS)[1:] == [[known], True, 256]
     b.roles.hear_message("a", boot("d"), unpack(pack([Message.RELEASE_RECORDS, [RECORD.version]])), 0.0)
     b.run(0.1)

@@ -93,8 +93,9 @@ async def test_notification_carries_the_counters_over(real_policy_rig: XfrmRig) 
     assert (ledger.take(before), ledger.take(after)) == (Traffic(1_000_000, 1_000), Traffic(500, 1))
 
 
-@pytest.mark.usefixtures("real_policy_rig", "_any_sender")
-async def test_notification_gives_the_mark_of_the_new_id() -> None:
+@pytest.mark.usefixtures("_any_sender")
+async def test_notification_gives_the_mark_of_the_new_id(real_policy_rig: XfrmRig) -> None:
+    del real_policy_rig  # pytest-trio runs an async fixture only if it is an argument.
     with NewMarks() as marks:
         announce(SaId(0x701, CLIENT), CLIENT + 1, GATEWAY)
         moved = announce(MARKED, CLIENT + 1, GATEWAY, Mark(0x7, 0xFF))
