@@ -280,7 +280,7 @@ class Parts:
         )
         rekeying = Rekeying(shared)
         self.tickets.office.rekey_ike_sa = lambda context, now_ns: (
-            not rekeying.ike_sa(context, Need.EXTRA, now_ns=now_ns)
+            not rekeying.ike_sa(context, Need.REVOKED, now_ns=now_ns)
         )
         self.awaited_keys = AwaitedKeys(shared, last_resort=self.last_resort)
         self.newcomers = Newcomers(

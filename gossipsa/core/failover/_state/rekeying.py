@@ -32,6 +32,8 @@ class Need(Enum):
     """The same just after a move, which may have made the client repeat a request."""
     EXPIRY = auto()
     """Its key has reached its hard lifetime, which the kernel too would enforce during a move."""
+    REVOKED = auto()
+    """A revoked gateway knows its keys, and can take it over until the rekey."""
     EXTRA = auto()
     """A plain gateway would not rekey it, so the rekey must not endanger its session."""
 
@@ -57,6 +59,7 @@ _OBSTACLES = {
     Need.TIMER: _OF_TIMER,
     Need.TIMER_AFTER_MOVE: (*_OF_TIMER, Obstacle.ASKING),
     Need.EXPIRY: (Obstacle.ENDED, Obstacle.NO_IKE_DAEMON),
+    Need.REVOKED: (Obstacle.ENDED, Obstacle.CONTESTED),
     Need.EXTRA: (
         Obstacle.ENDED,
         Obstacle.UNCONFIRMED,
@@ -139,7 +142,7 @@ class Rekeying(FailoverComponent):
 
     def ike_sa(self, context: ClientContext, need: Need, *, now_ns: int) -> Wait | None:
         """Request a rekey of the IKE_SA. An extra one leaves the client time to repeat an ignored request."""
-        if need is Need.EXTRA and context.has_question:
+        if need in (Need.REVOKED, Need.EXTRA) and context.has_question:
             return Wait(Obstacle.ASKING, now_ns + WAKING_NS)
         if not (wait := self.why_not_rekey(context, need, now_ns=now_ns)):
             self._outbox.do(RekeyIkeSa(client=context.client, state=context.record.state))

@@ -38,7 +38,7 @@ CASES = {
     ),
     Obstacle.CONTESTED: (
         lambda _, context: context.whereabouts.contest_with(Rival("b", context.record.epoch), 0),
-        {*TIMERS, Need.EXTRA},
+        {*TIMERS, Need.REVOKED, Need.EXTRA},
     ),
     Obstacle.UNCONFIRMED: (
         lambda shared, _: shared.replicator.presume(CLIENT, is_presumed=True),
