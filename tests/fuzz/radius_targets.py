@@ -6,6 +6,7 @@ from collections.abc import Iterator
 
 from gossipsa.backends._netlink.framing import HEADER, NetlinkFormatError
 from gossipsa.backends.kernel.backend import SaId
+from gossipsa.backends.kernel.xfrm._codec.migrations import decode_migration
 from gossipsa.backends.kernel.xfrm._codec.uapi import Mark, UserSaInfo, UserSaInfoField, XfrmMessageType
 from gossipsa.backends.kernel.xfrm._sad.traffic import decode_sa_events
 from gossipsa.daemon._features.radius.capture import decode_datagram
@@ -48,5 +49,5 @@ def targets() -> Iterator[Target]:
             refuses=refuses,
             seeds=(seed,),
             input_bytes_max=1_024,
-            covers=(name_of(decoder),),
+            covers=(name_of(decoder), *[name_of(decode_migration)] * (decoder is decode_sa_events)),
         )

@@ -65,6 +65,7 @@ NOT_DECODERS = {
     "gossipsa.wire.handshake:PendingHello.accept": "a protocol",
     "gossipsa.ipsec.cipher_suite:CipherSuite.open": "decodes nothing",
     "gossipsa.backends.kernel.memory_sad:MemorySad.open_inbound": "only looks an SA up",
+    "gossipsa.core.failover._ownership.last_messages:LastMessages.hear": "only stores a message",
     "gossipsa.backends.kernel.xfrm._codec.uapi:unpack_address": "takes 16 bytes that a struct has cut out",
     "gossipsa.backends.kernel.xfrm._codec.uapi:StructField.decode_from": "used by tests to read back",
     "gossipsa.backends.kernel.xfrm._codec.uapi:ReplayStateEsnField.decode_from": "used by tests to read back",

@@ -163,6 +163,14 @@ class Client:
         with self.vici() as vici:
             return next((sa for _, sa in vici.list_sas() if sa["state"] == "ESTABLISHED"), {})
 
+    def has_kept(self, spi: str | None) -> bool:
+        """Tell whether it has the IKE_SA with this responder's SPI, or a gateway's rekey of it.
+
+        A client that has connected again is the initiator. After a gateway's rekey it is not.
+        """
+        session = self.session()
+        return session.get("responder-spi") == spi or (bool(session) and "initiator" not in session)
+
 
 class PageClient(Client):
     """A whole Debian host, which the page configures like a gateway: by its files and commands."""

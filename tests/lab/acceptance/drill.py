@@ -184,7 +184,9 @@ class Drill(Testbed):
         self.findings.setdefault("kernel_sas", {})[phase] = {
             each.name: _kernel_sas(each) for each in survivors
         }
-        self.findings.setdefault("sessions_kept", {})[phase] = self._sessions() == sessions
+        self.findings.setdefault("sessions_kept", {})[phase] = all(
+            self._connected[name].has_kept(spi) for name, spi in sessions.items()
+        )
 
     @contextmanager
     def _traffic(self, phase: str, gateways: Sequence[Gateway], *, interval_s: float) -> Iterator[None]:

@@ -152,7 +152,10 @@ class Conversion(Testbed):
         self._note("alpha has booted without the address", f"{OLD}/" not in ip("alpha", "address"))
         self._note("the address moves back", not self._type("beta", f"gossipsa addresses move {OLD}"))
         self._check("clients have traffic at the end", self._has_traffic)
-        self._note("no client has reconnected", self._sessions() == sessions)
+        self._note(
+            "no client has reconnected",
+            all(it.has_kept(spi) for it, spi in zip(self._clients, sessions, strict=True)),
+        )
 
     def _begin(self) -> None:
         self._build_network()

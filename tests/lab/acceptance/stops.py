@@ -93,7 +93,7 @@ class Stops(Testbed):
         holder, _ = self._roles()
         self._findings[name] = {
             "outages_s": {flow: each["outage_s"] for flow, each in traffic.stop().items()},
-            "sessions_kept": self._sessions() == sessions,
+            "sessions_kept": all(self._connected[each].has_kept(spi) for each, spi in sessions.items()),
             "moved": holder is not roles[0],
         }
         say(f"RESULT {name}: {self._findings[name]}")
