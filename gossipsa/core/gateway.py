@@ -503,7 +503,7 @@ class Gateway:
                 refuted = self._swim.refuted
                 self._membership.hear(sender, message, now_ns=now_ns)
                 if self._swim.refuted != refuted:
-                    # A suspended host's clock stands still, so only the suspicion shows its stall.
+                    # A host's clock stops while it is suspended, so only the suspicion shows its stall.
                     self._clients.resume(now_ns)
                 self._is_probe_only = not message.packet.updates
             case OfferTrust():

@@ -80,7 +80,7 @@ class AlarmsAreExplained(Checker):
         if not (is_repair or event in WARNINGS or event in ERRORS or event in _MOVES):
             return
         if detail == Symptom.SET_BACK.value and not self._was_set_back:
-            raise self.violated(f"{observation.gateway} reports a counter that nobody has set back")
+            raise self.violated(f"{observation.gateway} falsely reports that a counter was set back")
         if self.now_ns < self._mistake_ns and not is_repair and event not in _MOVES:
             return
         names = [

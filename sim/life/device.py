@@ -133,13 +133,13 @@ class Device:
         self._outages += 1
         self._tell("line-down")
 
-        def mend() -> None:
+        def restore() -> None:
             for network, cut in cuts:
                 network.mend(cut)
             self._outages -= 1
             self._tell("line-up")
 
-        self._clock.after(duration_ns, mend)
+        self._clock.after(duration_ns, restore)
 
     def vanish(self) -> None:
         """Fall silent for good, without a DELETE. The servers go on sending to it."""

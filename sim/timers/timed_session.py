@@ -120,7 +120,7 @@ class TimedSession(IkeSession):
         self._scheduler.submit(lambda: None if self.is_passive or self._closed else job(outbound_spi))
 
     def _check_liveness(self) -> None:
-        """ESP counts as a sign of life only if it travels in UDP, on the same path as IKE."""
+        """ESP postpones DPD only if it travels in UDP, on the same path as IKE."""
         delay_ns, heard_ns = self.lifetimes.dpd_delay * SECOND_NS, self._heard_ns
         if is_encapsulated(self.state.ike_sa):
             used = (self._scheduler.kernel.used_ns(child.inbound_spi) for child in self.state.children)

@@ -64,7 +64,7 @@ class Clocks:
         self._ahead_ms: dict[BootId, int] = {}
 
     def hear(self, message: TellClocks, *, now_ns: int) -> None:
-        """The latest reading counts, because clocks drift, and stand still while a host is suspended."""
+        """The latest reading counts, because clocks drift, and stop while a host is suspended."""
         for each in message.readings:
             self._ahead_ms.pop(each.clock, None)
             self._ahead_ms[each.clock] = each.now_ms - now_ns // MS

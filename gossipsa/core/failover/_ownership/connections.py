@@ -306,7 +306,7 @@ class Connections(FailoverComponent):
         return is_rebuilt and old.epoch.boot != new.epoch.boot and self._has_living_owner(new)
 
     def _is_lost_by_owner(self, old: ClientRecord, new: ClientRecord) -> bool:
-        """True if the peer has connected anew to a gateway that has lost `old` in a reboot."""
+        """True if the peer has reconnected to a gateway that has lost `old` in a reboot."""
         is_orphan = self._contexts.is_being_taken(old.client) and not self._has_living_owner(old)
         return is_orphan and _is_new(new) and not old.state.shares_ike_sa(new.state)
 
