@@ -14,9 +14,9 @@ _VALID = datetime.timedelta(days=1)
 class CertificateAuthority:
     """Its key lives as long as the lab."""
 
-    def __init__(self) -> None:
+    def __init__(self, name: str = "Lab CA") -> None:
         self._key = ec.generate_private_key(ec.SECP256R1())
-        self._name = _name("Lab CA")
+        self._name = _name(name)
         self._certificate = (
             _builder(self._name, self._name, self._key.public_key())
             .add_extension(x509.BasicConstraints(ca=True, path_length=None), critical=True)
@@ -45,10 +45,10 @@ class CertificateAuthority:
             )
         )
 
-    def revoke(self, certificates: list[Path], crl: Path) -> None:
+    def revoke(self, certificates: list[Path], crl: Path, *, valid: datetime.timedelta = _VALID) -> None:
         """Write a CRL. A longer one counts as newer."""
         now = datetime.datetime.now(datetime.UTC)
-        builder = x509.CertificateRevocationListBuilder(self._name, now - _VALID, now + _VALID)
+        builder = x509.CertificateRevocationListBuilder(self._name, now - _VALID, now + valid)
         key_id = x509.AuthorityKeyIdentifier.from_issuer_public_key(self._key.public_key())
         for extension in (key_id, x509.CRLNumber(1 + len(certificates))):
             builder = builder.add_extension(extension, critical=False)

@@ -101,6 +101,15 @@ def test_a_nuisance_explains_no_move_and_no_lost_packet(name, may_alarm):
     assert bool(_found(replace(record, ill_health=[(110, ALARM)]))) != may_alarm
 
 
+def test_a_nuisance_that_no_status_names_is_a_finding():
+    record = _record()
+    played = Played(History("client phone rekey=40\nnuisance expired-crl").steps[0], 100, 140)
+    record.steps.append(played)
+    assert not _found(record)
+    played.missing_report = "CRL"
+    assert _found(record)
+
+
 def test_a_lasting_alarm_is_one_finding():
     readings = [(at_s, ALARM) for at_s in (*range(20, 80, 2), 150)]
     assert [each.at_s for each in violations(_record(ill_health=readings))] == [20, 150]

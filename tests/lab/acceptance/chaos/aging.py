@@ -3,7 +3,7 @@
 import itertools
 from collections.abc import Iterator
 
-from tests.lab.acceptance.chaos.nuisances import IMPAIRING
+from tests.lab.acceptance.chaos.nuisances import NUISANCES
 from tests.lab.acceptance.chaos.record import Finding, Played, Record
 from tests.lab.acceptance.chaos.timers import CHILD_SA, GIVE_UP_S
 
@@ -50,6 +50,10 @@ def findings(record: Record) -> Iterator[Finding]:
             yield Finding(each.twin_gone_s + interval_s, text, [each.client], RESTARTED * is_restarted)
     for played in record.steps:
         yield from _of_set_back(played, record)
+        if played.missing_report:
+            yield Finding(
+                played.ended_s, f"no status says `{played.missing_report}` during {played.step.text}"
+            )
     for at_s, text in record.unasked:
         if not _is_explained(at_s, record):
             yield Finding(at_s, f"no fault or maintenance explains {text}")
@@ -105,7 +109,7 @@ def _is_explained(at_s: float, record: Record, *, is_health: bool = False) -> bo
             )
             if played.began_s <= at_s <= until_s + _AFTER_S:
                 return True
-        is_impairing = played.step.verb == "nuisance" and played.step.arguments[0] in IMPAIRING
+        is_impairing = played.step.verb == "nuisance" and NUISANCES[played.step.arguments[0]].report
         if is_health and is_impairing and played.began_s <= at_s <= played.ended_s:
             return True
     # The gateways report that they differ if the operator has reloaded only some.

@@ -70,7 +70,7 @@ class _Chronicler(Author):
         while left_s := left_s - self._write_quiet_time(min(left_s, dice.randint(*_QUIET_S))):
             history.add("")
             event = next(events)
-            if event == "failback" and history.layout == "pair":
+            if event != "maintenance" and history.layout == "pair":
                 history.add(f"nuisance {next(nuisances)}")
             if event == "failback" and history.layout != "sites":
                 history.add(event)

@@ -179,7 +179,7 @@ class Player:
                 self._check()
                 time.sleep(max(0.0, played.answers.returns_s - time.time()) * self._probes.is_any_behind())
             case "nuisance":
-                self._endure(step.arguments[0])
+                self._endure(played)
                 self._check()
             case "repair":
                 self._repair()
@@ -194,13 +194,16 @@ class Player:
             comes_true(lambda: not any(map(self._monitor.is_busy, timed)), GIVE_UP_S, interval_s=1)
         self._reconnect_timed_out()
 
-    def _endure(self, nuisance: str) -> None:
+    def _endure(self, played: Played) -> None:
         """The clients pause, since their packets would prove that the address works."""
         habits = {device: device.habit for twins in self._clients.values() for device in twins}
         for device in habits:
             device.habit = "idle"
-        with NUISANCES[nuisance](self._lab):
+        begin, report = NUISANCES[played.step.arguments[0]]
+        with begin(self._lab):
             time.sleep(_PAUSE_S)
+            if not any(report in each.text for each in self._lab.statuses().values()):
+                played.missing_report = report
             for device, habit in habits.items():
                 device.habit = habit
             time.sleep(_RESUMED_S)

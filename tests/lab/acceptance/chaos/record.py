@@ -122,6 +122,8 @@ class Played:
     """Of `set-back`: the client of each SPI whose counter it has lowered."""
     unreported: list[str] = dataclasses.field(default_factory=list)
     """Of `set-back`: its sleepers, if all gateways report health afterwards."""
+    missing_report: str = ""
+    """Of a nuisance: the words that a status should have shown, and none did."""
 
 
 @dataclasses.dataclass(frozen=True)

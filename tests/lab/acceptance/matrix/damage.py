@@ -73,6 +73,8 @@ def networkd_restart(mesh: Mesh, victim: Gateway) -> Iterator[None]:
     mesh.type(victim, f"mount -o remount,rw /sys && mkdir -p /run/udev/data && echo I:1 > {entry}")
     mesh.type(victim, "systemctl restart systemd-networkd")
     _require(lambda: "220:" not in shell(f"ip -n {victim.name} rule"), 10, "networkd has deleted nothing")
+    if "ManageForeignRoutes=no" not in victim.run("gossipsa doctor").stdout:
+        raise RuntimeError("doctor does not name the settings that networkd lacks")
     yield
     mesh.type(victim, "systemctl stop systemd-networkd.socket systemd-networkd && mount -o remount,ro /sys")
     victim.path(_NETWORK_FILE).unlink()
