@@ -22,11 +22,11 @@ class ClientSearch:
     """
 
     def __init__(self, text: str) -> None:
-        self._text = comparable(text)
+        self._text = self._typed = comparable(text)
         # Of a distinguished name, take the last value. It may be encoded with two bytes per character.
         letters = self._text.rpartition("=")[2].strip()
         self._letters = (letters.encode(), letters.encode("utf-16-be"))
-        self._is_encoded = bool(re.search(r"[^ -~]|[?\\]|^0x|^\w\w(:\w\w)+$", self._text))
+        self._is_encoded = bool(re.search(r"[^ -~]|[?\\]|^0[xX]|^\w\w(:\w\w)+$", text.strip()))
         """True if the text may stand for other bytes than its own."""
         self._traces = []
         try:
@@ -55,7 +55,8 @@ class ClientSearch:
         """Return True if the text matches one of a client's names, or is a prefix of one of its numbers."""
         if not self._text:
             return False
-        return any(self._is(name.casefold()) or self._text in spellings(name) for name in names) or (
+        texts = {self._text, self._typed}
+        return any(self._is(name.casefold()) or texts & spellings(name) for name in names) or (
             self._is_number and any(number.startswith(self._text) for number in numbers)
         )
 

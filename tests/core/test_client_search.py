@@ -73,6 +73,8 @@ KEY_ID = client(Identity(11, bytes.fromhex("0badcafe")))
         ("branch1", client(Identity(11, b"branch1"))),
         ("0x6272616e636831", client(Identity(11, b"branch1"))),
         (r"dave\xa0x", client(Identity(2, "dave\u00a0x".encode()))),
+        ("straße", client(Identity(2, "straße".encode()))),
+        ("2001:db8:0::9", client(Identity(2, b"2001:db8:0::9"))),
         ("unstructuredName=r1", ROUTER),
         ("2a864886f70d010902=r1", ROUTER),
     ],

@@ -34,7 +34,7 @@ from gossipsa.daemon._admin.gateway_answers import (
     TakeoversAnswer,
     checked_answer,
 )
-from gossipsa.daemon._admin.session_search import FOUND_MAX, search_text, sessions_among
+from gossipsa.daemon._admin.session_search import FOUND_MAX, search_texts, sessions_among
 from gossipsa.daemon._process.version import release
 from gossipsa.daemon.clock import monotonic_ns
 from gossipsa.daemon.request_boundary import RequestBoundary, log_failure
@@ -185,13 +185,14 @@ class MeshQuestions:
                 found = self._inspection.explain(question.subject, now_ns=now_ns)
                 return Found(clients=tuple(await _collect(found, most=_FOUND_MAX)))
             case "sessions":
-                text = search_text(question.subject)
                 is_complete = self._inspection.has_settled and self._knows_all_clients()
                 known = (
-                    each.status if each else None for each in self._inspection.explain(text, now_ns=now_ns)
+                    each.status if each else None
+                    for text in search_texts(question.subject)
+                    for each in self._inspection.explain(text, now_ns=now_ns)
                 )
                 clients = await _collect(known, most=FOUND_MAX)
-                return sessions_among(clients, text, self._inspection, is_complete=is_complete)
+                return sessions_among(clients, question.subject, self._inspection, is_complete=is_complete)
             case "doctor" if question.subject == _FRESH and self._recent is not None:
                 return await self._recent(0)
             case "doctor" if question.since and self._recent is not None:

@@ -19,18 +19,24 @@ FOUND_MAX = 1_000
 """More do not fit into one answer."""
 
 
-def search_text(text: str) -> str:
-    """Spell an address or a distinguished name as gossipsa prints it."""
+def search_texts(text: str) -> tuple[str, ...]:
+    """Return the text and, if it reads as an address or a distinguished name, gossipsa's spelling of that.
+
+    The text itself counts too, because a user name such as `x,ou=y@example.net` only looks like one of those.
+    """
+    spelled = re.sub(r"\s*,\s*(?=[\w.]+=)", ", ", text)
     with suppress(ValueError):
-        return str(ip_address(text))
-    return re.sub(r"\s*,\s*(?=[\w.]+=)", ", ", text)
+        spelled = str(ip_address(text))
+    return tuple(dict.fromkeys((text, spelled)))
 
 
 def sessions_among(
     found: Sequence[ClientStatus], text: str, inspection: Inspection, *, is_complete: bool
 ) -> FoundSessions:
-    """Select from the clients that a `ClientSearch` for the text has found."""
-    meant = [each for each in found if _is_meant(each, text.casefold())]
+    """Select from the clients that a `ClientSearch` for each of the `search_texts` has found."""
+    texts = [each.casefold() for each in search_texts(text)]
+    distinct = {(each.client, each.role): each for each in found}.values()
+    meant = [each for each in distinct if any(_is_meant(each, spelled) for spelled in texts)]
     owned = (inspection.owned_record(ClientId(bytes.fromhex(each.client))) for each in meant)
     return FoundSessions(
         sessions=tuple(

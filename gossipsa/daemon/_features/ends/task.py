@@ -10,7 +10,7 @@ import trio
 from gossipsa.backends.strongswan.adapter import Charon
 from gossipsa.core.model._ends import EndsRestored, RememberEnds, TerminateClient
 from gossipsa.daemon._admin.request import Request
-from gossipsa.daemon._admin.session_search import search_text
+from gossipsa.daemon._admin.session_search import search_texts
 from gossipsa.daemon._admin.sessions import Disconnection
 from gossipsa.daemon._features.ends.disconnect import disconnect, follow_up
 from gossipsa.daemon._features.ends.end_file import EndFile
@@ -51,8 +51,8 @@ class EndsTask(Task):
     async def _disconnect(self, request: Request) -> Disconnection:
         result = await disconnect(self._daemon, request)
         # Without a virtual IP, one session cannot be told from the user's others.
-        user = search_text((request.about or "").strip()).casefold()
-        distinct = [each for each in result.remaining if each.virtual_ips or each.identity.casefold() == user]
+        user = {each.casefold() for each in search_texts((request.about or "").strip())}
+        distinct = [each for each in result.remaining if each.virtual_ips or each.identity.casefold() in user]
         for name in result.unasked.keys() - {self._daemon.inspection.name}:
             if self._nursery and (sessions := [each for each in distinct if each.gateway == name]):
                 self._nursery.start_soon(follow_up, self._daemon, GatewayName(name), sessions)
