@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import argparse
+import os
 from collections.abc import Iterable, Iterator
 from contextlib import suppress
 from typing import Any, TypeVar
@@ -79,7 +80,11 @@ def _diagnose(options: argparse.Namespace) -> Diagnosis:
     try:
         configuration = load_configuration(options.config)
     except ConfigurationError as error:
-        remedy = "correct the file (docs/reference/settings.md explains each setting), or run `gossipsa init`"
+        remedy = (
+            "correct the file: docs/reference/settings.md explains each setting"
+            if os.path.lexists(options.config)
+            else "run `gossipsa setup` to make this host a gateway, or name another file with --config"
+        )
         others = (check for check in Check if check is not Check.CONFIGURATION)
         findings = (problem(Check.CONFIGURATION, str(error), remedy),)
         gaps = (not_checked(*others, reason="the configuration cannot be used", required=True),)

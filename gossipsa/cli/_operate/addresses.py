@@ -106,7 +106,10 @@ def _addresses(options: argparse.Namespace) -> None:
     if options.action in ("pin", "unpin"):
         ask(options.config, "address", address=status.address, action=options.action)
         if options.action == "pin":
-            print(f"Pinned {status.address} to {known.name}. It moves only if this gateway fails.")
+            print(
+                f"Pinned {status.address} to {known.name}, so no drain or failback moves it. A failure, a "
+                "failed check or a shutdown still does, and ends the pin."
+            )
         else:
             print(f"Unpinned {status.address}. A drain or a failback can move it again.")
         return

@@ -158,6 +158,7 @@ def test_pin_and_rehearse(daemon, capsys):
     assert "would move to b with 3 of its 3 clients" in capsys.readouterr().out
     assert main(["addresses", "pin", "198.51.100.1", *daemon[0]]) == 0
     assert daemon[1] == [("198.51.100.1", "pin", "")]
+    assert "A failure, a failed check or a shutdown still does" in capsys.readouterr().out
 
 
 def test_move_waits_for_the_clients(daemon, arrivals, capsys):
