@@ -1,6 +1,6 @@
 """`python -m examples.demo [--clients 200] [--gateways 5] [--out DIR]`.
 
-The first part of `gossipsa demo`. It always writes the picture, by default as PNG. The exit status is 0 if
+The second part of `gossipsa demo`. It always writes the picture, by default as PNG. The exit status is 0 if
 the failover succeeded, 1 if a check failed, and 2 if the demo could not be run.
 """
 

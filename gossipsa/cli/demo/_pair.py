@@ -6,8 +6,7 @@ import os
 import sys
 import tempfile
 import time
-from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
-from contextlib import asynccontextmanager
+from collections.abc import Awaitable, Callable, Sequence
 from functools import partial
 from pathlib import Path
 
@@ -21,21 +20,24 @@ from gossipsa.cli.demo.client_states import invent_client
 from gossipsa.cli.demo.gateway_processes import GatewayProcess, comes_true, run_gateways
 from gossipsa.cli.demo.interruption import run_interruptibly
 from gossipsa.cli.demo.mesh_files import LoopbackAddresses, write_new_mesh
+from gossipsa.cli.demo.picture import AddressMove
 from gossipsa.cli.demo.terminal import Terminal
 from gossipsa.cli.demo.traffic import ClientSockets, exchange_packets
 from gossipsa.errors import GossipsaError
 from gossipsa.plain_text import plural
 
 _TIMEOUT_S = 45.0
+_CALM_S = 0.6
+"""How long traffic is recorded before and after a move, for the picture."""
 _INDENT = "   "
 
 
-def show_pair(options: DemoOptions) -> None:
+def show_pair(options: DemoOptions) -> list[AddressMove]:
     """Run this part on standard output. Raises GossipsaError, or KeyboardInterrupt after a signal."""
-    run_interruptibly(partial(run_pair, options, Terminal(sys.stdout)))
+    return run_interruptibly(partial(run_pair, options, Terminal(sys.stdout)))
 
 
-async def run_pair(options: DemoOptions, terminal: Terminal) -> None:
+async def run_pair(options: DemoOptions, terminal: Terminal) -> list[AddressMove]:
     """Run with as many clients as one gateway of the second part has. Raises GossipsaError."""
     step = partial(terminal.say, indent=_INDENT)
     count = options.clients // options.gateways
@@ -65,30 +67,38 @@ async def run_pair(options: DemoOptions, terminal: Terminal) -> None:
             await _await_protection(clients, home, standby)
 
             step(f"2. Rebooting {home.files.name}, which holds the address. It drains before it shuts down.")
-            async with _checked_move(clients, home, standby, terminal):
-                await home.shut_down()
+            reboot = await _checked_move(clients, home, standby, terminal, is_planned=True)
             async with run_gateways(places[:1]) as (rebooted,):
                 await _await_protection(clients, standby, rebooted)
                 terminal.print(f"{_INDENT}{home.files.name} is back, and is now the standby.")
 
                 step(f"3. Killing {standby.files.name} without warning, as in a power cut.")
-                async with _checked_move(clients, standby, rebooted, terminal):
-                    standby.kill()
+                power_cut = await _checked_move(clients, standby, rebooted, terminal, is_planned=False)
             nursery.cancel_scope.cancel()
     terminal.say("No client reconnected or was redirected, and no sequence number or IV was used twice.")
+    return [reboot, power_cut]
 
 
-@asynccontextmanager
 async def _checked_move(
-    clients: Sequence[Client], old: GatewayProcess, new: GatewayProcess, terminal: Terminal
-) -> AsyncIterator[None]:
-    """Wait for the move that the block causes, check what the clients saw, and print their outage."""
-    began_ns = time.monotonic_ns()
+    clients: Sequence[Client],
+    old: GatewayProcess,
+    new: GatewayProcess,
+    terminal: Terminal,
+    *,
+    is_planned: bool,
+) -> AddressMove:
+    """Shut the holder down or kill it, check what the clients saw, and print their outage."""
     await _await_traffic(clients, old)
+    began_ns = time.monotonic_ns()
+    await trio.sleep(_CALM_S)
     caused_ns = time.monotonic_ns()
-    yield
+    if is_planned:
+        await old.shut_down()
+    else:
+        old.kill()
     await _demand(partial(holds_address, new), f"{new.files.name} did not take over", new)
     await _await_traffic(clients, new)
+    await trio.sleep(_CALM_S)
     ended_ns = time.monotonic_ns()
     run = Run(
         killed=old.files.ike,
@@ -98,15 +108,18 @@ async def _checked_move(
         served_within_ns=ended_ns - caused_ns,
     )
     # No client uses the gateway's own address, so all must pass the checks for unaffected clients.
-    verdict = judge([client.observation() for client in clients], run)
+    observations = [client.observation() for client in clients]
+    verdict = judge(observations, run)
     for failure in verdict.failures:
         if failure.kind is not FailureKind.NOTHING_AT_STAKE:
             raise GossipsaError(f"the demo's checks failed. {failure.kind.value}: {failure.detail}")
-    gap_s = max(each.length_ns for each in verdict.undisturbed) / 1e9
+    gap_ns = max(each.length_ns for each in verdict.undisturbed)
     terminal.print(
         f"{_INDENT}The address and {plural(len(clients), 'client')} moved to {new.files.name}. "
-        f"Longest gap in traffic: {gap_s:.2f} s."
+        f"Longest gap in traffic: {gap_ns / 1e9:.2f} s."
     )
+    cause = f"{old.files.name} {'reboots' if is_planned else 'is killed'}"
+    return AddressMove(cause=cause, holder=new.files.name, observations=observations, run=run, gap_ns=gap_ns)
 
 
 async def _await_traffic(clients: Sequence[Client], holder: GatewayProcess) -> None:

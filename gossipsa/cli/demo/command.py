@@ -6,6 +6,7 @@ import argparse
 from functools import partial
 
 from gossipsa.cli.command_parser import describe
+from gossipsa.cli.demo._hints import typed_command
 from gossipsa.cli.demo.arguments import (
     add_failover_arguments,
     add_mesh_arguments,
@@ -56,10 +57,11 @@ def _demo(parser: argparse.ArgumentParser, options: argparse.Namespace) -> None:
     if options.out is None and options.format != parser.get_default("format"):
         parser.error("--format requires --out")
     chosen = demo_options(parser, options)
-    show_pair(chosen)
+    pair = show_pair(chosen)
     print("\nPart 2: a mesh without a shared address, which redirects its clients.")
-    if not run_until_interrupted(chosen).is_success:
+    if not run_until_interrupted(chosen, pair=pair).is_success:
         raise GossipsaError(
             "the demo's checks failed. An overloaded machine can cause this: try again with fewer --clients"
         )
-    print("\nNext: `gossipsa demo --web` lets you kill, reboot and disconnect gateways in a browser.")
+    web = typed_command("demo", "--web")
+    print(f"\nNext: `{web}` lets you kill, reboot and disconnect gateways in a browser.")

@@ -1,4 +1,4 @@
-"""A picture of the failover: where the clients were before and after it, and their traffic meanwhile."""
+"""A picture of the demo: the moves of the pair's service address, and the failover by redirect."""
 
 from __future__ import annotations
 
@@ -13,6 +13,7 @@ from gossipsa.cli.demo.drawing import INK, Drawing, Label, Shape
 from gossipsa.cli.demo.observation import ClientObservation, PacketSeen
 from gossipsa.cli.demo.timeline import TimelineEntry
 from gossipsa.identifiers import Endpoint
+from gossipsa.plain_text import plural
 
 _NS_PER_S = 1_000_000_000
 _WIDTH, _MARGIN = 920, 28
@@ -20,10 +21,15 @@ _PANEL_WIDTH = 416
 _ROW_HEIGHT, _NAME_WIDTH = 32, 96
 _SQUARE, _SQUARES_PER_LINE, _SQUARE_LINES = 8, 32, 3
 _CHART_LEFT, _LANE_HEIGHT = 170, 44
+_CHART_WIDTH = _WIDTH - _MARGIN - _CHART_LEFT
 _MARKER = 18
 _SAMPLES = 360
 _SHOWN_AROUND_NS = 400_000_000
 _GREY, _PALE, _MUTED, _RED = "#b4bec8", "#eef1f4", "#5b6770", "#b3261e"
+_BLUE = "#0072b2"
+_SIMULATED = (
+    "The gossipsa daemons are real, on one machine. The clients, the kernel and strongSwan are simulated."
+)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -41,6 +47,19 @@ class Service:
     gateway: Endpoint
     begins_at_ns: int
     ends_at_ns: int
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class AddressMove:
+    """One move of the pair's service address, as its clients saw it."""
+
+    cause: str
+    holder: str
+    """The gateway that has the address afterwards."""
+    observations: Sequence[ClientObservation]
+    run: Run
+    gap_ns: int
+    """The longest time for which a client received nothing."""
 
 
 def services_of(packets: Sequence[PacketSeen], *, gap_max_ns: int) -> Iterator[Service]:
@@ -71,18 +90,31 @@ def draw_picture(
     timeline: Sequence[TimelineEntry],
     legend: Legend,
     packet_interval_ns: int,
+    pair: Sequence[AddressMove] = (),
 ) -> None:
     """Write the picture in the format of the file's suffix. All formats but `.svg` need matplotlib.
 
     Args:
         timeline: starts with the kill.
-        packet_interval_ns: how often a client sends. Two missed replies in a row are shown as a gap.
+        packet_interval_ns: how often a client sends. A missed reply is shown as a gap.
     """
     picture = _Picture(observations, run, legend)
-    picture.heading(title, size=20)
+    interval = f"{packet_interval_ns / 1e6:.0f} ms"
+    picture.heading("gossipsa demo", size=22)
+    picture.note(_SIMULATED)
+    picture.note(
+        f"Each client sends a packet every {interval}. A gap runs from one reply to the next, "
+        f"so it includes up to {interval} before the fault."
+    )
+    if pair:
+        picture.heading("A pair with a service address (recommended)", size=18)
+        picture.note("The address moves together with its clients' SAs, so any IKEv2 client stays connected.")
+        picture.address_moves(pair, interval_ns=packet_interval_ns)
+    picture.heading("A mesh without a shared address, for clients that follow a MOBIKE redirect", size=18)
+    picture.note(title)
     picture.before_and_after()
-    picture.heading("Traffic during the failover, as the clients measured it")
-    picture.traffic(timeline, gap_max_ns=5 * packet_interval_ns // 2)
+    picture.heading("Share of the clients that have traffic, by time since the kill")
+    picture.traffic(timeline, interval_ns=packet_interval_ns)
     picture.steps(timeline)
     picture.save(file, title=title)
 
@@ -100,6 +132,30 @@ class _Picture(Drawing):
     def heading(self, text: str, *, size: int = 15) -> None:
         self.height += size + 24
         self.labels.append(Label(_MARGIN, self.height, text, size, is_bold=True))
+
+    def note(self, text: str) -> None:
+        self.height += 20
+        self.labels.append(Label(_MARGIN, self.height, text, colour=_MUTED))
+
+    def address_moves(self, moves: Sequence[AddressMove], *, interval_ns: int) -> None:
+        """One chart for each move, filled to the share of the clients that receive traffic."""
+        for move in moves:
+            run = move.run
+            self.height += 30
+            clients = plural(len(move.observations), "client")
+            result = (
+                f"{move.cause}. The address and {clients} move to {move.holder}. "
+                f"Longest gap in traffic: {move.gap_ns / _NS_PER_S:.2f} s."
+            )
+            self.labels.append(Label(_MARGIN, self.height, result, 14, is_bold=True))
+            span_ns = (run.started_at_ns, run.ended_at_ns)
+            top = self.height + 10
+            self._lane(
+                "Clients with traffic", _served_at(span_ns, move.observations, interval_ns), top, _BLUE
+            )
+            x = _x_of(run.killed_at_ns, span_ns)
+            self.line((x, top - 4), (x, top + _LANE_HEIGHT), colour=_RED)
+            self._axis(span_ns, run.killed_at_ns, top + _LANE_HEIGHT)
 
     def before_and_after(self) -> None:
         groups = (self._others, self._affected)
@@ -139,50 +195,54 @@ class _Picture(Drawing):
             column, line = divmod(index, _SQUARE_LINES)
             self.box((left + column * _SQUARE, top + line * _SQUARE), _SQUARE - 1, _SQUARE - 1, colour)
 
-    def traffic(self, timeline: Sequence[TimelineEntry], *, gap_max_ns: int) -> None:
+    def traffic(self, timeline: Sequence[TimelineEntry], *, interval_ns: int) -> None:
         """Two lanes, each filled to the share of its clients that receive traffic."""
-        run, width = self._run, _WIDTH - _MARGIN - _CHART_LEFT
+        run = self._run
         last_ns = run.killed_at_ns + max((entry.after_kill_ns for entry in timeline), default=0)
-        around_ns = max(_SHOWN_AROUND_NS, gap_max_ns)
+        around_ns = max(_SHOWN_AROUND_NS, 3 * interval_ns)
         begin_ns = max(run.started_at_ns, run.killed_at_ns - around_ns)
         has_recovered = all(_last_gateway(each) != run.killed for each in self._affected)
         end_ns = min(run.ended_at_ns, last_ns + around_ns) if has_recovered else run.ended_at_ns
 
-        def x_of(after_kill_ns: float) -> float:
-            return _CHART_LEFT + width * (run.killed_at_ns + after_kill_ns - begin_ns) / (end_ns - begin_ns)
-
-        moments_ns = [begin_ns + (end_ns - begin_ns) * index // _SAMPLES for index in range(_SAMPLES)]
+        span_ns = (begin_ns, end_ns)
         markers_top = self.height + 14
-        bottom = markers_top + _MARKER + 10
+        top = markers_top + _MARKER + 16
         for label, group, colour in (
             (f"Clients of {self._name}", self._affected, self._colour),
             ("All other clients", self._others, _GREY),
         ):
-            bottom += _LANE_HEIGHT + 6
-            self.labels.append(Label(_MARGIN, bottom - _LANE_HEIGHT / 2 + 4, label))
-            self.box((_CHART_LEFT, bottom - _LANE_HEIGHT), width, _LANE_HEIGHT, _PALE)
-            x, outline = float(_CHART_LEFT), [(float(_CHART_LEFT), bottom)]
-            for count, same in groupby(_served_at(moments_ns, group, gap_max_ns)):
-                y = bottom - _LANE_HEIGHT * count / max(1, len(group))
-                start, x = x, x + width * len(list(same)) / _SAMPLES
-                outline += [(start, y), (x, y)]
-            self.shapes.append(Shape([*outline, (x, bottom)], colour))
+            self._lane(label, _served_at(span_ns, group, interval_ns), top, colour)
+            top += _LANE_HEIGHT + 6
 
         marker_x = 0.0
         for number, entry in enumerate(timeline, 1):
-            x = x_of(entry.after_kill_ns)
+            x = _x_of(run.killed_at_ns + entry.after_kill_ns, span_ns)
             # Markers of steps that are close in time are moved apart.
             marker_x = max(x, marker_x + _MARKER + 3)
             self._marker(marker_x, markers_top, number)
             below = markers_top + _MARKER
             self.line((marker_x, below), (x, below + 14), (x, below + 16 + _LANE_HEIGHT), colour=_MUTED)
+        self._axis(span_ns, run.killed_at_ns, top - 6)
 
+    def _lane(self, label: str, shares: Sequence[float], top: float, colour: str) -> None:
+        bottom = top + _LANE_HEIGHT
+        self.labels.append(Label(_MARGIN, bottom - _LANE_HEIGHT / 2 + 4, label))
+        self.box((_CHART_LEFT, top), _CHART_WIDTH, _LANE_HEIGHT, _PALE)
+        x, outline = float(_CHART_LEFT), [(float(_CHART_LEFT), bottom)]
+        for share, same in groupby(shares):
+            y = bottom - _LANE_HEIGHT * share
+            start, x = x, x + _CHART_WIDTH * len(list(same)) / len(shares)
+            outline += [(start, y), (x, y)]
+        self.shapes.append(Shape([*outline, (x, bottom)], colour))
+
+    def _axis(self, span_ns: tuple[int, int], zero_ns: int, bottom: float) -> None:
+        begin_ns, end_ns = span_ns
         tick_ns = next(
             (each for each in (2 * 10**8, 5 * 10**8, 10**9) if end_ns - begin_ns < 12 * each), 5 * 10**9
         )
-        first, last = (begin_ns - run.killed_at_ns) // tick_ns + 1, (end_ns - run.killed_at_ns) // tick_ns
+        first, last = (begin_ns - zero_ns) // tick_ns + 1, (end_ns - zero_ns) // tick_ns
         for after_ns in range(first * tick_ns, last * tick_ns + 1, tick_ns):
-            x = x_of(after_ns)
+            x = _x_of(zero_ns + after_ns, span_ns)
             self.line((x, bottom), (x, bottom + 5), colour=_MUTED)
             self.labels.append(Label(x, bottom + 19, f"{after_ns / _NS_PER_S:g} s", 12, _MUTED, "middle"))
         self.height = bottom + 24
@@ -205,7 +265,24 @@ def _last_gateway(observation: ClientObservation) -> Endpoint:
     return observation.moves[-1].destination if observation.moves else observation.first_gateway
 
 
-def _served_at(moments_ns: Sequence[int], clients: Sequence[ClientObservation], gap_max_ns: int) -> list[int]:
-    """How many of the clients were receiving traffic at each moment."""
-    periods = [each for client in clients for each in services_of(client.packets, gap_max_ns=gap_max_ns)]
-    return [sum(each.begins_at_ns <= at_ns <= each.ends_at_ns for each in periods) for at_ns in moments_ns]
+def _x_of(at_ns: int, span_ns: tuple[int, int]) -> float:
+    begin_ns, end_ns = span_ns
+    return _CHART_LEFT + _CHART_WIDTH * (at_ns - begin_ns) / (end_ns - begin_ns)
+
+
+def _served_at(
+    span_ns: tuple[int, int], clients: Sequence[ClientObservation], interval_ns: int
+) -> list[float]:
+    """The share of the clients that were receiving traffic, at evenly spaced moments.
+
+    A client counts as served until its next reply is due, so that no traffic seems to stop before a fault.
+    """
+    begin_ns, end_ns = span_ns
+    moments_ns = [begin_ns + (end_ns - begin_ns) * index // _SAMPLES for index in range(_SAMPLES)]
+    gap_max_ns = 7 * interval_ns // 4
+    periods = [list(services_of(client.packets, gap_max_ns=gap_max_ns)) for client in clients]
+    return [
+        sum(any(it.begins_at_ns <= at_ns <= it.ends_at_ns + interval_ns for it in each) for each in periods)
+        / max(1, len(clients))
+        for at_ns in moments_ns
+    ]

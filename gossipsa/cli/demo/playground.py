@@ -15,6 +15,7 @@ from typing import Any
 
 import trio
 
+from gossipsa.cli.demo._hints import typed_command
 from gossipsa.cli.demo._service_address import PathTestedClient, add_service_address, holds_address
 from gossipsa.cli.demo.client import Client
 from gossipsa.cli.demo.client_states import invent_client
@@ -171,8 +172,8 @@ class DaemonPlayground:
                 clients = await self._connect_clients(sockets)
                 nursery.start_soon(exchange_packets, clients, sockets.sockets, _PACKET_INTERVAL_S)
                 await self._wait_for(have_copies, "the clients were not replicated")
-                example = next(iter(self._files.values())).configuration
-                print(f"The commands work too, for example: gossipsa status --config {example}")
+                example = str(next(iter(self._files.values())).configuration)
+                print(f"The commands work too, for example: {typed_command('status', '--config', example)}")
                 self._is_ready = True
                 ready()
                 while True:

@@ -18,8 +18,8 @@ def summary_of(verdict: Verdict, *, killed: str) -> str:
     if not verdict.is_success or outage is None:
         return f"The failover of {killed} did not succeed: {plural(len(verdict.failures), 'check')} failed."
     return (
-        f"{plural(len(verdict.moved), 'client')} of {killed} failed over within "
-        f"{outage.max_ns / 1e9:.2f} s, without reconnecting."
+        f"{plural(len(verdict.moved), 'client')} of {killed} failed over without reconnecting. "
+        f"Longest gap in traffic: {outage.max_ns / 1e9:.2f} s."
     )
 
 

@@ -30,7 +30,7 @@ from gossipsa.cli.demo.gateway_processes import (
 from gossipsa.cli.demo.happenings import EventFiles
 from gossipsa.cli.demo.interruption import run_interruptibly
 from gossipsa.cli.demo.mesh_files import LoopbackAddresses, write_new_mesh
-from gossipsa.cli.demo.picture import draw_picture
+from gossipsa.cli.demo.picture import AddressMove, draw_picture
 from gossipsa.cli.demo.report import report, summary_of
 from gossipsa.cli.demo.stage import Stage
 from gossipsa.cli.demo.terminal import Terminal
@@ -63,13 +63,13 @@ class Output(Protocol):
     def file(self) -> IO[str]: ...
 
 
-def run_until_interrupted(options: DemoOptions) -> Verdict:
+def run_until_interrupted(options: DemoOptions, *, pair: Sequence[AddressMove] = ()) -> Verdict:
     """Run the demo on standard output. Raises GossipsaError, or KeyboardInterrupt after a signal."""
-    return run_interruptibly(partial(run_demo, options, console=Terminal(sys.stdout)))
+    return run_interruptibly(partial(run_demo, options, console=Terminal(sys.stdout), pair=pair))
 
 
-async def run_demo(options: DemoOptions, *, console: Output) -> Verdict:
-    """Run the demo, explain each step, and write the picture.
+async def run_demo(options: DemoOptions, *, console: Output, pair: Sequence[AddressMove] = ()) -> Verdict:
+    """Run the demo, explain each step, and write the picture, which starts with the moves of `pair`.
 
     Raises:
         DemoError: the mesh did not form, or did not replicate its clients.
@@ -107,7 +107,7 @@ async def run_demo(options: DemoOptions, *, console: Output) -> Verdict:
                 nursery.cancel_scope.cancel()
             # The complete timeline follows in the report.
             terminal.show(replace(stage.look(now_ns=time.monotonic_ns()), happenings=()))
-    return _conclude(stage, run, options, terminal)
+    return _conclude(stage, run, options, terminal, pair)
 
 
 async def _bring_up(stage: Stage, states: list[tuple[ClientId, ClientState]], terminal: Terminal) -> None:
@@ -153,7 +153,9 @@ async def _kill_one(stage: Stage, options: DemoOptions, terminal: Terminal) -> R
     )
 
 
-def _conclude(stage: Stage, run: Run, options: DemoOptions, terminal: Terminal) -> Verdict:
+def _conclude(
+    stage: Stage, run: Run, options: DemoOptions, terminal: Terminal, pair: Sequence[AddressMove]
+) -> Verdict:
     observations = [client.observation() for client in stage.clients]
     verdict = judge(observations, run)
     killed = stage.legend.names[run.killed]
@@ -173,10 +175,11 @@ def _conclude(stage: Stage, run: Run, options: DemoOptions, terminal: Terminal) 
             timeline=timeline,
             legend=stage.legend,
             packet_interval_ns=round(_NS_PER_S / options.packets_a_second),
+            pair=pair,
         )
     except OSError as error:
         raise DemoError(f"cannot write {options.picture}: {error.strerror}. Choose another --out") from None
-    terminal.print(f"\nA picture of this failover is in {options.picture}")
+    terminal.print(f"\nA picture of this run is in {options.picture}")
     return verdict
 
 

@@ -40,7 +40,9 @@ async def test_clients_of_a_killed_gateway_fail_over(tmp_path: Path) -> None:
 @pytest.mark.alone
 async def test_service_address_keeps_its_clients_through_a_reboot_and_a_power_cut() -> None:
     output = StringIO()
-    await run_pair(DemoOptions(clients=12, gateways=3, packets_a_second=10, picture=None), Terminal(output))
+    options = DemoOptions(clients=12, gateways=3, packets_a_second=10, picture=None)
+    moves = await run_pair(options, Terminal(output))
+    assert [each.cause for each in moves] == ["amsterdam reboots", "brussels is killed"]
     assert re.findall(r"4 clients moved to (\w+)", output.getvalue()) == ["brussels", "amsterdam"]
 
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from ipaddress import IPv4Address
 from itertools import pairwise
 from pathlib import Path
@@ -13,7 +14,7 @@ from hypothesis import strategies as st
 from gossipsa.cli.demo.analysis import Run
 from gossipsa.cli.demo.observation import ClientObservation, Move, PacketSeen
 from gossipsa.cli.demo.palette import colours_of
-from gossipsa.cli.demo.picture import Legend, Service, draw_picture, services_of
+from gossipsa.cli.demo.picture import AddressMove, Legend, Service, draw_picture, services_of
 from gossipsa.cli.demo.timeline import TimelineEntry
 from gossipsa.identifiers import Endpoint
 
@@ -84,3 +85,40 @@ def test_the_picture_is_written(tmp_path: Path, suffix: str, begins_with: bytes)
     )
 
     assert file.read_bytes().startswith(begins_with)
+
+
+def test_the_picture_shows_the_pair_first_and_says_what_is_simulated(tmp_path: Path) -> None:
+    tenth = 10**8
+    run = Run(
+        killed=ALPHA, started_at_ns=0, killed_at_ns=5 * tenth, ended_at_ns=20 * tenth, served_within_ns=1
+    )
+    # The last reply comes half an interval before the fault.
+    packets = tuple(packet(int((n - 0.5) * tenth), ALPHA) for n in (*range(6), *range(14, 22)))
+    clients = [ClientObservation(client="a", first_gateway=ALPHA, packets=packets)]
+    move = AddressMove(
+        cause="alpha is killed", holder="bravo", observations=clients, run=run, gap_ns=9 * tenth
+    )
+    draw_picture(
+        tmp_path / "demo.svg",
+        title="the mesh",
+        observations=clients,
+        run=run,
+        timeline=[],
+        legend=Legend(names={ALPHA: "alpha"}, colours=colours_of((ALPHA,))),
+        packet_interval_ns=tenth,
+        pair=[move],
+    )
+
+    picture = (tmp_path / "demo.svg").read_text()
+    words = (
+        "strongSwan are simulated",
+        "(recommended)",
+        "1 client move to bravo",
+        "0.90 s",
+        "MOBIKE redirect",
+    )
+    assert sorted(words, key=picture.index) == list(words)
+    (fault_x,) = re.findall(r'stroke="#b3261e" points="([\d.]+),', picture)
+    outline = re.findall(r'fill="#0072b2" points="([^"]+)"', picture)[0]
+    traffic_ends_x = outline.split()[2].partition(",")[0]
+    assert float(traffic_ends_x) > float(fault_x)

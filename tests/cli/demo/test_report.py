@@ -38,7 +38,7 @@ def test_a_good_run_is_reported_with_its_silences() -> None:
     assert "did not succeed" not in text
     assert (
         summary_of(verdict(), killed="alpha")
-        == "3 clients of alpha failed over within 0.90 s, without reconnecting."
+        == "3 clients of alpha failed over without reconnecting. Longest gap in traffic: 0.90 s."
     )
 
 
