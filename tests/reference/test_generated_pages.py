@@ -88,3 +88,9 @@ def test_every_warning_and_error_says_what_to_do() -> None:
     assert [
         kind.name for kind in EVENTS.values() if kind.level in ("warning", "error") and not kind.action
     ] == []
+
+
+def test_rekey_after_takeover_is_not_shown_as_a_default_that_can_be_written() -> None:
+    (row,) = (line for line in render("settings.md").splitlines() if "takeover-rekey_after_takeover" in line)
+    assert "| not set |" in row
+    assert "Writing `true` differs from leaving the key out" in row

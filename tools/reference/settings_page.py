@@ -84,6 +84,7 @@ _SPECIAL_DEFAULTS = {
     "kernel.backend": '`"xfrm"`',
     "notify.command": "required",
     "swim.profile": '`"lan"`',
+    "takeover.rekey_after_takeover": "not set",
 }
 """For keys whose field does not hold the value as it is typed."""
 _SMALLEST_FILE = '[gateway]\nlisten = "192.0.2.10:7946"\n[ike]\naddresses = ["192.0.2.10"]\n'

@@ -123,10 +123,11 @@ class TakeoverSettings(msgspec.Struct, frozen=True, kw_only=True):
     return_interval_ns: int = 0
     """The time between two clients during failback; 10 ms to 60 s, or 0 to move them as fast as a drain."""
     rekey_after_takeover: bool = True
-    """Whether the new owner rekeys each CHILD_SA after a takeover. If the key is not in the file, a planned
-    move of a service address needs no rekey; write `true` to rekey after those too. With `false`, the last
-    packets before a failure can be replayed, and a client whose last rekey was not replicated has no traffic,
-    until its next rekey."""
+    """When the new owner rekeys each CHILD_SA. Writing `true` differs from leaving the key out. Without the
+    key, the new owner rekeys after a failover or a redirect, but not after a planned move of a service
+    address. With `true`, it rekeys after those planned moves too. With `false`, it does not rekey: until a
+    client's next rekey, the last packets before a failure can then be replayed, and a client whose last rekey
+    was not replicated has no traffic."""
     rekey_delay_ns: int = 5_000 * _MS
     """The time from a takeover to the first rekey; 0 to 1 h."""
     rekey_interval_ns: int = 50 * _MS
