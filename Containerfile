@@ -1,4 +1,4 @@
-# Two images: gossipsa, and a strongSwan with the plugins that gossipsa needs. See docs/deployments/kubernetes.md.
+# Two images: gossipsa, and a strongSwan with the plugins that gossipsa needs. See examples/kubernetes/README.md.
 #
 #   podman build --tag gossipsa .
 #   podman build --tag gossipsa-strongswan --target strongswan .

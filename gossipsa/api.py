@@ -7,7 +7,7 @@
             print(event.client.identity, event.client.attachments)
 
 All calls block. Each uses its own connection, so threads may share an `AdminClient`, and a loop over `watch`
-may call the other methods. docs/applications.md is the manual.
+may call the other methods. docs/reference/applications.md is the manual.
 """
 
 from __future__ import annotations

@@ -75,7 +75,9 @@ def test_wheel_has_the_retired_modules(wheel: Path) -> None:
 def test_wheel_has_the_whole_manual(wheel: Path) -> None:
     shipped = {name.partition("/share/doc/gossipsa/")[2] for name in zipfile.ZipFile(wheel).namelist()}
     pages = {str(file.relative_to(REPOSITORY)) for file in REPOSITORY.glob("docs/**/*") if file.is_file()}
-    assert {"CHANGELOG.md", *pages} - shipped == set()
+    recipes = {str(file.relative_to(REPOSITORY)) for file in REPOSITORY.glob("examples/**/*.md")}
+    recipes.remove("examples/observer/README.md")
+    assert {"CHANGELOG.md", "examples/push-vpn/push-vpn", *pages, *recipes} - shipped == set()
 
 
 def test_wheel_command_and_changelog_agree_on_the_version(

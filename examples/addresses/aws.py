@@ -7,7 +7,7 @@ gossipsa appends `take ADDRESS EPOCH` or `leave ADDRESS`. `leave` does nothing, 
 `take` replaces the association and the routes. Once AWS has accepted the association, `take` no longer
 fails: if anything else is missing, it exits with status 199, and gossipsa runs `finish` until that succeeds.
 `check` changes nothing, and is meant for the operator and for `[track] command`.
-docs/deployments/aws.md describes the settings file. The program needs botocore (Debian: python3-botocore).
+examples/addresses/aws.md describes the settings file. The program needs botocore (Debian: python3-botocore).
 
 The EC2 API is eventually consistent, so a read may still show this instance after another one has taken the
 address. `take` therefore always writes, and reads only afterwards, until the changes are visible.
@@ -371,7 +371,7 @@ def _read_settings(file: Path, address: str | None) -> Settings:
     try:
         settings = parse_settings(tomllib.loads(file.read_text()))
     except OSError as error:
-        sys.exit(f"{file}: {error.strerror}. See docs/deployments/aws.md for its contents")
+        sys.exit(f"{file}: {error.strerror}. See examples/addresses/aws.md for its contents")
     except (SettingsError, ValueError) as error:
         sys.exit(f"{file}: {error}")
     if address is not None and address not in settings.services:

@@ -1,6 +1,6 @@
 ---
 # Builds, changes or upgrades a mesh: ansible-playbook -i inventory.yml site.yml
-# See docs/deployments/fleet.md.
+# See examples/ansible/README.md.
 - name: Deploy gossipsa, one gateway at a time
   hosts: gateways
   serial: 1

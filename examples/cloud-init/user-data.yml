@@ -1,6 +1,6 @@
 #cloud-config
 # Enrols a host whose image has strongSwan, its connections and pools, and the gossipsa package, but no /etc/gossipsa.
-# The gateway takes its name from the host name. See docs/deployments/fleet.md.
+# The gateway takes its name from the host name. See examples/ansible/README.md.
 # In a mesh with pools of the ha plugin, replace `--set ike.reserve_leases=true` with this host's own `--pool NAME=NETWORK`.
 #
 # Never put the enrolment key here: user data stays readable on the host. This example fetches the key from

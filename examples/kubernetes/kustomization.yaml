@@ -1,4 +1,4 @@
-# Gateways on the nodes labelled gossipsa/gateway=true. docs/deployments/kubernetes.md explains what to edit.
+# Gateways on the nodes labelled gossipsa/gateway=true. examples/kubernetes/README.md explains what to edit.
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 namespace: gossipsa

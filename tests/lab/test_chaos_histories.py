@@ -53,7 +53,7 @@ def test_the_chains_play_each_cell_once(layout):
 
 
 def faults_by_row():
-    """Return the names of the faults that test each row of docs/faults.md, by the row's bold words."""
+    """Return the names of the faults that test each row of docs/limits.md, by the row's bold words."""
     page = (DOCS / "internals/chaos.md").read_text()
     section = page.partition("\n## The fault matrix\n")[2].partition("\n## ")[0]
     rows = re.findall(r"^\| ([^|]+) \| (`.+) \|$", section, re.MULTILINE)
@@ -66,7 +66,7 @@ def test_the_manual_has_a_row_for_each_fault():
 
 
 def test_the_manual_has_the_limit_of_each_fault():
-    rows = re.findall(r"^\| \*\*(.+?):?\*\*.* \| (\w+) \|$", (DOCS / "faults.md").read_text(), re.MULTILINE)
+    rows = re.findall(r"^\| \*\*(.+?):?\*\*.* \| (\w+) \|$", (DOCS / "limits.md").read_text(), re.MULTILINE)
     names = faults_by_row()
     assert {name: limit for row, limit in rows for name in names[row]} == {
         fault.name: "none" if fault.is_unsafe else f"{fault.outage_max_s:g}" for fault in FAULTS

@@ -1,4 +1,4 @@
-"""Each procedure of docs/changes.md takes effect on both gateways, and leaves a bystander connected."""
+"""Each routine change of the manual takes effect on both gateways, and leaves a bystander connected."""
 
 import json
 import os

@@ -222,6 +222,6 @@ def test_alerts_have_the_severities_of_the_health_summary() -> None:
 
 
 def test_manual_explains_every_alert() -> None:
-    page = (MONITORING.parents[1] / "docs" / "monitoring.md").read_text()
+    page = (MONITORING / "README.md").read_text()
     alerts = re.findall(r"alert: (\w+)", ALERTS.read_text())
     assert [alert for alert in alerts if f"`{alert}`" not in page] == []

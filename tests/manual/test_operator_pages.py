@@ -11,19 +11,27 @@ from pathlib import Path
 import pytest
 
 from gossipsa.core.model.ineligible_reasons import IneligibleReason
+from tests.lab.acceptance.changes.jobs import JOBS
 from tests.manual.hosts import Hosts, check_command
 
 DOCS = Path(__file__).parents[2] / "docs"
-PAGES = ("monitoring", "troubleshooting", "upgrade", "operations", "authority")
+PAGES = ("monitoring", "troubleshooting", "installation", "operations", "reference/authority")
 """The last two remove gateways and replace the authority."""
-FLEET_PAGE = "deployments/fleet"
-NOT_RUN = re.compile(r"gossipsa (explain|rehearse --for-real|doctor|page)\b|curl |reboot")
+FLEET_PAGE = "../examples/ansible/README"
+NOT_RUN = re.compile(r"gossipsa (explain|rehearse --for-real|doctor|page|verify)\b|curl |reboot")
 """These need a client, a charon, a browser or a whole machine, and have tests of their own."""
 
 _BLOCK = re.compile(r"^ *```console\n(.*?)^ *```", re.MULTILINE | re.DOTALL)
 _COMMAND = re.compile(r"^ *([a-z][a-z0-9-]*)[$#] (.+)$", re.MULTILINE)
+_IN_THE_LAB = {"Undo setup", *JOBS}
+"""The lab follows these sections, with real strongSwan."""
 _PATIENCE_S = 20.0
 """How long a command is retried while an earlier change spreads through the mesh."""
+
+
+def console_blocks(page: str) -> list[str]:
+    sections = re.split(r"(?m)^## ", (DOCS / f"{page}.md").read_text())
+    return _BLOCK.findall("".join(each for each in sections if each.partition("\n")[0] not in _IN_THE_LAB))
 
 
 def run_commands(hosts: Hosts, text: str) -> None:
@@ -42,10 +50,10 @@ def run_commands(hosts: Hosts, text: str) -> None:
 def test_procedures_work_on_one_mesh(tmp_path: Path) -> None:
     with Hosts(tmp_path) as hosts:
         try:
-            blocks = {page: _BLOCK.findall((DOCS / f"{page}.md").read_text()) for page in PAGES}
-            create, add, *blocks["authority"] = blocks["authority"]
+            blocks = {page: console_blocks(page) for page in PAGES}
+            create, add, *blocks["reference/authority"] = blocks["reference/authority"]
             blocks["operations"].insert(0, add)
-            blocks["upgrade"] += _BLOCK.findall((DOCS.parent / "CHANGELOG.md").read_text())
+            blocks["installation"] += _BLOCK.findall((DOCS.parent / "CHANGELOG.md").read_text())
             # The mesh still accepts version 0.1.0, so that the upgrade can be ended.
             run_commands(hosts, create.replace(" --current-protocol-only", ""))
             for page in PAGES:
@@ -62,7 +70,7 @@ def test_procedures_work_on_one_mesh(tmp_path: Path) -> None:
 
 @pytest.mark.skipif(os.geteuid() != 0 or shutil.which("nsenter") is None, reason="needs root, for namespaces")
 def test_enrolment_key_and_renewal_work(tmp_path: Path) -> None:
-    create, enrol, *renew = _BLOCK.findall((DOCS / f"{FLEET_PAGE}.md").read_text())
+    create, enrol, *renew = console_blocks(FLEET_PAGE)
     with Hosts(tmp_path) as hosts:
         run_commands(hosts, f"authority$ gossipsa authority init --mesh example\nvpn-1# true\n{create}")
         run_commands(hosts, f"authority$ scp enrolment.key vpn-1:\n{enrol}")

@@ -2,7 +2,10 @@
 
 from __future__ import annotations
 
+import os
 import re
+import shutil
+import subprocess
 import textwrap
 from pathlib import Path
 
@@ -14,16 +17,20 @@ from gossipsa.daemon.config import load_configuration
 from tests.lab.acceptance.changes import jobs
 from tests.lab.acceptance.chaos.layouts import Routed
 from tests.lab.acceptance.drill import DEPLOYMENTS
+from tests.lab.acceptance.manual import read_page
 from tests.lab.acceptance.one_gateway import OneGateway
 from tests.manual.test_operator_pages import FLEET_PAGE
 from tests.manual.test_operator_pages import PAGES as OPERATOR_PAGES
 
 DOCS = Path(__file__).parents[2] / "docs"
-PAGES = {page.relative_to(DOCS).with_suffix("").as_posix(): page for page in sorted(DOCS.rglob("*.md"))}
-"""By path below docs/, without the suffix."""
-DEPLOYED = {jobs.PAGE, Routed.page, OneGateway.page, *(each.page for each in DEPLOYMENTS.values())}
+PAGES = {
+    os.path.relpath(page.with_suffix(""), DOCS): page
+    for page in sorted((*DOCS.rglob("*.md"), *DOCS.with_name("examples").rglob("*.md")))
+}
+"""By path from docs/, without the suffix."""
+DEPLOYED = {*jobs.PAGES, Routed.page, OneGateway.page, *(each.page for each in DEPLOYMENTS.values())}
 """The acceptance lab follows these."""
-ILLUSTRATED = {"service-addresses", "security", "client-routes", "verify"}
+ILLUSTRATED = {"security", "client-routes"}
 """These show single commands that need charon and a real kernel, rather than a procedure."""
 
 _COMMAND = re.compile(r"^[a-z0-9]+[$#] .*\bgossipsa ", re.MULTILINE)
@@ -41,7 +48,25 @@ def test_every_page_with_commands_is_followed() -> None:
 
 
 def test_the_lab_does_every_routine_change() -> None:
-    assert list(jobs.sections()) == list(jobs.JOBS)
+    on_the_pair = [
+        heading
+        for page in jobs.PAGES
+        for heading, steps in read_page(page, ["alpha", "beta"]).items()
+        if {step.host for step in steps} & {"alpha", "beta", "workstation"}
+    ]
+    assert sorted(on_the_pair) == sorted(jobs.sections())
+
+
+@pytest.mark.parametrize("files", [[], ["swanctl.conf"]], ids=["missing", "empty"])
+def test_push_vpn_does_not_replace_a_configuration_by_nothing(tmp_path: Path, files: list[str]) -> None:
+    script = shutil.copy(PAGES[jobs.RECIPE].with_name("push-vpn"), tmp_path)
+    (tmp_path / "swanctl").mkdir()
+    for name in files:
+        (tmp_path / "swanctl" / name).touch()
+    # A blank list of gateways keeps a faulty script from contacting any host.
+    done = subprocess.run([script], env={**os.environ, "GATEWAYS": " "}, capture_output=True, check=False)
+    assert done.returncode == 1
+    assert b"Fetch a gateway's /etc/swanctl first" in done.stderr
 
 
 @pytest.mark.parametrize(

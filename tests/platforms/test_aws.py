@@ -21,7 +21,7 @@ from tests.platforms.mock_ec2 import ENVIRONMENT, PROGRAM, MockEc2, Vpc, refusal
 
 PUBLIC = "198.51.100.100"
 AT_NORTH, AT_SOUTH = ["north"] * 5, ["south"] * 5
-PAGE = PROGRAM.parents[2] / "docs/deployments/aws.md"
+PAGE = PROGRAM.parents[2] / "examples/addresses/aws.md"
 Run = Callable[..., str]
 
 

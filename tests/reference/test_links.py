@@ -9,13 +9,16 @@ from functools import cache
 from pathlib import Path
 from urllib.parse import unquote
 
+import pytest
+
+from tests.releases.earlier_release import FIFTH, FOURTH, LATEST, SIXTH, THIRD, Release
 from tools.reference.markdown import slug
 
 ROOT = Path(__file__).parents[2]
 _FENCED = re.compile(r"^ *```.*?^ *```", re.MULTILINE | re.DOTALL)
 _CODE = re.compile(r"`[^`\n]*`")
 _LINK = re.compile(r"""\]\(([^)\s]+)[^)]*\)|^\[[^\]]+\]: +(\S+)$|\b(?:href|src)="([^"]+)\"""", re.MULTILINE)
-_NAMED_PAGE = re.compile(r"docs/[\w/-]+\.(?:md|png|svg)(?:#[\w-]+)?")
+_NAMED_PAGE = re.compile(r"(?:docs|examples)/[\w/-]+\.(?:md|png|svg)(?:#[\w-]+)?")
 _JOINED_LITERALS = re.compile(r'"\n\s*f?"')
 
 
@@ -66,6 +69,29 @@ def test_pages_named_in_messages_and_shipped_files_exist() -> None:
         if not exists(path, start=ROOT / "README.md")
     ]
     assert missing == []
+
+
+@pytest.mark.parametrize("release", [THIRD, FOURTH, FIFTH, SIXTH, LATEST], ids=str)
+def test_pages_that_released_versions_name_exist(release: Release, tmp_path: Path) -> None:
+    """Version 0.2.0 is left out, because its manual had another outline."""
+    release.unpack(tmp_path, "gossipsa", "examples")
+    files = (file for file in tmp_path.rglob("*") if file.is_file())
+    texts = (_JOINED_LITERALS.sub("", file.read_text("utf-8", "replace")) for file in files)
+    named = {path for text in texts for path in _NAMED_PAGE.findall(text)}
+    assert "docs/troubleshooting.md" in named
+    assert sorted(path for path in named if not exists(path, start=ROOT / "README.md")) == []
+
+
+def test_only_released_versions_refer_to_moved_pages() -> None:
+    moved = {page for page in _files("docs") if page.read_text("utf-8").startswith("This page has moved.")}
+    stale = []
+    for file in [*ROOT.glob("*.md"), *_files("gossipsa", "examples", "packaging", "docs")]:
+        text = file.read_text("utf-8", "replace")
+        targets = [ROOT / path for path in _NAMED_PAGE.findall(text)]
+        targets += [file.parent / link for link in re.findall(r"\]\(([\w./-]+\.md)", text)]
+        stale += [f"{file.relative_to(ROOT)}: {each.name}" for each in targets if each.resolve() in moved]
+    assert moved
+    assert stale == []
 
 
 def test_broken_links_are_found(tmp_path: Path) -> None:

@@ -1,1 +1,1 @@
-"""Makes the figures of docs/testing.md from recorded results."""
+"""Makes the figures of docs/internals/testing.md from recorded results."""

@@ -1,4 +1,4 @@
-"""Add results to those of this version, and write the figures of docs/testing.md."""
+"""Add results to those of this version, and write the figures of docs/internals/testing.md."""
 
 import argparse
 import shutil

@@ -27,7 +27,7 @@ def test_the_page_has_the_recorded_figures():
 
 def test_a_repeated_run_does_not_hide_a_failure():
     runs = merged([history(1), history(2, fails=True), history(2)] * 2)
-    assert "of which 1 failed" in filled(PAGE.read_text(), runs)
+    assert "and 1 of those failed" in filled(PAGE.read_text(), runs)
 
 
 def test_an_unfinished_suite_is_shown_as_such(tmp_path):
@@ -57,7 +57,7 @@ def test_a_part_of_a_suite_does_not_replace_it():
         check(whole, kept=[], added=[part])
 
 
-@pytest.mark.skipif(not (PAGE.parents[1] / ".git").exists(), reason="needs a git checkout")
+@pytest.mark.skipif(not (PAGE.parents[2] / ".git").exists(), reason="needs a git checkout")
 def test_results_of_the_previous_version_are_refused(monkeypatch):
     monkeypatch.setattr("tests.report.ledger.__version__", "99.0.0")
     with pytest.raises(ValueError, match="is version"):
@@ -66,10 +66,10 @@ def test_results_of_the_previous_version_are_refused(monkeypatch):
 
 def test_a_fault_counts_once_for_all_its_targets():
     runs = [replace(history(seed), faults=["reboot.owner", "reboot.standby"]) for seed in (7, 1, 2, 3)]
-    assert "had 1 kinds of fault. 4 were random" in filled(PAGE.read_text(), runs)
+    assert "contained 1 kinds of fault. Of the 4 histories, 4 were" in filled(PAGE.read_text(), runs)
 
 
 def test_a_campaign_is_recorded(tmp_path):
     command = ["campaign", "--tickets", "--seeds", "7103002..7103002", "--record", tmp_path / "any-name"]
-    subprocess.run([sys.executable, "-m", "sim", *command], cwd=PAGE.parents[1], check=False)
+    subprocess.run([sys.executable, "-m", "sim", *command], cwd=PAGE.parents[2], check=False)
     assert "| tickets | 1 | " in filled(PAGE.read_text(), read(tmp_path / "any-name"))

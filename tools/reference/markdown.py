@@ -2,11 +2,12 @@
 
 from __future__ import annotations
 
+import posixpath
 import re
 from collections.abc import Iterable, Sequence
 
 _CODE = re.compile(r"(`[^`]*`)")
-_MANUAL_PATH = re.compile(r"(?<![\w/])docs/([\w/-]+\.md(?:#[\w-]+)?)")
+_MANUAL_PATH = re.compile(r"(?<![\w/])(?:docs|examples)/[\w/-]+\.md(?:#[\w-]+)?")
 
 
 def prose(text: str) -> str:
@@ -18,8 +19,7 @@ def prose(text: str) -> str:
 
 
 def _manual_link(path: re.Match[str]) -> str:
-    target = path[1].removeprefix("reference/") if path[1].startswith("reference/") else f"../{path[1]}"
-    return f"[{path[0]}]({target})"
+    return f"[{path[0]}]({posixpath.relpath(path[0], 'docs/reference')})"
 
 
 def table(headings: Sequence[str], rows: Iterable[Sequence[str]]) -> str:

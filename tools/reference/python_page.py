@@ -24,7 +24,7 @@ the details: for example, run `python -m pydoc gossipsa.api`.
 _EVERYTHING: tuple[str, ...] = ()
 _SECTIONS = {
     "Applications": (
-        "For programs that [follow clients and attach data to them](../applications.md).",
+        "For programs that [follow clients and attach data to them](applications.md).",
         {"api": _EVERYTHING},
     ),
     "Embedding the core": (

@@ -42,15 +42,17 @@ _TABLES = {
     "kernel": "The SAs, policies and [routes](../client-routes.md) that gossipsa installs.",
     "replication": "How many copies of each client's state are kept, and on which gateways.",
     "takeover": "The timing of failover, planned moves and failback.",
-    "connections": "[Connections](../connections.md): connection tracking and NAT entries that follow their "
-    "clients.",
-    "verify": "[Failover drills](../verify.md): test traffic through each standby. No drill is scheduled "
-    "until there are targets. A reload applies all of these settings.",
+    "connections": "[Connections](../client-routes.md#firewall-and-nat-state): connection tracking and NAT "
+    "entries that follow their clients.",
+    "verify": "[Failover drills](../monitoring.md#failover-drills): test traffic through each standby. No "
+    "drill is scheduled until there are targets. A reload applies all of these settings.",
     "drift": "Intended [differences between gateways](../monitoring.md#are-the-gateways-in-step).",
-    "radius": "[RADIUS](../radius.md): accounting and Session-Timeout for clients that have moved.",
-    "track": "[Health tracking](../tracking.md): checks whose failure moves this gateway's clients to a "
-    "healthier gateway. There are none by default. A reload applies all of these settings.",
-    "notify": "[Programs](../failovers.md#running-a-program-when-an-address-moves) that run when a service "
+    "radius": "[RADIUS](../strongswan.md#radius): accounting and Session-Timeout for clients that have "
+    "moved.",
+    "track": "[Health tracking](../service-addresses.md#health-tracking): checks whose failure moves this "
+    "gateway's clients to a healthier gateway. There are none by default. A reload applies all of these "
+    "settings.",
+    "notify": "[Programs](applications.md#notify-programs) that run when a service "
     "address moves. Write one `[[notify]]`, with double brackets, for each. A reload applies them.",
     "swim": "Failure detection and gossip, which use the [SWIM protocol](../internals/membership.md). Choose "
     "a `profile`. The other settings override single values of that profile, and are rarely needed.",
@@ -111,8 +113,8 @@ def settings_page() -> Iterator[str]:
             yield table(_HEADINGS, (_row(name, key, keys[key], defaults) for key in advanced))
     yield "## Client agent"
     yield (
-        f"The [client agent](../deployments/client-agent.md) reads `{CLIENT_FILE}` if that file exists. The "
-        "file has no tables. Most clients need none of these settings."
+        f"The [client agent](../../examples/networks/client-agent.md) reads `{CLIENT_FILE}` if that file "
+        "exists. The file has no tables. Most clients need none of these settings."
     )
     keys = fields_as_keys(ClientSettings)
     yield table(_HEADINGS, (_row("client", key, source, defaults) for key, source in keys.items()))

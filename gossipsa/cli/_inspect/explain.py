@@ -119,7 +119,7 @@ def describe_connections(client: FoundClient) -> Iterator[str]:
     if shown.unreplicated:
         yield warning(
             f"{plural(shown.unreplicated, 'connection')} would not survive a failover, because of NAT to a "
-            "fixed address or the limit for one client: see docs/connections.md"
+            "fixed address or the limit for one client: see docs/client-routes.md"
         )
 
 

@@ -20,7 +20,7 @@ def add_history(parser: argparse.ArgumentParser) -> None:
     describe(
         parser,
         "One line for each failover or planned move in the mesh, oldest first. Every gateway keeps the "
-        "history on disk. docs/failovers.md explains the columns.",
+        "history on disk. docs/monitoring.md explains the columns.",
         examples=[("Show what happened last night", "sudo gossipsa history --since 18:00")],
     )
     add_config(parser)

@@ -23,7 +23,7 @@ def add_setup(parser: argparse.ArgumentParser) -> None:
         parser,
         "Run it on the first gateway, and the command that it prints on each other gateway. It proposes "
         "settings from this host, strongSwan and keepalived, asks before it changes anything, backs up the "
-        "files that it edits, and ends with a test of failover. You can repeat it. See docs/setup.md.",
+        "files that it edits, and ends with a test of failover. You can repeat it. See docs/installation.md.",
         examples=[
             (
                 "Set up the first gateway, with a floating IP on the outer and on the inner LAN",

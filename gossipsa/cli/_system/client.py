@@ -28,7 +28,7 @@ def add_client(parser: argparse.ArgumentParser) -> None:
         parser,
         "Run the agent beside strongSwan on a client, not on a gateway. It keeps a NAT pinhole open to each "
         "standby, so that the standby can redirect the client. It also stores a ticket, with which the "
-        "client can resume when no gateway has a copy of its state. See docs/deployments/client-agent.md.",
+        "client can resume when no gateway has a copy of its state. See examples/networks/client-agent.md.",
         examples=[
             ("Run the agent in the foreground", "sudo gossipsa client"),
             ("Show which gateways can take over this client", "gossipsa client status"),

@@ -12,7 +12,7 @@ def add_notify(parser: argparse.ArgumentParser) -> None:
     describe(
         parser,
         "Follows the daemon, and runs the programs of `[[notify]]` when this gateway takes or gives up a "
-        "service address. systemd starts it with the daemon. See docs/failovers.md.",
+        "service address. systemd starts it with the daemon. See docs/service-addresses.md.",
         examples=[("The command of gossipsa-notify.service", "gossipsa notify")],
     )
     add_config(parser)

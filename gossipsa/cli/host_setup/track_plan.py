@@ -44,6 +44,7 @@ def proposal(survey: HostSurvey, configuration: Configuration) -> Iterator[str]:
             "[track]",
             f"interfaces = {toml_text(interfaces)}",
             *([f"ping = {toml_text(routers)}"] if routers else []),
-            "Keep only what clients depend on, and give all gateways the same checks. See docs/tracking.md.",
+            "Keep only what clients depend on, and give all gateways the same checks. "
+            "See docs/service-addresses.md.",
         ]
     )

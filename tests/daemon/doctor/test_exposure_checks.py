@@ -62,7 +62,11 @@ def test_only_what_a_client_can_reach_as_the_gateway_is_reported():
 
 
 def test_cloud_page_closes_both():
-    steps = [step for each in read_page("deployments/cloud", ("north", "south")).values() for step in each]
+    steps = [
+        step
+        for each in read_page("../examples/addresses/cloud", ("north", "south")).values()
+        for step in each
+    ]
     file, edit = [each for each in steps if each.host == "north" and "rules.v4" in getattr(each, "path", "")]
     assert exposed(file.text) == BOTH
     assert exposed(edit.apply(file.text)) == []

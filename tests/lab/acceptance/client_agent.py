@@ -10,7 +10,7 @@ from tests.lab.certificates import CertificateAuthority
 
 class ClientAgent(SitesWithBird):
     earlier_page = SitesWithBird.page
-    page = "deployments/client-agent"
+    page = "../examples/networks/client-agent"
     page_users = (User(name="laptop", server="192.0.2.10", is_behind_nat=True),)
     users = tuple(user for user in SitesWithBird.users if user.network)
 

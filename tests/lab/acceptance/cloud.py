@@ -42,7 +42,7 @@ def _phone(name: str, vm: str) -> User:
 class CloudVms(Deployment):
     """Phones behind NAT move with the service address; laptops stay on a VM's address and are redirected."""
 
-    page = "deployments/cloud"
+    page = "../examples/addresses/cloud"
     ike_daemon = STARTER
     gateways = tuple(map(_vm, _LINKS))
     users = (

@@ -80,7 +80,7 @@ conn office
 
 
 class CloudVpn(GatewayPair):
-    page = "deployments/cloud-vpn"
+    page = "../examples/networks/cloud-vpn"
     users = OneLan.users[:2]
     newcomers = OneLan.newcomers
     roots = (other_daemons.ROOT,)

@@ -34,7 +34,7 @@ class Deployment:
     """A network with gateways and users. The first gateway is the first to lose power."""
 
     page: str
-    """Its path below docs, without the suffix."""
+    """Its path from docs, without the suffix."""
     earlier_page = ""
     """A page that the reader has followed before."""
     alternative = ""

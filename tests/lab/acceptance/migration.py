@@ -76,7 +76,7 @@ class Migration(Testbed):
         self._type("beta", "gossipsa setup --move-addresses", says="Moved 203.0.113.2 to alpha")
         self._check("the test move keeps sessions", self._has_traffic)
         self._beta.path("/root/state").unlink()
-        first, *others = read_page("setup", ["alpha", "beta"])["Undo setup"]
+        first, *others = read_page("installation", ["alpha", "beta"])["Undo setup"]
         self._type(first.host, first.text, says="The undo is not finished, so keep the package")
         self._check("the first undo keeps sessions", self._has_traffic)
         self._check("the group has moved", lambda: self._is_only_on("beta", *group))

@@ -1,6 +1,7 @@
 """The cloud VMs with RADIUS, and a firewall that only updown scripts open, under the packaged unit's sandbox.
 
-Laptops use `leftfirewall=yes`. Phones use a script that writes a file, as docs/applications.md describes.
+Laptops use `leftfirewall=yes`. Phones use a script that writes a file,
+as docs/reference/applications.md describes.
 """
 
 import dataclasses
@@ -51,7 +52,7 @@ conn phones
 
 
 def _switch_over(host: str) -> list[Step]:
-    (override,) = re.findall(r"```ini\n(.*?)```", (DOCS / "applications.md").read_text(), re.DOTALL)
+    (override,) = re.findall(r"```ini\n(.*?)```", (DOCS / "reference/applications.md").read_text(), re.DOTALL)
     fixed_rules = "-A FORWARD -s 10.10.10.0/24 -m policy --dir in"
     return [
         File(host, _RADIUS_FILE, _RADIUS),

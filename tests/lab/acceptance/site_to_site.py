@@ -39,7 +39,7 @@ def _branch(name: str, number: int, *, is_behind_nat: bool = False) -> User:
 
 
 class SiteToSite(GatewayPair):
-    page = "deployments/site-to-site"
+    page = "../examples/networks/site-to-site"
     page_users = (_branch("branch", 1),)
     users = (_branch("shop", 2, is_behind_nat=True),)
     newcomers = (_branch("new1", 3), _branch("new2", 4))

@@ -51,7 +51,7 @@ def _user(name: str, site: str = "amsterdam", *, network: str = "") -> User:
 
 
 class SitesWithBird(Deployment):
-    page = "deployments/bgp"
+    page = "../examples/networks/bgp"
     alternative = "With FRR"
     routing_unit = "bird"
     ike_daemon = CHARON_SYSTEMD
@@ -119,7 +119,7 @@ class SitesWithFrr(SitesWithBird):
 class SitesWithAuthority(SitesWithBird):
     """Joins with an offline authority instead of `gossipsa setup`, while clients are connected."""
 
-    page = "authority"
+    page = "reference/authority"
 
     @classmethod
     def sections(cls) -> dict[str, list[Step]]:

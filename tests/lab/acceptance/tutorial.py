@@ -5,7 +5,7 @@ from tests.lab.acceptance.clients import User
 from tests.lab.acceptance.deployment import CHECK
 from tests.lab.acceptance.gateway import Gateway
 from tests.lab.acceptance.images import FRESH
-from tests.lab.acceptance.manual import Step, read_page
+from tests.lab.acceptance.manual import Step
 from tests.lab.acceptance.one_lan import SERVICE_ADDRESS, GatewayPair, OneLan
 from tests.lab.certificates import CertificateAuthority
 from tests.lab.stand_ins import STAND_INS
@@ -18,7 +18,7 @@ def _user(name: str, ike: str = "aes256-sha256-modp2048", esp: str = "aes256-sha
 class Tutorial(GatewayPair):
     """The example VPN on fresh hosts, then the tutorial. Three clients propose what built-in ones do."""
 
-    earlier_page = "example-vpn"
+    earlier_page = "../examples/networks/example-vpn"
     page = "tutorial"
     ike_daemon = FRESH
     page_users = (_user("client"),)
@@ -41,13 +41,6 @@ class Tutorial(GatewayPair):
 class SetupFromKeepalived(OneLan):
     """The gateways and connected clients of the page on one LAN, migrated with one command on each."""
 
-    page = "setup"
-
     @classmethod
     def sections(cls) -> dict[str, list[Step]]:
-        by_hand = OneLan.sections()
-        return {
-            **{heading: by_hand[heading] for heading in ("Starting point", "Install gossipsa")},
-            "Switch over": read_page(cls.page, [each.name for each in cls.gateways])["From keepalived"],
-            CHECK: [],
-        }
+        return {**super().sections(), CHECK: []}

@@ -1,4 +1,4 @@
-"""docs/deployments/aws.md with real tunnels: the example's program calls moto, and the network follows it."""
+"""examples/addresses/aws.md with real tunnels: its program calls moto, and the network follows it."""
 
 import json
 import os
@@ -16,7 +16,7 @@ from tests.lab.laboratory import Laboratory
 from tests.lab.waiting import wait_until
 from tests.lab.watched_clients import WatchedClients
 
-_PAGE = Path(__file__).resolve().parents[3] / "docs/deployments/aws.md"
+_PAGE = Path(__file__).resolve().parents[3] / "examples/addresses/aws.md"
 _ELASTIC_IP = topology.GATEWAY["a"].service(4)
 _SECONDARY = {each.name: f"{each.address.rpartition('.')[0]}.100" for each in topology.GATEWAYS}
 _KIND = ClientKind(service="aws", is_masqueraded=True)

@@ -46,7 +46,7 @@ def translate(survey: HostSurvey, named: Collection[IpAddress], ignored: Collect
     pings = _pings(root)
     losses.warnings += (
         f"keepalived's {block.keyword} {line.keyword} is not copied. gossipsa watches charon and the links "
-        "by itself. For other checks, see docs/tracking.md."
+        "by itself. For other checks, see docs/service-addresses.md."
         for source in root.named("vrrp_instance", "vrrp_sync_group")
         for block in source.named("track_script", "track_file", "track_process", "track_bfd")
         for line in block.block

@@ -24,7 +24,7 @@ _EVENTS = (
         "did not have its updown script run successfully",
         "The updown script of a client that moved failed, ran for more than 10 s, or was skipped.",
         action="The detail has the script's error. The script runs in the sandbox of `gossipsa.service`: see "
-        "docs/applications.md.",
+        "docs/reference/applications.md.",
     ),
     EventKind(
         "neighbour-proxy-failed",

@@ -14,7 +14,7 @@ from gossipsa.identifiers import IpAddress
 _STATE_WORDS = frozenset({"--ctstate", "--state", "--ctstatus", "ct"})
 _SNAT_TO = re.compile(r"(?:--to-source|\bsnat(?: ip6?)? to) (\S+)")
 _NAT_ADDRESS = re.compile(r"\d+(?:\.\d+){3}|(?<=\[)[0-9a-f:]+(?=\])|[0-9a-f]*:[0-9a-f]*:[0-9a-f:]*")
-_SEE = "see docs/connections.md"
+_SEE = "see docs/client-routes.md"
 
 
 def check_tracking_events(events: int | None) -> Iterator[Finding]:

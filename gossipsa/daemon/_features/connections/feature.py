@@ -25,7 +25,7 @@ _EVENTS = (
         "Connection tracking entries of this gateway's clients did not reach a replica, so those connections "
         "may break in a failover. The detail has the cause. Each cause is reported at most once a minute, "
         "with the number of entries and the latest client.",
-        action="See docs/connections.md.",
+        action="See docs/client-routes.md.",
     ),
     EventKind(
         "connections-refused",

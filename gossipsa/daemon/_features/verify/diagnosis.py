@@ -210,7 +210,7 @@ def _lost_in_network(evidence: Evidence, probe: Probe, sent: Sighting, *, outer:
     for name, reply in evidence.seen_elsewhere(Stage.REPLY_IN, probe):
         if sent.address != address:
             cause = f"{standby} translates the source to {sent.address}, whose replies go to {name}"
-            remedy = f"use an address of {standby}, or one that moves: see docs/connections.md"
+            remedy = f"use an address of {standby}, or one that moves: see docs/client-routes.md"
             return _failed(evidence, "nat", cause, remedy)
         if reply.next_hop is not None:
             cause = f"the router sends {pool} to {reply.next_hop}, an address of {name} that does not move"

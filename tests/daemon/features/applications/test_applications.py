@@ -27,7 +27,7 @@ _NAME = "example.visits"
 
 
 def test_the_manual_shows_the_example_as_it_is() -> None:
-    assert f"```python\n{_EXAMPLE.read_text()}```" in (_ROOT / "docs" / "applications.md").read_text()
+    assert f"```python\n{_EXAMPLE.read_text()}```" in (_ROOT / "docs/reference/applications.md").read_text()
 
 
 def test_without_a_daemon_the_error_says_so(tmp_path: Path) -> None:

@@ -19,11 +19,12 @@ from tests.lab.acceptance.changes.pair import (
     ManagedPair,
 )
 from tests.lab.acceptance.clients import LabClient
-from tests.lab.acceptance.manual import Command, Step, read_page
+from tests.lab.acceptance.manual import DOCS, Command, File, Step, read_page
 from tests.lab.acceptance.matrix.mesh import comes_true
 from tests.lab.acceptance.one_lan import SERVICE_ADDRESS
 
-PAGE = "changes"
+RECIPE = "../examples/push-vpn/README"
+PAGES = (RECIPE, "operations", "service-addresses")
 _DEVICES = """
 connections {
     devices {
@@ -47,7 +48,13 @@ connections {
 
 
 def sections() -> dict[str, list[Step]]:
-    return read_page(PAGE, ["alpha", "beta"])
+    """Return the steps of each job. The first begins by copying the shipped script to the workstation."""
+    found = {
+        heading: steps for page in PAGES for heading, steps in read_page(page, ["alpha", "beta"]).items()
+    }
+    script = File("workstation", "/root/push-vpn", (DOCS / RECIPE).with_name("push-vpn").read_text())
+    found["Distribute strongSwan's files"].insert(0, script)
+    return {heading: found[heading] for heading in JOBS}
 
 
 class Jobs:

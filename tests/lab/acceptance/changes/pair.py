@@ -44,7 +44,7 @@ LAPTOP = dataclasses.replace(_user("laptop7"), has_certificate=True)
 
 
 class ExamplePair(Layout, GatewayPair):
-    earlier_page = "example-vpn"
+    earlier_page = "../examples/networks/example-vpn"
     page = "tutorial"
     service_address = SERVICE_ADDRESS
     users = (BYSTANDER,)

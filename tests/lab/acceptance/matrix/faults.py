@@ -126,7 +126,7 @@ FAULTS = (
     _of_switch("stack-reboot", [OUTER, INNER], down_s=6, blocked_s=3),
     Fault("site-uplink", inject.isolated_site, LOST_S, is_lasting=True, layouts=["sites"]),
     Fault("mesh-port", inject.blocked_mesh_port, NO_LOSS, is_lasting=True),
-    # To each side, the other side has failed: see "Partitions" in docs/faults.md.
+    # To each side, the other side has failed: see "Partitions" in docs/limits.md.
     Fault("partition", inject.partition, LOST_S, is_lasting=True, others_max_s=LOST_S),
     Fault("firewall-reload", inject.firewall_reload, NO_LOSS, lasts_s=2),
     _of_new_owner("networkd-restart", damage.networkd_restart),
