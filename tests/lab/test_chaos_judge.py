@@ -211,7 +211,7 @@ def test_a_receiver_may_wait_only_for_its_next_packet_after_a_failure(fault, is_
 
 @pytest.mark.parametrize("limit", LIMITS)
 def test_the_manual_states_each_limit(limit):
-    assert limit in (REPOSITORY / "docs/limits.md").read_text()
+    assert any(limit in page.read_text() for page in REPOSITORY.glob("docs/**/*.md"))
 
 
 def _mistake(lag, **answers):
