@@ -42,7 +42,7 @@ def check_precautions(
             Check.ADDRESSES,
             Check.KERNEL,
             reason=f"cannot tell whether systemd-networkd would delete routes and addresses: {error}",
-            remedy="run the command as root, or compare its settings with docs/faults.md",
+            remedy="run the command as root, or compare its settings with docs/client-routes.md",
         )
 
 
@@ -50,7 +50,7 @@ def _check_offload(modules: Iterable[str]) -> Iterator[Outcome]:
     lists = (f"/lib/modules/{os.uname().release}/modules.builtin", "/proc/kallsyms")
     if not any(os.access(each, os.R_OK) for each in lists):
         reason = f"cannot tell whether the kernel has ESP offload: {' and '.join(lists)} are unreadable"
-        yield not_checked(Check.KERNEL, reason=reason, remedy="see docs/limits.md")
+        yield not_checked(Check.KERNEL, reason=reason, remedy="see docs/production.md")
         return
     for module in modules:
         yield warning(

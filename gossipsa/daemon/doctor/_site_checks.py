@@ -94,7 +94,7 @@ def _check_clear_text(children: Sequence[Child]) -> Iterator[Outcome]:
         yield not_checked(
             Check.FIREWALL,
             reason=f"traffic for {named(others)} may leave unencrypted while the tunnel is down",
-            remedy="make sure that a firewall rule or a blackhole route drops it: see docs/planning.md",
+            remedy="make sure that a firewall rule or a blackhole route drops it: see docs/client-routes.md",
         )
 
 

@@ -168,7 +168,7 @@ def _examine_identity(configuration: Configuration, survey: Survey) -> bool:
     except ConfigurationError as error:
         remedy = (
             "join again with the command that `gossipsa setup --invite` prints on another gateway. With an "
-            "offline authority, see docs/authority.md"
+            "offline authority, see docs/reference/authority.md"
         )
         survey.run((Check.IDENTITY,), [problem(Check.IDENTITY, str(error), remedy)])
         return False

@@ -14,7 +14,7 @@ _NO_SCRIPT = (
     "the updown command uses /home, /run/user or a temporary directory, which gossipsa.service hides, so it "
     "fails for clients that move here or away"
 )
-_WITHOUT_SCRIPT = "move the script to /usr/local/sbin or /etc: see docs/applications.md"
+_WITHOUT_SCRIPT = "move the script to /usr/local/sbin or /etc: see docs/reference/applications.md"
 
 
 def check_children(settings: Mapping[str, str], *, interface_ids: Collection[int]) -> Iterator[Finding]:

@@ -38,7 +38,7 @@ class LeasesFeature(Feature):
                     yield reason(Condition.CHECK_WARNING, Check.POOLS, status.name, cause, "install nftables")
                 if pool.leases >= pool.size and not pool.has_alternative:
                     cause = f"pool {pool.name!r} has no address left, so new clients are refused"
-                    remedy = "add a pool to the connection on all gateways: see docs/changes.md"
+                    remedy = "add a pool to the connection on all gateways: see docs/pools.md"
                     yield reason(Condition.POOL_EXHAUSTED, Check.POOLS, status.name, cause, remedy)
                 elif pool.leases < pool.size and pool.shortage:
                     cause = f"pool {pool.name!r} has room, but can refuse new clients: {pool.shortage}"
