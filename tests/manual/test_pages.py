@@ -69,6 +69,17 @@ def test_push_vpn_does_not_replace_a_configuration_by_nothing(tmp_path: Path, fi
     assert b"Fetch a gateway's /etc/swanctl first" in done.stderr
 
 
+def test_push_vpn_says_what_to_do_if_it_cannot_copy(tmp_path: Path) -> None:
+    script = shutil.copy(PAGES[jobs.RECIPE].with_name("push-vpn"), tmp_path)
+    (tmp_path / "swanctl").mkdir()
+    (tmp_path / "swanctl/swanctl.conf").write_text("connections {}")
+    # With this remote shell, rsync fails without contacting any host.
+    environment = {**os.environ, "GATEWAYS": "beta alpha", "RSYNC_RSH": "false"}
+    done = subprocess.run([script], env=environment, capture_output=True, check=False)
+    assert done.returncode == 1
+    assert b"could not copy to beta" in done.stderr
+
+
 @pytest.mark.parametrize(
     "settings",
     [pytest.param(block, id=page) for page in PAGES for block in blocks(page, "toml")],

@@ -41,8 +41,8 @@ def add_explain(parser: argparse.ArgumentParser) -> None:
     parser.add_argument(
         "client",
         metavar="NAME-OR-ADDRESS",
-        help="the client's IKE identity (or its part before an `@` or a dot), virtual IP, remote address, "
-        "client ID or SPI",
+        help="the client's EAP or IKE identity (or its part before an `@` or a dot), virtual IP, remote "
+        "address, client ID or SPI",
     )
     parser.set_defaults(command=_explain)
 

@@ -83,8 +83,8 @@ HOST = (
         "was lost when charon restarted",
         "After charon restarted, a client could not be restored: the kernel no longer had its SAs, or all "
         "retries failed. A standby takes it over.",
-        action="Nothing, if `gossipsa explain CLIENT` shows a new owner. Drain a gateway before you "
-        "restart charon.",
+        action="Nothing, if `gossipsa explain CLIENT` shows a new owner. Restart strongSwan through "
+        "systemd, which moves the clients first.",
     ),
     EventKind(
         "client-adopted",
