@@ -8,6 +8,7 @@ from msgspec.structs import replace
 from gossipsa.core.addresses._probes import Leg, ProbesHindered, encode_probe, is_address_probe
 from gossipsa.core.addresses._reachability import Reachability
 from gossipsa.core.gateway import Gateway
+from gossipsa.core.model.inputs import DrillsFailed
 from gossipsa.daemon.health.summary import assess
 from gossipsa.identifiers import Endpoint
 from sim.addresses.service_cluster import ServiceHost
@@ -59,6 +60,15 @@ def test_address_passes_over_a_standby_whose_ike_ports_are_closed():
     watch.cluster.hosts[first].drops_ike = True
     assert (watch.at(40).address.holder, moves(watch)) == (second, 1)
     assert watch.has_traffic
+
+
+def test_probes_move_no_address_to_a_standby_while_its_drill_fails():
+    watch = Watch(f"{PAIR}; 20000 unroute g1 +90000").at(19)
+    holder = watch.cluster.hosts["g1"].process
+    holder.feed(DrillsFailed(gateways=frozenset({"g2"})))
+    assert (moves(watch.at(50)), watch.address.reach) == (0, "silent")
+    holder.feed(DrillsFailed(gateways=frozenset()))
+    assert (watch.at(60).address.holder, moves(watch)) == ("g2", 1)
 
 
 def test_setting_turns_the_move_into_a_report(monkeypatch):

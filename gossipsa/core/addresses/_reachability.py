@@ -21,7 +21,7 @@ from gossipsa.core.addresses.part import AddressComponent, AddressDependencies
 from gossipsa.core.addresses.states import AddressState
 from gossipsa.core.model.address_messages import AddressClaim, ProbedMove, Probing, Reach, ReportProbes
 from gossipsa.core.model.effects import SendIke
-from gossipsa.core.model.members import is_current
+from gossipsa.core.model.members import drops_traffic, is_current
 from gossipsa.identifiers import GatewayInstance, GatewayName, IpAddress
 from gossipsa.wire._capabilities import Capability
 
@@ -247,7 +247,7 @@ class Reachability(AddressComponent):
         """Return the standbys that tests have just reached on both IKE ports, and that would help.
 
         If a standby's answers are missing, it may be unable to send, or this host to receive. Then the
-        clients must have stopped together with the probes.
+        clients must have stopped together with the probes. One that has failed its drill would not help.
         """
         if (watch := self._watch_of(known)) is None:
             return frozenset()
@@ -256,6 +256,7 @@ class Reachability(AddressComponent):
             name
             for name in self._tested(watch)
             if is_ours or all((name, port) in watch.answered for port in self._ports)
+            if not drops_traffic(self._peers, name)
         )
 
     def _tested(self, watch: _Watch) -> set[GatewayName]:

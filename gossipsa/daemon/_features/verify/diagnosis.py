@@ -250,7 +250,10 @@ def _lost_reply(evidence: Evidence, probe: Probe, reply: Sighting) -> DrillResul
         return result
     if evidence.seen(Stage.ESP_OUT, probe) and not evidence.replies.received[probe.is_large]:
         cause = f"{standby} encrypted the reply, but it did not reach the synthetic client on {owner}"
-        remedy = f"allow UDP from {evidence.standby_endpoint} to any port of {owner}"
+        remedy = (
+            f"allow UDP from {evidence.standby_endpoint} to any port of {owner}, and exempt the gateways' "
+            "own packets from source NAT that changes ports, such as `MASQUERADE --random`"
+        )
         return replace(_failed(evidence, "tunnel", cause, remedy), outcome="not-checked")
     cause = f"the reply arrived on {reply.interface} of {standby}, but was not sent into the tunnel"
     remedy = f"allow forwarding to {pool} in the firewall of {standby}, and check its reverse-path rules"
