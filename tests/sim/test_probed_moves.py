@@ -63,7 +63,7 @@ def test_address_passes_over_a_standby_whose_ike_ports_are_closed():
 
 
 def test_probes_move_no_address_to_a_standby_while_its_drill_fails():
-    watch = Watch(f"{PAIR}; 20000 unroute g1 +90000").at(19)
+    watch = Watch(f"{PAIR}; 0 quirk c1 no-dpd; 20000 unroute g1 +90000").at(19)
     holder = watch.cluster.hosts["g1"].process
     holder.feed(DrillsFailed(gateways=frozenset({"g2"})))
     assert (moves(watch.at(50)), watch.address.reach) == (0, "silent")

@@ -27,6 +27,7 @@ class Watch:
 
     def at(self, seconds):
         self.run.advance(seconds * SECOND_NS)
+        assert self.run.violation is None
         return self
 
     def conditions(self, name):
@@ -242,7 +243,7 @@ def test_probes_that_fail_again_and_again_move_an_idle_address_once():
 
 
 def test_nothing_returns_to_a_drained_gateway_by_itself():
-    watch = Watch(f"{SITES}; 0 unroute g2 +60000; 5000 drain g1 +60000")
+    watch = Watch(f"{SITES}; 0 quirk c1 no-dpd; 0 quirk c2 no-dpd; 0 unroute g2 +60000; 5000 drain g1 +60000")
     assert watch.at(20).address.reach == "silent"
     assert watch.at(55).address.holder == "g2"
 
