@@ -33,7 +33,7 @@ collect: $(STAMP)
 	$(BIN)/pytest --collect-only -qqq >$(VENV)/collected || { cat $(VENV)/collected; false; }
 
 test: $(STAMP)
-	tests/run
+	@tests/run
 
 # Adds the kept schedules, the released interface and three labs. Needs root.
 test-ci: $(STAMP)

@@ -6,7 +6,7 @@
 import re
 import sys
 from collections import Counter
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from pathlib import Path
 from typing import NamedTuple
 
@@ -23,9 +23,9 @@ class Result(NamedTuple):
     commit: str
 
 
-def read(file: Path) -> dict[str, Result]:
+def read(file: Path, *, after_line: int = 0) -> dict[str, Result]:
     """Return the latest result of each test."""
-    lines = _LINE.findall(file.read_text())
+    lines = _LINE.findall(file.read_text())[after_line:]
     latest = {test: Result(outcome, float(seconds), commit) for outcome, seconds, commit, test in lines}
     return {test: result for test, result in latest.items() if result.outcome != "removed"}
 
@@ -40,6 +40,9 @@ def pytest_addoption(parser: pytest.Parser) -> None:
         "--record", type=Path, metavar="FILE", help="list each test's result, seconds, commit, ID"
     )
     parser.addoption("--resume", action="store_true", help="run only what failed or is missing in --record")
+    parser.addoption(
+        "--final-after", type=int, metavar="LINE", help="with --resume: repeat no test listed after this line"
+    )
 
 
 def pytest_configure(config: pytest.Config) -> None:
@@ -79,6 +82,8 @@ def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item
         results = read(config.getoption("record"))
         passed = {test for test, result in results.items() if result.outcome == "passed"}
         files = set(map(_file_of, passed))
+        line = config.getoption("final_after")
+        final = {} if line is None else read(config.getoption("record"), after_line=line)
 
         def is_done(item: pytest.Item) -> bool:
             test = without_group(item.nodeid)
@@ -86,7 +91,7 @@ def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item
             # that the test does not apply, and finding that out again would cost a whole scenario.
             is_skipped = test in results and results[test].outcome == "skipped"
             is_lab = item.get_closest_marker("lab") is not None
-            return test in passed or (is_skipped and is_lab and _file_of(test) in files)
+            return test in passed or test in final or (is_skipped and is_lab and _file_of(test) in files)
 
         config.hook.pytest_deselected(items=list(filter(is_done, items)))
         items[:] = [item for item in items if not is_done(item)]
@@ -97,7 +102,7 @@ def _file_of(test: str) -> str:
 
 
 def unfinished(record: Path) -> Path:
-    """This file exists until a run has collected all its tests and reached its end."""
+    """This file exists until a run has collected all its tests and reached its end. It has their number."""
     return record.with_name(f"{record.name}.unfinished")
 
 
@@ -110,14 +115,24 @@ class _Recorder:
         """pytest itself explains failures only at the end, which may be hours away."""
         self._reports: dict[str, list[pytest.TestReport]] = {}
         self._has_collected_all = True
+        self._planned: int | None = None
 
     def pytest_collectreport(self, report: pytest.CollectReport) -> None:
         if report.failed:
             self._has_collected_all = False
             unfinished(self._file).touch()
 
+    def pytest_collection_finish(self, session: pytest.Session) -> None:
+        self.pytest_xdist_node_collection_finished([item.nodeid for item in session.items])
+
+    @pytest.hookimpl(optionalhook=True)
+    def pytest_xdist_node_collection_finished(self, ids: Sequence[str]) -> None:
+        self._planned = len({*map(without_group, ids), *(read(self._file) if self._is_resumed else ())})
+
     def pytest_runtest_logstart(self) -> None:
-        unfinished(self._file).touch()
+        if self._planned is not None:
+            unfinished(self._file).write_text(str(self._planned))
+            self._planned = None
 
     def pytest_runtest_logreport(self, report: pytest.TestReport) -> None:
         if not self._keeps_files:

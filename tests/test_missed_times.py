@@ -52,6 +52,8 @@ def run_suite(directory, first, *, second="pass", other="pass", workers=0):
     program.parent.mkdir(parents=True)
     program.write_text(PYTEST.format(python=sys.executable, workers=workers))
     program.chmod(0o755)
+    program.with_name("python").write_text(f'#!/bin/sh\nexec {sys.executable} "$@"')
+    program.with_name("python").chmod(0o755)
     script = shutil.copy(ROOT / "tests/run", directory / "tests")
     done = subprocess.run([script], env={"PATH": os.environ["PATH"], "PYTHONPATH": str(ROOT)}, check=False)
     return done.returncode, len((directory / "tries").read_text())
