@@ -1,0 +1,63 @@
+"""When a client keeps its keys after an exact move."""
+
+import pytest
+from msgspec.structs import replace
+
+from gossipsa.core.model._final_states import FinalState, KeyAge
+from gossipsa.ipsec.lanes import SHARED_END
+from gossipsa.wire._capabilities import Capability
+from tests.core.failover.one_gateway import CLIENT, ME, NOW, REPLICA, SPARE, STATE, OneGateway, S, record_of
+
+SPI = STATE.children[0].outbound_spi
+STATED = FinalState(CLIENT, record_of().epoch, 1, b"", 10, "", 0, (KeyAge(SPI, 90_000),))
+
+
+def moved(*, is_exact=True, state=STATED):
+    gateway = OneGateway()
+    context = gateway.redirect()
+    context.attempt.final = state if is_exact else None
+    gateway.own(record_of(ME, 3, keys=record_of().keys), copies=(REPLICA,))
+    gateway.ledger.keeps_spares = True
+    keys = gateway.rekeys.keys
+    keys.rekey_times = {("net", "net"): 3600}
+    keys.inherit(context, state, stated_ns=NOW)
+    return gateway, keys, context
+
+
+def test_exactly_moved_key_is_kept_with_its_age():
+    _, keys, context = moved()
+    assert keys.why_rekey(context) == ""
+    assert keys.dates.of(context)[SPI].at_ms == NOW // 10**6 - 90_000
+
+
+@pytest.mark.parametrize("how", [{"is_exact": False}, {"state": replace(STATED, key_ages=())}])
+def test_key_is_replaced_unless_an_exact_move_has_named_it(how):
+    _, keys, context = moved(**how)
+    assert "due for replacement" in keys.why_rekey(context)
+
+
+def test_key_without_a_known_rekey_time_is_replaced():
+    _, keys, context = moved()
+    keys.rekey_times = {}
+    assert "limit in bytes or packets" in keys.why_rekey(context)
+
+
+def test_key_is_replaced_if_a_replica_cannot_share_its_numbers():
+    gateway, keys, context = moved()
+    gateway.peers.lacking[REPLICA.gateway].add(Capability.SHARED_LANES)
+    assert "cannot share" in keys.why_rekey(context)
+
+
+def test_key_whose_numbers_run_out_is_replaced():
+    _, keys, context = moved()
+    context.owned.record = replace(context.record, keys=(replace(context.record.keys[0], ceiling=SHARED_END - 9),))
+    assert "too few sequence numbers" in keys.why_rekey(context)
+
+
+def test_last_counters_are_awaited_for_a_minute_and_only_from_a_running_former_owner():
+    gateway, keys, context = moved()
+    context.whereabouts.former = SPARE
+    assert "last sequence numbers" in keys.why_rekey(context)
+    assert [keys.awaits_counters(context, NOW + each * S) for each in (59, 60)] == [True, False]
+    gateway.peers.fail(SPARE)
+    assert not keys.awaits_counters(context, NOW)

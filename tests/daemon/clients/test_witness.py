@@ -1,0 +1,76 @@
+"""What a reading of the counters tells the core about each client."""
+
+from random import Random
+from types import SimpleNamespace
+
+import pytest
+
+from gossipsa.backends.install.client_parts import sa_pairs
+from gossipsa.backends.kernel.backend import KernelSa
+from gossipsa.daemon._clients.refused_replies import RefusedReplies
+from gossipsa.daemon._clients.witness import EspWitness
+from gossipsa.ipsec.security_association import IpsecMode
+from tests.client_states import GATEWAY, make_client_state
+from tests.daemon.recorders import RecordingKernel
+
+ONE, OTHER = b"1" * 16, b"2" * 16
+CLIENTS = {ONE: make_client_state(Random(1)), OTHER: make_client_state(Random(2))}
+PAIRS = {client: sa_pairs(state)[0] for client, state in CLIENTS.items()}
+SERVED = {sa: pair for pair in PAIRS.values() for sa in pair}
+OUTBOUND, INBOUND = PAIRS[ONE]
+
+
+def kernel_sa(sa_id, *, sent=0, received=0):
+    return KernelSa(
+        id=sa_id,
+        source=GATEWAY.address,
+        mode=IpsecMode.TUNNEL,
+        esn=True,
+        reqid=1,
+        sent=sent,
+        received=received,
+        window_bitmap=(),
+        packets=sent + received,
+        packet_limit=1 << 40,
+    )
+
+
+class Readings:
+    def __init__(self):
+        self.sas = {each: kernel_sa(each) for each in SERVED}
+        self.unusable, self.absent = set(), frozenset()
+
+        async def unusable(*_):
+            return self.unusable
+
+        policies, replies = SimpleNamespace(unusable=unusable), RefusedReplies(RecordingKernel())
+        self.witness = EspWitness(4500, replies, policies, damaged=lambda: self.absent)
+
+    async def after(self, *changed):
+        self.sas.update((each.id, each) for each in changed)
+        return await self.witness.after_reading(self.sas, changed, CLIENTS, (), SERVED)
+
+
+@pytest.fixture
+def readings():
+    made = Readings()
+    yield made
+    made.witness.close()
+
+
+async def test_counter_that_is_set_back_names_its_client_and_key(readings):
+    seen = [await readings.after(kernel_sa(OUTBOUND, sent=sent)) for sent in (5, 900, 100, 1000)]
+    assert [each.set_back for each in seen] == [set(), set(), {(ONE, OUTBOUND.spi)}, set()]
+
+
+async def test_only_an_sa_with_new_packets_has_accepted_any(readings):
+    assert (await readings.after(kernel_sa(INBOUND, received=3))).accepted == {INBOUND.spi}
+    assert not (await readings.after()).accepted
+
+
+async def test_client_is_damaged_by_an_absent_or_unusable_sa(readings):
+    assert not (await readings.after()).damaged
+    readings.unusable = {INBOUND}
+    assert (await readings.after()).damaged == {ONE}
+    readings.absent = frozenset({OTHER})
+    assert (await readings.after()).damaged == {ONE, OTHER}
