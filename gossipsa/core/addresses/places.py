@@ -67,6 +67,10 @@ class AddressPlaces(AddressComponent):
         known = self._known.get(address)
         return known is not None and known.state is AddressState.HELD
 
+    def was_here_at(self, address: IpAddress, at_ns: int) -> bool:
+        """True if the address has been on this host ever since that time."""
+        return self.is_here(address) and self._known[address].since_ns <= at_ns
+
     def has_left(self, address: IpAddress) -> bool:
         """True if our clients of an address are to be released.
 

@@ -79,6 +79,8 @@ class UnservedClients(FailoverComponent):
         self._differing: dict[ClientId, int] = {}
         """Since when the driver has reported each difference."""
         self._cases: dict[ClientId, _Case] = {}
+        self._read_ns = 0
+        """When the previous reading arrived."""
 
     def symptom_of(self, client: ClientId) -> str:
         """Return why a client is not served, or ""."""
@@ -112,6 +114,7 @@ class UnservedClients(FailoverComponent):
             for context, each in gathered
             if self._is_watched(context) and not self._is_expiry(context, each, now_ns)
         }
+        self._read_ns = now_ns
         for context in self._spoiled.observed(event, now_ns):
             if not self._lifetimes.has_expired(context, now_ns=now_ns):
                 found[context] = Evidence(Symptom.SET_BACK)
@@ -174,7 +177,9 @@ class UnservedClients(FailoverComponent):
             if evidence is not None:
                 yield context, evidence
         for context in filter(None, map(self._contexts.ours, sorted(event.refused))):
-            yield context, Evidence(Symptom.REFUSED)
+            # The kernel also refuses to send from an address that the host does not have yet.
+            if self._advertised_addresses.was_here_at(context.ike_sa.local.address, self._read_ns):
+                yield context, Evidence(Symptom.REFUSED)
 
     def _is_expiry(self, context: ClientContext, evidence: Evidence, now_ns: int) -> bool:
         """The IKE daemon replaces an expired CHILD_SA. A reinstallation would revive its key."""

@@ -44,6 +44,10 @@ class Places(Protocol):
     def is_held_alone(self, address: IpAddress) -> bool:
         """True if the address is on this host, and no other gateway claims it."""
 
+    def was_here_at(self, address: IpAddress, at_ns: int) -> bool:
+        """True if the address has been on this host ever since that time."""
+        return self.is_held_alone(address)
+
     def is_proven(self, address: IpAddress) -> bool:
         """True if this gateway holds the address, and knows that clients' packets for it arrive here."""
         return False
@@ -201,6 +205,11 @@ class AdvertisedAddresses:
     def is_held_alone(self, address: IpAddress) -> bool:
         """See `Places`."""
         return self._places is not None and self._places.is_held_alone(address)
+
+    def was_here_at(self, address: IpAddress, at_ns: int) -> bool:
+        """See `Places`. True for every address that is not a service address."""
+        places = self._places
+        return places is None or not places.is_service_address(address) or places.was_here_at(address, at_ns)
 
     def is_proven(self, address: IpAddress) -> bool:
         """See `Places`."""

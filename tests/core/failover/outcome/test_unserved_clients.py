@@ -2,6 +2,7 @@
 
 from unittest.mock import patch
 
+from gossipsa.core.addresses.states import AddressState
 from gossipsa.core.failover._outcome.symptoms import Symptom
 from tests.core.failover.one_gateway import CLIENT
 from tests.core.failover.outcome.owner import CHILD, Owner, reading, sample
@@ -40,3 +41,12 @@ def test_nothing_is_repaired_while_another_gateway_claims_the_address():
     owner.hear_holder(owner.peers.holder("s"))
     assert alarms(owner, 7)
     assert not owner.outbox.effects
+
+
+def test_refusal_counts_only_if_the_host_had_the_address_during_the_whole_reading():
+    owner, refused = Owner(), reading(refused=frozenset({CLIENT}))
+    owner.address.state = AddressState.TAKING
+    assert not owner.read(refused)
+    owner.address.state, owner.address.since_ns = AddressState.HELD, owner.now_ns + 1
+    assert not owner.read(refused)
+    assert owner.read(refused) == [("client-not-served", Symptom.REFUSED)]
