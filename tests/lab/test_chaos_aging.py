@@ -2,16 +2,14 @@
 
 import itertools
 from dataclasses import replace
-from pathlib import Path
 
 import pytest
 
-from gossipsa.core.failover._outcome import symptoms
 from tests.lab.acceptance.chaos.aging import RESTARTED, STOPPED
 from tests.lab.acceptance.chaos.draw import draw, draw_faults
 from tests.lab.acceptance.chaos.evidence import note_events, note_packets
 from tests.lab.acceptance.chaos.history import VANISHED, History, HistoryError
-from tests.lab.acceptance.chaos.judge import SET_BACK, exceptions, violations
+from tests.lab.acceptance.chaos.judge import exceptions, violations
 from tests.lab.acceptance.chaos.ordinary_life import LIVELY_MESHES, draw_life
 from tests.lab.acceptance.chaos.probes import DOWN
 from tests.lab.acceptance.chaos.record import Key, Lag, Lapse, Overstay, Played, Record
@@ -184,13 +182,6 @@ def test_a_blocked_sleeper_is_reported_until_it_wakes_and_gets_a_key():
     assert _found(replace(record, ill_health=[(430, ALARM)]))
     record.steps[2].unreported = ["phone"]
     assert _found(record) == ["all gateways report health, but phone must be blocked"]
-
-
-def test_no_fault_explains_a_report_of_a_counter_that_was_set_back():
-    assert SET_BACK in Path(symptoms.__file__).read_text()
-    alarms = [(105, f"alpha: event=client-not-served detail=another program has {SET_BACK}")]
-    assert _found(_record("fault power-cut.owner", alarms=alarms))
-    assert not _found(_record("set-back phone", alarms=alarms))
 
 
 def test_a_counter_that_was_set_back_excuses_no_repetition_under_another_key():

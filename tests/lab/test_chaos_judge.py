@@ -4,6 +4,7 @@ from dataclasses import replace
 
 import pytest
 
+from gossipsa.core.failover._outcome.symptoms import Symptom
 from tests.lab.acceptance.chaos.allowances import (
     HANDSHAKE,
     LIBRESWAN,
@@ -179,14 +180,56 @@ def test_a_client_waits_for_a_crashed_target_only_until_its_restart():
     record = replace(GOOD, steps=[Played(step, 10, 60, restarted_s=16)])
     assert exceptions(replace(record, **_lag("phone", 10, 8))) == {RESTART: 1}
     assert violations(replace(record, **_lag("phone", 10, 12)))
+    record.steps[0].spared = ["phone"]
+    assert violations(replace(record, **_lag("phone", 10, 8)))
 
 
-@pytest.mark.parametrize("is_redirected", [True, False])
-def test_only_a_redirected_sleeper_may_wait_after_it_wakes(is_redirected):
-    _, fault, wake = History("client phone\nsleep phone\nfault power-cut.owner\nwake phone").steps
-    steps = [Played(fault, 0, 60), Played(wake, 20, 21)]
+@pytest.mark.parametrize(
+    ("is_redirected", "repeats_s", "is_excused"),
+    [
+        (True, {"phone": [5]}, True),
+        (False, {"phone": [5]}, False),
+        (True, {"laptop": [5]}, False),
+        (True, {"phone": [-9]}, False),
+    ],
+)
+def test_only_a_sleeper_that_has_missed_a_redirect_may_wait_after_it_wakes(
+    is_redirected, repeats_s, is_excused
+):
+    sleep, fault, wake = History("client phone\nsleep phone\nfault power-cut.owner\nwake phone").steps
+    steps = [Played(sleep, -2, -1), Played(fault, 0, 60), Played(wake, 20, 21)]
     record = replace(GOOD, is_redirected=is_redirected, steps=steps, **_lag("phone", 20, 25))
-    assert exceptions(record) == ({SLEEPER: 1} if is_redirected else {})
+    record.gateway_retransmissions_s = repeats_s
+    assert exceptions(record) == ({SLEEPER: 1} if is_excused else {})
+    assert bool(violations(record)) != is_excused
+
+
+@pytest.mark.parametrize(
+    ("line", "seen", "symptom", "is_explained"),
+    [
+        ("corrupt phone", {}, Symptom.DROPPED, True),
+        ("corrupt laptop", {}, Symptom.DROPPED, False),
+        ("corrupt phone", {}, Symptom.SET_BACK, False),
+        ("corrupt phone", {}, Symptom.REFUSED, False),
+        ("set-back phone", {"set_back": {"07": "phone"}}, Symptom.SET_BACK, True),
+        ("set-back laptop", {"set_back": {"07": "laptop"}}, Symptom.SET_BACK, False),
+        ("set-back phone", {"set_back": {"07": "phone"}}, Symptom.NO_SA, False),
+        ("mistake replies-dropped.owner", {"answers": Answers(["phone"])}, Symptom.REFUSED, True),
+        ("mistake replies-dropped.owner", {"answers": Answers(["laptop"])}, Symptom.REFUSED, False),
+        ("mistake replies-dropped.owner", {"answers": Answers(["phone"])}, Symptom.IGNORED, False),
+        ("fault policy-flush.owner", {}, Symptom.NO_SA, True),
+        ("fault policy-flush.standby", {"spared": ["phone"]}, Symptom.NO_SA, False),
+        ("fault power-cut.owner while rekey phone", {}, Symptom.DROPPED, False),
+        ("fault drain-target-kill.owner", {}, Symptom.REFUSED, False),
+    ],
+)
+def test_only_what_was_done_to_a_client_explains_its_alarm(line, seen, symptom, is_explained):
+    (step,) = History(f"client phone\nclient laptop\n{line}").steps
+    alarm = f'alpha: event=client-not-served client=ab12 detail="{symptom}"'
+    record = replace(GOOD, steps=[Played(step, 10, 40, **seen)], lags=[], names={"ab12": "phone"})
+    assert bool(violations(replace(record, alarms=[(15, alarm)]))) != is_explained
+    assert violations(replace(record, alarms=[(45, alarm)]))
+    assert violations(replace(record, alarms=[(15, alarm)], names={}))
 
 
 @pytest.mark.parametrize(
@@ -210,8 +253,8 @@ def test_a_receiver_may_wait_only_for_its_next_packet_after_a_failure(fault, is_
 
 
 @pytest.mark.parametrize("limit", LIMITS)
-def test_the_manual_states_each_limit(limit):
-    assert limit in (REPOSITORY / "docs/limits.md").read_text()
+def test_each_limit_is_listed_with_its_evidence(limit):
+    assert f"\n| {limit} | " in (REPOSITORY / "docs/internals/chaos.md").read_text()
 
 
 def _mistake(lag, **answers):

@@ -17,8 +17,8 @@ UNASKED = (
     *("client-not-served", "host-repaired", "client-restored", "reconnect-requested", "fence-hit"),
 )
 """The events of automatic moves and repairs."""
-RESTARTED = "A move restarts `inactivity` and `dpd_delay`, and the 165 s"
-STOPPED = "While gossipsa is stopped, the lifetimes count from the move"
+RESTARTED = "A move restarted charon's retransmissions"
+STOPPED = "A key outlived its lifetime while gossipsa was stopped"
 _WITHOUT_DAEMON = ("fault gossipsa-stop.owner", "fault gossipsa-hang.owner")
 _DISTURBING = ("fault", "mistake", "corrupt", "set-back", "failback", "upgrade", "roll-back")
 _RELOADING = ("reload", "add-user", "remove-user")

@@ -1,4 +1,4 @@
-"""How far a client may fall behind its twin, and when a limit that docs/limits.md states applies."""
+"""How far a client may fall behind its twin, and when a limit that docs/internals/chaos.md lists applies."""
 
 from collections.abc import Iterator
 
@@ -13,26 +13,25 @@ ACTION_S = 2.0
 """After an action of its own, such as waking."""
 RETRANSMISSIONS_S = 11.2
 """A request that meets a fault gets through with one of the client's first two retransmissions."""
-CORRUPTED_S, _REPAIRED_S = 30.0, 15.0
-"""How long the repair of an injected corruption may take, and that of a race."""
+CORRUPTED_S = 30.0
+"""How long the repair of an injected corruption may take."""
 NEW_KEY_S = 10.0
 """How long it may take to replace a key whose counter was set back."""
-REPAIRED = "gossipsa found a client without service, which no corruption explains"
 _BEFORE_S, _AFTER_S = 0.5, 2.0
 """A step also explains an outage that begins with a probe in flight, or shortly after the step's end."""
 _ADOPTION_S, _NEXT_REDIRECT_S = 4.0, 32.0
 _ROUND_TRIP_S, _RETRANSMISSION_S = 0.15, 4.0
 _ABRUPT = ("power-cut", "pause")
 
-UNREPLICATED = "It connected, rekeyed or roamed across a NAT within one round trip before the failure"
-HANDSHAKE = "Its handshake was unfinished"
-RESTART = "If gossipsa crashes on the target of a move"
-SLEEPER = "A client that sleeps through a redirect"
-RETRANSMITTED = "An IKE request that meets a move"
-LIBRESWAN = "Libreswan can lose a packet"
-HA_POOLS = "With pools of the `ha` plugin"
-RECEIVER = "After a failure at a routed address, a client that only receives"
-UNKNOWN_KEYS = "One that refuses the rekey is unprotected until it rekeys by itself"
+UNREPLICATED = "New keys were not replicated"
+HANDSHAKE = "The client had not finished its handshake"
+RESTART = "gossipsa crashed on the target of a move"
+SLEEPER = "A client slept through a redirect"
+RETRANSMITTED = "A request met a move"
+LIBRESWAN = "Libreswan used a new SA too early"
+HA_POOLS = "A reauthentication changed the virtual IP"
+RECEIVER = "A receiver waited at a routed address"
+UNKNOWN_KEYS = "A client that refuses rekeys stayed unprotected"
 LIMITS = (
     UNREPLICATED,
     HANDSHAKE,
@@ -46,7 +45,7 @@ LIMITS = (
     RESTARTED,
     STOPPED,
 )
-"""As docs/limits.md words them."""
+"""As docs/internals/chaos.md words them."""
 
 
 def allowance(lag: Lag, record: Record) -> tuple[float, Played | None]:
@@ -117,21 +116,19 @@ def limit_of_failure(fault: Played, client: str) -> str:
 
 
 def limit_of_lag(lag: Lag, record: Record) -> str:
-    if any(_covers(each, lag) and lag.ended_s < each.restarted_s + _ADOPTION_S for each in record.steps):
+    steps = [each for each in record.steps if _covers(each, lag)]
+    struck = [each for each in steps if outage_max_s(each, lag.client)]
+    if lag.has_ended and any(lag.ended_s < each.restarted_s + _ADOPTION_S for each in struck):
         return RESTART
     rekeys_s = record.libreswan_rekeys_s.get(lag.client, ()) if lag.direction == UP else ()
     if lag.behind_s <= _BEFORE_S and any(abs(each - lag.began_s) < _ROUND_TRIP_S for each in rekeys_s):
         return LIBRESWAN
-    steps = [each for each in record.steps if _covers(each, lag)]
     actions = (each.meets or each for each in steps)
     verbs = {each.step.verb for each in actions if lag.client in each.step.arguments and _covers(each, lag)}
     outage_s = max((outage_max_s(each, lag.client) for each in steps), default=NO_LOSS)
     if outage_s and lag.has_ended:
-        # A race takes an exchange of the client. An ordinary failover must not need the backstop.
-        is_race = verbs & {*EXCHANGES, "wake"} and lag.behind_s <= _REPAIRED_S
-        if is_race and any(lag.began_s < at_s < lag.ended_s for at_s, _ in record.alarms):
-            return REPAIRED
-        if record.is_redirected and "wake" in verbs and lag.behind_s < _NEXT_REDIRECT_S:
+        is_waking = "wake" in verbs and lag.behind_s < _NEXT_REDIRECT_S
+        if record.is_redirected and is_waking and _has_slept_through_request(lag, record):
             return SLEEPER
         is_failure = record.is_routed and outage_s > PLANNED_S and lag.direction != UP
         if is_failure and any(
@@ -145,6 +142,14 @@ def limit_of_lag(lag: Lag, record: Record) -> str:
             return RETRANSMITTED
     faults = (each for each in record.steps if each.meets and _covers(each.meets, lag))
     return next((limit_of_failure(each, lag.client) for each in faults), "")
+
+
+def _has_slept_through_request(lag: Lag, record: Record) -> bool:
+    """Tell whether the capture shows that a gateway repeated a request during the client's last sleep."""
+    own = (each for each in record.steps if lag.client in each.step.arguments)
+    sleeps_s = [each.began_s for each in own if each.step.verb == "sleep" and each.began_s < lag.began_s]
+    repeats_s = record.gateway_retransmissions_s.get(lag.client, ())
+    return bool(sleeps_s) and any(sleeps_s[-1] < each < lag.ended_s for each in repeats_s)
 
 
 def _covers(played: Played, lag: Lag) -> bool:

@@ -52,6 +52,12 @@ def esp_peers(gateways: Iterable[Gateway]) -> set[str]:
     return set(re.findall(r"^src (\S+)", listed, re.MULTILINE))
 
 
+def identities(gateways: Iterable[Gateway]) -> dict[str, str]:
+    """Return the identity for each client ID that a gateway knows."""
+    statuses = filter(None, map(ask_status, gateways))
+    return {each.client: each.identity for status in statuses for each in status.clients}
+
+
 def protected(gateways: Iterable[Gateway]) -> dict[str, tuple[str, ...]]:
     """Return the virtual IPs of the identities that `gossipsa clients` shows as protected."""
     found: dict[str, tuple[str, ...]] = {}

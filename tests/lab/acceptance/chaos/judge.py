@@ -5,10 +5,9 @@ import time
 from collections import Counter, defaultdict
 from collections.abc import Iterator
 
-from tests.lab.acceptance.chaos import aging, answers, predictions
+from tests.lab.acceptance.chaos import aging, alarms, answers, predictions
 from tests.lab.acceptance.chaos.allowances import (
     HA_POOLS,
-    REPAIRED,
     UNKNOWN_KEYS,
     allowance,
     limit_of_failure,
@@ -21,7 +20,6 @@ from tests.lab.acceptance.matrix.mesh import HEALTHY, OFF
 
 _LATE_S, _UNTIMED_S = 3.0, 15.0
 """An outage that ends so long after its limit has only missed a time: with the slowdown, and without it."""
-SET_BACK = "set its ESP sequence number back"
 UNTIMED = "Times are not judged without the slowdown"
 
 
@@ -94,11 +92,7 @@ def _findings(record: Record) -> Iterator[Finding]:
     yield from first_seen.values()
     yield from (Finding(*each) for each in record.incidents)
     yield from aging.findings(record)
-    injected = [each for each in record.steps if each.step.verb in ("corrupt", "set-back", "mistake")]
-    for at_s, text in record.alarms:
-        if not any(each.began_s < at_s < each.ended_s for each in injected):
-            # No race lowers a counter.
-            yield Finding(at_s, text, [text], "" if SET_BACK in text else REPAIRED)
+    yield from alarms.findings(record)
     for packet, seen_s in record.clear_text.items():
         if times_s := [each for each in seen_s if not aging.is_unavoidable(packet, each, record)]:
             yield Finding(times_s[0], f"clear text: {packet}, seen {len(times_s)} times")

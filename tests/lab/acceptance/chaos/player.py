@@ -148,6 +148,8 @@ class Player:
         self._record.steps.append(played)
         action = step.meets or step
         timed = [name for name in action.arguments if name in self._record.timers]
+        if step.verb in ("corrupt", "set-back", "mistake"):
+            self._note_names()
         match step.verb:
             case "wait":
                 time.sleep(float(step.arguments[0]))
@@ -365,6 +367,8 @@ class Player:
                 break
             time.sleep(1)
         faults = [each.played.step.arguments[0] for each in self._faults]
+        if not faults:
+            self._note_names()
         self._record.checks.append(
             Check(
                 is_ready=is_ready, at_s=time.time(), faults=faults, status=self._lab.statuses(), clients=views
@@ -373,6 +377,11 @@ class Player:
         if not (faults or is_settled):
             self._is_stuck = True
             self._keep_state()
+
+    def _note_names(self) -> None:
+        names = {each.client.name: name for name, each in self._clients.items()}
+        known = inventory.identities(each for each in self._lab.gateways if each.is_up)
+        self._record.names |= {client: names[it] for client, it in known.items() if it in names}
 
     def _views(self, without_keys: Sequence[str]) -> dict[str, ClientView]:
         hosts = [] if self._faults else [*self._lab.gateways, self._lab.control]

@@ -17,7 +17,7 @@ class Finding:
     text: str
     clients: Sequence[str] = ()
     limit: str = ""
-    """The limit in docs/limits.md that explains it. Without one, it is a violation."""
+    """The limit in docs/internals/chaos.md that explains it. Without one, it is a violation."""
     is_missed_time: bool = False
 
 
@@ -222,6 +222,8 @@ class Record:
     """The crashes in the gateways' journals that the history did not cause."""
     alarms: list[tuple[float, str]] = dataclasses.field(default_factory=list)
     """Each `client-not-served` in those journals."""
+    names: dict[str, str] = dataclasses.field(default_factory=dict)
+    """The client for each ID that the gateways have shown at a check, or around an injected corruption."""
     timers: dict[str, Timers] = dataclasses.field(default_factory=dict)
     """Of the clients that have any. Only then does the monitor run."""
     keys: dict[str, Key] = dataclasses.field(default_factory=dict)
