@@ -24,7 +24,9 @@ def sample(sequence, *, next_header=_IPV4, child=CHILD, **fields):
         iv=sequence.to_bytes(8),
     )
     ike_sa = STATE.ike_sa
-    plain = EspSample(source=ike_sa.remote, destination=ike_sa.local, is_in_udp=False, packet=packet, has_sa=True)
+    plain = EspSample(
+        source=ike_sa.remote, destination=ike_sa.local, is_in_udp=False, packet=packet, has_sa=True
+    )
     return replace(plain, **fields)
 
 

@@ -1,4 +1,4 @@
-"""When the alarm for an unserved client begins and ends. `tests/sim/test_unserved_clients.py` has whole repairs."""
+"""When the alarm for an unserved client begins and ends. The simulator's tests have whole repairs."""
 
 from unittest.mock import patch
 

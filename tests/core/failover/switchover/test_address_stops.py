@@ -20,7 +20,9 @@ class Stopping(OneGateway):
         """Apply the filter, and return what it lists."""
         self._number += 1
         listed = [each for each, _ in self.stops.take_frozen(self._number)]
-        self.stops.applied(IkeFrozen(self._number, **{"follows_reports": True} | answer), now_ns=NOW + after_ns)
+        self.stops.applied(
+            IkeFrozen(self._number, **{"follows_reports": True} | answer), now_ns=NOW + after_ns
+        )
         return listed
 
     def silence(self):

@@ -1,4 +1,4 @@
-"""When a former owner states that a moved client's record is exact, and which statements a new owner keeps."""
+"""When a former owner calls a moved client's record exact, and which statements a new owner keeps."""
 
 import pytest
 from msgspec.structs import replace
@@ -60,7 +60,10 @@ def test_change_after_the_stop_is_a_doubt(change):
 
 @pytest.mark.parametrize(
     ("answer", "doubt"),
-    [({"problem": "no nftables"}, "could not hold back"), ({"follows_reports": False}, "did not report in time")],
+    [
+        ({"problem": "no nftables"}, "could not hold back"),
+        ({"follows_reports": False}, "did not report in time"),
+    ],
 )
 def test_incomplete_stop_is_a_doubt(answer, doubt):
     assert doubt in statement(stopped(**answer)).doubt
@@ -92,7 +95,9 @@ def test_earlier_release_gets_no_statement():
     ("sender", "counter", "has_address", "is_kept"),
     [(OWNER, 2, True, True), (SPARE, 2, True, False), (OWNER, 3, True, False), (OWNER, 2, False, False)],
 )
-def test_statement_counts_only_from_the_copys_owner_at_the_addresss_holder(sender, counter, has_address, is_kept):
+def test_statement_counts_only_from_the_copys_owner_at_the_addresss_holder(
+    sender, counter, has_address, is_kept
+):
     state = replace(statement(stopped(record_of(ME))), epoch=record_of().epoch)
     holder = OneGateway()
     holder.keep(record_of(OWNER, counter))
