@@ -35,7 +35,7 @@ collect: $(STAMP)
 test: $(STAMP)
 	@tests/run
 
-# Adds the kept schedules, the released interface and three labs. Needs root.
+# Adds the guards of tests/guards.py, the kept schedules and three labs. Needs root.
 test-ci: $(STAMP)
 	RESUME=$(RESUME) tests/run ci
 

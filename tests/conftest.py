@@ -12,6 +12,8 @@ from pathlib import Path
 import pytest
 from hypothesis import HealthCheck, settings
 
+from tests import guards
+
 pytest_plugins = ["tests.durations", "tests.resume", "tests.missed_times"]
 
 # No test judges speed. `--hypothesis-profile explore` draws new examples on every run.
@@ -34,15 +36,15 @@ _MARKERS = {
 _WITH_REAL_TIMEOUTS = frozenset({"test_hetzner.py", "test_determinism.py"})
 _IN_CI = (
     "tests/sim/test_kept.py",
-    "tests/(core/model/test_wiring|daemon/test_callbacks).py",
     "tests/reference/",
-    r"tests/releases/test_(interface|documented|old_paths|retired_names|stored_\w+|lease_ledger|setup_files).py",
+    "tests/test_(run|missed_times).py",
     # Real kernels: a redirect, the pair, and two data centres.
     "tests/lab/test_takeover.py::.*takeover_one",
     r"tests/lab/test_acceptance.py::.*\[lan-",
     r"tests/lab/test_fault_matrix.py::.*\[(working-day|two-data-centres)-",
 )
-"""Patterns for the IDs of the tests that CI runs however long they take, unless they are marked `long`."""
+"""Patterns for the IDs of the tests that CI runs besides the guards, unless they are marked `long`."""
+_GUARDS = tuple(start for each in guards.ALL for start in guards.id_starts(each))
 _QUICK = (
     *("core/failover/", "core/mesh/", "core/test_", "ikev2/", "ipsec/", "wire/"),
     *("backends/reconciler/", "daemon/features/leases/", "daemon/health/"),
@@ -105,7 +107,7 @@ def pytest_collection_modifyitems(items: list[pytest.Item]) -> Generator[None, N
             item.add_marker(marker)
         if re.match("|".join(_FOR_RELEASES), item.nodeid):
             item.add_marker("release")
-        if re.match("|".join(_IN_CI), item.nodeid):
+        if f"{item.nodeid} ".startswith(_GUARDS) or re.match("|".join(_IN_CI), item.nodeid):
             item.add_marker("ci")
     yield
     items.sort(key=lambda item: ("", *_LAB_PARTS).index(_lab_part(item)))

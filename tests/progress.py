@@ -1,7 +1,7 @@
 """Shows how far `tests/run` is, from the records that `tests/resume.py` writes.
 
-    python -m tests.progress watch RECORD...              until it is terminated
-    python -m tests.progress end STATUS SECONDS RECORD... the run's last line
+python -m tests.progress watch RECORD...              until it is terminated
+python -m tests.progress end STATUS SECONDS RECORD... the run's last line
 """
 
 import signal
@@ -52,7 +52,9 @@ def watch(records: Sequence[Path]) -> None:
 def last_line(records: Sequence[Path], *, has_passed: bool, seconds: float) -> str:
     counts = Counter(result.outcome for each in records for result in read(each).values())
     outcomes = ", ".join(f"{counts[each]} {each}" for each in ("passed", "failed", "skipped"))
-    return f"{'PASSED' if has_passed else 'FAILED'} in {_clock(seconds)}: {outcomes}. Logs: {records[0].parent}"
+    return (
+        f"{'PASSED' if has_passed else 'FAILED'} in {_clock(seconds)}: {outcomes}. Logs: {records[0].parent}"
+    )
 
 
 if __name__ == "__main__":

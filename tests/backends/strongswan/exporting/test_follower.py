@@ -32,7 +32,9 @@ class WaitingMessages(list):
 def follower_behind(clients, nursery):
     """Return a follower that has not yet read the handshakes of so many clients."""
     sas = map(spis, range(1, clients + 1))
-    messages = (each for sa in sas for each in (ike_add(sa), ike_update(sa), child_add(sa, sa.responder[0] << 16)))
+    messages = (
+        each for sa in sas for each in (ike_add(sa), ike_update(sa), child_add(sa, sa.responder[0] << 16))
+    )
     socket = WaitingMessages(encode(each, FORMATS[0]) for each in messages)
     follower = CharonFollower(CharonSettings(), socket, ClientTable())
     follower.peer = SimpleNamespace(refusal=lambda: None)
@@ -63,7 +65,9 @@ async def test_barrier_follows_all_that_charon_has_reported(clients, nursery):
     await follower._take_vici("", {})
     *changes, last = await reported(follower)
     assert last is BARRIER
-    assert len({it.client for it in changes if isinstance(it, ClientChanged) and it.state.children}) == clients
+    assert (
+        len({it.client for it in changes if isinstance(it, ClientChanged) and it.state.children}) == clients
+    )
 
 
 async def test_barrier_is_not_answered_while_the_messages_may_not_be_read(nursery):

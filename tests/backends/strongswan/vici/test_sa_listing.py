@@ -120,7 +120,9 @@ def test_connections_are_read_with_their_children() -> None:
     ("octets", "packets", "rekey_s"),
     [("0", "0", 3600), ("1000000", "0", None), ("0", "1000", None), ("1000000", "1000", None)],
 )
-def test_a_child_with_any_volume_limit_has_no_rekey_time(octets: str, packets: str, rekey_s: int | None) -> None:
+def test_a_child_with_any_volume_limit_has_no_rekey_time(
+    octets: str, packets: str, rekey_s: int | None
+) -> None:
     net: ViciMessage = {"rekey_time": "3600", "rekey_bytes": octets, "rekey_packets": packets}
     ((_, connection),) = connections_in({"rw": {"children": {"net": net}}})
     assert connection.children["net"].rekey_s == rekey_s

@@ -50,7 +50,9 @@ def test_key_is_replaced_if_a_replica_cannot_share_its_numbers():
 
 def test_key_whose_numbers_run_out_is_replaced():
     _, keys, context = moved()
-    context.owned.record = replace(context.record, keys=(replace(context.record.keys[0], ceiling=SHARED_END - 9),))
+    context.owned.record = replace(
+        context.record, keys=(replace(context.record.keys[0], ceiling=SHARED_END - 9),)
+    )
     assert "too few sequence numbers" in keys.why_rekey(context)
 
 
