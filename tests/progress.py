@@ -25,10 +25,10 @@ def _clock(seconds: float) -> str:
 def state_of(record: Path) -> str:
     done = len(read(record))
     try:
-        planned = unfinished(record).read_text()
+        planned = unfinished(record).read_text().strip()
     except FileNotFoundError:
         return f"{record.stem} done"
-    return f"{record.stem} {done}/{planned}" if planned else f"{record.stem} waits"
+    return f"{record.stem} {done}/{planned}" if planned.isdecimal() else f"{record.stem} {planned}"
 
 
 def watch(records: Sequence[Path]) -> None:

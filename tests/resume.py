@@ -102,7 +102,7 @@ def _file_of(test: str) -> str:
 
 
 def unfinished(record: Path) -> Path:
-    """This file exists until a run has collected all its tests and reached its end. It has their number."""
+    """This file exists until a run has collected all its tests and reached its end. It gets their number."""
     return record.with_name(f"{record.name}.unfinished")
 
 
