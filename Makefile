@@ -33,9 +33,9 @@ collect: $(STAMP)
 	$(BIN)/pytest --collect-only -qqq >$(VENV)/collected || { cat $(VENV)/collected; false; }
 
 test: $(STAMP)
-	tests/run
+	@tests/run
 
-# Adds the kept schedules, the released interface and three labs. Needs root.
+# Adds the guards of tests/guards.py, the kept schedules and three labs. Needs root.
 test-ci: $(STAMP)
 	RESUME=$(RESUME) tests/run ci
 
