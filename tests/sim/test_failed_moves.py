@@ -89,10 +89,7 @@ def test_drain_outlasts_a_restart_of_gossipsa_on_the_target(method, fault):
     assert drained(f"g2 c3; {method} {fault} +1000", for_ms=for_ms) == ("g2", True)
 
 
-_CLAIM_IS_LOST = pytest.mark.xfail(strict=True, reason="known race: a restart forgets work in progress")
-
-
-@pytest.mark.parametrize("seed", [1, 3, pytest.param(2, marks=_CLAIM_IS_LOST)])
+@pytest.mark.parametrize("seed", [1, 2, 3])
 def test_client_that_refuses_rekeys_outlasts_such_a_restart(seed):
     assert drained(f"g2 c3; {LAN} 0 quirk c1 no-rekey; 620 kill g2 +1000", seed=seed) == ("g2", True)
 

@@ -22,7 +22,7 @@ from gossipsa.core.model.inputs import IkeFrozen
 from gossipsa.core.model.record import ClientRecord
 from gossipsa.core.model.sent_request import SentRequest
 from gossipsa.core.replication.replicator import Replicator
-from gossipsa.identifiers import ClientId, GatewayInstance, IpAddress
+from gossipsa.identifiers import ClientId, GatewayInstance, GatewayName, IpAddress
 from gossipsa.ipsec.security_association import IkeSpis
 
 _MS = 1_000_000
@@ -67,6 +67,11 @@ class AddressStops:
 
     def get(self, address: IpAddress) -> Stop | None:
         return self._stops.get(address)
+
+    def passed_to(self, name: GatewayName) -> list[IpAddress]:
+        """Return the addresses that have left for a gateway."""
+        left = ((address, stop.target) for address, stop in self._stops.items() if stop.has_left)
+        return [address for address, target in left if target is not None and target.gateway == name]
 
     @property
     def awaits_reports(self) -> bool:

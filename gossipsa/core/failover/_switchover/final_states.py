@@ -9,6 +9,7 @@ contacted as after a failure.
 from __future__ import annotations
 
 from gossipsa.core.failover._numbering.kept_keys import KeptKeys
+from gossipsa.core.failover._numbering.numbers import ceilings_after_takeover
 from gossipsa.core.failover._state.client_context import ClientContext
 from gossipsa.core.failover._state.part import FailoverComponent, FailoverDependencies
 from gossipsa.core.failover._state.states import State
@@ -57,6 +58,17 @@ class FinalStates(FailoverComponent):
                 key_ages=key_ages,
             )
             self._unsent.setdefault(stop.target.gateway, []).append(state)
+
+    def gateway_restarted(self, name: GatewayName) -> None:
+        """Raise the ceilings of the clients whose address has left for that gateway.
+
+        Its earlier instance may have sent to them without a claim that arrived here. The clients would then
+        drop the packets of the next instance, whose lanes are lower.
+        """
+        for address in self._stops.passed_to(name):
+            for record in [owned.record for owned in self._replicator.owned_at(address)]:
+                # mark: restarted-target-starts-higher
+                self._replicator.note_sent_by_others(record.client, ceilings_after_takeover(record))
 
     def finish(self, *, now_ns: int) -> None:
         """Send the statements ahead of this run's releases."""
