@@ -219,6 +219,18 @@ def test_after_a_refusal_the_next_one_is_tried_at_once(laptop: Laptop) -> None:
     assert laptop.brings_to() == [SECOND]
     assert laptop.hear_outcome(SECOND, Result.UNKNOWN)
     assert laptop.brings_to() == [THIRD]
+
+
+@pytest.mark.parametrize(("result", "further_tries"), [(Result.UNKNOWN, 1), (Result.UNFIT, 0)])
+def test_refusal_is_final_unless_the_ticket_may_have_been_damaged(
+    laptop: Laptop, result: Result, further_tries: int
+) -> None:
+    laptop.hear_asked(SECOND)
+    assert laptop.brings_to() == [SECOND]
+    for _ in range(further_tries):
+        assert laptop.hear_outcome(SECOND, result)
+        assert laptop.brings_to(after_s=1) == [SECOND]
+    assert laptop.hear_outcome(SECOND, result)
     laptop.hear_asked(SECOND)
     assert laptop.brings_to(after_s=10) == []
 
