@@ -6,17 +6,18 @@ import gc
 import multiprocessing
 import os
 import time
+from collections import Counter
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from contextlib import contextmanager
 from dataclasses import dataclass
 from functools import partial
 from pathlib import Path
 
+from sim.causes import Cause
 from sim.fates import Fate, summarise
 from sim.marks import watched
 from sim.play import judge
-from sim.reach import Cause
-from sim.repairs import Repair, repairs_in
+from sim.rates import compare
 from sim.results import CampaignSummary, Source
 from sim.schedule import Schedule
 from sim.shrink import shrink
@@ -41,8 +42,7 @@ class Result:
     fates: Mapping[str, Fate]
     """By client. Empty if a checker has cut the run short."""
     causes: Mapping[str, Cause]
-    """By broken client."""
-    repairs: tuple[Repair, ...] = ()
+    """By client that is broken, or was excused by a checker."""
 
 
 @contextmanager
@@ -72,7 +72,6 @@ def run_seed(seed: int, *, draw: Draw = draw_schedule, without: str | None = Non
         reproduction=outcome.reproduction,
         fates=outcome.fates,
         causes=causes,
-        repairs=repairs_in(outcome.cluster.trace),
     )
 
 
@@ -146,18 +145,18 @@ def campaign(
     done: list[int] = []
     failed: list[Result] = []
     fates: list[Fate] = []
-    causes: list[Cause] = []
-    repairs: list[Repair] = []
+    excused, struck = 0, Counter[Cause]()
     for result in run_seeds(seeds, jobs=jobs, seconds_max=seconds_max, draw=draw, without=without):
         done.append(result.seed)
         simulated_ns += result.simulated_ns
         fates += result.fates.values()
-        causes += result.causes.values()
-        if broken := [f"{name}: {result.fates[name]} ({cause})" for name, cause in result.causes.items()]:
-            say(f"seed {result.seed} BROKEN {', '.join(broken)}\n  again: {result.reproduction}")
-        repairs += result.repairs
-        if found := sorted({each.symptom for each in result.repairs if not each.is_injected}):
-            say(f"seed {result.seed} NOT SERVED {'; '.join(found)}\n  again: {result.reproduction}")
+        if known := {name: cause for name, cause in result.causes.items() if cause is not Cause.UNKNOWN}:
+            excused += len(known.keys() & result.fates.keys())
+            struck.update(set(known.values()))
+            named = ", ".join(
+                f"{name}: {result.fates.get(name, 'no fate')} ({known[name]})" for name in known
+            )
+            say(f"seed {result.seed} EXCUSED {named}\n  again: {result.reproduction}")
         if result.checker is not None:
             failed.append(result)
             say(f"seed {result.seed} VIOLATED {result.violation}\n  again: {result.reproduction}")
@@ -168,9 +167,8 @@ def campaign(
         f"{os.cpu_count()} cores, {simulated_ns / SECOND_NS:.0f} s simulated ({speed:.0f} a second)"
     )
     say(summarise(fates) + (", without those of runs that were cut short" if failed else ""))
-    for cause in Cause:
-        say(f"  {causes.count(cause)} broken: {cause}")
-    say(f"  {len(repairs)} found not served, {sum(each.is_injected for each in repairs)} after a corruption")
+    for line in compare(kind, len(done), struck):
+        say(line)
     failed.sort(key=lambda result: result.seed)
     if record is not None and done:
         CampaignSummary(
@@ -180,7 +178,8 @@ def campaign(
             seeds=len(done),
             violations={each.seed: str(each.checker) for each in failed},
             clients=len(fates),
-            excused=len(causes) - causes.count(Cause.RACE),
+            excused=excused,
+            causes={cause.name: struck[cause] for cause in Cause if struck[cause]},
         ).append_to(record)
     for result in failed[:shrunk_max]:
         with watched((), without=without):

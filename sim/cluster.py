@@ -167,6 +167,8 @@ class Cluster:
         )
         self.watchers: list[Watcher] = []
         """Must be complete before `start`."""
+        self.is_excused: Callable[[str, str], bool] = lambda *_: False
+        """Is asked, with the names of a client and a checker, whether a known cause has struck."""
         self._observers: dict[type[Observation], tuple[Watcher, ...]] = {}
         self.clients: dict[str, Client] = {}
         self.disturbed_ns = self.clock.now_ns

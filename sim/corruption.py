@@ -14,7 +14,9 @@ from sim.host import Host
 from sim.ike_daemon import DaemonSession
 from sim.observations import CounterSetBack, FaultInjected
 
-_FAR = 200
+_IDS_AHEAD = 100
+"""Within the 128 message IDs that an owner searches."""
+_NUMBERS_BACK = 200
 
 
 def _inbound(known: DaemonSession) -> SaId:
@@ -48,14 +50,14 @@ def _ignore_requests(_: Host, known: DaemonSession) -> None:
 
 def _raise_own_id(_: Host, known: DaemonSession) -> None:
     if not known.session.is_asking:
-        known.session.activate(known.state.ike_sa.message_id_initiator + _FAR)
+        known.session.activate(known.state.ike_sa.message_id_initiator + _IDS_AHEAD)
         known.session.check_peer()
 
 
 def _set_counter_back(cluster: Cluster, host: Host, known: DaemonSession) -> None:
     for sa in host.kernel.outbound_sas(known.state.ike_sa.remote.address)[-1:]:
         cluster.observe(CounterSetBack(key=host.kernel.key_name(sa.id)))
-        host.kernel.set_back(sa.id, _FAR)
+        host.kernel.set_back(sa.id, _NUMBERS_BACK)
 
 
 _COUNTER = "counter"

@@ -5,10 +5,13 @@ from __future__ import annotations
 from dataclasses import replace
 from typing import Any
 
+from sim.causes import Cause, Causes
 from sim.checkers import Violation
+from sim.fates import Fate
 from sim.life.entries import has_lifetimes
 from sim.life.runner import run_life
-from sim.reach import Cause, Reach
+from sim.reach import Reach
+from sim.repairs import repairs_in
 from sim.scenarios.scenario import Outcome, with_fates
 from sim.schedule import Schedule, parse_schedule
 from sim.standard import run_schedule
@@ -23,24 +26,32 @@ def play(text: str, seed: int = 1, **planted: Any) -> Outcome:
 
 
 def judge(schedule: Schedule, seed: int, **planted: Any) -> tuple[Outcome, dict[str, Cause]]:
-    """Like `play`, but a lost session is a violation, unless the client's newest keys reached no survivor.
+    """Like `play`, but a broken client or a repair is a violation, unless a known cause explains it.
 
     Returns:
-        The outcome, and what became of each broken client's keys.
+        The outcome, and the cause for each client that is broken or was without service for too long.
     """
     if has_lifetimes(schedule):
         return run_life(schedule, seed, **planted), {}
     reach = Reach()
-    with reach.tapped():
+    evidence = Causes(schedule, reach)
+    planted["make_watchers"] = (evidence.watch, *planted.get("make_watchers", ()))
+    with reach.tapped(), evidence.tapped():
         outcome = with_fates(run_schedule(schedule, seed, **planted))
     cluster, fates = outcome.cluster, outcome.fates
     # A client that was told to reconnect is judged by the first session that it lost.
     clients = cluster.clients | {each.name: each for each in reversed(cluster.told_to_reconnect)}
-    causes = {name: reach.cause(clients[name]) for name, fate in fates.items() if fate.is_broken}
-    has_several = sum(each.lasts_ms > 0 for each in schedule.faults) > 1
-    avoidable = (Cause.RACE,) if has_several else (Cause.RACE, Cause.TIMEOUT)
-    lost = [name for name, cause in causes.items() if cause in avoidable]
-    if lost:
-        text = ", ".join(f"{name}: {fates[name]}" for name in lost)
-        outcome = replace(outcome, violation=Violation("SessionsSurvive", cluster.clock.now_ns, text))
-    return outcome, causes
+    causes = evidence.excused | {
+        name: Cause.UNKNOWN if fate is Fate.REVIVED else evidence.of(clients[name])
+        for name, fate in fates.items()
+        if fate.is_broken
+    }
+    violation = outcome.violation
+    if lost := [f"{name}: {fates[name]}" for name, cause in causes.items() if cause is Cause.UNKNOWN]:
+        violation = Violation("SessionsSurvive", cluster.clock.now_ns, ", ".join(lost))
+    for repair in repairs_in(cluster.trace):
+        name = reach.names[repair.client]
+        # An alarm for a client that is really lost hides nothing.
+        if violation is None and not repair.is_injected and name not in causes:
+            violation = Violation("RepairsAreExplained", repair.at_ns, f"{name}: {repair.symptom}")
+    return replace(outcome, violation=violation), causes

@@ -9,8 +9,7 @@ from __future__ import annotations
 
 from collections import defaultdict
 from collections.abc import Callable, Iterable, Iterator, Sequence
-from contextlib import ExitStack, contextmanager
-from enum import StrEnum
+from contextlib import AbstractContextManager, ExitStack, contextmanager
 from typing import Any, NamedTuple
 
 from gossipsa.core.gateway import Gateway
@@ -39,16 +38,6 @@ Fact = IkeSpis | int | IpAddress | tuple[IkeSpis, bool] | bytes
 travels in UDP, or a ticket key by its name."""
 
 
-class Cause(StrEnum):
-    """Why a client is broken, judged by what became of its `newest_facts`."""
-
-    POWER = "every host with its keys lost power"
-    RESTARTS = "every daemon with its keys restarted"
-    TIMEOUT = "the faults outlasted its retransmissions"
-    UNNOTICED = "its gateway died within a second of an unanswered DELETE"
-    RACE = "a running daemon has had its keys"
-
-
 class _Holder(NamedTuple):
     host: Host
     kernel: object
@@ -61,6 +50,8 @@ class Reach:
     """The holders of each fact, in one run."""
 
     def __init__(self) -> None:
+        self.names: dict[str, str] = {}
+        """The clients' names, by the start of their IDs."""
         self._holders: defaultdict[Fact, set[_Holder]] = defaultdict(set)
         self._by_core: dict[object, _Holder] = {}
         self._in_run: list[Fact] = []
@@ -68,15 +59,13 @@ class Reach:
         self._copies_in_run: list[tuple[ClientId, tuple[Fact, ...]]] = []
         """The same for the copies of the warm-up. One without facts is withdrawn."""
         self._first_copies: dict[tuple[_Holder, ClientId], tuple[Fact, ...]] = {}
-        self._timed_out: set[Client] = set()
         self._deleting_ns: dict[IkeSession, int] = {}
         self._unnoticed: set[IkeSpis] = set()
         self._cluster: Cluster
 
-    @contextmanager
-    def tapped(self) -> Iterator[None]:
+    def tapped(self) -> AbstractContextManager[None]:
         """Record the arrivals within this context."""
-        taps: tuple[tuple[object, str, Callable[..., None]], ...] = (
+        return tapping(
             (Cluster, "start_process", self._note_start),
             (Gateway, "handle_all", self._note_run),
             (mesh_port, "read_message", self._note_received),
@@ -84,14 +73,9 @@ class Reach:
             (issuing, "write_ticket", self._note_ticket),
             (Host, "receive_ike", self._note_packet),
             (Host, "client_changed", self._note_session),
-            (Client, "session_gave_up", self._note_timeout),
             (IkeSession, "dismiss", self._note_delete),
             (SimulatedIkeDaemon, "stop", self._note_death),
         )
-        with ExitStack() as stack:
-            for owner, name, note in taps:
-                stack.enter_context(patched(owner, name, _followed_by(getattr(owner, name), note)))
-            yield
 
     def has_survived(self, fact: Fact) -> bool:
         """Return whether the fact has reached a host that has kept its power since."""
@@ -101,21 +85,13 @@ class Reach:
         """Return whether the client's gateway died while its DELETE was new and unanswered (limits.md)."""
         return client.session.state.ike_sa.spis in self._unnoticed
 
-    def cause(self, client: Client) -> Cause:
-        """Classify a broken client."""
-        if client.is_terminated and (client.is_dismissed or not client.has_quit):
-            return Cause.UNNOTICED if self.is_end_unnoticed(client) else Cause.RACE
-        facts = newest_facts(client)
-        if not all(map(self.has_survived, facts)):
-            return Cause.POWER
-        if client in self._timed_out:
-            return Cause.TIMEOUT
-        return Cause.RACE if all(map(self._is_with_a_daemon, facts)) else Cause.RESTARTS
+    def hosts_ever_with(self, fact: Fact) -> set[Host]:
+        """Return the hosts that the fact has ever reached."""
+        return {each.host for each in self._holders_of(fact)}
 
-    def _is_with_a_daemon(self, fact: Fact) -> bool:
-        return any(
-            each.daemon in (each.host.process, each.host.ike_daemon) for each in self._holders_of(fact)
-        )
+    def hosts_with(self, fact: Fact) -> set[Host]:
+        """Return the hosts whose current gossipsa process has received the fact."""
+        return {each.host for each in self._holders_of(fact) if each.daemon is each.host.process}
 
     def _holders_of(self, fact: Fact) -> set[_Holder]:
         first = {holder for (holder, _), facts in self._first_copies.items() if fact in facts}
@@ -141,13 +117,13 @@ class Reach:
         is_warming_up = self._cluster.clock.now_ns < SECOND_NS + WARM_UP_NS
         match decoded[0]:
             case PutRecords(copies=copies) if is_warming_up:
-                self._copies_in_run += ((each.record.client, _facts(each.record.state)) for each in copies)
+                self._copies_in_run += ((each.record.client, facts_of(each.record.state)) for each in copies)
             case DropRecords(versions=versions) if is_warming_up:
                 self._copies_in_run += ((each.client, ()) for each in versions)
             case PutRecords(copies=copies):
-                self._in_run += (fact for copy in copies for fact in _facts(copy.record.state))
+                self._in_run += (fact for copy in copies for fact in facts_of(copy.record.state))
             case ReturnRecords(records=records):
-                self._in_run += (fact for record in records for fact in _facts(record.state))
+                self._in_run += (fact for record in records for fact in facts_of(record.state))
 
     def _note_sent(self, _: bytes, message: object, *__: object) -> None:
         if isinstance(message, GiveTicketKey):
@@ -156,17 +132,12 @@ class Reach:
     def _note_ticket(self, _: object, body: TicketBody, keys: Sequence[TicketKey]) -> None:
         """A ticket counts for every daemon that could open it."""
         for key in keys:
-            self._add(_facts(body), *self._holders[key.name])
+            self._add(facts_of(body), *self._holders[key.name])
 
     def _note_packet(self, _: None, host: Host, __: bytes, source: Endpoint, ___: Endpoint) -> None:
         if host.is_up:
-            self._add([source.address], _Holder(host, host.kernel, host.ike_daemon))
-
-    def _note_timeout(self, _: None, client: Client, __: object) -> None:
-        if client.gave_up == 1 and 0 < client.session.abandoned_ns < self._cluster.answerable_since_ns(
-            client
-        ):
-            self._timed_out.add(client)
+            daemons = filter(None, (host.ike_daemon, host.process))
+            self._add([source.address], *(_Holder(host, host.kernel, each) for each in daemons))
 
     def _note_delete(self, _: None, session: IkeSession) -> None:
         self._deleting_ns.setdefault(session, self._cluster.clock.now_ns)
@@ -178,9 +149,10 @@ class Reach:
                 self._unnoticed.add(known.state.ike_sa.spis)
 
     def _note_session(self, _: None, host: Host, known: DaemonSession) -> None:
-        self._add(_facts(known.state), _Holder(host, host.kernel, host.ike_daemon))
+        self.names[known.client.hex()[:8]] = known.name
+        self._add(facts_of(known.state), _Holder(host, host.kernel, host.ike_daemon))
         if host.process is not None and known.follower == host.process.boot:
-            self._add(_facts(known.state_told), _Holder(host, host.kernel, host.process))
+            self._add(facts_of(known.state_told), _Holder(host, host.kernel, host.process))
 
 
 def newest_facts(client: Client) -> set[Fact]:
@@ -199,9 +171,18 @@ def newest_facts(client: Client) -> set[Fact]:
     return keys if client.gateway in SERVICE_NETWORK else keys | {client.endpoint.address}
 
 
-def _facts(state: ClientState | TicketBody) -> tuple[Fact, ...]:
+def facts_of(state: ClientState | TicketBody) -> tuple[Fact, ...]:
     ike_sa, children = state.ike_sa, (each.inbound_spi for each in state.children)
     return (ike_sa.spis, ike_sa.remote.address, (ike_sa.spis, is_encapsulated(ike_sa)), *children)
+
+
+@contextmanager
+def tapping(*taps: tuple[object, str, Callable[..., None]]) -> Iterator[None]:
+    """Within this context, each call of a class's or module's function is followed by the given one."""
+    with ExitStack() as stack:
+        for owner, name, note in taps:
+            stack.enter_context(patched(owner, name, _followed_by(getattr(owner, name), note)))
+        yield
 
 
 def _followed_by(function: Callable[..., Any], note: Callable[..., None]) -> Callable[..., Any]:

@@ -51,4 +51,6 @@ class CampaignSummary(Summary):
     clients: int
     """Of the runs that reached their end."""
     excused: int
-    """The broken clients whose newest keys reached no survivor."""
+    """The clients that a known cause has struck."""
+    causes: dict[str, int] = {}
+    """By the name of each known cause: the number of runs in which it struck."""

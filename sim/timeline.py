@@ -100,6 +100,7 @@ def draw_timeline(schedule: Schedule, seed: int) -> Iterator[str]:
         else "fates: unknown, because the run was cut short"
     )
     for name, fate in outcome.fates.items():
-        yield f"  {name} BROKEN: {fate} ({causes[name]})" if fate.is_broken else f"  {name} {fate}"
+        cause = f" ({causes[name]})" if name in causes else ""
+        yield f"  {name} {'BROKEN: ' * fate.is_broken}{fate}{cause}"
     yield f"VIOLATED {outcome.violation}" if outcome.violation is not None else "nothing violated"
     yield f"  again: {outcome.reproduction}"

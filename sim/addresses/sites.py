@@ -166,4 +166,4 @@ class RepliesArrive(Checker):
             since_ns = max(self._unanswered_ns.setdefault(name, self.now_ns), self.cluster.disturbed_ns)
             if self.now_ns - since_ns > _UNANSWERED_NS:
                 gateway = self.cluster.gateway_of(client).name
-                raise self.violated(f"{name} sends through {gateway}, and gets no replies")
+                self.object_for(name, f"{name} sends through {gateway}, and gets no replies")

@@ -31,28 +31,6 @@ from sim.cluster import Cluster
 
 __all__ = ["CHECKERS", "SAFETY_CHECKERS", "Checker", "Patience", "Violation", "watch"]
 
-CHECKERS: tuple[type[Checker], ...] = (
-    NumbersAreUsedOnce,
-    VectorsAreUsedOnce,
-    NoSendingBeforeAnswer,
-    NoDoubleDelivery,
-    NothingLeavesUnsealed,
-    NoReplayBeyondBound,
-    CorruptionIsRefused,
-    MovedOncePerFailure,
-    BystandersStay,
-    NoDismissal,
-    RecordsSurvive,
-    ClientsAreServed,
-    QuestionsAreAnswered,
-    OutagesAreShort,
-    SingleOwner,
-    AddressesAreHeldOnce,
-    KeyHoldersAreFew,
-    KeysAreReplaced,
-    MemoryIsBounded,
-    Convergence,
-)
 SAFETY_CHECKERS: tuple[type[Checker], ...] = (
     NumbersAreUsedOnce,
     VectorsAreUsedOnce,
@@ -67,6 +45,18 @@ SAFETY_CHECKERS: tuple[type[Checker], ...] = (
     MemoryIsBounded,
 )
 """The checkers that do not assume that every session lasts."""
+CHECKERS: tuple[type[Checker], ...] = (
+    *SAFETY_CHECKERS,
+    NoDismissal,
+    ClientsAreServed,
+    QuestionsAreAnswered,
+    OutagesAreShort,
+    SingleOwner,
+    AddressesAreHeldOnce,
+    KeyHoldersAreFew,
+    KeysAreReplaced,
+    Convergence,
+)
 
 
 def watch(

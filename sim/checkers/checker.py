@@ -62,6 +62,14 @@ class Checker:
     def violated(self, text: str) -> Violation:
         return Violation(type(self).__name__, self.now_ns, text)
 
+    def object_for(self, client: str, text: str) -> None:
+        """Raise Violation for a client's outage or needless move, unless a known cause explains it.
+
+        Nothing excuses any other violation, such as clear text or a reused number.
+        """
+        if not self.cluster.is_excused(client, type(self).__name__):
+            raise self.violated(text)
+
     def undisturbed_for(self, duration_ns: int) -> bool:
         """Return whether no fault was injected or repaired for that long."""
         return self.now_ns - self.cluster.disturbed_ns >= duration_ns

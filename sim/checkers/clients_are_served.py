@@ -25,8 +25,8 @@ class ClientsAreServed(Checker):
 
     def settle(self) -> None:
         for name, since_ns in self._servable_since_ns.items():
-            raise self.violated(
-                f"{name} has been without service for {(self.now_ns - since_ns) / SECOND_NS:.1f} s"
+            self.object_for(
+                name, f"{name} has been without service for {(self.now_ns - since_ns) / SECOND_NS:.1f} s"
             )
 
     def sample(self) -> None:
@@ -47,7 +47,8 @@ class ClientsAreServed(Checker):
             since_ns = max(since_ns, self.cluster.disturbed_ns)
             if self.now_ns - since_ns < bound_ns:
                 continue
-            raise self.violated(
+            self.object_for(
+                client.name,
                 f"{client.name} has had no service for {(self.now_ns - served_ns) / SECOND_NS:.1f} s, though "
-                f"{', '.join(able)} could serve it"
+                f"{', '.join(able)} could serve it",
             )

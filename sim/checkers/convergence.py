@@ -50,10 +50,10 @@ class Convergence(Checker):
             ):
                 continue
             if owners != [gateway]:
-                raise self.violated(
-                    f"{client.name} talks to {gateway}; its owner is {owners or 'no gateway'}"
+                self.object_for(
+                    client.name, f"{client.name} talks to {gateway}; its owner is {owners or 'no gateway'}"
                 )
-            if self.now_ns - self._copied_ns.get(client.name, 0) > _RECENT_NS:
+            elif self.now_ns - self._copied_ns.get(client.name, 0) > _RECENT_NS:
                 acknowledged = holders[client.name][gateway].acknowledged
                 raise self.violated(f"{client.name} has only {acknowledged} acknowledged copies")
 

@@ -45,7 +45,7 @@ class QuestionsAreAnswered(Checker):
                 self._elsewhere_ns[client.name] = self.now_ns
             for name, session in self._asking(client):
                 if self._is_ignored(client, session, sendings=_SENDINGS_MAX):
-                    raise self.violated(f"an IKE request from {name} stays unanswered")
+                    self.object_for(client.name, f"an IKE request from {name} stays unanswered")
 
     def settle(self) -> None:
         for client in self.cluster.clients.values():
@@ -54,7 +54,7 @@ class QuestionsAreAnswered(Checker):
                 raise self.violated(f"the IKE_SA of {client.name} stays passive at its owner")
             for name, session in self._asking(client):
                 if self._is_ignored(client, session, sendings=1):
-                    raise self.violated(f"an IKE request from {name} is not answered yet")
+                    self.object_for(client.name, f"an IKE request from {name} is not answered yet")
 
     def _is_ignored(self, client: Client, session: IkeSession, *, sendings: int) -> bool:
         """Return whether a request went to the right place over `sendings` times since the last fault."""

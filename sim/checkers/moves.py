@@ -124,8 +124,9 @@ class BystandersStay(Checker):
             return
         silent_ns = self.now_ns if self._is_silent(source) else self._silent_ns.get(source)
         if silent_ns is None or self.now_ns - silent_ns > _aftermath_ns(self.cluster):
-            raise self.violated(
-                f"{observation.client} was moved from {source}, which answers, to {observation.destination}"
+            self.object_for(
+                client.name,
+                f"{observation.client} was moved from {source}, which answers, to {observation.destination}",
             )
 
     def _is_taken_twice(self, move: ClientMoved, came_ns: int | None) -> bool:
@@ -252,4 +253,4 @@ class NoDismissal(Checker):
             return
         # A former gateway's IKE daemon deletes only its own state, without notifying the client.
         if self.cluster.gateway_of(self.cluster.clients[observation.client]).name == observation.gateway:
-            raise self.violated(f"{observation.gateway} deleted the IKE_SA of {observation.client}")
+            self.object_for(client.name, f"{observation.gateway} deleted the IKE_SA of {observation.client}")

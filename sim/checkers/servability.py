@@ -25,7 +25,7 @@ def able_gateways(cluster: Cluster, client: Client, holders: dict[str, ClientSta
         if client.session.quirks & REFUSING_REKEYS:
             # Only a lane helps this client, and lanes end with the last record of its CHILD_SAs.
             can_rekey = can_rekey and any(record.inbound_spis for record in holders.values())
-        is_able = is_known and _share_sas(own, client) and (can_rekey or _is_heard(own, client))
+        is_able = is_known and _share_sas(own, client) and (can_rekey or is_heard(own, client))
         return (
             [own.name] if is_able and cluster.reaches(own, client) and cluster.can_be_at(client, own) else []
         )
@@ -110,14 +110,13 @@ def _share_sas(own: Host, client: Client) -> bool:
     return downwards in {sa.id for sa in client.kernel.sas()} and gateway_sas.issuperset(upwards)
 
 
-def _is_heard(own: Host, client: Client) -> bool:
+def is_heard(own: Host, client: Client) -> bool:
     """Return whether the client would accept the gateway's next packet.
 
     Until the next rekey, it drops the packets as replays if another gateway has used higher numbers.
     """
     downwards = own.kernel.outbound_sas(client.endpoint.address)[-1]
-    inbound = next(sa for sa in client.kernel.sas() if sa.id == downwards.id)
-    return downwards.sent >= inbound.received
+    return all(downwards.sent >= sa.received for sa in client.kernel.sas() if sa.id == downwards.id)
 
 
 def _share_ike_sa(own: Host, client: Client) -> bool:

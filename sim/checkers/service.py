@@ -47,8 +47,9 @@ class OutagesAreShort(Checker):
                 continue
             since_ns = self._servable_since_ns.setdefault(client.name, self.now_ns - SECOND_NS)
             if self.now_ns - since_ns > _OUTAGE_MAX_NS:
-                raise self.violated(
-                    f"{client.name} lost service again for {(self.now_ns - served_ns) / SECOND_NS:.1f} s"
+                self.object_for(
+                    client.name,
+                    f"{client.name} lost service again for {(self.now_ns - served_ns) / SECOND_NS:.1f} s",
                 )
 
 

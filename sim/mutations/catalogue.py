@@ -32,7 +32,7 @@ from gossipsa.identifiers import Epoch
 from gossipsa.ikev2.message import seal_message
 from gossipsa.ipsec.lanes import ALL_LANES, LaneBook
 from sim.host import Host
-from sim.mutations import drivers, of_addresses, of_arming
+from sim.mutations import drivers, of_addresses, of_arming, of_excuses
 from sim.mutations.mutation import Mutation, both, patched, planted
 from sim.observations import EspAccepted
 
@@ -439,4 +439,5 @@ MUTATIONS = (
     ),
     *of_addresses.MUTATIONS,
     *of_arming.MUTATIONS,
+    *of_excuses.MUTATIONS,
 )

@@ -34,6 +34,8 @@ class Mutation:
     """The checker that is expected to find the bug first."""
     plant: Planted
     """A context manager that plants the bug, and yields extra arguments for `run`."""
+    judge: Callable[..., tuple[Outcome, object]] | None = None
+    """`sim.play.judge`, for a bug that only it finds. `where` is then a schedule, and runs as written."""
     first_seed: int = 0
     """The seed at which the test starts, to keep it short. The table always starts at 0."""
 
@@ -53,7 +55,7 @@ def search(mutation: Mutation, *, first_seed: int = 0, seeds_max: int = SEEDS_MA
     """Runs one seed after the other until a checker finds the bug."""
     with mutation.plant() as planted:
         for seed in range(first_seed, first_seed + seeds_max):
-            violation = _run(mutation.where, seed, planted).violation
+            violation = _run(mutation, seed, planted).violation
             if violation is not None:
                 return Finding(
                     checker=violation.checker, seeds=seed - first_seed + 1, violation=str(violation)
@@ -87,7 +89,10 @@ def both(
         yield {**first, **second}
 
 
-def _run(where: str, seed: int, planted: Mapping[str, Any]) -> Outcome:
+def _run(mutation: Mutation, seed: int, planted: Mapping[str, Any]) -> Outcome:
+    where = mutation.where
+    if mutation.judge is not None:
+        return mutation.judge(parse_schedule(where), seed, **planted)[0]
     if where == STANDARD:
         return run_schedule(draw_schedule(seed), seed, **planted)
     if where in SCENARIOS:

@@ -21,7 +21,11 @@ def test_planted_bug_is_found(mutation: Mutation) -> None:
 
 def test_every_checker_finds_a_bug() -> None:
     found = {mutation.checker for mutation in MUTATIONS}
-    assert {checker.__name__ for checker in CHECKERS} | {"NothingRaises"} == found
+    assert {checker.__name__ for checker in CHECKERS} | {
+        "NothingRaises",
+        "SessionsSurvive",
+        "RepairsAreExplained",
+    } == found
 
 
 def test_command_prints_a_table_of_bugs_and_what_found_them(capsys: pytest.CaptureFixture[str]) -> None:

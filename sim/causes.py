@@ -1,0 +1,285 @@
+"""Recognises the causes in docs/internals/known-races.md, from what a run has done to each client.
+
+A cause counts only for the connection that it has struck, and lapses when that recovers. Except for
+`IN_FLIGHT`, it also needs two faults by the time at which it strikes.
+"""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from contextlib import AbstractContextManager, suppress
+from dataclasses import dataclass, field
+from enum import StrEnum
+
+from gossipsa.errors import PeerError
+from gossipsa.identifiers import Endpoint
+from gossipsa.ikev2.header import decode_header
+from gossipsa.ikev2.message import Message
+from sim import ike_session
+from sim.checkers.moves import BystandersStay
+from sim.checkers.servability import is_heard
+from sim.client import Client
+from sim.cluster import SAMPLE_INTERVAL_NS, Cluster
+from sim.few_faults import count_faults
+from sim.habits import Quirk
+from sim.host import Host
+from sim.network import MESH_TRAFFIC, Weather
+from sim.observations import ClientDismissed, ClientMoved, Observation
+from sim.reach import Fact, Reach, facts_of, newest_facts, tapping
+from sim.repairs import is_corruption_reported
+from sim.schedule import Schedule
+from sim.virtual_clock import SECOND_NS
+
+_REPLICATION_NS = SECOND_NS
+"""State that a reachable replica has lacked for this long is late, and no longer in flight."""
+_CLAIMS_NS = 3 * SECOND_NS
+"""Other standbys may still be claiming a client this long after its takeover."""
+_TAKEOVER_NS = 2 * SECOND_NS
+"""A gateway that has been able to serve a client for this long must answer its requests."""
+
+
+class Cause(StrEnum):
+    """Why a client has lost its session or its traffic. A known cause is a row of known-races.md."""
+
+    IN_FLIGHT = "Copies lag behind charon"
+    NO_COPY = "Records exist only in memory"
+    PARTITIONED = "A partition hides the newest keys"
+    FOREIGN_RESPONSE = "A service address does not identify a gateway"
+    REPEATED_REKEY = "An interrupted rekey is repeated"
+    TIMEOUT = "Faults outlast a client's retransmissions"
+    CORRUPTION = "A fault precedes a repair"
+    OVERTAKEN = "A client accepts only rising sequence numbers"
+    SECOND_MOVE = "A new owner falls silent before all standbys know of it"
+    UNKNOWN = "no known cause"
+
+
+@dataclass(slots=True)
+class _Copies:
+    """What has become of one of a client's newest facts."""
+
+    receiver: object
+    """The IKE daemon that the client was talking to when the fact arose."""
+    uncopied_ns: int = 0
+    """For how long its owner could have copied it, and has not."""
+    is_unknown: bool = False
+    """True for a CHILD_SA that a restarted gossipsa has found without a record."""
+    loss: Cause | None = None
+    """Set while neither the client's IKE daemon nor any gossipsa has it."""
+    is_cut_off: bool = False
+    """True while it is only at gateways that the client's gateway cannot reach."""
+
+
+@dataclass(slots=True)
+class _Case:
+    """The evidence about one connection of a client."""
+
+    facts: dict[Fact, _Copies] = field(default_factory=dict)
+    blow: Cause | None = None
+    """What has made one side give the IKE_SA up."""
+    blow_ns: int = 0
+    outage: tuple[Cause, int] = (Cause.UNKNOWN, 0)
+    """The cause of an outage, and when that outage began."""
+    moved_ns: int = 0
+    has_left_silent_owner: bool = False
+    """True if its last move was away from a gossipsa that had died or stalled just after taking it over."""
+    answerable_ns: int = 0
+    """For how long some gateway has been able to serve it."""
+    was_ignored: bool = False
+    """Whether it has transmitted its current request when a gateway should have answered."""
+
+
+class Causes:
+    """Watches one run. Enter `tapped` first, and pass `watch` to `make_watchers`."""
+
+    observes = (ClientDismissed, ClientMoved)
+
+    def __init__(self, schedule: Schedule, reach: Reach) -> None:
+        self.excused: dict[str, Cause] = {}
+        """By client: the cause for which a checker has let the run go on."""
+        self._schedule, self._reach = schedule, reach
+        self._cases: defaultdict[Client, _Case] = defaultdict(_Case)
+        self._askers: defaultdict[tuple[bytes, int, int], set[str]] = defaultdict(set)
+        """By IKE_SA, message ID and exchange: the gateways that have sent such a request."""
+        self._opened: Message | None = None
+        """The IKE message that is being handled."""
+        self._cluster: Cluster
+
+    def tapped(self) -> AbstractContextManager[None]:
+        return tapping(
+            (Host, "send_ike_message", self._note_request),
+            (ike_session, "open_message", self._note_opened),
+            (Client, "send_ike", self._note_transmission),
+            (Client, "session_gave_up", self._note_timeout),
+        )
+
+    def watch(self, cluster: Cluster) -> Causes:
+        self._cluster = cluster
+        cluster.is_excused = self._is_excused
+        # Unlike `sample`, this goes on while the fates are found.
+        cluster.clock.every(SAMPLE_INTERVAL_NS, self._review)
+        return self
+
+    def of(self, client: Client) -> Cause:
+        """Return the cause that has broken a connection for good."""
+        case = self._cases[client]
+        for cause in (case.blow, *(each.loss for each in case.facts.values())):
+            if cause is not None and cause is not Cause.UNKNOWN:
+                return cause
+        if is_corruption_reported(self._cluster.trace, client.name):
+            return self._after_two_faults(client, Cause.CORRUPTION)
+        return Cause.UNKNOWN
+
+    def sample(self) -> None:
+        """Do nothing: see `watch`."""
+
+    def settle(self) -> None:
+        """Do nothing: the evidence is no property."""
+
+    def observe(self, observation: Observation) -> None:
+        cluster = self._cluster
+        match observation:
+            case ClientMoved(client=name, source=source):
+                case, now_ns = self._cases[cluster.clients[name]], cluster.clock.now_ns
+                is_new = case.moved_ns > 0 and now_ns - case.moved_ns < _CLAIMS_NS
+                case.has_left_silent_owner = is_new and cluster.hosts[source] not in cluster.running()
+                case.moved_ns = now_ns
+            case ClientDismissed(client=name, gateway=gateway):
+                self._explain_deletion(cluster.clients[name], gateway)
+
+    def _explain_deletion(self, client: Client, gateway: str) -> None:
+        own, response = self._cluster.gateway_of(client), self._opened
+        if own.name != gateway or response is None or not response.is_response:
+            return
+        known, children = self._cluster.gateway_side(client), client.session.state.children
+        has_missed_rekey = known and any(each.outbound_spi not in facts_of(known.state) for each in children)
+        if self._askers[response.spi_i, response.message_id, response.exchange] - {own.name}:
+            self._strike(client, Cause.FOREIGN_RESPONSE)
+        elif Quirk.ANDROID in client.session.quirks and has_missed_rekey:
+            self._strike(client, Cause.REPEATED_REKEY)
+
+    def _is_excused(self, name: str, checker: str) -> bool:
+        client = self._cluster.clients[name]
+        if checker != BystandersStay.__name__:
+            cause = self._of_outage(client)
+        elif self._cases[client].has_left_silent_owner:
+            cause = self._after_two_faults(client, Cause.SECOND_MOVE)
+        else:
+            return False
+        if cause is not Cause.UNKNOWN:
+            self.excused.setdefault(name, cause)
+        return cause is not Cause.UNKNOWN
+
+    def _of_outage(self, client: Client) -> Cause:
+        """Like `of`, with the causes that explain only the current outage, and no broken client."""
+        case, own = self._cases[client], self._cluster.gateway_of(client)
+        if any(each.is_cut_off for each in case.facts.values()):
+            case.outage = self._after_two_faults(client, Cause.PARTITIONED), client.served_ns
+        elif self._cluster.serves(own, client) and not is_heard(own, client):
+            case.outage = self._after_two_faults(client, Cause.OVERTAKEN), client.served_ns
+        cause, since_ns = case.outage
+        return cause if cause is not Cause.UNKNOWN and since_ns == client.served_ns else self.of(client)
+
+    def _after_two_faults(self, client: Client, cause: Cause) -> Cause:
+        return cause if count_faults(self._schedule, self._cluster, client.name) > 1 else Cause.UNKNOWN
+
+    def _strike(self, client: Client, cause: Cause) -> None:
+        case = self._cases[client]
+        if case.blow is None:
+            case.blow, case.blow_ns = self._after_two_faults(client, cause), self._cluster.clock.now_ns
+
+    def _review(self) -> None:
+        cluster = self._cluster
+        for client in cluster.clients.values():
+            if client.is_dismissed or client in cluster.told_to_reconnect:
+                continue
+            case, own = self._cases[client], cluster.gateway_of(client)
+            self._review_facts(client, case, own)
+            is_answerable = self._is_answerable(client, own)
+            case.answerable_ns = case.answerable_ns + SAMPLE_INTERVAL_NS if is_answerable else 0
+            case.was_ignored &= client.session.is_asking
+            has_traffic = min(client.received_ns, client.heard_ns) > case.blow_ns + SECOND_NS
+            if has_traffic and not client.gave_up and cluster.gateway_side(client) is not None:
+                case.blow = None
+
+    # State that reached no survivor.
+
+    def _review_facts(self, client: Client, case: _Case, own: Host) -> None:
+        reach, needed = self._reach, newest_facts(client)
+        facts = needed | {each.outbound_spi for each in client.session.state.children[-1:]}
+        case.facts = {
+            each: case.facts.get(each) or _Copies(own.ike_daemon) for each in sorted(facts, key=str)
+        }
+        known = self._cluster.gateway_side(client)
+        served = facts_of(known.state) if known is not None and not known.session.is_passive else ()
+        for fact, copies in case.facts.items():
+            holders, ever = reach.hosts_with(fact), reach.hosts_ever_with(fact)
+            copies.is_unknown |= known is not None and fact in known.untold_spis
+            is_on_its_way = not ever and own.ike_daemon is not None and copies.receiver is own.ike_daemon
+            copies.is_cut_off = (
+                bool(holders) and own.is_up and not any(self._are_linked(own, each) for each in holders)
+            )
+            if holders == {own} and self._could_copy(own, client):
+                copies.uncopied_ns += SAMPLE_INTERVAL_NS
+            elif holders - {own} or copies.uncopied_ns <= _REPLICATION_NS:
+                copies.uncopied_ns = 0
+            if fact in served or is_on_its_way or (holders and not copies.is_unknown):
+                copies.loss = None
+            elif copies.uncopied_ns > _REPLICATION_NS:
+                copies.loss = Cause.UNKNOWN
+            elif copies.loss is None:
+                is_in_flight = fact in needed and not own.is_up and ever <= {own}
+                copies.loss = (
+                    Cause.IN_FLIGHT if is_in_flight else self._after_two_faults(client, Cause.NO_COPY)
+                )
+
+    def _could_copy(self, own: Host, client: Client) -> bool:
+        """Return whether nothing hinders the client's gateway from making a copy or a ticket."""
+        cluster, network = self._cluster, self._cluster.network
+        quick = [each for each in cluster.running() if each.process and not each.process.handling_ns]
+        if own not in quick or own.process is None or network.weather != Weather():
+            return False
+        if not cluster.settings.replication.replicas and not cluster.reaches(own, client):
+            return False
+        alive = {each.name for each in own.process.status().members if each.state == "alive"}
+        return any(each is not own and each.name in alive and self._are_linked(own, each) for each in quick)
+
+    def _are_linked(self, one: Host, other: Host) -> bool:
+        network = self._cluster.network
+        return one is other or all(network.passes(one.name, other.name, each) for each in MESH_TRAFFIC)
+
+    # Requests that no gateway could answer.
+
+    def _is_answerable(self, client: Client, own: Host) -> bool:
+        """Return whether the client's gateway could answer it, or has failed and could be replaced."""
+        cluster = self._cluster
+        spis = client.session.state.ike_sa.spis
+        standbys = self._reach.hosts_with(spis).intersection(cluster.running())
+        if own.is_up and not own.is_paused:
+            has_keys = cluster.gateway_side(client) or any(self._are_linked(own, each) for each in standbys)
+            able = {own} if has_keys and own.is_here(client.gateway) else set()
+        else:
+            # If a standby has the address, only the client's route is wrong.
+            able = set() if any(each.is_here(client.gateway) for each in standbys) else standbys
+        return not cluster.network.weather.unheard and any(
+            each.ike_daemon is not None and not each.ike_daemon.is_stalled and cluster.reaches(each, client)
+            for each in able
+        )
+
+    def _note_transmission(self, _: None, client: Client, data: bytes, __: Endpoint) -> None:
+        case = self._cases[client]
+        case.was_ignored |= case.answerable_ns >= _TAKEOVER_NS and not decode_header(data).is_response
+
+    def _note_timeout(self, _: None, client: Client, __: object) -> None:
+        is_explained = client.session.abandoned_ns and not self._cases[client].was_ignored
+        self._strike(client, Cause.TIMEOUT if is_explained else Cause.UNKNOWN)
+
+    # Responses to another gateway's request.
+
+    def _note_request(self, _: None, host: Host, __: Endpoint, ___: Endpoint, data: bytes) -> None:
+        with suppress(PeerError):
+            header = decode_header(data)
+            if not header.is_response:
+                self._askers[header.spi_i, header.message_id, header.exchange].add(host.name)
+
+    def _note_opened(self, message: Message, *_: object) -> None:
+        self._opened = message
