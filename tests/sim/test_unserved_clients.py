@@ -159,6 +159,7 @@ def test_old_packets_below_an_untried_window_cost_a_sleeping_client_nothing():
         "0 hang g1 +20000",
         "500 crash g1 +9000; 20000 drain g2 +5000",
         "500 lose from c1 1; 500 roam c1 nat",
+        "0 quirk c1 no-dpd; 500 charon g1 +1050; 500 rekey c1 esp; 1600 sleep c1 +9000",
         "0 quirk c1 no-dpd; 0 rekey c1 ike; 3000 lose to c1 1; 3000 roam c1; 3500 crash g1 +9000",
     ],
 )

@@ -44,6 +44,9 @@ class StuckExchanges(FailoverComponent):
         ike_sa, evidence = context.ike_sa, context.whereabouts
         is_repeated, evidence.asked_id = evidence.asked_id == header.message_id, header.message_id
         is_open = is_repeated and header.message_id >= ike_sa.message_id_responder
+        if not self._ike_daemon.is_running or self._ike_daemon.is_importing:
+            # The IKE daemon cannot have seen this request, and a client that falls asleep sends no other.
+            return
         if is_open and context.client not in self._repeated and is_authentic(data, ike_sa):
             found = Evidence(Symptom.IGNORED, request=data, message_id=header.message_id)
             self._repeated[context.client] = _Repeated(ike_sa.spis, now_ns, found)
