@@ -26,7 +26,7 @@ from sim.host import Host
 from sim.network import MESH_TRAFFIC, Weather
 from sim.observations import ClientDismissed, ClientMoved, Observation
 from sim.reach import Fact, Reach, facts_of, newest_facts, tapping
-from sim.repairs import is_corruption_reported
+from sim.repairs import is_beyond_repair
 from sim.schedule import Schedule
 from sim.virtual_clock import SECOND_NS
 
@@ -39,15 +39,18 @@ _TAKEOVER_NS = 2 * SECOND_NS
 
 
 class Cause(StrEnum):
-    """Why a client has lost its session or its traffic. A known cause is a row of known-races.md."""
+    """Why a client has lost its session or its traffic. A known cause is a row of known-races.md.
 
-    IN_FLIGHT = "Copies lag behind charon"
-    NO_COPY = "Records exist only in memory"
-    PARTITIONED = "A partition hides the newest keys"
+    If several have struck a client, the first counts.
+    """
+
     FOREIGN_RESPONSE = "A service address does not identify a gateway"
     REPEATED_REKEY = "An interrupted rekey is repeated"
+    IN_FLIGHT = "Copies lag behind charon"
+    NO_COPY = "Records exist only in memory"
     TIMEOUT = "Faults outlast a client's retransmissions"
-    CORRUPTION = "A fault precedes a repair"
+    CORRUPTION = "Damaged state cannot always be repaired"
+    PARTITIONED = "A partition hides the newest keys"
     OVERTAKEN = "A client accepts only rising sequence numbers"
     SECOND_MOVE = "A new owner falls silent before all standbys know of it"
     UNKNOWN = "no known cause"
@@ -122,10 +125,11 @@ class Causes:
     def of(self, client: Client) -> Cause:
         """Return the cause that has broken a connection for good."""
         case = self._cases[client]
-        for cause in (case.blow, *(each.loss for each in case.facts.values())):
-            if cause is not None and cause is not Cause.UNKNOWN:
+        found = {case.blow, *(each.loss for each in case.facts.values())} - {Cause.UNKNOWN}
+        for cause in Cause:
+            if cause in found:
                 return cause
-        if is_corruption_reported(self._cluster.trace, client.name):
+        if is_beyond_repair(self._cluster.trace, client):
             return self._after_two_faults(client, Cause.CORRUPTION)
         return Cause.UNKNOWN
 
@@ -206,9 +210,7 @@ class Causes:
     def _review_facts(self, client: Client, case: _Case, own: Host) -> None:
         reach, needed = self._reach, newest_facts(client)
         facts = needed | {each.outbound_spi for each in client.session.state.children[-1:]}
-        case.facts = {
-            each: case.facts.get(each) or _Copies(own.ike_daemon) for each in sorted(facts, key=str)
-        }
+        case.facts = {each: case.facts.get(each) or _Copies(own.ike_daemon) for each in facts}
         known = self._cluster.gateway_side(client)
         served = facts_of(known.state) if known is not None and not known.session.is_passive else ()
         for fact, copies in case.facts.items():
@@ -226,7 +228,8 @@ class Causes:
                 copies.loss = None
             elif copies.uncopied_ns > _REPLICATION_NS:
                 copies.loss = Cause.UNKNOWN
-            elif copies.loss is None:
+            elif copies.loss is None and (fact in needed or known is not None):
+                # A lost CHILD_SA that a rekey can replace does not explain a missing takeover.
                 is_in_flight = fact in needed and not own.is_up and ever <= {own}
                 copies.loss = (
                     Cause.IN_FLIGHT if is_in_flight else self._after_two_faults(client, Cause.NO_COPY)

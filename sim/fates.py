@@ -14,6 +14,7 @@ from functools import partial
 from gossipsa.ikev2.nat_detection import is_encapsulated
 from sim.client import Client
 from sim.cluster import SAMPLE_INTERVAL_NS, Cluster
+from sim.host import Host
 from sim.ike_session import IkeSession
 from sim.virtual_clock import SECOND_NS
 
@@ -60,7 +61,10 @@ def find_fates(cluster: Cluster) -> dict[str, Fate]:
     # A request would help a gateway to find a lost client, so only the others are tested further.
     defects = {name: _defect(cluster, name) for name in cluster.clients}
     tests = {name: _IkeTest(cluster, name) for name, defect in defects.items() if defect is None}
-    _wait(cluster, _ANSWER_NS, lambda: not [test for test in tests.values() if not test.advance()])
+    # A request that is already overdue shows its repair only with the retransmission after that.
+    sides = (cluster.gateway_side(cluster.clients[name]) for name in tests)
+    limit_ns = _ANSWER_NS * (2 if any(known and known.session.is_stuck for known in sides) else 1)
+    _wait(cluster, limit_ns, lambda: not [test for test in tests.values() if not test.advance()])
     for name, test in tests.items():
         defects[name] = _defect(cluster, name) or (None if test.advance() else Fate.UNANSWERED)
     for client in cluster.told_to_reconnect:
@@ -130,7 +134,15 @@ def _is_alive_somewhere(cluster: Cluster, client: Client) -> bool:
     return any(
         cluster.serves(host, client) or (host.ike_daemon is not None and host.ike_daemon.serves(client.name))
         for host in cluster.hosts.values()
+        if client.name not in cluster.reconnected or _has_connection(host, client)
     )
+
+
+def _has_connection(host: Host, client: Client) -> bool:
+    """Return False if the host has at most an earlier connection, which the client has abandoned."""
+    if host.ike_daemon is not None and host.ike_daemon.find_by_ike_sas(client.session.state) is not None:
+        return True
+    return host.is_up and any(f"{each.spi:08x}" in client.spis_ever for each in host.kernel.sa_ids())
 
 
 def _wait(cluster: Cluster, limit_ns: int, is_done: Callable[[], bool]) -> None:

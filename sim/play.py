@@ -52,6 +52,6 @@ def judge(schedule: Schedule, seed: int, **planted: Any) -> tuple[Outcome, dict[
     for repair in repairs_in(cluster.trace):
         name = reach.names[repair.client]
         # An alarm for a client that is really lost hides nothing.
-        if violation is None and not repair.is_injected and name not in causes:
+        if violation is None and not repair.is_injected and not fates[name].is_broken:
             violation = Violation("RepairsAreExplained", repair.at_ns, f"{name}: {repair.symptom}")
     return replace(outcome, violation=violation), causes

@@ -1,6 +1,6 @@
 """Compares how often each known cause strikes in a campaign with the counts in `baseline.jsonl`.
 
-That file holds summaries that `--record` has written. The last one of each kind of campaign applies.
+That file holds summaries that `--record` has written. Those of one kind of campaign are added up.
 """
 
 from __future__ import annotations
@@ -22,13 +22,13 @@ _CHANCE_MAX = 0.01
 def compare(kind: str, runs: int, struck: Mapping[Cause, int], baseline: Path = BASELINE) -> Iterator[str]:
     """Yield a line for each cause that has struck now or in the baseline. `struck` counts runs."""
     summaries = msgspec.json.Decoder(CampaignSummary).decode_lines(baseline.read_bytes())
-    before = {each.kind: each for each in summaries}.get(kind)
+    before = [each for each in summaries if each.kind == kind]
+    runs_before = sum(each.seeds for each in before)
     for cause in Cause:
-        count, earlier = struck.get(cause, 0), before.causes.get(cause.name, 0) if before else 0
-        if before is not None and (count or earlier):
-            has_risen = _chance(count, earlier, runs / (runs + before.seeds)) < _CHANCE_MAX
-            mark = ", RISEN" if has_risen else ""
-            yield f"  {cause}: {count} of {runs} runs (baseline: {earlier} of {before.seeds}{mark})"
+        count, earlier = struck.get(cause, 0), sum(each.causes.get(cause.name, 0) for each in before)
+        if before and (count or earlier):
+            mark = ", RISEN" if _chance(count, earlier, runs / (runs + runs_before)) < _CHANCE_MAX else ""
+            yield f"  {cause}: {count} of {runs} runs (baseline: {earlier} of {runs_before}{mark})"
         elif count:
             yield f"  {cause}: {count} of {runs} runs (no baseline)"
 

@@ -5,7 +5,10 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import NamedTuple
 
+from gossipsa.core.failover._outcome.symptoms import Symptom
 from gossipsa.daemon._events.event_catalogue import WARNINGS
+from sim.client import Client
+from sim.habits import REFUSING_REKEYS
 from sim.trace import Note, Trace
 
 
@@ -30,17 +33,28 @@ def repairs_in(trace: Trace) -> tuple[Repair, ...]:
     return tuple(repairs)
 
 
-def is_corruption_reported(trace: Trace, name: str) -> bool:
-    """Return whether a client's corruption was followed by a warning about it, and by no repair."""
-    corrupted, is_reported = None, False
-    for _, event, detail, client in _events(trace):
-        if event == "corrupted" and detail.endswith(f" of {name}"):
-            corrupted = client
-        elif client == corrupted and event == "client-served-again":
-            corrupted, is_reported = None, False
-        elif client == corrupted and event in WARNINGS:
+def is_beyond_repair(trace: Trace, client: Client) -> bool:
+    """Return whether gossipsa has warned about a corrupted client that it cannot be expected to repair.
+
+    That holds if a restart or a move came before the repair, or if the symptom has no repair.
+    """
+    incurable = {
+        Symptom.DELETED,
+        *([Symptom.BELOW_WINDOW] if client.session.quirks & REFUSING_REKEYS else ()),
+    }
+    corrupted, gateway, is_reported, is_hindered = None, "", False, False
+    for note, event, detail, about in _events(trace):
+        if event == "corrupted" and detail.endswith(f" of {client.name}"):
+            corrupted, gateway = about, note.node
+        elif about == corrupted and event == "client-served-again":
+            corrupted, is_reported, is_hindered = None, False, False
+        elif about == corrupted and event in WARNINGS:
             is_reported = True
-    return is_reported
+            is_hindered |= detail in incurable
+        elif corrupted is not None:
+            is_hindered |= note.node == gateway and event in ("gossipsa-killed", "ike-daemon-killed")
+            is_hindered |= note.node == client.name and event == "moved"
+    return is_reported and is_hindered
 
 
 def _events(trace: Trace) -> Iterator[tuple[Note, str, str, str]]:

@@ -8,7 +8,7 @@ from sim.ends import END_KINDS, with_end
 from sim.fates import Fate
 from sim.install.step_faults import Interruption
 from sim.play import judge
-from sim.reach import Cause
+from sim.reach import Reach
 from sim.scenarios.scenario import with_fates
 from sim.schedule import parse_schedule
 from sim.standard import draw_faults, draw_schedule, prepare_schedule
@@ -106,12 +106,19 @@ def test_stale_ike_sa_is_cleared_away_without_harm(how, at_s):
     assert fate_of(run) is Fate.SERVED
 
 
-def test_only_a_gateway_that_dies_within_a_second_of_a_gentle_termination_is_excused():
-    text = f"{LAN}; {ASLEEP}; 490 terminate c1 gently; 500 crash g1 +2000"
-    outcome, causes = judge(parse_schedule(text), 2)
-    assert (outcome.violation, causes) == (None, {"c1": Cause.UNNOTICED})
-    text = f"{LAN}; {ASLEEP}; 0 kill g1 +4000; 100 terminate c1 gently; 2000 crash g1 +2000"
-    assert "c1: revived" in str(judge(parse_schedule(text), 2)[0].violation)
+@pytest.mark.parametrize(
+    ("faults", "is_limit"),
+    [
+        ("490 terminate c1 gently; 500 crash g1 +2000", True),
+        ("0 kill g1 +4000; 100 terminate c1 gently; 2000 crash g1 +2000", False),
+    ],
+)
+def test_revived_session_fails_its_run_even_where_the_grid_knows_a_limit(faults, is_limit):
+    reach = Reach()
+    with reach.tapped():
+        outcome, _ = judge(parse_schedule(f"{LAN}; {ASLEEP}; {faults}"), 2)
+    assert "c1: revived" in str(outcome.violation)
+    assert reach.is_end_unnoticed(outcome.cluster.clients["c1"]) == is_limit
 
 
 def test_campaign_draws_each_way_and_leaves_the_other_entries_alone():

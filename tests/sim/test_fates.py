@@ -4,13 +4,10 @@ from __future__ import annotations
 
 import pytest
 
-from gossipsa.core.replication.store import RecordStore
 from sim.__main__ import main
-from sim.campaign import campaign, run_seed
-from sim.cluster import Cluster, ClusterSettings
+from sim.campaign import campaign
 from sim.fates import Fate
-from sim.reach import Cause, Reach
-from sim.scenarios.scenario import WARM_UP_NS, with_fates
+from sim.scenarios.scenario import with_fates
 from sim.schedule import parse_schedule
 from sim.standard import run_schedule
 
@@ -40,34 +37,24 @@ def test_traffic_does_not_hide_a_lost_or_deaf_ike_sa() -> None:
     assert with_fates(outcome).fates == {"c1": Fate.NO_IKE_SA, "c2": Fate.UNANSWERED, "c3": Fate.SERVED}
 
 
-@pytest.mark.parametrize(
-    ("schedule", "cause"),
-    [
-        (_ALL_CRASH, Cause.POWER),
-        ("g2 c1; 0 crash g1 +500; 0 kill g2 +500", Cause.RESTARTS),
-        ("g2 c1; 0 tickets 0; 0 crash g1 +500; 0 kill g2 +500", Cause.RESTARTS),
-    ],
-)
-def test_cause_tells_what_became_of_the_keys(schedule: str, cause: Cause) -> None:
-    assert run_seed(1, draw=lambda _: parse_schedule(schedule)).causes == {"c1": cause}
+def test_abandoned_connection_does_not_revive_the_one_that_was_ended() -> None:
+    text = "g2 c1; 0 cutoff g1 all +3000; 100 reconnect c1 g2; 200 terminate c1 force"
+    outcome = with_fates(run_schedule(parse_schedule(text), 1))
+    assert outcome.cluster.serves(outcome.cluster.hosts["g1"], outcome.cluster.clients["c1"])
+    assert outcome.fates == {"c1": Fate.TERMINATED}
 
 
-def test_standby_that_drops_its_copy_has_no_excuse(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(RecordStore, "put", lambda *_: None)
-    reach = Reach()
-    with reach.tapped():
-        cluster = Cluster(ClusterSettings(gateways=2, clients=1), seed=1)
-        cluster.start()
-        cluster.run_for(WARM_UP_NS)
-        cluster.hosts["g1"].power_off()
-    assert reach.cause(cluster.clients["c1"]) is Cause.RACE
+def test_repaired_message_id_gets_the_time_until_charons_next_retransmission() -> None:
+    schedule = parse_schedule("g2 c1; 0 quirk c1 android; 2642 corrupt c1 id; 9809 sleep c1 +20917")
+    assert with_fates(run_schedule(schedule, 1)).fates == {"c1": Fate.SERVED}
 
 
 def test_campaign_reports_a_broken_client_that_the_checkers_excuse() -> None:
     said: list[str] = []
     assert campaign([1], jobs=1, draw=lambda _: parse_schedule(_ALL_CRASH), say=said.append) == 0
-    assert said[0].startswith("seed 1 BROKEN c1: no traffic")
+    assert said[0].startswith("seed 1 EXCUSED c1: no traffic (Records exist only in memory)")
     assert said[2] == "clients: 0 served, 0 reconnected, 1 broken (1 no traffic)"
+    assert said[3].startswith("  Records exist only in memory: 1 of 1 runs")
 
 
 def test_lost_session_whose_keys_have_survived_fails_a_replay_and_a_campaign(

@@ -1,0 +1,140 @@
+"""The judge excuses a client only on evidence that a known cause has struck that client."""
+
+from pathlib import Path
+
+import pytest
+
+from gossipsa.core.failover._outcome.repairs import Repairs
+from gossipsa.core.failover._outcome.unserved_clients import UnservedClients
+from gossipsa.core.replication.store import RecordStore
+from sim.causes import Cause
+from sim.observations import SentUnsealed
+from sim.play import judge
+from sim.rates import BASELINE, compare
+from sim.results import CampaignSummary, Source
+from sim.schedule import parse_schedule
+from sim.virtual_clock import SECOND_NS
+
+ALL_CRASH = "0 crash g1 +500; 0 crash g2 +500"
+ANDROID_REKEYS = "0 quirk c1 android; 500 rekey c1 ike"
+LOST_CHILD = "g2 c1; 0 quirk c1 host; 500 corrupt c1 child; 1500 kill g1 +2000"
+SITES = "0 service sites; 0 converge 3000"
+EXAMPLES = (
+    (Cause.IN_FLIGHT, 1, "g2 c1; 0 quirk c1 android; 490 roam c1; 500 crash g1 +20000"),
+    (Cause.IN_FLIGHT, 1, "g2 c1; 0 cutoff g1 stream +900; 300 rekey c1 ike; 600 crash g1 +500"),
+    (Cause.NO_COPY, 1, f"g2 c1; {ALL_CRASH}"),
+    (Cause.NO_COPY, 1, "g2 c1; 0 tickets 0; 0 crash g1 +500; 0 kill g2 +500"),
+    (Cause.NO_COPY, 1, "g2 c1; 0 quirk c1 windows; 0 kill g1 +1000; 0 kill g2 +1000; 4000 crash g1 +1000"),
+    (Cause.FOREIGN_RESPONSE, 2, "g2 c1; 0 service lan; 0 divide g1|g2 +4000; 148 waver g1 40 +3500"),
+    (
+        Cause.REPEATED_REKEY,
+        1798997734,
+        f"g4 c4; {SITES}; 0 quirk c1 nat; 0 quirk c1 windows; 0 quirk c2 nat; 0 quirk c3 nat; "
+        "0 quirk c3 android; 2247 divide g1,g2|g3,g4 +10017; 17418 divide g1,g2|g3,g4 +16040",
+    ),
+    (Cause.TIMEOUT, 1, f"g2 c1; {ANDROID_REKEYS}; 0 oneway c1 g1 ike +5000; 5000 oneway g1 c1 ike +4000"),
+    (Cause.CORRUPTION, 1, LOST_CHILD),
+    (Cause.PARTITIONED, 1, f"g2 c2; {SITES}; 1000 divide g1|g2 +14000; 3000 rekey c2 ike"),
+    (
+        Cause.OVERTAKEN,
+        38,
+        "g2 c1; 0 service sites; 0 converge 12000; 2391 crash g1 +2000; 15730 divide g1|g2 +7800",
+    ),
+    (
+        Cause.SECOND_MOVE,
+        1799118101,
+        "g4 c5; 0 tickets 1; 0 steps 50 +8344; 0 defer 4000; 0 timers short; 6759 drain g2 +3379; "
+        "4089 interrupt any import 8 stall +3419; 4641 interrupt any activate 1 crash +3669",
+    ),
+)
+
+
+def verdict(text, seed=1, **planted):
+    """Return the checker that fails the run, and the causes."""
+    outcome, causes = judge(parse_schedule(text), seed, **planted)
+    return outcome.violation and outcome.violation.checker, causes
+
+
+@pytest.mark.parametrize(("cause", "seed", "text"), EXAMPLES, ids=[each[0].name for each in EXAMPLES])
+def test_known_cause_is_recognised(cause, seed, text):
+    checker, causes = verdict(text, seed)
+    assert (checker, set(causes.values())) == (None, {cause})
+
+
+@pytest.mark.parametrize("cause", [each for each in Cause if each is not Cause.UNKNOWN])
+def test_known_cause_has_a_description_and_an_example(cause):
+    assert f"| {cause}. |" in (Path(__file__).parents[2] / "docs/internals/known-races.md").read_text()
+    assert cause in {each[0] for each in EXAMPLES}
+
+
+@pytest.mark.parametrize(
+    "no_second_fault",
+    [
+        "0 idle c2 +500; 0 steps 50 +9000",
+        "0 lose to c2 1; 0 corrupt c2 window",
+        "0 lose to c1 9; 0 interrupt any restore 1 kill +100",
+        "17000 kill g2 +100",
+    ],
+)
+def test_second_fault_must_have_struck_that_client_in_time(no_second_fault):
+    text = f"g2 c2; {ANDROID_REKEYS}; 0 oneway c1 g1 ike +9000; {no_second_fault}"
+    assert verdict(text) == ("SessionsSurvive", {"c1": Cause.UNKNOWN})
+
+
+def test_standby_that_drops_its_copy_has_no_excuse(monkeypatch):
+    monkeypatch.setattr(RecordStore, "put", lambda *_: None)
+    text = "g2 c1; 0 drift g2 100; 500 crash g1 +500"
+    assert verdict(text, kinds_of_checker=()) == ("SessionsSurvive", {"c1": Cause.UNKNOWN})
+
+
+def test_corruption_without_an_alarm_is_no_excuse(monkeypatch):
+    monkeypatch.setattr(UnservedClients, "observed", lambda *_, **__: None)
+    assert verdict(LOST_CHILD) == ("SessionsSurvive", {"c1": Cause.UNKNOWN})
+
+
+def test_repair_that_nothing_hinders_must_succeed(monkeypatch):
+    monkeypatch.setattr(Repairs, "start", lambda *_, **__: "")
+    text = "g2 c1; 0 quirk c1 host; 500 corrupt c1 child; 1500 kill g2 +2000"
+    assert verdict(text) == ("SessionsSurvive", {"c1": Cause.UNKNOWN})
+
+
+def test_no_cause_excuses_clear_text():
+    class Leak:
+        observes = ()
+
+        def __init__(self, cluster):
+            cluster.clock.after(
+                8 * SECOND_NS, lambda: cluster.observe(SentUnsealed(gateway="g1", client="c1"))
+            )
+
+        def sample(self):
+            pass
+
+    assert verdict(f"g2 c1; {ALL_CRASH}", make_watchers=(Leak,))[0] == "NothingLeavesUnsealed"
+
+
+@pytest.mark.parametrize(("count", "mark"), [(0, ""), (6, ""), (14, ", RISEN")])
+def test_count_is_marked_if_it_has_risen_beyond_chance(count, mark, tmp_path):
+    baseline = tmp_path / "baseline.jsonl"
+    for earlier in (1, 2):
+        CampaignSummary(
+            source=Source("", ""),
+            kind="sites",
+            first_seed=0,
+            seeds=150,
+            violations={},
+            clients=0,
+            excused=0,
+            causes={"NO_COPY": earlier},
+        ).append_to(baseline)
+    assert list(compare("sites", 300, {Cause.NO_COPY: count}, baseline)) == [
+        f"  {Cause.NO_COPY}: {count} of 300 runs (baseline: 3 of 300{mark})"
+    ]
+
+
+@pytest.mark.parametrize("kind", ["standard", "service addresses", "sites", "tickets", "tracking"])
+def test_each_campaign_has_a_baseline(kind):
+    [line] = (
+        each for each in compare(f"{kind}, faults: 3", 9, {Cause.TIMEOUT: 9}, BASELINE) if "9 of 9" in each
+    )
+    assert line.endswith("RISEN)")
