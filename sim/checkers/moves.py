@@ -154,7 +154,8 @@ class MovedOncePerFailure(Checker):
 
     The reasons are a fault at its new gateway, or that this gateway could not reach the client and left it to
     the next standby. If the new gateway restarted without the client, the next move may come at any time,
-    because the client is found only when it sends.
+    because the client is found only when it sends. A client that has answered a standby without confirming
+    the takeover may stay with its former gateway.
 
     This catches two standbys that both take over one client, which would confirm both. They are excused if
     the network delays their messages for longer than a claim waits.
@@ -174,10 +175,16 @@ class MovedOncePerFailure(Checker):
         self._moved_to: dict[str, str] = {}
         self._moved_ns: dict[str, int] = {}
         """By client: when it last moved."""
+        self._unconfirmed: dict[str, ClientMoved] = {}
+        """By client: its last move, until the destination owns it."""
 
     def sample(self) -> None:
         if self.now_ns < _ALL_STARTED_NS:
             return
+        for name, move in tuple(self._unconfirmed.items()):
+            record = self.cluster.holders()[name].get(move.destination)
+            if record is not None and record.role == "owner":
+                del self._unconfirmed[name]
         for client in self.cluster.clients.values():
             gateway = self.cluster.gateway_of(client)
             if not gateway.is_up:
@@ -220,7 +227,9 @@ class MovedOncePerFailure(Checker):
             self._moved_to[observation.client] = observation.destination
             came_ns = self._moved_ns.get(observation.client, 0)
             self._moved_ns[observation.client] = self.now_ns
-            if is_lost or self._planned.covers_last_move or self._is_held_back_since(came_ns):
+            before, self._unconfirmed[client.name] = self._unconfirmed.get(client.name), observation
+            has_stayed = before is not None and before.source == observation.destination
+            if is_lost or has_stayed or self._planned.covers_last_move or self._is_held_back_since(came_ns):
                 return
             aftermath_ns = _aftermath_ns(self.cluster)
             if is_second and not any(

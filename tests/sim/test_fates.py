@@ -44,6 +44,22 @@ def test_abandoned_connection_does_not_revive_the_one_that_was_ended() -> None:
     assert outcome.fates == {"c1": Fate.TERMINATED}
 
 
+def test_takeover_that_a_roaming_client_refuses_is_no_first_move() -> None:
+    text = (
+        "g3 c2; 0 service lan; 0 burst c2 1272269; 0 defer 4000; 0 quirk c1 android; 0 quirk c1 nat; "
+        "0 quirk c2 nat; 0 forward 1; 4891 idle c1 +14794; 9835 pause g1 +1975; 10342 roam c1; "
+        "11061 roam c1 public"
+    )
+    outcome = with_fates(run_schedule(parse_schedule(text), 1799118218))
+    assert [
+        note.text for note in outcome.cluster.trace.notes if note.node == "c1" and "moved" in note.text
+    ] == [
+        "moved from g1 to g3",
+        "moved from g3 to g1",
+    ]
+    assert not outcome.problem
+
+
 def test_repaired_message_id_gets_the_time_until_charons_next_retransmission() -> None:
     schedule = parse_schedule("g2 c1; 0 quirk c1 android; 2642 corrupt c1 id; 9809 sleep c1 +20917")
     assert with_fates(run_schedule(schedule, 1)).fates == {"c1": Fate.SERVED}
