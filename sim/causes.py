@@ -228,8 +228,8 @@ class Causes:
                 copies.loss = None
             elif copies.uncopied_ns > _REPLICATION_NS:
                 copies.loss = Cause.UNKNOWN
-            elif copies.loss is None and (fact in needed or known is not None):
-                # A lost CHILD_SA that a rekey can replace does not explain a missing takeover.
+            elif copies.loss is None and (fact in needed or (copies.is_unknown and known is not None)):
+                # The rekey after a takeover must replace a CHILD_SA that was merely not replicated.
                 is_in_flight = fact in needed and not own.is_up and ever <= {own}
                 copies.loss = (
                     Cause.IN_FLIGHT if is_in_flight else self._after_two_faults(client, Cause.NO_COPY)
