@@ -124,8 +124,9 @@ class BystandersStay(Checker):
             return
         silent_ns = self.now_ns if self._is_silent(source) else self._silent_ns.get(source)
         if silent_ns is None or self.now_ns - silent_ns > _aftermath_ns(self.cluster):
-            raise self.violated(
-                f"{observation.client} was moved from {source}, which answers, to {observation.destination}"
+            self.object_for(
+                client.name,
+                f"{observation.client} was moved from {source}, which answers, to {observation.destination}",
             )
 
     def _is_taken_twice(self, move: ClientMoved, came_ns: int | None) -> bool:
@@ -153,7 +154,8 @@ class MovedOncePerFailure(Checker):
 
     The reasons are a fault at its new gateway, or that this gateway could not reach the client and left it to
     the next standby. If the new gateway restarted without the client, the next move may come at any time,
-    because the client is found only when it sends.
+    because the client is found only when it sends. A client that has answered a standby without confirming
+    the takeover may stay with its former gateway.
 
     This catches two standbys that both take over one client, which would confirm both. They are excused if
     the network delays their messages for longer than a claim waits.
@@ -173,10 +175,16 @@ class MovedOncePerFailure(Checker):
         self._moved_to: dict[str, str] = {}
         self._moved_ns: dict[str, int] = {}
         """By client: when it last moved."""
+        self._unconfirmed: dict[str, ClientMoved] = {}
+        """By client: its last move, until the destination owns it."""
 
     def sample(self) -> None:
         if self.now_ns < _ALL_STARTED_NS:
             return
+        for name, move in tuple(self._unconfirmed.items()):
+            record = self.cluster.holders()[name].get(move.destination)
+            if record is not None and record.role == "owner":
+                del self._unconfirmed[name]
         for client in self.cluster.clients.values():
             gateway = self.cluster.gateway_of(client)
             if not gateway.is_up:
@@ -219,7 +227,9 @@ class MovedOncePerFailure(Checker):
             self._moved_to[observation.client] = observation.destination
             came_ns = self._moved_ns.get(observation.client, 0)
             self._moved_ns[observation.client] = self.now_ns
-            if is_lost or self._planned.covers_last_move or self._is_held_back_since(came_ns):
+            before, self._unconfirmed[client.name] = self._unconfirmed.get(client.name), observation
+            has_stayed = before is not None and before.source == observation.destination
+            if is_lost or has_stayed or self._planned.covers_last_move or self._is_held_back_since(came_ns):
                 return
             aftermath_ns = _aftermath_ns(self.cluster)
             if is_second and not any(
@@ -252,4 +262,4 @@ class NoDismissal(Checker):
             return
         # A former gateway's IKE daemon deletes only its own state, without notifying the client.
         if self.cluster.gateway_of(self.cluster.clients[observation.client]).name == observation.gateway:
-            raise self.violated(f"{observation.gateway} deleted the IKE_SA of {observation.client}")
+            self.object_for(client.name, f"{observation.gateway} deleted the IKE_SA of {observation.client}")
