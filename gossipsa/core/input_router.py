@@ -12,8 +12,9 @@ from gossipsa.core.failover._takeover.pinholes import PinholeKeepaliveReceived
 from gossipsa.core.model import inputs
 from gossipsa.core.model._ends import EndsOrdered, EndsRestored
 from gossipsa.core.model._final_states import RekeyTimesListed
-from gossipsa.core.model._ike_daemon import UNINTERRUPTIBLE, ImportsRunning
+from gossipsa.core.model._ike_daemon import UNINTERRUPTIBLE, CheckAnswered, ImportsRunning
 from gossipsa.core.model._outcomes import EspObserved
+from gossipsa.core.model.effects import SendIke
 from gossipsa.core.model.flow_inputs import FlowInput
 from gossipsa.core.model.ineligible_reasons import IneligibleReason
 from gossipsa.core.parts import Parts
@@ -44,34 +45,10 @@ class InputRouter:
         if parts.adoption.is_settling:
             self._settle_named_in(event, now_ns)
         match event:
-            case inputs.ClientChanged(client=client, state=state):
-                is_new, is_late = client not in parts.replicator, parts.ike_daemon.may_report_late(now_ns)
-                if (ours := parts.cases.ours(client)) is not None:
-                    parts.freezes.exchanges.reported(
-                        ours.ike_sa, state.ike_sa, now_ns=now_ns, is_late=is_late
-                    )
-                was_presumed = ours is not None and ours.owned.is_presumed
-                before = None if ours is None else ours.record
-                home = event.leased_by if parts.adoption.is_finding(now_ns=now_ns) else None
-                parts.own_clients.changed(client, state, home=home, new_keys=event.new_keys, now_ns=now_ns)
-                if is_new:
-                    parts.newcomers.connected(client, now_ns=now_ns)
-                    parts.freezes.exchanges.connected(state.ike_sa, now_ns=now_ns)
-                if (ours := parts.cases.ours(client)) is not None:
-                    parts.unserved_clients.changed(ours, before, now_ns)
-                    parts.ages.changed(ours, before, None if is_late else now_ns)
-                    parts.lifetimes.changed(ours, before, now_ns)
-                    if is_new:
-                        parts.message_id_sync.found(ours, now_ns=now_ns)
-                        parts.reconnections.connected(ours.record)
-                        for redirector in parts.adoption.callers_of(ours, now_ns=now_ns):
-                            # mark: found-client-reclaimed
-                            parts.reclaim.left_to_us(client, redirector, now_ns=now_ns)
-                    parts.message_id_sync.changed(ours, now_ns=now_ns)
-                    if state.lacks_keys:
-                        parts.quiet_clients.lacks_keys(ours, now_ns, before)
-                    if was_presumed and not ours.owned.is_presumed:
-                        parts.quiet_clients.confirmed(ours, now_ns)
+            case inputs.ClientChanged():
+                self._changed(event, now_ns)
+            case CheckAnswered():
+                self._check_answered(event, now_ns)
             case inputs.ClientDeleted(client=client):
                 if client not in parts.replicator or not parts.stalled_deletions.hold(event, now_ns):
                     self._deleted(event, now_ns)
@@ -254,6 +231,51 @@ class InputRouter:
                 parts.ceilings.packet_limit_reached(event, now_ns=now_ns)
             case _:
                 raise AssertionError(f"no such input: {type(event).__name__}")
+
+    def _changed(self, event: inputs.ClientChanged, now_ns: int) -> None:
+        parts, client, state = self._parts, event.client, event.state
+        is_new, is_late = client not in parts.replicator, parts.ike_daemon.may_report_late(now_ns)
+        if (ours := parts.cases.ours(client)) is not None:
+            parts.freezes.exchanges.reported(ours.ike_sa, state.ike_sa, now_ns=now_ns, is_late=is_late)
+        was_presumed = ours is not None and ours.owned.is_presumed
+        before = None if ours is None else ours.record
+        home = event.leased_by if parts.adoption.is_finding(now_ns=now_ns) else None
+        parts.own_clients.changed(client, state, home=home, new_keys=event.new_keys, now_ns=now_ns)
+        if is_new:
+            parts.newcomers.connected(client, now_ns=now_ns)
+            parts.freezes.exchanges.connected(state.ike_sa, now_ns=now_ns)
+        if (ours := parts.cases.ours(client)) is not None:
+            parts.unserved_clients.changed(ours, before, now_ns)
+            parts.ages.changed(ours, before, None if is_late else now_ns)
+            parts.lifetimes.changed(ours, before, now_ns)
+            if is_new:
+                parts.message_id_sync.found(ours, now_ns=now_ns)
+                parts.reconnections.connected(ours.record)
+                for redirector in parts.adoption.callers_of(ours, now_ns=now_ns):
+                    # mark: found-client-reclaimed
+                    parts.reclaim.left_to_us(client, redirector, now_ns=now_ns)
+            parts.message_id_sync.changed(ours, now_ns=now_ns)
+            if state.lacks_keys:
+                parts.quiet_clients.lacks_keys(ours, now_ns, before)
+            if was_presumed and not ours.owned.is_presumed:
+                parts.quiet_clients.confirmed(ours, now_ns)
+
+    def _check_answered(self, event: CheckAnswered, now_ns: int) -> None:
+        """Send the response to a liveness check, and update the record as if the IKE daemon had sent it."""
+        parts, header = self._parts, peek_header(event.response)
+        ours = parts.cases.ours(event.client)
+        if ours is None or ours.ike_sa.spis != IkeSpis(header.spi_i, header.spi_r):
+            return
+        ike_sa = ours.ike_sa
+        parts.outbox.do(SendIke(source=ike_sa.local, destination=ike_sa.remote, data=event.response))
+        # The check may have arrived before the commit.
+        ours.whereabouts.asked_ns = now_ns
+        state = ours.record.state.with_message_ids(
+            initiator=ike_sa.message_id_initiator,
+            responder=max(ike_sa.message_id_responder, header.message_id + 1),
+        )
+        self._changed(inputs.ClientChanged(client=event.client, state=state), now_ns)
+        parts.message_id_sync.check_answered(ours, header.message_id)
 
     def _deleted(self, event: inputs.ClientDeleted, now_ns: int) -> None:
         parts, client = self._parts, event.client

@@ -58,6 +58,8 @@ class HandOver:
     """The IKE requests that the IKE daemon has ignored meanwhile."""
     asked_s: float = field(default=math.inf, compare=False, kw_only=True)
     """When the first of them arrived."""
+    answered: int | None = field(default=None, compare=False, kw_only=True)
+    """The message ID of the last liveness check that gossipsa has answered."""
     refused_since_s: float | None = None
     is_reported: bool = False
     """True once the core knows that the import keeps failing."""

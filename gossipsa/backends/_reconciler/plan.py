@@ -22,7 +22,6 @@ from gossipsa.backends._reconciler.entry import (
     Suspended,
     Unknown,
 )
-from gossipsa.ikev2._empty_messages import is_empty
 
 REKEYS_MAX = 3
 """charon repeats each rekey that a client refuses for ever, so the requests are limited."""
@@ -89,27 +88,18 @@ def can_wait(entry: Entry, step: Step) -> bool:
     return False
 
 
-def asked_s(entry: Entry) -> float:
-    """When the first of the requests arrived that wait for a hand-over; infinite without one."""
+def has_request(entry: Entry) -> bool:
+    """True if one of the client's IKE requests waits for its hand-over."""
     hand_over = entry.phase.hand_over if isinstance(entry.phase, KernelOnly | Passive) else None
-    return math.inf if hand_over is None else hand_over.asked_s
+    return hand_over is not None and bool(hand_over.requests)
 
 
-def is_impatient(entry: Entry) -> bool:
-    """True if a client wants more than a liveness check. strongSwan gives up roaming after 27 s."""
-    hand_over = entry.phase.hand_over if isinstance(entry.phase, KernelOnly | Passive) else None
-    # The path probe of a roaming client is empty too, but comes from its new address.
-    return hand_over is not None and any(
-        each.source != entry.state.ike_sa.remote or not is_empty(each.data) for each in hand_over.requests
-    )
-
-
-def urgency(entry: Entry) -> tuple[bool, float]:
-    """Sorts hand-overs: impatient clients first, and then those that have waited longest."""
+def urgency(entry: Entry) -> float:
+    """Sorts hand-overs: clients without traffic first, and then those whose request has waited longest."""
     if not isinstance(entry.phase, KernelOnly) or entry.unusable:
-        # The client has no traffic.
-        return False, -math.inf
-    return not is_impatient(entry), entry.phase.hand_over.asked_s
+        return -math.inf
+    hand_over = entry.phase.hand_over
+    return hand_over.asked_s if hand_over.requests else math.inf
 
 
 def delays_answer(entry: Entry, step: Step | None) -> bool:

@@ -6,6 +6,7 @@ from enum import Enum, auto
 from typing import NamedTuple
 
 from gossipsa.core.model.inputs import Input
+from gossipsa.identifiers import ClientId
 
 UNINTERRUPTIBLE = "the IKE daemon is replacing the IKE_SA, and could not resume that"
 """The reason with which a driver declines to set a message ID."""
@@ -18,6 +19,14 @@ class ImportsRunning(Input, frozen=True):
     """The driver begins or ends a round of a large import. Work for clients that have traffic waits."""
 
     is_running: bool
+
+
+class CheckAnswered(Input, frozen=True):
+    """The driver has taken a liveness check in the IKE daemon's place, and expects the next message ID."""
+
+    client: ClientId
+    response: bytes
+    """For the core to send."""
 
 
 class IkeDaemonState(Enum):

@@ -56,7 +56,6 @@ class IkeMessages:
         report: writes an event to the log.
         tell: passes an input to the core; may block.
         hear: is shown each IKE message that the core gets.
-        is_kept: True for the retransmission of a request that waits for its client's import.
         refused: is given the local address of each address probe that this host's firewall drops.
     """
 
@@ -69,10 +68,9 @@ class IkeMessages:
         report: Callable[[Report], None] = Unwired("IkeMessages.report", None),
         tell: Callable[[Input], Awaitable[None]] | None = None,
         hear: Callable[[IkeDatagram], None] = Unwired("IkeMessages.hear", None),
-        is_kept: Callable[[IkeDatagram], bool] = Unwired("IkeMessages.is_kept", False),
         refused: Callable[[IpAddress], None] = Unwired("IkeMessages.refused", None),
     ) -> None:
-        self._hear, self._is_kept, self._refused = hear, is_kept, refused
+        self._hear, self._refused = hear, refused
         self._report = report
         self._tell = tell
         self._redirects: dict[ClientId, _Redirect] = {}
@@ -186,7 +184,7 @@ class IkeMessages:
                     yield AddressProbeReceived(
                         source=each.source, destination=each.destination, data=each.data
                     )
-            elif is_of_interest(each) and not self._is_kept(each):
+            elif is_of_interest(each):
                 self._hear(each)
                 yield IkeReceived(source=each.source, destination=each.destination, data=each.data)
 

@@ -2,7 +2,6 @@
 
 import pytest
 import trio
-from msgspec.structs import replace
 
 from gossipsa.backends._reconciler.hand_over import BATCH_MAX, GROUP_MAX, ROUND_S
 from gossipsa.backends._reconciler.loop import PRECEDENCE_MAX_S
@@ -10,12 +9,10 @@ from gossipsa.core.model._ike_daemon import ImportsRunning
 from gossipsa.core.model.effects import ExpectRequest
 from gossipsa.core.model.inputs import ClientImported
 from gossipsa.daemon._clients.counters import POSTPONED_MAX_S
-from gossipsa.identifiers import Endpoint
 from tests.backends.reconciler.test_counters import _reader
 from tests.backends.reconciler.test_hand_over import _carried, _request
 from tests.daemon.recorders import activate_of, install_of, make_client
 
-EMPTY, NOTIFY = 0, 41
 CLIENTS = 2 * BATCH_MAX + 40
 
 
@@ -32,32 +29,31 @@ async def carried(bench, *, import_s):
     return clients
 
 
-def request_of(state, first_payload):
-    request = _request(state, 2)
-    return replace(request, data=request.data[:24] + bytes([0, 0, 0, 29, first_payload]))
+def request_of(state):
+    return _request(state, 2)
 
 
 def told(bench, kind):
     return [each for each in bench.answers if isinstance(each, kind)]
 
 
-@pytest.mark.parametrize(("import_s", "first_round"), [(0.01, BATCH_MAX), (0.3, 222)])
+@pytest.mark.parametrize(("import_s", "first_round", "rounds"), [(0.01, BATCH_MAX, 3), (0.3, 102, 4)])
 async def test_a_busy_gateway_needs_no_more_groups_or_activations(
-    bench, autojump_clock, import_s, first_round
+    bench, autojump_clock, import_s, first_round, rounds
 ):
     """A slow round ends early for a client that asks."""
     clients = await carried(bench, import_s=import_s)
     await trio.sleep(import_s)
     *_, (last, state) = clients.items()
     await trio.sleep(0.3)
-    bench.reconciler.hear(request_of(state, EMPTY))
+    bench.reconciler.hear(request_of(state))
     await bench.reconciler.finish_imports()
     await bench.wait(1)
 
     imported = [each.client for each in told(bench, ClientImported)]
     assert set(imported) == set(clients)
     assert imported.index(last) == first_round, "it is the first of the next round"
-    assert bench.kernel.calls.count("activate") == 3
+    assert bench.kernel.calls.count("activate") == rounds
     assert bench.kernel.calls.count("import") <= CLIENTS / GROUP_MAX + 6
     assert told(bench, ImportsRunning) == [ImportsRunning(True), ImportsRunning(False)]
 
@@ -110,65 +106,24 @@ async def test_a_request_that_an_active_client_sends_in_vain_is_redelivered_once
         assert bench.paths.redelivered == [request]
 
 
-async def test_a_roaming_client_goes_before_liveness_checks(bench, autojump_clock):
-    clients = await carried(bench, import_s=0.01)
-    *_, roaming = clients
-    for client, state in clients.items():
-        bench.reconciler.hear(request_of(state, NOTIFY if client == roaming else EMPTY))
-    await bench.wait(1)
-    assert told(bench, ClientImported)[0].client == roaming
-
-
 async def test_a_roaming_client_does_not_wait_for_slow_rounds(bench, autojump_clock):
     clients = await carried(bench, import_s=1)
     await bench.wait(1)
     *_, (roaming, state) = clients.items()
-    bench.reconciler.hear(request_of(state, NOTIFY))
+    bench.reconciler.hear(request_of(state))
     assert ClientImported(client=roaming) in await bench.wait(2 * (ROUND_S + 1))
     await bench.wait(60)
     assert len(told(bench, ClientImported)) == CLIENTS
-
-
-async def test_a_liveness_check_is_answered_before_android_gives_up(bench, autojump_clock):
-    clients = await carried(bench, import_s=1)
-    await bench.wait(1)
-    *_, (asking, state) = clients.items()
-    bench.reconciler.hear(request_of(state, EMPTY))
-    assert ClientImported(client=asking) in await bench.wait(10)
-
-
-async def test_an_empty_probe_from_another_address_is_a_roaming_client(bench, autojump_clock):
-    clients = await carried(bench, import_s=0.01)
-    *others, (roaming, state) = clients.items()
-    for _, other in others:
-        bench.reconciler.hear(request_of(other, EMPTY))
-    elsewhere = Endpoint(state.ike_sa.remote.address + 1, 4500)
-    bench.reconciler.hear(replace(request_of(state, EMPTY), source=elsewhere))
-    await bench.wait(1)
-    assert told(bench, ClientImported)[0].client == roaming
 
 
 async def test_clients_keep_their_place_when_a_round_ends_early(bench, autojump_clock):
     clients = await carried(bench, import_s=1)
     earlier = [*clients][:100]
     for client in earlier:
-        bench.reconciler.hear(request_of(clients[client], EMPTY))
+        bench.reconciler.hear(request_of(clients[client]))
     await bench.wait(1)
-    *_, later, roaming = clients
-    bench.reconciler.hear(request_of(clients[later], EMPTY))
-    bench.reconciler.hear(request_of(clients[roaming], NOTIFY))
+    *_, later = clients
+    bench.reconciler.hear(request_of(clients[later]))
     await bench.wait(60)
     order = [each.client for each in told(bench, ClientImported)]
-    assert order.index(roaming) < max(map(order.index, earlier)) < order.index(later)
-
-
-async def test_only_the_retransmission_of_a_waiting_request_is_kept_from_the_core(bench, autojump_clock):
-    *_, state = (await carried(bench, import_s=0.01)).values()
-    request = request_of(state, EMPTY)
-    assert not bench.reconciler.is_kept(request)
-    bench.reconciler.hear(request)
-    assert bench.reconciler.is_kept(request)
-    assert not bench.reconciler.is_kept(request_of(state, NOTIFY))
-    await bench.wait(1)
-    assert bench.paths.redelivered == [request]
-    assert not bench.reconciler.is_kept(request)
+    assert max(map(order.index, earlier)) + 1 == order.index(later)

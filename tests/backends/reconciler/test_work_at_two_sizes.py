@@ -5,7 +5,7 @@ import pytest
 from gossipsa.core.model.effects import RemoveClient
 from tests.backends.reconciler.bench import Bench
 from tests.backends.reconciler.test_hand_over import _carried
-from tests.backends.reconciler.test_order_of_work import EMPTY, request_of
+from tests.backends.reconciler.test_order_of_work import request_of
 from tests.call_counts import counted_calls
 from tests.daemon.recorders import EPOCH, activate_of, install_of, make_client
 
@@ -16,7 +16,7 @@ async def calls_a_client(nursery, size):
     with counted_calls() as calls:
         await bench.do(*(make(*client) for client in clients.items() for make in (install_of, activate_of)))
         for state in [*clients.values()][::5]:
-            bench.reconciler.hear(request_of(state, EMPTY))
+            bench.reconciler.hear(request_of(state))
         await bench.wait(5)
     assert len(bench.paths.redelivered) == size // 5
     assert not bench.reconciler.kernel_only()

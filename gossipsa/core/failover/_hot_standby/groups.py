@@ -47,7 +47,6 @@ from gossipsa.core.model.inputs import ArmedForwarded
 from gossipsa.core.model.record import ClientRecord
 from gossipsa.core.timers import earliest
 from gossipsa.identifiers import ClientId, Endpoint, Epoch, GatewayInstance, GatewayName, IpAddress
-from gossipsa.ikev2._empty_messages import is_empty
 from gossipsa.ikev2.header import Header
 from gossipsa.ipsec.security_association import IkeSpis
 from gossipsa.wire._capabilities import Capability
@@ -136,7 +135,7 @@ class GroupTakeovers(FailoverComponent):
         self._group_of: dict[ClientId, _Group] = {}
         self._to_detach: OrderedDict[ClientId, None] = OrderedDict()
         self._asking: dict[ClientId, None] = {}
-        """Clients that have checked liveness while many others lacked traffic."""
+        """Clients that have sent a request while many others lacked traffic."""
         self._unanswered = 0
         """The number of clients for which the driver has yet to answer `ForwardArmed`."""
         self._now_ns = 0
@@ -313,13 +312,8 @@ class GroupTakeovers(FailoverComponent):
                 continue
             if not header.is_response and self._ask_for_release(group, client):
                 return True
-            if (
-                not header.is_response
-                and self._unanswered > _LARGE
-                and is_empty(data)
-                and group.clients[client].stage in _SENT
-            ):
-                # A commit for each liveness check would keep the others without traffic.
+            if not header.is_response and self._unanswered > _LARGE and group.clients[client].stage in _SENT:
+                # A commit for each request would keep the others without traffic.
                 self._asking[client] = None
                 return True
             if not header.is_response:

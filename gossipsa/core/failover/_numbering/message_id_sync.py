@@ -10,7 +10,8 @@ message ID, and mistake the old response for the new one. used_message_ids.py re
 One charon must not answer a request twice. It derives the IVs of counter modes from the message IDs, and
 would refuse to encrypt its next message. strongSwan 6 also keeps a pointer to a CHILD_SA that the first
 answer has created. Nor can charon be given the ID 0, with which each IKE_SA begins. late_rekeys.py then
-answers a liveness check itself, and imports the client again for any other request.
+answers a liveness check itself, and imports the client again for any other request. It also repeats the
+response to a check that gossipsa has answered before the import.
 """
 
 from __future__ import annotations
@@ -108,6 +109,11 @@ class MessageIdSync(FailoverComponent):
             case.ike_window = ids
             self._repair.review(case, now_ns=now_ns)
 
+    def check_answered(self, case: ClientContext, message_id: int) -> None:
+        """Note a liveness check for which only gossipsa can repeat the response."""
+        ids = case.watch_message_ids()
+        ids.uncached = ids.answered = message_id
+
     # Messages from the client
 
     def hear(self, case: ClientContext, header: Header, data: bytes, *, now_ns: int) -> None:
@@ -160,7 +166,7 @@ class MessageIdSync(FailoverComponent):
                 continue
             is_repeated = ids.ignored < context.ike_sa.message_id_responder
             is_unsafe = ids.is_erased and (ids.undelivered_spi or _counts_ivs(context.ike_sa))
-            if is_repeated and (is_unsafe or not ids.ignored):
+            if is_repeated and (is_unsafe or ids.ignored in (0, ids.answered)):
                 self._deadlines.set(Due.ERASED, context, now_ns)
                 continue
             ids.first_answered = min(ids.first_answered, ids.ignored)

@@ -329,6 +329,8 @@ class MessageIds(msgspec.Struct, gc=False):
     """Since when the client has been at `position` without being in sync. Waking does not restart that."""
     is_doubted: bool = False
     """True if the repair was begun because an awake client leaves the IKE daemon's request unanswered."""
+    answered: int | None = None
+    """The last liveness check that gossipsa has answered while the client waited for its import."""
 
     @property
     def end(self) -> int:

@@ -293,7 +293,7 @@ class LateRekeys(FailoverComponent):
             return
         if ids.ignored is None or ids.ignored != context.ike_sa.message_id_responder - 1:
             return
-        if response := response_to_check(ids.request, context.ike_sa, self._entropy):
+        if response := response_to_check(ids.request, context.ike_sa):
             ids.ignored, ids.request = None, b""
             self._outbox.report("answer-lost", client=context.client)
             self._outbox.do(SendIke(source=context.ike_sa.local, destination=context.remote, data=response))

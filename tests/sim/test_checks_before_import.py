@@ -1,0 +1,100 @@
+"""Liveness checks that gossipsa answers before the import, and faults that strike just then."""
+
+from random import Random
+from typing import NamedTuple
+
+import pytest
+
+from gossipsa.core.failover._hot_standby import groups
+from gossipsa.core.input_router import InputRouter
+from gossipsa.ikev2.message import peek_header
+from sim.client import Client
+from sim.play import judge
+from sim.schedule import parse_schedule
+from sim.standard import prepare_schedule
+from sim.virtual_clock import MILLISECOND_NS
+
+_START = "g3 c1; 0 service lan; 0 defer 3600000; 0 quirk c1 nat; 100 crash g1 +15000"
+_FAULTS = (
+    "crash {owner} +6000",
+    "kill {owner} +300",
+    "charon {owner} +300",
+    "hang {owner} +2000",
+    "drain {owner} +4000",
+    "disconnect c1 {owner}",
+    "quit c1",
+    "roam c1",
+    "rekey c1 esp",
+)
+
+
+class Answer(NamedTuple):
+    owner: str
+    response: bytes
+
+
+@pytest.fixture
+def answers(monkeypatch):
+    """The responses that the core has sent for its driver. Each has raised the record's message ID."""
+    found, handle = [], InputRouter._check_answered
+
+    def watched(router, event, now_ns):
+        handle(router, event, now_ns)
+        if (ours := router._parts.cases.ours(event.client)) is not None:
+            assert ours.ike_sa.message_id_responder == peek_header(event.response).message_id + 1
+            found.append(Answer(ours.record.owner, event.response))
+
+    monkeypatch.setattr(InputRouter, "_check_answered", watched)
+    monkeypatch.setattr(groups, "_CROWD_ABOVE", 0)
+    return found
+
+
+def _first_answer(answers, seed, start=_START):
+    """Return the time of the first answer in milliseconds, and the answer."""
+    run = prepare_schedule(parse_schedule(start), seed)
+    for at_ms in range(6_000):
+        run.advance(at_ms * MILLISECOND_NS)
+        if answers:
+            return at_ms, answers.pop()
+    pytest.fail("gossipsa has answered no liveness check")
+
+
+def _run(text, seed):
+    outcome, causes = judge(parse_schedule(text), seed)
+    assert not outcome.problem
+    assert not causes
+    return outcome.cluster.trace.counts
+
+
+def test_the_ike_daemon_continues_with_the_next_message_id(answers):
+    events = _run(_START, 1)
+    assert answers
+    assert events["client-imported"]
+    assert not events["client-ahead"] + events["answer-lost"]
+
+
+@pytest.mark.parametrize("is_imported", [False, True], ids=["before the import", "after it"])
+def test_a_retransmission_gets_the_identical_response(answers, monkeypatch, is_imported):
+    start = _START.replace("3600000", "4000") if is_imported else _START
+    _, first = _first_answer(answers, 1, start)
+    responses, receive = [], Client.receive_ike
+
+    def lose_first(client, data, source):
+        is_wanted = data[:24] == first.response[:24]
+        if is_wanted:
+            responses.append((data, bool(client._world.trace.counts["client-imported"])))
+        if not is_wanted or len(responses) > 1:
+            receive(client, data, source)
+
+    monkeypatch.setattr(Client, "receive_ike", lose_first)
+    _run(start, 1)
+    assert responses == [(first.response, False), (first.response, is_imported)]
+
+
+@pytest.mark.parametrize("seed", [1, *(pytest.param(each, marks=pytest.mark.long) for each in range(2, 9))])
+@pytest.mark.parametrize("fault", _FAULTS)
+def test_a_fault_just_then_costs_no_session(answers, fault, seed):
+    at_ms, first = _first_answer(answers, seed)
+    at_ms += Random(f"{fault} {seed}").choice((0, 0, 1, 5, 30, 200))
+    _run(f"{_START}; {at_ms} {fault.format(owner=first.owner)}", seed)
+    assert first in answers
