@@ -197,7 +197,7 @@ class GroupTakeovers(FailoverComponent):
         return [client for client in clients if client not in deferred]
 
     def take_at_addresses(self, owner: GatewayName, due: Container[ClientId], now_ns: int) -> list[ClientId]:
-        """Take and return a dead gateway's clients whose service address comes here. They need no order."""
+        """Take and return a dead gateway's clients whose service address comes here."""
         taken: list[ClientId] = []
         for cohort, armed in self._arming.cohorts.items():
             if cohort.owner == owner and self._advertised_addresses.is_address_here(cohort.address):
@@ -217,9 +217,13 @@ class GroupTakeovers(FailoverComponent):
         armed, deferred = self._arming.cohorts[cohort], self._contexts.deferred
         if not armed or not self._is_possible(next(iter(armed.values()))):
             return []
-        clients = {client: armed[client] for client in candidates if client not in deferred}
-        if not clients:
+        order = [client for client in candidates if client not in deferred]
+        if not order:
             return []
+        if len(order) > _LARGE:
+            # The kernel needs seconds for thousands of clients, and most of them are idle.
+            order.sort(key=self._store.activity, reverse=True)
+        clients = {client: armed[client] for client in order}
         grouped = Stage.GROUPED
         for client in clients:
             armed.pop(client).stage = grouped

@@ -28,6 +28,7 @@ from gossipsa.core.model.effects import (
 from gossipsa.core.model.failover_messages import AnswerClaims
 from gossipsa.core.replication.store import key_ids
 from gossipsa.ipsec.lanes import LANE_COUNT
+from gossipsa.ipsec.security_association import SaCounters
 from tests.client_states import after_a_rekey
 from tests.core.failover.armed_mesh import ADDRESS, OWNER, STANDBYS, ArmedMesh
 
@@ -48,6 +49,25 @@ def test_each_client_is_forwarded_and_moved_once(method):
     assert not mesh.named_in(InstallClient)
     contacted = "client-confirmed" if method == "lan" else "redirect-sent"
     assert [mesh.events()[each] for each in (contacted, "client-moved", "client-activated")] == [300] * 3
+
+
+@pytest.mark.parametrize("is_planned", [False, True])
+def test_active_clients_get_their_traffic_first(is_planned):
+    mesh = ArmedMesh("lan", 300)
+    active = dict(list(mesh.states.items())[100::20])
+    children = (state.children[0] for state in active.values())
+    counters = tuple(
+        SaCounters(outbound_spi=it.outbound_spi, inbound_spi=it.inbound_spi, sent=1, received=1)
+        for it in children
+    )
+    mesh.give(OWNER, inputs.CountersRead(counters))
+    mesh.wait(2)
+    if is_planned:
+        mesh.give(OWNER, inputs.AddressRequested(ADDRESS, inputs.AddressAction.MOVE))
+    else:
+        mesh.kill(OWNER)
+    mesh.wait_for(ForwardArmed)
+    assert set(mesh.named_in(ForwardArmed)[: len(active)]) == set(active)
 
 
 @pytest.mark.parametrize("is_planned", [False, True])
