@@ -34,3 +34,12 @@ def test_connections_survive_and_no_number_is_repeated(findings: Findings) -> No
     assert not findings["tcp_error"]
     assert findings["new_connections"] == 0
     assert findings["repeated_sequence_numbers"] == []
+
+
+@pytest.mark.long
+def test_strongswan_accepts_gossipsas_responses_and_then_roams_and_rekeys(run_scenario: RunScenario) -> None:
+    found = run_scenario("kernel_first_liveness_checks", timeout_s=300)
+    assert not found["imported_early"]
+    assert min(found["checks_with_nat_detection"], found["empty_responses"]) >= 3 * 16
+    assert found["updates"] >= found["kept"] == found["rekeyed"] == found["receiving"] == 16
+    assert not found["corrections"]

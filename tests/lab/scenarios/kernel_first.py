@@ -1,11 +1,13 @@
 """Takeovers in which the kernel carries most clients before charon has them."""
 
 import itertools
+import re
 import time
 from collections.abc import Callable
 from pathlib import Path
 from typing import Any
 
+from gossipsa.backends._reconciler.loop import Loop
 from tests.lab import topology
 from tests.lab.client_kind import PLAIN, ClientKind
 from tests.lab.laboratory import Laboratory
@@ -17,6 +19,7 @@ _CLIENTS = 80
 _ASKING = 8
 _TIMEOUT_S = 60.0
 _NEVER_MS = 3_600_000
+_HELD_UP_S = 12.0
 _BEHIND_NAT = ClientKind(service="lan", is_masqueraded=True, has_mobike=False)
 
 
@@ -50,6 +53,55 @@ kernel_first_interfaces.has_interfaces = True
 def kernel_first_charon_killed(results: Path) -> dict[str, Any]:
     """The same by service address. The new owner's charon is killed while it imports the clients."""
     return _take_over(results, _BEHIND_NAT, _restart_charon)
+
+
+def kernel_first_liveness_checks(results: Path) -> dict[str, Any]:
+    """Clients behind NAT check liveness while their import is held up. Then they roam and rekey."""
+    # The daemons are forks of this process. The delay stands for thousands of clients ahead in the queue.
+    Loop.quiet_s = _HELD_UP_S
+    with Laboratory(
+        results, clients=16, bystanders=0, kind=ClientKind(service="lan", is_masqueraded=True)
+    ) as lab:
+        edits = {" proposals = ": " dpd_delay = 1s\n proposals = "}
+        replace_in(lab.client_host.swanctl_directory / "swanctl.conf", edits)
+        replace_in(lab.client_host.directory / "strongswan.conf", {"enc = 0": "enc = 1"})
+        lab.start_gateways()
+        lab.start_gossipsa(rekey_delay_ms=_NEVER_MS)
+        lab.connect_clients()
+        lab.wait_replicated(copies=2)
+        time.sleep(3)
+        before = lab.client_statuses()
+
+        def count(event: str) -> int:
+            return sum(lab.nodes[name].count_logged(event) for name in "bc")
+
+        lab.power_cut("a")
+        wait_until(lambda: count("client-activated") >= len(before), timeout_s=_TIMEOUT_S, what="commits")
+        logged = len(lab.client_host.log.read_text())
+        time.sleep(_HELD_UP_S - 2)
+        waiting = lab.client_host.log.read_text()[logged:]
+        found = {
+            "imported_early": count("client-imported"),
+            "checks_with_nat_detection": len(re.findall(r"INFORMATIONAL request \d+ \[ N\(NATD_S", waiting)),
+            "empty_responses": len(re.findall(r"parsed INFORMATIONAL response \d+ \[ \]", waiting)),
+        }
+        wait_until(lambda: count("client-imported") >= len(before), timeout_s=_TIMEOUT_S, what="all imports")
+        time.sleep(3)
+        topology.change_address(topology.CLIENT, topology.SECOND_ADDRESS)
+        time.sleep(2)
+        rekeyed = lab.rekey_children(list(before), timeout_s=_TIMEOUT_S)
+        pings = lab.ping_clients()
+        receiving = lab.wait_until_receiving(list(before), timeout_s=_TIMEOUT_S)
+        pings.stop()
+        return found | {
+            "rekeyed": len(rekeyed),
+            "kept": sum(
+                each.ike_spis == before[name].ike_spis for name, each in lab.client_statuses().items()
+            ),
+            "updates": lab.client_host.log.read_text()[logged:].count("N(UPD_SA_ADDR)"),
+            "receiving": len(receiving),
+            "corrections": count("client-ahead") + count("answer-lost"),
+        }
 
 
 def _take_over(
