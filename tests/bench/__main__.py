@@ -2,7 +2,7 @@
 
     python -m tests.bench [TABLE ...] [--results DIRECTORY]
     python -m tests.bench failover [--real 1,50,500]
-    python -m tests.bench mass [--invented 1000,4000] [--slowdown 3]
+    python -m tests.bench mass [--invented 10000] [--login-ms 7] [--rows power_cut reboot]
     python -m tests.bench mesh [--sizes 8,16,32] [--repetitions 5] [--quick]
     python -m tests.bench state [--records 100000]
     python -m tests.bench takeover [--clients 100,1000,10000] [--takers 1,2,4]
@@ -33,6 +33,7 @@ run, and the exit status is 1.
 from __future__ import annotations
 
 import argparse
+import math
 import sys
 import traceback
 from collections.abc import Callable, Iterator
@@ -96,7 +97,10 @@ def _parser() -> argparse.ArgumentParser:
     race.add_argument("--real", type=_counts, default=failover.REAL, metavar="N,N,...")
     many = parser.add_argument_group("mass")
     many.add_argument("--invented", type=_counts, default=mass.SIZES, metavar="N,N,...")
-    many.add_argument("--slowdown", type=int, choices=range(1, 5), default=1, help="as on a faster processor")
+    many.add_argument(
+        "--login-ms", type=_positive, default=mass.LOGIN_MS, help="charon's CPU time for a login"
+    )
+    many.add_argument("--rows", nargs="+", choices=mass.ROWS, default=mass.ROWS)
     mesh = parser.add_argument_group("mesh")
     mesh.add_argument("--quick", action="store_true", help="some minutes, for the shape")
     mesh.add_argument("--sizes", type=_sizes, metavar="N,N,...", help="numbers of agents")
@@ -125,16 +129,17 @@ def _failover(options: argparse.Namespace) -> Iterator[Table]:
     yield failover.failover_table(options.results.resolve(), real=options.real)
 
 
+def _positive(text: str) -> float:
+    if not 0 < (number := float(text)) < math.inf:
+        raise argparse.ArgumentTypeError(f"{text} is not a positive number")
+    return number
+
+
 def _mass(options: argparse.Namespace) -> Iterator[Table]:
-    use_real_clock(options.slowdown)
-    try:
-        for clients in options.invented:
-            for table in mass.mass_table(options.results.resolve(), clients):
-                if options.slowdown > 1:
-                    table.title = f"{table.title}, as if {options.slowdown} times as fast"
-                yield table
-    finally:
-        use_real_clock()
+    for clients in options.invented:
+        yield from mass.mass_table(
+            options.results.resolve(), clients, login_ms=options.login_ms, rows=options.rows
+        )
 
 
 def _faults(options: argparse.Namespace) -> Iterator[Table]:

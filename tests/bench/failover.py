@@ -12,7 +12,9 @@ from typing import Any
 from rich.table import Table
 
 from tests.lab import systems
+from tests.lab.clock import Clock
 from tests.lab.kernel import MEMORY_VARIABLE
+from tests.lab.mass.processors import CORES_VARIABLE
 from tests.lab.scenario_job import run_scenario
 from tests.lab.scenarios.race import CLIENTS_VARIABLE
 
@@ -72,13 +74,20 @@ def _run(scenario: str, clients: int, results: Path) -> dict[str, Any]:
     }
 
 
-def run_once(scenario: str, clients: int, kept: Path) -> dict[str, Any]:
+def run_once(
+    scenario: str, clients: int, kept: Path, *, clock: Clock | None = None, cores: int = 1
+) -> dict[str, Any]:
     done = run_scenario(
         scenario,
         system=systems.own(),
         results=kept,
         timeout_s=_TIMEOUT_S,
-        environment={CLIENTS_VARIABLE: str(clients), MEMORY_VARIABLE: f"{1536 + clients // 4}M"},
+        environment={
+            CLIENTS_VARIABLE: str(clients),
+            MEMORY_VARIABLE: f"{1536 + clients // 4}M",
+            CORES_VARIABLE: str(cores),
+        },
+        clock=clock,
     )
     if done.exit_status != 0:
         raise RuntimeError(f"{scenario} ended with status {done.exit_status}: see {kept}")

@@ -1,6 +1,6 @@
 """The `mass` table: a pair with thousands of clients, beside the kernel, charon and plain strongSwan."""
 
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Collection, Iterator
 from functools import cache, partial
 from pathlib import Path
 from statistics import median_low
@@ -8,33 +8,43 @@ from statistics import median_low
 from rich.table import Table
 
 from tests.bench.failover import run_once
+from tests.lab.clock import Clock, can_be_virtual
 from tests.lab.kernel import JobTimeoutError
+from tests.lab.mass.processors import cores_for
 from tests.lab.scenarios.mass import FAULTS, Findings
 from tests.releases.earlier_release import FOURTH
 
-SIZES = (1_000, 4_000)
-Run = Callable[[str], Findings]
+SIZES = (10_000,)
+LOGIN_MS = 7.0
+"""The speed of the cores, as charon's CPU time for one login."""
+ROWS = ("power_cut", "reboot", "redirect", "mesh", "overload", "day", "esp")
+_SMALLER = 4_000
+"""The most clients that are redirected, or that share one processor."""
+_CALIBRATING = 1_000
+Run = Callable[..., Findings]
 
 
-def mass_table(results: Path, clients: int) -> Iterator[Table]:
+def mass_table(
+    results: Path, clients: int, *, login_ms: float = LOGIN_MS, rows: Collection[str] = ROWS
+) -> Iterator[Table]:
     """Raises KernelUnavailableError, or RuntimeError after the table if a scenario or a client failed."""
-    failures = []
+    failures, speed = [], _machines_login_ms(results) / login_ms
 
     @cache
-    def run(name: str) -> Findings:
-        found = run_once(f"mass_{name}", clients, results / f"mass_{name}-{clients}")
+    def run(name: str, size: int = clients, *, cores: int = cores_for(2)) -> Findings:
+        kept, clock = results / f"mass_{name}-{size}-{cores}", _clock(speed * cores)
+        found = run_once(f"mass_{name}", size, kept, clock=clock, cores=cores)
         if faults := {key: found[key] for key in FAULTS if found.get(key)}:
             failures.append(f"mass_{name} found {faults}")
         return found
 
-    FOURTH.source()
-    table = Table(
-        "", "gossipsa", "compared with", "", "ratio", title=f"{clients:,} clients on one emulated processor"
-    )
-    failovers = (partial(_failover_rows, name) for name in ("power_cut", "reboot", "redirect"))
-    for rows in (*failovers, _mesh_rows, _day_rows, _esp_rows):
+    title = f"{clients:,} clients; each gossipsa and each charon has a core of its own"
+    table = Table("", "gossipsa", "compared with", "", "ratio", title=title)
+    makers = {name: partial(_failover_rows, name) for name in ("power_cut", "reboot", "redirect")}
+    makers |= {"mesh": _mesh_rows, "overload": _overload_rows, "day": _day_rows, "esp": _esp_rows}
+    for name in rows:
         try:
-            for what, own, *other in rows(run, clients):
+            for what, own, *other in makers[name](run, clients):
                 compared = (other[0], f"{other[1]:.3g}", f"{own / other[1]:.2f}") if other else ()
                 table.add_row(what, f"{own:.3g}", *compared)
         except (RuntimeError, JobTimeoutError) as error:
@@ -44,8 +54,33 @@ def mass_table(results: Path, clients: int) -> Iterator[Table]:
         raise RuntimeError(f"with {clients} clients, {'; '.join(failures)}")
 
 
+def _clock(slowdown: float) -> Clock:
+    """A virtual clock follows the lab's CPU time, so other load on the machine hardly matters."""
+    return Clock(is_virtual=can_be_virtual(), slowdown=round(slowdown, 3))
+
+
+def _machines_login_ms(results: Path) -> float:
+    found = run_once("mass_day_plain", _CALIBRATING, results / "mass_calibration", clock=_clock(1))
+    return _login_ms(found, _CALIBRATING)
+
+
+def _login_ms(found: Findings, clients: int) -> float:
+    return 1e3 * found["connecting"]["charon of a"] / clients
+
+
+def _wait_rows(found: Findings, clients: int) -> Iterator[tuple]:
+    yield "  wait for an IKE response: 99 %, s", found["wait_99_s"]
+    yield "  the longest, s", found["longest_wait_s"]
+    yield "  cores' speed: charon's CPU a login, ms", _login_ms(found, clients)
+    yield "  cores used by the busiest process", found["busiest_process"]
+
+
 def _failover_rows(name: str, run: Run, clients: int) -> Iterator[tuple]:
-    floors, found, label = run("floors"), run(name), name.replace("_", " ")
+    label = name.replace("_", " ")
+    if name == "redirect":
+        clients = min(clients, _SMALLER)
+        label = f"redirect of {clients:,}"
+    floors, found = run("floors", clients, cores=1), run(name, clients)
     yield f"{label}: outage, s", found["outage_s"]
     if name == "reboot":
         yield "  drain, s", found["drained_s"]
@@ -53,26 +88,35 @@ def _failover_rows(name: str, run: Run, clients: int) -> Iterator[tuple]:
         yield "  traffic after detection, s", found["traffic_s"], "kernel alone", floors["kernel_s"]
         yield "  longest second pause, s", found["pauses_s"][-1]
     yield "  all in charon, s", found["in_charon_s"], "charon alone", floors["charon_s"]
-    yield "  longest wait for an IKE response, s", found["longest_wait_s"]
+    yield from _wait_rows(found, clients)
     cost_ms = 1e3 * found["taking_over"]["gossipsa of b"] / clients
-    unit_ms = 1e3 * found["connecting"]["charon of a"] / clients
+    unit_ms = _login_ms(found, clients)
     yield "  gossipsa's CPU a client until then, ms", cost_ms, "charon connects it", unit_ms
     ordinary_s = found["whole_s"] * found["ordinary"]["gossipsa of a"] / found["ordinary"]["elapsed"]
     whole_ms = 1e3 * (found["whole_cpu_s"] - ordinary_s) / clients
-    yield "  all rekeyed where due, and protected, s", found["whole_s"]
+    yield "  all protected again, s", found["protected_s"]
+    yield "  and rekeyed where due, s", found["whole_s"]
     yield "  the same CPU until then, less an ordinary day", whole_ms, "charon connects it", unit_ms
     yield "  longest stall while they connected, s", found["stall_s"]
     yield "  charon's timers a client", found["timers_a_client"]
 
 
 def _mesh_rows(run: Run, clients: int) -> Iterator[tuple]:
-    mesh = run("mesh")
+    mesh = run("mesh", cores=cores_for(4))
     yield "four active gateways, power cut: outage, s", mesh["outage_s"]
     yield "  in charon and protected, s", mesh["protected_s"]
-    yield "  longest wait for an IKE response, s", mesh["longest_wait_s"]
+    yield from _wait_rows(mesh, clients // 4)
+
+
+def _overload_rows(run: Run, clients: int) -> Iterator[tuple]:
+    clients = min(clients, _SMALLER)
+    found = run("reboot", clients, cores=1)
+    yield f"reboot with {clients:,} and one core for everything: outage, s", found["outage_s"]
+    yield from _wait_rows(found, clients)
 
 
 def _day_rows(run: Run, clients: int) -> Iterator[tuple]:
+    FOURTH.source()
     own, before, plain = map(run, ("day", "day_before", "day_plain"))
     for name, role in (("a", "owner"), ("b", "standby")):
         now, then = (
@@ -88,5 +132,7 @@ def _day_rows(run: Run, clients: int) -> Iterator[tuple]:
 
 def _esp_rows(run: Run, clients: int) -> Iterator[tuple]:
     for name, label in (("esp", "ESP"), ("esp_in_udp", "ESP in UDP")):
-        _, now, then = median_low((now / then, now / 1e6, then / 1e6) for now, then in run(name)["rates"])
+        _, now, then = median_low(
+            (now / then, now / 1e6, then / 1e6) for now, then in run(name, cores=1)["rates"]
+        )
         yield f"{label}, Mbit/s of the median pair", now, "plain strongSwan", then

@@ -21,7 +21,7 @@ class Clock(NamedTuple):
     """A virtual clock follows the guest's processor time, and skips idle time."""
 
     is_virtual: bool
-    slowdown: int
+    slowdown: float
 
     def __str__(self) -> str:
         kind = "virtual" if self.is_virtual else "real"

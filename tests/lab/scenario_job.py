@@ -7,6 +7,7 @@ from collections.abc import Callable, Mapping
 from pathlib import Path
 
 from tests.lab import kernel, qemu
+from tests.lab.clock import Clock
 from tests.lab.debian_root import CACHE_ENVIRONMENT_NAME, RootUnavailableError, cache
 from tests.lab.gossipsa_node import PROFILE_ENVIRONMENT_NAME
 from tests.lab.run import SCENARIOS
@@ -25,6 +26,7 @@ def run_scenario(
     uses_qemu: bool = False,
     show: Callable[[str], None] = lambda text: None,
     environment: Mapping[str, str] | None = None,
+    clock: Clock | None = None,
 ) -> kernel.JobResult:
     """Run a scenario; its findings are in results, as NAME.json, with the daemons' logs and console.txt.
 
@@ -62,6 +64,7 @@ def run_scenario(
         uses_qemu=uses_qemu,
         needs_own_kernel=getattr(SCENARIOS[name], "needs_own_kernel", False),
         show=show,
+        clock=clock,
     )
     (results / "console.txt").write_text(done.console)
     return done

@@ -1,7 +1,7 @@
 """One synthetic IKEv2 client behind a NAT. No IO.
 
-It connects with a preshared key, checks liveness, follows redirects, and answers the gateway's rekeys of its
-CHILD_SA. It does not authenticate the gateway, and never reconnects.
+It connects with a preshared key, checks liveness, follows redirects, and rekeys its CHILD_SA or lets the
+gateway do so. It does not authenticate the gateway, and never reconnects.
 """
 
 import hashlib
@@ -70,12 +70,18 @@ class Client:
         self._message_id = self._expected_id = 0
         self._response = b""
         self._children: dict[bytes, _Child] = {}
-        """By inbound SPI. The oldest sends."""
+        """By inbound SPI."""
+        self._sending = b""
+        """The inbound SPI of the CHILD_SA that sends."""
+        self._rekeying: tuple[bytes, bytes] | None = None
+        """The new SPI and the nonce of its own unanswered rekey."""
+        self.replaced: bytes | None = None
+        """The inbound SPI of the CHILD_SA that its own rekey has replaced, until it sends the DELETE."""
         self.request: bytes | None = None
         """The unanswered request."""
         self.virtual_ip = None
         self.is_lost = False
-        self.rekeys = self.repeated_numbers = 0
+        self.rekeys = self.own_rekeys = self.repeated_numbers = 0
 
     def connect(self) -> None:
         payloads = (
@@ -89,13 +95,34 @@ class Client:
         self.transmit()
 
     def check_liveness(self) -> None:
-        self._ask(ExchangeType.INFORMATIONAL)
+        """Behind a NAT, strongSwan adds NAT detection payloads. Other clients send none."""
+        self._ask(ExchangeType.INFORMATIONAL, *self._nat_detection(self.gateway) * self.is_strongswan)
+
+    @property
+    def may_rekey(self) -> bool:
+        return len(self._children) == 1
+
+    def rekey(self) -> None:
+        self._rekeying = spi, nonce = _new_spi(), os.urandom(32)
+        self._ask(
+            ExchangeType.CREATE_CHILD_SA,
+            Notify(type=NotifyType.REKEY_SA, protocol=_ESP, spi=self._sending),
+            _proposal(_ESP, spi, (5, 0)),
+            _raw(PayloadType.NONCE, nonce),
+            _raw(_TS_I, _ALL_TRAFFIC),
+            _raw(_TS_R, _ALL_TRAFFIC),
+        )
+
+    def delete_replaced(self) -> None:
+        spi, self.replaced = self.replaced, None
+        self._children.pop(spi, None)
+        self._ask(ExchangeType.INFORMATIONAL, Delete(protocol=_ESP, spis=(spi,)))
 
     def transmit(self) -> None:
         self._send(self, self.gateway, NON_ESP_MARKER + self.request)
 
     def ping(self) -> None:
-        if child := next(iter(self._children.values()), None):
+        if child := self._children.get(self._sending):
             child.sent += 1
             spi, iv = int.from_bytes(child.their_spi), child.sent.to_bytes(16)
             packet = child.sending.seal(
@@ -144,7 +171,14 @@ class Client:
             (self.virtual_ip,) = addresses_in(bodies[PayloadType.CONFIGURATION])
             self._echo = echo_request(self.virtual_ip.packed)
             keys = self._child_keys(self._nonce, self._their_nonce)
-            self._children[self._first_spi] = _Child(bodies[PayloadType.SA][8:12], *keys)
+            self._children[self._sending] = _Child(bodies[PayloadType.SA][8:12], *keys)
+        elif exchange == ExchangeType.CREATE_CHILD_SA:
+            (spi, nonce), self._rekeying = self._rekeying, None
+            if PayloadType.SA in bodies:
+                keys = self._child_keys(nonce, bodies[PayloadType.NONCE])
+                self._children[spi] = _Child(bodies[PayloadType.SA][8:12], *keys)
+                self.replaced, self._sending = self._sending, spi
+                self.own_rekeys += 1
 
     def _authenticate(self, init_request: bytes, response: Message) -> None:
         bodies = _bodies(response)
@@ -156,7 +190,7 @@ class Client:
         self._keys = IkeKeys(**_SUITE, sk_d=d, sk_ai=ai, sk_ar=ar, sk_ei=ei, sk_er=er)
         identity = b"\3\0\0\0" + IDENTITIES.replace("*", str(self.endpoint.address)).encode()
         signed = init_request + self._their_nonce + prf(_PRF, pi, identity)
-        self._first_spi = _new_spi()
+        self._sending = _new_spi()
         self._ask(
             ExchangeType.IKE_AUTH,
             _raw(PayloadType.ID_I, identity),
@@ -165,7 +199,7 @@ class Client:
                 b"\2\0\0\0" + prf(_PRF, prf(_PRF, KEY.encode(), b"Key Pad for IKEv2"), signed),
             ),
             _raw(PayloadType.CONFIGURATION, _ADDRESS_REQUEST),
-            _proposal(_ESP, self._first_spi, (5, 0)),
+            _proposal(_ESP, self._sending, (5, 0)),
             _raw(_TS_I, _ALL_TRAFFIC),
             _raw(_TS_R, _ALL_TRAFFIC),
             Notify(type=NotifyType.MOBIKE_SUPPORTED),
@@ -173,6 +207,8 @@ class Client:
 
     def _answer(self, request: Message, source: Endpoint) -> list:
         if request.exchange == ExchangeType.CREATE_CHILD_SA:
+            if self._rekeying:
+                return [Notify(type=NotifyType.TEMPORARY_FAILURE)]
             bodies, spi, nonce = _bodies(request), _new_spi(), os.urandom(32)
             keys = self._child_keys(bodies[PayloadType.NONCE], nonce)
             self._children[spi] = _Child(bodies[PayloadType.SA][8:12], *reversed(keys))
@@ -184,6 +220,7 @@ class Client:
             ours = tuple(spi for spi, child in self._children.items() if child.their_spi in delete.spis)
             for spi in ours:
                 del self._children[spi]
+            self._sending = next(reversed(self._children), b"")
             answer += [Delete(protocol=_ESP, spis=ours)] * bool(ours)
             self.is_lost |= delete.protocol == _IKE or not self._children
         if NotifyType.COOKIE2 in notifies:

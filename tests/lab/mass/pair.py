@@ -2,6 +2,7 @@
 
 import os
 import re
+from contextlib import suppress
 from ipaddress import ip_network
 from pathlib import Path
 from typing import Any
@@ -22,10 +23,10 @@ from tests.lab.client_kind import ClientKind
 from tests.lab.inner_routes import InnerRoutes
 from tests.lab.laboratory import Laboratory
 from tests.lab.mass import client
-from tests.lab.mass.priorities import prioritise
+from tests.lab.mass.processors import Processors
 from tests.lab.vrrp_pair import replace_in
 
-POOL = ip_network("10.99.128.0/18")
+POOL = ip_network("10.99.128.0/17")
 REAL_CLIENTS, NEWCOMERS = 20, 6
 
 
@@ -40,6 +41,7 @@ class Pair(Laboratory):
     ) -> None:
         kind = ClientKind(service="lan" if has_address else None)
         super().__init__(results, clients=REAL_CLIENTS, bystanders=0, newcomers=NEWCOMERS, kind=kind)
+        self.processors = Processors()
         topology.put_gateways_in_one_rack(clients=topology.CLIENT_HOSTS)
         first = topology.GATEWAY["a"]
         self.address = kind.gateway_address(first)
@@ -68,6 +70,11 @@ class Pair(Laboratory):
             replace_in(charon.swanctl_directory / "swanctl.conf", edits)
             charon.add("", identities=client.IDENTITIES, secret=client.KEY)
 
+    def start_gateways(self) -> None:
+        super().start_gateways()
+        for name, charon in self.gateways.items():
+            self.processors.assign(name, charon=charon.pid)
+
     def start_daemons(self, *, reserves_leases: bool = True) -> None:
         self.start_gossipsa(
             replicas=1 if self._absent else 2,
@@ -75,17 +82,27 @@ class Pair(Laboratory):
             ike="reserve_leases = true\n" * reserves_leases,
             kernel="" if self._absent else "announce_own_clients = true\n",
         )
-        self._prioritise()
+        for name in self.nodes:
+            self._assign(name)
 
     def boot_again(self, name: str) -> None:
         flush = f"ip address flush to {topology.GATEWAY[name].service(4)}/32"
         topology.in_namespace(name, flush.split())
         self.power_on(name, without_power=self._absent)
-        self._prioritise()
+        self._assign(name)
 
-    def _prioritise(self) -> None:
-        for name, node in self.nodes.items():
-            prioritise(name, gossipsa=node.pid, charon=self.gateways[name].pid)
+    def _assign(self, name: str) -> None:
+        self.processors.assign(name, gossipsa=self.nodes[name].pid, charon=self.gateways[name].pid)
+
+    def cpu_seconds(self, **others: int) -> dict[str, float]:
+        """In seconds of one core."""
+        return {name: each * self.processors.cores for name, each in super().cpu_seconds(**others).items()}
+
+    def watch_processors(self) -> None:
+        # A daemon may just be ending.
+        with suppress(OSError):
+            used = self.cpu_seconds()
+            self.processors.watch({name: used[name] for name in used if name.split()[-1] in self.gateways})
 
     def ask(self, name: str, operation: str = "summary") -> dict[str, Any]:
         return ask_daemon(admin_socket(self.nodes[name].configuration), {"op": operation})

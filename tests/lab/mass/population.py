@@ -1,6 +1,7 @@
 """Runs synthetic clients in one thread, each at its own address and port.
 
-A fifth send traffic, another fifth check liveness, a tenth sleep, and the others only answer.
+A fifth send traffic, another fifth check liveness, a tenth sleep, and the others only answer. Each client
+that is awake rekeys once an hour.
 """
 
 import heapq
@@ -23,7 +24,7 @@ from tests.lab.namespaces import socket_in
 from tests.lab.waiting import wait_until
 
 _NETWORK = ip_network("10.128.0.0/14")
-_LIVENESS_S = 30.0
+_LIVENESS_S, _REKEY_S = 30.0, 3_600.0
 _WAITS_S = tuple(4 * 1.8**each for each in range(6))
 """strongSwan's retransmissions. It gives up after 165 s."""
 _CONNECTING_AT_ONCE = 32
@@ -94,16 +95,26 @@ class Population:
             self._after(0, self._connect_next)
         self.wait(lambda: all(each.virtual_ip for each in reversed(clients)), "connections", interval_s=0.1)
 
+    def every(self, interval_s: float, action: Callable[[], None]) -> None:
+        """Repeat an action in the clients' thread."""
+
+        def repeat() -> None:
+            action()
+            self._after(interval_s, repeat)
+
+        self._after(0, repeat)
+
     def begin_habits(self) -> None:
         self.asleep = set(self.clients[2::10])
         for clients, habit, period_s in (
             (self.active, self._keep_pinging, self.traffic_interval_s),
             (self.clients[1::5], self._keep_checking, _LIVENESS_S),
+            (self.clients, self._keep_rekeying, _REKEY_S),
         ):
             for at, client in enumerate(clients):
                 # The golden ratio spreads them evenly, and not in the order of their takeover.
                 self._after(at * 0.6180339 % 1 * period_s, partial(habit, client, at * 0.6180339 % 1))
-        self._after(0, self._keep_sampling)
+        self.every(_SAMPLE_INTERVAL_S, self._sample)
 
     def roll_call(self) -> int:
         """Wake all clients, and return how many lack traffic or their IKE_SA."""
@@ -164,10 +175,14 @@ class Population:
         self._ask(client, client.check_liveness)
         self._after(_LIVENESS_S, partial(self._keep_checking, client, phase))
 
-    def _keep_sampling(self) -> None:
+    def _keep_rekeying(self, client: Client, phase: float) -> None:
+        if client.may_rekey and client not in self.asleep:
+            self._ask(client, client.rekey)
+        self._after(_REKEY_S, partial(self._keep_rekeying, client, phase))
+
+    def _sample(self) -> None:
         for client in self.sample if self.is_sampling else ():
             client.ping()
-        self._after(_SAMPLE_INTERVAL_S, self._keep_sampling)
 
     def _ask(self, client: Client, begin: Callable) -> None:
         if client not in self._asked_s:
@@ -196,6 +211,8 @@ class Population:
             client.receive_ike(data[len(NON_ESP_MARKER) :], Endpoint(IPv4Address(source), port))
             if client.request is None and client in self._asked_s:
                 self._exchanges.append((self._asked_s.pop(client), self._now_s))
+                if client.replaced:
+                    self._ask(client, client.delete_replaced)
                 self._connect_next()
         elif client.receive_esp(data):
             self._replies_s[client].append(self._now_s)

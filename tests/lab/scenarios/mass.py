@@ -16,6 +16,7 @@ from gossipsa.identifiers import Endpoint
 from tests.lab import topology
 from tests.lab.kernel_floor import floor_s
 from tests.lab.kernel_warnings import expect_earlier_release
+from tests.lab.mass.client import Client
 from tests.lab.mass.esp import paired_rates
 from tests.lab.mass.pair import REAL_CLIENTS, Pair
 from tests.lab.mass.population import Population
@@ -38,10 +39,13 @@ FAULTS = (
     "not_admitted",
     "leased_twice",
     "not_served",
+    "more_than_a_core",
 )
 """The findings that must be zero."""
 _FALSE_ALARMS = {"gateway-failed": "false_failures", "gateway-suspected": "false_suspicions"}
 _STEADY_S = 10.0
+_ONE_CORE = 1.05
+"""The kernel counts CPU time in whole ticks."""
 
 
 def mass_power_cut(results: Path) -> Findings:
@@ -69,13 +73,13 @@ def mass_mesh(results: Path) -> Findings:
     with Pair(results, has_address=True, is_mesh=True) as mesh:
         mesh.start_gateways()
         mesh.start_daemons()
-        with closing(Population(_size(), mesh.address, all_follow=False)) as crowd:
+        with _crowd(mesh, all_follow=False) as crowd:
             for number, client in enumerate(crowd.clients):
                 # Habits repeat with every tenth client.
                 address = topology.GATEWAYS[number // 10 % len(mesh.nodes)].service(4)
                 client.gateway = Endpoint(IPv4Address(address), 4500)
             crowd.sample = [each for each in crowd.active if str(each.gateway.address) == mesh.address][:20]
-            return _lose_one(mesh, crowd) | _call_roll(mesh, crowd)
+            return _lose_one(mesh, crowd) | _call_roll(mesh, crowd) | _check_cores(mesh, crowd)
 
 
 def _lose_one(mesh: Pair, crowd: Population) -> Findings:
@@ -100,7 +104,7 @@ def _lose_one(mesh: Pair, crowd: Population) -> Findings:
         "connecting": connecting,
         "outage_s": max(crowd.silence_s(each, began_s) for each in crowd.sample),
         "protected_s": time.time() - began_s,
-        "longest_wait_s": crowd.waits_s(began_s)[-1],
+        **_waits(crowd, began_s),
         "leased_twice": len(crowd.clients) - len(addresses),
         "false_failures": false_failures,
     }
@@ -149,12 +153,34 @@ def _day(results: Path, release: Path | None) -> Findings:
             with chdir(release):
                 pair.start_daemons(reserves_leases=release is ROOT)
         pair.connect_clients()
-        with closing(Population(_size(), pair.address, all_follow=False)) as crowd:
-            return _connect(pair, crowd) | _stay(pair, crowd)
+        with _crowd(pair, all_follow=False) as crowd:
+            return _connect(pair, crowd) | _stay(pair, crowd) | _check_cores(pair, crowd)
 
 
 def _size() -> int:
     return int(os.environ.get(CLIENTS_VARIABLE, "1000"))
+
+
+@contextmanager
+def _crowd(pair: Pair, *, all_follow: bool) -> Iterator[Population]:
+    with closing(Population(_size(), pair.address, all_follow=all_follow)) as crowd:
+        crowd.every(1, pair.watch_processors)
+        yield crowd
+
+
+def _check_cores(pair: Pair, _: Population) -> Findings:
+    busiest = pair.processors.busiest
+    return {"busiest_process": round(busiest, 2), "more_than_a_core": busiest > _ONE_CORE}
+
+
+def _waits(crowd: Population, since_s: float) -> Findings:
+    waits_s = crowd.waits_s(since_s)
+    return {
+        "requests": len(waits_s),
+        "median_wait_s": waits_s[len(waits_s) // 2],
+        "wait_99_s": waits_s[len(waits_s) * 99 // 100],
+        "longest_wait_s": waits_s[-1],
+    }
 
 
 def _failover(results: Path, fault: Callable[[Pair, Population], Findings], *, has_address: bool) -> Findings:
@@ -163,8 +189,8 @@ def _failover(results: Path, fault: Callable[[Pair, Population], Findings], *, h
         pair.start_gateways()
         pair.start_daemons()
         pair.connect_clients()
-        with closing(Population(_size(), pair.address, all_follow=not has_address)) as crowd:
-            for step in (_connect, _stay, lambda *both: _take_over(*both, fault), _call_roll):
+        with _crowd(pair, all_follow=not has_address) as crowd:
+            for step in (_connect, _stay, lambda *both: _take_over(*both, fault), _call_roll, _check_cores):
                 print(figures := step(pair, crowd), flush=True)
                 found |= figures
         down_ns = found.pop("down_ns")
@@ -275,6 +301,7 @@ def _take_over(pair: Pair, crowd: Population, fault: Callable[[Pair, Population]
     # Their standby has had little time to prepare these.
     pair.rekey_children([each.name for each in pair.clients[1::2]])
     time.sleep(1)
+    keys = {each: each.rekeys + each.own_rekeys for each in crowd.clients} if fault is _cut_power else {}
     began_s, cpu_s = time.time(), pair.cpu_seconds()["gossipsa of b"]
     with ThreadPoolExecutor(1) as pool, _costs(pair) as costs:
         acting = pool.submit(_act_as_real_clients, pair)
@@ -294,35 +321,41 @@ def _take_over(pair: Pair, crowd: Population, fault: Callable[[Pair, Population]
     pings = pair.ping_clients(interval_ms=500)
     time.sleep(_STEADY_S)
     answered = {address for address, log in pings.stop().items() if log.first_reply_from_ns(0)}
-    waits_s, after = crowd.waits_s(began_s), pair.client_statuses()
+    found |= _waits(crowd, began_s)
+    after = pair.client_statuses()
     addresses = [each.virtual_address for each in after.values()]
     kept = {each.ike_spis for each in after.values() if each.virtual_address in answered}
     addresses += (str(each.virtual_ip) for each in crowd.clients)
     found["of_former_owner"] = {event: pair.nodes["a"].count_logged(event) for event in _FALSE_ALARMS}
-    found |= _protect_again(pair, crowd, expected, is_rekeyed=fault is _cut_power)
+    found |= _protect_again(pair, crowd, expected, keys, began_s)
     return found | {
         "whole_s": time.time() - began_s,
         "whole_cpu_s": pair.cpu_seconds()["gossipsa of b"] - cpu_s,
         "not_served": node.count_logged("client-not-served") + node.count_logged("address-unreachable"),
         "taking_over": costs,
         "in_charon_s": max(each.wall_ns for each in node.reports("client-imported")) / 1e9 - began_s,
-        "median_wait_s": waits_s[len(waits_s) // 2],
-        "longest_wait_s": waits_s[-1],
         "timers_a_client": int(pair.stats("b")["scheduled"]) / expected,
         "real_lost": sum(each.ike_spis not in kept for each in before.values()),
         "leased_twice": len(addresses) - len(set(addresses)),
     }
 
 
-def _protect_again(pair: Pair, crowd: Population, clients: int, *, is_rekeyed: bool) -> Findings:
-    """Boot the former owner, and wait for its copies, and for the rekeys of the clients that are awake."""
+def _protect_again(
+    pair: Pair, crowd: Population, clients: int, keys: dict[Client, int], began_s: float
+) -> Findings:
+    """Boot the former owner, and wait for its copies, and for the rekeys of the clients that are awake.
+
+    Args:
+        keys: the clients that are owed a rekey, with the number of their earlier ones.
+    """
     pair.boot_again("a")
     # An idle client that ignores path tests is rekeyed only when it sends.
     heard = {*crowd.active, *(each for each in crowd.clients if each.is_strongswan)}
-    awake = heard - crowd.asleep if is_rekeyed else ()
-    crowd.wait(lambda: all(each.rekeys for each in awake), "the rekeys", interval_s=2)
+    awake = (heard - crowd.asleep) & keys.keys()
     crowd.wait(lambda: pair.ask("a")["armed"].get("b", 0) >= clients, "the new copies", interval_s=2)
-    return {"rekeyed": sum(each.rekeys > 0 for each in crowd.clients)}
+    protected_s = time.time() - began_s
+    crowd.wait(lambda: all(it.rekeys + it.own_rekeys > keys[it] for it in awake), "the rekeys", interval_s=2)
+    return {"protected_s": protected_s, "rekeyed": sum(each.rekeys > 0 for each in crowd.clients)}
 
 
 def _act_as_real_clients(pair: Pair) -> Findings:
@@ -344,6 +377,7 @@ def _call_roll(pair: Pair, crowd: Population) -> Findings:
         "unanswered": crowd.roll_call(),
         "repeated": sum(each.repeated_numbers for each in crowd.clients),
         "rekeys": sum(each.rekeys for each in crowd.clients),
+        "own_rekeys": sum(each.own_rekeys for each in crowd.clients),
     }
 
 
@@ -354,6 +388,8 @@ for _each in (
     mass_hasty_reboot,
     mass_day,
     mass_day_before,
+    mass_day_plain,
+    mass_floors,
     mass_mesh,
 ):
     _each.needs_own_kernel = True
