@@ -135,8 +135,10 @@ class Clients:
         return self._parts.coordinator.sleepers()
 
     def count_armed(self) -> dict[str, int]:
-        """Count the armed copies by owner."""
-        return self._parts.arming.counts()
+        """Count the armed copies by owner, without clients that this host still looks for or removes."""
+        parts = self._parts
+        is_recovering = not parts.adoption.has_settled or parts.adoption.is_settling
+        return {} if is_recovering else parts.arming.counts(without=parts.removals.releasing)
 
     def count_takeovers(self) -> Counter[State]:
         """Count the clients in each takeover state."""

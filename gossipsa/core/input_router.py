@@ -12,7 +12,7 @@ from gossipsa.core.failover._takeover.pinholes import PinholeKeepaliveReceived
 from gossipsa.core.model import inputs
 from gossipsa.core.model._ends import EndsOrdered, EndsRestored
 from gossipsa.core.model._final_states import RekeyTimesListed
-from gossipsa.core.model._ike_daemon import UNINTERRUPTIBLE, CheckAnswered, ImportsRunning
+from gossipsa.core.model._ike_daemon import UNINTERRUPTIBLE, CheckAnswered, HostWasEmpty, ImportsRunning
 from gossipsa.core.model._outcomes import EspObserved
 from gossipsa.core.model.effects import SendIke
 from gossipsa.core.model.flow_inputs import FlowInput
@@ -181,6 +181,8 @@ class InputRouter:
                     parts.imports.failed(ours, reason, is_retried=False, now_ns=now_ns)
                 if IneligibleReason.of(reason) is not IneligibleReason.OTHER:
                     parts.eligibility.failed(client, reason)
+            case HostWasEmpty():
+                parts.adoption.was_host_empty = True
             case inputs.ClientsAdopted():
                 if parts.service_addresses.places.has_predecessor:
                     parts.ike_daemon.expect_backlog(now_ns)

@@ -38,8 +38,12 @@ _LISTING_TIMEOUT_S = 120.0
 _RETRY_S = 0.25
 
 
-async def survey(host: Host) -> None:
-    """List the blocks, routes and SAs of an earlier instance. No step is safe before that."""
+async def survey(host: Host) -> bool:
+    """List the blocks, routes and SAs of an earlier instance. No step is safe before that.
+
+    Returns:
+        True if the kernel is known to have nothing of any client.
+    """
     calls, delay_s = host.calls, _RETRY_S
     while True:
         try:
@@ -47,15 +51,16 @@ async def survey(host: Host) -> None:
             plain = {Traffic(*pair) for pair in await calls.in_time(host.kernel.blocked_traffic())}
             host.blocks.inherited = plain | await host.scopes.inherited_blocks()
             host.routes.inherited = dict(await calls.in_time(host.kernel.route_generations()))
-            if host.paths is not None:
-                policies = await calls.in_time(host.paths.own_traffic())
-                host.leftovers = Leftovers(host.scopes, (await calls.sas()).values(), policies)
+            if host.paths is None:
+                return False
+            policies, sas = await calls.in_time(host.paths.own_traffic()), await calls.sas()
+            host.leftovers = Leftovers(host.scopes, sas.values(), policies)
         except KernelError as error:
             host.report(Report(event="adoption-failed", detail=f"cannot list the kernel's state: {error}"))
             await host.runtime.sleep(delay_s)
             delay_s = min(2 * delay_s, TIMEOUT_S)
         else:
-            return
+            return not (sas or policies or host.blocks.inherited or host.routes.inherited)
 
 
 async def adopt(host: Host, effect: AdoptClients, submit: Callable[[Found], object]) -> list[ClientsAdopted]:

@@ -29,6 +29,10 @@ class CheckAnswered(Input, frozen=True):
     """For the core to send."""
 
 
+class HostWasEmpty(Input, frozen=True):
+    """This instance has found no client in the kernel or the IKE daemon, as after a reboot."""
+
+
 class IkeDaemonState(Enum):
     UNSEEN = auto()
     """The driver has not reported on it yet. A driver without an IKE daemon never does."""

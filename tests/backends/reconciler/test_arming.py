@@ -9,6 +9,7 @@ from gossipsa.backends._child_policies import ChildPolicy
 from gossipsa.backends._reconciler.arming import RETRY_S
 from gossipsa.backends.kernel._buffers import UndoneError
 from gossipsa.backends.kernel.data_paths import NotInstalledError
+from gossipsa.core.model._ike_daemon import HostWasEmpty
 from gossipsa.core.model.effects import (
     AdoptClients,
     ArmClients,
@@ -24,6 +25,7 @@ from gossipsa.core.model.inputs import (
     ClientImported,
     ClientRemoved,
     ClientsArmed,
+    IkeDaemonStarted,
 )
 from gossipsa.errors import KernelError
 from gossipsa.ipsec.security_association import SaCounters
@@ -53,7 +55,7 @@ async def armed(bench):
     await bench.start(arms=True)
     client = bench.client(1)
     await bench.do(arm_of(*client))
-    assert bench.answers == [ArmingPossible(), ClientsArmed()]
+    assert set(bench.answers) == {HostWasEmpty(), ArmingPossible(), ClientsArmed()}
     return client
 
 
@@ -167,3 +169,12 @@ async def test_few_clients_reach_charon_without_delay(bench, armed, autojump_clo
     await bench.do(forward_of(armed[0]), activate_of(*armed), install_of(*unarmed), activate_of(*unarmed))
     assert bench.ike.active.keys() == {armed[0], unarmed[0]}
     assert ClientImported(client=unarmed[0]) not in bench.answers, "it has needed no hand-over"
+
+
+@pytest.mark.parametrize("leftover", [None, "in the kernel", "in the IKE daemon"])
+async def test_only_a_host_without_any_client_is_reported_as_empty(bench, autojump_clock, leftover):
+    if leftover == "in the kernel":
+        await bench.do(install_of(*bench.client(1)))
+    await bench.start(arms=True, has_ike_daemon=False)
+    bench.reconciler.ike_daemon_started(IkeDaemonStarted(resumed=leftover == "in the IKE daemon"))
+    assert (HostWasEmpty() in await bench.wait(1)) == (leftover is None)

@@ -8,7 +8,7 @@ client is disarmed before its copy or its lanes change, and armed again afterwar
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Set
 from enum import IntEnum, auto
 from itertools import islice
 
@@ -119,11 +119,11 @@ class Arming(FailoverComponent):
     def is_armed(self, client: ClientId) -> bool:
         return (armed := self._armed.get(client)) is not None and armed.stage is Stage.ARMED
 
-    def counts(self) -> dict[str, int]:
+    def counts(self, *, without: Set[ClientId] = frozenset()) -> dict[str, int]:
         """Count the armed clients by owner."""
         counts: Counter[str] = Counter()
         for cohort, clients in self.cohorts.items():
-            counts[cohort.owner] += len(clients)
+            counts[cohort.owner] += len(clients) - len(clients.keys() & without)
         return dict(sorted((+counts).items()))
 
     # The driver's inputs

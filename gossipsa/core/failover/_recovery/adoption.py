@@ -90,6 +90,7 @@ class Adoption(FailoverComponent):
         super().__init__(shared)
         self.before_release: Callable[[ClientContext], None] = Unwired("Adoption.before_release", None)
         self.on_adopted: Action = Unwired("Adoption.on_adopted", None)
+        self.was_host_empty = False
         self._keyring = keyring
         self._coordinator = coordinator
         self._removals = removals
@@ -227,7 +228,7 @@ class Adoption(FailoverComponent):
                     # The client was adopted early by `found`, and has disappeared since.
                     self._own_clients.deleted(client, GONE_AT_START)
                 continue
-            if self._is_owned(record):
+            if self._is_owned(record) or (not is_present and self._discard_if_moot(record)):
                 continue
             if is_present and not self._contexts.is_leaving(client) and not self._has_moved_on(record):
                 self._own(record, now_ns)
@@ -367,7 +368,7 @@ class Adoption(FailoverComponent):
         taken = []
         for _ in range(min(LOOKED_AT_AT_ONCE, len(self._returned))):
             record = self._with_local_address(self._returned.popleft())
-            if record.client in self._unsettled or self._is_owned(record):
+            if record.client in self._unsettled or self._is_owned(record) or self._discard_if_moot(record):
                 continue
             if self._is_accounted_for(record.client):
                 taken.append(record)
@@ -465,6 +466,16 @@ class Adoption(FailoverComponent):
             for keeper in self._recall.take_keepers(record.client):
                 self._announcer.tell(keeper, record.client)
         return True
+
+    def _discard_if_moot(self, record: ClientRecord) -> bool:
+        """True for a record that another owner has returned only for a cleanup that this host does not need.
+
+        Removing thousands of absent clients would take them out of their groups if that owner failed now.
+        """
+        is_moot = self.was_host_empty and not record.epoch.counter
+        if is_moot and self._recall is not None:
+            self._recall.take_keepers(record.client)
+        return is_moot
 
     def _has_moved_on(self, record: ClientRecord) -> bool:
         """True if a copy from another gateway shows that the client confirmed a later redirect there."""
