@@ -139,6 +139,8 @@ def route_message(
             parts.reclaim.hear_acknowledgement(sender, message, now_ns=now_ns)
         case replication.RecallRecords(shard=shard):
             parts.recovery_source.hear_recall(sender, shard)
+            # Switchovers to a gateway that is still recovering its records would time out.
+            parts.planned_moves.gateway_alive(sender.gateway, now_ns=now_ns)
         case replication.ReturnRecords():
             parts.adoption.hear_return(sender, message, now_ns=now_ns)
         case replication.ReleaseRecords(versions=versions):

@@ -38,6 +38,8 @@ class _Request(msgspec.Struct):
     """When to send or repeat the request."""
     wait_ns: int = _ASK_INTERVAL_NS
     """Retry interval. It doubles each time, to spare an overloaded gateway."""
+    asked_ns: int | None = None
+    """When it was first sent."""
 
 
 class RecoveryRequester:
@@ -57,6 +59,8 @@ class RecoveryRequester:
         self._records: dict[ClientId, ClientRecord] = {}
         self._keepers: dict[ClientId, dict[GatewayName, None]] = {}
         self._requests: dict[GatewayName, _Request] = {}
+        self._following: dict[GatewayName, tuple[int, int]] = {}
+        """The shard up to which each gateway has returned its records, and when."""
         self._discovery_ends_ns = now_ns + _WAIT_NS
         self._ends_ns = now_ns + _WAIT_MAX_NS
         self._hard_deadline_ns = now_ns + _LONGEST_NS
@@ -70,6 +74,7 @@ class RecoveryRequester:
     def ask(self, name: GatewayName, *, live: int) -> None:
         """Ask a live gateway until it answers, unless the number of `live` members exceeds ASKED_MAX."""
         self._asks = live <= ASKED_MAX
+        self._following.pop(name, None)
         if self._asks:
             # The size of the mesh is unknown until we have joined, so delay the request.
             self._requests[name] = _Request(due_ns=0 if self._knows_all else self._discovery_ends_ns)
@@ -98,6 +103,7 @@ class RecoveryRequester:
         due = []
         for name, question in self._requests.items():
             if now_ns >= question.due_ns:
+                question.asked_ns = question.asked_ns or now_ns
                 question.due_ns = now_ns + question.wait_ns
                 question.wait_ns = min(2 * question.wait_ns, _WAIT_MAX_NS)
                 due.append((name, RecallRecords(shard=question.shard)))
@@ -109,6 +115,10 @@ class RecoveryRequester:
         Returns:
             The number of records rejected as malformed or beyond RETURNED_MAX.
         """
+        following, heard_ns = self._following.get(sender, (0, 0))
+        if 0 < message.following <= following and now_ns < heard_ns + _LONGEST_NS:
+            # The response to a repeated request. It would start the following pages all over again.
+            return 0
         refused = 0
         for record in message.records:
             is_new = record.client not in self._keepers
@@ -131,12 +141,17 @@ class RecoveryRequester:
 
     def _request_next_page(self, sender: GatewayName, following: int, now_ns: int) -> None:
         """Queue a request for a gateway's next page, which starts at shard `following`."""
+        if following:
+            self._following[sender] = following, now_ns
         if following == SHARD_COUNT:
             self._requests.pop(sender, None)
             return
         question = self._requests.get(sender)
         if following > (question.shard if question is not None else 0):
-            self._requests[sender] = _Request(shard=following)
+            # The next page will hardly be quicker than this one.
+            took_ns = now_ns - (question.asked_ns or now_ns) if question is not None else 0
+            wait_ns = min(max(_ASK_INTERVAL_NS, 2 * took_ns), _WAIT_MAX_NS // 2)
+            self._requests[sender] = _Request(shard=following, wait_ns=wait_ns)
             self._ends_ns = min(max(self._ends_ns, now_ns + _WAIT_MAX_NS), self._hard_deadline_ns)
 
     def is_due(self, *, now_ns: int) -> bool:

@@ -196,3 +196,30 @@ def test_what_is_returned_unasked_long_after_the_start_is_asked_for_to_its_end()
     assert recall.take_questions(now_ns=90 * SECOND) == ((B, RecallRecords(shard=100)),)
     recall.hear(B, part(SHARD_COUNT), now_ns=91 * SECOND)
     assert recall.next_deadline_ns(now_ns=91 * SECOND) is None
+
+
+def _page(following: int) -> ReturnRecords:
+    return ReturnRecords(records=(), last=True, following=following)
+
+
+def _asking_b() -> RecoveryRequester:
+    recall = make_recall()
+    recall.ask(B, live=1)
+    recall.joined()
+    recall.take_questions(now_ns=SECOND)
+    return recall
+
+
+def test_response_to_a_repeated_request_does_not_start_the_pages_again() -> None:
+    recall = _asking_b()
+    for following in (100, SHARD_COUNT, 100):
+        recall.hear(B, _page(following), now_ns=SECOND)
+    assert recall.take_questions(now_ns=2 * SECOND) == ()
+
+
+def test_request_after_a_slow_page_is_repeated_later() -> None:
+    recall = _asking_b()
+    recall.hear(B, _page(100), now_ns=2 * SECOND)
+    assert recall.take_questions(now_ns=2 * SECOND) == ((B, RecallRecords(shard=100)),)
+    assert recall.take_questions(now_ns=3 * SECOND) == ()
+    assert recall.take_questions(now_ns=4 * SECOND) == ((B, RecallRecords(shard=100)),)
