@@ -4,6 +4,8 @@ At most `installs_at_once_max` clients have a slot. A client holds its slot from
 answers, or until it has been silent for so long that it would delay the others. Clients wait in three queues:
 for room to be claimed, for a slot in which to be installed, and in `ready` for a slot in which to be
 contacted.
+
+Other work waits only for a client's first attempt. The retries for sleeping clients may never leave a gap.
 """
 
 from __future__ import annotations
@@ -42,8 +44,12 @@ class TakeoverSlots(FailoverComponent):
         """Clients in the state `queued`."""
         self._ready: dict[ClientId, ClientContext] = {}
         """Clients in the state `ready`, in the order of their installation."""
+        self._untried: set[ClientId] = set()
+        """The clients in the first two queues whose takeover has not failed yet."""
         self._has_arrivals = False
-        """True if, at the last `fill`, further clients were waiting for their installation."""
+        """True if, at the last `fill`, further clients were waiting for their first installation."""
+        self._retried: set[ClientId] = set()
+        """The clients that hold a slot for a retry."""
         self._redirecting: dict[ClientId, int] = {}
         """Clients in `redirecting` that still hold a slot, and when each was redirected, oldest first."""
         self._answer_ns = 0
@@ -56,12 +62,13 @@ class TakeoverSlots(FailoverComponent):
         self._contexts.when_left(State.QUEUED, self._dequeue)
         self._contexts.when_entered(State.READY, self._await_slot)
         self._contexts.when_left(State.READY, self._leave_ready_queue)
+        self._contexts.when_left(State.INSTALLING, self._free_slot)
         self._contexts.when_left(State.REDIRECTING, self._free_slot)
 
     @property
     def is_busy(self) -> bool:
-        """True while any client holds a slot, or waits in a queue."""
-        return bool(self._queue or self._unclaimed or self._ready or self._used)
+        """True while a client's first attempt holds a slot, or waits in a queue."""
+        return bool(self._untried or self._ready) or self._used > len(self._retried)
 
     @property
     def room(self) -> int:
@@ -105,18 +112,22 @@ class TakeoverSlots(FailoverComponent):
         Args:
             has_backlog: the turn of further clients has come, and their takeovers have not begun.
         """
-        self._has_arrivals = has_backlog or bool(self._unclaimed or self._queue)
+        self._has_arrivals = has_backlog or bool(self._untried)
         for _ in range(_BEGUN_AT_ONCE):
             if self._has_next_ready:
                 self._contexts.fire(next(iter(self._ready.values())), Event.SLOT_FREE, now_ns=now_ns)
             elif self._has_next:
-                self._fire_first(self._queue, Event.SLOT_FREE, now_ns)
+                context = self._fire_first(self._queue, Event.SLOT_FREE, now_ns)
+                if context.state is State.INSTALLING and context.attempt.has_failed:
+                    self._retried.add(context.client)
             else:
                 break
 
     def redirected(self, context: ClientContext, now_ns: int) -> None:
         """Keep a client's slot while its redirect is in flight."""
         self._redirecting[context.client] = now_ns
+        if context.attempt.has_failed:
+            self._retried.add(context.client)
 
     def transmitted(self, context: ClientContext) -> None:
         """Free a client's slot if it has missed a path test or many requests, or a later one answered."""
@@ -146,6 +157,7 @@ class TakeoverSlots(FailoverComponent):
             if called_ns >= sent_before_ns:
                 return
             del self._redirecting[client]
+            self._retried.discard(client)
 
     @property
     def _used(self) -> int:
@@ -178,21 +190,31 @@ class TakeoverSlots(FailoverComponent):
         del self._ready[context.client]
 
     def _line_up(self, queue: InstallQueue, context: ClientContext) -> None:
-        queue.add(context.client, activity=self._store.activity(context.client))
+        """Retries for silent clients go last, and in turn, or they could displace the others for good."""
+        attempt = context.attempt
+        is_silent = attempt.has_failed and attempt.remote is None
+        queue.add(context.client, activity=-1 if is_silent else self._store.activity(context.client))
+        if not attempt.has_failed:
+            self._untried.add(context.client)
 
     def _enqueue(self, context: ClientContext, _: int) -> None:
         self._line_up(self._queue, context)
 
     def _dequeue(self, context: ClientContext) -> None:
         self._queue.discard(context.client)
+        self._untried.discard(context.client)
 
     def _leave_claim_queue(self, context: ClientContext) -> None:
         self._unclaimed.discard(context.client)
+        self._untried.discard(context.client)
 
     def _free_slot(self, context: ClientContext) -> None:
         self._redirecting.pop(context.client, None)
+        self._retried.discard(context.client)
 
-    def _fire_first(self, queue: InstallQueue, event: Event, now_ns: int) -> None:
+    def _fire_first(self, queue: InstallQueue, event: Event, now_ns: int) -> ClientContext:
         client = queue.first()
         assert client is not None
-        self._contexts.fire(self._contexts.open(client), event, now_ns=now_ns)
+        context = self._contexts.open(client)
+        self._contexts.fire(context, event, now_ns=now_ns)
+        return context
