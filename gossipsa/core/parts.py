@@ -237,7 +237,7 @@ class Parts:
         self.quiet_clients = QuietClients(
             shared, reinstallations=takeovers.reinstallations, repair=used, rekeys=self.rekeys
         )
-        self.confirmations = Confirmations(shared, repair=used)
+        self.confirmations = Confirmations(shared, repair=used, rekeys=self.rekeys)
         self.rekeys.ask_presumed = self.quiet_clients.ask
         conflicts.on_heard = self._heard
         self.message_id_sync = MessageIdSync(shared, used_message_ids=used)

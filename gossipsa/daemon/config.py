@@ -72,6 +72,8 @@ IKE_NAT_PORT = 4500
 _DRAIN_ON_STOP_MS = STOP_LIMIT_MAX_S * 1_000
 _METRICS_PORT = 7947
 _MS_PER_S = 1_000
+_WITHOUT_KEYS = ("rekey_after_planned_move", "has_rekey_interval")
+"""The takeover settings that only say whether the file has another key."""
 _HIGHEST_PORT = 65_535
 _CHOICES = {"ike": ("daemon", ("strongswan", "none")), "kernel": ("backend", ("xfrm", "memory"))}
 """By table, the key that selects an implementation, and its values with the default first."""
@@ -168,7 +170,7 @@ class Configuration:
             Key("ike", "port", number(IKE_NAT_PORT, lowest=1, highest=_HIGHEST_PORT), inner="ike_port"),
             Table("addresses", inner="addresses", without=("groups", "taking_ns")),
             Table("replication", fields_of(ReplicationSettings), inner="replication"),
-            Table("takeover", inner="takeover", without=("rekey_after_planned_move",)),
+            Table("takeover", inner="takeover", without=_WITHOUT_KEYS),
             Table("swim", _take_swim, inner="swim", chosen_by="profile"),
         )
     )
@@ -388,10 +390,11 @@ def _take_dependent(tables: Mapping[str, ConfigTable], values: dict[str, Any]) -
                 "group", f"{address} is this gateway's IKE or mesh address, which cannot move; remove it"
             )
     kind = CookieOnlySettings if is_memory else TakeoverSettings
-    takeover = kind(rekey_after_planned_move="rekey_after_takeover" in tables["takeover"])
-    values["gateway.takeover"] = tables["takeover"].take_settings(
-        takeover, exclude=frozenset({"rekey_after_planned_move"})
+    takeover = kind(
+        rekey_after_planned_move="rekey_after_takeover" in tables["takeover"],
+        has_rekey_interval="rekey_interval_ms" in tables["takeover"],
     )
+    values["gateway.takeover"] = tables["takeover"].take_settings(takeover, exclude=frozenset(_WITHOUT_KEYS))
 
 
 def _pair_addresses(

@@ -130,9 +130,12 @@ class TakeoverSettings(msgspec.Struct, frozen=True, kw_only=True):
     rekey_delay_ns: int = 5_000 * _MS
     """The time from a takeover to the first rekey; 0 to 1 h."""
     rekey_interval_ns: int = 50 * _MS
-    """The time between the rekeys of two clients, which limits the load on charon; 1 ms to 60 s."""
+    """The time between the rekeys of two clients, which limits the load on charon; 1 ms to 60 s. If the key
+    is not in the file, many clients are rekeyed faster, as far as charon and the replicas keep up."""
     rekey_after_planned_move: bool = False
     """True if the configuration file sets `rekey_after_takeover` explicitly. It has no key of its own."""
+    has_rekey_interval: bool = False
+    """True if the configuration file sets `rekey_interval_ms` explicitly. It has no key of its own."""
 
     def __post_init__(self) -> None:
         check_range("ike_probe_interval_ns", self.ike_probe_interval_ns, 50 * _MS, 10_000 * _MS)

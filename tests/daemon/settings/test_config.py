@@ -71,14 +71,18 @@ def test_example_describes_every_setting(tmp_path: Path) -> None:
     # A profile has too many parts, all of them for the rare case, to show each with its value.
     assert {key for key in keys(LAN) if not re.search(rf"\b{key}\b", text)} == set()
     assert set(tables["replication"]) == keys(ReplicationSettings())
-    assert set(tables["takeover"]) == keys(TakeoverSettings(), without=("rekey_after_planned_move",))
+    assert set(tables["takeover"]) == keys(
+        TakeoverSettings(), without=("rekey_after_planned_move", "has_rekey_interval")
+    )
     own = {"daemon", "addresses", "public_addresses", "port", "probe_port"}
     assert set(tables["ike"]) == keys(CharonSettings()) | own
     own = {"backend", "counters_interval_ms"}
     assert set(tables["kernel"]) == keys(XfrmSettings(), without=("ike_port", "ike_nat_port")) | own
     assert configuration.gateway.swim == LAN
     assert configuration.gateway.replication == ReplicationSettings()
-    assert configuration.gateway.takeover == TakeoverSettings(rekey_after_planned_move=True)
+    assert configuration.gateway.takeover == TakeoverSettings(
+        rekey_after_planned_move=True, has_rekey_interval=True
+    )
     assert configuration.xfrm == XfrmSettings()
     assert configuration.charon == dataclasses.replace(CharonSettings(), segment_count=16)
 
@@ -86,7 +90,9 @@ def test_example_describes_every_setting(tmp_path: Path) -> None:
 def test_example_shows_the_defaults(tmp_path: Path) -> None:
     as_shipped = load_configuration(EXAMPLE)
     text = re.sub(
-        r"(?m)^#(?=[a-z_]+ = )(?!advertise|events_file|listen|rekey_after_takeover)", "", EXAMPLE.read_text()
+        r"(?m)^#(?=[a-z_]+ = )(?!advertise|events_file|listen|rekey_after_takeover|rekey_interval)",
+        "",
+        EXAMPLE.read_text(),
     )
     written_out = load_configuration(_write(tmp_path, text))
 

@@ -9,6 +9,7 @@ from __future__ import annotations
 
 from collections import OrderedDict
 
+from gossipsa.core.failover._numbering.paced_rekeys import PacedRekeys
 from gossipsa.core.failover._numbering.used_message_ids import UsedMessageIds
 from gossipsa.core.failover._state.client_context import ClientContext
 from gossipsa.core.failover._state.contact import may_contact
@@ -19,6 +20,8 @@ from gossipsa.identifiers import ClientId
 
 _AT_ONCE, _INTERVAL_NS = 16, 250_000_000
 """About three times the default pace of the rekeys that follow."""
+_QUICK_INTERVAL_NS = 80_000_000
+"""While the rekeys keep up with the confirmations."""
 _IMPORTING_NS = 1_000_000_000
 """The driver has announced its imports this long after the last commit."""
 
@@ -26,9 +29,9 @@ _IMPORTING_NS = 1_000_000_000
 class Confirmations(FailoverComponent):
     """The clients whose exchange is put off. One whose answer is needed earlier does not wait here."""
 
-    def __init__(self, shared: FailoverDependencies, *, repair: UsedMessageIds) -> None:
+    def __init__(self, shared: FailoverDependencies, *, repair: UsedMessageIds, rekeys: PacedRekeys) -> None:
         super().__init__(shared)
-        self._repair = repair
+        self._repair, self._rekeys = repair, rekeys
         self._heard: OrderedDict[ClientId, None] = OrderedDict()
         self._silent: OrderedDict[ClientId, None] = OrderedDict()
         self._due_ns = 0
@@ -51,8 +54,9 @@ class Confirmations(FailoverComponent):
     def tick(self, *, now_ns: int) -> None:
         if now_ns < self._due_ns:
             return
+        interval_ns = _QUICK_INTERVAL_NS if self._rekeys.wants_more(now_ns) else _INTERVAL_NS
         for _ in range(min(_AT_ONCE, len(self._heard) + len(self._silent))):
-            self._due_ns, is_heard = now_ns + _INTERVAL_NS, bool(self._heard)
+            self._due_ns, is_heard = now_ns + interval_ns, bool(self._heard)
             context = self._contexts.ours((self._heard or self._silent).popitem(last=False)[0])
             if context is not None and context.is_put_off:
                 self._contact(context, is_heard=is_heard, now_ns=now_ns)
