@@ -1,9 +1,9 @@
 """Determines the standbys of a service address, and their priority.
 
 The holder computes the order and advertises it, and all other gateways follow it. The address's home gateway
-comes first, then the nearest. Among equally near gateways, each address has its own pseudo-random order, so
-that a dead gateway's addresses go to different standbys. A gateway that could place only part of the
-address's group comes last.
+comes first, then the nearest. Equally near gateways take turns in being first for the addresses of one home,
+so that a dead gateway's addresses spread evenly. A gateway that could place only part of the address's group
+comes last.
 
 The first standbys get the clients' copies. If all of those would share the holder's site or zone, a standby
 from outside takes the last of their places. A standby that has failed its drill stays among them, but behind
@@ -14,6 +14,7 @@ from __future__ import annotations
 
 import hashlib
 from collections.abc import Callable, Iterable
+from functools import partial
 from ipaddress import ip_network
 
 from gossipsa.core.addresses._group_reports import GroupReports
@@ -37,6 +38,8 @@ class Standbys:
         # The membership of a released driver has no labels.
         self.separation: Callable[[GatewayName], int] = getattr(peers, "separation", lambda _: 0)
         self._distances = Distances(hysteresis_percent=settings.hysteresis_percent)
+        self._distances_ns: dict[GatewayName, int] = {}
+        """Each standby's distance when it was last ready."""
         self._homes: dict[GatewayName, frozenset[IpAddress]] = {}
         self._takes: dict[GatewayName, tuple[IpNetwork, ...]] = {}
         self._told: dict[IpAddress, tuple[GatewayName, ...]] = {}
@@ -72,12 +75,15 @@ class Standbys:
         """The address's standbys that currently accept clients, the highest priority first."""
         address = self._addresses.members(address)[0]
         able = [name for name in self.able(address) if self.is_ready(name, address)]
+        for name in able:
+            self._distances_ns[name] = self._distances.distance_ns(name, path_delay_ns(self._peers, name))
+        turns = self._turns(address)
         able.sort(
             key=lambda name: (
                 self.groups.obstacle(name, address) is not None,
                 address not in self._homes[name],
-                self._distances.distance_ns(name, path_delay_ns(self._peers, name)),
-                _draw(address, name),
+                self._distances_ns[name],
+                turns.get(name, 0),
             )
         )
         if 0 < self._copies < len(able):
@@ -92,6 +98,21 @@ class Standbys:
             return drops_traffic(self._peers, name) or name in self.unreached.get(address, ())
 
         return tuple(name for part in parts for name in sorted(part, key=drops))[:TAKERS_MAX]
+
+    def _turns(self, address: IpAddress) -> dict[GatewayName, int]:
+        """Rotate each set of equally near standbys by the address's position among those of its home.
+
+        Standbys that are down keep their places. Otherwise a failure would move the copies of all addresses.
+        """
+        lists = (self._addresses.own, *self._homes.values())
+        unsorted = next((each for each in lists if address in each), (address,))
+        siblings = sorted(unsorted, key=lambda each: each.packed)
+        rings: dict[int, list[GatewayName]] = {}
+        for name in sorted(self.able(address), key=partial(_draw, siblings[0])):
+            if name in self._distances_ns and address not in self._homes[name]:
+                rings.setdefault(self._distances_ns[name], []).append(name)
+        first = siblings.index(address)
+        return {name: (at - first) % len(ring) for ring in rings.values() for at, name in enumerate(ring)}
 
     def tell(self, address: IpAddress) -> tuple[GatewayName, ...]:
         """Return the standby list for an advertisement, and remember it for `has_changed`."""
