@@ -9,7 +9,7 @@ from collections import deque
 
 from gossipsa.backends._reconciler.arming import Armed, Arming
 from gossipsa.backends._reconciler.calls import Batch
-from gossipsa.backends._reconciler.entry import Empty, Entry, Forwarding, Step, Unknown
+from gossipsa.backends._reconciler.entry import Empty, Entry, Forwarding, HandOver, Step, Unknown
 from gossipsa.backends._reconciler.host import Host
 from gossipsa.backends._reconciler.loop import Loop
 from gossipsa.backends._reconciler.obstacles import why_in_use
@@ -19,6 +19,7 @@ from gossipsa.backends.kernel._buffers import UndoneError
 from gossipsa.backends.kernel.data_paths import NotInstalledError
 from gossipsa.core.model.effects import ForwardArmed
 from gossipsa.core.model.inputs import ArmedForwarded
+from gossipsa.ipsec.security_association import IkeSpis
 
 _BATCH_MAX = 256
 _FORWARDING = Forwarding()
@@ -30,6 +31,8 @@ class Sending:
         self._arming = arming
         self._queue: deque[Entry] = deque()
         self._messages: dict[Entry, Armed] = {}
+        self.unsent: dict[IkeSpis, HandOver] = {}
+        """Where the queued clients' requests are kept. After a lost retransmission, the next takes 7 s."""
         self._changed = Signal(loop.host.runtime)
         loop.steps[Step.SEND] = self._send
 
@@ -42,6 +45,7 @@ class Sending:
             else:
                 entries.append(host.table.admit(armed.entry))
                 self._messages[armed.entry] = armed
+                self.unsent[armed.entry.state.ike_sa.spis] = armed.phase.hand_over
         if skipped:
             host.answers.append(ArmedForwarded(skipped=tuple(skipped)))
         self._loop.reserve(entries, Step.SEND)
@@ -56,6 +60,8 @@ class Sending:
             batch = Batch([self._queue.popleft() for _ in range(min(_BATCH_MAX, len(self._queue)))])
             with runtime.shielded():
                 await self._loop.perform(Step.SEND, batch)
+            for entry in batch.all:
+                self.unsent.pop(entry.state.ike_sa.spis, None)
             self._loop.release(batch)
             await runtime.checkpoint()
 

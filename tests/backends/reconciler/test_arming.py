@@ -9,7 +9,7 @@ from gossipsa.backends._child_policies import ChildPolicy
 from gossipsa.backends._reconciler.arming import RETRY_S
 from gossipsa.backends.kernel._buffers import UndoneError
 from gossipsa.backends.kernel.data_paths import NotInstalledError
-from gossipsa.core.model._ike_daemon import HostWasEmpty
+from gossipsa.core.model._ike_daemon import CheckAnswered, HostWasEmpty
 from gossipsa.core.model.effects import (
     AdoptClients,
     ArmClients,
@@ -30,6 +30,8 @@ from gossipsa.core.model.inputs import (
 from gossipsa.errors import KernelError
 from gossipsa.ipsec.security_association import SaCounters
 from tests.backends.reconciler.bench import with_same_traffic
+from tests.backends.reconciler.test_liveness_checks import check_of
+from tests.backends.reconciler.test_order_of_work import told
 from tests.daemon.recorders import FIRST, LAST, activate_of, install_of, numbers_of, remove_of
 
 
@@ -178,3 +180,11 @@ async def test_only_a_host_without_any_client_is_reported_as_empty(bench, autoju
     await bench.start(arms=True, has_ike_daemon=False)
     bench.reconciler.ike_daemon_started(IkeDaemonStarted(resumed=leftover == "in the IKE daemon"))
     assert (HostWasEmpty() in await bench.wait(1)) == (leftover is None)
+
+
+async def test_check_of_a_client_without_traffic_is_answered_after_its_commit(bench, armed, autojump_clock):
+    bench.submit(forward_of(armed[0]))
+    bench.reconciler.hear(check_of(armed[1]))
+    await bench.wait(0.1)
+    await bench.do(activate_of(*armed))
+    assert len(told(bench, CheckAnswered)) == 1
