@@ -47,7 +47,6 @@ from gossipsa.core.model.inputs import ArmedForwarded
 from gossipsa.core.model.record import ClientRecord
 from gossipsa.core.timers import earliest
 from gossipsa.identifiers import ClientId, Endpoint, Epoch, GatewayInstance, GatewayName, IpAddress
-from gossipsa.ikev2._empty_messages import is_empty
 from gossipsa.ikev2.header import Header
 from gossipsa.ipsec.security_association import IkeSpis
 from gossipsa.wire._capabilities import Capability
@@ -136,7 +135,7 @@ class GroupTakeovers(FailoverComponent):
         self._group_of: dict[ClientId, _Group] = {}
         self._to_detach: OrderedDict[ClientId, None] = OrderedDict()
         self._asking: dict[ClientId, None] = {}
-        """Clients that have checked liveness while many others lacked traffic."""
+        """Clients that have sent a request while many others lacked traffic."""
         self._unanswered = 0
         """The number of clients for which the driver has yet to answer `ForwardArmed`."""
         self._now_ns = 0
@@ -198,7 +197,7 @@ class GroupTakeovers(FailoverComponent):
         return [client for client in clients if client not in deferred]
 
     def take_at_addresses(self, owner: GatewayName, due: Container[ClientId], now_ns: int) -> list[ClientId]:
-        """Take and return a dead gateway's clients whose service address comes here. They need no order."""
+        """Take and return a dead gateway's clients whose service address comes here."""
         taken: list[ClientId] = []
         for cohort, armed in self._arming.cohorts.items():
             if cohort.owner == owner and self._advertised_addresses.is_address_here(cohort.address):
@@ -218,9 +217,13 @@ class GroupTakeovers(FailoverComponent):
         armed, deferred = self._arming.cohorts[cohort], self._contexts.deferred
         if not armed or not self._is_possible(next(iter(armed.values()))):
             return []
-        clients = {client: armed[client] for client in candidates if client not in deferred}
-        if not clients:
+        order = [client for client in candidates if client not in deferred]
+        if not order:
             return []
+        if len(order) > _LARGE:
+            # The kernel needs seconds for thousands of clients, and most of them are idle.
+            order.sort(key=self._store.activity, reverse=True)
+        clients = {client: armed[client] for client in order}
         grouped = Stage.GROUPED
         for client in clients:
             armed.pop(client).stage = grouped
@@ -313,13 +316,8 @@ class GroupTakeovers(FailoverComponent):
                 continue
             if not header.is_response and self._ask_for_release(group, client):
                 return True
-            if (
-                not header.is_response
-                and self._unanswered > _LARGE
-                and is_empty(data)
-                and group.clients[client].stage in _SENT
-            ):
-                # A commit for each liveness check would keep the others without traffic.
+            if not header.is_response and self._unanswered > _LARGE and group.clients[client].stage in _SENT:
+                # A commit for each request would keep the others without traffic.
                 self._asking[client] = None
                 return True
             if not header.is_response:
