@@ -188,6 +188,15 @@ class Inspection:
         left = filter(self._mesh.has_left, self._swim.members)
         return {name: addresses for name in left if (addresses := self._mesh.ike_addresses(name))}
 
+    def missing_gateways(self) -> dict[GatewayName, tuple[IpAddress, ...]]:
+        """Return the IKE addresses of each gateway that is dead or has left."""
+        missing = (name for name in self._swim.members if not self._mesh.is_live(name))
+        return {name: addresses for name in missing if (addresses := self._mesh.ike_addresses(name))}
+
+    def is_drained(self, name: GatewayName) -> bool:
+        """Return True if another gateway was draining or drained when it was last heard."""
+        return self._mesh.is_draining(name)
+
     def list_ikev1_with(self, peers: Callable[[], Sequence[Ikev1Peer]]) -> None:
         """Set the source of the IKE daemon's IKEv1 peers, which are reported as unprotected clients."""
         self._ikev1 = peers
@@ -212,6 +221,11 @@ class Inspection:
             records = (*map(self.owned_record, owned.of(packed)), *map(self._store.get, copied.of(packed)))
             yield packed, [each for each in records if each is not None]
 
+    def owned_records_at(self, packed: bytes) -> list[ClientRecord]:
+        """Return the records of the own clients that have a virtual IP."""
+        records = map(self.owned_record, self._replicator.index.by_address.of(packed))
+        return [each for each in records if each is not None]
+
     def knows(self, gateway: GatewayName) -> bool:
         """Return True for this gateway, and for any current or former member of the mesh."""
         return gateway == self._me.gateway or self._swim.member(gateway) is not None
@@ -228,6 +242,10 @@ class Inspection:
     def instance(self, name: GatewayName) -> GatewayInstance | None:
         """Return the instance of a live gateway; None for any other."""
         return self._mesh.holder(name) if self._mesh.is_live(name) else None
+
+    def last_instance(self, name: GatewayName) -> GatewayInstance | None:
+        """Return the instance of a member, whether or not it is live."""
+        return self._mesh.holder(name)
 
     def serves_clients(self, name: GatewayName) -> bool:
         """Return False for a member without an IKE daemon, such as an observer."""

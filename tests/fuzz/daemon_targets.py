@@ -52,11 +52,13 @@ from gossipsa.daemon._state.state_files import (
     MEMBERS_FILE,
     PINNED_FILE,
     SITES_FILE,
+    STOPPED_FILE,
     read_called_owners,
     read_gateways,
     read_members,
     read_pins,
     read_sites,
+    read_stopped,
 )
 from gossipsa.daemon.config import load_configuration
 from gossipsa.errors import ConfigurationError, GossipsaError, KernelError, PeerError
@@ -436,7 +438,7 @@ def _operator() -> Iterator[Target]:
         refuses=(),
         seeds=(f"198.51.100.1:7946 {encode(identity_of('a')).hex()}\n".encode(),),
         input_bytes_max=_FILE_BYTES_MAX,
-        covers=(name_of(read_gateways),),
+        covers=(name_of(read_gateways), name_of(read_stopped)),
         syntax=Syntax.TEXT,
     )
     yield Target(
@@ -483,7 +485,8 @@ def _called_owners_of_file(data: bytes) -> object:
 def _gateways_of_file(data: bytes) -> object:
     files = directory()
     (files / GATEWAYS_FILE).write_bytes(data)
-    return read_gateways(files)
+    (files / STOPPED_FILE).write_bytes(data)
+    return read_gateways(files), read_stopped(files)
 
 
 def _sites_of_file(data: bytes) -> object:

@@ -32,6 +32,7 @@ from gossipsa.identifiers import IpAddress
 
 _MESH_STATE = (
     *(state_files.TRUST_FILE, state_files.MEMBERS_FILE, state_files.GATEWAYS_FILE, state_files.CALLED_FILE),
+    state_files.STOPPED_FILE,
     *(state_files.PINNED_FILE, state_files.IDENTITIES_FILE, state_files.DRAINED_FILE, STATE_FILE),
     *(gate.FILE_NAME, ledger_file.FILE_NAME, state_files.ENDED_FILE, state_files.SITES_FILE),
 )

@@ -67,6 +67,12 @@ class Daemon:
     """Asks for another such check soon, because clients may have lost their traffic."""
     accused: Callable[[], frozenset[GatewayName]]
     """Returns the gateways that have dropped the packets of other gateways' drills."""
+    missing_gateways: Callable[[], Mapping[GatewayName, tuple[IpAddress, ...]]]
+    """Returns the gateways of the mesh that are not live, with the addresses of their IKE daemons."""
+    note_removal: Callable[[GatewayName], None]
+    """Takes a gateway that leaves the mesh for good off the list of missing ones."""
+    is_being_removed: Callable[[], bool]
+    """Returns True once the operator has made this gateway leave the mesh, rather than stopped its daemon."""
     note_unrepaired: Callable[[str, str], None]
     """Tells the health summary why a kind of object is missing from the host; with "", that it is back."""
 

@@ -1,8 +1,10 @@
 """Reads and writes the files in the state directory, which survive restarts.
 
 They hold the newest trust list, renewed mesh identities, the members' addresses, the gateways that should be
-up, the owners whose clients this gateway has redirected, pinned service addresses, moved sites, and the drain
-flag. None is secret or required: without them a gateway starts from its configuration.
+up or are stopped, the owners whose clients this gateway has redirected, pinned service addresses, moved
+sites, and the drain flag.
+
+None is secret or required: without them a gateway starts from its configuration.
 
 The `write_*` functions raise OSError on failure, and then leave the previous contents in place.
 """
@@ -43,6 +45,7 @@ Item = TypeVar("Item")
 TRUST_FILE = "trust"
 MEMBERS_FILE = "members"
 GATEWAYS_FILE = "gateways"
+STOPPED_FILE = "stopped-gateways"
 CALLED_FILE = "called"
 PINNED_FILE = "pinned"
 ENDED_FILE = "ended"
@@ -71,6 +74,12 @@ class KnownGateway(NamedTuple):
 
 class RememberGateways(NamedTuple):
     """The other gateways that should be up."""
+
+    gateways: tuple[KnownGateway, ...]
+
+
+class RememberStopped(NamedTuple):
+    """The other gateways whose IKE daemons may accept clients, although gossipsa was stopped there."""
 
     gateways: tuple[KnownGateway, ...]
 
@@ -122,6 +131,11 @@ def read_gateways(directory: Path) -> tuple[KnownGateway, ...] | None:
     return _read_list(directory / GATEWAYS_FILE, _parse_gateway, PEERS_MAX, PEERS_MAX * _GATEWAY_BYTES_MAX)
 
 
+def read_stopped(directory: Path) -> tuple[KnownGateway, ...]:
+    """The gateways on which only gossipsa was stopped; empty if the file is unreadable."""
+    return _read_list(directory / STOPPED_FILE, _parse_gateway, PEERS_MAX, PEERS_MAX * _GATEWAY_BYTES_MAX)
+
+
 def read_called_owners(directory: Path) -> tuple[GatewayInstance, ...]:
     """The owners whose clients an earlier instance redirected; empty if the file is unreadable."""
     return _read_list(directory / CALLED_FILE, _parse_holder, CALLED_OWNERS_MAX)
@@ -163,10 +177,10 @@ def write_members(directory: Path, endpoints: Iterable[Endpoint]) -> None:
     _put(directory / MEMBERS_FILE, "".join(f"{endpoint}\n" for endpoint in endpoints).encode())
 
 
-def write_gateways(directory: Path, gateways: Iterable[KnownGateway]) -> None:
-    """Store the other gateways that should be up."""
+def write_gateways(directory: Path, gateways: Iterable[KnownGateway], name: str = GATEWAYS_FILE) -> None:
+    """Store the other gateways that should be up, or the stopped ones."""
     lines = [f"{each.address} {encode(each.identity).hex()}\n" for each in gateways]
-    _put(directory / GATEWAYS_FILE, "".join(lines).encode())
+    _put(directory / name, "".join(lines).encode())
 
 
 def write_called_owners(directory: Path, owners: Iterable[GatewayInstance]) -> None:

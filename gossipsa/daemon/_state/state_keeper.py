@@ -18,8 +18,10 @@ from gossipsa.core.model.effects import (
 )
 from gossipsa.core.model.inputs import DrainRequested
 from gossipsa.daemon._state.state_files import (
+    STOPPED_FILE,
     RememberGateways,
     RememberSites,
+    RememberStopped,
     write_called_owners,
     write_drained,
     write_gateways,
@@ -37,6 +39,7 @@ Remembered = (
     | RememberCalledOwners
     | RememberPins
     | RememberGateways
+    | RememberStopped
     | RememberSites
     | RememberIdentities
     | DrainRequested
@@ -124,6 +127,8 @@ class StateKeeper:
                 write_called_owners(self._directory, owners)
             case RememberGateways(gateways=gateways):
                 write_gateways(self._directory, gateways)
+            case RememberStopped(gateways=gateways):
+                write_gateways(self._directory, gateways, STOPPED_FILE)
             case RememberPins(addresses=addresses):
                 write_pins(self._directory, addresses)
             case RememberSites(networks=networks):

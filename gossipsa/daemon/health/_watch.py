@@ -16,7 +16,7 @@ from gossipsa.core.model.inputs import IkeProbeAnswered, Input
 from gossipsa.daemon._clients.ike_probe import IkeProber
 from gossipsa.daemon._state.roster import Roster
 from gossipsa.daemon.clock import monotonic_ns
-from gossipsa.identifiers import IpAddress
+from gossipsa.identifiers import GatewayName, IpAddress
 from gossipsa.status import GatewayStatus, MemberStatus
 
 _INTERVAL_S = 1.0
@@ -84,6 +84,20 @@ class HealthWatch:
                 replace(each, answers=self._answers.get(each.address)) for each in status.addresses
             ),
         )
+
+    def missing_gateways(self) -> dict[GatewayName, tuple[IpAddress, ...]]:
+        """The gateways that are not live, with their IKE addresses, or else their mesh address."""
+        remembered = {
+            name: at for name, at in self._roster.addresses().items() if not self._inspection.knows(name)
+        }
+        missing = remembered | self._inspection.missing_gateways()
+        return {name: at for name, at in missing.items() if not self._roster.is_removed(name)}
+
+    def note_removal(self, name: GatewayName) -> None:
+        """A gateway has announced that it leaves the mesh for good."""
+        if instance := self._inspection.last_instance(name):
+            self._roster.note_removal(instance)
+            self._roster.update(self._with_silence(self._inspection.members(monotonic_ns())))
 
     async def run(self) -> None:
         """Watch until cancelled."""

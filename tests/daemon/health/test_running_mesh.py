@@ -16,7 +16,7 @@ from gossipsa.core.inspection import Inspection
 from gossipsa.core.model._ikev1 import Ikev1Peer
 from gossipsa.core.model.inputs import IkeDaemonStarted, IkeDaemonStopped
 from gossipsa.daemon import service
-from gossipsa.daemon._state.state_files import read_gateways
+from gossipsa.daemon._state.state_files import read_gateways, read_stopped
 from gossipsa.daemon.health._watch import HealthWatch
 from gossipsa.daemon.health.summary import assess
 from gossipsa.identifiers import Endpoint
@@ -74,6 +74,30 @@ async def test_dead_gateway_is_missed_after_restarts_until_it_is_revoked(tmp_pat
     (tmp_path / "trust").write_bytes(trust_list_text(encode(newer)))
     await first.reload()
     await until(partial(says, first, "Healthy: 2 of 2 gateways up"))
+
+
+async def test_stopped_gateway_is_remembered_apart_until_it_is_revoked(tmp_path, nursery):
+    async def has_stopped(count):
+        return len(read_stopped(first.files.configuration.with_suffix(".state"))) == count
+
+    files = mesh(tmp_path, 2)
+    for each in files:
+        install(each)
+    first, stopped = await started(files, nursery)
+    await until(partial(remembers, first, 1))
+    await stopped.stop()
+    await until(partial(has_stopped, 1))
+    await until(partial(remembers, first, 0))
+    await first.kill()
+    await first.start()
+    await first.ask({"op": "status"})
+    assert await has_stopped(1)
+
+    newer = revoke(TRUST, AUTHORITY, names=(stopped.files.name,), now_s=int(time.time()))
+    (tmp_path / "trust").write_bytes(trust_list_text(encode(newer)))
+    await first.reload()
+    await first.ask({"op": "status"})
+    await until(partial(has_stopped, 0))
 
 
 async def test_gateway_that_left_and_is_silent_counts_as_down(tmp_path, monkeypatch):
