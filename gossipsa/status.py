@@ -432,6 +432,8 @@ class PoolStatus(msgspec.Struct, frozen=True, kw_only=True):
     """Why this gateway can refuse new clients although the pool has room; empty if no cause is known."""
     has_alternative: bool = False
     """True if each connection that leases from it has another pool with room."""
+    waiting_for: tuple[str, ...] = ()
+    """The gateways for whose answer new clients wait, because this gateway's share is used up."""
 
 
 class Difference(msgspec.Struct, frozen=True, kw_only=True):

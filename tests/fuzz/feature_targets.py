@@ -10,7 +10,9 @@ import msgspec
 from gossipsa.daemon._features.drift.inventory import Inventory, unpack
 from gossipsa.daemon._features.drift.task import decode_answer
 from gossipsa.daemon._features.history import ledger
-from gossipsa.daemon._features.leases.exchange import decode_share
+from gossipsa.daemon._features.leases import exchange
+from gossipsa.daemon._features.leases._share import Share, Tenant
+from gossipsa.daemon._features.leases.exchange import decode_share, encode_share
 from gossipsa.daemon._features.leases.ledger import Range
 from gossipsa.daemon._features.leases.ledger_file import decode_ledgers
 from gossipsa.errors import PeerError
@@ -50,9 +52,12 @@ def targets() -> Iterator[Target]:
         name="leases-share",
         run=lambda data: decode_share(data, Range.parse("10.99.0.1+254")),
         refuses=(ValueError,),
-        seeds=(b'{"served":"3","claimed":"f","top":4,"holder":true}',),
+        seeds=(
+            b'{"served":"3","claimed":"f","top":4,"holder":true}',
+            encode_share(Share(top=4, allotted=0xF0, intent=0x100, tenants=(Tenant(1, b"a", b"b"),))),
+        ),
         input_bytes_max=_BYTES_MAX,
-        covers=(name_of(decode_share),),
+        covers=(name_of(decode_share), name_of(exchange.unpack)),
     )
     pool = {
         "range": "10.99.0.1+6",

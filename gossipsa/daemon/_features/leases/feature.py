@@ -40,6 +40,11 @@ class LeasesFeature(Feature):
                     cause = f"pool {pool.name!r} has no address left, so new clients are refused"
                     remedy = "add a pool to the connection on all gateways: see docs/changes.md"
                     yield reason(Condition.POOL_EXHAUSTED, Check.POOLS, status.name, cause, remedy)
+                elif pool.waiting_for:
+                    names = ", ".join(pool.waiting_for)
+                    cause = f"new clients wait for addresses of pool {pool.name!r}: {pool.shortage}"
+                    remedy = f"start gossipsa on {names} or restore its mesh link; revoke it if it is gone"
+                    yield reason(Condition.POOL_EXHAUSTED, Check.POOLS, status.name, cause, remedy)
                 elif pool.leases < pool.size and pool.shortage:
                     cause = f"pool {pool.name!r} has room, but can refuse new clients: {pool.shortage}"
                     remedy = "check the disks and /run, then restart strongSwan on this gateway"

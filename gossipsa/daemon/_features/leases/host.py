@@ -14,12 +14,13 @@ from gossipsa.backends.strongswan._pools.placeholders import Placeholders
 from gossipsa.backends.strongswan._vici.charon_run import charon_run
 from gossipsa.backends.strongswan.settings import CharonSettings
 from gossipsa.core.failover._virtual_ips.address_book import lessee_of
+from gossipsa.daemon._features.leases._absences import Absences
+from gossipsa.daemon._features.leases._share import Share, Tenant
 from gossipsa.daemon._features.leases.exchange import Exchange
 from gossipsa.daemon._features.leases.gate import Gate
 from gossipsa.daemon._features.leases.keeper import Keeper
 from gossipsa.daemon._features.leases.ledger import WINDOW, Bits, Ledger, Range, below, bits_of
 from gossipsa.daemon._features.leases.ledger_file import LedgerFile
-from gossipsa.daemon._features.leases.plan import Share
 from gossipsa.daemon._features.leases.survey import Survey, count_leases, range_of
 from gossipsa.daemon._features.task import Daemon
 from gossipsa.identifiers import ClientId, Endpoint, GatewayName, IpAddress
@@ -32,6 +33,7 @@ class LeaseHost(LeaseWatcher):
     Attributes:
         pools: the ordinary pools in which leases are reserved, by name.
         keepers: by the same names. They are known before `pools` after a restart of gossipsa.
+        tenants: for each range, the own clients whose addresses another gateway serves too.
     """
 
     def __init__(self, daemon: Daemon, follower: CharonFollower, settings: CharonSettings) -> None:
@@ -41,7 +43,10 @@ class LeaseHost(LeaseWatcher):
         self.name = daemon.inspection.name
         self.survey = Survey()
         self.gate = Gate(directory, port=configuration.ike_probe_port, nat_port=self._gateway.ike_port)
+        self.absences = Absences(daemon)
         self.exchange = Exchange(self._share, daemon.tell)
+        self.exchange.on_removal = daemon.note_removal
+        self.tenants: dict[Range, tuple[Tenant, ...]] = {}
         addresses = (
             IPv4Address("127.0.0.1"),
             *self._gateway.ike_addresses,
@@ -64,7 +69,7 @@ class LeaseHost(LeaseWatcher):
             return False
         self._run, self._imported, self.pools = run, {}, {}
         for keeper in self.keepers.values():
-            keeper.ledger = Ledger(keeper.ledger.range)
+            keeper.replace_ledger()
         return True
 
     async def follow_pools(self, session: CharonSession, *, is_loaded: bool) -> None:
@@ -172,47 +177,73 @@ class LeaseHost(LeaseWatcher):
         for each in self.survey.pools:
             fixed |= pool.overlap(range_of(each)) * (each.source is Source.HA and bool(each.connections))
         share = Share(served=bits_of(pool.offsets(owned)), blocked=bits_of(pool.offsets(copied)), fixed=fixed)
-        for name, keeper in self.keepers.items():
+        for keeper in self.keepers.values():
             ledger = keeper.ledger
             shift = int(ledger.range.first) - int(pool.first)
             if pool.overlap(ledger.range) and -WINDOW < shift < WINDOW:
-                claimed, intent = (
+                is_holder = keeper.follow_role()
+                claimed, allotted, intent = (
                     (each << shift if shift > 0 else each >> -shift) & below(pool.size)
-                    for each in (ledger.claimed, ledger.intent)
+                    for each in (ledger.claimed, ledger.allotted, ledger.intent)
                 )
                 share = replace(
                     share,
                     claimed=share.claimed | claimed,
-                    blocked=share.blocked | intent,
+                    allotted=(share.allotted or 0) | allotted,
+                    intent=share.intent | intent,
                     top=ledger.top + shift,
-                    is_holder=self.is_holder(name),
+                    is_holder=is_holder,
+                    tenants=self.tenants.get(pool, ()),
                     wants=keeper.wants,
                     is_current=self._follower.is_up,
                 )
         return share
 
     def live_peers(self) -> Collection[GatewayName]:
-        inspection = self._inspection
-        return {
-            name
-            for name, can_answer in inspection.live_peers()
-            if can_answer and inspection.serves_clients(name)
-        }
+        return self.absences.live()
+
+    def known_peers(self) -> Collection[GatewayName]:
+        return self.absences.known()
+
+    def absent_peers(self, pool: str) -> Collection[GatewayName]:
+        """The gateways that have failed, and those that are not live and expect no new clients."""
+        live, holders = self.absences.live() | {self.name}, self._holders(pool)
+        if holders and holders <= live:
+            return self.absences.known() - live
+        drained = filter(self._inspection.is_drained, self.absences.known() - live)
+        return self.absences.failed().union(() if holders else drained)
 
     def is_holder(self, pool: str) -> bool:
         """True if this gateway holds a service address of the pool's connections, or they have none."""
-        addresses = self._gateway.addresses
-        holders = dict.fromkeys(addresses.own, self.name) | self._inspection.address_holders()
+        holders = self._holders(pool)
+        return not holders or self.name in holders
+
+    def is_sole_holder(self, pool: str) -> bool:
+        return self._holders(pool) == {self.name}
+
+    def is_reachable(self, pool: str) -> bool:
+        """False if the pool's connections accept clients only at service addresses that are elsewhere."""
+        can_hold = self._gateway.addresses.can_hold
+        return self.is_holder(pool) or not all(
+            some and all(map(can_hold, some)) for some in self._bound(pool)
+        )
+
+    def _bound(self, pool: str) -> list[tuple[IpAddress, ...]]:
+        """The local addresses of each of the pool's connections; none for any."""
         listed = self._follower.session.connections or {} if self._follower.is_up else {}
         names = self.pools[pool].connections if pool in self.pools else ()
-        bound = [listed[name].local_addresses for name in names if name in listed]
-        reached = [
-            addresses.members(each)[0]
-            for some in bound or [()]
-            for each in some or holders
+        return [listed[name].local_addresses for name in names if name in listed] or [()]
+
+    def _holders(self, pool: str) -> set[GatewayName | None]:
+        """The holders of the service addresses of the pool's connections; None for an unknown one."""
+        addresses = self._gateway.addresses
+        holders = dict.fromkeys(addresses.own, self.name) | self._inspection.address_holders()
+        return {
+            holders.get(addresses.members(each)[0])
+            for some in self._bound(pool)
+            for each in some or (*holders, *addresses.named)
             if addresses.can_hold(each)
-        ]
-        return not reached or any(holders.get(each) == self.name for each in reached)
+        }
 
     def in_records(self, pool: Range) -> Bits:
         owned, copied = self._inspection.virtual_addresses()
@@ -228,8 +259,10 @@ class LeaseHost(LeaseWatcher):
             unseen &= ~ledger.leased & ~ledger.held
         return bits_of(pool.offsets(present)) & ~unseen
 
-    async def ask(self, gateways: Collection[GatewayName], pool: Range) -> Mapping[GatewayName, Share]:
-        return await self.exchange.ask(gateways, pool, live=self.live_peers)
+    async def ask(
+        self, gateways: Collection[GatewayName], pool: Range, *, is_urgent: bool
+    ) -> Mapping[GatewayName, Share]:
+        return await self.exchange.ask(gateways, pool, live=self.live_peers, is_urgent=is_urgent)
 
     async def count(self, pool: str) -> tuple[int, int] | None:
         return await count_leases(self._placeholders.session, pool)

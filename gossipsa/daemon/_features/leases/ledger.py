@@ -8,7 +8,9 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, field
+from functools import reduce
 from ipaddress import ip_address
+from operator import or_
 from typing import NamedTuple
 
 from gossipsa.identifiers import IpAddress
@@ -28,16 +30,35 @@ def between(start: int, end: int) -> Bits:
     return below(end) & ~below(start)
 
 
+def union(sets: Iterable[Bits]) -> Bits:
+    return reduce(or_, sets, 0)
+
+
+def run_from(bits: Bits, start: int) -> int:
+    """How many consecutive addresses the set has from `start` on."""
+    bits >>= start
+    return (bits ^ (bits + 1)).bit_length() - 1
+
+
+def first_run(bits: Bits, length: int) -> int | None:
+    """Where the set first has so many consecutive addresses."""
+    found = 1
+    while found < length:
+        step = min(found, length - found)
+        bits, found = bits & bits >> step, found + step
+    return (bits & -bits).bit_length() - 1 if bits else None
+
+
 def offsets_in(bits: Bits) -> list[int]:
     return [offset for offset, digit in enumerate(reversed(f"{bits:b}")) if digit == "1"]
 
 
 def bits_of(offsets: Iterable[int]) -> Bits:
-    found = bytearray(WINDOW // 8)
-    for offset in offsets:
-        if 0 <= offset < WINDOW:
-            found[offset >> 3] |= 1 << (offset & 7)
-    return int.from_bytes(found.rstrip(b"\0"), "little")
+    managed = [offset for offset in offsets if 0 <= offset < WINDOW]
+    found = bytearray(max(managed, default=0) // 8 + 1)
+    for offset in managed:
+        found[offset >> 3] |= 1 << (offset & 7)
+    return int.from_bytes(found, "little")
 
 
 class Range(NamedTuple):
@@ -95,8 +116,10 @@ class Ledger:
     """The last client that charon gave each address to."""
     stuck: Bits = 0
     """What charon kept when asked for all it has: the leases of clients that gossipsa does not follow."""
+    allotted: Bits = 0
+    """The held and unused addresses that all other gateways have left to this one."""
     intent: Bits = 0
-    """What this gateway will release unless another one claims it."""
+    """The further addresses that it is asking them for."""
     is_unsure: bool = False
     """A change was interrupted, so that the placeholder may have more than `held`."""
 

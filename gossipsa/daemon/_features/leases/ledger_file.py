@@ -18,8 +18,9 @@ import msgspec
 import trio
 
 from gossipsa._input.input_files import RECORDS_BYTES_MAX, file_bytes
-from gossipsa.daemon._features.leases.exchange import Hex
-from gossipsa.daemon._features.leases.ledger import Ledger, Range
+from gossipsa.daemon._features.leases._allotment import reserve_of
+from gossipsa.daemon._features.leases.exchange import Hex, pack, unpack
+from gossipsa.daemon._features.leases.ledger import Ledger, Range, below, between
 from gossipsa.ipsec.security_association import Identity
 from gossipsa.key_files import replace_file
 
@@ -34,6 +35,7 @@ class _SavedPool(msgspec.Struct):
     held: Hex
     parked: dict[int, Identity]
     is_unsure: bool
+    allotted: bytes | None = None
 
 
 class _Saved(msgspec.Struct):
@@ -79,7 +81,12 @@ class LedgerFile:
         async with self._lock:
             pools = {
                 name: _SavedPool(
-                    str(each.range), each.top, f"{each.held:x}", dict(each.parked), each.is_unsure
+                    str(each.range),
+                    each.top,
+                    f"{each.held:x}",
+                    dict(each.parked),
+                    each.is_unsure,
+                    pack(each.allotted),
                 )
                 for name, each in ledgers.items()
             }
@@ -131,4 +138,7 @@ def _ledger(saved: _SavedPool) -> Ledger:
     if int(first) + size > 1 << first.max_prefixlen or not all(0 <= each <= size for each in ends):
         raise ValueError(f"a lease is outside the pool {ledger.range}")
     ledger.given = ledger.claimed
+    # Gateways leave an earlier release the reserve at its first unused address.
+    reserve = between(saved.top, saved.top + reserve_of(size))
+    ledger.allotted = below(size) & (reserve if saved.allotted is None else unpack(saved.allotted))
     return ledger

@@ -4,8 +4,9 @@ from __future__ import annotations
 
 import logging
 import math
-import time
+from collections.abc import Mapping
 from contextlib import suppress
+from functools import partial
 from random import SystemRandom
 
 import trio
@@ -26,16 +27,16 @@ from gossipsa.backends.strongswan._pools.placeholders import placeholder_obstacl
 from gossipsa.backends.strongswan.adapter import Charon
 from gossipsa.backends.strongswan.settings import POOL_FALLBACK_S, CharonSettings
 from gossipsa.core.model.effects import Report
-from gossipsa.core.model.record import ClientRecord
-from gossipsa.daemon._features.leases.clashes import ATTACHMENT, younger
+from gossipsa.daemon._features.leases._duplicates import Duplicates
 from gossipsa.daemon._features.leases.exchange import MESSAGES
 from gossipsa.daemon._features.leases.host import LeaseHost
 from gossipsa.daemon._features.leases.ledger import WINDOW, Range
+from gossipsa.daemon._features.leases.plan import Plan
 from gossipsa.daemon._features.leases.survey import range_of
 from gossipsa.daemon._features.task import Daemon, Task
 from gossipsa.daemon.request_boundary import RequestBoundary
 from gossipsa.errors import IkeDaemonError
-from gossipsa.identifiers import ClientId, IpAddress
+from gossipsa.identifiers import IpAddress
 from gossipsa.status import GatewayStatus, PoolStatus
 
 logger = logging.getLogger(__name__)
@@ -48,8 +49,9 @@ _FAILURES_REPORTED = 3
 """A reload of charon can make a single round fail."""
 _HEARING_S = 1.5
 """How long a daemon that has started waits for further gateways."""
-_CLASH_S = 3.0
-"""How long two clients must share an address before one is disconnected."""
+_AWAITED_S, _PATIENCE_S = 2.0, 60.0
+"""How long logins wait for another gateway before the status says so, and before a charon without a free
+address refuses them. The gate also delays clients that need no address."""
 _STARVED_S, _STALLED_S = 10.0, 60.0
 """How long the holder may lack free addresses, and how long a round may take, before the status says so."""
 
@@ -75,19 +77,27 @@ class LeasesTask(Task):
         self._starved_s: dict[str, float] = {}
         self._round_began_s = math.inf
         self._round_ended = trio.Event()
-        self._newcomers: dict[ClientId, int] = {}
-        """When each connected, in Unix milliseconds."""
-        self._clashing_s: dict[ClientId, float] = {}
-        self._losers: dict[ClientId, ClientRecord] = {}
+        self._waiting_s: dict[str, float] = {}
+        """The pools whose logins wait for another gateway's answer."""
+        self._duplicates = Duplicates(daemon, charon, self._host)
+        self._host.exchange.on_urgency = lambda: self._wake.set()  # noqa: PLW0108 - the event is replaced
 
     async def start(self, nursery: trio.Nursery) -> None:
         nursery.start_soon(self._host.exchange.answer)
         nursery.start_soon(self._store)
         if self._settings.reserve_leases:
             nursery.start_soon(self._keep)
+            nursery.start_soon(partial(self._host.absences.watch, is_needed=self._has_pools))
         else:
             self._host.gate.is_needed = False
             nursery.start_soon(self._watch)
+
+    def _has_pools(self) -> bool:
+        return self._host.gate.is_needed or self._host.survey.expects_pools or not self._knows_pools
+
+    async def before_stop(self) -> None:
+        if self._daemon.is_being_removed():
+            await self._host.exchange.announce_removal(self._host.live_peers())
 
     async def finish(self) -> None:
         if self._settings.reserve_leases:
@@ -99,9 +109,9 @@ class LeasesTask(Task):
     def follow(self, event: IkeDaemonEvent) -> None:
         match event:
             case ClientChanged(client=client, state=state) if self._host.note(client, state):
-                self._newcomers[client] = time.time_ns() // 10**6  # noqa: TID251 - the clock that gateways share
-            case ClientDeleted(client=client) if client in self._losers:
-                self._host.ended(client, self._losers.pop(client).state)
+                self._duplicates.connected(client)
+            case ClientDeleted(client=client) if self._duplicates.deleted(client):
+                pass
             case IkeDaemonStarted():
                 self._has_seen_charon = True
                 self._notice_restart()
@@ -114,16 +124,14 @@ class LeasesTask(Task):
         self._wake.set()
 
     async def before_addresses(self, addresses: list[IpAddress]) -> None:
-        plans = (each.plan() for each in self._host.keepers.values())
-        if any(plan.is_exposed or not plan.free for plan in plans):
+        if any(each.is_unprepared() for each in self._host.keepers.values()):
             await self._host.delay_new_clients()
         self._wake.set()
 
     def _notice_restart(self) -> None:
         if self._host.charon_started():
-            self._is_ready, self._failures, self._starved_s = False, 0, {}
-            # The new charon gets these clients back, without the request to disconnect them.
-            self._losers, self._clashing_s = {}, {}
+            self._is_ready, self._failures, self._starved_s, self._waiting_s = False, 0, {}, {}
+            self._duplicates.forget()
             self._host.gate.forget()
 
     async def _pause(self, seconds: float) -> None:
@@ -185,12 +193,15 @@ class LeasesTask(Task):
                     while self._failures and follower.is_up:
                         await self._pause(math.inf)
             else:
-                # Two gateways that claim the same addresses at the same time both fail.
+                # Jitter keeps the gateways' rounds apart.
                 idle_s = (_ROUND_S + sum(self._used.values()) / _CLIENTS_A_SECOND) * SystemRandom().uniform(
                     0.5, 1
                 )
                 is_late = self._empty_s > session.began_s + POOL_FALLBACK_S
-                await self._pause(idle_s if self._is_ready or is_late else _URGENT_S)
+                if self._duplicates.are_pending:
+                    idle_s = _ROUND_S / 2
+                is_urgent = any(each.is_urgent for each in host.keepers.values())
+                await self._pause(idle_s if (self._is_ready or is_late) and not is_urgent else _URGENT_S)
 
     def _failed(self, cause: str) -> None:
         self._failures, self._failure = self._failures + 1, cause
@@ -222,10 +233,10 @@ class LeasesTask(Task):
         self._knows_pools = True
         awaits_pools = not is_loaded and (host.survey.expects_pools or host.gate.is_needed)
         host.gate.is_needed = bool(host.keepers) or awaits_pools
-        await self._date_newcomers()
-        await self._resolve_clashes()
+        await self._duplicates.resolve()
         plans, errors = {}, []
-        for name, pool in host.pools.items():
+        # The gate opens after the last pool, and only those of a holder usually close it.
+        for name, pool in sorted(host.pools.items(), key=lambda each: host.is_holder(each[0])):
             try:
                 plans[name] = await host.keepers[name].reconcile(is_resized=host.survey.is_resized(pool))
             except IkeDaemonError as error:
@@ -238,61 +249,39 @@ class LeasesTask(Task):
         }
         self._is_ready = self._is_ready or is_loaded
         self._starved_s = {
-            name: self._starved_s.get(name, now_s) for name, plan in plans.items() if plan.is_starved
+            name: self._starved_s.get(name, now_s)
+            for name, plan in plans.items()
+            if plan.is_starved or (plan.is_holder and plan.is_at_limit)
+        }
+        self._waiting_s = {
+            name: self._waiting_s.get(name, now_s) for name in self._starved_s if host.keepers[name].awaited
         }
         if session is self._charon.follower.session:
-            await host.gate.set(is_closed=self._must_delay_new_clients(now_s))
+            if not errors and self._must_keep_waiting(plans):
+                host.gate.extend()
+            await host.gate.set(is_closed=self._must_delay_new_clients(plans))
         if errors:
             raise IkeDaemonError(errors[0])
 
-    def _must_delay_new_clients(self, now_s: float) -> bool:
+    def _must_keep_waiting(self, plans: Mapping[str, Plan]) -> bool:
+        """True if the gate must not expire, because one of several holders has used up its share."""
+        return any(trio.current_time() < each + _PATIENCE_S for each in self._waiting_s.values()) or any(
+            plans[name].is_at_limit and not self._host.is_sole_holder(name) for name in self._starved_s
+        )
+
+    def _must_delay_new_clients(self, plans: Mapping[str, Plan]) -> bool:
         if self._host.gate.is_needed and not self._is_ready:
             # charon is about to load a pool in which nothing is reserved yet.
             return True
-        if self._exposed_s:
-            # A new client could get an address that is in use.
+        reachable = (plan for name, plan in plans.items() if self._host.is_reachable(name))
+        if any(plan.is_exposed or plan.is_at_limit for plan in reachable):
+            # A new client could get an address that is in use, or that is not this gateway's.
             return True
         if self._starved_s:
             # charon would refuse a client for which an address is on its way.
             return True
         # A disconnected client would get its address again, until gossipsa has leased that.
-        return any(now_s < self._clashing_s.get(client, -math.inf) + 2 * _CLASH_S for client in self._losers)
-
-    async def _date_newcomers(self) -> None:
-        peers = [share for each in self._host.keepers.values() for share in each.peers.values()]
-        is_cut_off = any(each.top is not None and not each.is_current for each in peers)
-        newcomers, self._newcomers = self._newcomers, {}
-        shared = (
-            {each.client for _, some in self._daemon.inspection.shared_addresses() for each in some}
-            if newcomers
-            else ()
-        )
-        for client, unix_ms in newcomers.items():
-            if is_cut_off or client in shared:
-                await self._daemon.owned.attach(client, ATTACHMENT, unix_ms.to_bytes(8))
-
-    async def _resolve_clashes(self) -> None:
-        now_s = trio.current_time()
-        losers = {
-            record.client: record
-            for packed, sharing in self._daemon.inspection.shared_addresses()
-            for pool in self._host.pools.values()
-            if range_of(pool).offsets([packed])
-            for record in younger(sharing, pool.connections)
-            if self._charon.serves(record.client)
-        }
-        self._clashing_s = {client: self._clashing_s.get(client, now_s) for client in losers}
-        for client, record in losers.items():
-            if now_s >= self._clashing_s.get(client, now_s) + _CLASH_S and client not in self._losers:
-                logger.warning(
-                    "disconnecting client %s, because an older client has its virtual IP", client.hex()
-                )
-                await self._host.delay_new_clients()
-                self._losers[client] = record
-                try:
-                    await self._charon.delete_ike_sa(client)
-                except IkeDaemonError:
-                    self._losers.pop(client, None)
+        return self._duplicates.are_ending
 
     def add_status(self, status: GatewayStatus) -> GatewayStatus:
         pools = [
@@ -303,6 +292,7 @@ class LeasesTask(Task):
                 problem=problem,
                 gate_problem=self._host.gate.problem,
                 shortage=self._shortage(pool),
+                waiting_for=self._waiting_for(pool),
                 has_alternative=all(self._has_room_besides(pool, each) for each in pool.connections),
             )
             for pool in self._host.survey.pools
@@ -333,7 +323,14 @@ class LeasesTask(Task):
             if each.name != pool.name and connection in each.connections
         )
 
+    def _waiting_for(self, pool: Pool) -> tuple[str, ...]:
+        keeper = self._host.keepers.get(pool.name)
+        is_waiting = trio.current_time() > self._waiting_s.get(pool.name, math.inf) + _AWAITED_S
+        return tuple(sorted(keeper.awaited)) if keeper and is_waiting and self._charon.follower.is_up else ()
+
     def _shortage(self, pool: Pool) -> str:
+        if waiting_for := self._waiting_for(pool):
+            return f"its share is used up, and gossipsa on {', '.join(waiting_for)} does not answer"
         if pool.name in self._host.keepers and self._charon.follower.is_up:
             now_s = trio.current_time()
             if now_s > self._starved_s.get(pool.name, math.inf) + _STARVED_S:

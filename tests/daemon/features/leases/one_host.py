@@ -9,8 +9,10 @@ from msgspec.structs import replace
 
 from gossipsa.backends.ike_daemon import ClientChanged
 from gossipsa.backends.strongswan.settings import CharonSettings
+from gossipsa.core.mesh.questions import HeardFromGateway
 from gossipsa.core.model.replication_messages import RecordCopy
 from gossipsa.core.model.settings import AddressSettings
+from gossipsa.daemon._features.leases.exchange import Exchange
 from gossipsa.daemon._features.leases.ledger import Range
 from gossipsa.daemon._features.leases.task import LeasesTask
 from gossipsa.errors import IkeDaemonError
@@ -91,6 +93,7 @@ class OneHost:
 
     def __init__(self, directory, monkeypatch):
         self.directory, self.rules, self.reports, self.attached = directory, [], [], {}
+        self.missing = {}
         self.charon, self.rig = Charon(), Rig(others=())
         self.parts = self.rig.core._clients._parts
         self.owned = SimpleNamespace(has_settled=True, attach=self._attach)
@@ -121,6 +124,9 @@ class OneHost:
             owned=self.owned,
             report=self.reports.append,
             tell=self._tell,
+            missing_gateways=lambda: self.missing,
+            is_being_removed=lambda: False,
+            note_removal=self.missing.pop,
         )
         settings = {"vici_path": self.directory / "vici", "reserve_leases": True, **settings}
         self.task = LeasesTask(daemon, self.charon, CharonSettings(**settings))
@@ -175,3 +181,18 @@ class OneHost:
 async def _without_thread(function, *arguments, **_):
     await trio.lowlevel.checkpoint()
     return function(*arguments)
+
+
+def add_peer(gateway, nursery, share):
+    """`share` returns the answer of the gateway z, or None if the question is lost."""
+
+    async def to_us(said):
+        gateway.host.exchange.hear(HeardFromGateway(sender="z", message=said.message))
+
+    async def to_peer(said):
+        if share() is not None:
+            peer.hear(HeardFromGateway(sender=gateway.host.name, message=said.message))
+
+    peer = Exchange(lambda _: share(), to_us)
+    nursery.start_soon(peer.answer)
+    gateway.host.exchange._tell, gateway.host.absences.live = to_peer, lambda: {"z"}

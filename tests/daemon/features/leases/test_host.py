@@ -1,6 +1,7 @@
 """Which leases charon has for its clients, and what other gateways are told about them."""
 
 from ipaddress import ip_network
+from types import SimpleNamespace
 
 import pytest
 from msgspec.structs import replace
@@ -10,10 +11,11 @@ from gossipsa.backends.strongswan._files.pool_listing import Pool
 from gossipsa.backends.strongswan._pools.placeholders import PLACEHOLDER
 from gossipsa.core.model.inputs import IkeDaemonStarted
 from gossipsa.core.model.settings import AddressSettings
-from gossipsa.daemon._features.leases.ledger import Ledger, Range, below, between
-from gossipsa.daemon._features.leases.plan import Share
+from gossipsa.daemon._features.leases._share import Share
+from gossipsa.daemon._features.leases.ledger import Ledger, Range, between
 from tests.daemon.features.leases.memory_pool import MemoryPool
 from tests.daemon.features.leases.one_host import POOL, SWANCTL, client, user
+from tests.releases.earlier_release import ROOT
 
 pytestmark = pytest.mark.virtual_time
 HA_POOL = "charon { plugins { ha { pools { old = 10.99.0.64/30 } } } }"
@@ -128,10 +130,10 @@ async def test_ledger_outlasts_gossipsa_but_not_charon(gateway, autojump_clock):
     assert not gateway.host.keepers
     gateway.start()
     await gateway.round()
-    assert (gateway.ledger.held, gateway.ledger.leased, gateway.charon.disconnects) == (below(11), 1 << 11, 1)
+    assert (gateway.ledger.held, gateway.ledger.leased, gateway.charon.disconnects) == (1, 0b10, 1)
     gateway.restart_charon()
     gateway.task.follow(IkeDaemonStarted(resumed=False))
-    assert gateway.ledger == Ledger(POOL)
+    assert gateway.ledger == Ledger(POOL, allotted=between(2, 100))
 
 
 async def test_pool_of_ipsec_conf_is_kept_after_its_connection_has_gone(gateway, autojump_clock):
@@ -147,10 +149,13 @@ async def test_share_is_given_in_the_askers_offsets(gateway, autojump_clock):
     gateway.keep_copy(2, 2)
     gateway.ledger.top, gateway.ledger.held, gateway.ledger.intent = 4, 0b1100, 0b1000
     share = gateway.host._share
+    gateway.ledger.allotted = 0b10100
     assert share(Range(POOL.first - 1, 100)) == Share(
-        served=0b100, blocked=0b11000, claimed=0b110, top=5, is_holder=True
+        served=0b100, blocked=0b1000, claimed=0b110, allotted=0b101000, intent=0b10000, top=5, is_holder=True
     )
-    assert share(Range(POOL.first + 1, 2)) == Share(served=1, blocked=0b10, claimed=1, top=3, is_holder=True)
+    assert share(Range(POOL.first + 1, 2)) == Share(
+        served=1, blocked=0b10, claimed=1, allotted=0b10, top=3, is_holder=True
+    )
     assert share(Range(POOL.first + 100, 9)) == share(Range(POOL.first - 9, 9)) == Share()
     gateway.charon.is_up = False
     assert not share(POOL).is_current
@@ -196,6 +201,40 @@ async def test_new_clients_are_expected_where_their_connections_address_is(
     }
     await new.settle()
     assert new.host.is_holder("staff") == is_holder
+    assert new.host.is_reachable("staff") == ((bound, held) != ((1,), (2,)))
+    assert new.host.is_sole_holder("staff") == (bound == held == (1,))
+
+
+async def test_example_gives_each_service_address_its_own_pool(new, autojump_clock):
+    network = ip_network("192.0.2.96/28")
+    new.write((ROOT / "examples/pool-per-address.conf").read_text())
+    new.start(AddressSettings(own=(network[5],), takes=(network,)))
+    names = ["staff-1", "staff-2", "staff-3"]
+    new.charon.pools = {name: MemoryPool(100) for name in names}
+    new.charon.connections = {
+        name: SimpleNamespace(children={}, local_addresses=(network[5 + n],)) for n, name in enumerate(names)
+    }
+    await new.settle()
+    assert {name: each.connections for name, each in new.host.pools.items()} == {it: (it,) for it in names}
+    assert [each.size for each in new.host.survey.written.values()] == [1022] * 3
+    assert (
+        [*map(new.host.is_sole_holder, names)] == [*map(new.host.is_reachable, names)] == [True, False, False]
+    )
+
+
+@pytest.mark.parametrize(
+    ("holder", "is_drained", "is_absent"),
+    [("y", False, True), ("z", True, False), ("", False, False), ("", True, True)],
+)
+async def test_gateway_without_gossipsa_is_absent_if_it_expects_no_clients(
+    new, holder, is_drained, is_absent, autojump_clock
+):
+    network, inspection = ip_network("198.51.100.0/30"), new.rig.core.inspection
+    new.start(AddressSettings(takes=(network,)))
+    new.missing["z"], new.host.absences.live = (), lambda: {"y"}
+    inspection.address_holders = lambda: {network[1]: holder} if holder else {}
+    inspection.is_drained = lambda _: is_drained
+    assert new.host.absent_peers("staff") == ({"z"} if is_absent else set())
 
 
 async def test_observers_and_old_versions_are_not_asked(new, autojump_clock):
@@ -219,7 +258,9 @@ async def test_restarted_daemon_answers_from_its_file_before_its_first_round(gat
     await gateway.round()
     gateway.start()
     gateway.charon.is_up, gateway.charon.session = False, None
-    assert gateway.host._share(POOL) == Share(served=1, claimed=1, top=1, is_holder=True, is_current=False)
+    assert gateway.host._share(POOL) == Share(
+        served=1, claimed=1, allotted=between(1, 100), top=1, is_holder=True, is_current=False
+    )
 
 
 async def test_client_that_is_imported_again_gets_a_lease_that_was_parked_meanwhile(gateway, autojump_clock):

@@ -3,30 +3,17 @@
 import pytest
 
 from gossipsa.backends.strongswan._pools.placeholders import PLACEHOLDER
-from gossipsa.core.mesh.questions import HeardFromGateway
-from gossipsa.daemon._features.leases.exchange import Exchange, decode_share, encode_share
+from gossipsa.daemon._features.leases._share import Share, Tenant
+from gossipsa.daemon._features.leases.exchange import decode_share, encode_share
+from gossipsa.daemon._features.leases.feature import LeasesFeature
 from gossipsa.daemon._features.leases.ledger import below, bits_of
-from gossipsa.daemon._features.leases.plan import Share, Take
+from gossipsa.daemon._features.leases.plan import Take
 from gossipsa.errors import IkeDaemonError
+from tests.daemon.doctor.test_mesh_checks import STATUS
 from tests.daemon.features.leases.memory_pool import MemoryPool
-from tests.daemon.features.leases.one_host import POOL, SWANCTL, client, user
+from tests.daemon.features.leases.one_host import POOL, SWANCTL, add_peer, client, user
 
 pytestmark = pytest.mark.virtual_time
-
-
-def add_peer(gateway, nursery, share):
-    """`share` returns the answer of the gateway z, or None if the question is lost."""
-
-    async def to_us(said):
-        gateway.host.exchange.hear(HeardFromGateway(sender="z", message=said.message))
-
-    async def to_peer(said):
-        if share() is not None:
-            peer.hear(HeardFromGateway(sender=gateway.host.name, message=said.message))
-
-    peer = Exchange(lambda _: share(), to_us)
-    nursery.start_soon(peer.answer)
-    gateway.host.exchange._tell, gateway.host.live_peers = to_peer, lambda: ["z"]
 
 
 @pytest.fixture
@@ -34,27 +21,68 @@ async def keeper(gateway):
     """It holds the whole pool."""
     keeper = gateway.host.keepers["staff"]
     await keeper._take(Take(100))
+    keeper.ledger.allotted = 0
     return keeper
 
 
 async def test_claim_is_announced_first_and_yields_to_a_simultaneous_one(
     gateway, keeper, nursery, autojump_clock
 ):
-    add_peer(gateway, nursery, lambda: Share(blocked=gateway.host._share(POOL).blocked & 1))
+    add_peer(gateway, nursery, lambda: Share(allotted=0, intent=gateway.host._share(POOL).intent & 1))
     await keeper.reconcile()
     assert list(gateway.charon.pools["staff"].online) == [0]
-    assert not keeper.ledger.intent
 
 
-async def test_nothing_is_released_until_a_gateway_has_missed_three_questions(
+async def test_nothing_is_released_while_a_gateway_is_silent_and_status_names_it(
     gateway, keeper, nursery, autojump_clock
 ):
-    keeper.peers["z"] = Share(claimed=1)
-    add_peer(gateway, nursery, lambda: None)
-    await keeper.reconcile()
-    assert (keeper.ledger.held, keeper.peers["z"].is_current, keeper.wants) == (below(100), True, 0)
-    await keeper.reconcile()
-    assert (keeper.ledger.held, keeper.peers["z"].is_current) == (1, False)
+    share = None
+    keeper.peers["z"] = Share(top=100, claimed=1, allotted=0)
+    add_peer(gateway, nursery, lambda: share)
+    for _ in range(5):
+        gateway.rules.clear()
+        await gateway.round(10)
+        assert (keeper.ledger.held, gateway.is_closed) == (below(100), True)
+    assert gateway.status().waiting_for == ("z",)
+    (reason,) = LeasesFeature().reasons([gateway.task.add_status(STATUS)])
+    assert "gossipsa on z does not answer" in reason.cause
+    gateway.rules.clear()
+    await gateway.round(20)
+    assert not gateway.rules, "charon has nothing to lease, so clients that need no address are let in"
+    share = keeper.peers["z"]
+    await gateway.round()
+    assert (gateway.is_closed, gateway.status().waiting_for, keeper.ledger.held & 1) == (False, (), 1)
+
+
+async def test_gate_stays_closed_while_charon_could_leave_its_share(new, nursery, autojump_clock):
+    new.charon.pools["staff"] = MemoryPool(10_000)
+    add_peer(new, nursery, lambda: None)
+    await new.settle()
+    for _ in range(10):
+        new.rules.clear()
+        await new.round(11)
+        assert new.is_closed
+
+
+async def test_small_pool_is_taken_completely_during_a_long_wait(new, nursery, autojump_clock):
+    add_peer(new, nursery, lambda: None)
+    await new.settle()
+    assert (new.ledger.held, new.is_closed) == (0, True)
+    await new.round(6)
+    assert (new.ledger.held, new.is_closed) == (below(100), True)
+
+
+async def test_consent_is_collected_over_rounds(gateway, keeper, autojump_clock):
+    async def ask(*_, **__):
+        names.reverse()
+        return {names[0]: Share(top=100, allotted=0)}
+
+    names = ["y", "z"]
+    gateway.host.ask, gateway.host.absences.live = ask, lambda: {"y", "z"}
+    for _ in range(3):
+        await keeper.reconcile()
+        assert keeper.ledger.held == below(100)
+    assert (await keeper.reconcile()).free
 
 
 async def test_starved_holder_asks_for_addresses_and_delays_new_clients(
@@ -86,9 +114,9 @@ async def test_address_stays_reserved_while_its_client_may_be_between_gateways(
     await gateway.round()
     share = Share()
     await gateway.round(1)
-    assert not keeper.plan().unclaimed
+    assert not keeper.ledger.allotted
     await gateway.round(2)
-    assert keeper.plan().unclaimed == 1
+    assert keeper.ledger.allotted == keeper.ledger.held == 1
 
 
 async def test_interrupted_change_is_on_file_and_is_undone_by_the_next_instance(gateway, autojump_clock):
@@ -146,6 +174,8 @@ async def test_resized_pool_is_emptied_for_its_reload_once_it_has_no_client(gate
 
 def test_share_survives_the_wire():
     share = Share(served=1, blocked=2, claimed=4, fixed=8, top=5, is_holder=True, wants=6, is_current=False)
+    assert decode_share(encode_share(share), POOL) == share
+    share = Share(top=5, allotted=1 << 99, intent=0b1100000 | 1, blocked=2, tenants=(Tenant(3, b"a", b"b"),))
     assert decode_share(encode_share(share), POOL) == share
     assert decode_share(encode_share(Share(is_holder=True)), POOL) == Share()
     assert not decode_share(encode_share(Share(top=1)), POOL).is_holder

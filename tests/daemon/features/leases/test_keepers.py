@@ -1,306 +1,165 @@
-"""Keepers of several gateways on a virtual clock, with delayed messages and replication."""
+"""Whole meshes of keepers, with late answers and faults."""
 
 import random
-from collections import Counter
-from contextlib import asynccontextmanager
 from ipaddress import ip_address
-from itertools import count
 
 import pytest
 import trio
-from hypothesis import given, settings
+from hypothesis import given
 from hypothesis import strategies as st
-from trio.testing import MockClock
 
-from gossipsa.daemon._features.leases.exchange import decode_share, encode_share
-from gossipsa.daemon._features.leases.keeper import Keeper
-from gossipsa.daemon._features.leases.ledger import Ledger, Range, bits_of
-from gossipsa.daemon._features.leases.plan import Share, reserve_of
+from gossipsa.daemon._features.leases._allotment import MARGIN, reserve_of
+from gossipsa.daemon._features.leases.exchange import decode_share
+from gossipsa.daemon._features.leases.ledger import Range
 from gossipsa.errors import IkeDaemonError
-from gossipsa.ipsec.security_association import Identity
-from tests.daemon.features.leases.memory_pool import MemoryPool
+from tests.daemon.features.leases import stories
+from tests.daemon.features.leases.earlier_keeper import earlier_gateway
+from tests.daemon.features.leases.mesh_model import play, running
 
 pytestmark = pytest.mark.virtual_time
 HUGE = 2**31 - 2
+FOUR = {"names": "abcd", "holders": 4}
 
 
-class Gateway:
-    def __init__(self, mesh, name):
-        self.mesh, self.name = mesh, name
-        self.is_cut_off = False
-        self.boot()
-
-    def boot(self):
-        self.pool, self.clients, self.copies = MemoryPool(self.mesh.range.size), {}, {}
-        self.keeper, self.saved = None, (0, 0, {}, True)
-        self.opens_s = trio.current_time() + 20
-        self.start()
-
-    def start(self):
-        top, held, parked, is_unsure = self.saved
-        ledger = Ledger(self.mesh.range, top, held, parked=dict(parked), is_unsure=is_unsure)
-        ledger.given = ledger.claimed
-        for offset, user in self.clients.values():
-            ledger.note_lease(offset, user)
-        self.keeper, self.scope, self.wake = Keeper("pool", ledger, self), trio.CancelScope(), trio.Event()
-        self.mesh.nursery.start_soon(self._run, self.keeper, self.scope)
-
-    def kill(self):
-        self.scope.cancel()
-        self.keeper = None
-
-    async def _run(self, keeper, scope):
-        with scope:
-            while True:
-                await trio.sleep(0.1)
-                for name in self.live_peers():
-                    self.copies[name] = dict(self.mesh.gateways[name].clients)
-                plan = await keeper.reconcile()
-                await self.save()
-                if plan.is_exposed or plan.is_starved:
-                    await self.delay_new_clients()
-                else:
-                    self.opens_s = 0
-                with trio.move_on_after(self.mesh.random.uniform(0.5, 1)):
-                    await self.wake.wait()
-                self.wake = trio.Event()
-
-    async def connect(self, user):
-        while trio.current_time() < self.opens_s:  # noqa: ASYNC110
-            await trio.sleep(0.5)
-        user = Identity(2, b"%d" % user)
-        if (offset := self.pool.acquire(user)) is not None:
-            self.clients[next(self.mesh.numbers)] = offset, user
-            if self.keeper:
-                self.keeper.ledger.note_lease(offset, user)
-                self.wake.set()
-        await trio.sleep(0.1)
-        return offset
-
-    async def take_over(self, old, clients):
-        self.mesh.holder = self
-        for client, (offset, user) in clients.items():
-            if (
-                old.keeper
-                and not old.keeper.ledger.held >> offset & 1
-                and old.pool.online.get(offset) == user
-            ):
-                old.keeper.ledger.parked[offset] = user
-            self.clients[client] = offset, user
-            if self.keeper.ledger.parked.get(offset) == user:
-                self.keeper.ledger.note_lease(offset, self.keeper.ledger.parked.pop(offset))
-        old.clients = {}
-        for each in self.mesh.gateways.values():
-            each.copies.pop(old.name, None)
-        if (plan := self.keeper.plan()).is_exposed or not plan.free:
-            await self.delay_new_clients()
-        self.wake.set()
-
-    def live_peers(self):
-        others = (each for each in self.mesh.gateways.values() if each is not self and each.keeper)
-        return [each.name for each in others if each.is_cut_off == self.is_cut_off]
-
-    def is_holder(self, _):
-        return self.mesh.holder in (self, None) or self.is_cut_off
-
-    def in_records(self, _):
-        return bits_of(offset for each in self.copies.values() for offset, _ in each.values())
-
-    def in_charon(self, _):
-        return bits_of(offset for offset, _ in self.clients.values())
-
-    def share(self):
-        ledger = self.keeper.ledger
-        return Share(
-            served=self.in_charon(None),
-            blocked=self.in_records(None) | ledger.intent,
-            claimed=ledger.claimed,
-            top=ledger.top,
-            is_holder=self.is_holder(None),
-            wants=self.keeper.wants,
-        )
-
-    async def ask(self, gateways, pool):
-        await trio.sleep(self.mesh.random.uniform(0, self.mesh.delay_s))
-        shares = {name: self.mesh.gateways[name].share() for name in gateways if name in self.live_peers()}
-        await trio.sleep(self.mesh.random.uniform(0, self.mesh.delay_s))
-        return {name: decode_share(encode_share(each), pool) for name, each in shares.items()}
-
-    async def count(self, _):
-        return (
-            (len(self.pool.online), self.pool.unused - len(self.pool.online)) if self.mesh.is_listed else None
-        )
-
-    async def take(self, _, lessee, *, version, count):
-        offsets = [self.pool.acquire(lessee) for _ in range(count)]
-        await trio.sleep(self.mesh.take_s)
-        return [self.mesh.range.first + each for each in offsets if each is not None]
-
-    async def give(self, _, leases):
-        await trio.sleep(0.01)
-        for lessee, addresses in leases.items():
-            for each in addresses:
-                self.pool.release(self.mesh.range.offset(each), lessee)
-
-    async def delay_new_clients(self):
-        self.opens_s = self.opens_s or trio.current_time() + 20
-
-    async def prolong_delay(self):
-        self.opens_s = trio.current_time() + 20
-
-    async def save(self):
-        await trio.lowlevel.checkpoint()
-        if self.keeper:
-            self.saved = (
-                self.keeper.ledger.top,
-                self.keeper.ledger.held,
-                dict(self.keeper.ledger.parked),
-                self.keeper.ledger.is_unsure,
-            )
+def random_mesh(seed):
+    chance = random.Random(seed)
+    names, holders = chance.choice((("ab", 1), ("ab", 1), ("ab", 2), ("abc", 1), ("abcd", 3), ("abcd", 4)))
+    return {
+        "size": chance.choice((6, 21, 100, 254, 1022, 4094, HUGE)),
+        "names": names,
+        "holders": holders,
+        "seed": seed,
+        "delay_s": chance.choice((0.002, 0.2)),
+        "is_listed": chance.random() < 0.8,
+    }
 
 
-class Mesh:
-    take_s = 0.05
-
-    def __init__(self, nursery, size, *, names="ab", seed=0, delay_s=0.002, is_listed=True, are_active=False):
-        self.nursery, self.range, self.delay_s = nursery, Range(ip_address("fd00::1"), size), delay_s
-        self.random, self.numbers, self.is_listed = random.Random(seed), count(1000), is_listed
-        self.gateways = {name: Gateway(self, name) for name in names}
-        self.holder = None if are_active else self.gateways["a"]
-
-    def duplicates(self):
-        uses = Counter(offset for each in self.gateways.values() for offset, _ in each.clients.values())
-        return [offset for offset, number in uses.items() if number > 1]
-
-    async def fill(self, gateway, most):
-        for connected in range(most):
-            if await gateway.connect(next(self.numbers)) is None:
-                return connected
-        return most
-
-    async def act(self, action):
-        holder, choose = self.holder, self.random
-        standby = choose.choice([each for each in self.gateways.values() if each is not holder])
-        match action:
-            case "connect":
-                for _ in range(choose.randrange(1, 30)):
-                    await holder.connect(choose.randrange(80))
-                return
-            case "connect-to-standby":
-                await trio.sleep(3)
-                await standby.connect(choose.randrange(80))
-            case "disconnect":
-                for client in choose.sample(sorted(holder.clients), len(holder.clients) // 2):
-                    holder.pool.release(*holder.clients.pop(client))
-                return
-            case "move":
-                await standby.take_over(holder, holder.clients)
-                await self.fill(standby, 3)
-            case "power-cut":
-                holder.kill()
-                # Clients that were not replicated yet are lost.
-                copied = standby.copies.get(holder.name, {}).items() & holder.clients.items()
-                await standby.take_over(holder, dict(sorted(copied)))
-                await self.fill(standby, choose.randrange(40))
-                holder.boot()
-            case "kill-holder" | "kill-standby":
-                victim = holder if action == "kill-holder" else standby
-                await trio.sleep(choose.random())
-                victim.kill()
-                await self.fill(holder, choose.randrange(40))
-                victim.start()
-        await trio.sleep(6)
-
-
-@asynccontextmanager
-async def running(size, **options):
-    async with trio.open_nursery() as nursery:
-        mesh = Mesh(nursery, size, **options)
-        await trio.sleep(6)
-        yield mesh
-        nursery.cancel_scope.cancel()
-
-
-ACTIONS = (
-    "connect",
-    "connect",
-    "connect-to-standby",
-    "disconnect",
-    "move",
-    "power-cut",
-    "kill-holder",
-    "kill-standby",
-)
-
-
-@settings(max_examples=min(2_000, settings().max_examples), deadline=None)
-@given(
-    size=st.sampled_from((2, 6, 21, 100, 254, 1022, HUGE)),
-    names=st.sampled_from(("ab", "ab", "abc")),
-    actions=st.lists(st.sampled_from(ACTIONS), min_size=4, max_size=14),
-    seed=st.integers(0, 999),
-    delay_s=st.sampled_from((0.002, 0.2)),
-    is_listed=st.booleans(),
-)
-def test_no_address_is_leased_twice_and_none_is_lost(*, size, names, actions, seed, delay_s, is_listed):
-    async def history():
-        async with running(size, names=names, seed=seed, delay_s=delay_s, is_listed=is_listed) as mesh:
-            for action in actions:
-                await mesh.act(action)
-                assert not mesh.duplicates()
-            await trio.sleep(15)
-            before = [each.pool.operations for each in mesh.gateways.values()]
+async def history_and_its_end(mesh):
+    await stories.random_history(mesh)
+    await trio.sleep(15)
+    before = [each.pool.operations for each in mesh.gateways.values()]
+    await trio.sleep(5)
+    assert [each.pool.operations for each in mesh.gateways.values()] == before
+    if mesh.range.size <= 100 and len(mesh.holders) == 1:
+        while await mesh.fill(mesh.holders[0], mesh.range.size):  # noqa: ASYNC110
             await trio.sleep(5)
-            assert [each.pool.operations for each in mesh.gateways.values()] == before
-            if size <= 100:
-                while await mesh.fill(mesh.holder, size):  # noqa: ASYNC110
-                    await trio.sleep(5)
-                assert sum(len(each.clients) for each in mesh.gateways.values()) == size
-                assert not mesh.duplicates()
-
-    trio.run(history, clock=MockClock(autojump_threshold=0))
+        assert (mesh.connected, mesh.twice) == (mesh.range.size, 0)
 
 
-@pytest.mark.parametrize("size", [100, 241, 1022])
-@pytest.mark.parametrize("before", [(), ("connect", "move"), ("connect", "disconnect", "power-cut", "move")])
-async def test_the_holder_refuses_nobody_until_the_pool_is_nearly_full(size, before, autojump_clock):
-    async with running(size) as mesh:
-        for action in before:
-            await mesh.act(action)
-        await mesh.fill(mesh.holder, size)
-        assert len(mesh.holder.clients) >= 0.9 * size
+@pytest.mark.parametrize("seed", range(30))
+def test_random_history_leases_no_address_twice_and_loses_none(seed):
+    play(history_and_its_end, **random_mesh(seed))
 
 
-@pytest.mark.parametrize("size", [100, 254, 1022, HUGE])
-@pytest.mark.parametrize("before", [(), ("connect",), ("connect", "move", "disconnect", "move", "move")])
-async def test_both_sides_of_a_partition_have_a_reserve(size, before, autojump_clock):
-    async with running(size) as mesh:
-        for action in before:
-            await mesh.act(action)
-        await trio.sleep(3)
-        (standby,) = (each for each in mesh.gateways.values() if each is not mesh.holder)
-        standby.is_cut_off, reserve = True, reserve_of(size)
-        await trio.sleep(2)
-        assert await mesh.fill(standby, reserve * 3 // 4) == reserve * 3 // 4
-        assert await mesh.fill(mesh.holder, 3 * reserve) == 3 * reserve
-        assert not mesh.duplicates()
+@pytest.mark.parametrize(
+    ("story", "size"),
+    [
+        (stories.overload, 8190),
+        (stories.overload, 254),
+        (stories.one_slow_gateway, 8190),
+        (stories.partition, 8190),
+        (stories.partition, 254),
+        (stories.reboot_beside_a_slow_gateway, 1022),
+        (stories.reboot_beside_a_slow_gateway, HUGE),
+        (stories.moved_clients, 254),
+    ],
+)
+def test_silence_is_no_consent(story, size):
+    mesh = play(story, size, **FOUR)
+    assert (mesh.twice, mesh.refused) == (0, 0)
+    if story is not stories.reboot_beside_a_slow_gateway:
+        # One retransmission, if a login meets the gate while charon skips to its next block.
+        assert max(mesh.waits_s) < 5
+
+
+@pytest.mark.parametrize("size", [100, 1022])
+async def test_logins_wait_when_a_share_runs_out_beside_a_silent_gateway(size, autojump_clock):
+    async with running(size, holders=2) as mesh:
+        a, b = mesh.gateways.values()
+        b.kill()
+        mesh.nursery.start_soon(a.log_in_many, size * 3 // 4, size / 50)
+        await trio.sleep(50)
+        assert (len(a.clients), a.keeper.awaited) == (size // 2, {"b"})
+        b.start()
+        await trio.sleep(180)
+        assert len(a.clients) + mesh.refused == size * 3 // 4 > len(a.clients) - 1 > size // 2
+        assert not mesh.twice
 
 
 @pytest.mark.parametrize("size", [254, HUGE])
-async def test_two_gateways_lease_from_one_pool_at_once(size, autojump_clock):
+async def test_a_share_outlasts_charon(size, autojump_clock):
+    async with running(size, holders=2) as mesh:
+        a, b = mesh.gateways.values()
+        await mesh.rush(20)
+        await trio.sleep(3)
+        b.kill()
+        a.restart_charon()
+        await mesh.rush(30)
+        assert (mesh.connected, mesh.twice) == (100, 0)
+
+
+@pytest.mark.parametrize("holders", [1, 2])
+@pytest.mark.parametrize("size", [20, 254, 1022])
+async def test_the_survivor_of_a_pair_can_lease_the_whole_pool(size, holders, autojump_clock):
+    async with running(size, holders=holders) as mesh:
+        a, b = mesh.gateways.values()
+        await mesh.fill(a, size // 3)
+        await trio.sleep(3)
+        await a.cut_power(b)
+        b.log_out(list(b.clients)[::2])
+        await b.log_in_many(size - len(b.clients), 0.2 if size < 100 else 2)
+        assert mesh.refused <= 1
+        await trio.sleep(3)
+        await mesh.fill(b, 2)
+        assert (mesh.connected, mesh.twice) == (size, 0)
+
+
+@pytest.mark.parametrize("size", [254, HUGE])
+@pytest.mark.parametrize("standby", ["late", "mute", "stopped", "stopped before the holder's start"])
+async def test_the_holder_of_a_pair_never_waits_for_its_standby(size, standby, autojump_clock):
     async with running(size) as mesh:
-        mesh.holder = None
-        for _ in range(100):
-            assert [await mesh.fill(each, 1) for each in mesh.gateways.values()] == [1, 1]
+        a, b = mesh.gateways.values()
+        b.late = 0.8 if standby == "late" else 1
+        if "stopped" in standby:
+            b.kill()
+        if "start" in standby:
+            a.kill()
+            a.boot()
             await trio.sleep(0.5)
+        for _ in range(min(size, 600)):
+            await a.log_in()
+            await trio.sleep(0.5 if size - len(a.clients) > 30 else 3)
+        assert (mesh.twice, mesh.refused) == (0, 0)
+        # A login can meet the gate in the moment in which charon passes the standby's reserve.
+        assert sum(mesh.waits_s) < 9
+
+
+@pytest.mark.parametrize("size", [100, 241, 1022])
+@pytest.mark.parametrize("before", [(), ("none", "move"), ("none", "log-out", "power-cut", "move")])
+async def test_the_holder_refuses_nobody_until_the_pool_is_nearly_full(size, before, autojump_clock):
+    async with running(size) as mesh:
+        for fault in before:
+            await stories.one_fault(mesh, fault)
+        await mesh.fill(mesh.holders[0], size)
+        assert mesh.connected >= 0.9 * size
+
+
+@pytest.mark.parametrize("size", [100, 254, 1022, HUGE])
+@pytest.mark.parametrize("moves", [0, 1, 3])
+async def test_both_sides_of_a_partition_have_a_reserve(size, moves, autojump_clock):
+    async with running(size) as mesh:
+        holder, standby = mesh.gateways.values()
+        for _ in range(moves):
+            await mesh.fill(holder, 8)
+            await standby.take_over(holder)
+            holder, standby = standby, holder
+            await trio.sleep(6)
+        mesh.split(standby)
+        standby.holds, reserve = True, reserve_of(size)
+        await trio.sleep(2)
+        assert await mesh.fill(standby, reserve * 3 // 4) == reserve * 3 // 4
+        assert await mesh.fill(holder, 3 * reserve) == 3 * reserve
         assert not mesh.duplicates()
-        assert max(each.pool.unused for each in mesh.gateways.values()) < 8_000
-
-
-async def rush(mesh, logins):
-    async with trio.open_nursery() as nursery:
-        for each in mesh.gateways.values():
-            nursery.start_soon(mesh.fill, each, logins)
 
 
 @pytest.mark.parametrize(
@@ -308,39 +167,64 @@ async def rush(mesh, logins):
     [(65_534, "abc", 500), (65_534, "abcdefgh", 450), (1022, "abc", 250), (4094, "abcd", 700)],
 )
 async def test_active_gateways_share_a_pool_in_a_login_rush(size, names, logins, autojump_clock):
-    async with running(size, names=names, delay_s=0.05, are_active=True) as mesh:
-        await rush(mesh, logins)
+    async with running(size, names=names, holders=len(names), delay_s=0.05) as mesh:
+        await mesh.rush(logins, 10)
         assert not mesh.duplicates()
         assert {len(each.clients) for each in mesh.gateways.values()} == {logins}
         assert max(each.pool.unused for each in mesh.gateways.values()) < len(names) * (2 * logins + 768)
 
 
-@pytest.mark.parametrize("before", [10, 380, 505])
-@pytest.mark.parametrize("stopped", ["a", "b", "c", "abc"])
-async def test_active_gateway_has_two_reserves_while_gossipsa_is_stopped(before, stopped, autojump_clock):
-    async with running(65_534, names="abc", are_active=True) as mesh:
-        await rush(mesh, before)
+@pytest.mark.parametrize("before", [10, 505])
+@pytest.mark.parametrize("stopped", ["a", "c", "abc"])
+async def test_active_gateway_has_a_margin_while_gossipsa_is_stopped(before, stopped, autojump_clock):
+    async with running(65_534, names="abc", holders=3) as mesh:
+        await mesh.rush(before)
         await trio.sleep(3)
         for name in stopped:
             mesh.gateways[name].kill()
-        await rush(mesh, 2 * reserve_of(65_534))
-        assert not mesh.duplicates()
+        await mesh.rush(MARGIN)
+        assert (mesh.twice, mesh.refused) == (0, 0)
 
 
-@pytest.mark.parametrize("size", [1022, 65_534])
-async def test_an_ordinary_day_leaves_the_holders_charon_alone(size, autojump_clock):
+@pytest.mark.parametrize(("size", "a_second"), [(1022, 10), (65_534, 10), (65_534, 100)])
+async def test_an_ordinary_day_leaves_the_holders_charon_alone(size, a_second, autojump_clock):
     async with running(size) as mesh:
-        await mesh.fill(mesh.holder, 500)
+        await mesh.rush(500, a_second)
         holder, standby = (each.pool for each in mesh.gateways.values())
-        assert holder.operations == 500
+        assert (holder.operations, max(mesh.waits_s)) == (500, 0)
         assert standby.operations <= 500 + 3 * reserve_of(size)
+
+
+@pytest.mark.parametrize("size", [65_534, HUGE])
+@pytest.mark.parametrize("shape", [{}, FOUR])
+async def test_a_large_pool_starts_as_fast_as_with_the_earlier_release(size, shape, autojump_clock):
+    taken = []
+    for kinds in ({}, dict.fromkeys("abcd", earlier_gateway())):
+        async with running(size, kinds=kinds, settled_s=3, **shape) as mesh:
+            assert not any(each.opens_s for each in mesh.gateways.values())
+            taken.append(sum(each.pool.operations for each in mesh.gateways.values()))
+    assert taken[0] <= taken[1]
+
+
+@pytest.mark.parametrize("earlier", ["a", "b"])
+@pytest.mark.parametrize(
+    ("size", "names", "holders"), [(100, "ab", 1), (HUGE, "ab", 1), (254, "abc", 3), (8190, "abc", 3)]
+)
+def test_a_mesh_with_the_earlier_release_shares_its_pool(size, names, holders, earlier):
+    async def story(mesh):
+        await mesh.rush(min(600, size // (2 * holders)), 10)
+        for fault in ("log-out", "move", "power-cut", "move", "none"):
+            await stories.one_fault(mesh, fault)
+
+    mesh = play(story, size, names=names, holders=holders, kinds={earlier: earlier_gateway()})
+    assert (mesh.twice, mesh.refused) == (0, 0)
 
 
 @given(
     st.binary()
-    | st.from_regex(r'\{"(served|top|wants|error)": ?("[-0-9a-fx_]*"|-?[0-9]+)\}', fullmatch=True).map(
-        str.encode
-    )
+    | st.from_regex(
+        r'\{"(served|top|wants|allotted|intent|tenants|error)": ?("[-0-9a-fx_]*"|-?[0-9]+)\}', fullmatch=True
+    ).map(str.encode)
 )
 def test_an_answer_is_refused_or_stays_within_the_pool(data):
     try:
@@ -352,7 +236,7 @@ def test_an_answer_is_refused_or_stays_within_the_pool(data):
 
 async def test_reservations_that_charon_has_lost_are_taken_again(autojump_clock):
     async with running(21) as mesh:
-        await mesh.fill(mesh.holder, 3)
+        await mesh.fill(mesh.holders[0], 3)
         await trio.sleep(3)
         standby = mesh.gateways["b"]
         standby.scope.cancel()
@@ -366,7 +250,7 @@ async def test_reservations_that_charon_has_lost_are_taken_again(autojump_clock)
 
 
 async def test_a_slow_charon_leases_nothing_while_it_passes_other_gateways_addresses(autojump_clock):
-    async with running(65534, names="abcd", are_active=True) as mesh:
+    async with running(65534, **FOUR) as mesh:
         mesh.take_s = 2
-        await rush(mesh, 700)
+        await mesh.rush(700, 10)
         assert not mesh.duplicates()

@@ -10,15 +10,17 @@ from gossipsa.backends.ike_daemon import ClientDeleted
 from gossipsa.backends.strongswan._files.pool_listing import Pool
 from gossipsa.backends.strongswan._pools.placeholders import PLACEHOLDER
 from gossipsa.backends.strongswan.settings import POOL_FALLBACK_S
+from gossipsa.core.failover._state.states import State
 from gossipsa.core.mesh.questions import AskGateway, HeardFromGateway
 from gossipsa.core.model.inputs import IkeDaemonStarted, IkeDaemonStopped
-from gossipsa.daemon._features.leases.clashes import ATTACHMENT
+from gossipsa.daemon._features.leases._share import Share
+from gossipsa.daemon._features.leases.clashes import ATTACHMENT, tenant_of
 from gossipsa.daemon._features.leases.exchange import decode_share
 from gossipsa.daemon._features.leases.gate import FILE_NAME
 from gossipsa.daemon._features.leases.ledger import WINDOW
-from gossipsa.daemon._features.leases.plan import Share
+from gossipsa.errors import IkeDaemonError
 from tests.daemon.features.leases.memory_pool import MemoryPool
-from tests.daemon.features.leases.one_host import POOL, SWANCTL, client, user
+from tests.daemon.features.leases.one_host import POOL, SWANCTL, add_peer, client, user
 
 pytestmark = pytest.mark.virtual_time
 
@@ -231,7 +233,7 @@ async def test_gate_closes_before_a_disconnection_and_does_not_wait_for_it_for_l
     gateway.keep_copy(1, 0)
     await gateway.round()
     await trio.sleep(3)
-    await gateway.task._resolve_clashes()
+    await gateway.task._duplicates.resolve()
     assert gateway.is_closed
     await gateway.round(3)
     assert not gateway.is_closed
@@ -312,6 +314,49 @@ async def test_pool_that_is_used_beyond_its_managed_part_is_a_problem(new, autoj
     await new.settle()
     new.ledger.top = WINDOW
     assert "more than its first" in new.status().problem
+
+
+@pytest.mark.parametrize(
+    ("rival", "is_lost"), [(client(1, 0), True), (client(3, 0), False), (client(2, 0), False)]
+)
+async def test_duplicate_is_resolved_without_the_other_clients_record(
+    gateway, nursery, rival, is_lost, autojump_clock
+):
+    ours = gateway.serve(client(2, gateway.charon.pools["staff"].acquire(user(2))))
+    gateway.rig.core.inspection.is_live = lambda name: name == "z"
+    add_peer(gateway, nursery, lambda: Share(served=1, tenants=(tenant_of(rival, 0),)))
+    for _ in range(4):
+        await gateway.round(4)
+    assert gateway.host._share(POOL).tenants == (tenant_of(ours, 0),)
+    assert gateway.charon.deleted == [ours.client] * is_lost
+    assert [(each.event, each.gateway) for each in gateway.reports] == [("address-clash", "z")] * is_lost
+
+
+async def test_own_client_gives_way_to_a_takeover_that_needs_its_address(gateway, autojump_clock):
+    ours = gateway.serve(client(2, 0))
+    gateway.keep_copy(3, 0)
+    gateway.rig.core.inspection.takeover_state = lambda _: State.HELD
+    for _ in range(2):
+        await gateway.round(4)
+    assert gateway.charon.deleted == [ours.client]
+
+
+async def test_pool_of_another_service_address_delays_no_client(gateway, autojump_clock):
+    gateway.host.is_reachable = gateway.host.is_holder = lambda _: False
+    gateway.rules.clear()
+    gateway.keep_copy(2, 0)
+    await gateway.round()
+    assert (gateway.ledger.held, gateway.rules) == (1, [])
+
+
+async def test_gate_expires_if_charon_refuses_the_reservations(gateway, autojump_clock):
+    gateway.keep_copy(2, 0)
+    gateway.charon.refuses = True
+    gateway.rules.clear()
+    for _ in range(4):
+        with pytest.raises(IkeDaemonError):
+            await gateway.round(11)
+    assert len(gateway.rules) == 1
 
 
 async def test_other_gateways_get_this_ones_share(gateway, nursery, autojump_clock):
