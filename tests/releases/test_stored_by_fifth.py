@@ -15,7 +15,7 @@ from gossipsa.daemon._features.guards.network_guards import STATE_FILE, load_sta
 from gossipsa.daemon._features.history import ledger as history
 from gossipsa.daemon._features.history.entries import Account, join
 from gossipsa.daemon._features.leases.gate import Gate
-from gossipsa.daemon._features.leases.ledger import Ledger, Range
+from gossipsa.daemon._features.leases.ledger import Ledger, Range, between
 from gossipsa.daemon._features.leases.ledger_file import LedgerFile
 from gossipsa.daemon._state.state_files import KnownGateway, read_gateways
 from gossipsa.ipsec.security_association import Identity
@@ -39,8 +39,15 @@ def stored(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFact
 def test_leases_and_their_gate_open(stored: Path) -> None:
     parked = {2: Identity(2, b"carol")}
     assert LedgerFile(stored / "state", stored / "admin.sock").read("12:34") == {
-        "staff": Ledger(Range(ip_address("10.99.0.1"), 254), top=8, held=0xF0, given=0x0F, parked=parked),
-        "staff6": Ledger(Range(ip_address("2001:db8::1"), 1 << 20), is_unsure=True),
+        "staff": Ledger(
+            Range(ip_address("10.99.0.1"), 254),
+            top=8,
+            held=0xF0,
+            given=0x0F,
+            parked=parked,
+            allotted=between(8, 33),
+        ),
+        "staff6": Ledger(Range(ip_address("2001:db8::1"), 1 << 20), allotted=between(0, 128), is_unsure=True),
     }
     assert Gate(stored / "state", port=500, nat_port=4500).is_needed
 
