@@ -21,7 +21,7 @@ def assert_sound(findings, *, full=""):
 def test_a_pair_leases_the_whole_pool_through_moves_and_faults(run_scenario):
     findings = run_scenario("shared_pool", timeout_s=300)
     assert_sound(findings, full="full")
-    sound = {"problem": "", "gate_problem": "", "shortage": "", "has_alternative": False}
+    sound = {"problem": "", "gate_problem": "", "shortage": "", "has_alternative": False, "waiting_for": []}
     assert findings["pools"] == [{"name": "leases", "size": 20, "leases": 20, **sound}]
     assert max(findings["handshakes"].values()) < 20
 
@@ -69,8 +69,9 @@ WHOLE_POOL = [f"10.99.1.{number}" for number in range(10, 18)]
 
 
 @pytest.mark.long
-def test_an_upgrade_and_a_rollback_cost_no_address(run_scenario):
-    findings = run_scenario("rolled_back_pool", timeout_s=300)
+@pytest.mark.parametrize("scenario", ["rolled_back_pool", "mixed_pool"])
+def test_an_upgrade_and_a_rollback_cost_no_address(run_scenario, scenario):
+    findings = run_scenario(scenario, timeout_s=300)
     assert (findings["filled"], findings["failures"]) == ([WHOLE_POOL] * 2, [])
 
 

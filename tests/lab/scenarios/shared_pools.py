@@ -23,7 +23,7 @@ from tests.lab.namespaces import socket_in
 from tests.lab.strongswan import CHILD
 from tests.lab.vici_client import ViciError
 from tests.lab.waiting import wait_until
-from tests.releases.earlier_release import FIFTH, ROOT
+from tests.releases.earlier_release import FIFTH, LATEST, ROOT
 
 _RESERVES = "reserve_leases = true\n"
 _DHCP_RELEASE = bytes([99, 130, 83, 99, 53, 1, 7])
@@ -177,13 +177,17 @@ def shared_pool(results: Path) -> dict[str, Any]:
 
 
 def partitioned_pool(results: Path) -> dict[str, Any]:
-    """Both gateways accept clients. A partition outlasts their reserves, and then one reboots."""
+    """Both gateways accept clients. A partition outlasts a share, and then one reboots."""
     with Laboratory(results, clients=2, bystanders=4, newcomers=12) as lab:
         pair = _Pair(lab, "10.99.1.10-10.99.1.21")
         pair.start()
         lab.connect_clients()
         time.sleep(4)
         filter_mesh(topology.GATEWAY["b"])
+        # To a, the other gateway has then failed.
+        topology.in_namespace(
+            "b", f"iptables-legacy -A INPUT -s {topology.GATEWAY['a'].address} -j DROP".split()
+        )
         time.sleep(3)
         lab.bystander_host.wait_ready()
         wait_until(lambda: len(lab.bystander_statuses()) == 4, timeout_s=30, what="the clients of b")
@@ -326,10 +330,19 @@ def _small_pool(results, release=ROOT):
 
 def rolled_back_pool(results: Path) -> dict[str, Any]:
     """A gateway goes from 0.5.0 to this version and back, each time with the leases of moved clients."""
+    return _upgrade_and_back(results, FIFTH)
+
+
+def mixed_pool(results: Path) -> dict[str, Any]:
+    """The same with the latest release, which the other gateway runs throughout."""
+    return _upgrade_and_back(results, LATEST)
+
+
+def _upgrade_and_back(results, earlier):
     expect_earlier_release(results)
-    with _small_pool(results, FIFTH.source()) as pair:
+    with _small_pool(results, earlier.source()) as pair:
         filled = []
-        for release in (ROOT, FIFTH.source()):
+        for release in (ROOT, earlier.source()):
             pair.move("a", "b")
             pair.restart("a", release)
             pair.disconnect_all()
@@ -339,6 +352,7 @@ def rolled_back_pool(results: Path) -> dict[str, Any]:
 
 
 rolled_back_pool.roots = (SimpleNamespace(path=FIFTH.directory, make=FIFTH.source),)  # type: ignore[attr-defined]
+mixed_pool.roots = (SimpleNamespace(path=LATEST.directory, make=LATEST.source),)  # type: ignore[attr-defined]
 
 
 def pool_on_bad_disk(results: Path) -> dict[str, Any]:
