@@ -1,6 +1,7 @@
 ---
 # Three gateways on one LAN. Clients connect to 192.0.2.100, and the inner router sends 10.99.0.0/16 to 10.0.0.100.
 # All three have the same swanctl.conf, which also defines their pool.
+# With several service addresses, give each its own connection and pool, as in ../pool-per-address.conf.
 gateways:
   hosts:
     alpha:
