@@ -145,6 +145,9 @@ def large_pools(results: Path) -> dict[str, Any]:
         lab.connect_bystanders()
         lab.wait_replicated(copies=2)
         lab.gateways["a"].kill()
+        # As strongSwan's unit does.
+        gate = lab.nodes["a"].configuration.parent / "state/lease-gate.nft"
+        topology.in_namespace("a", ["nft", "-f", str(gate)])
         lab.gateways["a"].start()
         lab.gateways["a"].wait_ready()
         began_s = time.monotonic()

@@ -188,7 +188,16 @@ class Allotment:
         if (start := self._next_run(self.own)) is not None:
             return start
         # Without a run to wait for, take the rest. From then on, charon leases only what it is given.
-        return self._end if self._prospect is None else top
+        return self._last_resort(self._dealt) if self._prospect is None else top
+
+    def _last_resort(self, usable: Bits) -> int:
+        """The pool's end, unless that is far, and only shares and intents are in the way. Those pass."""
+        is_passing = self._next_run(usable & self._open & ~self._claimed) is not None
+        return self._top if is_passing and not self._is_end_near else self._end
+
+    @property
+    def _is_end_near(self) -> bool:
+        return self._end - self._top <= max(AFFORDABLE, self._holders * self._block)
 
     def _next_run(self, bits: Bits) -> int | None:
         return first_run(bits & ~below(self._floor), self._margin + self._reserve)
@@ -209,8 +218,7 @@ class Allotment:
     @cached_property
     def _obtainable(self) -> Bits:
         """The unused addresses that the others would leave to this holder, or that it may borrow."""
-        is_cheap = self._end - self._top <= max(AFFORDABLE, self._holders * self._block)
-        has_passed_own = is_cheap and (self._are_several or bool(self.own & self._ledger.held))
+        has_passed_own = self._is_end_near and (self._are_several or bool(self.own & self._ledger.held))
         kept = self._claimed | self._yielded
         for each in self._all:
             if each.allotted is None or not each.is_holder or (has_passed_own and not each.is_current):
@@ -243,7 +251,7 @@ class Allotment:
         for each in holders:
             taken |= between(each - margin, _round_up(each + max(2 * reserve, self._margin), grid))
         start = first_run(between(self._floor, self._end) & ~taken, reserve)
-        return self._end if start is None else start
+        return self._last_resort(below(self._end)) if start is None else start
 
 
 def _round_up(number: int, step: int) -> int:

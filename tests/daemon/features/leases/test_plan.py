@@ -122,6 +122,16 @@ def test_sole_holder_outruns_only_an_idle_standby_that_answers(standby, is_taken
     assert bool(plan(peers, is_sole=True, allotted=below(5)).allotment.own & between(5, 15)) == is_taken
 
 
+@pytest.mark.parametrize("is_holder", [False, True])
+@pytest.mark.parametrize(
+    "other",
+    [{"intent": below(LARGE), "is_holder": True}, {"intent": below(LARGE)}, {"allotted": below(LARGE)}],
+)
+def test_large_pool_is_not_taken_because_another_gateway_wants_all_of_it(is_holder, other):
+    step = plan({"a": peer(**other)}, size=LARGE, is_holder=is_holder, allotted=0).protect()
+    assert step is None or step.number < 1_000
+
+
 def test_holders_ask_for_their_own_blocks():
     asked = [
         plan({name: peer(is_holder=True)}, size=LARGE, allotted=0).allotment.to_ask_for() & below(3072)
