@@ -32,7 +32,8 @@ def test_a_takeover_does_not_hang_on_duplicates(run_scenario):
 def test_large_pools_start_with_few_reservations(run_scenario):
     findings = run_scenario("large_pools", timeout_s=300)
     assert len(set(findings["addresses"])) == len(findings["addresses"]) == 10
-    assert max(findings["leases"]) <= 4 * 768
+    # A gateway that starts before it has heard of all others can begin in the second round of blocks.
+    assert max(findings["leases"]) <= 2 * 3 * 768
     assert findings["waited_s"] < 15
     assert findings["failures"] == []
 
