@@ -67,6 +67,18 @@ def test_client_fares_like_its_twin(name):
     assert not play(SCHEDULES[name]).problem
 
 
+def test_reclaim_of_a_vanished_client_leaves_its_ike_rekey_to_time_out():
+    """The standby's restart causes the reclaim."""
+    schedule = (
+        "g2 c1; 0 service sites; 0 return 5000; 0 quirk c1 no-dpd; 0 quirk c1 host; "
+        "0 lifetimes c1 rekey_time=116 over_time=200 child.rekey_time=66 child.life_time=99 rand_time=29 "
+        "child.rand_time=16; 0 own-lifetimes c1 rekey_time=72 over_time=600 rand_time=20 "
+        "child.rekey_time=103 child.life_time=0 child.rand_time=8; 42457 drain g1 +79089; "
+        "62457 crash g1 +38748; 164809 vanish c1; 220713 leave g2 +2230; 400000 end"
+    )
+    assert not play(schedule, seed=4).problem
+
+
 @pytest.mark.xfail(strict=True, reason="the new owner accepts packets under the expired key for about 5 s")
 def test_expired_key_of_a_client_that_sends_does_not_fail_over():
     outcome = play(

@@ -226,7 +226,8 @@ class UsedMessageIds(FailoverComponent):
         if self.review(case, now_ns=now_ns) and may_contact(case, self._isolation, now_ns=now_ns):
             self._fill(case, ids, _candidates(ids))
         # A silent client that fails the IKE daemon's own rekey loses its session, as at any gateway.
-        is_needed = ids.has_suspended or ids.has_leapt or case.whereabouts.is_heard_since(ids.declined_ns)
+        awake_ns = ids.declined_ns - _PATIENT_NS * ids.has_leapt
+        is_needed = ids.has_suspended or case.whereabouts.is_heard_since(awake_ns)
         return is_needed and now_ns - ids.declined_ns >= (_URGENT_NS if ids.has_leapt else _PATIENT_NS)
 
     def ike_received(self, case: ClientContext, header: Header, data: bytes, *, now_ns: int) -> bool:
