@@ -52,6 +52,8 @@ def watch(records: Sequence[Path]) -> None:
 def last_line(records: Sequence[Path], *, has_passed: bool, seconds: float) -> str:
     counts = Counter(result.outcome for each in records for result in read(each).values())
     outcomes = ", ".join(f"{counts[each]} {each}" for each in ("passed", "failed", "skipped"))
+    if not (has_passed or counts["failed"]):
+        outcomes += ", and an error outside the tests, shown above"
     return (
         f"{'PASSED' if has_passed else 'FAILED'} in {_clock(seconds)}: {outcomes}. Logs: {records[0].parent}"
     )
