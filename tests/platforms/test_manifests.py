@@ -29,7 +29,7 @@ def test_manifest_matches_the_schema_and_a_misspelt_field_does_not(name: str) ->
 def test_every_file_image_and_volume_is_defined_and_used() -> None:
     (settings,) = KUSTOMIZATION["configMapGenerator"]
     files = {"kustomization.yaml", *KUSTOMIZATION["resources"], *settings["files"]}
-    assert files == {each.name for each in MANIFESTS.iterdir()}
+    assert files | {"README.md"} == {each.name for each in MANIFESTS.iterdir()}
     assert {each["image"] for each in CONTAINERS} == {each["name"] for each in KUSTOMIZATION["images"]}
     mounted = {mount["name"] for each in CONTAINERS for mount in each["volumeMounts"]}
     assert mounted == {each["name"] for each in pod_spec()["volumes"]}
