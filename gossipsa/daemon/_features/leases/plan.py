@@ -92,6 +92,11 @@ class Plan:
         return self.is_holder and not self.free and self._want > 0
 
     @property
+    def has_room(self) -> bool:
+        """True if charon can serve more than a few new clients from this gateway's addresses."""
+        return self.free > self._reserve // 2 and not self.is_at_limit
+
+    @property
     def shortage(self) -> int:
         """How many free addresses this gateway should add."""
         return min(2 * _STOCK, self._fair) - self.free if 4 * self.free < 3 * self._want else 0

@@ -7,6 +7,7 @@ import math
 from collections.abc import Mapping
 from contextlib import suppress
 from functools import partial
+from itertools import takewhile
 from random import SystemRandom
 
 import trio
@@ -248,6 +249,7 @@ class LeasesTask(Task):
             name: self._exposed_s.get(name, now_s) for name, plan in plans.items() if plan.is_exposed
         }
         self._is_ready = self._is_ready or is_loaded
+        plans = {name: plan for name, plan in plans.items() if not self._is_spare(name, plans)}
         self._starved_s = {
             name: self._starved_s.get(name, now_s)
             for name, plan in plans.items()
@@ -262,6 +264,26 @@ class LeasesTask(Task):
             await host.gate.set(is_closed=self._must_delay_new_clients(plans))
         if errors:
             raise IkeDaemonError(errors[0])
+
+    def _is_spare(self, name: str, plans: Mapping[str, Plan]) -> bool:
+        """True for a pool that need not delay new clients, because other pools serve all its connections.
+
+        charon tries a connection's pools in order. So one at its limit is safe only behind such a pool.
+        """
+        host, plan = self._host, plans[name]
+        version = range_of(host.pools[name]).first.version
+
+        def is_served(connection: str) -> bool:
+            configured = host.survey.files.connections.get(connection)
+            pools = configured.pools if configured else ()
+            others = takewhile(name.__ne__, pools) if plan.is_at_limit else filter(name.__ne__, pools)
+            return any(
+                range_of(host.pools[each]).first.version == version and plans[each].has_room
+                for each in others
+                if each in plans
+            )
+
+        return not plan.is_exposed and all(map(is_served, host.pools[name].connections or ("",)))
 
     def _must_keep_waiting(self, plans: Mapping[str, Plan]) -> bool:
         """True if the gate must not expire, because one of several holders has used up its share."""

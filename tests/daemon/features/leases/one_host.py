@@ -35,6 +35,10 @@ def client(number, offset, owner=ME, **ike_sa):
     return record_of(owner, client=number.to_bytes(16), state=state_of(number, **fields))
 
 
+def _first(pool):
+    return ip_address("10.98.0.1") if pool == "spare" else POOL.first
+
+
 class Charon:
     """Stands for the adapter, its follower, client table, VICI session and placeholders."""
 
@@ -50,7 +54,7 @@ class Charon:
     async def request(self, command, _=None):
         return {
             name: {
-                "base": str(POOL.first),
+                "base": str(_first(name)),
                 "size": str(pool.size),
                 "online": str(len(pool.online)),
                 "offline": str(pool.unused - len(pool.online)),
@@ -75,12 +79,12 @@ class Charon:
     async def take(self, pool, lessee, *, version, count):
         self._check()
         offsets = [self.pools[pool].acquire(lessee) for _ in range(count)]
-        return [POOL.first + each for each in offsets if each is not None]
+        return [_first(pool) + each for each in offsets if each is not None]
 
     async def give(self, pool, leases):
         for lessee, addresses in leases.items():
             for each in addresses:
-                self.pools[pool].release(POOL.offset(each), lessee)
+                self.pools[pool].release(int(each) - int(_first(pool)), lessee)
 
     def _check(self):
         assert self.used is self.session

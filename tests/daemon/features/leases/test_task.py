@@ -19,6 +19,7 @@ from gossipsa.daemon._features.leases.exchange import decode_share
 from gossipsa.daemon._features.leases.gate import FILE_NAME
 from gossipsa.daemon._features.leases.ledger import WINDOW
 from gossipsa.errors import IkeDaemonError
+from tests.daemon.doctor.test_mesh_checks import STATUS
 from tests.daemon.features.leases.memory_pool import MemoryPool
 from tests.daemon.features.leases.one_host import POOL, SWANCTL, add_peer, client, user
 
@@ -347,6 +348,27 @@ async def test_pool_of_another_service_address_delays_no_client(gateway, autojum
     gateway.keep_copy(2, 0)
     await gateway.round()
     assert (gateway.ledger.held, gateway.rules) == (1, [])
+
+
+@pytest.mark.parametrize(
+    ("pools", "size"), [("staff, spare", 100), ("staff, spare", 60_000), ("spare, staff", 100)]
+)
+async def test_new_pool_without_a_share_holds_up_no_client_that_another_pool_can_serve(
+    gateway, nursery, pools, size, autojump_clock
+):
+    may_wait_s = 8 if pools.startswith("spare") else 0
+    add_peer(gateway, nursery, lambda: None)
+    gateway.write(SWANCTL.replace("= staff", f"= {pools}"))
+    gateway.charon.pools["spare"] = MemoryPool(size)
+    closed = []
+    for _ in range(30):
+        await gateway.round(1)
+        closed.append(gateway.is_closed)
+    assert gateway.host.keepers["spare"].awaited == {"z"}
+    assert not any(closed[may_wait_s:])
+    assert not any(each.waiting_for for each in gateway.task.add_status(STATUS).pools)
+    if may_wait_s:
+        assert gateway.charon.pools["spare"].acquire(user(1)) is None
 
 
 async def test_gate_expires_if_charon_refuses_the_reservations(gateway, autojump_clock):
