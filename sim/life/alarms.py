@@ -7,6 +7,7 @@ from dataclasses import dataclass, field
 
 from msgspec.structs import replace
 
+from gossipsa.core.addresses.states import OURS
 from gossipsa.core.failover._outcome.symptoms import Symptom
 from gossipsa.core.gateway import Gateway
 from gossipsa.daemon._events.event_catalogue import ERRORS, WARNINGS
@@ -76,6 +77,8 @@ class AlarmsAreExplained(Checker):
     def observe(self, observation: Observation) -> None:
         assert isinstance(observation, EventReported)
         event, detail = observation.event, observation.detail
+        if event == "address-left" and self._is_late_failback(observation.gateway):
+            self._causes.append(_Cause(is_planned=True, ends_ns=self.now_ns + _AFTERMATH_NS))
         is_repair = event in _REPAIRS or detail.endswith(_REINSTALLED)
         if not (is_repair or event in WARNINGS or event in ERRORS or event in _MOVES):
             return
@@ -108,6 +111,18 @@ class AlarmsAreExplained(Checker):
             for text, is_outage in self._reasons_seen.items():
                 # An address has no holder for some milliseconds of a planned move.
                 self._require(text, self._devices, needs_fault=is_outage and text in before)
+
+    def _is_late_failback(self, gateway: str) -> bool:
+        """Each failback of an address doubles the wait for the next, which can outlast the aftermath."""
+        process = self.cluster.hosts[gateway].process
+        assert process is not None
+        assert isinstance(process.core, Gateway)
+        addresses = process.core._clients.service_addresses
+        left = (each for each in addresses if each.state not in OURS and each.passed_to is not None)
+        doublings = max((each.returns for each in left), default=0) - 1
+        wait_ns = self.cluster.settings.takeover.return_after_ns
+        ends_ns = max(each.ends_ns for each in self._causes)
+        return doublings > 0 and self.now_ns < ends_ns + (wait_ns << doublings) - wait_ns
 
     def _refuses_unrecognised(self, name: str) -> bool:
         """Only Windows behind a NAT is spared the rekey (docs/limits.md, "Clients that refuse rekeys")."""
