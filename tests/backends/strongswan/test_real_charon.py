@@ -647,6 +647,7 @@ async def test_a_client_of_a_newly_loaded_connection_is_accepted(gateway, client
         _, state = await follower.only_client()
         # The last periodic listing was made before the connection was loaded.
         session = follower.charon._follower.session
+        await follower.until(lambda: session.connections is not None)
         session.connections = {"other": session.connections["rw"]}
         session.listed_s -= 3
         assert await follower.charon.check_clients(copies(state, 1)) == (None,)
