@@ -202,10 +202,15 @@ class Player:
         for device in habits:
             device.habit = "idle"
         begin, report = NUISANCES[played.step.arguments[0]]
+
+        def is_reported() -> bool:
+            return any(report in each.text for each in self._lab.statuses().values())
+
         with begin(self._lab):
             time.sleep(_PAUSE_S)
-            if not any(report in each.text for each in self._lab.statuses().values()):
+            if not comes_true(is_reported, _EXAMINED_AGAIN_S, interval_s=1):
                 played.missing_report = report
+                self._keep_state()
             for device, habit in habits.items():
                 device.habit = habit
             time.sleep(_RESUMED_S)
