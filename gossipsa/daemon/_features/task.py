@@ -65,6 +65,8 @@ class Daemon:
     """Returns the results of this gateway's last check of itself."""
     examine: Callable[[], None]
     """Asks for another such check soon, because clients may have lost their traffic."""
+    note_change: Callable[[], None]
+    """Asks for another such check, because the IKE daemon's configuration has changed."""
     accused: Callable[[], frozenset[GatewayName]]
     """Returns the gateways that have dropped the packets of other gateways' drills."""
     missing_gateways: Callable[[], Mapping[GatewayName, tuple[IpAddress, ...]]]

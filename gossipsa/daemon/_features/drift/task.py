@@ -225,8 +225,10 @@ class DriftTask(Task):
             )
             begun_s = trio.current_time()
             if at_once or (gateway, listing) != self._source or begun_s >= self._files_due_s:
-                mesh = status.identity.mesh
+                mesh, before = status.identity.mesh, self._own
                 self._own, cpu_s = await trio.to_thread.run_sync(_packed, gateway, listing, mesh)
+                if before.inventory and self._own != before:
+                    self._daemon.note_change()
                 self._source = gateway, listing
                 self._files_due_s = begun_s + min(_FILES_REST * cpu_s, _FILES_REST_MAX_S)
             self._listed_s = begun_s

@@ -224,14 +224,9 @@ def test_a_revocation_on_one_gateway(b):
     assert said(a=with_crl(1), b=with_crl(1, 2))[0].startswith("CRL CN=Lab CA: content differs")
 
 
-@pytest.mark.parametrize(
-    ("answer", "why"),
-    [
-        (b'{"error":"this version of gossipsa does not support the query inventory"}', "too old"),
-        (b"\x81\xa9inventory\xc4\x01x", "invalid"),
-    ],
-)
-async def test_a_gateway_without_a_usable_answer_is_not_compared(b, answer, why):
+def comparing(b, answer, note_change=list):
+    """The task on b, to which the other gateway always gives `answer`."""
+
     async def tell(asked):
         reply = AnswerGateway(number=asked.message.number, answer=answer)
         task.topics[MESSAGES](HeardFromGateway(sender=asked.to, message=reply))
@@ -239,6 +234,7 @@ async def test_a_gateway_without_a_usable_answer_is_not_compared(b, answer, why)
     task = DriftTask(
         SimpleNamespace(
             tell=tell,
+            note_change=note_change,
             kernel=None,
             ike=None,
             status=lambda: SimpleNamespace(identity=SimpleNamespace(site="", zone="", mesh="m")),
@@ -256,6 +252,29 @@ async def test_a_gateway_without_a_usable_answer_is_not_compared(b, answer, why)
             ),
         )
     )
-    found = await task.requests["compare"](None)
+    return task
+
+
+@pytest.mark.parametrize(
+    ("answer", "why"),
+    [
+        (b'{"error":"this version of gossipsa does not support the query inventory"}', "too old"),
+        (b"\x81\xa9inventory\xc4\x01x", "invalid"),
+    ],
+)
+async def test_a_gateway_without_a_usable_answer_is_not_compared(b, answer, why):
+    found = await comparing(b, answer).requests["compare"](None)
     assert found.summary.startswith("not compared (a: ")
     assert why in found.summary
+
+
+async def test_changed_configuration_is_examined_and_an_unchanged_one_is_not(b):
+    changes = []
+    compare = comparing(b, b"", lambda: changes.append(None)).requests["compare"]
+    for secret, count in (("hunter2", 0), ("hunter2", 0), ("hunter3", 1), ("hunter3", 1)):
+        await trio.to_thread.run_sync(b.inventory, "hunter2", secret)
+        with pytest.MonkeyPatch.context() as patch:
+            patch.setenv("STRONGSWAN_CONF", str(b.charon.directory / "strongswan.conf"))
+            patch.setenv("SWANCTL_DIR", str(b.swanctl))
+            await compare(None)
+        assert len(changes) == count
