@@ -119,3 +119,9 @@ def test_a_client_whose_sas_are_removed_before_its_activation_is_installed_again
 
     monkeypatch.setattr(Installs, "commit", remove_once)
     assert not play("g2 c1; 0 service lan; 500 crash g1 +15000").problem
+
+
+def test_a_resumed_owner_keeps_the_client_if_both_owners_have_answered_its_ike_rekey():
+    faults = "2234 interrupt any import 2 hang +3688; 2317 suspend g1 +2249; 2325 crash g3 +7695"
+    schedule = f"g4 c5; 0 steps 50 +11798; 0 defer 100; {faults}; 2559 rekey c5 ike"
+    assert not play(schedule, 1799130038).problem

@@ -346,13 +346,15 @@ def _has_one_ike_sa(context: ClientContext, rival: Rival) -> bool:
 
     False if the rival has another connection, or if this gateway has since rekeyed the IKE_SA on which the
     client confirmed the rival's redirect. A stalled gateway can answer a rekey late, and a client that
-    accepts that response can then exchange IKE messages with no other gateway.
+    accepts that response can then exchange IKE messages with no other gateway. That also holds if
+    the rival has answered the same rekey, and so has an IKE_SA with the same initiator SPI.
     """
     if rival.connection is not None and not rival.is_same:
         return False
-    earlier = context.record.state.ike_sas[:-1]
+    theirs = rival.obeyed.spis if rival.obeyed is not None else context.ike_sa.spis
+    initiators = {each.spis.initiator for each in context.record.state.ike_sas}
     # mark: confirmed-updates-compared
-    return rival.obeyed is None or all(each.spis != rival.obeyed.spis for each in earlier)
+    return theirs == context.ike_sa.spis or theirs.initiator not in initiators
 
 
 def _is_undecided(context: ClientContext, rival: Rival) -> bool:
