@@ -433,6 +433,7 @@ class Parts:
         self.service_addresses.reachability.heard(context.ike_sa.local.address, now_ns)
         self.service_addresses.prove(context.ike_sa.local.address)
         self.lifetimes.heard(context, now_ns)
+        self.ended_sessions.heard(context.client, now_ns)
         if context.is_put_off:
             self.confirmations.hurry(context)
         else:

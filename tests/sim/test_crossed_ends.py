@@ -65,6 +65,19 @@ def test_termination_on_a_gateway_that_has_just_been_cut_off_holds(mesh, how):
     assert fate_of(begin(text, until_s=6)) is Fate.TERMINATED
 
 
+@pytest.mark.parametrize("how", ["gently", "force"])
+def test_termination_holds_on_a_gateway_that_is_cut_off_while_another_has_long_been_missing(how):
+    text = f"g3 c1; 0 crash g3 +20000; 13000 unplug g1 +4000; 13400 terminate c1 {how} everywhere"
+    assert fate_of(begin(text, until_s=20)) is Fate.TERMINATED
+
+
+@pytest.mark.parametrize("how", ["gently", "force"])
+def test_termination_holds_if_the_other_site_takes_the_client_as_a_long_partition_ends(how):
+    end = f"18456 before remove 2 terminate c1 {how} everywhere"
+    text = f"g2 c1; 0 service sites; 0 quirk c1 nat; 500 divide g1|g2 +17956; {end}"
+    assert judge(parse_schedule(text), 1)[0].fates == {"c1": Fate.TERMINATED}
+
+
 @pytest.mark.parametrize(("size", "at_ms", "seed"), [("g2", 975, 276), ("g3", 1023, 34)])
 def test_client_that_confirms_a_standby_while_its_delete_is_answered_is_gone(size, at_ms, seed):
     text = f"{size} c1; 500 cutoff g1 all +2000; {at_ms} quit c1"

@@ -108,6 +108,9 @@ class EndedSessions(FailoverComponent):
         self._departed[record.client] = None if is_switchover else Ownership.of(record)
         self._departed_ns = now_ns
 
+    def heard(self, client: ClientId, now_ns: int) -> None:
+        self._terminations.heard(client, now_ns)
+
     def ike_received(self, header: Header, data: bytes, *, now_ns: int) -> None:
         client = self._replicator.index.with_ike_sa(IkeSpis(header.spi_i, header.spi_r))
         context = self._contexts.ours(client)
@@ -161,7 +164,7 @@ class EndedSessions(FailoverComponent):
             return
         else:
             is_own_move = context.state in AT_TARGET
-        if not is_own_move and self._terminations.may_be_stale(now_ns):
+        if not is_own_move and self._terminations.may_be_stale(client, now_ns):
             return
         is_deliberate: Callable[[], bool] | None = None
         if how is Deletion.CLOSED:
@@ -340,8 +343,10 @@ class EndedSessions(FailoverComponent):
             self._apply(client, now_ns, is_overdue=True)
 
     def every_second(self, *, now_ns: int) -> None:
+        is_cut_off = self._is_cut_off(now_ns)
         crossed = self._terminations.review(
-            is_in_touch=not (self._is_cut_off(now_ns) or self._misses_gateways()),
+            is_in_touch=not (is_cut_off or self._misses_gateways()),
+            is_old_loss=not (is_cut_off or self._isolation.has_just_lost(now_ns=now_ns)),
             has_ike_daemon=self._ike_daemon.is_running,
             now_ns=now_ns,
         )

@@ -8,8 +8,8 @@ Three kinds of deletion are not deliberate:
 
 - A timeout. A freeze or a partition may have caused it.
 - A shutdown. It looks like a forced termination, until the IKE daemon exits or stops answering.
-- Any deletion on a gateway that has long been out of touch. Its clients have moved, so its IKE daemon finds
-  them inactive, and its operator may clear them away.
+- The deletion of a silent client on a gateway that has long been out of touch. That client may have moved, so
+  the IKE daemon finds it inactive, and the operator may clear it away.
 """
 
 from __future__ import annotations
@@ -32,6 +32,8 @@ _SHUTDOWN_S, _SHUTDOWN_A_CLIENT_S = 3.0, 0.01
 It is counted in reviews, so that a stall of this daemon does not use it up.
 """
 _FORCED_KEPT_S = 120
+_HEARD_NS = _TAKEOVER_NS // 2
+"""A client counts as heard for one or two periods of this length."""
 
 
 class Termination(msgspec.Struct):
@@ -54,9 +56,21 @@ class Terminations:
         self._in_touch_ns: int | None = None
         self._stale_until_ns = 0
         self._shutdown_s = 0.0
+        self._heard: set[ClientId] = set()
+        self._heard_before: set[ClientId] = set()
+        self._heard_since_ns = 0
 
-    def may_be_stale(self, now_ns: int) -> bool:
-        """True if other gateways may have been serving this one's clients for more than a few seconds."""
+    def heard(self, client: ClientId, now_ns: int) -> None:
+        """Note authentic traffic from an owned client."""
+        if self._is_long_apart(now_ns):
+            self._heard.add(client)
+
+    def may_be_stale(self, client: ClientId, now_ns: int) -> bool:
+        """True if another gateway may have been serving this client for more than a few seconds."""
+        return self._is_long_apart(now_ns) and client not in self._heard and client not in self._heard_before
+
+    def _is_long_apart(self, now_ns: int) -> bool:
+        """True if this gateway has been out of touch for more than a few seconds, and just afterwards."""
         if self._in_touch_ns is None:
             return True
         return now_ns - self._in_touch_ns > _TAKEOVER_NS or now_ns < self._stale_until_ns
@@ -77,20 +91,29 @@ class Terminations:
         self._shutdown_s = 0.0
         self._recent = {client: each for client, each in self._recent.items() if not each.is_forced}
 
-    def review(self, *, is_in_touch: bool, has_ike_daemon: bool, now_ns: int) -> list[ClientId]:
-        """Return the clients whose sessions must end everywhere. Call this every second."""
+    def review(
+        self, *, is_in_touch: bool, has_ike_daemon: bool, is_old_loss: bool = False, now_ns: int
+    ) -> list[ClientId]:
+        """Return the clients whose sessions must end everywhere. Call this every second.
+
+        Args:
+            is_old_loss: no gateway has been lost lately. One that is down for days begins no takeover.
+        """
         has_stalled = self._reviewed_ns is not None and now_ns - self._reviewed_ns > _STALL_NS
         self._reviewed_ns = now_ns
         if is_in_touch:
             if self._in_touch_ns is not None and now_ns - self._in_touch_ns > _TAKEOVER_NS:
                 self._stale_until_ns = now_ns + REJOINING_NS
             self._in_touch_ns = now_ns
+        if (period_ns := now_ns - self._heard_since_ns) >= _HEARD_NS:
+            self._heard_before = self._heard if period_ns < _TAKEOVER_NS else set()
+            self._heard, self._heard_since_ns = set(), now_ns
         self._shutdown_s = max(0.0, self._shutdown_s - 1)
         may_shut_down = self._shutdown_s > 0 or not has_ike_daemon
         ended = []
         for client, each in tuple(self._recent.items()):
             each.reviews += 1
-            each.is_crossed |= has_stalled or not is_in_touch
+            each.is_crossed |= has_stalled or not (is_in_touch or is_old_loss)
             if each.is_crossed and each.is_forced and may_shut_down:
                 if each.reviews > _FORCED_KEPT_S:
                     del self._recent[client]

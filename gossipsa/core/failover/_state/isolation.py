@@ -64,6 +64,10 @@ class Isolation:
         """The gateways that were lost in the latest fault. They may be back."""
         return self._failed_ns.keys()
 
+    def has_just_lost(self, *, now_ns: int) -> bool:
+        """True if a gateway has been declared dead so recently that its fault may still be spreading."""
+        return any(now_ns - failed_ns < _TOGETHER_NS for failed_ns in self._failed_ns.values())
+
     def gateway_failed(self, name: GatewayName, *, live: Collection[GatewayName], now_ns: int) -> None:
         """`live` has the other gateways that remain."""
         is_presumed = self.is_presumed(now_ns=now_ns)

@@ -55,7 +55,26 @@ def test_ike_daemon_gets_more_time_to_exit_the_more_it_has_deleted(deletions, se
 def test_gateway_is_stale_until_it_has_rejoined(away_s, back_s, is_stale):
     terminations, last_s = Terminations(), away_s + back_s
     ordered_at(terminations, range(last_s + 1), out_of_touch=range(1, away_s + 1))
-    assert terminations.may_be_stale(NOW + last_s * S) == is_stale
+    assert terminations.may_be_stale(CLIENT, NOW + last_s * S) == is_stale
+
+
+@pytest.mark.parametrize(("silent_s", "is_stale"), [(0, False), (4, False), (11, True)])
+def test_client_that_still_sends_here_is_not_stale(silent_s, is_stale):
+    terminations = Terminations()
+    ordered_at(terminations, range(30), out_of_touch=range(1, 60))
+    terminations.heard(CLIENT, NOW + 29 * S)
+    ordered_at(terminations, range(30, 30 + silent_s), out_of_touch=range(1, 60))
+    assert terminations.may_be_stale(CLIENT, NOW + (29 + silent_s) * S) == is_stale
+
+
+def test_gateway_that_has_long_been_down_turns_no_end_into_an_order():
+    terminations = Terminations()
+    terminations.add(CLIENT, Termination(is_forced=False, is_crossed=False, is_deliberate=None))
+    for second in range(20):
+        now_ns = NOW + second * S
+        assert not terminations.review(
+            is_in_touch=False, has_ike_daemon=True, is_old_loss=True, now_ns=now_ns
+        )
 
 
 def message(message_id, *payloads, is_response=False):
