@@ -328,7 +328,8 @@ class InputRouter:
         if parts.groups and parts.groups.ike_received(header, data, source, now_ns=now_ns):
             return
         parts.service_addresses.paths.hear(header, data, source=source, destination=event.destination)
-        for answered in parts.coordinator.ike_received(header, data, source, now_ns=now_ns):
+        to = event.destination.address
+        for answered in parts.coordinator.ike_received(header, data, source, to=to, now_ns=now_ns):
             parts.committed(answered, now_ns)
         if not header.is_response and parts.cases.has_takeovers:
             # The request may just have started the test of its own path, which not every client answers.
@@ -360,7 +361,7 @@ class InputRouter:
                     case.note_heard_at(source)
                     parts.quiet_clients.confirmed(case, now_ns)
         parts.stray_clients.hear(header, data, source)
-        parts.relays.ike_received(header, data, source)
+        parts.relays.ike_received(header, data, source, to)
         parts.last_resort.ike_received(header, data)
         parts.farewells.ike_received(header, data, source)
         parts.ended_sessions.ike_received(header, data, now_ns=now_ns)

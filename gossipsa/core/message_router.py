@@ -133,6 +133,7 @@ def route_message(
             is_stale = stale.refuse(sender.gateway, record.client, record.epoch, record.as_source())
             if not is_stale and not parts.connections.end_twin(record, now_ns=now_ns):
                 parts.custody.hear(sender, message, now_ns=now_ns)
+                parts.relays.entrusted(record.state.ike_sa.spis, now_ns=now_ns)
                 parts.eligibility.kept(filter(parts.custody.has, (record.client,)))
         case takeover.AcknowledgeOwnership():
             parts.announcer.hear_acknowledgement(sender.gateway, message, now_ns=now_ns)

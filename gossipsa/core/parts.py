@@ -408,6 +408,9 @@ class Parts:
         self.lifetimes.imported(context, now_ns=now_ns)
         self.lifetimes.spoil_overdue(context, now_ns=now_ns)
         self.spoiled_keys.block(context)
+        if context.attempt.is_brought:
+            ike_sa = context.ike_sa
+            context.whereabouts.awaits_response_ns = self.tickets.waking_until_ns(ike_sa.remote, ike_sa.spis)
         self.freezes.exchanges.forget(context.ike_sa.spis)
         self.used_message_ids.taken_over(context, context.attempt.redirect, now_ns=now_ns)
         if context.is_put_off:

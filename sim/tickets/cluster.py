@@ -69,7 +69,8 @@ class TicketCluster(Cluster):
 
     def _look(self, name: str) -> None:
         client = self.clients[name]
-        if client.is_dismissed or not client.session.state.children:
+        # The agent sleeps with its device, but its clock runs on. So it sends what is overdue when it wakes.
+        if client.is_dismissed or client.is_asleep or not client.session.state.children:
             return
         helper = self.helpers[name]
         helper.see([connection_of(client)])

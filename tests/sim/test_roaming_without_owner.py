@@ -37,3 +37,14 @@ def test_standby_follows_only_a_relayed_request_that_is_authentic(monkeypatch, i
     assert heard
     assert outcome.violation is None
     assert outcome.cluster.gateway_of(outcome.cluster.clients["c1"]).name == owner
+
+
+@pytest.mark.parametrize(("gateways", "down_ms"), [(2, 100), (2, 2_000), (2, 7_000), (3, 2_000), (3, 6_000)])
+@pytest.mark.installs_singly
+def test_restarted_owner_answers_the_update_of_a_client_that_refuses_the_standbys(gateways, down_ms):
+    """Android transmits its update for the last time after 7.5 s."""
+    schedule = parse_schedule(f"g{gateways} c1; 0 quirk c1 android; 490 roam c1; 500 crash g1 +{down_ms}")
+    outcome = with_fates(run_schedule(schedule, 1))
+    assert outcome.violation is None
+    assert outcome.fates == {"c1": Fate.SERVED}
+    assert outcome.cluster.gateway_of(outcome.cluster.clients["c1"]).name == "g1"

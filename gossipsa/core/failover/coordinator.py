@@ -17,6 +17,7 @@ from gossipsa.core.failover._numbering.numbers import TakerNumbers
 from gossipsa.core.failover._state.attempt import Exposure
 from gossipsa.core.failover._state.client_context import ClientContext
 from gossipsa.core.failover._state.part import FailoverComponent, FailoverDependencies
+from gossipsa.core.failover._state.redirect import is_address_update
 from gossipsa.core.failover._state.states import AWAITING_CLIENT, Event, State
 from gossipsa.core.failover._takeover.announcer import Announcer
 from gossipsa.core.failover._takeover.claims import Claims
@@ -515,31 +516,46 @@ class Coordinator(FailoverComponent):
     # IKE messages from clients
 
     def ike_received(
-        self, header: Header, data: bytes, source: Endpoint, *, now_ns: int
+        self, header: Header, data: bytes, source: Endpoint, *, to: IpAddress | None = None, now_ns: int
     ) -> list[ClientContext]:
         """Pass an IKE message to the takeovers on its IKE_SA. Return those whose redirect it confirms.
 
         A request makes a held or yielded takeover retry at once. The source of an authentic message becomes
         the client's address (RFC 7296 section 2.23): the client may have roamed, and a NAT may map it to
         another port for this gateway than for its former owner.
+
+        Args:
+            to: the address at which the message has arrived. None if another gateway has relayed it.
         """
         answered, spis = [], IkeSpis(header.spi_i, header.spi_r)
         self.takeovers.late_rekeys.ike_received(spis, data, now_ns=now_ns)
         for context in self._contexts.listening_on(spis):
             redirect = context.attempt.redirect
             if not header.is_response:
-                self._handle_request(context, header, data, source, now_ns)
+                self._handle_request(context, header, data, source, to=to, now_ns=now_ns)
             elif context.state is State.REDIRECTING and redirect is not None:
-                if redirect.hear(data, has_asked=context.attempt.remote is not None):
+                attempt, expected = context.attempt, redirect.next_message_id
+                is_here = attempt.updated_at == redirect.local.address
+                if redirect.hear(data, has_asked=attempt.remote is not None, is_here=is_here):
                     redirect.remote = source
                     self._contexts.fire(context, Event.ANSWERED, now_ns=now_ns)
                     answered.append(context)
                 elif redirect.refusal is not None:
                     self._contexts.fire(context, Event.REFUSED, now_ns=now_ns)
+                elif is_here and redirect.next_message_id > expected:
+                    # A refusal has no cookie, so only the response to the next request confirms.
+                    self.takeovers.call_again(context, now_ns=now_ns)
         return answered
 
     def _handle_request(
-        self, context: ClientContext, header: Header, data: bytes, source: Endpoint, now_ns: int
+        self,
+        context: ClientContext,
+        header: Header,
+        data: bytes,
+        source: Endpoint,
+        *,
+        to: IpAddress | None,
+        now_ns: int,
     ) -> None:
         attempt, record = context.attempt, self._store.get(context.client)
         if record is None or not is_recent_request(header, data, record.state.ike_sa):
@@ -548,6 +564,13 @@ class Coordinator(FailoverComponent):
         attempt.heard_at(source)
         spis = record.state.ike_sa.spis
         context.installed.unheard = SentRequest(spis=spis, message_id=header.message_id)
+        is_own = to is not None and not self._advertised_addresses.is_service_address(to)
+        if is_own and data != attempt.request and is_address_update(data, record.state.ike_sa):
+            # mark: roaming-client-is-here
+            attempt.updated_at, attempt.request = to, data
+            if context.state is State.REDIRECTING and attempt.redirect is not None:
+                attempt.redirect.client_is_here()
+                self.takeovers.call_again(context, now_ns=now_ns)
         self._contexts.fire(context, Event.CLIENT_SPOKE, now_ns=now_ns)
         if is_elsewhere and attempt.with_address is not None:
             assert attempt.redirect is not None

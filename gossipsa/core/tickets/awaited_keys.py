@@ -50,7 +50,9 @@ class AwaitedKeys(FailoverComponent):
         """Schedule the first reminder after a rekey was requested, if the client has unusable keys."""
         if case.installed.unusable or _lacks_child(case):
             case.installed.rekey_wait_ns = _LONGEST_NS if _lacks_child(case) else _FIRST_NS
-            self._deadlines.set(Due.NEW_KEYS, case, now_ns + _FIRST_NS)
+            # The first request may have been put off.
+            put_off_ns = case.whereabouts.awaits_response_ns if case.installed.unusable else 0
+            self._deadlines.set(Due.NEW_KEYS, case, put_off_ns if now_ns < put_off_ns else now_ns + _FIRST_NS)
 
     def ike_received(self, case: ClientContext, header: Header, data: bytes, *, now_ns: int) -> None:
         """Skip the remaining reminders if this message refuses the rekey."""

@@ -19,6 +19,8 @@ from gossipsa.ipsec.security_association import IkeSpis
 
 STANDING_BY_MAX = 65_536
 """As many as the rate limit (`KNOCKS_A_SECOND_MAX`) admits before the first entries expire."""
+_MISSED_NS = 21_000_000_000
+"""An agent that is awake sends a keepalive every 20 s."""
 
 Where = tuple[Endpoint, IkeSpis]
 """Identifies one connection of one client: its endpoint and IKE_SA."""
@@ -35,6 +37,8 @@ class Standing(msgspec.Struct, frozen=True, gc=False):
     """The mark of the client's owner (`mark_of`)."""
     has_copies: bool
     heard_ns: int
+    is_overdue: bool = False
+    """True if the keepalive before it is missing, as after a sleep."""
 
     @property
     def where(self) -> Where:
@@ -95,7 +99,9 @@ class StandingBy:
         now_ns: int,
     ) -> Standing:
         """Record a keepalive, and return its entry. If the table is full, the entry is not stored."""
-        standing = Standing(about, source, destination, message.owner, message.has_copies, now_ns)
+        last = self._clients.get((source, about.spis))
+        is_overdue = last is None or now_ns - last.heard_ns > _MISSED_NS
+        standing = Standing(about, source, destination, message.owner, message.has_copies, now_ns, is_overdue)
         self._forget(standing.where)
         if len(self._clients) < STANDING_BY_MAX:
             self._clients[standing.where] = standing

@@ -17,10 +17,13 @@ from gossipsa.core.tickets.issuing import TicketOffice
 from gossipsa.core.tickets.resuming import BroughtTickets, HeardOfTicket
 from gossipsa.core.tickets.standing_by import StandingBy
 from gossipsa.core.timers import earliest
-from gossipsa.identifiers import ClientId, GatewayInstance, GatewayName
+from gossipsa.identifiers import ClientId, Endpoint, GatewayInstance, GatewayName
+from gossipsa.ipsec.security_association import IkeSpis
 from gossipsa.wire.keyring import Keyring
 
 _S = 1_000_000_000
+_CHECK_NS = 2 * _S
+"""A waking client has retransmitted its liveness check twice by then, and the new owner has answered it."""
 
 
 class Tickets:
@@ -95,6 +98,11 @@ class Tickets:
     def holders(self) -> tuple[ClientId, ...]:
         """The clients that may have a ticket from us."""
         return self.office.holders()
+
+    def waking_until_ns(self, remote: Endpoint, spis: IkeSpis) -> int:
+        """Return until when a client that has just woken up may be repeating a liveness check, or 0."""
+        standing = self._standing_by.get((remote, spis))
+        return standing.heard_ns + _CHECK_NS if standing is not None and standing.is_overdue else 0
 
     def gateway_alive(self, name: GatewayName) -> None:
         self._brought.gateway_alive(name)

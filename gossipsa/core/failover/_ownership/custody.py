@@ -136,7 +136,9 @@ class Custody(FailoverComponent):
             (GatewayInstance(kept.owner, kept.epoch.boot), *kept.replicas, *attempt.entrusted)
         )
         keepers = [each for each in known if each != self._me and is_running(peers, each)]
-        if (added := self._next_keeper(keepers, kept.address)) is not None:
+        # A client that roams may accept only its former gateway (relays.py).
+        wanted = peers.holder(kept.owner) if attempt.is_refused and peers.is_live(kept.owner) else None
+        if (added := self._next_keeper(keepers, self._holder_of(kept.address) or wanted)) is not None:
             keepers.append(added)
             attempt.entrusted[added] = now_ns
             self._without_lanes.append((added, context.client))
@@ -153,8 +155,10 @@ class Custody(FailoverComponent):
                 keeper.gateway, EntrustRecord(record, attempt.released, max(0, remaining_ns) // _S)
             )
 
-    def _next_keeper(self, keepers: list[GatewayInstance], address: IpAddress) -> GatewayInstance | None:
-        peers, candidates = self._peers, [self._holder_of(address)]
+    def _next_keeper(
+        self, keepers: list[GatewayInstance], first: GatewayInstance | None
+    ) -> GatewayInstance | None:
+        peers, candidates = self._peers, [first]
         if sum(not peers.is_draining(each.gateway) for each in keepers) < self._other_copies:
             candidates += map(
                 peers.holder, sorted(filter(peers.takes_clients, peers.live()), key=peers.round_trip_ns)

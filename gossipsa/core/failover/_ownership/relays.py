@@ -2,7 +2,9 @@
 
 The standbys redirect such a client at its old address. The client sends its address update to its former
 gateway, which has restarted and released it, or to just one of the standbys. That gateway relays the request
-to the client's replicas. They authenticate it, so a former owner needs no keys.
+to the client's replicas. They authenticate it, so a former owner needs no keys. Android refuses their
+redirects until its update is answered from the old address. So the former owner also keeps the request, for
+the copy that a refused replica entrusts to it (custody.py).
 
 If the owner answered the update just before it died, the client only sends ESP. The holder of its service
 address recognises the SPI, and sends its request to that source too. Only the response changes the address.
@@ -30,6 +32,8 @@ from gossipsa.ipsec.security_association import IkeSpis
 _RELAYS_A_SECOND_MAX = 200
 """Anybody who has seen a client's SPIs can cause a relay."""
 _CHECKED_A_SECOND = 1_024
+_KEPT_MAX = 1_024
+_STARTING_NS = 10_000_000_000
 
 
 class _Ownerless(msgspec.Struct, frozen=True, gc=False):
@@ -42,6 +46,15 @@ class _Ownerless(msgspec.Struct, frozen=True, gc=False):
         return _Ownerless(record.client, record.state.ike_sa.remote.address, record.replicas)
 
 
+class _Request(msgspec.Struct, frozen=True, gc=False):
+    header: Header
+    data: bytes
+    source: Endpoint
+    to: IpAddress
+    is_early: bool
+    """True if it has arrived before its client was released, and so has not been relayed."""
+
+
 class Relays(FailoverComponent):
     """Sends and receives `RelayRequest`, and follows up ESP from unknown addresses."""
 
@@ -49,6 +62,11 @@ class Relays(FailoverComponent):
         super().__init__(shared)
         self._coordinator = coordinator
         self._released: dict[IkeSpis, _Ownerless] = {}
+        self._requests: dict[IkeSpis, _Request] = {}
+        """The last request of each client that is released, or may be about to be."""
+        self._started_ns: int | None = None
+        self._is_starting = True
+        """True while clients of the previous instance may still be released."""
         self._relayed = 0
         self._tried: set[ClientId] = set()
         """The clients probed in this second. Probes are limited, because unauthenticated ESP causes them."""
@@ -62,24 +80,44 @@ class Relays(FailoverComponent):
     def every_second(self, *, now_ns: int) -> None:
         self._relayed = 0
         self._tried.clear()
+        self._started_ns = self._started_ns or now_ns
+        self._is_starting = now_ns < self._started_ns + _STARTING_NS
         for spis in list(self._released)[:_CHECKED_A_SECOND]:
             known = self._released.pop(spis)
             if self._replicator.is_released(known.client):
                 self._released[spis] = known
+        for spis, request in tuple(self._requests.items()):
+            if spis in self._released and request.is_early:
+                self.ike_received(request.header, request.data, request.source, request.to)
+            elif spis not in self._released and not self._is_starting:
+                self._requests.pop(spis, None)
 
-    def ike_received(self, header: Header, data: bytes, source: Endpoint) -> None:
+    def ike_received(self, header: Header, data: bytes, source: Endpoint, to: IpAddress) -> None:
         """Relay a request that a client without an owner sends from another address than its record has."""
         if header.is_response or len(data) > RELAYED_BYTES_MAX or self._relayed >= _RELAYS_A_SECOND_MAX:
             return
         spis = IkeSpis(header.spi_i, header.spi_r)
         record = self._being_taken(spis)
         known = self._released.get(spis) if record is None else _Ownerless.of(record)
+        if record is not None:
+            self._requests.pop(spis, None)
+        elif known is not None or self._is_starting:
+            self._requests[spis] = _Request(header, data, source, to, is_early=known is None)
+            if len(self._requests) > _KEPT_MAX:
+                del self._requests[next(iter(self._requests))]
         if known is None or known.remote == source.address:
             return
         self._relayed += 1
         for name in (replica.gateway for replica in known.replicas if replica.gateway != self._me.gateway):
             if self._peers.is_live(name) and self._peers.level(name) >= RelayRequest.NEW_AT:
                 self._outbox.send(name, RelayRequest(source=source, data=data))
+
+    def entrusted(self, spis: IkeSpis, *, now_ns: int) -> None:
+        """Pass a released client's request to the takeover that has just begun. No other may follow."""
+        if self._contexts.listening_on(spis) and (kept := self._requests.pop(spis, None)) is not None:
+            self._coordinator.ike_received(kept.header, kept.data, kept.source, to=kept.to, now_ns=now_ns)
+            if kept.is_early:
+                self.ike_received(kept.header, kept.data, kept.source, kept.to)
 
     def hear(self, message: RelayRequest, *, now_ns: int) -> None:
         """Pass a relayed request to the client's takeover, as if it had arrived here."""

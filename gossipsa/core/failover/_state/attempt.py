@@ -96,6 +96,8 @@ class TakeoverAttempt:
     redirect: Redirect | None = None
     remote: Endpoint | None = None
     """The source of the client's last authentic request during this takeover."""
+    updated_at: IpAddress | None = None
+    """This gateway's own address, if the client has sent an address update there, and so uses it already."""
     held_until_ns: int | None = None
     """When the client is given up. None until it has had to wait."""
     has_failed: bool = False
@@ -115,7 +117,7 @@ class TakeoverAttempt:
     is_again: bool = False
     """True for a reinstallation. Its client has a fault, and must not queue behind a large import."""
     request: bytes = b""
-    """The client's request that the IKE daemon is to answer after this reinstallation."""
+    """The client's request that the IKE daemon is to answer as soon as it has the client."""
 
     @property
     def claiming(self) -> Claiming:
@@ -134,6 +136,11 @@ class TakeoverAttempt:
     @property
     def is_deferred(self) -> bool:
         return self.deferred_ns is not None
+
+    @property
+    def is_refused(self) -> bool:
+        """True if the client has refused the last redirect."""
+        return self.redirect is not None and self.redirect.refusal is not None
 
     @property
     def has_sent(self) -> bool:

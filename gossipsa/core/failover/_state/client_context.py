@@ -80,6 +80,8 @@ class OwnershipEvidence(msgspec.Struct, gc=False):
     """When a request last arrived on the client's IKE_SA. It was not authenticated."""
     asked_id: int = -1
     """Its message ID."""
+    awaits_response_ns: int = 0
+    """Until then, the client may be waiting for a response to a request from before its takeover."""
     may_delete_until_ns: int = 0
     """Until then, the end of a CHILD_SA may be due to such a request."""
     dropped_ns: int | None = None

@@ -266,6 +266,14 @@ class Redirect:
         """Restart the retransmission schedule, because the client may have just become reachable."""
         self._sendings = self._tests = 0
 
+    def client_is_here(self) -> None:
+        """Start again for a client that awaits a response from `local`, and refuses requests until then.
+
+        It has probably followed an earlier request, so the next message IDs are tried early.
+        """
+        self._sendings_a_message_id = 1
+        self.begin_again()
+
     def for_further_address(self) -> tuple[bytes, ...]:
         """The request to send at once to a new endpoint of the client: the most likely ID
         only."""
@@ -308,12 +316,13 @@ class Redirect:
         for data in requests:
             yield SendIke(source=self.local, destination=self.remote, data=data)
 
-    def hear(self, data: bytes, *, has_asked: bool = False) -> bool:
+    def hear(self, data: bytes, *, has_asked: bool = False, is_here: bool = False) -> bool:
         """Process a received IKE message. Returns True if it confirms the redirect.
 
         Args:
             has_asked: a request of the client has arrived. If that needs no new gateway address, as after a
                 reboot, the client is treated like one at a service address.
+            is_here: the client has sent an address update to `local`. It is treated likewise.
         """
         try:
             message = open_message(data, self._keys)
@@ -336,8 +345,10 @@ class Redirect:
             self._plain_answer = message.message_id
             self._expect(self.next_message_id)
             return False
-        self.refusal = _error_in(message, only_fatal=self._keeps_address or (has_asked and self._is_at_local))
-        is_enough = self._is_at_local or (cookie is not None and self._settings._cookie_confirms_redirect)
+        is_here = is_here or (has_asked and self._is_at_local)
+        self.refusal = _error_in(message, only_fatal=self._keeps_address or is_here)
+        is_enough = is_here or self._is_at_local
+        is_enough |= cookie is not None and self._settings._cookie_confirms_redirect
         if self.refusal is None and not (is_enough or _has_nat_detection(message)):
             self.refusal = STAYS
         if self.refusal is not None:
@@ -383,6 +394,11 @@ class Redirect:
             iv = self._entropy(self._keys.suite.iv_bytes)
             requests[nat] = seal_message(message, self._keys, iv=iv)
         return requests[nat]
+
+
+def is_address_update(request: bytes, ike_sa: IkeSa) -> bool:
+    """True if an authentic request has UPDATE_SA_ADDRESSES. Unlike a path probe, it goes to one gateway."""
+    return update_sa_addresses() in open_message(request, ike_keys_of(ike_sa)).payloads
 
 
 def _cookie_in(answer: Message) -> bytes | None:

@@ -50,12 +50,14 @@ class Obstacle(Enum):
     """The end of the message ID repair is followed by the rekey."""
     ASKING = auto()
     """The client has just sent a request. A rekey that meets one costs Android its IKE_SA."""
+    UNANSWERED = auto()
+    """The same for a request from before the takeover. Even a client without traffic waits for that."""
 
 
 _OF_TIMER = (Obstacle.ENDED, Obstacle.NO_IKE_DAEMON, Obstacle.MOVING, Obstacle.CONTESTED)
 _OBSTACLES = {
     Need.LIMIT: (Obstacle.ENDED,),
-    Need.BLOCKED: (Obstacle.ENDED, Obstacle.UNCONFIRMED, Obstacle.ASLEEP),
+    Need.BLOCKED: (Obstacle.ENDED, Obstacle.UNCONFIRMED, Obstacle.ASLEEP, Obstacle.UNANSWERED),
     Need.TIMER: _OF_TIMER,
     Need.TIMER_AFTER_MOVE: (*_OF_TIMER, Obstacle.ASKING),
     Need.EXPIRY: (Obstacle.ENDED, Obstacle.NO_IKE_DAEMON),
@@ -89,6 +91,10 @@ class Rekeying(FailoverComponent):
                 if now_ns < (until_ns := _pause_ns(context, wanted_ns)):
                     evidence.rekey_wanted_ns = wanted_ns
                     return Wait(obstacle, until_ns)
+            elif obstacle is Obstacle.UNANSWERED:
+                # mark: blocked-rekey-waits-for-response
+                if now_ns < evidence.awaits_response_ns:
+                    return Wait(obstacle, evidence.awaits_response_ns)
             elif self._applies(obstacle, context, now_ns):
                 if obstacle is Obstacle.ASLEEP:
                     context.watch_message_ids().owes_rekey = True

@@ -23,7 +23,8 @@ from gossipsa.core.model.record import ClientRecord
 from gossipsa.core.model.replication_messages import DropRecords, RecordVersion
 
 _REFUSED_NS = 500_000_000
-"""Delay before the first retry for a client of a service address whose installation failed."""
+"""Delay before the first retry for a client of a service address whose installation failed, and
+between the claims of a client that is waiting for this gateway."""
 
 
 class TakeoverRetries(FailoverComponent):
@@ -52,7 +53,9 @@ class TakeoverRetries(FailoverComponent):
         """Enter `yielded`: wait for the other replica, and retry if it reports no outcome."""
         assert context.attempt.yielded_to is not None
         self._priority.claimed(context.attempt.owner, by=context.attempt.yielded_to, now_ns=now_ns)
-        self._contexts.wait(context, until_ns=now_ns + self._settings.hold_retry_ns)
+        # A client that awaits a response from here may refuse the rival, and gives up within seconds.
+        wait_ns = self._settings.hold_retry_ns if context.attempt.updated_at is None else _REFUSED_NS
+        self._contexts.wait(context, until_ns=now_ns + wait_ns)
 
     def _yield_timed_out(self, context: ClientContext, now_ns: int) -> None:
         """Timeout of `yielded`: retry, unless the rival is still working through very many clients."""

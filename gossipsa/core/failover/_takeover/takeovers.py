@@ -589,6 +589,11 @@ class Takeovers(FailoverComponent):
             elif context.state is State.INSTALLING:
                 self._probe_path(context.attempt)
 
+    def call_again(self, case: ClientContext, *, now_ns: int) -> None:
+        """Redirect a client at once that has just been heard. Its earlier silence ends no switchover."""
+        case.attempt.redirecting.sendings = 0
+        self._send_redirect(case, now_ns)
+
     def esp_seen(self, spi: int, source: Endpoint, address: IpAddress, *, now_ns: int) -> None:
         """Look for a silent client at the new NAT port from which its SPI has come to a service address.
 
