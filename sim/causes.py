@@ -46,6 +46,7 @@ class Cause(StrEnum):
 
     FOREIGN_RESPONSE = "A service address does not identify a gateway"
     REPEATED_REKEY = "An interrupted rekey is repeated"
+    CROSSED_REKEY = "A rekey crosses a request that has yet to arrive"
     IN_FLIGHT = "Copies lag behind charon"
     NO_COPY = "Records exist only in memory"
     TIMEOUT = "Faults outlast a client's retransmissions"
@@ -89,6 +90,8 @@ class _Case:
     """For how long some gateway has been able to serve it."""
     was_ignored: bool = False
     """Whether it has transmitted its current request when a gateway should have answered."""
+    busy_with: dict[int, int] = field(default_factory=dict)
+    """By the message ID of a rekey that it has refused: that of its own request, if one was open."""
 
 
 class Causes:
@@ -103,6 +106,10 @@ class Causes:
         self._cases: defaultdict[Client, _Case] = defaultdict(_Case)
         self._askers: defaultdict[tuple[bytes, int, int], set[str]] = defaultdict(set)
         """By IKE_SA, message ID and exchange: the gateways that have sent such a request."""
+        self._sent_ns: dict[tuple[Host, bytes, int], int] = {}
+        """By gateway, IKE_SA and message ID: when the gateway first sent that request."""
+        self._arrived_ns: dict[tuple[Host, bytes, int], int] = {}
+        """Likewise, when a client's request first arrived."""
         self._opened: Message | None = None
         """The IKE message that is being handled."""
         self._cluster: Cluster
@@ -110,6 +117,8 @@ class Causes:
     def tapped(self) -> AbstractContextManager[None]:
         return tapping(
             (Host, "send_ike_message", self._note_request),
+            (Host, "receive_ike", self._note_arrival),
+            (ike_session.IkeSession, "_garbles_refusal", self._note_refusal),
             (ike_session, "open_message", self._note_opened),
             (Client, "send_ike", self._note_transmission),
             (Client, "session_gave_up", self._note_timeout),
@@ -160,6 +169,11 @@ class Causes:
             self._strike(client, Cause.FOREIGN_RESPONSE)
         elif Quirk.ANDROID in client.session.quirks and has_missed_rekey:
             self._strike(client, Cause.REPEATED_REKEY)
+        elif (asked := self._cases[client].busy_with.get(response.message_id)) is not None:
+            sent_ns = self._sent_ns.get((own, response.spi_i, response.message_id))
+            arrived_ns = self._arrived_ns.get((own, response.spi_i, asked))
+            if sent_ns is not None and (arrived_ns is None or arrived_ns > sent_ns):
+                self._strike(client, Cause.CROSSED_REKEY)
 
     def _is_excused(self, name: str, checker: str) -> bool:
         client = self._cluster.clients[name]
@@ -283,6 +297,22 @@ class Causes:
             header = decode_header(data)
             if not header.is_response:
                 self._askers[header.spi_i, header.message_id, header.exchange].add(host.name)
+                self._sent_ns.setdefault((host, header.spi_i, header.message_id), self._cluster.clock.now_ns)
 
     def _note_opened(self, message: Message, *_: object) -> None:
         self._opened = message
+
+    # Rekeys that meet a client's request.
+
+    def _note_arrival(self, _: None, host: Host, data: bytes, *__: Endpoint) -> None:
+        with suppress(PeerError):
+            header = decode_header(data)
+            if not header.is_response and host.is_up:
+                key = host, header.spi_i, header.message_id
+                self._arrived_ns.setdefault(key, self._cluster.clock.now_ns)
+
+    def _note_refusal(self, is_garbled: bool, session: ike_session.IkeSession, rekey: Message) -> None:
+        for client in self._cluster.clients.values() if is_garbled and session.is_asking else ():
+            if client.session is session:
+                asked = session.state.ike_sa.message_id_initiator - 1
+                self._cases[client].busy_with[rekey.message_id] = asked

@@ -6,6 +6,7 @@ import pytest
 
 from gossipsa.core.failover._outcome.repairs import Repairs
 from gossipsa.core.failover._outcome.unserved_clients import UnservedClients
+from gossipsa.core.failover._state import rekeying
 from gossipsa.core.replication.store import RecordStore
 from sim.causes import Cause
 from sim.observations import SentUnsealed
@@ -19,6 +20,10 @@ ALL_CRASH = "0 crash g1 +500; 0 crash g2 +500"
 ANDROID_REKEYS = "0 quirk c1 android; 500 rekey c1 ike"
 LOST_CHILD = "g2 c1; 0 quirk c1 host; 500 corrupt c1 child; 1500 kill g1 +2000"
 SITES = "0 service sites; 0 converge 3000"
+CROSSING = (
+    "g4 c4; 0 service sites; 0 quirk c2 nat; 0 quirk c2 android; 2546 divide g1,g2|g3,g4 +19460; "
+    "4403 sleep c2 +15117"
+)
 EXAMPLES = (
     (Cause.IN_FLIGHT, 1, "g2 c1; 0 quirk c1 android; 490 roam c1; 500 crash g1 +20000"),
     (Cause.IN_FLIGHT, 1, "g2 c1; 0 cutoff g1 stream +900; 300 rekey c1 ike; 600 crash g1 +500"),
@@ -32,6 +37,7 @@ EXAMPLES = (
         f"g4 c4; {SITES}; 0 quirk c1 nat; 0 quirk c1 windows; 0 quirk c2 nat; 0 quirk c3 nat; "
         "0 quirk c3 android; 2247 divide g1,g2|g3,g4 +10017; 17418 divide g1,g2|g3,g4 +16040",
     ),
+    (Cause.CROSSED_REKEY, 1799130055, f"{CROSSING}; 8018 lose from c2 1"),
     (Cause.TIMEOUT, 1, f"g2 c1; {ANDROID_REKEYS}; 0 oneway c1 g1 ike +5000; 5000 oneway g1 c1 ike +4000"),
     (Cause.CORRUPTION, 1, LOST_CHILD),
     (Cause.PARTITIONED, 1, f"g2 c2; {SITES}; 1000 divide g1|g2 +14000; 3000 rekey c2 ike"),
@@ -85,6 +91,12 @@ def test_standby_that_drops_its_copy_has_no_excuse(monkeypatch):
     monkeypatch.setattr(RecordStore, "put", lambda *_: None)
     text = "g2 c1; 0 drift g2 100; 500 crash g1 +500"
     assert verdict(text, kinds_of_checker=()) == ("SessionsSurvive", {"c1": Cause.UNKNOWN})
+
+
+def test_rekey_that_ignores_a_request_which_has_arrived_has_no_excuse(monkeypatch):
+    monkeypatch.setattr(rekeying, "_pause_ns", lambda _, wanted_ns: wanted_ns)
+    text = "g2 c1; 0 drift g2 100; 0 quirk c1 android; 500 crash g1 +9000; 5800 lose to c1 1; 5800 roam c1"
+    assert verdict(text)[0] == "NoDismissal"
 
 
 def test_corruption_without_an_alarm_is_no_excuse(monkeypatch):
