@@ -137,7 +137,7 @@ class Custody(FailoverComponent):
         )
         keepers = [each for each in known if each != self._me and is_running(peers, each)]
         # A client that roams may accept only its former gateway (relays.py).
-        wanted = peers.holder(kept.owner) if attempt.is_refused and peers.is_live(kept.owner) else None
+        wanted = peers.holder(kept.owner) if attempt.is_client_busy and peers.is_live(kept.owner) else None
         if (added := self._next_keeper(keepers, self._holder_of(kept.address) or wanted)) is not None:
             keepers.append(added)
             attempt.entrusted[added] = now_ns

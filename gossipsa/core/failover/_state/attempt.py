@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import dataclass, field
 from enum import IntEnum, auto
 
-from gossipsa.core.failover._state.redirect import Redirect
+from gossipsa.core.failover._state.redirect import BUSY, Redirect
 from gossipsa.core.model._final_states import FinalState
 from gossipsa.core.model.record import ClientRecord
 from gossipsa.core.replication.packed_record import PackedRecord
@@ -138,9 +138,9 @@ class TakeoverAttempt:
         return self.deferred_ns is not None
 
     @property
-    def is_refused(self) -> bool:
-        """True if the client has refused the last redirect."""
-        return self.redirect is not None and self.redirect.refusal is not None
+    def is_client_busy(self) -> bool:
+        """True if the client has refused the last redirect, because it awaits another gateway's response."""
+        return self.redirect is not None and self.redirect.refusal == BUSY
 
     @property
     def has_sent(self) -> bool:

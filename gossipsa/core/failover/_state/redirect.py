@@ -67,6 +67,7 @@ _AHEAD_MAX = 16
 _ASKED_SINCE = 7
 """The number of message IDs to try at once if the record is old."""
 STAYS = "the client answered, but did not switch to the new address"
+BUSY = describe(NotifyType, NotifyType.TEMPORARY_FAILURE)
 _NATT_PORT = 4500
 _IKE_PORT = 500
 _ORIGINAL_INITIATOR = 1 << 6

@@ -188,11 +188,11 @@ class Claims(FailoverComponent):
                 self._take_turn_again(context, now_ns)
 
     def _take_turn_again(self, context: ClientContext, now_ns: int) -> None:
-        """Resume a yielded takeover, unless its installation has failed here or the client has refused it.
+        """Resume a yielded takeover, unless its installation has failed here or the client was busy.
 
         Otherwise the replicas would endlessly pass around a client that none of them can take over.
         """
-        if not context.attempt.failure and not context.attempt.is_refused:
+        if not context.attempt.failure and not context.attempt.is_client_busy:
             self._contexts.fire(context, Event.RIVAL_ENDED, now_ns=now_ns)
 
     def _repeat_releases(self, sender: GatewayInstance, message: Claim) -> None:
