@@ -1,4 +1,4 @@
-"""The steps for CHILD_SAs that carry no traffic, because an SA is gone or has no numbers.
+"""The steps for CHILD_SAs that carry no traffic, because an SA is gone, has no numbers or a wrong address.
 
 Nothing shows how far a missing SA had counted, so the repair is a rekey. It is only requested from
 the IKE daemon, which refuses it for a session that an operator or the client has ended.
@@ -6,7 +6,7 @@ the IKE daemon, which refuses it for a session that an operator or the client ha
 
 from __future__ import annotations
 
-from collections.abc import Container
+from collections.abc import Container, Iterable
 from contextlib import suppress
 
 import trio
@@ -17,9 +17,10 @@ from gossipsa.backends._reconciler.host import Host
 from gossipsa.backends._reconciler.plan import REKEYS_MAX
 from gossipsa.backends._reconciler.requests import ask_each
 from gossipsa.backends.install.client_parts import Sas, children_in, outbound_id, sa_ids
+from gossipsa.backends.kernel.backend import KernelSa, SaId
 from gossipsa.core.model.effects import Report
 from gossipsa.errors import IkeDaemonError, KernelError
-from gossipsa.identifiers import ClientId
+from gossipsa.identifiers import ClientId, IpAddress
 from gossipsa.ikev2.rekey_support import refuses_child_rekeys
 from gossipsa.ipsec.security_association import ChildSa, ClientState
 
@@ -51,13 +52,28 @@ async def inspect(host: Host, batch: Batch) -> None:
     if damaged:
         try:
             # The IKE daemon may have moved an SA to an address that it has not reported yet.
-            spis = {sa_id.spi for sa_id in await host.calls.sas()}
+            sas = await host.calls.sas()
+            spis = {sa_id.spi for sa_id in sas} - {sa_id.spi for sa_id in misaddressed(host, sas.values())}
         except KernelError as error:
             damaged.fail_all(error)
     for entry in damaged:
         entry.unusable = tuple(dict.fromkeys((*entry.unusable, *_lost(entry.state, spis))))
     for entry in batch.errors:
         entry.is_suspect = True
+
+
+def misaddressed(host: Host, sas: Iterable[KernelSa]) -> list[SaId]:
+    """Return the clients' inbound SAs that the IKE daemon has created at the address of an activation.
+
+    Their CHILD_SAs send to that address, where there is no client.
+    """
+    borrowed: Container[IpAddress] = getattr(host.ike, "borrowed_addresses", frozenset)()
+    found = ((sa, host.table.by_sa.get(sa.id)) for sa in sas if not sa.sent and sa.source in borrowed)
+    return [
+        sa.id
+        for sa, entry in found
+        if entry and sa.source not in (entry.state.ike_sa.remote.address, entry.state.ike_sa.local.address)
+    ]
 
 
 async def _expired(host: Host, batch: Batch) -> Container[ClientId]:

@@ -63,7 +63,7 @@ from gossipsa.backends.strongswan._vici.sa_listing import (
     rekey_times,
 )
 from gossipsa.backends.strongswan.errors import CharonRefusedError, CharonUnavailableError
-from gossipsa.backends.strongswan.segments import segment_of
+from gossipsa.backends.strongswan.segments import borrowed_address, segment_of
 from gossipsa.backends.strongswan.settings import CharonSettings
 from gossipsa.core.model._final_states import RekeyTimesListed
 from gossipsa.core.model._ike_daemon import UNINTERRUPTIBLE
@@ -447,6 +447,11 @@ class Charon:
         count = self._follower.segment_count
         return segment_of(state.ike_sa.remote.address, segment_count=count) == count
 
+    def borrowed_addresses(self) -> frozenset[IpAddress]:
+        """Return the remote addresses that IKE_SAs have for a moment during their activation."""
+        count = self._follower.segment_count
+        return frozenset(borrowed_address(segment, segment_count=count) for segment in range(1, count + 1))
+
     def may_install(self, client: ClientId) -> bool:
         """Tell whether an import of this client may be in charon's HA socket, or in progress."""
         return client in self._sent
@@ -649,7 +654,10 @@ class Charon:
                     follower.owe([remote_address_message(sa, sa.remote)])
                     if may_be_passive:
                         missed[client] = Activation(
-                            sa=sa, message_id_initiator=sa.message_id_initiator, is_passive=True
+                            sa=sa,
+                            message_id_initiator=sa.message_id_initiator,
+                            is_passive=True,
+                            may_be_active=True,
                         )
                 with suppress(CharonUnavailableError):
                     await follower.send_owed(follower.session.wire_formats)

@@ -2,7 +2,10 @@
 
 from __future__ import annotations
 
+from ipaddress import IPv4Address
+
 import pytest
+from msgspec.structs import replace
 
 from gossipsa.backends._reconciler.orders import Changed
 from gossipsa.backends._reconciler.plan import REKEYS_MAX
@@ -11,7 +14,7 @@ from gossipsa.backends.install.client_parts import (
 )
 from gossipsa.core.model.effects import RemoveClient
 from gossipsa.daemon._clients.upkeep import AUDIT_S, Upkeep
-from gossipsa.identifiers import ClientId
+from gossipsa.identifiers import ClientId, Endpoint
 from tests.backends.reconciler.bench import Bench, route_of, with_same_traffic
 
 
@@ -52,6 +55,20 @@ async def test_lost_sa_is_rekeyed_and_never_written_again(
     assert bench.events == ["host-repaired"]
     assert bench.has_traffic(rekeyed)
     assert not bench.reconciler.unrepaired()
+
+
+async def test_a_child_sa_at_the_address_of_an_activation_is_rekeyed(bench: Bench, autojump_clock, rekeys):
+    client, state = await bench.taken_over(1)
+    await bench.taken_over(2)
+    await bench.reconciler.kernel_sas()
+    borrowed = Endpoint(IPv4Address("192.0.2.200"), state.ike_sa.remote.port)
+    bench.ike.borrowed_addresses = lambda: frozenset({borrowed.address})
+    _, rekeyed = with_same_traffic(state)
+    await bench.ike.offer(client, replace(rekeyed, ike_sas=(replace(rekeyed.ike_sa, remote=borrowed),)))
+    await bench.do(Changed(client, rekeyed))
+    await bench.reconciler.kernel_sas()
+    await bench.wait(1)
+    assert rekeys == [client]
 
 
 async def test_a_client_that_only_the_core_still_has_is_reported(bench: Bench, autojump_clock, nursery):

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import signal
 import socket
-from collections.abc import AsyncIterator, Callable, Iterator
+from collections.abc import AsyncIterator, Awaitable, Callable, Iterator
 from contextlib import asynccontextmanager
 from dataclasses import dataclass, field
 from ipaddress import IPv4Address
@@ -29,7 +29,12 @@ from gossipsa.backends.ike_daemon import (
 )
 from gossipsa.backends.strongswan._ha.ha_codec import encode_in_each
 from gossipsa.backends.strongswan._ha.receive_queue import ReceiveQueue
-from gossipsa.backends.strongswan._importing.import_plan import import_stages, remote_address_message
+from gossipsa.backends.strongswan._importing.activation import Activator
+from gossipsa.backends.strongswan._importing.import_plan import (
+    import_stages,
+    pausing_messages,
+    remote_address_message,
+)
 from gossipsa.backends.strongswan._importing.listing import CharonListing
 from gossipsa.backends.strongswan._importing.suitability import CharonMeans
 from gossipsa.backends.strongswan._vici.sa_listing import ListedChild, ListedConnection
@@ -959,6 +964,70 @@ async def test_passive_client_that_carries_traffic_is_activated_by_adoption(
         await eventually(both_are_established)
 
 
+async def activate_slowly(follower: Follower, name: ClientId, meanwhile: Callable[[], Awaitable]) -> None:
+    """Import a client again, and act while its IKE_SA is active at the borrowed address."""
+    charon, state, flip = follower.charon, follower.states[name], Activator._flip
+
+    async def flip_and_wait(*arguments: object) -> None:
+        await flip(*arguments)
+        await meanwhile()
+
+    await charon.forget_clients([name])
+    assert await charon.import_clients([ImportClient(client=name, state=state)]) == (None,)
+    activation = ActivateIkeSa(client=name, message_id_initiator=state.ike_sa.message_id_initiator)
+    with mock.patch.object(Activator, "_flip", flip_and_wait):
+        assert await charon.activate_clients([activation]) == (None,)
+
+
+@pytest.mark.parametrize("kind", ["child", "ike"])
+async def test_a_rekey_during_the_activation_waits_for_the_real_address(
+    gateway: RealCharon, client: RealCharon, kind: str
+) -> None:
+    """charon would create the new SA at the borrowed address, and never correct that."""
+
+    async def is_heard() -> bool:
+        return ", ignored" in gateway.log or "generating CREATE_CHILD_SA response" in gateway.log
+
+    async def rekey() -> None:
+        await client.request("rekey", {kind: "c0"})
+        await eventually(is_heard)
+        assert "generating CREATE_CHILD_SA response" not in gateway.log
+
+    await gateway.start()
+    async with beside(gateway) as follower:
+        await connect(client, 0)
+        name, state = await follower.only_client()
+        await activate_slowly(follower, name, rekey)
+        await follower.until(
+            lambda: (
+                follower.state.ike_sa.spis != state.ike_sa.spis or follower.state.children != state.children
+            )
+        )
+        assert {each.remote for each in await gateway.ike_sas()} == {state.ike_sa.remote}
+
+
+async def test_an_ike_sa_that_inherits_the_borrowed_address_gets_the_real_one(
+    gateway: RealCharon, client: RealCharon
+) -> None:
+    """charon cannot be made to ignore request 0, which is the first after a rekey of the IKE_SA."""
+
+    async def is_corrected() -> bool:
+        return [each.remote for each in await gateway.ike_sas()] == [first.ike_sa.remote]
+
+    await gateway.start()
+    async with beside(gateway) as follower:
+        await connect(client, 0)
+        name, first = await follower.only_client()
+        await client.rekey_ike_sa("c0")
+        await follower.until(lambda: follower.state.ike_sa.spis != first.ike_sa.spis)
+        second = follower.state.ike_sa
+        assert second.message_id_responder == 0
+        await activate_slowly(follower, name, lambda: client.rekey_ike_sa("c0"))
+        await follower.until(lambda: follower.state.ike_sa.spis != second.spis)
+        assert follower.state.ike_sa.remote == first.ike_sa.remote
+        await eventually(is_corrected)
+
+
 async def test_adoption_undoes_a_borrowed_address(gateway: RealCharon, client: RealCharon) -> None:
     """gossipsa died after the segment flip, and before it gave the IKE_SA its own address again."""
 
@@ -970,12 +1039,14 @@ async def test_adoption_undoes_a_borrowed_address(gateway: RealCharon, client: R
         await connect(client, 0)
         name, state = await follower.only_client()
         borrowed = Endpoint(borrowed_address(1, segment_count=SEGMENT_COUNT), state.ike_sa.remote.port)
-        follower.charon._follower.owe([remote_address_message(state.ike_sa, borrowed)])
+        lending = [*pausing_messages(state.ike_sa), remote_address_message(state.ike_sa, borrowed)]
+        follower.charon._follower.owe(lending)
         await eventually(lambda: is_at(borrowed))
     async with beside(gateway) as follower:
         assert await follower.charon.adopt_clients([ImportClient(client=name, state=state)]) == (name,)
         assert follower.charon._known(name).ike_sa.remote == state.ike_sa.remote
         assert await is_at(state.ike_sa.remote)
+        await client.rekey_ike_sa("c0")
 
 
 async def test_without_charon_every_request_is_refused(gateway: RealCharon, client: RealCharon) -> None:

@@ -204,6 +204,13 @@ class ClientTable:
         found = self._by_spis.get(spis)
         return None if found is None else found.id
 
+    def predecessor(self, spis: IkeSpis | None) -> IkeSa | None:
+        """Return the client's IKE_SA that a half-open one is about to replace."""
+        half_open = self._half_open.get(spis) if spis else None
+        if half_open is None or half_open.replaces not in self._by_spis:
+            return None
+        return self._by_spis[half_open.replaces].sas[half_open.replaces]
+
     def unknown_predecessor(self, spis: IkeSpis | None) -> IkeSpis | None:
         """Return the IKE_SA that a half-open one is about to replace, unless that belongs to a client."""
         half_open = self._half_open.get(spis) if spis else None

@@ -55,7 +55,7 @@ from gossipsa.backends.strongswan._ha.ha_socket import HaSocket
 from gossipsa.backends.strongswan._ha.lease_messages import is_placeholder
 from gossipsa.backends.strongswan._ha.receive_queue import ReceiveQueue
 from gossipsa.backends.strongswan._ha.sa_translation import spis_of, uncarried_child
-from gossipsa.backends.strongswan._importing.import_plan import remote_address_message, with_barrier
+from gossipsa.backends.strongswan._importing.import_plan import resuming_messages, with_barrier
 from gossipsa.backends.strongswan._importing.listing import CharonListing
 from gossipsa.backends.strongswan._importing.stand_ins import CONNECTION_IF_ID
 from gossipsa.backends.strongswan._importing.suitability import plugin_obstacle
@@ -311,7 +311,7 @@ class CharonFollower:
         if sa.state == ESTABLISHED:
             if self._is_borrowed(sa.remote) and not self._is_borrowed(state.ike_sa.remote):
                 # An activation was interrupted.
-                self.owe(with_barrier([remote_address_message(state.ike_sa, state.ike_sa.remote)]))
+                self.owe(with_barrier(resuming_messages(state.ike_sa)))
                 sa = replace(sa, remote=state.ike_sa.remote)
             self.amend(client, state := as_listed(state, sa))
             if state.lacks_keys and not self.unknown_keys.has(client):
@@ -411,7 +411,7 @@ class CharonFollower:
             self.deleted_unseen.add(spis)
         is_update = message.type is MessageType.IKE_UPDATE
         replaced = self.table.unknown_predecessor(spis_of(message)) if is_update else None
-        events = self.table.handle(message, now_ns=now_ns)
+        events = self.table.handle(self._with_own_address(message) if is_update else message, now_ns=now_ns)
         if replaced is not None and events and self.forget_successor(events[0].client, replaced):
             return
         self._emit(events)
@@ -427,6 +427,16 @@ class CharonFollower:
                 # This replaces the queued event, so the core never sees the resync's outdated facts.
                 self._take_listed(event.client, self.resync.asked.pop(spis))
                 self.sweep.want()
+
+    def _with_own_address(self, update: HaMessage) -> HaMessage:
+        """Correct an IKE_SA that a rekey has created during an activation, with the borrowed address."""
+        old, remote = self.table.predecessor(spis_of(update)), update.value(Attribute.REMOTE_ADDR, Endpoint)
+        if old is None or self._is_borrowed(old.remote) or not self._is_borrowed(remote):
+            return update
+        ike_id = next(each for each in update.attributes if each[0] is Attribute.IKE_ID)
+        address = (Attribute.REMOTE_ADDR, old.remote)
+        self.owe(with_barrier([HaMessage(MessageType.IKE_UPDATE, (ike_id, address))]))
+        return HaMessage(update.type, (*update.attributes, address))
 
     def _emit(self, events: Iterable[ClientChanged | ClientDeleted]) -> None:
         for event in events:

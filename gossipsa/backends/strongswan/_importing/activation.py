@@ -5,6 +5,11 @@ several segments, the IKE_SAs to activate get a temporary remote address that pu
 the fewest clients, and only that segment is flipped. With a single segment, charon ignores all its clients
 for some milliseconds, and activates every passive IKE_SA.
 
+An SA that charon creates during the flip would keep the temporary address. So charon ignores the clients'
+requests until it has their own addresses again, and the reconciler then passes those requests on. That is
+impossible for a request with the ID 0. The follower corrects such an IKE_SA, and the reconciler has such a
+CHILD_SA rekeyed.
+
 Other passive IKE_SAs are moved out of the segment during the flip. Their clients may have been redirected,
 and charon gives up an active IKE_SA if a response arrives with the message ID of its own next request.
 
@@ -17,7 +22,7 @@ from __future__ import annotations
 
 import logging
 from collections import Counter
-from collections.abc import Awaitable, Callable, Collection, Iterable, Sequence
+from collections.abc import Awaitable, Callable, Collection, Container, Iterable, Sequence
 from dataclasses import dataclass
 from itertools import islice
 
@@ -28,7 +33,9 @@ from gossipsa.backends.strongswan._ha.ha_codec import HaMessage, encode_in_each
 from gossipsa.backends.strongswan._ha.ha_sender import HaDelivery, HaSender
 from gossipsa.backends.strongswan._importing.import_plan import (
     message_id_message,
+    pausing_messages,
     remote_address_message,
+    resuming_messages,
     segment_flip_messages,
     with_barrier,
 )
@@ -59,6 +66,8 @@ class Activation:
     message_id_initiator: int
     is_passive: bool
     """False if the IKE_SA is already active and only needs its message ID set."""
+    may_be_active: bool = False
+    """True if charon may be answering the client. Its requests are then not paused."""
 
 
 class Activator:
@@ -100,12 +109,14 @@ class Activator:
         if not sas:
             return {}
         clients = tuple(islice(other_clients, _SAMPLE))
+        unpaused = {each.sa.spis for each in activations if each.may_be_active}
         for _ in range(_FLIPS_MAX):
             await self._flip_only(
                 sas,
                 clients,
                 other_passive,
                 connecting,
+                unpaused=unpaused,
                 segment_count=segment_count,
                 wire_formats=wire_formats,
             )
@@ -130,14 +141,17 @@ class Activator:
         passive: Sequence[IkeSa],
         connecting: Connecting,
         *,
+        unpaused: Container[IkeSpis],
         segment_count: int,
         wire_formats: Sequence[WireFormat],
     ) -> None:
         """Move the IKE_SAs into the quietest segment, flip it, and restore their addresses."""
         deadline_s = trio.current_time() + SET_UPS_WAIT_S
         segment = 0
-        lent = list(sas)
+        paused = [sa for sa in sas if sa.spis not in unpaused and pausing_messages(sa)]
+        lent = [sa for sa in sas if sa.spis in unpaused or not pausing_messages(sa)]
         try:
+            await self._send([each for sa in paused for each in pausing_messages(sa)], wire_formats)
             while True:
                 # Check again after moving the IKE_SAs, to leave new clients little time before the flip.
                 set_ups = await connecting()
@@ -168,7 +182,9 @@ class Activator:
         finally:
             # Never leave an IKE_SA with a temporary address.
             with trio.CancelScope(shield=True):
-                await self._send([remote_address_message(sa, sa.remote) for sa in lent], wire_formats)
+                messages = [remote_address_message(sa, sa.remote) for sa in lent]
+                messages += (each for sa in paused for each in resuming_messages(sa))
+                await self._send(messages, wire_formats)
 
     async def _move_to_segment(
         self, sas: Sequence[IkeSa], segment: int, segment_count: int, wire_formats: Sequence[WireFormat]

@@ -21,6 +21,8 @@ MESSAGE_BYTES_MAX = 2048
 """charon discards longer datagrams, unless charon.plugins.ha.buflen is raised."""
 _NO_IKE_SA = IkeId(version=2, spis=IkeSpis(initiator=b"gossipsa", responder=b"no-such."), we_initiated=False)
 NO_OPERATION = HaMessage(MessageType.IKE_DELETE, ((Attribute.IKE_ID, _NO_IKE_SA),))
+_NEVER_REQUESTED = 2**32 - 2
+"""The highest message ID that charon can be made to expect."""
 
 
 def import_stages(
@@ -96,6 +98,23 @@ def remote_address_message(sa: IkeSa, remote: Endpoint) -> HaMessage:
     """Return the message that changes the client's address in its IKE_SA, but not in its CHILD_SAs."""
     attributes = (_ike_id(sa.spis, we_initiated=sa.we_initiated), (Attribute.REMOTE_ADDR, remote))
     return HaMessage(MessageType.IKE_UPDATE, attributes)
+
+
+def pausing_messages(sa: IkeSa) -> tuple[HaMessage, ...]:
+    """Return the messages that make charon ignore the client's requests, until `resuming_messages`.
+
+    There are none if the next request has the ID 0, because no message could set that ID again.
+    """
+    return (expected_request_message(sa, _NEVER_REQUESTED),) if sa.message_id_responder else ()
+
+
+def resuming_messages(sa: IkeSa) -> tuple[HaMessage, ...]:
+    """Return the messages that end an IKE_SA's pause, and give it its remote address again.
+
+    The first makes charon forget its own request. That must not have reached the client, because the
+    response would end the IKE_SA.
+    """
+    return expected_request_message(sa, sa.message_id_responder), remote_address_message(sa, sa.remote)
 
 
 def segment_flip_messages(segment: int) -> tuple[HaMessage, HaMessage]:
