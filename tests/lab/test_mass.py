@@ -14,6 +14,12 @@ def test_no_client_is_harmed(run_scenario, fault):
     assert bool(found["rekeys"]) == (fault != "reboot")
 
 
+def test_clients_that_rekey_during_their_import_are_not_harmed(run_scenario):
+    found = run_scenario("mass_rekeying", timeout_s=600)
+    assert not {key: found[key] for key in FAULTS if found.get(key)}
+    assert found["own_rekeys"] >= 50
+
+
 def test_a_stop_that_cannot_finish_its_drain_says_so_and_ends_no_session(run_scenario):
     found = run_scenario("mass_hasty_reboot", timeout_s=600)
     assert found.pop("not_drained")

@@ -29,7 +29,7 @@ _WAITS_S = tuple(4 * 1.8**each for each in range(6))
 """strongSwan's retransmissions. It gives up after 165 s."""
 _CONNECTING_AT_ONCE = 32
 _SAMPLE, _SAMPLE_INTERVAL_S = 20, 0.1
-_TURN_S = 0.01
+_TURN_S, _IMPATIENT_S = 0.01, 0.05
 _ETH_P_IP, _SO_RCVBUFFORCE, _SO_SNDBUFFORCE = 0x0800, 33, 32
 
 
@@ -115,6 +115,20 @@ class Population:
                 # The golden ratio spreads them evenly, and not in the order of their takeover.
                 self._after(at * 0.6180339 % 1 * period_s, partial(habit, client, at * 0.6180339 % 1))
         self.every(_SAMPLE_INTERVAL_S, self._sample)
+
+    def rekey_impatiently(self, clients: Sequence[Client]) -> None:
+        """Have the clients rekey, and repeat their requests often enough to meet each step of an import."""
+
+        def repeat(client: Client, rekeys: int) -> None:
+            if client.own_rekeys == rekeys and not client.is_lost:
+                if client.request:
+                    client.transmit()
+                elif client.may_rekey:
+                    self._ask(client, client.rekey)
+                self._after(_IMPATIENT_S, partial(repeat, client, rekeys))
+
+        for at, client in enumerate(clients):
+            self._after(at / len(clients), partial(repeat, client, client.own_rekeys))
 
     def roll_call(self) -> int:
         """Wake all clients, and return how many lack traffic or their IKE_SA."""

@@ -53,8 +53,13 @@ def mass_power_cut(results: Path) -> Findings:
     return _failover(results, _cut_power, has_address=True)
 
 
+def mass_rekeying(results: Path) -> Findings:
+    """The same, and some active clients rekey while they are imported."""
+    return _failover(results, _cut_power_and_rekey, has_address=True)
+
+
 def mass_redirect(results: Path) -> Findings:
-    """The same without a service address."""
+    """A gateway without a service address loses power."""
     return _failover(results, _cut_power, has_address=False)
 
 
@@ -270,6 +275,12 @@ def _cut_power(pair: Pair, crowd: Population) -> Findings:
     }
 
 
+def _cut_power_and_rekey(pair: Pair, crowd: Population) -> Findings:
+    found = _cut_power(pair, crowd)
+    crowd.rekey_impatiently(crowd.active[::4])
+    return found
+
+
 def _shut_down(pair: Pair, crowd: Population) -> Findings:
     began_s = time.time()
     crowd.wait(lambda: pair.ask("a", "drain-for-stop")["done"], "the drain")
@@ -383,6 +394,7 @@ def _call_roll(pair: Pair, crowd: Population) -> Findings:
 
 for _each in (
     mass_power_cut,
+    mass_rekeying,
     mass_redirect,
     mass_reboot,
     mass_hasty_reboot,
