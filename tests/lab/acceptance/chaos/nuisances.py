@@ -6,6 +6,7 @@ import itertools
 import socket
 import tempfile
 import threading
+import time
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import AbstractContextManager
@@ -20,6 +21,7 @@ from tests.lab.acceptance.chaos.lab import Lab
 from tests.lab.acceptance.clients import SERVER_ID, User
 from tests.lab.acceptance.deployment import INTERNET
 from tests.lab.acceptance.gateway import Gateway
+from tests.lab.acceptance.matrix.mesh import comes_true
 from tests.lab.acceptance.network import shell
 from tests.lab.acceptance.traffic import Flow, Traffic
 from tests.lab.certificates import CertificateAuthority
@@ -128,13 +130,18 @@ def _ikev1_peer(lab: Lab) -> Iterator[None]:
             raise RuntimeError("the IKEv1 site cannot connect")
         traffic = Traffic([Flow(site.name, site.name, site.address, lab.layout.server)], interval_s=0.5)
         try:
+            # In Quick Mode, the initiator has its SAs before the gateway does.
+            connected_s = time.time()
+            if not comes_true(lambda: not traffic.silent_since(connected_s), 5):
+                raise RuntimeError("the IKEv1 site has no traffic")
+            began_s = time.time()
             with _input_rules(lab.gateways, [f"{blocked} {_IKE} -j DROP"]):
                 yield
         finally:
-            lost = traffic.stop()[site.name]["lost"]
+            traffic.stop()
             site.disconnect()
-    if lost:
-        raise RuntimeError(f"the IKEv1 site has lost {lost} packets")
+    if lost := [each for each in traffic.losses() if each.began_s > began_s]:
+        raise RuntimeError(f"the IKEv1 site has lost packets after {lost[0].began_s - began_s:.1f} s: {lost}")
 
 
 def _expired_crl(lab: Lab) -> AbstractContextManager[None]:
