@@ -2,6 +2,7 @@
 
 import base64
 import json
+import socket
 import tempfile
 from functools import partial
 from pathlib import Path
@@ -9,6 +10,7 @@ from pathlib import Path
 import trio
 
 from gossipsa.ikev2.sa_keys import child_keys_of, ike_keys_of
+from gossipsa.wire.handshake import NOISE_VERSION, WELCOME
 from tests.releases.fixed_day import IDENTITIES, client_of, play
 from tests.releases.gateway_process import ROOT
 
@@ -33,10 +35,20 @@ def spellings(secret):
     )
 
 
+def cause_a_debug_line(files):
+    """Send a handshake response that nobody awaits. Otherwise, a run has a debug line only by chance."""
+    with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as sender:
+        sender.sendto(
+            bytes((NOISE_VERSION, WELCOME)) + bytes(128), (str(files.mesh.address), files.mesh.port)
+        )
+
+
 def test_no_key_is_in_a_debug_log_a_state_file_an_answer_or_a_metric():
     with tempfile.TemporaryDirectory() as directory:
-        answers = trio.run(partial(play, ROOT, Path(directory), log_level="debug"))
+        day = partial(play, ROOT, Path(directory), log_level="debug", once_started=cause_a_debug_line)
+        answers = trio.run(day)
         written = {each.name: each.read_bytes() for each in Path(directory).rglob("*") if each.is_file()}
+    assert b"level=debug" in written["amsterdam.log"]
     assert b"level=debug" in written["brussels.log"]
     assert "history" in written
     written["answers"] = json.dumps(answers).encode()

@@ -68,7 +68,9 @@ IDENTITIES = (
 )
 
 
-async def play(source: Path, directory: Path, *, has_service_address=True, log_level="info") -> dict:
+async def play(
+    source: Path, directory: Path, *, has_service_address=True, log_level="info", once_started=None
+) -> dict:
     """Return the JSON of each command and request, before and after the drain, as if on 127.0.0.0/16."""
     addresses = LoopbackAddresses(os.urandom)
     files = write_mesh(directory, count=2, addresses=addresses, draw=Random("gateways").randbytes)
@@ -83,6 +85,8 @@ async def play(source: Path, directory: Path, *, has_service_address=True, log_l
             await gateway.start(source)
         for gateway in mesh:
             await gateway.until_it_sees(1)
+            if once_started:
+                once_started(gateway.files)
         if has_service_address:
             await _until(owner, lambda status: any(each["state"] == "held" for each in status["addresses"]))
         with ClientSockets() as sockets:
