@@ -40,7 +40,7 @@ from gossipsa.backends.strongswan._ha.ha_codec import HaMessage, IkeId, encode_i
 from gossipsa.backends.strongswan._ha.ha_sender import HaDelivery
 from gossipsa.backends.strongswan._ha.ha_socket import HaSocket
 from gossipsa.backends.strongswan._ha.lease_messages import LeaseWatcher, keeping_messages
-from gossipsa.backends.strongswan._importing.activation import Activation, Activator
+from gossipsa.backends.strongswan._importing.activation import Activation, Activator, borrowed_addresses
 from gossipsa.backends.strongswan._importing.import_plan import (
     NO_OPERATION,
     child_delete_message,
@@ -63,7 +63,7 @@ from gossipsa.backends.strongswan._vici.sa_listing import (
     rekey_times,
 )
 from gossipsa.backends.strongswan.errors import CharonRefusedError, CharonUnavailableError
-from gossipsa.backends.strongswan.segments import borrowed_address, segment_of
+from gossipsa.backends.strongswan.segments import segment_of
 from gossipsa.backends.strongswan.settings import CharonSettings
 from gossipsa.core.model._final_states import RekeyTimesListed
 from gossipsa.core.model._ike_daemon import UNINTERRUPTIBLE
@@ -449,8 +449,7 @@ class Charon:
 
     def borrowed_addresses(self) -> frozenset[IpAddress]:
         """Return the remote addresses that IKE_SAs have for a moment during their activation."""
-        count = self._follower.segment_count
-        return frozenset(borrowed_address(segment, segment_count=count) for segment in range(1, count + 1))
+        return borrowed_addresses(self._follower.segment_count)
 
     def may_install(self, client: ClientId) -> bool:
         """Tell whether an import of this client may be in charon's HA socket, or in progress."""

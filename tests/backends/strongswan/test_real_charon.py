@@ -34,6 +34,7 @@ from gossipsa.backends.strongswan._importing.import_plan import (
     import_stages,
     pausing_messages,
     remote_address_message,
+    with_barrier,
 )
 from gossipsa.backends.strongswan._importing.listing import CharonListing
 from gossipsa.backends.strongswan._importing.suitability import CharonMeans
@@ -206,14 +207,19 @@ async def test_a_client_is_reported_from_connect_to_delete(gateway: RealCharon, 
         await follower.until(lambda: not follower.states)
 
 
+async def connect_and_rekey(client: RealCharon, follower: Follower) -> tuple[ClientId, ClientState]:
+    """Return the client's ID, and its state from before the rekey of its IKE_SA."""
+    await connect(client, 0)
+    name, first = await follower.only_client()
+    await client.rekey_ike_sa("c0")
+    await follower.until(lambda: follower.state.ike_sa.spis != first.ike_sa.spis)
+    return name, first
+
+
 async def test_rekeys_by_both_sides_stay_one_client(gateway: RealCharon, client: RealCharon) -> None:
     await gateway.start()
     async with beside(gateway) as follower:
-        await connect(client, 0)
-        name, first = await follower.only_client()
-
-        await client.rekey_ike_sa("c0")
-        await follower.until(lambda: follower.state.ike_sa.spis != first.ike_sa.spis)
+        name, first = await connect_and_rekey(client, follower)
         rekeyed = follower.states[name]
         assert [sa.spis for sa in rekeyed.ike_sas] == [first.ike_sa.spis, rekeyed.ike_sa.spis]
 
@@ -1016,10 +1022,7 @@ async def test_an_ike_sa_that_inherits_the_borrowed_address_gets_the_real_one(
 
     await gateway.start()
     async with beside(gateway) as follower:
-        await connect(client, 0)
-        name, first = await follower.only_client()
-        await client.rekey_ike_sa("c0")
-        await follower.until(lambda: follower.state.ike_sa.spis != first.ike_sa.spis)
+        name, first = await connect_and_rekey(client, follower)
         second = follower.state.ike_sa
         assert second.message_id_responder == 0
         await activate_slowly(follower, name, lambda: client.rekey_ike_sa("c0"))
@@ -1047,6 +1050,34 @@ async def test_adoption_undoes_a_borrowed_address(gateway: RealCharon, client: R
         assert follower.charon._known(name).ike_sa.remote == state.ike_sa.remote
         assert await is_at(state.ike_sa.remote)
         await client.rekey_ike_sa("c0")
+
+
+@pytest.mark.parametrize("is_lent", [False, True])
+async def test_adoption_ends_the_pause_of_a_passive_ike_sa(
+    gateway: RealCharon, client: RealCharon, is_lent: bool
+) -> None:
+    """gossipsa died before the segment flip, when charon already ignored the client's requests."""
+    await gateway.start()
+    async with beside(gateway) as follower:
+        await connect(client, 0)
+        name, state = await follower.only_client()
+        await follower.charon.forget_clients([name])
+        assert await follower.charon.import_clients([ImportClient(client=name, state=state)]) == (None,)
+        borrowed = Endpoint(borrowed_address(1, segment_count=SEGMENT_COUNT), state.ike_sa.remote.port)
+        remote = borrowed if is_lent else state.ike_sa.remote
+        messages = with_barrier(
+            [*pausing_messages(state.ike_sa), remote_address_message(state.ike_sa, remote)]
+        )
+        link = follower.charon._follower
+        await link.sender.send_until_read(encode_in_each(messages, link.session.wire_formats))
+    async with beside(gateway) as follower:
+        served = ImportClient(client=name, state=state, carries_traffic=True)
+        assert await follower.charon.adopt_clients([served]) == (name,)
+        await client.rekey_ike_sa("c0")
+        await follower.until(
+            lambda: name in follower.states and follower.state.ike_sa.spis != state.ike_sa.spis
+        )
+        assert follower.state.ike_sa.remote == state.ike_sa.remote
 
 
 async def test_without_charon_every_request_is_refused(gateway: RealCharon, client: RealCharon) -> None:

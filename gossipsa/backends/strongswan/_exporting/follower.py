@@ -55,6 +55,7 @@ from gossipsa.backends.strongswan._ha.ha_socket import HaSocket
 from gossipsa.backends.strongswan._ha.lease_messages import is_placeholder
 from gossipsa.backends.strongswan._ha.receive_queue import ReceiveQueue
 from gossipsa.backends.strongswan._ha.sa_translation import spis_of, uncarried_child
+from gossipsa.backends.strongswan._importing.activation import borrowed_addresses
 from gossipsa.backends.strongswan._importing.import_plan import resuming_messages, with_barrier
 from gossipsa.backends.strongswan._importing.listing import CharonListing
 from gossipsa.backends.strongswan._importing.stand_ins import CONNECTION_IF_ID
@@ -75,7 +76,7 @@ from gossipsa.backends.strongswan._vici.sa_listing import (
 from gossipsa.backends.strongswan._vici.vici import ViciCommands, ViciConnection
 from gossipsa.backends.strongswan._vici.vici_codec import ViciMessage, text
 from gossipsa.backends.strongswan.errors import CharonRefusedError, CharonUnavailableError
-from gossipsa.backends.strongswan.segments import SEGMENTS_MAX, borrowed_address, segment_of
+from gossipsa.backends.strongswan.segments import SEGMENTS_MAX
 from gossipsa.backends.strongswan.settings import CharonSettings
 from gossipsa.core.model._wiring import Unwired
 from gossipsa.errors import IkeDaemonError
@@ -327,10 +328,7 @@ class CharonFollower:
             self.table.note_reauth(sa.spis, trio.current_time() + sa.reauth_in_s)
 
     def _is_borrowed(self, remote: Endpoint | None) -> bool:
-        count = self.segment_count
-        return remote is not None and remote.address == borrowed_address(
-            segment_of(remote.address, segment_count=count), segment_count=count
-        )
+        return remote is not None and remote.address in borrowed_addresses(self.segment_count)
 
     def want_resync(self) -> None:
         """Have charon repeat all its IKE_SAs, and compare the table with its listing."""

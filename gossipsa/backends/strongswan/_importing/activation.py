@@ -24,6 +24,7 @@ import logging
 from collections import Counter
 from collections.abc import Awaitable, Callable, Collection, Container, Iterable, Sequence
 from dataclasses import dataclass
+from functools import cache
 from itertools import islice
 
 import trio
@@ -205,6 +206,13 @@ class Activator:
     async def _send(self, messages: Sequence[HaMessage], wire_formats: Sequence[WireFormat]) -> None:
         # The core uses skipped message IDs at once. A response that came first would end the IKE_SA.
         await self._sender.send_until_read(encode_in_each(with_barrier(messages), wire_formats))
+
+
+@cache
+def borrowed_addresses(segment_count: int) -> frozenset[IpAddress]:
+    """Return the temporary remote addresses of all segments."""
+    segments = range(1, segment_count + 1)
+    return frozenset(borrowed_address(segment, segment_count=segment_count) for segment in segments)
 
 
 def quietest_segment(
