@@ -252,6 +252,17 @@ def test_a_receiver_may_wait_only_for_its_next_packet_after_a_failure(fault, is_
     assert bool(violations(record)) != is_excused
 
 
+@pytest.mark.parametrize(
+    ("direction", "revealed_s", "is_excused"),
+    [(DOWN, 19.9, True), (DOWN, 19, False), (DOWN, 21, False), (UP, 19.9, False)],
+)
+def test_a_receiver_may_wait_only_for_its_first_packet_from_a_new_port(direction, revealed_s, is_excused):
+    (step,) = History("client phone\nnew-port phone").steps
+    played = Played(step, 10, 10, revealed_s={"phone": revealed_s})
+    record = replace(GOOD, steps=[played], lags=[Lag("phone", direction, 19.2, 20, 0.8)])
+    assert bool(violations(record)) != is_excused
+
+
 @pytest.mark.parametrize("limit", LIMITS)
 def test_each_limit_is_listed_with_its_evidence(limit):
     assert f"\n| {limit} | " in (REPOSITORY / "docs/internals/chaos.md").read_text()

@@ -32,12 +32,14 @@ LIBRESWAN = "Libreswan used a new SA too early"
 HA_POOLS = "A reauthentication changed the virtual IP"
 RECEIVER = "A receiver waited at a routed address"
 UNKNOWN_KEYS = "A client that refuses rekeys stayed unprotected"
+NEW_PORT = "A receiver had yet to reveal its new port"
 LIMITS = (
     UNREPLICATED,
     HANDSHAKE,
     RESTART,
     SLEEPER,
     RECEIVER,
+    NEW_PORT,
     RETRANSMITTED,
     LIBRESWAN,
     HA_POOLS,
@@ -123,6 +125,8 @@ def limit_of_lag(lag: Lag, record: Record) -> str:
     rekeys_s = record.libreswan_rekeys_s.get(lag.client, ()) if lag.direction == UP else ()
     if lag.behind_s <= _BEFORE_S and any(abs(each - lag.began_s) < _ROUND_TRIP_S for each in rekeys_s):
         return LIBRESWAN
+    if lag.direction != UP and lag.has_ended and any(_hides_port(each, lag) for each in record.steps):
+        return NEW_PORT
     actions = (each.meets or each for each in steps)
     verbs = {each.step.verb for each in actions if lag.client in each.step.arguments and _covers(each, lag)}
     outage_s = max((outage_max_s(each, lag.client) for each in steps), default=NO_LOSS)
@@ -142,6 +146,12 @@ def limit_of_lag(lag: Lag, record: Record) -> str:
             return RETRANSMITTED
     faults = (each for each in record.steps if each.meets and _covers(each.meets, lag))
     return next((limit_of_failure(each, lag.client) for each in faults), "")
+
+
+def _hides_port(played: Played, lag: Lag) -> bool:
+    """Tell whether the outage ends with the client's first packet from a new port. Its twin's came sooner."""
+    revealed_s = played.revealed_s.get(lag.client, 0.0)
+    return played.began_s < lag.began_s and 0 < lag.ended_s - revealed_s < _BEFORE_S
 
 
 def _has_slept_through_request(lag: Lag, record: Record) -> bool:

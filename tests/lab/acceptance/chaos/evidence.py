@@ -1,6 +1,7 @@
 """Takes what the judge needs from the capture of the clients' traffic, and from the gateways' events."""
 
 import re
+from collections import defaultdict
 from collections.abc import Mapping, Sequence
 
 from tests.lab.acceptance.chaos.aging import UNASKED
@@ -36,6 +37,7 @@ def note_packets(record: Record, packets: Packets, clients: Mapping[str, Device]
     record.repeated_sequence_numbers = sum(spi not in set_back for spi, _ in repeated)
     senders = {address: name for name, each in clients.items() for address in each.public_addresses()}
     _note_renewals(record, packets, senders)
+    _note_new_ports(record, packets, senders)
     last_s: dict[str, float] = {}
     sent = [*((each.wall_ns, each.source) for each in (*packets.esp, *packets.ike)), *packets.keepalives]
     for sent_s, name in sorted((wall_ns / 1e9, senders[each]) for wall_ns, each in sent if each in senders):
@@ -70,6 +72,17 @@ def _note_renewals(record: Record, packets: Packets, clients: Mapping[str, str])
         name = clients.get(message.source) or clients.get(message.destination)
         if name in record.timers and record.timers[name].reauth:
             record.handshakes_s.setdefault(name, []).append(message.wall_ns / 1e9)
+
+
+def _note_new_ports(record: Record, packets: Packets, clients: Mapping[str, str]) -> None:
+    """A NAT keepalive is not authentic, so no gateway takes a new port from it."""
+    sent_s = defaultdict(list)
+    for packet in (each for each in (*packets.esp, *packets.ike) if each.source in clients):
+        sent_s[clients[packet.source]].append(packet.wall_ns / 1e9)
+    for played in (each for each in record.steps if each.step.verb == "new-port"):
+        for name in played.step.arguments:
+            if later_s := [each for each in sent_s[name] if each > played.ended_s]:
+                played.revealed_s[name] = min(later_s)
 
 
 def _note_failure(action: Played, name: str, addresses: set[str], packets: Sequence[IkePacket]) -> None:

@@ -111,6 +111,8 @@ class Played:
     """Of a fault: the action that began with it."""
     responses_s: dict[str, list[float]] = dataclasses.field(default_factory=dict)
     """Of that action: when the capture shows an IKE response to each of its clients."""
+    revealed_s: dict[str, float] = dataclasses.field(default_factory=dict)
+    """Of `new-port`: when the capture shows each client's next ESP or IKE packet."""
     prediction: Prediction | None = None
     result: Result | None = None
     """Of a fault after `predict`."""
