@@ -100,3 +100,12 @@ def test_a_fault_just_then_costs_no_session(answers, fault, seed):
     at_ms += Random(f"{fault} {seed}").choice((0, 0, 1, 5, 30, 200))
     _run(f"{_START}; {at_ms} {fault.format(owner=first.owner)}", seed)
     assert first in answers
+
+
+@pytest.mark.parametrize("method", ["lan", "route"])
+@pytest.mark.parametrize("restart", ["kill g2 +200", "leave g2 +500"])
+def test_a_lost_response_is_repeated_after_a_restart_of_gossipsa(answers, method, restart):
+    start = f"g2 c1; 0 service {method}; 0 defer 20000; 0 quirk c1 android; 100 sleep c1 +2000"
+    events = _run(f"{start}; 500 drain g1 +9000; 2000 lose to c1 1; 2200 {restart}", 1 + (method == "route"))
+    assert answers
+    assert events["answer-lost"]

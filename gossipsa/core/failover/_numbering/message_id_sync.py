@@ -23,6 +23,7 @@ from gossipsa.core.failover._state.part import FailoverComponent, FailoverDepend
 from gossipsa.core.model.effects import ExpectRequest
 from gossipsa.core.model.record import ClientRecord
 from gossipsa.identifiers import Endpoint
+from gossipsa.ikev2._liveness_checks import response_to_check
 from gossipsa.ikev2._rekey_requests import rekey_nonces
 from gossipsa.ikev2.authenticity import is_authentic, is_recent_request
 from gossipsa.ikev2.header import Header
@@ -120,6 +121,8 @@ class MessageIdSync(FailoverComponent):
         """Check a request from the client for signs that the message IDs are out of sync."""
         if header.is_response:
             return
+        if _repeats_inherited_check(case, header, data):
+            self.check_answered(case, header.message_id)
         if _is_ignored(case, header.message_id) and is_authentic(data, case.ike_sa):
             if case.window is None:
                 # The IKE daemon may be waiting for a response.
@@ -200,6 +203,18 @@ def _undelivered_spi(record: ClientRecord, request: bytes) -> int:
         if child.nonce_i in nonces and not (counters and counters.received):
             return child.inbound_spi
     return 0
+
+
+def _repeats_inherited_check(context: ClientContext, header: Header, data: bytes) -> bool:
+    """True for a retransmitted liveness check that a former owner or instance may have answered.
+
+    Only the previous instance knew whether the IKE daemon has that response. A second one does no harm.
+    """
+    ids, ike_sa = context.window, context.ike_sa
+    if ids is None or context.installed.found_ns is None or not context.record.former_owners:
+        return False
+    is_repeated = header.message_id == ids.heard == ike_sa.message_id_responder - 1
+    return is_repeated and response_to_check(data, ike_sa) is not None
 
 
 def _is_ignored(context: ClientContext, message_id: int) -> bool:
