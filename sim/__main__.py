@@ -26,6 +26,7 @@ from sim.grid.runner import run_grid
 from sim.grid.schedules import CLIENTS, FAULTS, METHODS, ROWS
 from sim.kept import draw_near_kept, kept_schedules, look_through
 from sim.life.campaign import draw_life_schedule
+from sim.marks import MarkError
 from sim.mutations.mutation import SEEDS_MAX
 from sim.mutations.table import print_table
 from sim.output_paths import output_directory, output_file
@@ -65,13 +66,16 @@ def main(arguments: list[str] | None = None) -> int:
     if options.command is None:
         draw = draw_life_schedule if options.is_life else draw_schedule
         return _draw(draw(options.standard_seed), options.standard_seed)
-    judged: int = options.run(options)
+    try:
+        judged: int = options.run(options)
+    except (ScheduleError, MarkError) as error:
+        parser.error(str(error))
     return judged
 
 
 def _add_campaign(parser: argparse.ArgumentParser) -> None:
     parser.add_argument("--seeds", type=_seeds, default=range(100), metavar="FIRST..LAST")
-    parser.add_argument("--jobs", type=int, default=1, help="number of processes")
+    parser.add_argument("--jobs", type=_jobs, default=1, help="number of processes")
     parser.add_argument("--seconds", type=float, help="start no new seed after this time")
     parser.add_argument("--faults", type=int, choices=(1, 2, 3), help="keep only so many faults of each seed")
     parser.add_argument("--shrink", type=int, default=1, help="number of failing seeds to shrink")
@@ -118,7 +122,7 @@ def _add_grid(parser: argparse.ArgumentParser) -> None:
     parser.add_argument("--clients", nargs="+", choices=CLIENTS, default=CLIENTS)
     parser.add_argument("--fine", action="store_true", help="try about eight times as many timings")
     parser.add_argument("--seed", type=int, default=0, help="chooses the latencies and the kinds of client")
-    parser.add_argument("--jobs", type=int, default=1, help="number of processes")
+    parser.add_argument("--jobs", type=_jobs, default=1, help="number of processes")
     parser.set_defaults(run=_run_grid)
 
 
@@ -133,7 +137,7 @@ def _add_kept(parser: argparse.ArgumentParser) -> None:
 
 def _add_mutations(parser: argparse.ArgumentParser) -> None:
     parser.add_argument("--only", nargs="+", default=[], metavar="NAME", help="plant only these bugs")
-    parser.add_argument("--jobs", type=int, default=1, help="number of processes")
+    parser.add_argument("--jobs", type=_jobs, default=1, help="number of processes")
     parser.add_argument("--seeds", type=int, default=SEEDS_MAX, help="most seeds to try for each bug")
     parser.set_defaults(run=_run_mutations)
 
@@ -280,9 +284,18 @@ def _schedule(text: str) -> Schedule:
 def _seeds(text: str) -> range:
     first, separator, last = text.partition("..")
     try:
-        return range(int(first), int(last if separator else first) + 1)
+        seeds = range(int(first), int(last if separator else first) + 1)
     except ValueError:
-        raise argparse.ArgumentTypeError("seeds are FIRST..LAST") from None
+        seeds = range(0)
+    if not seeds:
+        raise argparse.ArgumentTypeError("seeds are FIRST..LAST, and the first is not above the last")
+    return seeds
+
+
+def _jobs(text: str) -> int:
+    if not text.isdecimal() or not int(text):
+        raise argparse.ArgumentTypeError("give a positive number of processes")
+    return int(text)
 
 
 if __name__ == "__main__":

@@ -2,11 +2,11 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterator
 
 from gossipsa.status import ClientStatus
 from sim.cluster import Cluster
-from sim.life.entries import has_lifetimes
 from sim.observations import Observation
 from sim.play import judge
 from sim.schedule import Schedule
@@ -87,13 +87,15 @@ def draw_timeline(schedule: Schedule, seed: int) -> Iterator[str]:
     """Run a schedule, and yield its timeline, chart and result as lines of text."""
     outcome, causes = judge(schedule, seed, make_watchers=(Timeline,))
     trace = outcome.cluster.trace
-    yield from trace.lines(lines_max=len(trace.notes)) if has_lifetimes(schedule) else trace.lines()
+    yield from trace.lines(lines_max=len(trace.notes))
     yield ""
     yield from trace.chart()
     yield LEGEND
     yield f"trace {trace.digest()}, {outcome.cluster.clock.steps} events"
     yield "faults:"
-    yield from (f"  {fault}" for fault in schedule.faults)
+    for fault in schedule.faults:
+        absent = sorted(set(re.findall(r"\b[gc]\d+\b", " ".join(fault.arguments))) - schedule.nodes)
+        yield f"  {fault}" + f"  (ignored: {', '.join(absent)}, which the cluster lacks)" * bool(absent)
     yield (
         "fates:"
         if outcome.fates or outcome.violation is None

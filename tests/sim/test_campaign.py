@@ -73,6 +73,17 @@ def test_unusable_output_path_is_refused_before_the_run(
     assert not printed.out
 
 
+@pytest.mark.parametrize("options", ["--seeds 9..3", "--jobs 0", "--seeds 1 --without no-such-mark"])
+def test_a_campaign_that_cannot_run_is_no_success_and_no_violation(options):
+    with pytest.raises(SystemExit, match="2"):
+        main(["campaign", *options.split()])
+
+
+def test_a_replay_names_the_nodes_that_it_ignores(capsys):
+    main(["replay", "g2 c1; 500 crash g3 +400"])
+    assert "ignored: g3" in capsys.readouterr().out
+
+
 def test_trace_file_is_written_to_a_new_directory(tmp_path: Path) -> None:
     path = tmp_path / "new" / "trace"
     assert main(["kill", "--seed", "0", "--trace", str(path)]) == 0
