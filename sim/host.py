@@ -385,6 +385,8 @@ class Host:
             return
         self.ike_daemon.stop()
         self.ike_daemon = self._awaits_ike_daemon = None
+        for known in self.deleted_unseen:
+            known.forced_ns = None
         self._broke("ike-daemon-killed")
         if self.process is not None:
             self._feed_soon(inputs.IkeDaemonStopped())
@@ -649,9 +651,12 @@ class Host:
         self.note(f"client-deleted {daemon_session.name}")
         self._world.observe(ClientForgotten(client=daemon_session.name, gateway=self.name))
         if self.process is not None and daemon_session.follower == self.process.boot:
-            self._feed_soon(inputs.ClientDeleted(client=daemon_session.client, how=daemon_session.deletion))
+            how, is_premature = daemon_session.deletion, daemon_session.is_premature
+            self._feed_soon(inputs.ClientDeleted(daemon_session.client, how, is_premature=is_premature))
         else:
             self.deleted_unseen.append(daemon_session)
+            if daemon_session.has_sent_delete:
+                daemon_session.forced_ns = self.clock.now_ns
 
     def complete_deletion(self, known: DaemonSession) -> None:
         """Do what gossipsa's strongSwan adapter does if it lists an IKE_SA with a pending DELETE."""

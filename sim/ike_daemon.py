@@ -14,6 +14,7 @@ from gossipsa.backends.kernel.covering_network import covering_network
 from gossipsa.backends.kernel.direct_install import child_sas
 from gossipsa.backends.strongswan._exporting.client_table import client_id_of
 from gossipsa.backends.strongswan._exporting.comparison import UNKNOWN_KEYS
+from gossipsa.backends.strongswan._exporting.open_requests import OVERDUE_S, PATIENCE_S
 from gossipsa.core.model.inputs import Deletion
 from gossipsa.identifiers import BootId, ClientId, Endpoint
 from gossipsa.ikev2.errors import IkeMessageError
@@ -27,7 +28,7 @@ from sim.habits import Habits
 from sim.ike_session import CHARON_WAITS_NS, IkeSession
 from sim.kernel import SimulatedKernel
 from sim.sequential_ivs import SequentialIvs
-from sim.virtual_clock import MILLISECOND_NS, VirtualClock
+from sim.virtual_clock import MILLISECOND_NS, SECOND_NS, VirtualClock
 
 CLIENT_ID_BYTES = 16
 _AWAKE_NS = 3_000 * MILLISECOND_NS
@@ -70,6 +71,12 @@ class DaemonSession:
         self.untold_spis: frozenset[int] = frozenset()
         """Inbound SPIs of the CHILD_SAs that predate the follower, which therefore does not know them."""
         self.deletion = Deletion.CLOSED
+        self.is_premature = False
+        """True if the session was deleted while an open request was too young to time out."""
+        self.has_sent_delete = False
+        """True if a forced deletion has sent its DELETE."""
+        self.forced_ns: int | None = None
+        """When the running daemon has deleted the session by force, while no gossipsa followed it."""
         self.old_keys: frozenset[int] | None = None
         """After an adoption: the outbound SPIs that an earlier instance or a record has had."""
         self.has_told_addresses = True
@@ -279,7 +286,13 @@ class SimulatedIkeDaemon:
             known.deletion = Deletion.PENDING
         else:
             # Behind another request, the Delete is never sent.
-            known.deletion = Deletion.TIMEOUT if known.session.is_asking else Deletion.FORCED
+            known.has_sent_delete = not known.session.is_asking
+            known.deletion = Deletion.FORCED if known.has_sent_delete else Deletion.TIMEOUT
+            if (asked_ns := known.session.asked_ns) is not None and self._waits_ns == CHARON_WAITS_NS:
+                open_s = (self._clock.now_ns - asked_ns) / SECOND_NS
+                if open_s < OVERDUE_S:
+                    known.deletion = Deletion.FORCED
+                known.is_premature = OVERDUE_S <= open_s < PATIENCE_S
             known.session.dismiss()
         self._delete(known.session)
 

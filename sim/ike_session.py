@@ -204,6 +204,11 @@ class IkeSession:
     def is_asking(self) -> bool:
         return self._in_flight is not None
 
+    @property
+    def asked_ns(self) -> int | None:
+        """When the request in flight was first transmitted."""
+        return self._in_flight.sent_ns[0] if self._in_flight and self._in_flight.sent_ns else None
+
     def sendings_since(self, since_ns: int) -> int:
         """Return how often the request in flight was transmitted after that time."""
         return sum(sent_ns > since_ns for sent_ns in self._in_flight.sent_ns) if self._in_flight else 0

@@ -291,7 +291,14 @@ class InputRouter:
                 return
         parts.ownership_changes.deleted(client)
         why = ORDERED if parts.ended_sessions.is_terminating(client) else _DELETED
-        parts.ended_sessions.deleted(client, event.how, is_stopping=is_stopping, now_ns=now_ns)
+        parts.ended_sessions.deleted(
+            client,
+            event.how,
+            is_stopping=is_stopping,
+            age_ns=event.age_ns,
+            is_premature=event.is_premature,
+            now_ns=now_ns,
+        )
         parts.own_clients.deleted(client, _STOPPED if is_stopping else why)
         parts.imports.removed(client)
 

@@ -36,7 +36,7 @@ def route_message(
     if parts.adoption.is_settling:
         parts.adoption.settle(clients_named_in(message), now_ns=now_ns)
     parts.redirected_owners.hear(sender, now_ns=now_ns)
-    if parts.ended:
+    if parts.ended_sessions.has_any:
         parts.ended_sessions.mentioned(sender.gateway, _taken_for_live(message))
     match message:
         case EndSessions():
@@ -137,6 +137,7 @@ def route_message(
                 parts.eligibility.kept(filter(parts.custody.has, (record.client,)))
         case takeover.AcknowledgeOwnership():
             parts.announcer.hear_acknowledgement(sender.gateway, message, now_ns=now_ns)
+            parts.ended_sessions.hear_acknowledgement(sender.gateway, message)
             parts.reclaim.hear_acknowledgement(sender, message, now_ns=now_ns)
         case replication.RecallRecords(shard=shard):
             parts.recovery_source.hear_recall(sender, shard)

@@ -78,6 +78,44 @@ def test_termination_holds_if_the_other_site_takes_the_client_as_a_long_partitio
     assert judge(parse_schedule(text), 1)[0].fates == {"c1": Fate.TERMINATED}
 
 
+@pytest.mark.parametrize("how", ["gently", "force"])
+def test_termination_of_a_sleeper_holds_as_a_long_partition_ends(how):
+    faults = f"0 sleep c1 +21925; 500 divide g1|g2 +22000; 21725 terminate c1 {how}"
+    assert judge(parse_schedule(f"g2 c1; 0 service sites; {faults}"), 31)[0].fates == {"c1": Fate.TERMINATED}
+
+
+def test_termination_holds_if_gossipsa_is_down_and_a_takeover_crosses_it():
+    faults = "9629 divide g1|g2,c1 +1100; 10081 hang g2 +1429; 10232 kill g1 +1400"
+    schedule = parse_schedule(f"g2 c1; {faults}; 11546 terminate c1 force everywhere")
+    assert judge(schedule, 1799118223)[0].fates == {"c1": Fate.TERMINATED}
+
+
+@pytest.mark.parametrize(
+    ("at_s", "is_shutdown", "fate"),
+    [(3, False, Fate.TERMINATED), (3, True, Fate.SERVED), (14, False, Fate.SERVED)],
+)
+def test_deletion_while_gossipsa_is_down_counts_unless_it_is_stale_or_a_shutdown(at_s, is_shutdown, fate):
+    run = begin(f"{CLIENT}; 200 kill g1 +16000; 500 unplug g1 +15000", until_s=22)
+    run.advance(at_s * S)
+    cluster = run.stage.cluster
+    host = cluster.hosts["g1"]
+    host.ike_daemon.terminate(*host.ike_daemon)
+    cluster.clients["c1"].is_terminated = fate is Fate.TERMINATED
+    if is_shutdown:
+        host.kill_ike_daemon()
+        host.start_ike_daemon()
+    assert fate_of(run) is fate
+
+
+def test_forced_termination_behind_an_overdue_request_holds():
+    run = begin(f"{CLIENT}; 500 unplug g1 +4000; 600 ask c1", until_s=9)
+    run.advance(3 * S)
+    daemon = run.stage.cluster.hosts["g1"].ike_daemon
+    daemon.terminate(*daemon)
+    run.stage.cluster.clients["c1"].is_terminated = True
+    assert fate_of(run) is Fate.TERMINATED
+
+
 @pytest.mark.parametrize(("size", "at_ms", "seed"), [("g2", 975, 276), ("g3", 1023, 34)])
 def test_client_that_confirms_a_standby_while_its_delete_is_answered_is_gone(size, at_ms, seed):
     text = f"{size} c1; 500 cutoff g1 all +2000; {at_ms} quit c1"

@@ -1,7 +1,5 @@
 """Schedules of docs/internals/known-races.md. If one ends better than it says here, update that page."""
 
-import pytest
-
 from sim.fates import Fate
 from sim.play import play
 
@@ -24,10 +22,3 @@ def test_client_whose_route_visits_the_other_site_in_a_partition_gets_no_replies
         "g2 c1; 0 service sites; 0 converge 12000; 2391 crash g1 +2000; 15730 divide g1|g2 +7800", 38
     )
     assert outcome.violation.checker == "RepliesArrive"
-
-
-@pytest.mark.xfail(strict=True, reason="charon does not say why it has deleted an IKE_SA")
-def test_termination_holds_if_gossipsa_is_down_and_a_takeover_crosses_it():
-    faults = "9629 divide g1|g2,c1 +1100; 10081 hang g2 +1429; 10232 kill g1 +1400"
-    outcome = play(f"g2 c1; {faults}; 11546 terminate c1 force everywhere", 1799118223)
-    assert outcome.fates == {"c1": Fate.TERMINATED}

@@ -70,7 +70,7 @@ from gossipsa.core.model._ike_daemon import UNINTERRUPTIBLE
 from gossipsa.core.model._ikev1 import Ikev1Peer
 from gossipsa.core.model._wiring import require_wired
 from gossipsa.core.model.ineligible_reasons import IneligibleReason
-from gossipsa.core.model.inputs import ClientDeleted, Deletion
+from gossipsa.core.model.inputs import Deletion
 from gossipsa.errors import CallerError, ClientNotHeldError, IkeDaemonError
 from gossipsa.identifiers import ClientId, IpAddress
 from gossipsa.ipsec.security_association import ChildSa, ClientState, IkeSpis
@@ -423,8 +423,8 @@ class Charon:
 
     def _forget(self, client: ClientId, state: ClientState) -> None:
         self._table.forget(client)
-        if self._requests.close(client) is Deletion.PENDING:
-            self._follower.outbox.put(ClientDeleted(client, Deletion.PENDING))
+        if (deleted := self._requests.close(client)).how is Deletion.PENDING:
+            self._follower.outbox.put(deleted)
         self.leases.leaving(client, state)
         self._follower.owe((*self._pools.leave_marked(state), *self._deletion(state)))
         self._forgotten[state.ike_sa.spis] = state.ike_sa.virtual_addresses
@@ -502,10 +502,10 @@ class Charon:
                 session = self._follower.session
                 await self._follower.catch_up()
                 before = self._table.ike_sas()
-                for spis in self._follower.deleted_unseen.intersection(
+                for spis in self._follower.unseen.deleted.intersection(
                     c.state.ike_sa.spis for c in clients if c.state.ike_sas
                 ):
-                    self._follower.deleted_unseen.remove(spis)
+                    self._follower.unseen.deleted.remove(spis)
                     self._follower.ike_sa_lost(spis)
                 listed = await self._follower.list_all(session)
                 # An interrupted activation has left a borrowed address, at which a rekey would put its SAs.

@@ -6,6 +6,8 @@ from collections.abc import Iterator
 from enum import IntEnum
 from typing import Annotated, ClassVar
 
+from msgspec import Meta
+
 from gossipsa.core.model.effects import Effect
 from gossipsa.core.model.failover_messages import Ownership
 from gossipsa.core.model.inputs import Input
@@ -60,12 +62,23 @@ class SessionEnd(Value, frozen=True):
         )
 
 
+class DatedEnd(Value, frozen=True):
+    """A termination on a gateway that cannot tell whether its IKE_SA was stale. The next owner can."""
+
+    last: Ownership
+    """The sender's last ownership. The epoch's counter is 0 if the sender no longer knows it."""
+    age_ms: Annotated[int, Meta(ge=0, le=1 << 50)]
+    """The termination is at least this old."""
+
+
 class EndSessions(Value, frozen=True, tag=106):
     """To any gateway: these sessions have ended. Sent again whenever the receiver mentions one of them."""
 
     NEW_AT: ClassVar[int] = 2
 
     ends: Annotated[tuple[SessionEnd, ...], ListLength]
+    dated: Annotated[tuple[DatedEnd, ...], ListLength] = ()
+    """Versions up to 0.7.0 ignore this field."""
 
 
 class HandOverEnd(Value, frozen=True, tag=107):

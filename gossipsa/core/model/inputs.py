@@ -70,6 +70,10 @@ class ClientDeleted(Input, frozen=True):
 
     client: ClientId
     how: Deletion = Deletion.CLOSED
+    age_ns: int = 0
+    """Set if the deletion began before this instance did: how long ago, at least."""
+    is_premature: bool = False
+    """With `TIMEOUT`: True if the IKE daemon cannot have given its request up yet."""
 
 
 class AttachmentGiven(Input, frozen=True):

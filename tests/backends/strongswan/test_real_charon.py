@@ -68,6 +68,7 @@ class Follower:
     daemon_events: list[IkeDaemonEvent] = field(default_factory=list)
     means_changes: int = 0
     deletions: dict = field(default_factory=dict)
+    last_deletion: ClientDeleted | None = None
 
     async def run(self) -> None:
         async for event in self.charon.events():
@@ -76,7 +77,7 @@ class Follower:
                     self.states[client] = state
                 case ClientDeleted(client=client):
                     self.states.pop(client, None)
-                    self.deletions[client] = event.how
+                    self.deletions[client], self.last_deletion = event.how, event
                 case CapabilitiesChanged():
                     self.means_changes += 1
                 case _:

@@ -34,6 +34,7 @@ from gossipsa.backends.strongswan._exporting.resync import Resync
 from gossipsa.backends.strongswan._exporting.sweep import Sweep
 from gossipsa.backends.strongswan._exporting.unknown_keys import UnknownKeys
 from gossipsa.backends.strongswan._exporting.unread import UnreadClients
+from gossipsa.backends.strongswan._exporting.unseen_deletions import UnseenDeletions
 from gossipsa.backends.strongswan._files.configuration_file import read_settings
 from gossipsa.backends.strongswan._ha.ha_attributes import (
     Attribute,
@@ -61,7 +62,12 @@ from gossipsa.backends.strongswan._importing.listing import CharonListing
 from gossipsa.backends.strongswan._importing.stand_ins import CONNECTION_IF_ID
 from gossipsa.backends.strongswan._importing.suitability import plugin_obstacle
 from gossipsa.backends.strongswan._vici.attempts import attempts
-from gossipsa.backends.strongswan._vici.charon_process import CharonProcess, process_behind, user_behind
+from gossipsa.backends.strongswan._vici.charon_process import (
+    CharonProcess,
+    process_behind,
+    uptime_s,
+    user_behind,
+)
 from gossipsa.backends.strongswan._vici.pulse import until_silent
 from gossipsa.backends.strongswan._vici.sa_listing import (
     ESTABLISHED,
@@ -222,8 +228,7 @@ class CharonFollower:
         self.resync = Resync(self)
         self.sweep = Sweep(self, settings)
         self.requests = OpenRequests(self, settings)
-        self.deleted_unseen: set[IkeSpis] = set()
-        """The IKE_SAs whose deletions waited in the socket. Their records may still arrive."""
+        self.unseen = UnseenDeletions()
         self._is_catching_up = True
 
     async def run(self, *, task_status: trio.TaskStatus[None] = trio.TASK_STATUS_IGNORED) -> None:
@@ -280,7 +285,7 @@ class CharonFollower:
             self._warn_sparingly(f"a client is unprotected: {state.discrepancy}")
 
     def ike_sa_lost(self, spis: IkeSpis) -> None:
-        self._emit(self.table.ike_sa_lost(spis, now_ns=_now_ns()))
+        self._emit(self.table.ike_sa_lost(spis, now_ns=_now_ns()), spis)
 
     async def list_all(self, session: CharonSession) -> dict[IkeSpis, ListedIkeSa]:
         """List all IKE_SAs, and correct the table by them. Raises the errors of a VICI request.
@@ -383,7 +388,7 @@ class CharonFollower:
             self._warn_sparingly(f"HA messages are discarded: {refusal}", times=len(batch))
             return len(batch)
         now_ns = _now_ns()
-        for data in batch:
+        for data, arrived_s in zip(batch, self._socket.arrivals_s, strict=True):
             try:
                 wire_format = format_of(data, session.readable_formats)
                 message = decode(data, wire_format)
@@ -396,7 +401,7 @@ class CharonFollower:
                 self._note_segments(message)
                 session.has_named_segments = True
             if not is_placeholder(spis_of(message)):
-                self._take_reported(message, now_ns)
+                self._take_reported(message, arrived_s, now_ns)
         self._is_catching_up &= len(batch) == _READ_A_TURN
         if self._socket.overflow_count != self._overflow_seen:
             self._overflow_seen = self._socket.overflow_count
@@ -404,23 +409,25 @@ class CharonFollower:
             self.want_resync()
         return len(batch)
 
-    def _take_reported(self, message: HaMessage, now_ns: int) -> None:
-        if self._is_catching_up and message.type is MessageType.IKE_DELETE and (spis := spis_of(message)):
-            self.deleted_unseen.add(spis)
+    def _take_reported(self, message: HaMessage, arrived_s: float | None, now_ns: int) -> None:
+        if self._is_catching_up and (spis := spis_of(message)):
+            self.unseen.hear(message.type, spis, arrived_s)
         is_update = message.type is MessageType.IKE_UPDATE
         replaced = self.table.unknown_predecessor(spis_of(message)) if is_update else None
         events = self.table.handle(self._with_own_address(message) if is_update else message, now_ns=now_ns)
         if replaced is not None and events and self.forget_successor(events[0].client, replaced):
             return
-        self._emit(events)
+        self._emit(events, spis_of(message) if message.type is MessageType.IKE_DELETE else None)
         for event in events:
             if message.type in _MESSAGE_IDS:
                 if not self.resync.is_repeating:
                     self.unknown_keys.heard(event.client)
                 is_request = message.type is MessageType.IKE_MID_INITIATOR and not self._is_catching_up
                 if is_request and isinstance(event, ClientChanged):
-                    ike_sa = event.state.ike_sa
-                    self.requests.sent(event.client, ike_sa.spis, ike_sa.message_id_initiator - 1)
+                    ike_sa, late_s = event.state.ike_sa, uptime_s() - arrived_s if arrived_s else 0.0
+                    self.requests.sent(
+                        event.client, ike_sa.spis, ike_sa.message_id_initiator - 1, late_s=late_s
+                    )
             elif self.resync.asked and (spis := spis_of(message)) and spis in self.resync.asked:
                 # This replaces the queued event, so the core never sees the resync's outdated facts.
                 self._take_listed(event.client, self.resync.asked.pop(spis))
@@ -436,11 +443,11 @@ class CharonFollower:
         self.owe(with_barrier([HaMessage(MessageType.IKE_UPDATE, (ike_id, address))]))
         return HaMessage(update.type, (*update.attributes, address))
 
-    def _emit(self, events: Iterable[ClientChanged | ClientDeleted]) -> None:
+    def _emit(self, events: Iterable[ClientChanged | ClientDeleted], deleted: IkeSpis | None = None) -> None:
         for event in events:
             is_deleted = isinstance(event, ClientDeleted)
             self.outbox.put(
-                ClientDeleted(event.client, self.requests.close(event.client)) if is_deleted else event
+                self.unseen.explain(self.requests.close(event.client), deleted) if is_deleted else event
             )
 
     def _note_segments(self, message: HaMessage) -> None:
@@ -608,6 +615,10 @@ class CharonFollower:
             self.resync.due.clear()
         self._from_dead_charon = ()
         self._last_process = life
+        self.unseen.charon_started_s = life.started_s if isinstance(life, CharonProcess) else math.inf
+        configured = read_settings()
+        is_charons = configured.get(_SEGMENT_COUNT) == str(self.segment_count)
+        self.requests.has_default_timeouts = is_charons and not any(".retransmit_" in n for n in configured)
         self._session = CharonSession(
             events=events,
             commands=commands,
@@ -617,7 +628,7 @@ class CharonFollower:
             began_s=trio.current_time(),
             algorithms=algorithms,
             plugins=plugins,
-            has_named_segments=read_settings().get(_SEGMENT_COUNT) == str(self.segment_count),
+            has_named_segments=is_charons,
         )
         logger.info("connected to charon %s", release)
         self.outbox.put(IkeDaemonStarted(resumed=resumed, obstacle=plugin_obstacle(plugins)))

@@ -20,7 +20,7 @@ from gossipsa.backends.strongswan._vici.sa_listing import ListedIkeSa
 from gossipsa.backends.strongswan._vici.vici import ViciCommands
 from gossipsa.backends.strongswan.errors import CharonRefusedError
 from gossipsa.backends.strongswan.settings import CharonSettings
-from gossipsa.core.model.inputs import Deletion
+from gossipsa.core.model.inputs import ClientDeleted, Deletion
 from gossipsa.errors import IkeDaemonError
 from gossipsa.identifiers import ClientId
 from gossipsa.ikev2.header import Header
@@ -36,6 +36,8 @@ OVERDUE_S = 0.5
 """A client that is awake answers within this time. It is also the shortest interval between listings."""
 _READ_S = 2.0
 """Even a busy charon has read a response by then."""
+PATIENCE_S = 20.0
+"""By default charon gives no request up this soon: path probing lasts 27.5 s, any other request 165 s."""
 _SHARE = 0.02
 """The largest share of time that these listings may take."""
 _SETTLE_S, _FEW_CLIENTS = 0.5, 256
@@ -49,6 +51,8 @@ class _Request:
     sent_s: float
     is_deleting: bool = False
     is_uninterruptible: bool = False
+    is_timed: bool = False
+    """True if `sent_s` is within `_READ_S` of the first transmission."""
 
 
 class OpenRequests:
@@ -64,15 +68,16 @@ class OpenRequests:
         self._numbers: dict[ClientId, str] = {}
         """charon's unique IDs, by which single IKE_SAs are listed. A rekey outdates them."""
         self.is_followed = False
+        self.has_default_timeouts = False
 
-    def sent(self, client: ClientId, spis: IkeSpis, message_id: int) -> None:
+    def sent(self, client: ClientId, spis: IkeSpis, message_id: int, *, late_s: float = 0.0) -> None:
         known = self._open.get(client)
         if known is not None and known.is_deleting:
             known.message_id = message_id
         elif self._early.pop(client, None) == (spis, message_id):
             self._open.pop(client, None)
         elif self.is_followed:
-            self._open[client] = _Request(spis, message_id, trio.current_time())
+            self._open[client] = _Request(spis, message_id, trio.current_time(), is_timed=late_s < _READ_S)
 
     def hear(self, header: Header) -> None:
         """A forged response can only postpone the listing, or a change of the message IDs."""
@@ -92,14 +97,17 @@ class OpenRequests:
         if self.is_followed and (sa.is_asking or sa.is_deleting):
             self._open.setdefault(client, _Request(sa.spis, message_id, trio.current_time() - OVERDUE_S))
 
-    def close(self, client: ClientId) -> Deletion:
+    def close(self, client: ClientId) -> ClientDeleted:
         """Forget a client that charon no longer has, and return what its last request says of the cause."""
         self._numbers.pop(client, None)
         if (request := self._open.pop(client, None)) is None:
-            return Deletion.CLOSED
+            return ClientDeleted(client, Deletion.CLOSED)
         if request.is_deleting:
-            return Deletion.PENDING
-        return Deletion.FORCED if trio.current_time() - request.sent_s < OVERDUE_S else Deletion.TIMEOUT
+            return ClientDeleted(client, Deletion.PENDING)
+        if (open_s := trio.current_time() - request.sent_s) < OVERDUE_S:
+            return ClientDeleted(client, Deletion.FORCED)
+        is_premature = request.is_timed and self.has_default_timeouts and open_s < PATIENCE_S
+        return ClientDeleted(client, Deletion.TIMEOUT, is_premature=is_premature)
 
     def is_uninterruptible(self, client: ClientId) -> bool:
         """True if setting a message ID would leave the IKE_SA unusable. Call `settle` first."""

@@ -10,10 +10,12 @@ from __future__ import annotations
 import errno
 import socket
 import struct
+import time
 
 import trio
 
 from gossipsa.backends.ha_guard.sockets import make_exclusive
+from gossipsa.backends.strongswan._vici.charon_process import uptime_s
 from gossipsa.identifiers import Endpoint
 
 DATAGRAM_BYTES_MAX = 65_535
@@ -21,8 +23,11 @@ BATCH_DATAGRAMS_MAX = 512
 
 # Linux: include/uapi/asm-generic/socket.h. The socket module does not name them all.
 _SO_RCVBUFFORCE = 33
+_SO_TIMESTAMP = 29
 _SO_RXQ_OVFL = 40
 _OVERFLOW = struct.Struct("=I")
+_TIMEVAL = struct.Struct("@ll")
+_ANCILLARY_BYTES = socket.CMSG_SPACE(_OVERFLOW.size) + socket.CMSG_SPACE(_TIMEVAL.size)
 
 
 class HaSocket:
@@ -32,6 +37,7 @@ class HaSocket:
         refused_count: datagrams that were refused because charon was not listening.
         overflow_count: datagrams from charon that were dropped because the receive buffer was full.
         foreign_count: datagrams from other addresses, queued before the socket was connected, and discarded.
+        arrivals_s: for each datagram of the last batch, the `uptime_s` of its arrival, if that is known.
     """
 
     def __init__(self, connected: socket.socket, *, receive_buffer_bytes: int) -> None:
@@ -41,10 +47,13 @@ class HaSocket:
         self.refused_count = 0
         self.overflow_count = 0
         self.foreign_count = 0
+        self.arrivals_s: list[float | None] = []
         self._peer = connected.getpeername()
         make_exclusive(connected)
         self._enlarge_receive_buffer(receive_buffer_bytes)
         self._socket.setsockopt(socket.SOL_SOCKET, _SO_RXQ_OVFL, 1)
+        # A supervisor's socket keeps this option for the next instance.
+        self._socket.setsockopt(socket.SOL_SOCKET, _SO_TIMESTAMP, 1)
 
     @classmethod
     def open(cls, *, local: Endpoint, remote: Endpoint, receive_buffer_bytes: int) -> HaSocket:
@@ -68,11 +77,13 @@ class HaSocket:
     def receive_batch(self, at_most: int = BATCH_DATAGRAMS_MAX) -> list[bytes]:
         """Return up to `at_most` queued datagrams, in order, without blocking."""
         batch: list[bytes] = []
+        self.arrivals_s = []
+        began_s, began_us = uptime_s(), time.time_ns() // 1_000  # noqa: TID251 - the kernel's stamps use it
         while len(batch) < at_most:
             try:
                 # O_NONBLOCK is shared with the supervisor, which may clear it.
                 data, ancillary, _, source = self._socket.recvmsg(
-                    DATAGRAM_BYTES_MAX, socket.CMSG_SPACE(_OVERFLOW.size), socket.MSG_DONTWAIT
+                    DATAGRAM_BYTES_MAX, _ANCILLARY_BYTES, socket.MSG_DONTWAIT
                 )
             except BlockingIOError:
                 break
@@ -80,11 +91,18 @@ class HaSocket:
                 # A pending error from an earlier send, when charon was not listening.
                 self.refused_count += 1
                 continue
+            arrived_us = began_us
             for level, kind, value in ancillary:
                 if level == socket.SOL_SOCKET and kind == _SO_RXQ_OVFL:
                     (self.overflow_count,) = _OVERFLOW.unpack(value)
+                elif level == socket.SOL_SOCKET and kind == _SO_TIMESTAMP:
+                    seconds, microseconds = _TIMEVAL.unpack(value)
+                    arrived_us = seconds * 1_000_000 + microseconds
             if source == self._peer:
                 batch.append(data)
+                # A datagram that arrived before the option was set gets the time at which it is read.
+                waited_s = (began_us - arrived_us) / 1e6
+                self.arrivals_s.append(began_s - waited_s if waited_s > 0 else None)
             else:
                 self.foreign_count += 1
         return batch

@@ -6,8 +6,10 @@ charon from one that hangs.
 
 from __future__ import annotations
 
+import os
 import socket
 import struct
+import time
 from dataclasses import dataclass
 from pathlib import Path
 
@@ -31,6 +33,16 @@ class CharonProcess:
     pid: int
     start_ticks: int
     """Start time in clock ticks since boot. Distinguishes processes with the same pid."""
+
+    @property
+    def started_s(self) -> float:
+        """The `uptime_s` of the start, rounded up."""
+        return (self.start_ticks + 1) / os.sysconf("SC_CLK_TCK")
+
+
+def uptime_s() -> float:
+    """Return the time since the host booted."""
+    return time.clock_gettime(time.CLOCK_BOOTTIME)
 
 
 def process_behind(connection: trio.socket.SocketType, *, proc: Path = Path("/proc")) -> CharonProcess | None:

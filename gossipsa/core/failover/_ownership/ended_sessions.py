@@ -6,25 +6,33 @@ before the same run installs anything. So tickets, recovery and custody need no 
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Collection, Iterable
 from itertools import islice
 
 from gossipsa.core.failover._ownership.conflict import Conflicts
 from gossipsa.core.failover._ownership.farewells import Farewells
 from gossipsa.core.failover._ownership.last_messages import LastMessages
-from gossipsa.core.failover._ownership.terminations import Termination, Terminations
+from gossipsa.core.failover._ownership.terminations import Termination, Terminations, was_stale
 from gossipsa.core.failover._state.client_context import ClientContext, Rival
 from gossipsa.core.failover._state.part import FailoverComponent, FailoverDependencies
 from gossipsa.core.failover._state.states import AT_TARGET, State
 from gossipsa.core.failover._takeover.takeovers import Takeovers
-from gossipsa.core.model._ends import ENDS_MAX, EndKind, EndSessions, HandOverEnd, SessionEnd, TerminateClient
+from gossipsa.core.model._ends import (
+    ENDS_MAX,
+    DatedEnd,
+    EndKind,
+    EndSessions,
+    HandOverEnd,
+    SessionEnd,
+    TerminateClient,
+)
 from gossipsa.core.model.effects import RemoveClient
-from gossipsa.core.model.failover_messages import AnnounceOwnership, Ownership
+from gossipsa.core.model.failover_messages import AcknowledgeOwnership, AnnounceOwnership, Ownership
 from gossipsa.core.model.inputs import Deletion
 from gossipsa.core.model.record import ClientRecord
 from gossipsa.core.model.replication_messages import in_parts
 from gossipsa.core.timers import BACKLOG_AT_ONCE, Timers
-from gossipsa.identifiers import ClientId, GatewayName
+from gossipsa.identifiers import ClientId, Epoch, GatewayName
 from gossipsa.ikev2.header import Header
 from gossipsa.ipsec.security_association import IkeSpis
 from gossipsa.wire._capabilities import Capability
@@ -41,6 +49,8 @@ _WITNESSES = 2
 """How many gateways learn of an end if there is no replica. A ticket's standby asks all gateways."""
 _REPEATED_MAX = 1_024
 """How many ends of a kind a returning gateway gets unasked."""
+_ANNOUNCEMENTS_MAX = 30
+"""A former owner that has won the client back never acknowledges the last ownership."""
 
 
 class EndedSessions(FailoverComponent):
@@ -69,14 +79,19 @@ class EndedSessions(FailoverComponent):
         self._unchecked: dict[ClientId, None] = {}
         self._terminating: Timers[ClientId] = Timers()
         self._untold: dict[GatewayName, list[SessionEnd]] = {}
+        self._dated_untold: dict[GatewayName, list[ClientId]] = {}
         self._departed: dict[ClientId, Ownership | None] = {}
         """The last ownership of each client that has just left; None after a switchover."""
         self._forced: dict[ClientId, None] = {}
         """The last forced deletions, which may turn out to be a shutdown."""
         self._departed_ns = self._forced_ns = 0
         self._terminations, self._last_messages = Terminations(), LastMessages()
-        self._unannounced: dict[GatewayName, list[Ownership]] = {}
-        """By missing former owner: the last ownerships of the sessions that it may still be serving."""
+        self._unannounced: dict[GatewayName, dict[Ownership, int]] = {}
+        """By former owner: the last ownerships that it has not acknowledged, and how often each was sent."""
+
+    @property
+    def has_any(self) -> bool:
+        return bool(self._ends or self._terminations.dated)
 
     # The local IKE daemon and the operator
 
@@ -116,11 +131,20 @@ class EndedSessions(FailoverComponent):
         context = self._contexts.ours(client)
         self._last_messages.hear(header, data, context.ike_sa if context else None, now_ns)
 
-    def deleted(self, client: ClientId, how: Deletion, *, is_stopping: bool, now_ns: int) -> None:
+    def deleted(
+        self,
+        client: ClientId,
+        how: Deletion,
+        *,
+        is_stopping: bool,
+        age_ns: int = 0,
+        is_premature: bool = False,
+        now_ns: int,
+    ) -> None:
         """Handle the IKE daemon's deletion of a client, before its record is dropped."""
         self._terminating.cancel(client)
-        if how is Deletion.PENDING or not is_stopping:
-            self._watch(client, how, now_ns)
+        if (how is Deletion.PENDING or not is_stopping) and (how is not Deletion.TIMEOUT or is_premature):
+            self._watch(client, how, age_ns, now_ns)
         if (context := self._contexts.ours(client)) is None:
             # No freeze or other gateway is involved in a reinstallation, so a timeout is genuine too.
             is_final = how is Deletion.PENDING or (how is Deletion.TIMEOUT and not is_stopping)
@@ -150,29 +174,37 @@ class EndedSessions(FailoverComponent):
         if kind is not EndKind.CLOSED:
             self._farewells.begin(record, may_be_ahead=False, is_sent=how is Deletion.FORCED, now_ns=now_ns)
 
-    def _watch(self, client: ClientId, how: Deletion, now_ns: int) -> None:
+    def _watch(self, client: ClientId, how: Deletion, age_ns: int, now_ns: int) -> None:
         """Have the session ordered to end if this deletion turns out to have crossed a move or a repair."""
         context, end = self._contexts.ours(client), self._ends.get(client)
-        if how is Deletion.TIMEOUT or (end is not None and end.kind is EndKind.ORDERED):
+        if end is not None and end.kind is EndKind.ORDERED:
             return
-        if how is Deletion.FORCED:
+        # Behind an unanswered request, a forced termination sends no DELETE.
+        if is_forced := how in (Deletion.FORCED, Deletion.TIMEOUT):
             self._terminations.suspect_shutdown()
         if context is None:
             is_passed_on = client in self._departed and self._departed[client] is None
             is_own_move = is_passed_on or self._is_reinstalling(client)
-        elif _may_have_new_owner(context):
-            return
+            last = self._departed.get(client) or Ownership(client, self._me.gateway, Epoch(0, self._me.boot))
         else:
-            is_own_move = context.state in AT_TARGET
-        if not is_own_move and self._terminations.may_be_stale(client, now_ns):
+            is_own_move, last = context.state in AT_TARGET, Ownership.of(context.record)
+        may_be_stale = (
+            age_ns > 0
+            or (context is not None and _may_have_new_owner(context))
+            or (not is_own_move and self._terminations.may_be_stale(client, now_ns))
+        )
+        is_crossed = context is None or is_own_move or context.is_contested
+        termination = Termination(is_forced, is_crossed, None, may_be_stale=may_be_stale)
+        if how is not Deletion.CLOSED:
+            termination.last, termination.at_ns = last, now_ns - age_ns
+        elif may_be_stale:
             return
-        is_deliberate: Callable[[], bool] | None = None
-        if how is Deletion.CLOSED:
+        if how in (Deletion.CLOSED, Deletion.TIMEOUT):
             if (record := context.record if context else self._store.get(client)) is None:
                 return
-            is_deliberate = self._last_messages.before_deletion(record.state.ike_sa, now_ns).ends
-        is_crossed = context is None or is_own_move or context.is_contested
-        self._terminations.add(client, Termination(how is Deletion.FORCED, is_crossed, is_deliberate))
+            message = self._last_messages.before_deletion(record.state.ike_sa, now_ns)
+            termination.is_deliberate = message.is_unprovoked if is_forced else message.ends
+        self._terminations.add(client, termination)
 
     def _is_reinstalling(self, client: ClientId) -> bool:
         context = self._contexts.single_takeover(client)
@@ -186,8 +218,16 @@ class EndedSessions(FailoverComponent):
         for name in context.owned.former:
             if self._peers.is_live(name):
                 self._outbox.send(name, AnnounceOwnership(ownerships=(last,)))
-            elif len(self._unannounced.setdefault(name, [])) < ENDS_MAX:
-                self._unannounced[name].append(last)
+            if len(self._unannounced.setdefault(name, {})) < ENDS_MAX:
+                self._unannounced[name][last] = 0
+
+    def _announce_again(self, name: GatewayName) -> None:
+        sent = self._unannounced.pop(name, {})
+        for some in in_parts(list(sent)):
+            # mark: last-ownership-repeated
+            self._outbox.send(name, AnnounceOwnership(ownerships=some))
+        if left := {last: times + 1 for last, times in sent.items() if times < _ANNOUNCEMENTS_MAX}:
+            self._unannounced[name] = left
 
     def _leave_copies(self, client: ClientId, now_ns: int) -> None:
         """An isolated gateway has no copies dropped, because a standby may be waiting for the client."""
@@ -243,6 +283,28 @@ class EndedSessions(FailoverComponent):
             if end.last is None or end.last.client == end.client:
                 self._ends.add(end)
                 self._apply(end.client, now_ns)
+        for dated in message.dated:
+            self._judge(dated, now_ns)
+
+    def _judge(self, dated: DatedEnd, now_ns: int) -> None:
+        """End a session that was terminated on its former owner, unless that IKE_SA was stale by then."""
+        last, client = dated.last, dated.last.client
+        context = self._contexts.ours(client)
+        if (source := context.whereabouts.taken if context else self._store.get(client)) is None:
+            return
+        if source.owner == last.owner:
+            last = Ownership.of(source)
+        end = SessionEnd(client=client, kind=EndKind.TERMINATED, last=last)
+        if not end.covers(source):
+            # The client has been at a third gateway, for an unknown time.
+            return
+        since_ns = context and (context.whereabouts.first_heard_ns or context.whereabouts.heard_ns)
+        if since_ns is None:
+            # Not an order, because this gateway may be unaware of another one that serves the client.
+            self._publish(end, ())
+        elif not was_stale(dated, served_since_ns=since_ns, now_ns=now_ns):
+            # mark: dated-end-ordered
+            self.order((client,))
 
     def hear_hand_over(self, message: HandOverEnd, *, now_ns: int) -> None:
         """Continue a former holder's DELETEs. A record that this gateway has itself takes precedence."""
@@ -252,20 +314,26 @@ class EndedSessions(FailoverComponent):
         if end is not None and end.kind >= EndKind.TERMINATED and record.is_sound and end.covers(record):
             self._farewells.begin(record, may_be_ahead=end.kind is EndKind.ORDERED, now_ns=now_ns)
 
-    def mentioned(self, sender: GatewayName, clients: Iterable[ClientId]) -> None:
+    def mentioned(self, sender: GatewayName, clients: Collection[ClientId]) -> None:
         """Tell a gateway which of the clients in its message have ended, ahead of any other answer."""
         ends = list(filter(None, map(self._ends.get, clients)))
         for end in ends:
             # A short partition can begin and end between two reviews.
             self._terminations.crossed(end.client)
         self._send(sender, [end for end in ends if end.kind is not EndKind.DOUBTFUL])
+        self._owe_dated(sender, filter(self._terminations.dated.__contains__, clients))
 
     def gateway_returned(self, name: GatewayName) -> None:
         """Repeat the ends whose clients may still be using their sessions."""
         for kind in (EndKind.ORDERED, EndKind.TERMINATED):
             self._send(name, list(islice(self._ends.newest(kind), _REPEATED_MAX))[::-1])
-        for some in in_parts(self._unannounced.pop(name, [])):
-            self._outbox.send(name, AnnounceOwnership(ownerships=some))
+        self._owe_dated(name, islice(reversed(self._terminations.dated), _REPEATED_MAX))
+        self._announce_again(name)
+
+    def hear_acknowledgement(self, sender: GatewayName, message: AcknowledgeOwnership) -> None:
+        if unannounced := self._unannounced.get(sender):
+            for ownership in message.ownerships:
+                unannounced.pop(ownership, None)
 
     def _publish(self, end: SessionEnd, to: Iterable[GatewayName]) -> None:
         self._ends.add(end)
@@ -278,12 +346,19 @@ class EndedSessions(FailoverComponent):
             for some in in_parts(ends):
                 self._outbox.send(name, EndSessions(ends=tuple(each.as_sent() for each in some)))
 
+    def _owe_dated(self, name: GatewayName, clients: Iterable[ClientId]) -> None:
+        for client in clients if self._peers.can(name, Capability.SESSION_ENDS) else ():
+            self._dated_untold.setdefault(name, []).append(client)
+
     # Records here
 
     def check(self, client: ClientId) -> None:
         """Have this run compare a client's record with the known ends."""
         if self._ends.get(client) is not None:
             self._unchecked[client] = None
+        if client in self._terminations.dated and self._contexts.ours(client) is not None:
+            # The session has outlived the deletion, which must not be held against its next move.
+            del self._terminations.dated[client]
 
     def finish(self, *, now_ns: int) -> None:
         while self._unchecked:
@@ -292,6 +367,10 @@ class EndedSessions(FailoverComponent):
             name, ends = self._untold.popitem()
             if self._peers.is_live(name):
                 self._send(name, ends)
+        while self._dated_untold:
+            name, clients = self._dated_untold.popitem()
+            for some in in_parts(self._terminations.dated_ends(clients, now_ns)):
+                self._outbox.send(name, EndSessions(ends=(), dated=some))
         if (unsaved := self._ends.take_unsaved()) is not None and self._has_effects:
             self._outbox.do(unsaved)
 
@@ -353,6 +432,14 @@ class EndedSessions(FailoverComponent):
         for client in crossed:
             last = known.last if (known := self._ends.get(client)) else None
             self._publish(SessionEnd(client=client, kind=EndKind.ORDERED, last=last), self._peers.live())
+        dated = self._terminations.take_newly_dated()
+        for each in self._terminations.dated_ends(dated, now_ns):
+            self._judge(each, now_ns)
+            self.check(each.last.client)
+        for name in self._peers.live() if dated else ():
+            self._owe_dated(name, dated)
+        for name in tuple(filter(self._peers.is_live, self._unannounced)):
+            self._announce_again(name)
         self._last_messages.every_second(now_ns)
         if now_ns > self._departed_ns + _REMOVAL_NS:
             self._departed.clear()

@@ -19,6 +19,8 @@ from gossipsa.ipsec.security_association import IkeSa, IkeSpis
 _KEPT_MAX, _BYTES_MAX = 4_096, 256
 _READ_NS = 100_000_000
 """The IKE daemon's report can overtake gossipsa's copy of the message by this much."""
+_PROVOKES_NS = 2_000_000_000
+"""Even a busy IKE daemon has acted on a response by then."""
 _KEPT_NS = 5_000_000_000
 
 
@@ -31,6 +33,11 @@ class LastMessage(msgspec.Struct, gc=False):
     deleted_ns: int | None = None
     is_ahead: bool = False
     """True if the client has skipped a request. That may have been a rekey, whose old IKE_SA it deletes."""
+    responded_ns: int | None = None
+
+    def is_unprovoked(self) -> bool:
+        """True if no response has arrived that may have made the IKE daemon delete the IKE_SA."""
+        return self.responded_ns is None or self.responded_ns < self.at_ns - _PROVOKES_NS
 
     def ends(self) -> bool:
         """True for the client's DELETE, or its empty response to the IKE daemon's last request."""
@@ -60,7 +67,9 @@ class LastMessages:
         if last is None or (last.deleted_ns is not None and now_ns > last.deleted_ns + _READ_NS):
             return
         last.at_ns, last.data = now_ns, data if len(data) <= _BYTES_MAX else b""
-        if not header.is_response:
+        if header.is_response:
+            last.responded_ns = now_ns
+        else:
             last.is_ahead |= header.message_id > last.ike_sa.message_id_responder
 
     def before_deletion(self, ike_sa: IkeSa, now_ns: int) -> LastMessage:

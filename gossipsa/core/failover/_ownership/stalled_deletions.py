@@ -59,7 +59,8 @@ class StalledDeletions:
 
     def hold(self, event: ClientDeleted, now_ns: int) -> bool:
         """Return True if `settle` will get this deletion of an owned client."""
-        if now_ns >= self._until_ns or event.how not in (Deletion.CLOSED, Deletion.FORCED):
+        may_be_confused = event.how in (Deletion.CLOSED, Deletion.FORCED) or event.is_premature
+        if now_ns >= self._until_ns or not may_be_confused:
             return False
         self._events[event.client] = event
         self._held.set(event.client, now_ns + (0 if event.client in self._confused else _READ_NS))

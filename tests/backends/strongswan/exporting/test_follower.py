@@ -26,6 +26,7 @@ class WaitingMessages(list):
 
     def receive_batch(self, count):
         batch, self[:count] = self[:count], []
+        self.arrivals_s = [None] * len(batch)
         return batch
 
 

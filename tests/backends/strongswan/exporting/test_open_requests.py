@@ -11,6 +11,7 @@ import pytest
 import trio
 
 from gossipsa.backends.ike_daemon import ActivateIkeSa, ExpectRequest, ImportClient
+from gossipsa.backends.strongswan._exporting import unseen_deletions
 from gossipsa.core.model._ike_daemon import UNINTERRUPTIBLE
 from gossipsa.core.model.inputs import Deletion
 from gossipsa.ikev2.header import decode_header
@@ -66,6 +67,48 @@ async def test_forced_termination_is_told_from_a_timeout(gateway, client):
     async with with_sleeper(gateway, client) as (follower, name):
         await follower.charon.terminate(name)
         await follower.until(lambda: follower.deletions == {name: Deletion.FORCED})
+
+
+@pytest.mark.parametrize("has_default_timeouts", [False, True])
+async def test_forced_termination_behind_an_overdue_request_is_premature(
+    gateway, client, has_default_timeouts
+):
+    async with with_sleeper(gateway, client) as (follower, name):
+        follower.charon.follower.requests.has_default_timeouts = has_default_timeouts
+        await gateway.request("rekey", {"child": "net"})
+        await follower.until(lambda: "retransmit 3" in gateway.log)
+        await follower.charon.terminate(name)
+        await follower.until(lambda: follower.deletions == {name: Deletion.TIMEOUT})
+        assert follower.last_deletion.is_premature == has_default_timeouts
+
+
+@pytest.mark.parametrize("cause", ["force", "force-and-restart", "timeout"])
+async def test_backlog_shows_only_a_forced_termination_by_the_running_charon(
+    gateway, client, cause, monkeypatch
+):
+    # A loaded host can preempt charon for longer than the real limit.
+    monkeypatch.setattr(unseen_deletions, "AT_ONCE_S", 0.15)
+    await gateway.start()
+    held = held_socket()
+    async with beside(gateway, inherited=held.dup()) as follower:
+        await connect(client, 0, QUIET)
+        name, state = await follower.only_client()
+    client.freeze()
+    if cause == "timeout":
+        await gateway.request("rekey", {"child": "net"})
+        await follower.until(lambda: "giving up" in gateway.log)
+    else:
+        await gateway.request("terminate", {"ike": "rw", "force": "yes", "timeout": "-1"})
+    await trio.sleep(0.5)
+    if cause == "force-and-restart":
+        await gateway.kill()
+        await gateway.start()
+    async with beside(gateway, inherited=held) as follower:
+        await follower.charon.adopt_clients([ImportClient(client=name, state=state)])
+        await follower.until(lambda: name in follower.deletions)
+    is_forced = cause == "force"
+    assert follower.deletions[name] is (Deletion.FORCED if is_forced else Deletion.CLOSED)
+    assert (follower.last_deletion.age_ns > 400_000_000) == is_forced
 
 
 async def test_radius_disconnect_request_ends_a_sleepers_session(gateway, client):

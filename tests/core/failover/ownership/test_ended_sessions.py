@@ -5,7 +5,14 @@ from msgspec.structs import replace
 
 from gossipsa.core.failover._state.client_context import Rival
 from gossipsa.core.failover._state.states import State
-from gossipsa.core.model._ends import EndKind, EndSessions, RememberEnds, SessionEnd, TerminateClient
+from gossipsa.core.model._ends import (
+    DatedEnd,
+    EndKind,
+    EndSessions,
+    RememberEnds,
+    SessionEnd,
+    TerminateClient,
+)
 from gossipsa.core.model.effects import RemoveClient, Report
 from gossipsa.core.model.failover_messages import Ownership
 from gossipsa.core.model.inputs import Deletion
@@ -298,3 +305,34 @@ def test_drain_does_not_wait_for_the_new_owner_of_an_ended_session(gateway, kind
         gateway.keep(record)
     hear(gateway, end_of(kind, record))
     assert gateway.replicator.is_released(CLIENT) == (kind is DOUBTFUL)
+
+
+@pytest.mark.parametrize(
+    ("taken", "served_s", "age_s", "kind"),
+    [
+        (record_of(), 5, 0, ORDERED),
+        (record_of(), 50, 60, ORDERED),
+        (record_of(), 50, 45, ORDERED),
+        (record_of(), 50, 35, None),
+        (record_of(SPARE, 3), 5, 0, None),
+    ],
+    ids=["just-arrived", "arrived-later", "arrived-just-before", "stale", "from-a-third-gateway"],
+)
+def test_dated_end_counts_unless_the_client_had_long_left(gateway, taken, served_s, age_s, kind):
+    whereabouts = gateway.own(MOVED).whereabouts
+    whereabouts.taken_over(taken, NOW - served_s * S)
+    whereabouts.hear(NOW)
+    dated = DatedEnd(Ownership.of(record_of()), age_s * 1_000)
+    gateway.ended_sessions.hear(EndSessions(ends=(), dated=(dated,)), now_ns=NOW)
+    end = gateway.ended.get(CLIENT)
+    assert (end and end.kind) == kind
+
+
+@pytest.mark.parametrize("is_back", [False, True])
+def test_dated_end_is_forgotten_when_the_session_returns(gateway, is_back):
+    gateway.ended_sessions.deleted(CLIENT, Deletion.PENDING, is_stopping=False, age_ns=S, now_ns=NOW)
+    gateway.ended_sessions.every_second(now_ns=NOW)
+    if is_back:
+        gateway.own(MOVED)
+        gateway.ended_sessions.check(CLIENT)
+    assert gateway.ended_sessions.has_any != is_back

@@ -5,13 +5,14 @@ import pytest
 from gossipsa.core.failover._ownership.last_messages import LastMessages
 from gossipsa.core.failover._ownership.stalled_deletions import StalledDeletions
 from gossipsa.core.failover._ownership.terminations import Termination, Terminations
+from gossipsa.core.model.failover_messages import Ownership
 from gossipsa.core.model.inputs import ClientDeleted, Deletion
 from gossipsa.ikev2.message import Message, peek_header, seal_message
 from gossipsa.ikev2.notify import Notify
 from gossipsa.ikev2.payloads import Delete
 from gossipsa.ikev2.registry import ExchangeType, NotifyType, ProtocolId
 from gossipsa.ikev2.sa_keys import ike_keys_of
-from tests.core.failover.one_gateway import CLIENT, MS, NOW, STATE, OneGateway, S
+from tests.core.failover.one_gateway import CLIENT, MS, NOW, STATE, OneGateway, S, record_of
 
 IKE_SA = STATE.ike_sa
 ASKED, EXPECTED = IKE_SA.message_id_initiator - 1, IKE_SA.message_id_responder
@@ -77,6 +78,34 @@ def test_gateway_that_has_long_been_down_turns_no_end_into_an_order():
         )
 
 
+@pytest.mark.parametrize(("may_be_stale", "dated_s"), [(True, 1), (False, 11)])
+def test_end_that_no_order_covers_is_dated_and_kept_until_the_mesh_is_whole(may_be_stale, dated_s):
+    terminations, last, dated = Terminations(), Ownership.of(record_of()), []
+    terminations.add(CLIENT, Termination(False, False, None, last=last, at_ns=NOW, may_be_stale=may_be_stale))
+    for second in range(1, 200):
+        now_ns = NOW + second * S
+        assert not terminations.review(
+            is_in_touch=False, has_ike_daemon=True, is_old_loss=True, now_ns=now_ns
+        )
+        dated += [second for _ in terminations.take_newly_dated()]
+    assert dated == [dated_s]
+    assert [each.age_ms for each in terminations.dated_ends([CLIENT], NOW + 200 * S)] == [200_000]
+    assert not ordered_at(terminations, range(200, 260))
+    assert not terminations.dated
+
+
+def test_shutdown_is_not_dated():
+    terminations = Terminations()
+    terminations.add(
+        CLIENT, Termination(True, False, None, last=Ownership.of(record_of()), may_be_stale=True)
+    )
+    terminations.suspect_shutdown()
+    ordered_at(terminations, range(2))
+    terminations.ike_daemon_exited()
+    ordered_at(terminations, range(2, 20))
+    assert not terminations.dated
+
+
 def message(message_id, *payloads, is_response=False):
     keys = ike_keys_of(IKE_SA)
     opened = Message(
@@ -114,6 +143,19 @@ def test_only_a_delete_exchange_shows_that_the_session_is_over(data, ends, is_re
         messages.hear(peek_header(data), data, IKE_SA, NOW)
         last = messages.before_deletion(IKE_SA, NOW + MS)
     assert last.ends() == ends
+
+
+@pytest.mark.parametrize(
+    ("after_ms", "is_unprovoked"), [(-3_000, True), (-1, False), (50, False), (200, True)]
+)
+def test_deletion_beside_a_response_is_not_taken_for_a_forced_one(after_ms, is_unprovoked):
+    messages, data = LastMessages(), message(ASKED, COOKIE, is_response=True)
+    if after_ms < 0:
+        messages.hear(peek_header(data), data, IKE_SA, NOW + after_ms * MS)
+    last = messages.before_deletion(IKE_SA, NOW)
+    if after_ms > 0:
+        messages.hear(peek_header(data), data, None, NOW + after_ms * MS)
+    assert last.is_unprovoked() == is_unprovoked
 
 
 def test_rekey_that_a_response_to_a_standby_has_ended_after_a_stall_is_no_termination():
