@@ -298,7 +298,7 @@ class EndedSessions(FailoverComponent):
         if not end.covers(source):
             # The client has been at a third gateway, for an unknown time.
             return
-        since_ns = context and (context.whereabouts.first_heard_ns or context.whereabouts.heard_ns)
+        since_ns = (context.whereabouts.first_heard_ns or context.whereabouts.heard_ns) if context else None
         if since_ns is None:
             # Not an order, because this gateway may be unaware of another one that serves the client.
             self._publish(end, ())
