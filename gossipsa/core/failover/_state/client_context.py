@@ -92,12 +92,15 @@ class OwnershipEvidence(msgspec.Struct, gc=False):
     """Since when a rekey has been waiting for a pause in those requests."""
     undecided: Rival | None = None
     """An unproven rival whose liveness check got no answer here. The client's next packet decides."""
+    first_heard_ns: int | None = None
+    """The earliest `heard_ns`, once a later one has replaced it."""
 
     @property
     def keeps_keys(self) -> bool:
         return self.moved_exactly_ns is not None
 
     def hear(self, now_ns: int) -> None:
+        self.first_heard_ns = self.first_heard_ns or self.heard_ns or now_ns
         self.heard_before_ns, self.heard_ns = self.heard_ns or 0, now_ns
 
     def is_heard_since(self, since_ns: int) -> bool:
