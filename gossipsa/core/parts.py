@@ -345,6 +345,8 @@ class Parts:
         self.reconnections = Reconnections(shared, takeovers=takeovers, ends=self.ended_sessions)
         self.quiet_clients.is_lacking = self.imports.is_lacking
         self.lifetimes = Lifetimes(shared, ages=self.ages, ids=used, is_lacking=self.imports.is_lacking)
+        takeovers.installs.key_ends = self.lifetimes.key_ends
+        self.lifetimes.on_listed = self.arming.review_all
         takeovers.retries.abandoned_ns = self.lifetimes.abandoned_ns
         self.quiet_clients.is_timing_out = self.lifetimes.is_waiting_for
         self.spoiled_keys = SpoiledKeys(

@@ -79,7 +79,6 @@ def test_reclaim_of_a_vanished_client_leaves_its_ike_rekey_to_time_out():
     assert not play(schedule, seed=4).problem
 
 
-@pytest.mark.xfail(strict=True, reason="the new owner accepts packets under the expired key for about 5 s")
 def test_expired_key_of_a_client_that_sends_does_not_fail_over():
     outcome = play(
         f"{LAN}; 0 quirk c1 no-dpd; 0 lifetimes c1 child.rekey_time=20 child.life_time=75 child.rand_time=0; "

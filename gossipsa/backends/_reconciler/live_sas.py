@@ -2,7 +2,10 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+import errno
+from collections.abc import Mapping, Sequence
+
+from msgspec.structs import replace
 
 from gossipsa.backends._reconciler.arrival import forward
 from gossipsa.backends._reconciler.calls import Batch
@@ -10,11 +13,12 @@ from gossipsa.backends._reconciler.entry import Entry, Step, Suspended
 from gossipsa.backends._reconciler.host import Host
 from gossipsa.backends._reconciler.repair import note_usable
 from gossipsa.backends._reconciler.requests import effect_of
-from gossipsa.backends.install.client_parts import Sas, sa_pairs
+from gossipsa.backends.install.client_parts import Sas, inbound_id, sa_pairs
 from gossipsa.backends.install.packet_limits import creator_limit, lane_limit, needs_fence
-from gossipsa.backends.kernel._sa_keys import keyed_sas
-from gossipsa.backends.kernel.backend import KernelSa, SaId, SetNumbers, SetPacketLimit
-from gossipsa.core.model.effects import CloseWindow, Report
+from gossipsa.backends.kernel._sa_keys import KeyedSa, keyed_sas
+from gossipsa.backends.kernel.backend import Answer, KernelSa, SaId, SetNumbers, SetPacketLimit
+from gossipsa.core.model._lifetimes import DiscardKey
+from gossipsa.core.model.effects import CloseWindow, Effect, Report
 from gossipsa.errors import KernelError
 from gossipsa.identifiers import ClientId
 from gossipsa.ipsec.security_association import ClientState
@@ -70,8 +74,20 @@ async def renumber(host: Host, batch: Batch) -> None:
 
 
 async def block(host: Host, batch: Batch) -> None:
-    """Stop the traffic to served clients whose keys must not be used any more."""
+    """Stop the traffic to clients whose keys must not be used any more, and that from expired keys."""
+
+    async def replace_present(sas: Sequence[KeyedSa]) -> list[Answer]:
+        answers = await host.kernel.replace_sas(sas)
+        return [None if each and each.errno == errno.ESRCH else each for each in answers]
+
+    def decoys(entry: Entry) -> list[KeyedSa]:
+        if not isinstance(effect := effect_of(entry, Effect), DiscardKey):
+            return []
+        state = replace(effect.state, children=(effect.decoy,))
+        return keyed_sas(state, (), [SetNumbers(id=inbound_id(state, effect.decoy))])
+
     await host.blocks.add(batch)
+    await host.calls.kernel(batch, replace_present, decoys, retry=True)
     host.report_failures("repair-failed", batch)
 
 

@@ -21,7 +21,7 @@ from gossipsa.backends.kernel.backend import SaId, SetNumbers, SetPacketLimit
 from gossipsa.backends.kernel.data_paths import NewDataPath
 from gossipsa.core.model.effects import OutboundNumbers
 from gossipsa.ipsec.lanes import CREATOR_REKEY
-from gossipsa.ipsec.security_association import ClientState
+from gossipsa.ipsec.security_association import ChildSa, ClientState
 
 
 @dataclass(slots=True)
@@ -32,6 +32,7 @@ class _Key:
     """The counter and the limit of the last message, until its SA has been withdrawn."""
     window: tuple[int, tuple[int, ...]] | None = None
     """The highest number received and the bitmap. Without a bitmap, all lower numbers count as received."""
+    has_expired: bool = False
 
     @property
     def spent(self) -> int:
@@ -67,19 +68,22 @@ class KeyHistory:
     def can_send(self, offer: OutboundNumbers) -> bool:
         """Tell whether any of these numbers is unspent."""
         key = self._keys.get((offer.outbound_spi, offer.inbound_spi))
-        return max(offer.sent, key.spent if key else 0) < offer.packet_limit
+        return max(offer.sent, key.spent if key else 0) < offer.packet_limit and not (key and key.has_expired)
 
     def take(self, state: ClientState, offers: tuple[OutboundNumbers, ...]) -> NewDataPath:
         """Spend the offered ranges, and return the numbers for one message to the kernel.
 
-        A CHILD_SA without an offer has no known replay window, so its inbound SA is left out.
+        A CHILD_SA without an offer has no known replay window, so its inbound SA is left out. So is that
+        of an expired key.
         """
         by_spi, pairs = {offer.outbound_spi: offer for offer in offers}, sa_pairs(state)
         self._keys = {(pair[0].spi, pair[1].spi): self._key(pair) for pair in pairs}
         limits, numbers = [], []
         for outbound, inbound in pairs:
             key, sent, last = self._key((outbound, inbound)), CREATOR_LAST, CREATOR_LAST
-            if (offer := by_spi.get(outbound.spi)) is not None:
+            offer = by_spi.get(outbound.spi)
+            key.has_expired |= offer is not None and offer.has_expired
+            if offer is not None and not key.has_expired:
                 sent, last = min(max(offer.sent, key.spent), offer.packet_limit), offer.packet_limit
                 received, bitmap = self.note_received(
                     (outbound, inbound), offer.received, offer.window_bitmap
@@ -89,6 +93,9 @@ class KeyHistory:
             numbers.append(SetNumbers(id=outbound, sent=sent))
             limits.append(_limit(outbound, sent, last))
         return NewDataPath(state=state, limits=limits, numbers=numbers)
+
+    def note_expired(self, child: ChildSa) -> None:
+        self._keys.setdefault((child.outbound_spi, child.inbound_spi), _Key()).has_expired = True
 
     def note_unsent(self) -> None:
         """Undo `take`, because no message with its result has reached the kernel."""

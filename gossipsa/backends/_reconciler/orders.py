@@ -29,11 +29,11 @@ from gossipsa.backends.install.client_parts import sa_ids
 from gossipsa.backends.kernel.backend import IkeDatagram
 from gossipsa.core.model import effects, inputs
 from gossipsa.core.model._ike_daemon import NOT_INSTALLED
-from gossipsa.core.model._lifetimes import ExpireChild
+from gossipsa.core.model._lifetimes import DiscardKey, ExpireChild
 from gossipsa.core.model._outcomes import BlockClient
 from gossipsa.core.model.effects import Effect
 from gossipsa.identifiers import ClientId
-from gossipsa.ipsec.security_association import ClientState
+from gossipsa.ipsec.security_association import ChildSa, ClientState
 
 
 class Found(Effect, frozen=True):
@@ -67,6 +67,7 @@ ClientEffect = (
     | effects.RekeyUnknownChildren
     | ExpireChild
     | BlockClient
+    | DiscardKey
     | Found
     | Changed
 )
@@ -106,6 +107,9 @@ def accept(host: Host, entry: Entry, effect: Effect) -> None:
                 host.blocks.join_others(entry)
         case BlockClient() if isinstance(entry.goal, Serving):
             entry.goal, order.request = Serving(stays_blocked=True), Step.BLOCK
+        case DiscardKey() if not isinstance(entry.goal, Absent):
+            _discard(entry, effect.decoy)
+            order.request = Step.BLOCK
         case effects.RestoreClient():
             _restore(host, entry, effect)
         case effects.MoveNumbers(numbers=numbers) if isinstance(entry.goal, Serving):
@@ -192,6 +196,14 @@ def _activate(host: Host, entry: Entry, order: Order, effect: effects.ActivateCl
     if not isinstance(entry.phase, Active):
         expected = entry.state.ike_sa.message_id_responder
         entry.state = entry.state.with_message_ids(initiator=effect.message_id_initiator, responder=expected)
+
+
+def _discard(entry: Entry, child: ChildSa) -> None:
+    entry.history.note_expired(child)
+    if isinstance(entry.goal, Serving):
+        entry.goal = Serving(stays_blocked=True)
+    elif isinstance(entry.goal, Forwarding):
+        entry.unusable = (*entry.unusable, child.outbound_spi)
 
 
 def _restore(host: Host, entry: Entry, effect: effects.RestoreClient) -> None:

@@ -22,7 +22,6 @@ from gossipsa.core.failover._state.states import AWAITING_CLIENT, Event, State
 from gossipsa.core.failover._takeover.announcer import Announcer
 from gossipsa.core.failover._takeover.claims import Claims
 from gossipsa.core.failover._takeover.dead_gateways import DeadGateways
-from gossipsa.core.failover._takeover.installing import Installs
 from gossipsa.core.failover._takeover.pinholes import NatPinholes
 from gossipsa.core.failover._takeover.priority import TakeoverPriority
 from gossipsa.core.failover._takeover.serving import Reason, why_not_serve, why_wait_is_normal
@@ -82,7 +81,7 @@ class Coordinator(FailoverComponent):
             open_doors=open_doors,
             is_vetoed=self._dead_gateways.is_vetoed,
         )
-        self.arming = Arming(shared, installs=Installs(shared, numbers=numbers), is_checked=is_checked)
+        self.arming = Arming(shared, installs=self.takeovers.installs, is_checked=is_checked)
         self.groups = GroupTakeovers(
             shared,
             arming=self.arming,

@@ -6,7 +6,7 @@ from typing import NamedTuple
 
 from gossipsa.core.model.effects import Effect
 from gossipsa.identifiers import ClientId
-from gossipsa.ipsec.security_association import ClientState
+from gossipsa.ipsec.security_association import ChildSa, ClientState
 
 
 class Lifetime(NamedTuple):
@@ -28,3 +28,14 @@ class ExpireChild(Effect, frozen=True):
     client: ClientId
     state: ClientState
     outbound_spi: int
+
+
+class DiscardKey(Effect, frozen=True):
+    """Stop using an expired key before the IKE daemon can end its CHILD_SA. Only follows `lifetimes`, too.
+
+    The client is blocked until `UnblockClient`, and the inbound SA gets the random key of `decoy`.
+    """
+
+    client: ClientId
+    state: ClientState
+    decoy: ChildSa

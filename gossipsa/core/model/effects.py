@@ -115,6 +115,8 @@ class OutboundNumbers(msgspec.Struct, frozen=True, kw_only=True):
     """The highest sequence number that may be sent. The kernel enforces it as a hard packet limit."""
     received: int
     window_bitmap: tuple[int, ...]
+    has_expired: bool = False
+    """True beyond the key's hard lifetime. There are no numbers then, and the inbound SA must not get it."""
 
 
 class InstallClient(Effect, frozen=True):

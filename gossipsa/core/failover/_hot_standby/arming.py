@@ -19,6 +19,7 @@ from gossipsa.core.failover._state.redirect import Redirect, SendRedirect, local
 from gossipsa.core.failover._takeover.installing import Installs, outbound_numbers
 from gossipsa.core.model.effects import ArmClients, ArmedClient, DisarmClients, PatchWindows
 from gossipsa.core.model.record import ClientRecord
+from gossipsa.core.timers import BACKLOG_AT_ONCE, Timers, earliest
 from gossipsa.errors import CallerError
 from gossipsa.identifiers import ClientId, Epoch, GatewayInstance, GatewayName, IpAddress
 from gossipsa.ipsec.lanes import NumberRange
@@ -115,6 +116,8 @@ class Arming(FailoverComponent):
         """The clients of the unanswered `ArmClients`."""
         self._counted: dict[ClientId, None] = {}
         self._discarded: list[ClientId] = []
+        self._expiries: Timers[ClientId] = Timers()
+        """When the first key of each armed client reaches its hard lifetime."""
 
     def is_armed(self, client: ClientId) -> bool:
         return (armed := self._armed.get(client)) is not None and armed.stage is Stage.ARMED
@@ -154,6 +157,9 @@ class Arming(FailoverComponent):
         """Look at a client again soon. If it is armed, it stays so meanwhile."""
         if self._is_possible:
             self._to_review[client] = None
+
+    def review_all(self) -> None:
+        self._to_review |= dict.fromkeys(self._armed)
 
     def disarm(self, client: ClientId) -> None:
         """Keep a client's messages from being sent, because its copy, lanes or rivals are changing."""
@@ -214,22 +220,24 @@ class Arming(FailoverComponent):
                 self._to_review |= dict.fromkeys(clients)
 
     def next_deadline_ns(self, *, now_ns: int) -> int | None:
-        return now_ns if self._to_review and not self._ordered else None
+        return now_ns if self._to_review and not self._ordered else self._expiries.next_deadline_ns()
 
     def finish(self, *, now_ns: int) -> None:
         """Arm or disarm a batch of clients."""
+        for client in self._expiries.pop_due(now_ns, at_most=BACKLOG_AT_ONCE):
+            self.disarm(client)
         if self._ordered or not self._to_review:
             return
         for client in tuple(islice(self._to_review, _REVIEWED_AT_ONCE)):
             del self._to_review[client]
-            self._update(client)
+            self._update(client, now_ns)
         if self._discarded:
             self._outbox.do(DisarmClients(clients=tuple(self._discarded)))
             self._discarded.clear()
         if self._ordered:
             self._outbox.do(ArmClients(clients=tuple(map(_for_driver, self._ordered.values()))))
 
-    def _update(self, client: ClientId) -> None:
+    def _update(self, client: ClientId, now_ns: int) -> None:
         before = self._armed.get(client)
         if before is not None and before.stage >= Stage.GROUPED:
             return
@@ -237,13 +245,16 @@ class Arming(FailoverComponent):
         self._refused.pop(client, None)
         self._forget(client)
         armed = self._prepare(client)
-        if armed is None:
+        end_ns = earliest(*self._installs.key_ends(armed.record).values()) if armed else None
+        if armed is None or (end_ns is not None and end_ns <= now_ns):
             if before is not None:
                 self._discarded.append(client)
             if client in self._store:
                 self._excluded[client] = None
             return
         self._armed[client] = armed
+        if end_ns is not None:
+            self._expiries.set(client, end_ns)
         self.by_inbound_spi |= {child.inbound_spi: client for child in armed.state.children}
         if before is None or before.messages() != armed.messages():
             self._ordered[client] = armed
@@ -328,6 +339,7 @@ class Arming(FailoverComponent):
     def _forget(self, client: ClientId) -> None:
         if (armed := self._armed.pop(client, None)) is not None:
             self._delist(armed)
+            self._expiries.cancel(client)
             for child in armed.state.children:
                 self.by_inbound_spi.pop(child.inbound_spi, None)
 

@@ -5,6 +5,8 @@ that had the client before still has its first timers, and finds the IKE_SA by i
 each imported SA what the IKE daemon would have done, counted from the SA's negotiation. These requests time
 out as the IKE daemon's own do, which removes a client that has vanished.
 
+A key whose hard lifetime ends before the IKE daemon can act on that is discarded, or is not installed at all.
+
 An IKE_SA of unknown age gets an extra rekey instead. kept_keys.py does that for CHILD_SAs.
 """
 
@@ -19,15 +21,18 @@ import msgspec
 from gossipsa.core.failover._numbering.sa_ages import SaAges
 from gossipsa.core.failover._numbering.used_message_ids import UsedMessageIds
 from gossipsa.core.failover._state.client_context import ClientContext
+from gossipsa.core.failover._state.client_contexts import Due
 from gossipsa.core.failover._state.part import FailoverComponent, FailoverDependencies
 from gossipsa.core.failover._state.rekeying import Need, Rekeying
 from gossipsa.core.model._dates import MS, spi_of
 from gossipsa.core.model._ends import TerminateClient
 from gossipsa.core.model._final_states import RekeyTimesListed
-from gossipsa.core.model._lifetimes import ExpireChild, Lifetime
+from gossipsa.core.model._lifetimes import DiscardKey, ExpireChild, Lifetime
+from gossipsa.core.model._wiring import Unwired
 from gossipsa.core.model.record import ClientRecord
 from gossipsa.core.timers import BACKLOG_AT_ONCE, Timers, earliest
 from gossipsa.identifiers import ClientId
+from gossipsa.ipsec.security_association import ClientState
 
 _S = 1_000_000_000
 _REQUESTS_MAX, _REPEAT_MIN_NS = 3, 10 * _S
@@ -46,6 +51,10 @@ its former gateway, which can be answered only on the old IKE_SA."""
 _AWAKE_NS = 5 * _S
 _LACKING_NS = 10 * _S
 """A deferred import restarts the timers itself. This covers an activation that is retried."""
+WATCHED_NS = 60 * _S
+"""The longest deadline for the keys of a takeover, which may end without cancelling it."""
+
+KeyEnds = Callable[[ClientRecord], Mapping[int, int]]
 
 
 class _Sa(NamedTuple):
@@ -133,20 +142,26 @@ class Lifetimes(FailoverComponent):
         self._timers: Timers[ClientId] = Timers()
         self._progress: dict[ClientId, dict[int, _Progress]] = {}
         self._next_turn_ns = 0
+        self.on_listed: Callable[[], None] = Unwired("Lifetimes.on_listed", None)
+        self._deadlines.on(Due.EXPIRY, self._watch_takeover)
 
     def listed(self, event: RekeyTimesListed, *, now_ns: int) -> None:
         usual = {names: Lifetime(seconds, seconds // 10) for names, seconds in event.seconds.items()}
         if (lifetimes := usual | dict(event.lifetimes)) != self._lifetimes:
             self._lifetimes = lifetimes
+            self.on_listed()
             for client in self._progress:
                 self._timers.set(client, now_ns)
 
     def imported(self, context: ClientContext, *, now_ns: int) -> None:
         """Start the timers of a client that the IKE daemon has imported, for this instance or another."""
         client = context.client
-        self._progress[client] = {sa.spi: _Progress(now_ns) for sa in self._sas(context) if sa.is_imported}
+        sas = [sa for sa in self._sas(context) if sa.is_imported]
+        self._progress[client] = {sa.spi: _Progress(now_ns) for sa in sas}
+        self._deadlines.cancel(Due.EXPIRY, context)
         # Until then, a takeover has more urgent work.
-        self._timers.set(client, now_ns + (_S if self._is_lacking(client) else 0))
+        due_ns = now_ns + (_S if self._is_lacking(client) else 0)
+        self._timers.set(client, min([due_ns, *(max(now_ns, sa.end_ns or due_ns) for sa in sas)]))
 
     def changed(self, context: ClientContext, before: ClientRecord | None, now_ns: int) -> None:
         """Time the SAs that the IKE daemon has just negotiated."""
@@ -180,7 +195,11 @@ class Lifetimes(FailoverComponent):
         """Spoil the keys that have expired while the client had no owner."""
         for sa in tuple(self._sas(context)):
             if sa.is_child:
-                self._note_expiry(context, sa, now_ns - _CHILD_GRACE_NS)
+                self._note_expiry(context, sa, now_ns)
+
+    def key_ends(self, record: ClientRecord) -> dict[int, int]:
+        """Return when the keys of a record or a copy reach their hard lifetimes, by outbound SPI."""
+        return {sa.spi: end for sa in self._sas_in(record) if sa.is_child and (end := sa.end_ns) is not None}
 
     def abandoned_ns(self, record: ClientRecord) -> int | None:
         """Return when a plain gateway would long have given up a client that has stayed silent."""
@@ -197,8 +216,8 @@ class Lifetimes(FailoverComponent):
             sas = tuple(self._sas(context))
             progress = {sa.spi: known.get(sa.spi) or _Progress(now_ns) for sa in sas if sa.is_imported}
             self._progress[client] = progress
-            due = [self._note_expiry(context, sa, now_ns) for sa in sas if sa.is_child]
-            due += (self._run(context, sa, progress[sa.spi], now_ns) for sa in sas if sa.is_imported)
+            due = [self._run(context, sa, progress[sa.spi], now_ns) for sa in sas if sa.is_imported]
+            due += (self._note_expiry(context, sa, now_ns) for sa in sas if sa.is_child)
             if due_ns := earliest(*due):
                 self._timers.set(client, max(due_ns, now_ns + 1))
 
@@ -216,12 +235,35 @@ class Lifetimes(FailoverComponent):
                 yield _Sa(spi, spi in children, date.is_imported, at_ns, lifetime)
 
     def _note_expiry(self, context: ClientContext, sa: _Sa, now_ns: int) -> int | None:
-        """Keep the next owner from using a key whose DELETE a silent client has not answered."""
+        """Keep this owner and the next from using a key whose CHILD_SA outlives it."""
         if (end_ns := sa.end_ns) is None or now_ns < end_ns:
             return end_ns
         if sa.spi not in context.record.spoiled:
             self._replicator.spoil(context.client, sa.spi)
+        if sa.is_imported and not self._progress[context.client][sa.spi].endings:
+            self._discard(context, context.record.state, sa.spi)
         return None
+
+    def _watch_takeover(self, context: ClientContext, now_ns: int) -> None:
+        if (state := context.installed.provisional) is None or (record := context.attempt.record) is None:
+            return
+        ends = self.key_ends(record)
+        for spi in [spi for spi in ends if ends[spi] <= now_ns]:
+            self._discard(context, state, spi)
+            del ends[spi]
+        if ends:
+            self._deadlines.set(Due.EXPIRY, context, min(now_ns + WATCHED_NS, *ends.values()))
+
+    def _discard(self, context: ClientContext, state: ClientState, outbound_spi: int) -> None:
+        installed = context.installed
+        for child in state.children:
+            if child.outbound_spi == outbound_spi and outbound_spi not in installed.expired:
+                # mark: expired-key-discarded
+                installed.expired |= {outbound_spi}
+                if context.is_ours:
+                    installed.unusable |= {outbound_spi}
+                decoy = msgspec.structs.replace(child, nonce_i=self._entropy(len(child.nonce_i)))
+                self._outbox.do(DiscardKey(context.client, state, decoy))
 
     def _run(self, context: ClientContext, sa: _Sa, progress: _Progress, now_ns: int) -> int | None:
         """Do what is due for one SA, and return when to look at it again."""

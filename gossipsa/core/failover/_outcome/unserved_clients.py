@@ -182,7 +182,9 @@ class UnservedClients(FailoverComponent):
                 yield context, Evidence(Symptom.REFUSED)
 
     def _is_expiry(self, context: ClientContext, evidence: Evidence, now_ns: int) -> bool:
-        """The IKE daemon replaces an expired CHILD_SA. A reinstallation would revive its key."""
+        """The IKE daemon replaces an expired CHILD_SA. Until then, its packets are meant to be dropped."""
+        if evidence.child is not None and evidence.child.outbound_spi in context.installed.expired:
+            return True
         return evidence.symptom is Symptom.NO_SA and self._lifetimes.has_expired(context, now_ns=now_ns)
 
     def _is_watched(self, context: ClientContext) -> bool:

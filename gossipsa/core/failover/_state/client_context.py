@@ -217,9 +217,11 @@ class Installed(msgspec.Struct, gc=False):
     """The client's last request that arrived during a takeover, before the IKE daemon could answer it."""
     owes_child: bool = False
     """True if a move costs the client its CHILD_SAs. It must reconnect unless it creates a new one."""
+    expired: frozenset[int] = frozenset()
+    """The outbound SPIs of the expired keys that the last installation has left out, or has lost since."""
 
     def install(self, state: ClientState) -> None:
-        self.provisional, self.lost_by_ike_daemon = state, False
+        self.provisional, self.lost_by_ike_daemon, self.expired = state, False, frozenset()
 
     def end_takeover(self) -> None:
         self.provisional = None

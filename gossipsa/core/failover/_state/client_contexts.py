@@ -75,6 +75,8 @@ class Due(IntEnum):
     """late_rekeys.py: import a client again, so that the IKE daemon can answer its request once more."""
     CORRECTED = auto()
     """used_message_ids.py: request the rekeys that have waited for an ignored request."""
+    EXPIRY = auto()
+    """lifetimes.py: discard a key that reaches its hard lifetime during a takeover."""
 
 
 class Deadlines:

@@ -71,7 +71,7 @@ class Takeovers(FailoverComponent):
         self._before_redirect = calls_client_of
         self._pinholes = open_doors
         self._is_vetoed = is_vetoed
-        self._installs = Installs(shared, numbers=numbers)
+        self.installs = self._installs = Installs(shared, numbers=numbers)
         self._slots = TakeoverSlots(shared)
         self.retries = TakeoverRetries(shared, priority=turns, installs=self._installs)
         self.late_rekeys = LateRekeys(shared, numbers=numbers)
@@ -190,7 +190,7 @@ class Takeovers(FailoverComponent):
     ) -> None:
         """Continue with a client whose prepared SAs the driver was told to send."""
         state = with_endpoints(record.state, local=armed.ike_sa.local, remote=armed.ike_sa.remote)
-        self._installs.note_installed(context, record, state)
+        self._installs.note_installed(context, record, state, now_ns)
         self._contexts.fire(context, Event.FORWARDED, now_ns=now_ns)
 
     def continue_called(
@@ -352,7 +352,7 @@ class Takeovers(FailoverComponent):
             return
         known = record.state.ike_sa.remote
         remote = attempt.remote or self._pinholes.seen_at(context.client, known, now_ns=now_ns)
-        if not self._installs.install(context, record, remote=remote):
+        if not self._installs.install(context, record, remote=remote, now_ns=now_ns):
             self.failed(context, "the client's record cannot be installed on this gateway", now_ns=now_ns)
             return
         self._contexts.listen(context, *spis_in_use(record.state))

@@ -13,7 +13,7 @@ from gossipsa.core.failover._numbering.used_message_ids import UsedMessageIds
 from gossipsa.core.model._dates import spi_of
 from gossipsa.core.model._ends import TerminateClient
 from gossipsa.core.model._final_states import RekeyTimesListed
-from gossipsa.core.model._lifetimes import ExpireChild, Lifetime
+from gossipsa.core.model._lifetimes import DiscardKey, ExpireChild, Lifetime
 from gossipsa.core.model.effects import ActivateClient, RekeyChild, RekeyIkeSa
 from gossipsa.core.model.record import BROUGHT
 from gossipsa.identifiers import GatewayInstance
@@ -115,7 +115,7 @@ def test_overdue_rekey_gets_its_chance_before_the_hard_lifetime_applies():
 def test_timers_wait_for_the_import_and_for_a_hung_ike_daemon():
     owner = Owner(child=Lifetime(100, 0, 110))
     owner.is_lacking = True
-    assert not owner.run(200)
+    assert owner.run(200) == [(DiscardKey, 110)]
     owner.is_lacking = False
     owner.shared.ike_daemon.stopped(is_hung=True)
     assert not owner.run(300)
