@@ -343,6 +343,7 @@ class Parts:
             removed=self.ownership_changes.deleted,
         )
         self.reconnections = Reconnections(shared, takeovers=takeovers, ends=self.ended_sessions)
+        self.quiet_clients.asked_ns = self.freezes.exchanges.asked_ns
         self.quiet_clients.is_lacking = self.imports.is_lacking
         self.lifetimes = Lifetimes(shared, ages=self.ages, ids=used, is_lacking=self.imports.is_lacking)
         takeovers.installs.key_ends = self.lifetimes.key_ends

@@ -7,6 +7,8 @@ its own would then often survive by luck. So the twin's timers have no random pa
 - acts earlier if its client's timer fires at an age that charon could have drawn, and
 - rekeys whenever its client has got new keys.
 
+Latencies are draws too. If a rekey by charon's own timer crosses the client's request, so does the twin's.
+
 A request that charon could not have made at that age is not repeated, and neither is the end of an IKE_SA.
 """
 
@@ -18,6 +20,7 @@ from functools import partial
 from gossipsa.ipsec.security_association import IkeSpis
 from sim.checkers import Checker, Patience
 from sim.cluster import Cluster
+from sim.habits import Quirk
 from sim.life.births import Births
 from sim.life.device import Device
 from sim.observations import ClientConnected, Milestone, MilestoneReached, Observation
@@ -27,6 +30,8 @@ from sim.virtual_clock import SECOND_NS
 
 _ROUNDING_NS = 2 * SECOND_NS
 """charon counts whole seconds, and exchanges take time."""
+_CROSSING_NS = SECOND_NS // 20
+"""A round trip, so that neither a loss nor a move has delayed the client's request."""
 _SETTLED_NS = SECOND_NS // 2
 """The twin has by then completed an exchange that it began together with its client."""
 
@@ -64,7 +69,11 @@ class SharedDraws(Checker):
             earliest_ns, latest_ns = (seconds - spread) * SECOND_NS, seconds * SECOND_NS
             return bool(seconds) and earliest_ns - _ROUNDING_NS <= age_ns <= latest_ns + _ROUNDING_NS
 
-        child = next((it for it in twin.state.children[-1:] if self._is_old(it.inbound_spi)), None)
+        is_crossed = not at_client and self._is_crossed(device, reached)
+        children = twin.state.children[-1:]
+        child = next((it for it in children if is_crossed or self._is_old(it.inbound_spi)), None)
+        if is_crossed and not device.twin.session.is_asking:
+            device.twin.session.check_peer()
         match reached.milestone:
             case Milestone.DPD:
                 twin.check_peer()
@@ -80,6 +89,19 @@ class SharedDraws(Checker):
                 twin.expire_child(child.outbound_spi)
             case Milestone.INACTIVITY if child:
                 twin.delete_child(child.outbound_spi)
+
+    def _is_crossed(self, device: Device, reached: MilestoneReached) -> bool:
+        """True for charon's own rekey at its usual age, if it meets a request of Android."""
+        lifetimes, sa = self.cluster.settings.lifetimes[device.name], reached.spi or reached.ike_spis
+        times = {Milestone.IKE_REKEY: lifetimes, Milestone.CHILD_REKEY: lifetimes.child}.get(
+            reached.milestone
+        )
+        session, known = timed(device.client.session), self.cluster.gateway_side(device.client)
+        if times is None or known is None or Quirk.ANDROID not in session.quirks:
+            return False
+        earliest_ns = (times.rekey_time - times.rand_time) * SECOND_NS - _ROUNDING_NS
+        is_usual = times.rekey_time > 0 and self._ages.age_ns(sa) >= earliest_ns
+        return is_usual and timed(known.session).has_negotiated(sa) and session.has_just_asked(_CROSSING_NS)
 
     def _catch_up(self, device: Device, is_ike_sa: bool) -> None:
         session, other = device.twin.session, _gateway_side(device)

@@ -51,6 +51,16 @@ class TimedSession(IkeSession):
         self._scheduler = scheduler
         self._heard_ns = 0
         self._imported = {child.inbound_spi for child in state.children} if self.is_passive else set()
+        self._imported_ike_sa = state.ike_sa.spis if self.is_passive else None
+
+    def has_negotiated(self, sa: IkeSpis | int) -> bool:
+        """Return whether this daemon, and not gossipsa, times an IKE_SA or an inbound ESP SA."""
+        return sa != self._imported_ike_sa and sa not in self._imported
+
+    def has_just_asked(self, within_ns: int) -> bool:
+        """Return whether a request is in flight that was first sent within that time."""
+        sent_ns = self._in_flight.sent_ns if self._in_flight else ()
+        return bool(sent_ns) and self._clock.now_ns - sent_ns[0] < within_ns
 
     def start(self) -> None:
         """Start all timers after IKE_AUTH. The SAs must be in the kernel."""

@@ -87,6 +87,36 @@ def test_expired_key_of_a_client_that_sends_does_not_fail_over():
     assert not outcome.problem
 
 
+UNANSWERED = (
+    "0 quirk c1 no-dpd; 0 lifetimes c1 child.rekey_time=0 child.life_time=12; "
+    "0 own-lifetimes c1 child.rekey_time=0 child.life_time=0"
+)
+
+
+@pytest.mark.parametrize(
+    "faults",
+    [
+        pytest.param("8000 kill g1 +30000; 12500 crash g1 +3000", id="the copy is not marked"),
+        pytest.param("4000 sleep c1 +6000; 7000 crash g1 +3000", id="during the takeover"),
+        pytest.param("0 drain g1 +3000; 7500 hang g2 +4500", id="while charon hangs"),
+    ],
+)
+def test_key_ends_at_its_hard_lifetime_on_a_standby(faults):
+    outcome = play(f"{LAN}; {UNANSWERED}; {faults}")
+    assert not outcome.problem
+    assert not outcome.cluster.reconnected
+
+
+def test_sleeper_awaits_the_retransmission_of_its_ike_rekey():
+    """It is presumed, and was reinstalled although it had not yet been sent the request again."""
+    outcome = play(
+        "g2 c1; 0 service route; 0 quirk c1 no-dpd; 0 lifetimes c1 rekey_time=14 over_time=100 rand_time=0; "
+        "0 sleep c1 +24000; 1000 leave g1 +1000; 5000 drain g1 +3000; 26000 end"
+    )
+    assert not outcome.problem
+    assert not outcome.cluster.trace.counts["client-ahead"]
+
+
 def test_moved_client_is_rekeyed_before_its_own_hard_lifetime():
     outcome = play(
         f"{LAN}; 0 lifetimes c1 child.rekey_time=60 child.life_time=80; "

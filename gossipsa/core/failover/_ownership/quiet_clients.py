@@ -25,9 +25,13 @@ from gossipsa.core.model.record import ClientRecord
 from gossipsa.identifiers import ClientId, Endpoint
 from gossipsa.ikev2.authenticity import is_recent_request
 from gossipsa.ikev2.header import Header
+from gossipsa.ipsec.security_association import IkeSpis
 
 _UNANSWERED_NS = 12_000_000_000
 """By default charon has then sent its request three times, and gives up after 165 s."""
+_FIRST_WAIT_NS = 5_000_000_000
+"""No pause between charon's transmissions exceeds the request's age by more than 4 s. One more is for the
+response."""
 _IDLE_NS = 3_000_000_000
 """The IKE daemon's adapter has by then rekeyed the unknown CHILD_SAs of a client that sends."""
 _ASK_AGAIN_NS = 60_000_000_000
@@ -54,15 +58,20 @@ class QuietClients(FailoverComponent):
         self.is_lacking: Callable[[ClientId], bool] = Unwired("QuietClients.is_lacking", False)
         self.is_timing_out: Callable[[ClientContext], bool] = Unwired("QuietClients.is_timing_out", False)
         """True while the IKE daemon has a request that a plain gateway would have sent too."""
+        self.asked_ns: Callable[[IkeSpis], int | None] = Unwired("QuietClients.asked_ns", None)
+        """Returns when the IKE daemon began an unanswered request."""
         self._deadlines.on(Due.ROAMED, self._follow)
         self._deadlines.on(Due.OWN_REKEY, self._suspend_rekey)
         self._deadlines.on(Due.UNKNOWN_KEYS, self._ask_for_keys)
 
     def heard(self, context: ClientContext, now_ns: int) -> None:
         """Continue what has waited for a client's authentic packet."""
-        ids = context.window
-        if ids is not None and ids.is_waiting and now_ns - context.whereabouts.heard_before_ns > RECENT_NS:
-            self._repair.begin_again(context, now_ns=now_ns)
+        ids, before_ns = context.window, context.whereabouts.heard_before_ns
+        if ids is not None and now_ns - before_ns > RECENT_NS:
+            if (asked_ns := self.asked_ns(ids.spis)) is not None and before_ns < asked_ns + RECENT_NS:
+                ids.repeated_ns = now_ns + _FIRST_WAIT_NS + now_ns - asked_ns
+            if ids.is_waiting:
+                self._repair.begin_again(context, now_ns=now_ns)
         self.ask(context, now_ns)
 
     def ask(self, context: ClientContext, now_ns: int) -> None:
@@ -133,7 +142,15 @@ class QuietClients(FailoverComponent):
         return context.has_question or is_kept
 
     def abort_ike_rekey(self, context: ClientContext, now_ns: int) -> None:
-        """Save a session whose IKE rekey gets no answer. Only an import takes an IKE_SA out of that state."""
+        """Save a session whose IKE rekey gets no answer. Only an import takes an IKE_SA out of that state.
+
+        A client that has slept through the rekey first gets its retransmission, as from a plain gateway.
+        """
+        ids, installed = context.watch_message_ids(), context.installed
+        is_urgent = ids.has_suspended or ids.has_unknown_spi or context.has_question
+        if now_ns < ids.repeated_ns and not is_urgent and installed.unusable <= installed.expired:
+            # mark: woken-client-awaits-retransmission
+            return
         self._reinstall(context, "the client has not answered a rekey of its IKE_SA", now_ns)
 
     def _reinstall(self, context: ClientContext, why: str, now_ns: int) -> bool:

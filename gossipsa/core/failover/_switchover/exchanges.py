@@ -127,6 +127,11 @@ class Exchanges:
             if each.answered < each.asked and each.expected is not None:
                 yield spis, each.expected, each.asked_ns
 
+    def asked_ns(self, spis: IkeSpis) -> int | None:
+        """Return when the IKE daemon first sent a request that is still unanswered."""
+        recent = self._recent.get(spis)
+        return recent.asked_ns if recent is not None and recent.answered < recent.asked else None
+
     def was_asked(self, spis: IkeSpis) -> bool:
         """True if a request of the IKE daemon is open, or has just been answered."""
         recent = self._recent.get(spis)
