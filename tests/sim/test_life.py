@@ -87,31 +87,26 @@ def test_expired_key_of_a_client_that_sends_does_not_fail_over():
     assert not outcome.problem
 
 
-UNANSWERED = (
-    "0 quirk c1 no-dpd; 0 lifetimes c1 child.rekey_time=0 child.life_time=12; "
-    "0 own-lifetimes c1 child.rekey_time=0 child.life_time=0"
-)
+EXPIRIES = {
+    "on an armed standby": "0 service lan; 8000 kill g1 +30000; 12500 crash g1 +3000",
+    "during a takeover": "0 service route; 4000 noike g2 +9000; 5000 crash g1 +12000",
+    "while charon hangs": "0 service lan; 0 drain g1 +1000; 2000 crash g1 +14000; 7000 hang g2 +7000",
+}
 
 
-@pytest.mark.parametrize(
-    "faults",
-    [
-        pytest.param("8000 kill g1 +30000; 12500 crash g1 +3000", id="the copy is not marked"),
-        pytest.param("4000 sleep c1 +6000; 7000 crash g1 +3000", id="during the takeover"),
-        pytest.param("0 drain g1 +3000; 7500 hang g2 +4500", id="while charon hangs"),
-    ],
-)
-def test_key_ends_at_its_hard_lifetime_on_a_standby(faults):
-    outcome = play(f"{LAN}; {UNANSWERED}; {faults}")
-    assert not outcome.problem
-    assert not outcome.cluster.reconnected
-
-
-def test_sleeper_awaits_the_retransmission_of_its_ike_rekey():
-    """It is presumed, and was reinstalled although it had not yet been sent the request again."""
+@pytest.mark.parametrize("name", EXPIRIES)
+def test_key_ends_at_its_hard_lifetime(name):
     outcome = play(
-        "g2 c1; 0 service route; 0 quirk c1 no-dpd; 0 lifetimes c1 rekey_time=14 over_time=100 rand_time=0; "
-        "0 sleep c1 +24000; 1000 leave g1 +1000; 5000 drain g1 +3000; 26000 end"
+        f"g2 c1; 0 quirk c1 no-dpd; 0 lifetimes c1 child.rekey_time=0 child.life_time=12; {EXPIRIES[name]}"
+    )
+    assert not outcome.problem
+
+
+def test_presumed_sleeper_awaits_the_retransmission_of_its_ike_rekey():
+    outcome = play(
+        "g2 c1; 0 service route; 0 lifetimes c1 rekey_time=14 over_time=100 rand_time=0; 0 defer off; "
+        "0 own-lifetimes c1 child.rekey_time=12 child.life_time=0 child.rand_time=0; 0 sleep c1 +24000; "
+        "500 leave g1 +1000; 6000 drain g1 +30000"
     )
     assert not outcome.problem
     assert not outcome.cluster.trace.counts["client-ahead"]

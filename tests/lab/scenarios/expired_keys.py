@@ -27,7 +27,7 @@ def expired_keys(results: Path) -> dict[str, Any]:
         lab.connect_clients()
         born_s, first = time.monotonic(), lab.client_statuses()
         lab.wait_replicated(copies=2)
-        pings = lab.ping_clients(interval_ms=100)
+        pings = lab.ping_clients(interval_ms=200)
 
         _filter_ike("-A")
         _sleep_until(born_s + _LIFE_S + 2)
@@ -80,12 +80,13 @@ def _sleep_until(at_s: float) -> None:
 def _accepted(lab: Laboratory, gateways: tuple[str, ...], *, for_s: float) -> int:
     """Return by how much the gateways' packet counters of the client's current SAs rise in that time."""
     counts: dict[tuple[str, str], list[int]] = {}
+    spis = [each[1] for status in lab.client_statuses().values() for each in status.child_spis]
     end_s = time.monotonic() + for_s
     while time.monotonic() < end_s:
         for name in gateways:
-            for spi in (each[1] for status in lab.client_statuses().values() for each in status.child_spis):
+            for spi in spis:
                 command = ["ip", "-s", "xfrm", "state", "list", "nokeys", "spi", f"0x{spi}"]
                 found = re.findall(r"\d+\(bytes\), (\d+)\(packets\)", topology.in_namespace(name, command))
                 counts.setdefault((name, spi), []).extend(map(int, found))
-        time.sleep(0.2)
+        time.sleep(0.5)
     return sum(max(each) - min(each) for each in counts.values() if each)
