@@ -202,7 +202,8 @@ def _discard(entry: Entry, child: ChildSa) -> None:
     entry.history.note_expired(child)
     if isinstance(entry.goal, Serving):
         entry.goal = Serving(stays_blocked=True)
-    elif isinstance(entry.goal, Forwarding):
+    if isinstance(entry.phase, KernelOnly):
+        # That keeps the block, and hastens the import.
         entry.unusable = (*entry.unusable, child.outbound_spi)
 
 
