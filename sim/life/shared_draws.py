@@ -93,11 +93,10 @@ class SharedDraws(Checker):
     def _is_crossed(self, device: Device, reached: MilestoneReached) -> bool:
         """True for charon's own rekey at its usual age, if it meets a request of Android."""
         lifetimes, sa = self.cluster.settings.lifetimes[device.name], reached.spi or reached.ike_spis
-        times = {Milestone.IKE_REKEY: lifetimes, Milestone.CHILD_REKEY: lifetimes.child}.get(
-            reached.milestone
-        )
+        times = lifetimes.child if reached.spi else lifetimes
+        is_rekey = reached.milestone in (Milestone.IKE_REKEY, Milestone.CHILD_REKEY)
         session, known = timed(device.client.session), self.cluster.gateway_side(device.client)
-        if times is None or known is None or Quirk.ANDROID not in session.quirks:
+        if not is_rekey or known is None or Quirk.ANDROID not in session.quirks:
             return False
         earliest_ns = (times.rekey_time - times.rand_time) * SECOND_NS - _ROUNDING_NS
         is_usual = times.rekey_time > 0 and self._ages.age_ns(sa) >= earliest_ns

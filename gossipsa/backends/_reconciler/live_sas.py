@@ -76,9 +76,9 @@ async def renumber(host: Host, batch: Batch) -> None:
 async def block(host: Host, batch: Batch) -> None:
     """Stop the traffic to clients whose keys must not be used any more, and that from expired keys."""
 
-    async def replace_present(sas: Sequence[KeyedSa]) -> list[Answer]:
+    async def replace_present(sas: Sequence[KeyedSa]) -> tuple[Answer, ...]:
         answers = await host.kernel.replace_sas(sas)
-        return [None if each and each.errno == errno.ESRCH else each for each in answers]
+        return tuple(None if each and each.errno == errno.ESRCH else each for each in answers)
 
     def decoys(entry: Entry) -> list[KeyedSa]:
         if not isinstance(effect := effect_of(entry, Effect), DiscardKey):

@@ -258,7 +258,6 @@ class Lifetimes(FailoverComponent):
         installed = context.installed
         for child in state.children:
             if child.outbound_spi == outbound_spi and outbound_spi not in installed.expired:
-                # mark: expired-key-discarded
                 installed.expired |= {outbound_spi}
                 if context.is_ours:
                     installed.unusable |= {outbound_spi}

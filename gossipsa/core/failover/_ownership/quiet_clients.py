@@ -149,7 +149,6 @@ class QuietClients(FailoverComponent):
         ids, installed = context.watch_message_ids(), context.installed
         is_urgent = ids.has_suspended or ids.has_unknown_spi or context.has_question
         if now_ns < ids.repeated_ns and not is_urgent and installed.unusable <= installed.expired:
-            # mark: woken-client-awaits-retransmission
             return
         self._reinstall(context, "the client has not answered a rekey of its IKE_SA", now_ns)
 
