@@ -102,6 +102,15 @@ async def test_neither_decoy_nor_real_sa_accepts_a_replay(rig: Rig) -> None:
     assert await rig.kernel.sas_of([IN]) == await rig.kernel.withdraw_sas([IN_KEY])
 
 
+async def test_inbound_sa_in_use_can_get_a_decoy_again(rig: Rig) -> None:
+    await import_decoys(rig)
+    decoy = sa_keys(with_decoy_keys(STATE, os.urandom))[0]
+    for sequence, key in enumerate((IN_KEY, decoy), 1):
+        assert errnos(await rig.kernel.replace_sas([KeyedSa(key, SetNumbers(id=IN))])) == [0]
+        await rig.receive(esp_packet(sequence, key=client_sas(STATE)[1].encryption_key))
+        assert (await rig.kernel.sas_of([IN]))[0].packets == 1
+
+
 async def test_real_sa_only_moves_forward(rig: Rig) -> None:
     await import_decoys(rig)
     await rig.kernel.replace_sas([in_range(LANE)])

@@ -32,6 +32,8 @@ _UNANSWERED_NS = 12_000_000_000
 _FIRST_WAIT_NS = 5_000_000_000
 """No pause between charon's transmissions exceeds the request's age by more than 4 s. One more is for the
 response."""
+_LAST_SENT_NS = 95_000_000_000
+"""By default charon has then sent a request for the last time."""
 _IDLE_NS = 3_000_000_000
 """The IKE daemon's adapter has by then rekeyed the unknown CHILD_SAs of a client that sends."""
 _ASK_AGAIN_NS = 60_000_000_000
@@ -69,7 +71,8 @@ class QuietClients(FailoverComponent):
         ids, before_ns = context.window, context.whereabouts.heard_before_ns
         if ids is not None and now_ns - before_ns > RECENT_NS:
             if (asked_ns := self.asked_ns(ids.spis)) is not None and before_ns < asked_ns + RECENT_NS:
-                ids.repeated_ns = now_ns + _FIRST_WAIT_NS + now_ns - asked_ns
+                pause_ns = _FIRST_WAIT_NS + now_ns - asked_ns
+                ids.repeated_ns = min(now_ns + pause_ns, asked_ns + _LAST_SENT_NS)
             if ids.is_waiting:
                 self._repair.begin_again(context, now_ns=now_ns)
         self.ask(context, now_ns)
@@ -144,7 +147,7 @@ class QuietClients(FailoverComponent):
     def abort_ike_rekey(self, context: ClientContext, now_ns: int) -> None:
         """Save a session whose IKE rekey gets no answer. Only an import takes an IKE_SA out of that state.
 
-        A client that has slept through the rekey first gets its retransmission, as from a plain gateway.
+        A client that has slept through the rekey first gets its retransmission, if one is still to come.
         """
         ids, installed = context.watch_message_ids(), context.installed
         is_urgent = ids.has_suspended or ids.has_unknown_spi or context.has_question
