@@ -79,13 +79,37 @@ def test_reclaim_of_a_vanished_client_leaves_its_ike_rekey_to_time_out():
     assert not play(schedule, seed=4).problem
 
 
-@pytest.mark.xfail(strict=True, reason="the new owner accepts packets under the expired key for about 5 s")
 def test_expired_key_of_a_client_that_sends_does_not_fail_over():
     outcome = play(
         f"{LAN}; 0 quirk c1 no-dpd; 0 lifetimes c1 child.rekey_time=20 child.life_time=75 child.rand_time=0; "
         "2000 sleep c1 +65000; 80000 crash g1 +15000"
     )
     assert not outcome.problem
+
+
+EXPIRIES = {
+    "on an armed standby": "0 service lan; 8000 kill g1 +30000; 12500 crash g1 +3000",
+    "during a takeover": "0 service route; 4000 noike g2 +9000; 5000 crash g1 +12000",
+    "while charon hangs": "0 service lan; 0 drain g1 +1000; 2000 crash g1 +14000; 7000 hang g2 +7000",
+}
+
+
+@pytest.mark.parametrize("name", EXPIRIES)
+def test_key_ends_at_its_hard_lifetime(name):
+    outcome = play(
+        f"g2 c1; 0 quirk c1 no-dpd; 0 lifetimes c1 child.rekey_time=0 child.life_time=12; {EXPIRIES[name]}"
+    )
+    assert not outcome.problem
+
+
+def test_presumed_sleeper_awaits_the_retransmission_of_its_ike_rekey():
+    outcome = play(
+        "g2 c1; 0 service route; 0 lifetimes c1 rekey_time=14 over_time=100 rand_time=0; 0 defer off; "
+        "0 own-lifetimes c1 child.rekey_time=12 child.life_time=0 child.rand_time=0; 0 sleep c1 +24000; "
+        "500 leave g1 +1000; 6000 drain g1 +30000"
+    )
+    assert not outcome.problem
+    assert not outcome.cluster.trace.counts["client-ahead"]
 
 
 def test_moved_client_is_rekeyed_before_its_own_hard_lifetime():

@@ -220,9 +220,11 @@ class Installed(msgspec.Struct, gc=False):
     """The client's last request that arrived during a takeover, before the IKE daemon could answer it."""
     owes_child: bool = False
     """True if a move costs the client its CHILD_SAs. It must reconnect unless it creates a new one."""
+    expired: frozenset[int] = frozenset()
+    """The outbound SPIs of the expired keys that the last installation has left out, or has lost since."""
 
     def install(self, state: ClientState) -> None:
-        self.provisional, self.lost_by_ike_daemon = state, False
+        self.provisional, self.lost_by_ike_daemon, self.expired = state, False, frozenset()
 
     def end_takeover(self) -> None:
         self.provisional = None
@@ -336,6 +338,8 @@ class MessageIds(msgspec.Struct, gc=False):
     """True if the repair was begun because an awake client leaves the IKE daemon's request unanswered."""
     answered: int | None = None
     """The last liveness check that gossipsa has answered while the client waited for its import."""
+    repeated_ns: int = 0
+    """By then the IKE daemon has repeated the request that the client has slept through."""
 
     @property
     def end(self) -> int:
