@@ -8,7 +8,6 @@ import msgspec
 
 from gossipsa.core.failover._state.part import FailoverComponent
 from gossipsa.core.failover._state.redirect import with_endpoints
-from gossipsa.core.failover._state.states import PAST_CLAIM
 from gossipsa.core.model.record import ClientRecord
 from gossipsa.core.model.replication_messages import ReturnRecords, in_parts
 from gossipsa.core.model.shards import SHARD_COUNT
@@ -83,16 +82,15 @@ class RecoverySource(FailoverComponent):
             self._outbox.send(name, ReturnRecords(records=part, last=part is parts[-1], following=following))
 
     def _kept_for(self, owner: GatewayInstance, clients: Iterable[ClientId]) -> Iterator[ClientRecord]:
-        """Our copies of the owner's records, except those of its current instance and of takeovers that are
-        past the claim."""
+        """Our copies of the records of the owner's earlier instances.
+
+        That includes the clients that we are taking over. The owner may still serve them, and would replace
+        our copies with records that lack the keys of the CHILD_SAs.
+        """
         for client in clients:
             kept = self._store.peek(client)
-            context = self._contexts.detach(client)
-            if (
-                kept is not None
-                and kept.epoch.boot != owner.boot
-                and (context is None or context.state not in PAST_CLAIM)
-            ):
+            self._contexts.detach(client)
+            if kept is not None and kept.epoch.boot != owner.boot:
                 yield kept.unpack()
 
     def _taken_from(self, name: GatewayName, clients: Iterable[OwnedRecord]) -> Iterator[ClientRecord]:
