@@ -235,10 +235,11 @@ class UsedMessageIds(FailoverComponent):
         ids, position = case.window, header.message_id + 1
         if ids is None or not header.is_response:
             return False
-        is_late = False
+        is_late = is_confirmed = False
         if ids.redirect is not None and ids.redirect.hear(data) and (answered := ids.redirect.answered):
             # Note each confirmation: the client may have followed another gateway between two of ours.
             self._replicator.note_obeyed(case.client, answered)
+            is_confirmed = True
             is_late, ids.is_reclaim = ids.is_reclaim and case.state is not State.RECALLING, False
         is_searched = not ids.is_certain and not ids.is_in_sync
         # A fragment cannot be authenticated here, so it counts only for the IKE daemon's own request.
@@ -249,7 +250,11 @@ class UsedMessageIds(FailoverComponent):
                 ids.asked_ns = None
             ids.position, ids.is_certain, ids.since_ns = position, True, now_ns
             self._deadlines.cancel(Due.UNTAKEN, case)
-            if self.review(case, now_ns=now_ns) and position < ids.passed:
+            if ids.is_doubted and is_confirmed and not ids.has_suspended:
+                # The client was behind. The IKE daemon may have sent its ignored request for the last time.
+                # mark: ignored-request-aborted
+                self.suspend(case, now_ns=now_ns)
+            elif self.review(case, now_ns=now_ns) and position < ids.passed:
                 # The client has dropped the next request if that overtook this one.
                 self._fill(case, ids, (position,))
         return is_late
