@@ -25,6 +25,8 @@ AWAKE_NS = 5 * _S
 
 class _Repeated(NamedTuple):
     spis: IkeSpis
+    expected: int
+    """The message ID that the IKE daemon expected then. Another one means an answer, or a correction."""
     since_ns: int
     evidence: Evidence
 
@@ -49,7 +51,9 @@ class StuckExchanges(FailoverComponent):
             return
         if is_open and context.client not in self._repeated and is_authentic(data, ike_sa):
             found = Evidence(Symptom.IGNORED, request=data, message_id=header.message_id)
-            self._repeated[context.client] = _Repeated(ike_sa.spis, now_ns, found)
+            self._repeated[context.client] = _Repeated(
+                ike_sa.spis, ike_sa.message_id_responder, now_ns, found
+            )
 
     def forget(self) -> None:
         """Start again, because the IKE daemon has had a reason to be slow."""
@@ -58,12 +62,12 @@ class StuckExchanges(FailoverComponent):
 
     def review(self, now_ns: int) -> Iterator[tuple[ClientContext, Evidence]]:
         """Yield the clients whose request the IKE daemon ignores."""
-        for client, (spis, since_ns, evidence) in tuple(self._repeated.items()):
+        for client, (spis, expected, since_ns, evidence) in tuple(self._repeated.items()):
             context = self._contexts.ours(client)
             if (
                 context is None
                 or context.ike_sa.spis != spis
-                or context.ike_sa.message_id_responder > evidence.message_id
+                or context.ike_sa.message_id_responder != expected
                 or now_ns - since_ns >= _GIVEN_UP_NS
             ):
                 del self._repeated[client]

@@ -1,8 +1,10 @@
 """When a client's request counts as ignored by charon."""
 
+from msgspec.structs import replace
+
 from gossipsa.core.failover._outcome.symptoms import Symptom
 from gossipsa.ikev2.header import decode_header
-from gossipsa.ikev2.message import Message, seal_message
+from gossipsa.ikev2.message import Message, open_message, seal_message
 from gossipsa.ikev2.registry import ExchangeType
 from gossipsa.ikev2.sa_keys import ike_keys_of
 from tests.client_states import after_a_request
@@ -52,3 +54,13 @@ def test_answer_ends_the_evidence():
     owner = asked(REQUEST, REQUEST)
     owner.replicator.change(CLIENT, after_a_request(STATE))
     assert not symptoms(owner, 10)
+
+
+def test_correction_of_the_message_id_awaits_the_next_retransmission():
+    ahead = seal_message(replace(open_message(REQUEST, KEYS), message_id=1), KEYS, iv=bytes(8))
+    owner = asked(ahead, ahead)
+    assert symptoms(owner, 5) == [Symptom.IGNORED]
+    owner.replicator.change(CLIENT, after_a_request(STATE))
+    assert not symptoms(owner, 10)
+    owner.unserved_clients.exchanges.hear_request(owner.context, decode_header(ahead), ahead, NOW + 10 * S)
+    assert symptoms(owner, 15) == [Symptom.IGNORED]
