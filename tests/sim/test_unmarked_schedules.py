@@ -364,3 +364,15 @@ def test_android_gets_only_the_delete_of_a_child_sa_that_its_former_owner_has_re
 def test_rekey_that_a_stalled_gateway_and_its_successor_both_answer(seed: int) -> None:
     schedule = "g2 c1; 0 service lan; 0 quirk c1 host; 500 pause g1 +1000; 490 rekey c1 esp; 9000 nofilter g1"
     assert not play(schedule, seed).problem
+
+
+def test_restarted_owner_gets_the_record_of_a_client_that_is_being_taken_over() -> None:
+    schedule = (
+        "g2 c2; 0 service route; 589 sleep c2 +13356; 7888 divide g1,c2|g2,c1 +4131; 8182 leave g2 +5092"
+    )
+    assert not play(schedule, 1799300005).problem
+
+
+def test_deferred_import_of_an_abandoned_connection_leaves_the_traffic_to_the_next_one() -> None:
+    schedule = "g3 c3; 0 tickets 1; 0 defer 4000; 500 cutoff g3 all +2038; 1500 reconnect c3 g3"
+    assert not play(schedule, 1799300292).problem

@@ -65,6 +65,8 @@ class HandOver:
     """True once the core knows that the import keeps failing."""
     sent: Buffer | None = field(default=None, compare=False, repr=False)
     """The messages with which this instance has installed the client."""
+    goes_first: bool = field(default=False, compare=False, kw_only=True)
+    """True if the installation of the peer's next connection waits for this import."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -82,7 +82,10 @@ def can_wait(entry: Entry, step: Step) -> bool:
     """Tell whether a step should yield to takeovers, because the client has traffic and needs no more."""
     phase = entry.phase
     if step is Step.HAND_OVER and isinstance(phase, KernelOnly):
-        return not (phase.hand_over.requests or phase.hand_over.restores or entry.order or entry.unusable)
+        progress = phase.hand_over
+        return not (
+            progress.requests or progress.restores or progress.goes_first or entry.order or entry.unusable
+        )
     if step is Step.ACTIVATE and isinstance(phase, Passive):
         return phase.hand_over is None and entry.goal == Serving() and not entry.unusable
     return False
