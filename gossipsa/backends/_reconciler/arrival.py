@@ -29,7 +29,7 @@ from gossipsa.backends.install.client_parts import client_networks, client_route
 from gossipsa.backends.kernel._buffers import Blueprint, Buffers, UndoneError
 from gossipsa.backends.kernel.data_paths import NotInstalledError
 from gossipsa.core.model.effects import Report
-from gossipsa.core.model.inputs import ClientImported, ClientLeftPassive, ClientRestored
+from gossipsa.core.model.inputs import ClientImported, ClientLeftPassive, ClientRestored, NumbersSpent
 from gossipsa.errors import KernelError
 
 _NOT_ENCODED = NotInstalledError("the client's SAs cannot be encoded", errno=errno.EINVAL)
@@ -195,6 +195,8 @@ async def _import(host: Host, batch: Batch) -> None:
         # The core itself replaces the keys for which it has offered no numbers.
         offered = {each.outbound_spi for each in _goal(entry).numbers if each.sent < each.packet_limit}
         entry.unusable = tuple(spi for spi in entry.unusable if spi in offered)
+        # A reinstallation has the same range, which is spent if the IKE daemon has moved or deleted the SA.
+        host.answers += (NumbersSpent(client=entry.client, outbound_spi=spi) for spi in entry.unusable)
 
 
 async def _report_refused_routes(host: Host, routed: Batch) -> None:

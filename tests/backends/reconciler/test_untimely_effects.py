@@ -339,3 +339,31 @@ async def test_packet_that_follows_a_loss_during_the_write_is_covered_by_its_suc
     bench.kernel.set_numbers = write_then_receive
     await bench.do(close_of(client, state, 1))
     assert isinstance(busy.arrive(11), InboundDrop)
+
+
+async def test_reinstallation_whose_range_is_spent_gets_a_fresh_one(bench, autojump_clock):
+    await bench.start()
+    client, state = bench.client(1)
+    await bench.do(install_of(client, state))
+    bench.sad.delete_sas([bench.outbound(state).id])
+    answers = await bench.do(remove_of(client, state), install_of(client, state), activate_of(client, state))
+    assert NumbersSpent(client=client, outbound_spi=state.children[0].outbound_spi) in answers
+    assert not bench.has_traffic(state)
+    await bench.do(move_of(client, state))
+    assert bench.has_traffic(state)
+
+
+async def test_earlier_connection_is_imported_before_the_next_one_is_installed(bench, autojump_clock):
+    client, state = await kernel_only(bench)
+    other = with_same_traffic(state)
+    answers = await bench.do(replace(install_of(*other), is_beside=True), activate_of(*other))
+    assert answers[0] == ClientImported(client)
+    assert not await bench.wait(60)
+
+
+async def test_next_connection_does_not_wait_for_an_import_that_fails(bench, autojump_clock):
+    _, state = await kernel_only(bench)
+    bench.ike.refuses.add("import")
+    started_s = trio.current_time()
+    await bench.do(replace(install_of(*with_same_traffic(state)), is_beside=True))
+    assert trio.current_time() - started_s < 1
