@@ -11,6 +11,9 @@ from contextlib import AbstractContextManager, suppress
 from dataclasses import dataclass, field
 from enum import StrEnum
 
+from gossipsa.core.model.record import ClientRecord
+from gossipsa.core.model.ticket_datagrams import Result
+from gossipsa.core.tickets.resuming import BroughtTickets
 from gossipsa.errors import PeerError
 from gossipsa.identifiers import Endpoint
 from gossipsa.ikev2.header import decode_header
@@ -32,6 +35,8 @@ from sim.virtual_clock import SECOND_NS
 
 _REPLICATION_NS = SECOND_NS
 """State that a reachable replica has lacked for this long is late, and no longer in flight."""
+_TICKET_NS = 3 * SECOND_NS
+"""An agent has a new owner's ticket within this time, even if that owner has yet to get ticket keys."""
 _CLAIMS_NS = 3 * SECOND_NS
 """Other standbys may still be claiming a client this long after its takeover."""
 _TAKEOVER_NS = 2 * SECOND_NS
@@ -49,6 +54,7 @@ class Cause(StrEnum):
     CROSSED_REKEY = "A rekey crosses a request that has yet to arrive"
     IN_FLIGHT = "Copies lag behind charon"
     NO_COPY = "Records exist only in memory"
+    FORMER_TICKET = "A ticket is refused while its issuer lives"
     TIMEOUT = "Faults outlast a client's retransmissions"
     CORRUPTION = "Damaged state cannot always be repaired"
     PARTITIONED = "A partition hides the newest keys"
@@ -84,6 +90,8 @@ class _Case:
     outage: tuple[Cause, int] = (Cause.UNKNOWN, 0)
     """The cause of an outage, and when that outage began."""
     moved_ns: int = 0
+    issuable_ns: int = 0
+    """For how long since then its gateway could have given its agent a ticket."""
     has_left_silent_owner: bool = False
     """True if its last move was away from a gossipsa that had died or stalled just after taking it over."""
     answerable_ns: int = 0
@@ -122,6 +130,7 @@ class Causes:
             (ike_session, "open_message", self._note_opened),
             (Client, "send_ike", self._note_transmission),
             (Client, "session_gave_up", self._note_timeout),
+            (BroughtTickets, "_take", self._note_ticket),
         )
 
     def watch(self, cluster: Cluster) -> Causes:
@@ -155,7 +164,7 @@ class Causes:
                 case, now_ns = self._cases[cluster.clients[name]], cluster.clock.now_ns
                 is_new = case.moved_ns > 0 and now_ns - case.moved_ns < _CLAIMS_NS
                 case.has_left_silent_owner = is_new and cluster.hosts[source] not in cluster.running()
-                case.moved_ns = now_ns
+                case.moved_ns, case.issuable_ns = now_ns, 0
             case ClientDismissed(client=name, gateway=gateway):
                 self._explain_deletion(cluster.clients[name], gateway)
 
@@ -212,6 +221,8 @@ class Causes:
                 continue
             case, own = self._cases[client], cluster.gateway_of(client)
             self._review_facts(client, case, own)
+            if self._can_issue(own, client):
+                case.issuable_ns += SAMPLE_INTERVAL_NS
             is_answerable = self._is_answerable(client, own)
             case.answerable_ns = case.answerable_ns + SAMPLE_INTERVAL_NS if is_answerable else 0
             case.was_ignored &= client.session.is_asking
@@ -263,6 +274,25 @@ class Causes:
     def _are_linked(self, one: Host, other: Host) -> bool:
         network = self._cluster.network
         return one is other or all(network.passes(one.name, other.name, each) for each in MESH_TRAFFIC)
+
+    # Tickets of a former owner.
+
+    def _can_issue(self, own: Host, client: Client) -> bool:
+        cluster = self._cluster
+        if cluster.settings.replication.replicas or client.is_asleep:
+            return False
+        return cluster.gateway_side(client) is not None and self._could_copy(own, client)
+
+    def _note_ticket(self, answer: tuple[Result, bool], _: object, ticket: ClientRecord, __: int) -> None:
+        cluster = self._cluster
+        if answer[0] is not Result.OWNER_LIVES or cluster.settings.replication.replicas:
+            return
+        for client in cluster.clients.values():
+            case, own = self._cases[client], cluster.gateway_of(client)
+            is_former = client.session.knows(ticket.state.ike_sa.spis) and ticket.owner != own.name
+            is_lost = cluster.gateway_side(client) is None and not cluster.serves(own, client)
+            if is_former and is_lost and case.issuable_ns <= _TICKET_NS:
+                self._strike(client, Cause.FORMER_TICKET)
 
     # Requests that no gateway could answer.
 

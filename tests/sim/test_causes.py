@@ -8,6 +8,7 @@ from gossipsa.core.failover._outcome.repairs import Repairs
 from gossipsa.core.failover._outcome.unserved_clients import UnservedClients
 from gossipsa.core.failover._state import rekeying
 from gossipsa.core.replication.store import RecordStore
+from gossipsa.core.tickets.issuing import TicketOffice
 from sim.causes import Cause
 from sim.observations import SentUnsealed
 from sim.play import judge
@@ -19,6 +20,7 @@ from sim.virtual_clock import SECOND_NS
 ALL_CRASH = "0 crash g1 +500; 0 crash g2 +500"
 ANDROID_REKEYS = "0 quirk c1 android; 500 rekey c1 ike"
 LOST_CHILD = "g2 c1; 0 quirk c1 host; 500 corrupt c1 child; 1500 kill g1 +2000"
+MOVED_BY_TICKET = "g3 c3; 0 tickets 0; 500 suspend g1 +2000"
 SITES = "0 service sites; 0 converge 3000"
 CROSSING = (
     "g4 c4; 0 service sites; 0 quirk c2 nat; 0 quirk c2 android; 2546 divide g1,g2|g3,g4 +19460; "
@@ -38,6 +40,7 @@ EXAMPLES = (
         "0 quirk c3 android; 2247 divide g1,g2|g3,g4 +10017; 17418 divide g1,g2|g3,g4 +16040",
     ),
     (Cause.CROSSED_REKEY, 1799130055, f"{CROSSING}; 8018 lose from c2 1"),
+    (Cause.FORMER_TICKET, 1, f"{MOVED_BY_TICKET}; 1000 sleep c1 +8000; 3000 crash g2 +1000"),
     (Cause.TIMEOUT, 1, f"g2 c1; {ANDROID_REKEYS}; 0 oneway c1 g1 ike +5000; 5000 oneway g1 c1 ike +4000"),
     (Cause.CORRUPTION, 1, LOST_CHILD),
     (Cause.PARTITIONED, 1, f"g2 c2; {SITES}; 1000 divide g1|g2 +14000; 3000 rekey c2 ike"),
@@ -97,6 +100,18 @@ def test_rekey_that_ignores_a_request_which_has_arrived_has_no_excuse(monkeypatc
     monkeypatch.setattr(rekeying, "_pause_ns", lambda _, wanted_ns: wanted_ns)
     text = "g2 c1; 0 drift g2 100; 0 quirk c1 android; 500 crash g1 +9000; 5800 lose to c1 1; 5800 roam c1"
     assert verdict(text)[0] == "NoDismissal"
+
+
+def test_new_owner_that_issues_no_ticket_has_no_excuse(monkeypatch):
+    hear = TicketOffice.hear
+
+    def hear_unless_at_g2(office, *arguments, **named):
+        if office._me.gateway != "g2":
+            hear(office, *arguments, **named)
+
+    monkeypatch.setattr(TicketOffice, "hear", hear_unless_at_g2)
+    text = f"{MOVED_BY_TICKET}; 6000 crash g2 +1000"
+    assert verdict(text, kinds_of_checker=())[1]["c1"] is Cause.UNKNOWN
 
 
 def test_corruption_without_an_alarm_is_no_excuse(monkeypatch):
