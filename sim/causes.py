@@ -73,6 +73,8 @@ class _Copies:
     """For how long its owner could have copied it, and has not."""
     is_unknown: bool = False
     """True for a CHILD_SA that a restarted gossipsa has found without a record."""
+    is_superseded: bool = False
+    """True if that gossipsa could not reach the replicas. Its keyless record replaces their copies."""
     loss: Cause | None = None
     """Set while neither the client's IKE daemon nor any gossipsa has it."""
     is_cut_off: bool = False
@@ -240,12 +242,13 @@ class Causes:
         served = facts_of(known.state) if known is not None and not known.session.is_passive else ()
         for fact, copies in case.facts.items():
             holders, ever = reach.hosts_with(fact), reach.hosts_ever_with(fact)
-            copies.is_unknown |= known is not None and fact in known.untold_spis
+            copies.is_superseded |= self._is_found_in_partition(fact, holders, ever)
+            copies.is_unknown |= copies.is_superseded or (known is not None and fact in known.untold_spis)
             is_on_its_way = not ever and own.ike_daemon is not None and copies.receiver is own.ike_daemon
             copies.is_cut_off = (
                 bool(holders) and own.is_up and not any(self._are_linked(own, each) for each in holders)
             )
-            if holders == {own} and self._could_copy(own, client):
+            if holders == {own} and not copies.is_superseded and self._could_copy(own, client):
                 copies.uncopied_ns += SAMPLE_INTERVAL_NS
             elif holders - {own} or copies.uncopied_ns <= _REPLICATION_NS:
                 copies.uncopied_ns = 0
@@ -259,6 +262,14 @@ class Causes:
                 copies.loss = (
                     Cause.IN_FLIGHT if is_in_flight else self._after_two_faults(client, Cause.NO_COPY)
                 )
+
+    def _is_found_in_partition(self, fact: Fact, holders: set[Host], ever: set[Host]) -> bool:
+        """Return whether a restarted gossipsa lacks a CHILD_SA's keys, and reaches none of their holders."""
+        return any(
+            any(fact in known.untold_spis for known in host.ike_daemon or ())
+            and not any(self._are_linked(host, each) for each in holders)
+            for host in (ever - holders if holders else ())
+        )
 
     def _could_copy(self, own: Host, client: Client) -> bool:
         """Return whether nothing hinders the client's gateway from making a copy or a ticket."""

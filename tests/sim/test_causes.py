@@ -6,6 +6,7 @@ import pytest
 
 from gossipsa.core.failover._outcome.repairs import Repairs
 from gossipsa.core.failover._outcome.unserved_clients import UnservedClients
+from gossipsa.core.failover._recovery.recovery_source import RecoverySource
 from gossipsa.core.failover._state import rekeying
 from gossipsa.core.replication.store import RecordStore
 from gossipsa.core.tickets.issuing import TicketOffice
@@ -32,6 +33,12 @@ EXAMPLES = (
     (Cause.NO_COPY, 1, f"g2 c1; {ALL_CRASH}"),
     (Cause.NO_COPY, 1, "g2 c1; 0 tickets 0; 0 crash g1 +500; 0 kill g2 +500"),
     (Cause.NO_COPY, 1, "g2 c1; 0 quirk c1 windows; 0 kill g1 +1000; 0 kill g2 +1000; 4000 crash g1 +1000"),
+    (
+        Cause.NO_COPY,
+        1799300005,
+        "g2 c2; 0 service route; 589 sleep c2 +19356; 7888 divide g1,c2|g2,c1 +6131; 8182 leave g2 +2092; "
+        "15650 crash g2 +2000",
+    ),
     (Cause.FOREIGN_RESPONSE, 2, "g2 c1; 0 service lan; 0 divide g1|g2 +4000; 148 waver g1 40 +3500"),
     (
         Cause.REPEATED_REKEY,
@@ -40,7 +47,7 @@ EXAMPLES = (
         "0 quirk c3 android; 2247 divide g1,g2|g3,g4 +10017; 17418 divide g1,g2|g3,g4 +16040",
     ),
     (Cause.CROSSED_REKEY, 1799130055, f"{CROSSING}; 8018 lose from c2 1"),
-    (Cause.FORMER_TICKET, 1, f"{MOVED_BY_TICKET}; 1000 sleep c1 +8000; 3000 crash g2 +1000"),
+    (Cause.FORMER_TICKET, 1799300001, f"{MOVED_BY_TICKET}; 1000 sleep c1 +8000; 3000 crash g2 +1000"),
     (Cause.TIMEOUT, 1, f"g2 c1; {ANDROID_REKEYS}; 0 oneway c1 g1 ike +5000; 5000 oneway g1 c1 ike +4000"),
     (Cause.CORRUPTION, 1, LOST_CHILD),
     (Cause.PARTITIONED, 1, f"g2 c2; {SITES}; 1000 divide g1|g2 +14000; 3000 rekey c2 ike"),
@@ -112,6 +119,12 @@ def test_new_owner_that_issues_no_ticket_has_no_excuse(monkeypatch):
     monkeypatch.setattr(TicketOffice, "hear", hear_unless_at_g2)
     text = f"{MOVED_BY_TICKET}; 6000 crash g2 +1000"
     assert verdict(text, kinds_of_checker=())[1]["c1"] is Cause.UNKNOWN
+
+
+def test_copy_that_a_reachable_replica_does_not_return_is_no_excuse(monkeypatch):
+    monkeypatch.setattr(RecoverySource, "_kept_for", lambda *_: ())
+    text = "g2 c2; 0 service route; 589 sleep c2 +13356; 7888 divide g1,c2|g2,c1 +4131; 8182 leave g2 +5092"
+    assert verdict(text, 1799300005) == ("SessionsSurvive", {"c2": Cause.UNKNOWN})
 
 
 def test_corruption_without_an_alarm_is_no_excuse(monkeypatch):
