@@ -209,7 +209,7 @@ def _kernel() -> Iterator[Target]:
         ),
         (
             "kernel-sa-dump",
-            lambda data: decode_changed({}, {}, memoryview(data)),
+            lambda data: decode_changed({}, [], memoryview(data)),
             whole,
             (name_of(decode_changed),),
         ),

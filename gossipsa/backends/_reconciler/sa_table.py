@@ -14,12 +14,14 @@ class SaTable(dict[SaId, KernelSa]):
 
     Attributes:
         changed: the SAs that may differ from the dump before.
+        gone: the SAs that only the dump before had.
     """
 
     def __init__(self, runtime: TaskRuntime) -> None:
         self._runtime = runtime
         self._objects: dict[int, KernelSa] = {}
         self.changed: list[KernelSa] = []
+        self.gone: list[SaId] = []
 
     async def take(self, dump: Sequence[KernelSa]) -> None:
         gone, self._objects = self._objects, dict(zip(map(id, dump), dump, strict=True))
@@ -28,6 +30,6 @@ class SaTable(dict[SaId, KernelSa]):
             if start:
                 await self._runtime.checkpoint()
             self.update({sa.id: sa for sa in self.changed[start : start + SAS_AT_ONCE]})
-        for sa in gone.values():
-            if self.get(sa.id) is sa:
-                del self[sa.id]
+        self.gone = [sa.id for sa in gone.values() if self.get(sa.id) is sa]
+        for sa_id in self.gone:
+            del self[sa_id]

@@ -14,6 +14,8 @@ from gossipsa.identifiers import IpAddress
 _LOST_MAX = 64
 """A replay window that advances by this much more than the packet count may have been set wrongly."""
 _STALLED_READINGS = 3
+_SAS_AN_OUTDATED = 64
+"""One deleted SA may be remembered for so many others, so that not every rekey causes a look at all."""
 
 
 class _Inbound(NamedTuple):
@@ -48,7 +50,7 @@ class InboundWatch:
         self._readings += 1
         used = [sa.id for sa in changed if not sa.sent and self._has_accepted(sa)]
         self._used_at.update((each.destination, self._readings) for each in used)
-        if len(self._sas) > len(sas):
+        if len(self._sas) > len(sas) + len(sas) // _SAS_AN_OUTDATED:
             self._sas = {key: each for key, each in self._sas.items() if key in sas}
         accepted, dropped = frozenset(each.spi for each in used), {}
         for sample in sorted(samples, key=lambda each: not each.is_from_link):

@@ -20,15 +20,21 @@ class OutboundWatch:
         self._behind: set[SaId] = set()
 
     def set_back(
-        self, sas: Mapping[SaId, KernelSa], changed: Iterable[KernelSa], served: Mapping[SaId, object]
+        self,
+        sas: Mapping[SaId, KernelSa],
+        changed: Iterable[KernelSa],
+        served: Mapping[SaId, object],
+        gone: Iterable[SaId] | None = None,
     ) -> set[SaId]:
         """Return those of the `served` SAs whose next number is far below one that they have used.
 
         Args:
             served: maps each SA to its pair. A repeated rekey gives an outbound SPI a new key and counter.
+            gone: the SAs that only the previous call had, if known. This saves a look at each SA.
         """
         replaced = [key for key in self._behind if served.get(key) != self._pairs[key]]
-        for key in {*replaced, *self._highest.keys() - sas.keys()}:
+        missing = self._highest.keys() - sas.keys() if gone is None else self._highest.keys() & gone
+        for key in {*replaced, *missing}:
             del self._highest[key], self._pairs[key]
         new, self._new = self._new, []
         self._highest.update((key, sas[key].sent) for key in new if key in self._highest)

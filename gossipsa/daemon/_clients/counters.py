@@ -86,6 +86,8 @@ class CounterReader:
         """Those that are new here, although the previous dump may have had them."""
         self._last: dict[int, SaCounters] = {}
         """The previous reading, by inbound SPI."""
+        self._sas: Mapping[SaId, KernelSa] = {}
+        """The SAs of the previous reading. Full dumps update one table in place."""
         self._odd: dict[SaId, KernelSa] = {}
         """The SAs that need a limit or have reused numbers, whether they have changed or not."""
         self._awaited = trio.Event()
@@ -151,6 +153,7 @@ class CounterReader:
             return []
         self._is_failing = False
         self._counts.add(Count.COUNTER_DUMPS)
+        gone, self._sas = getattr(sas, "gone", None) if sas is self._sas else None, sas
         pairs, self._followed = self._followed, {}
         suspects, self._odd = [*filter(None, map(sas.get, self._odd)), *new], {}
         async for part in in_turns(suspects, SAS_AT_ONCE):
@@ -176,7 +179,9 @@ class CounterReader:
         self._observe(traffic)
         if self._witness is not None:
             self._observed = [
-                await self._witness.after_reading(sas, new, self._clients, +self._addresses, self._pairs)
+                await self._witness.after_reading(
+                    sas, new, self._clients, +self._addresses, self._pairs, gone=gone
+                )
             ]
         if self._compare is not None:
             await self._compare(sas)

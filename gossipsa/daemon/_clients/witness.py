@@ -59,6 +59,8 @@ class EspWitness:
         clients: Mapping[ClientId, ClientState],
         addresses: Collection[IpAddress],
         served: Mapping[SaId, object],
+        *,
+        gone: Collection[SaId] | None = None,
     ) -> EspObserved:
         """`addresses` are the local ones that have clients, and `served` has the clients' SAs."""
         observed = self._watch.take(sas, changed, self._samples)
@@ -71,7 +73,7 @@ class EspWitness:
                 self._replies.suspect(address)
         refused = await self._replies.among(clients, observed.accepted)
         damaged = self._damaged()
-        behind = self._outbound.set_back(sas, changed, served)
+        behind = self._outbound.set_back(sas, changed, served, gone)
         set_back = frozenset(
             (client, outbound.spi)
             for client, state in (clients.items() if behind else ())

@@ -22,11 +22,13 @@ SA = SaId(7, CLIENT)
         pytest.param([0, 900, None, 1], [], id="the SPI is used again"),
     ],
 )
-def test_only_a_number_below_the_replay_window_counts(numbers, alarms):
+@pytest.mark.parametrize("knows_gone", [False, True])
+def test_only_a_number_below_the_replay_window_counts(numbers, alarms, knows_gone):
     watch, found, before = OutboundWatch(), [], None
     for sent in numbers:
         sas = {} if sent is None else {SA: SimpleNamespace(id=SA, sent=sent)}
-        found += (sent for _ in watch.set_back(sas, sas.values() if sent != before else (), {SA: 1}))
+        gone = [SA] * (sent is None) if knows_gone else None
+        found += (sent for _ in watch.set_back(sas, sas.values() if sent != before else (), {SA: 1}, gone))
         before = sent
     assert found == alarms
 

@@ -16,6 +16,8 @@ _START = struct.Struct("=IH66x20s92xQ")
 """A message's length and type, the SA's destination and SPI, and its packet count."""
 _Fingerprint = tuple[bytes, int, int]
 """The last two of those, and a checksum for all rarer changes. A copy of the message would hold its keys."""
+_KEPT_MAX = 1.5
+"""Decoded SAs for each current one. Dropping the outdated ones costs more than finding the unchanged ones."""
 
 
 class SaDumps:
@@ -27,22 +29,23 @@ class SaDumps:
 
     async def dump(self, request: bytearray) -> list[KernelSa]:
         """Return all ESP SAs. Raises KernelError."""
-        decoded: dict[_Fingerprint, KernelSa] = {}
-        skim = partial(decode_changed, self._decoded, decoded)
+        found: list[KernelSa] = []
+        skim = partial(decode_changed, self._decoded, found)
         rest = await self._requests.dump(request, decode_kernel_sa, what="cannot list SAs", skim=skim)
-        self._decoded = decoded
-        return [*decoded.values(), *rest]
+        if len(self._decoded) > _KEPT_MAX * len(found):
+            current = set(map(id, found))
+            self._decoded = {key: sa for key, sa in self._decoded.items() if id(sa) in current}
+        found += rest
+        return found
 
 
-def decode_changed(
-    before: dict[_Fingerprint, KernelSa], decoded: dict[_Fingerprint, KernelSa], buffer: memoryview
-) -> int:
-    """Add the SAs at the start of a datagram to `decoded`, and return their length.
+def decode_changed(decoded: dict[_Fingerprint, KernelSa], found: list[KernelSa], buffer: memoryview) -> int:
+    """Add the SAs at the start of a datagram to `found`, and new ones to `decoded`. Return their length.
 
     Raises:
         NetlinkFormatError: an SA is malformed.
     """
-    known, unpack, new_sa, header = before.get, _START.unpack_from, int(XfrmMessageType.NEWSA), HEADER.size
+    known, unpack, new_sa, header = decoded.get, _START.unpack_from, int(XfrmMessageType.NEWSA), HEADER.size
     at, size, shortest = 0, len(buffer), _START.size
     while at + shortest <= size:
         length, kind, identity, packets = unpack(buffer, at)
@@ -50,7 +53,10 @@ def decode_changed(
         if kind != new_sa or length < shortest or end > size:
             break
         fingerprint = (identity, packets, crc32(buffer[start:end]))
-        if sa := known(fingerprint) or decode_kernel_sa(buffer, start, end):
+        if sa := known(fingerprint):
+            found.append(sa)
+        elif sa := decode_kernel_sa(buffer, start, end):
             decoded[fingerprint] = sa
+            found.append(sa)
         at = (end + 3) & ~3
     return at
