@@ -45,10 +45,11 @@ async def inspect(host: Host, batch: Batch) -> None:
                 host.ike.forget_child(entry.client, child)
     spis = {sa_id.spi for sa_id in sas}
     damaged = batch.where(lambda entry: set(_lost(entry.state, spis)) - set(entry.unusable))
+    # The next question may take a listing of all clients, which a busy gateway cannot afford for each rekey.
+    _postpone_outdated(host, damaged)
     expired = await _expired(host, damaged)
     damaged = damaged.where(lambda entry: entry.client not in expired)
-    # A busy core passes on the IKE daemon's report of a rekey or a new address late.
-    damaged.where(lambda entry: _is_outdated(host, entry)).fail_all("the IKE daemon has newer SAs")
+    _postpone_outdated(host, damaged)
     if damaged:
         try:
             # The IKE daemon may have moved an SA to an address that it has not reported yet.
@@ -137,6 +138,11 @@ def is_replaced(state: ClientState, child: ChildSa, sas: Sas) -> bool:
     return outbound_id(state, child) not in sas and any(
         successor in children_in(sas, state) for successor in _successors(state, child)
     )
+
+
+def _postpone_outdated(host: Host, batch: Batch) -> None:
+    """A busy core passes on the IKE daemon's report of a rekey or a new address late."""
+    batch.where(lambda entry: _is_outdated(host, entry)).fail_all("the IKE daemon has newer SAs")
 
 
 def _is_outdated(host: Host, entry: Entry) -> bool:

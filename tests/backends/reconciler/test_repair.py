@@ -130,11 +130,18 @@ async def test_a_rekey_that_a_busy_core_has_not_passed_on_is_no_loss(
     client, state = await bench.taken_over(1)
     _, rekeyed = with_same_traffic(state)
     await bench.ike.offer(client, rekeyed)
-    bench.ike.state_of = lambda _: rekeyed
+    bench.ike.state_of, listings = lambda _: rekeyed, []
+
+    async def deleting_children(clients):
+        listings.append(clients)
+        return ()
+
+    bench.ike.deleting_children = deleting_children
     bench.sad.delete_sas(sa_ids(state))
     bench.reconciler.suspect(sa_ids(state))
     await bench.wait(10)
     assert not rekeys
+    assert not listings
     if core_follows:
         await bench.do(Changed(client, rekeyed))
     await bench.wait(60)
