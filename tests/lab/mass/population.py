@@ -25,6 +25,8 @@ from tests.lab.waiting import wait_until
 
 _NETWORK = ip_network("10.128.0.0/14")
 _LIVENESS_S, _REKEY_S = 30.0, 3_600.0
+_SLEEP_S = 300.0
+"""After a longer sleep, the gateway's DPD would end the sessions, with or without gossipsa."""
 _WAITS_S = tuple(4 * 1.8**each for each in range(6))
 """strongSwan's retransmissions. It gives up after 165 s."""
 _CONNECTING_AT_ONCE = 32
@@ -54,6 +56,7 @@ class Population:
         self.active = self.clients[::5]
         self.sample = self.active[:: -max(1, len(self.active) // _SAMPLE)]
         self.asleep: set[Client] = set()
+        self._deaf_until_s = 0.0
         self.traffic_interval_s, self.is_sampling = 10.0, False
         self._replies_s: dict[Client, list[float]] = defaultdict(list)
         self._asked_s: dict[Client, float] = {}
@@ -105,7 +108,7 @@ class Population:
         self._after(0, repeat)
 
     def begin_habits(self) -> None:
-        self.asleep = set(self.clients[2::10])
+        self.asleep, self._deaf_until_s = set(self.clients[2::10]), time.time() + _SLEEP_S
         for clients, habit, period_s in (
             (self.active, self._keep_pinging, self.traffic_interval_s),
             (self.clients[1::5], self._keep_checking, _LIVENESS_S),
@@ -219,7 +222,9 @@ class Population:
     def _receive(self, packet: bytes) -> None:
         _, _, protocol, source, destination, port, _, _ = UDP_HEADERS.unpack_from(packet)
         client, data = self._by_address.get(destination), packet[UDP_HEADERS.size :]
-        if client is None or protocol != socket.IPPROTO_UDP or client in self.asleep:
+        if client is None or protocol != socket.IPPROTO_UDP:
+            return
+        if client in self.asleep and self._now_s < self._deaf_until_s:
             return
         if data.startswith(NON_ESP_MARKER):
             client.receive_ike(data[len(NON_ESP_MARKER) :], Endpoint(IPv4Address(source), port))
