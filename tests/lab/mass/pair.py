@@ -67,7 +67,10 @@ class Pair(Laboratory):
                 "esp_proposals = ": f"rekey_time = 0\nesp_proposals = {client.ESP_PROPOSAL},",
                 topology.GATEWAY[name].pool: str(POOL),
             }
-            replace_in(charon.swanctl_directory / "swanctl.conf", edits)
+            replace_in(file := charon.swanctl_directory / "swanctl.conf", edits)
+            if has_address and not is_mesh:
+                # With the standby's own address too, both would be active, and lease in alternating blocks.
+                file.write_text(re.sub("local_addrs = .*", f"local_addrs = {self.address}", file.read_text()))
             charon.add("", identities=client.IDENTITIES, secret=client.KEY)
 
     def start_gateways(self) -> None:
