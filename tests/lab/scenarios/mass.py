@@ -43,6 +43,7 @@ FAULTS = (
 )
 """The findings that must be zero."""
 _FALSE_ALARMS = {"gateway-failed": "false_failures", "gateway-suspected": "false_suspicions"}
+_NOT_SERVED = ("client-not-served", "address-unreachable")
 _STEADY_S = 10.0
 _ONE_CORE = 1.05
 """The kernel counts CPU time in whole ticks."""
@@ -342,7 +343,6 @@ def _take_over(pair: Pair, crowd: Population, fault: Callable[[Pair, Population]
     return found | {
         "whole_s": time.time() - began_s,
         "whole_cpu_s": pair.cpu_seconds()["gossipsa of b"] - cpu_s,
-        "not_served": node.count_logged("client-not-served") + node.count_logged("address-unreachable"),
         "taking_over": costs,
         "in_charon_s": max(each.wall_ns for each in node.reports("client-imported")) / 1e9 - began_s,
         "timers_a_client": int(pair.stats("b")["scheduled"]) / expected,
@@ -389,6 +389,7 @@ def _call_roll(pair: Pair, crowd: Population) -> Findings:
         "repeated": sum(each.repeated_numbers for each in crowd.clients),
         "rekeys": sum(each.rekeys for each in crowd.clients),
         "own_rekeys": sum(each.own_rekeys for each in crowd.clients),
+        "not_served": sum(node.count_logged(each) for node in pair.nodes.values() for each in _NOT_SERVED),
     }
 
 
