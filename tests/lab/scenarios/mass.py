@@ -199,10 +199,11 @@ def _failover(results: Path, fault: Callable[[Pair, Population], Findings], *, h
             for step in (_connect, _stay, lambda *both: _take_over(*both, fault), _call_roll, _check_cores):
                 print(figures := step(pair, crowd), flush=True)
                 found |= figures
-        down_ns = found.pop("down_ns")
+        down = range(found.pop("down_ns"), found.pop("up_ns"))
         for event, key in _FALSE_ALARMS.items():
-            of_owner = [each for each in pair.nodes["b"].reports(event) if each.wall_ns < down_ns]
-            found[key] = found["of_former_owner"][event] + len(of_owner)
+            found[key] = sum(
+                it.wall_ns not in down for node in pair.nodes.values() for it in node.reports(event)
+            )
     return found
 
 
@@ -338,7 +339,7 @@ def _take_over(pair: Pair, crowd: Population, fault: Callable[[Pair, Population]
     addresses = [each.virtual_address for each in after.values()]
     kept = {each.ike_spis for each in after.values() if each.virtual_address in answered}
     addresses += (str(each.virtual_ip) for each in crowd.clients)
-    found["of_former_owner"] = {event: pair.nodes["a"].count_logged(event) for event in _FALSE_ALARMS}
+    found["up_ns"] = time.time_ns()
     found |= _protect_again(pair, crowd, expected, keys, began_s)
     return found | {
         "whole_s": time.time() - began_s,
