@@ -43,6 +43,7 @@ FAULTS = (
 )
 """The findings that must be zero."""
 _FALSE_ALARMS = {"gateway-failed": "false_failures", "gateway-suspected": "false_suspicions"}
+_NOT_SERVED = ("client-not-served", "address-unreachable")
 _STEADY_S = 10.0
 _ONE_CORE = 1.05
 """The kernel counts CPU time in whole ticks."""
@@ -198,10 +199,11 @@ def _failover(results: Path, fault: Callable[[Pair, Population], Findings], *, h
             for step in (_connect, _stay, lambda *both: _take_over(*both, fault), _call_roll, _check_cores):
                 print(figures := step(pair, crowd), flush=True)
                 found |= figures
-        down_ns = found.pop("down_ns")
+        down = range(found.pop("down_ns"), found.pop("up_ns"))
         for event, key in _FALSE_ALARMS.items():
-            of_owner = [each for each in pair.nodes["b"].reports(event) if each.wall_ns < down_ns]
-            found[key] = found["of_former_owner"][event] + len(of_owner)
+            found[key] = sum(
+                it.wall_ns not in down for node in pair.nodes.values() for it in node.reports(event)
+            )
     return found
 
 
@@ -337,12 +339,11 @@ def _take_over(pair: Pair, crowd: Population, fault: Callable[[Pair, Population]
     addresses = [each.virtual_address for each in after.values()]
     kept = {each.ike_spis for each in after.values() if each.virtual_address in answered}
     addresses += (str(each.virtual_ip) for each in crowd.clients)
-    found["of_former_owner"] = {event: pair.nodes["a"].count_logged(event) for event in _FALSE_ALARMS}
+    found["up_ns"] = time.time_ns()
     found |= _protect_again(pair, crowd, expected, keys, began_s)
     return found | {
         "whole_s": time.time() - began_s,
         "whole_cpu_s": pair.cpu_seconds()["gossipsa of b"] - cpu_s,
-        "not_served": node.count_logged("client-not-served") + node.count_logged("address-unreachable"),
         "taking_over": costs,
         "in_charon_s": max(each.wall_ns for each in node.reports("client-imported")) / 1e9 - began_s,
         "timers_a_client": int(pair.stats("b")["scheduled"]) / expected,
@@ -389,6 +390,7 @@ def _call_roll(pair: Pair, crowd: Population) -> Findings:
         "repeated": sum(each.repeated_numbers for each in crowd.clients),
         "rekeys": sum(each.rekeys for each in crowd.clients),
         "own_rekeys": sum(each.own_rekeys for each in crowd.clients),
+        "not_served": sum(node.count_logged(each) for node in pair.nodes.values() for each in _NOT_SERVED),
     }
 
 
