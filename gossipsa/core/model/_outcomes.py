@@ -46,6 +46,8 @@ class EspObserved(Input, frozen=True):
     """The owned clients' outbound SPIs whose counter is far below a number that an earlier reading showed."""
     used_addresses: frozenset[IpAddress] = frozenset()
     """The local addresses of the SAs in `accepted`, which include those of unprotected tunnels."""
+    has_ike_overflow: bool = False
+    """True if the IKE daemon's socket has dropped requests since the reading before, because it was full."""
 
 
 class BlockClient(Effect, frozen=True):

@@ -12,7 +12,7 @@ from gossipsa.backends.install.client_parts import sa_ids, sa_pairs
 from gossipsa.backends.kernel._inbound_watch import InboundWatch
 from gossipsa.backends.kernel._outbound_watch import OutboundWatch
 from gossipsa.backends.kernel.backend import KernelSa, SaId
-from gossipsa.backends.kernel.xfrm._upkeep.esp_samples import EspSampler, read_drop_counts
+from gossipsa.backends.kernel.xfrm._upkeep.esp_samples import EspSampler, read_drop_counts, read_udp_drops
 from gossipsa.backends.kernel.xfrm._upkeep.policy_check import PolicyCheck
 from gossipsa.core.model._outcomes import EspObserved, EspSample
 from gossipsa.daemon._clients.refused_replies import RefusedReplies
@@ -44,6 +44,7 @@ class EspWitness:
         self._replies, self._policies, self._damaged = replies, policies, damaged
         self._samples: list[EspSample] = []
         self._counts = read_drop_counts()
+        self._nat_port, self._ike_drops = nat_port, read_udp_drops(nat_port)
 
     def close(self) -> None:
         """Stop sampling, until the next reading."""
@@ -82,7 +83,11 @@ class EspWitness:
         )
         if unusable := await self._policies.unusable(sas, served):
             damaged |= {client for client, state in clients.items() if not unusable.isdisjoint(sa_ids(state))}
-        return replace(observed, damaged=damaged, refused=refused, set_back=set_back)
+        ike_drops, self._ike_drops = self._ike_drops, read_udp_drops(self._nat_port)
+        overflow = self._ike_drops > ike_drops
+        return replace(
+            observed, damaged=damaged, refused=refused, set_back=set_back, has_ike_overflow=overflow
+        )
 
 
 async def watch_blocks(lift_surplus: Callable[[], Awaitable[None]]) -> None:

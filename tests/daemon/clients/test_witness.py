@@ -1,5 +1,6 @@
 """What a reading of the counters tells the core about each client."""
 
+import socket
 from random import Random
 from types import SimpleNamespace
 
@@ -36,7 +37,7 @@ def kernel_sa(sa_id, *, sent=0, received=0):
 
 
 class Readings:
-    def __init__(self):
+    def __init__(self, port=4500):
         self.sas = {each: kernel_sa(each) for each in SERVED}
         self.unusable, self.absent = set(), frozenset()
 
@@ -44,7 +45,7 @@ class Readings:
             return self.unusable
 
         policies, replies = SimpleNamespace(unusable=unusable), RefusedReplies(RecordingKernel())
-        self.witness = EspWitness(4500, replies, policies, damaged=lambda: self.absent)
+        self.witness = EspWitness(port, replies, policies, damaged=lambda: self.absent)
 
     async def after(self, *changed):
         self.sas.update((each.id, each) for each in changed)
@@ -61,6 +62,19 @@ def readings():
 async def test_counter_that_is_set_back_names_its_client_and_key(readings):
     seen = [await readings.after(kernel_sa(OUTBOUND, sent=sent)) for sent in (5, 900, 100, 1000)]
     assert [each.set_back for each in seen] == [set(), set(), {(ONE, OUTBOUND.spi)}, set()]
+
+
+async def test_overflow_of_the_ike_socket_is_reported_once():
+    with socket.socket(type=socket.SOCK_DGRAM) as ike:
+        ike.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, 1)
+        ike.bind(("127.0.0.1", 0))
+        readings, seen = Readings(ike.getsockname()[1]), []
+        for datagrams in (1, 50, 0):
+            for _ in range(datagrams):
+                ike.sendto(bytes(100), ike.getsockname())
+            seen.append((await readings.after()).has_ike_overflow)
+        readings.witness.close()
+    assert seen == [False, True, False]
 
 
 async def test_only_an_sa_with_new_packets_has_accepted_any(readings):

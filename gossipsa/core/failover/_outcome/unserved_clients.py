@@ -161,7 +161,7 @@ class UnservedClients(FailoverComponent):
             elif context.whereabouts.is_heard_since(max(since_ns + _S, now_ns - AWAKE_NS)):
                 is_whole = not all(each.inbound_spi for each in parts)
                 yield context, Evidence(Symptom.NO_IKE_SA if is_whole else Symptom.DIFFERS)
-        if self._ike_daemon.is_importing or not self._ike_daemon.is_running:
+        if self._ike_daemon.is_importing or not self._ike_daemon.is_running or event.has_ike_overflow:
             self.exchanges.forget()
         yield from (each for each in self.exchanges.review(now_ns) if not self._is_lacking(each[0].client))
         for context, expected in self.exchanges.unanswered(now_ns):

@@ -9,7 +9,7 @@ from gossipsa.ikev2.registry import ExchangeType
 from gossipsa.ikev2.sa_keys import ike_keys_of
 from tests.client_states import after_a_request
 from tests.core.failover.one_gateway import CLIENT, NOW, STATE, S
-from tests.core.failover.outcome.owner import Owner
+from tests.core.failover.outcome.owner import Owner, reading
 
 SPIS, KEYS = STATE.ike_sa.spis, ike_keys_of(STATE.ike_sa)
 REQUEST = seal_message(
@@ -48,6 +48,12 @@ def test_single_forged_or_replayed_request_is_no_evidence():
     assert not symptoms(asked(REQUEST), 10)
     assert not symptoms(asked(forged, forged), 10)
     assert not symptoms(asked(REQUEST, REQUEST, state=after_a_request(STATE)), 10)
+
+
+def test_request_that_a_full_socket_may_have_dropped_is_no_evidence():
+    owner = asked(REQUEST, REQUEST)
+    owner.read(reading(has_ike_overflow=True))
+    assert not symptoms(owner, 10)
 
 
 def test_answer_ends_the_evidence():

@@ -61,6 +61,16 @@ def read_drop_counts() -> DropCounts | None:
     return None
 
 
+def read_udp_drops(port: int) -> int:
+    """Count the datagrams that the UDP sockets of a port have dropped, because their queues were full."""
+    drops, ending = 0, f":{port:04X}"
+    for table in ("udp", "udp6"):
+        with suppress(OSError, ValueError, IndexError):
+            sockets = map(str.split, Path("/proc/self/net", table).read_text().splitlines())
+            drops += sum(int(each[-1]) for each in sockets if each[1].endswith(ending))
+    return drops
+
+
 class EspSampler:
     """Call `read` before each dump of the SAs, and `aim` after it."""
 
