@@ -18,6 +18,7 @@ from gossipsa.errors import PeerError
 from gossipsa.identifiers import Endpoint
 from gossipsa.ikev2.header import decode_header
 from gossipsa.ikev2.message import Message
+from gossipsa.ipsec.security_association import IkeSpis
 from sim import ike_session
 from sim.checkers.moves import BystandersStay
 from sim.checkers.servability import is_heard
@@ -120,6 +121,8 @@ class Causes:
         """By gateway, IKE_SA and message ID: when the gateway first sent that request."""
         self._arrived_ns: dict[tuple[Host, bytes, int], int] = {}
         """Likewise, when a client's request first arrived."""
+        self._left_open: set[tuple[bytes, int]] = set()
+        """By IKE_SA and message ID: the requests that a gateway has had for long, and could have answered."""
         self._opened: Message | None = None
         """The IKE message that is being handled."""
         self._cluster: Cluster
@@ -183,7 +186,8 @@ class Causes:
         elif (asked := self._cases[client].busy_with.get(response.message_id)) is not None:
             sent_ns = self._sent_ns.get((own, response.spi_i, response.message_id))
             arrived_ns = self._arrived_ns.get((own, response.spi_i, asked))
-            if sent_ns is not None and (arrived_ns is None or arrived_ns > sent_ns):
+            is_late = sent_ns is not None and (arrived_ns is None or arrived_ns > sent_ns)
+            if is_late and (response.spi_i, asked) not in self._left_open:
                 self._strike(client, Cause.CROSSED_REKEY)
 
     def _is_excused(self, name: str, checker: str) -> bool:
@@ -349,8 +353,17 @@ class Causes:
         with suppress(PeerError):
             header = decode_header(data)
             if not header.is_response and host.is_up:
-                key = host, header.spi_i, header.message_id
-                self._arrived_ns.setdefault(key, self._cluster.clock.now_ns)
+                key, now_ns = (host, header.spi_i, header.message_id), self._cluster.clock.now_ns
+                is_old = now_ns - self._arrived_ns.setdefault(key, now_ns) >= _TAKEOVER_NS
+                if is_old and self._could_answer(host, IkeSpis(header.spi_i, header.spi_r)):
+                    self._left_open.add((header.spi_i, header.message_id))
+
+    def _could_answer(self, host: Host, spis: IkeSpis) -> bool:
+        return any(
+            case.answerable_ns >= _TAKEOVER_NS and self._cluster.gateway_of(client) is host
+            for client, case in self._cases.items()
+            if client.session.knows(spis)
+        )
 
     def _note_refusal(self, is_garbled: bool, session: ike_session.IkeSession, rekey: Message) -> None:
         for client in self._cluster.clients.values() if is_garbled and session.is_asking else ():

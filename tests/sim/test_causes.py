@@ -4,6 +4,7 @@ from pathlib import Path
 
 import pytest
 
+from gossipsa.core.failover._numbering import message_id_sync
 from gossipsa.core.failover._outcome.repairs import Repairs
 from gossipsa.core.failover._outcome.unserved_clients import UnservedClients
 from gossipsa.core.failover._recovery.recovery_source import RecoverySource
@@ -178,3 +179,14 @@ def test_each_campaign_has_a_baseline(kind):
         each for each in compare(f"{kind}, faults: 3", 9, {Cause.TIMEOUT: 9}, BASELINE) if "9 of 9" in each
     )
     assert line.endswith("RISEN)")
+
+
+def test_a_request_that_the_former_owner_has_ignored_excuses_no_crossed_rekey(monkeypatch):
+    monkeypatch.setattr(message_id_sync, "_repeats_inherited_check", lambda *_: False)
+    text = (
+        "g2 c1; 0 service lan; 0 defer 20000; 0 quirk c1 android; 100 sleep c1 +2000; 500 drain g1 +9000; "
+        "2000 lose to c1 1; 2200 leave g2 +500; 9600 drain g2 +4000"
+    )
+    outcome, causes = judge(parse_schedule(text), 1)
+    assert outcome.violation
+    assert Cause.CROSSED_REKEY not in causes.values()
