@@ -62,8 +62,9 @@ async def renumber(host: Host, batch: Batch) -> None:
     await host.calls.kernel(
         jumping, host.kernel.replace_sas, lambda e: keyed_sas(e.state, limits[e], jumps[e])
     )
-    for entry in jumping:
-        moved = {jump.id.spi for jump in jumps[entry]}
+    for entry in batch:
+        # An SA without numbers needs no jump if the new range follows its old one.
+        moved = {each.id.spi for each in jumps[entry]} | {each.id.spi for each in raised[entry]}
         note_usable(
             host, entry, [out.spi for out, back in sa_pairs(entry.state) if out.spi in moved and back in sas]
         )

@@ -367,3 +367,15 @@ async def test_next_connection_does_not_wait_for_an_import_that_fails(bench, aut
     started_s = trio.current_time()
     await bench.do(replace(install_of(*with_same_traffic(state)), is_beside=True))
     assert trio.current_time() - started_s < 1
+
+
+async def test_fresh_range_that_follows_the_spent_one_revives_the_child(bench, autojump_clock):
+    await bench.start()
+    client, state = bench.client(1)
+    await bench.do(install_of(client, state))
+    bench.sad.delete_sas([bench.outbound(state).id])
+    await bench.do(remove_of(client, state), install_of(client, state), activate_of(client, state))
+    (spent,) = numbers_of(state)
+    await bench.do(MoveNumbers(client, state, replace(spent, sent=spent.packet_limit, packet_limit=NEXT)))
+    assert bench.has_traffic(state)
+    assert min(bench.used(state)) == spent.packet_limit + 1
