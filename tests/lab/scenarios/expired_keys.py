@@ -20,13 +20,18 @@ def expired_keys(results: Path) -> dict[str, Any]:
     """One key expires before a failover. Its successor expires after another, while charon hangs."""
     with Laboratory(results, clients=1, bystanders=0, kind=ClientKind(service="lan")) as lab:
         for charon in lab.gateways.values():
-            file, times = charon.swanctl_directory / "swanctl.conf", f"rekey_time = 0\nlife_time = {_LIFE_S}"
+            file = charon.swanctl_directory / "swanctl.conf"
+            # With the default `rand_time`, charon would rekey every second.
+            times = f"rekey_time = 0\nrand_time = 0\nlife_time = {_LIFE_S}"
             file.write_text(file.read_text().replace("local_ts =", f"{times}\nlocal_ts ="))
         lab.start_gateways()
         lab.start_gossipsa(rekey_delay_ms=_NEVER_MS)
         lab.connect_clients()
         born_s, first = time.monotonic(), lab.client_statuses()
         lab.wait_replicated(copies=2)
+        # Between a deleted CHILD_SA and the next, the client itself would send in the clear.
+        block = f"ip xfrm policy add dst {topology.INNER_NETWORK} dir out action block priority 999999"
+        topology.in_namespace(topology.CLIENT.name, block.split())
         pings = lab.ping_clients(interval_ms=200)
 
         _filter_ike("-A")
