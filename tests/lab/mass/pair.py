@@ -88,6 +88,11 @@ class Pair(Laboratory):
         for name in self.nodes:
             self._assign(name)
 
+    def power_cut(self, name: str) -> int:
+        # A large gossipsa dies so slowly that charon could still answer a probe, and veto the takeover.
+        topology.cut(topology.GATEWAY[name])
+        return super().power_cut(name)
+
     def boot_again(self, name: str) -> None:
         flush = f"ip address flush to {topology.GATEWAY[name].service(4)}/32"
         topology.in_namespace(name, flush.split())
