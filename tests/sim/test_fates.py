@@ -77,7 +77,7 @@ def test_lost_session_whose_keys_have_survived_fails_a_replay_and_a_campaign(
     capsys: pytest.CaptureFixture[str],
 ) -> None:
     """The client follows no redirect, and is told to reconnect. No checker objects to that."""
-    schedule = "g2 c1; 0 quirk c1 no-mobike; 0 crash g1 +500"
+    schedule = "g3 c1; 0 quirk c1 no-mobike; 0 crash g1 +500"
     assert main(["replay", schedule, "--seed", "2"]) == 1
     assert "VIOLATED SessionsSurvive" in capsys.readouterr().out
     assert campaign([2], jobs=1, shrunk_max=0, draw=lambda _: parse_schedule(schedule)) == 1
