@@ -330,12 +330,7 @@ def test_schedule_breaks_no_promise(name: str, is_swapped: bool) -> None:
     assert outcome.cluster.paths.can_arm == armed
 
 
-_KNOWN_RACE = pytest.mark.xfail(strict=True, reason="a service address does not identify a gateway")
-
-
-@pytest.mark.parametrize(
-    ("seed", "armed"), [(20000067, False), (20000068, True), pytest.param(20000067, True, marks=_KNOWN_RACE)]
-)
+@pytest.mark.parametrize(("seed", "armed"), [(20000067, False), (20000068, True), (20000067, True)])
 def test_three_holders_of_one_address_break_no_promise(seed: int, armed: bool) -> None:
     _, schedule = RUNS["client heard at a new address gets every retransmission"]
     assert not run_schedule(with_standby(parse_schedule(schedule), armed=armed), seed).problem
