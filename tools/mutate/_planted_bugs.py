@@ -129,7 +129,7 @@ PLANTED_BUGS = {
     ),
     "lowered_counter_not_reported": PlantedBug(
         "daemon/_clients/witness.py",
-        "self._outbound.set_back(sas, changed, served)",
+        "self._outbound.set_back(sas, changed, served, gone)",
         "()",
         "tests/daemon/clients/test_witness.py::test_counter_that_is_set_back_names_its_client_and_key",
     ),
