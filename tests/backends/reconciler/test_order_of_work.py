@@ -127,3 +127,28 @@ async def test_clients_keep_their_place_when_a_round_ends_early(bench, autojump_
     await bench.wait(60)
     order = [each.client for each in told(bench, ClientImported)]
     assert max(map(order.index, earlier)) + 1 == order.index(later)
+
+
+@pytest.mark.parametrize(("import_s", "pause_s"), [(0.1, 1), (3, 3)])
+async def test_slow_rounds_for_requests_leave_the_core_half_of_the_time(
+    bench, autojump_clock, import_s, pause_s
+):
+    await bench.start(is_direct=True)
+    clients, quickly, begun_s = list(map(make_client, range(1, CLIENTS + 1))), bench.ike.import_clients, []
+    askers, uncommitted = clients[:3], clients[3:]
+
+    async def slowly(some):
+        begun_s.append(trio.current_time())
+        if askers:
+            bench.reconciler.hear(request_of(askers.pop()[1]))
+        await trio.sleep(import_s)
+        return await quickly(some)
+
+    bench.ike.import_clients = slowly
+    await bench.do(*(install_of(*client) for client in clients), *(activate_of(*it) for it in askers))
+    bench.reconciler.hear(request_of(askers.pop()[1]))
+    while len(begun_s) < 2:
+        bench.submit(activate_of(*uncommitted.pop()))
+        await trio.sleep(0.5)
+
+    assert begun_s[1] - begun_s[0] == pytest.approx(import_s + pause_s, abs=0.1)
