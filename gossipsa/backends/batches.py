@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import AsyncIterator, Sequence
+from collections.abc import AsyncIterator, Sequence, Sized
 from contextlib import suppress
 from typing import TypeVar
 
@@ -10,6 +10,7 @@ import trio
 
 AT_ONCE_MAX = 64
 """The largest batch that `batches` yields."""
+_MANY = 1_024
 
 T = TypeVar("T")
 
@@ -30,3 +31,9 @@ async def in_turns(items: Sequence[T], at_once: int) -> AsyncIterator[Sequence[T
         if start:
             await trio.lowlevel.checkpoint()
         yield items[start : start + at_once]
+
+
+async def pause_if_many(items: Sized) -> None:
+    """Let other tasks run between two passes over thousands of items, so that probes are answered in time."""
+    if len(items) > _MANY:
+        await trio.lowlevel.checkpoint()

@@ -280,9 +280,9 @@ class Gateway:
             self._check_for_stall(now_ns)
         self._last_run_ns = now_ns
         self._keyring.calendar.advance(now_ns)
-        self._is_about_clients = self._clients_due_ns is not None and now_ns >= self._clients_due_ns
-        self._are_clients_due |= self._is_about_clients
-        is_probe_only = True
+        are_clients_due = self._clients_due_ns is not None and now_ns >= self._clients_due_ns
+        self._are_clients_due |= are_clients_due
+        self._is_about_clients, is_probe_only = False, True
         for event in events:
             self._is_probe_only = False
             self._dispatch(event, now_ns)
@@ -292,6 +292,8 @@ class Gateway:
             or self._membership.has_news
             or not (is_probe_only and self._sent_only_udp())
         ):
+            # The answer to a mere probe does not wait for the next batch of a large takeover.
+            self._is_about_clients |= are_clients_due
             self._finish(now_ns)
             self._is_housekeeping_due_stale = True
         self._replicator.lack.now_ns = now_ns

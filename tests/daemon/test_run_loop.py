@@ -429,3 +429,36 @@ async def test_what_follows_from_a_single_datagram_is_done_at_once(nursery: trio
     await wait_all_tasks_blocked()
 
     assert core.kinds() == [DatagramReceived, LeaveRequested]
+
+
+async def test_newest_of_several_datagrams_is_handled_at_once_by_a_busy_loop(nursery: trio.Nursery) -> None:
+    core, unread = ScriptedCore(), _unread()
+    loop = RunLoop(core, unread=unread, carry_out=_nothing, clock_ns=lambda: len(core.fed) * NS_PER_S // 1000)
+    loop.inputs.send_nowait(GatheredInputs(inputs=(LeaveRequested(),) * 1000))
+    nursery.start_soon(loop.run)
+    while not core.fed:
+        await trio.lowlevel.checkpoint()
+
+    unread.put(_datagram(1))
+    unread.put(_datagram(2))
+    loop.wake()
+
+    assert len(core.fed) < 1000
+    assert core.fed[-1][0] == _datagram(2)
+
+
+async def test_busy_loop_fetches_a_datagram_that_the_reader_has_yet_to_see(nursery: trio.Nursery) -> None:
+    core, unread, in_socket = ScriptedCore(), _unread(), [_datagram(1)]
+
+    def poll() -> None:
+        while in_socket and core.fed:
+            unread.put(in_socket.pop())
+
+    loop = RunLoop(
+        core, unread=unread, carry_out=_nothing, clock_ns=lambda: len(core.fed) * NS_PER_S // 1000, poll=poll
+    )
+    loop.inputs.send_nowait(GatheredInputs(inputs=(LeaveRequested(),) * 1000))
+    nursery.start_soon(loop.run)
+    await wait_all_tasks_blocked()
+
+    assert core.kinds().index(DatagramReceived) == 16

@@ -27,7 +27,7 @@ class SaTable(dict[SaId, KernelSa]):
         gone, self._objects = self._objects, dict(zip(map(id, dump), dump, strict=True))
         self.changed = [sa for key, sa in self._objects.items() if gone.pop(key, None) is None]
         for start in range(0, len(self.changed), SAS_AT_ONCE):
-            if start:
+            if len(dump) > SAS_AT_ONCE:
                 await self._runtime.checkpoint()
             self.update({sa.id: sa for sa in self.changed[start : start + SAS_AT_ONCE]})
         self.gone = [sa.id for sa in gone.values() if self.get(sa.id) is sa]

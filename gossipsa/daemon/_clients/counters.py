@@ -11,7 +11,7 @@ import trio
 from gossipsa.backends._reconciler.calls import SAS_AT_ONCE
 from gossipsa.backends._reconciler.live_sas import CreatorLimits
 from gossipsa.backends._reconciler.reconciler import Reconciler
-from gossipsa.backends.batches import in_turns
+from gossipsa.backends.batches import in_turns, pause_if_many
 from gossipsa.backends.install.client_parts import SaPair, counters_of, sa_pairs
 from gossipsa.backends.install.packet_limits import needs_fence
 from gossipsa.backends.kernel.backend import KernelSa, SaId
@@ -155,6 +155,7 @@ class CounterReader:
         self._counts.add(Count.COUNTER_DUMPS)
         gone, self._sas = getattr(sas, "gone", None) if sas is self._sas else None, sas
         pairs, self._followed = self._followed, {}
+        await pause_if_many(new)
         suspects, self._odd = [*filter(None, map(sas.get, self._odd)), *new], {}
         async for part in in_turns(suspects, SAS_AT_ONCE):
             self._odd.update({sa.id: sa for sa in part if needs_fence(sa) or _is_reused(sa)})

@@ -8,6 +8,7 @@ from contextlib import suppress
 import trio
 from msgspec.structs import replace
 
+from gossipsa.backends.batches import pause_if_many
 from gossipsa.backends.install.client_parts import sa_ids, sa_pairs
 from gossipsa.backends.kernel._inbound_watch import InboundWatch
 from gossipsa.backends.kernel._outbound_watch import OutboundWatch
@@ -64,7 +65,9 @@ class EspWitness:
         gone: Collection[SaId] | None = None,
     ) -> EspObserved:
         """`addresses` are the local ones that have clients, and `served` has the clients' SAs."""
+        await pause_if_many(changed)
         observed = self._watch.take(sas, changed, self._samples)
+        await pause_if_many(changed)
         before, counts = self._counts, read_drop_counts()
         self._counts = counts
         has_drops = before is None or counts is None or before.inbound != counts.inbound
@@ -81,6 +84,7 @@ class EspWitness:
             for outbound, _ in sa_pairs(state)
             if outbound in behind
         )
+        await pause_if_many(changed)
         if unusable := await self._policies.unusable(sas, served):
             damaged |= {client for client, state in clients.items() if not unusable.isdisjoint(sa_ids(state))}
         ike_drops, self._ike_drops = self._ike_drops, read_udp_drops(self._nat_port)

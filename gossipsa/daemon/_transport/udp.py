@@ -102,23 +102,27 @@ class MeshSocket:
         """
         while True:
             await trio.lowlevel.wait_readable(self._udp)
-            for _ in range(_BATCH_MAX):
-                try:
-                    data, address = self._udp.recvfrom(DATAGRAM_BYTES_MAX + 1)
-                except BlockingIOError:
-                    break
-                except OSError as error:
-                    # An ICMP error about something sent earlier.
-                    if error.errno in _SOCKET_UNUSABLE:
-                        raise
-                    continue
-                if len(data) > DATAGRAM_BYTES_MAX:
-                    self._counts.add(Count.DATAGRAMS_OVERSIZED)
-                    continue
-                self._unread.put(DatagramReceived(source=endpoint_of(address), data=data))
-                self._counts.add(Count.DATAGRAMS_RECEIVED)
+            self.poll()
             if callable(wake):
                 wake()
             else:
                 while datagram := self._unread.take():
                     await wake.send(datagram)
+
+    def poll(self) -> None:
+        """Move a batch of waiting datagrams to the queue. Never blocks."""
+        for _ in range(_BATCH_MAX):
+            try:
+                data, address = self._udp.recvfrom(DATAGRAM_BYTES_MAX + 1)
+            except BlockingIOError:
+                break
+            except OSError as error:
+                # An ICMP error about something sent earlier.
+                if error.errno in _SOCKET_UNUSABLE:
+                    raise
+                continue
+            if len(data) > DATAGRAM_BYTES_MAX:
+                self._counts.add(Count.DATAGRAMS_OVERSIZED)
+                continue
+            self._unread.put(DatagramReceived(source=endpoint_of(address), data=data))
+            self._counts.add(Count.DATAGRAMS_RECEIVED)

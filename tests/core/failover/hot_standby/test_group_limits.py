@@ -12,7 +12,7 @@ from msgspec.structs import replace
 from gossipsa.core.failover._hot_standby.group_claims import GroupGrants
 from gossipsa.core.failover._state.redirect import SendRedirect
 from gossipsa.core.model import inputs
-from gossipsa.core.model.effects import ForwardArmed
+from gossipsa.core.model.effects import ForwardArmed, SendDatagram
 from gossipsa.core.model.failover_messages import AnswerGroupClaim
 from gossipsa.identifiers import Endpoint
 from gossipsa.ipsec.security_association import SaCounters
@@ -84,3 +84,18 @@ def test_copy_is_not_armed_beside_a_connection_that_the_standby_serves(shared):
     mesh.give("b", inputs.ClientDeleted(served))
     mesh.wait(3)
     assert list(mesh.armed["b"]) == [copied]
+
+
+def test_probe_is_answered_without_a_batch_of_the_takeover():
+    mesh = ArmedMesh("lan", 600)
+    mesh.kill(OWNER)
+    # The batches begin when the pings no longer carry the news of that death.
+    mesh.delays_ns[ForwardArmed] = 3 * SECOND
+    holder = mesh.wait_for(ForwardArmed)
+    mesh.wait(2.9)
+    mesh.cost_ns, core, answers = SECOND // 50, mesh.cores[holder], []
+    for step in mesh.run(for_ns=2 * SECOND):
+        is_busy = step.name == holder and core.next_deadline_ns() <= step.begun_ns
+        if is_busy and isinstance(step.event, inputs.DatagramReceived):
+            answers.append({type(each) for each in step.effects})
+    assert {SendDatagram} in answers

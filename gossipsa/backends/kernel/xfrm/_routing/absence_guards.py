@@ -11,6 +11,7 @@ from collections.abc import Collection, Iterable, Mapping, Set
 
 from gossipsa.backends._netlink.sockets import RequestSocket
 from gossipsa.backends._packets.ip import FAMILIES
+from gossipsa.backends.batches import pause_if_many
 from gossipsa.backends.guards._quick_cover import quick_cover
 from gossipsa.backends.guards._traffic import ANYWHERE, Match
 from gossipsa.backends.guards.cover import SHORTEST_LENGTH, cover
@@ -73,6 +74,7 @@ class AbsenceGuards:
 
     async def replace(self, inner: Mapping[Match, IpAddress], outer: Set[Match]) -> None:
         """Guard this traffic and no other. `inner` has the outer address of each client."""
+        await pause_if_many(inner)
         groups: dict[_Group, dict[Match, IpAddress]] = {group: {} for group in _GROUPS}
         for match, peer in inner.items():
             source = match.source
@@ -117,7 +119,9 @@ class AbsenceGuards:
             sources = frozenset([ANYWHERE[width]])
         else:
             sources = cover((match.source for match in traffic), at_most=_SOURCES_MAX)
+        await pause_if_many(traffic)
         peers = {_first(match.destination): peer for match, peer in traffic.items()}
+        await pause_if_many(traffic)
         routes = [
             ClientRoute(each.to_network(), peers.get(_first(each)) or next(iter(peers.values())))
             for each in quick_cover(

@@ -8,6 +8,7 @@ from zlib import crc32
 
 from gossipsa.backends._netlink.framing import HEADER
 from gossipsa.backends._netlink.sockets import RequestSocket
+from gossipsa.backends.batches import pause_if_many
 from gossipsa.backends.kernel.backend import KernelSa
 from gossipsa.backends.kernel.xfrm._codec.sa_record import decode_kernel_sa
 from gossipsa.backends.kernel.xfrm._codec.uapi import XfrmMessageType
@@ -33,9 +34,11 @@ class SaDumps:
         skim = partial(decode_changed, self._decoded, found)
         rest = await self._requests.dump(request, decode_kernel_sa, what="cannot list SAs", skim=skim)
         if len(self._decoded) > _KEPT_MAX * len(found):
+            await pause_if_many(found)
             current = set(map(id, found))
             self._decoded = {key: sa for key, sa in self._decoded.items() if id(sa) in current}
         found += rest
+        await pause_if_many(found)
         return found
 
 

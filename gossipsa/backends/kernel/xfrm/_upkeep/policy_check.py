@@ -14,7 +14,7 @@ from contextlib import suppress
 import trio
 
 from gossipsa.backends._netlink.framing import split_attributes
-from gossipsa.backends.batches import in_turns
+from gossipsa.backends.batches import in_turns, pause_if_many
 from gossipsa.backends.kernel.backend import KernelSa, SaId
 from gossipsa.backends.kernel.xfrm._codec.uapi import (
     Action,
@@ -30,6 +30,7 @@ from gossipsa.backends.kernel.xfrm._spd.policies import (
     remote_network,
 )
 from gossipsa.backends.kernel.xfrm._spd.policy_ledger import PolicyKey
+from gossipsa.backends.kernel.xfrm.pacing import paced
 from gossipsa.errors import KernelError
 from gossipsa.ipsec.traffic_selector import Network
 
@@ -55,6 +56,7 @@ class PolicyCheck:
             return self._found
         with suppress(KernelError):
             usable = await _usable_reqids(await self._listed(), sas)
+            await pause_if_many(sas)
             suspects = {key for key, sa in sas.items() if sa.reqid not in usable and key in served}
             self._found, self._suspects = suspects & self._suspects, suspects
         self._due_s = began_s + max(_INTERVAL_S, min(trio.current_time() - began_s, 1) / _SHARE)
@@ -69,7 +71,7 @@ async def _usable_reqids(policies: Mapping[PolicyKey, bytes], sas: Container[SaI
     inbound: set[int] = set()
     outbound: list[PolicyRecord] = []
     open_to_any: dict[PolicyKey, PolicyRecord] = {}
-    for key, record in passing.items():
+    async for key, record in paced(passing.items()):
         if record is None:
             continue
         selector, direction, mark, interface_id, is_sub = key
