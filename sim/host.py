@@ -386,7 +386,7 @@ class Host:
         self.ike_daemon.stop()
         self.ike_daemon = self._awaits_ike_daemon = None
         for known in self.deleted_unseen:
-            known.forced_ns = None
+            known.unseen = None
         self._broke("ike-daemon-killed")
         if self.process is not None:
             self._feed_soon(inputs.IkeDaemonStopped())
@@ -655,13 +655,15 @@ class Host:
             self._feed_soon(inputs.ClientDeleted(daemon_session.client, how, is_premature=is_premature))
         else:
             self.deleted_unseen.append(daemon_session)
-            if daemon_session.has_sent_delete:
-                daemon_session.forced_ns = self.clock.now_ns
+            if daemon_session.has_sent_delete or daemon_session.is_prompt:
+                daemon_session.unseen = daemon_session.deletion, self.clock.now_ns
 
     def complete_deletion(self, known: DaemonSession) -> None:
         """Do what gossipsa's strongSwan adapter does if it lists an IKE_SA with a pending DELETE."""
         daemon = self.ike_daemon
         if known.session.is_deleting and daemon is not None and not daemon.is_behind:
+            # For a session without a record, the adapter only notes the DELETE, and charon completes it.
+            known.unseen = inputs.Deletion.PENDING, self.clock.now_ns
             daemon.terminate(known)
 
     @property

@@ -75,8 +75,10 @@ class DaemonSession:
         """True if the session was deleted while an open request was too young to time out."""
         self.has_sent_delete = False
         """True if a forced deletion has sent its DELETE."""
-        self.forced_ns: int | None = None
-        """When the running daemon has deleted the session by force, while no gossipsa followed it."""
+        self.is_prompt = False
+        """True while the daemon handles a request, or a response that is not overdue."""
+        self.unseen: tuple[Deletion, int] | None = None
+        """How and when the running daemon has deleted the session, while no gossipsa followed it."""
         self.old_keys: frozenset[int] | None = None
         """After an adoption: the outbound SPIs that an earlier instance or a record has had."""
         self.has_told_addresses = True
@@ -324,7 +326,10 @@ class SimulatedIkeDaemon:
                 self._refuse(header, source, destination)
             return
         if (known := self._with_ike_sa(header)) is not None:
+            asked_ns = known.session.asked_ns if header.is_response else self._clock.now_ns
+            known.is_prompt = asked_ns is not None and self._clock.now_ns - asked_ns < OVERDUE_S * SECOND_NS
             known.session.receive(header, data, source)
+            known.is_prompt = False
 
     # The `SessionOwner` interface.
 

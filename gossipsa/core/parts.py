@@ -354,6 +354,7 @@ class Parts:
             shared, is_lacking=self.imports.is_lacking, replace_keys=self.replace_keys
         )
         self.adoption.on_adopted = self._adopted
+        self.adoption.end_returned = self.ended_sessions.end_returned
         self.stalled_deletions = StalledDeletions()
         self.unserved_clients = UnservedClients(
             shared,

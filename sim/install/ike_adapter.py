@@ -11,7 +11,7 @@ from gossipsa.backends.ike_daemon import ActivateIkeSa, Answer, ExpectRequest, I
 from gossipsa.backends.kernel.client_sas import client_sas
 from gossipsa.backends.kernel.memory_sad import Operation
 from gossipsa.core.model._ike_daemon import UNINTERRUPTIBLE
-from gossipsa.core.model.inputs import ClientDeleted, Deletion
+from gossipsa.core.model.inputs import ClientDeleted
 from gossipsa.errors import ClientNotHeldError, IkeDaemonError, IkeDaemonUnavailableError
 from gossipsa.identifiers import BootId, ClientId, IpAddress
 from gossipsa.ipsec.security_association import ChildSa
@@ -150,9 +150,9 @@ class SimulatedIkeAdapter:
             if known.session.knows(absent.state.ike_sa.spis) and self._host.process is not None:
                 self._host.deleted_unseen.remove(known)
                 event = ClientDeleted(absent.client)
-                if known.forced_ns is not None:
-                    age_ns = max(1, self._host.clock.now_ns - known.forced_ns)
-                    event = ClientDeleted(absent.client, Deletion.FORCED, age_ns)
+                if known.unseen is not None:
+                    how, at_ns = known.unseen
+                    event = ClientDeleted(absent.client, how, max(1, self._host.clock.now_ns - at_ns))
                 self._host.process.feed(event)
                 return
 

@@ -107,6 +107,33 @@ def test_deletion_while_gossipsa_is_down_counts_unless_it_is_stale_or_a_shutdown
     assert fate_of(run) is fate
 
 
+def restarted_alone(*faults):
+    """The owner's gossipsa restarts while it reaches no replica. The other clients must not notice."""
+    cuts = ("1000 cutoff g1 mesh +11000", "1000 cutoff g1 stream +11000", "2000 kill g1 +1000")
+    ordered = sorted((*cuts, *faults), key=lambda fault: int(fault.split()[0]))
+    return "; ".join(("g2 c3; 0 service lan", *ordered))
+
+
+ADDRESS_MOVES = "8500 cutoff g1 all +5000"
+
+
+@pytest.mark.parametrize(
+    "faults",
+    [
+        ("3300 terminate c1 gently everywhere", ADDRESS_MOVES),
+        ("3300 quit c1", ADDRESS_MOVES),
+        ("1200 rekey c1 ike", "7000 terminate c1 force everywhere"),
+        ("2500 rekey c1 ike", "7000 quit c1"),
+        ("100 rekey c1 ike", "7000 terminate c1 gently everywhere", ADDRESS_MOVES),
+    ],
+    ids=["unlisted", "unlisted-quit", "rekey-not-replicated", "rekey-while-down", "moved-and-back"],
+)
+def test_session_that_ends_before_its_record_returns_stays_ended(faults):
+    outcome, _ = judge(parse_schedule(restarted_alone(*faults)), 1)
+    assert outcome.violation is None
+    assert outcome.fates == {"c1": Fate.TERMINATED, "c2": Fate.SERVED, "c3": Fate.SERVED}
+
+
 def test_forced_termination_behind_an_overdue_request_holds():
     run = begin(f"{CLIENT}; 500 unplug g1 +4000; 600 ask c1", until_s=9)
     run.advance(3 * S)

@@ -423,6 +423,7 @@ class Charon:
 
     def _forget(self, client: ClientId, state: ClientState) -> None:
         self._table.forget(client)
+        self._follower.unseen.followed(state.ike_sa.spis)
         if (deleted := self._requests.close(client)).how is Deletion.PENDING:
             self._follower.outbox.put(deleted)
         self.leases.leaving(client, state)
@@ -529,6 +530,7 @@ class Charon:
                 await self._settle_unknown([listed[spis] for spis in listed.keys() - before], session)
             except IkeDaemonError as error:
                 logger.warning("cannot adopt the clients that charon already has: %s", error)
+                self._follower.unseen.listed(())
             for client in {each.client for each in clients}.difference(held):
                 self._table.forget(client)
         self._follower.sweep.begin()

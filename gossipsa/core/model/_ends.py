@@ -69,6 +69,8 @@ class DatedEnd(Value, frozen=True):
     """The sender's last ownership. The epoch's counter is 0 if the sender no longer knows it."""
     age_ms: Annotated[int, Meta(ge=0, le=1 << 50)]
     """The termination is at least this old."""
+    is_closed: bool = False
+    """True if the deletion may not have been deliberate. It then ends no session whose client was heard."""
 
 
 class EndSessions(Value, frozen=True, tag=106):

@@ -71,7 +71,10 @@ class ClientDeleted(Input, frozen=True):
     client: ClientId
     how: Deletion = Deletion.CLOSED
     age_ns: int = 0
-    """Set if the deletion began before this instance did: how long ago, at least."""
+    """Set if the deletion began before the driver followed the client: how long ago, at least.
+
+    With `CLOSED`, it is set only if the deletion was neither a timeout nor part of a shutdown.
+    """
     is_premature: bool = False
     """With `TIMEOUT`: True if the IKE daemon cannot have given its request up yet."""
 

@@ -300,6 +300,7 @@ class CharonFollower:
     async def take_listing(self, listed: Mapping[IkeSpis, ListedIkeSa], *, revision: int) -> None:
         """Correct the clients that are unchanged since the listing began, at this revision of the table."""
         await self.catch_up()
+        self.unseen.listed(sa for sa in listed.values() if self.table.client_of(sa.spis) is None)
         async for some in in_turns(tuple(listed.values()), _LISTED_A_TURN):
             for sa in some:
                 self.ikev1.notice(sa)
@@ -410,13 +411,20 @@ class CharonFollower:
         return len(batch)
 
     def _take_reported(self, message: HaMessage, arrived_s: float | None, now_ns: int) -> None:
-        if self._is_catching_up and (spis := spis_of(message)):
-            self.unseen.hear(message.type, spis, arrived_s)
+        if spis := spis_of(message):
+            is_followed = self.table.client_of(spis) is not None
+            if self._is_catching_up or (not is_followed and self.unseen.may_be_recorded(spis)):
+                self.unseen.hear(message.type, spis, arrived_s)
+            if is_followed:
+                self.unseen.followed(spis)
         is_update = message.type is MessageType.IKE_UPDATE
         replaced = self.table.unknown_predecessor(spis_of(message)) if is_update else None
         events = self.table.handle(self._with_own_address(message) if is_update else message, now_ns=now_ns)
-        if replaced is not None and events and self.forget_successor(events[0].client, replaced):
-            return
+        if replaced is not None and events:
+            if self.forget_successor(events[0].client, replaced):
+                return
+            if self.unseen.may_be_recorded(replaced):
+                self.unseen.rekeyed(replaced, events[0].client)
         self._emit(events, spis_of(message) if message.type is MessageType.IKE_DELETE else None)
         for event in events:
             if message.type in _MESSAGE_IDS:

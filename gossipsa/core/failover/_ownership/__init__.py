@@ -13,6 +13,7 @@ The modules:
     relays                 finds a client that roamed while it had no owner
     ended_sessions         keeps an ended session from returning
     terminations           finds the deliberate ends that have crossed a move or a repair
+    early_ends             remembers the ends of sessions whose records may still return after a restart
     last_messages          shows whether a DELETE exchange has ended an IKE_SA
     farewells              repeats the DELETE of a terminated session
 """

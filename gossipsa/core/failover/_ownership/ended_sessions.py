@@ -10,6 +10,7 @@ from collections.abc import Callable, Collection, Iterable
 from itertools import islice
 
 from gossipsa.core.failover._ownership.conflict import Conflicts
+from gossipsa.core.failover._ownership.early_ends import EarlyEnd, EarlyEnds
 from gossipsa.core.failover._ownership.farewells import Farewells
 from gossipsa.core.failover._ownership.last_messages import LastMessages
 from gossipsa.core.failover._ownership.terminations import Termination, Terminations, was_stale
@@ -85,6 +86,9 @@ class EndedSessions(FailoverComponent):
         self._forced: dict[ClientId, None] = {}
         """The last forced deletions, which may turn out to be a shutdown."""
         self._departed_ns = self._forced_ns = 0
+        self._early = EarlyEnds()
+        self._early_forced: list[EarlyEnd] = []
+        """Those of the early ends that may turn out to be a shutdown."""
         self._terminations, self._last_messages = Terminations(), LastMessages()
         self._unannounced: dict[GatewayName, dict[Ownership, int]] = {}
         """By former owner: the last ownerships that it has not acknowledged, and how often each was sent."""
@@ -161,6 +165,9 @@ class EndedSessions(FailoverComponent):
             client=client, kind=kind, last=None if kind is EndKind.ORDERED else Ownership.of(record)
         )
         self._announce_last(context)
+        if context.installed.found_ns is not None or record.found_ike_sa is not None:
+            is_forced = not is_stopping and (how is Deletion.FORCED or is_premature)
+            self._note_early(context, how, EarlyEnd(kind, now_ns - age_ns, is_forced), now_ns)
         if how is Deletion.FORCED and self._misses_gateways():
             self._forced[client], self._forced_ns = None, now_ns
         if kind is EndKind.DOUBTFUL:
@@ -173,6 +180,42 @@ class EndedSessions(FailoverComponent):
         self._publish(end, (*(replicas or self._peers.live()[:_WITNESSES]), *context.owned.former))
         if kind is not EndKind.CLOSED:
             self._farewells.begin(record, may_be_ahead=False, is_sent=how is Deletion.FORCED, now_ns=now_ns)
+
+    def _note_early(self, context: ClientContext, how: Deletion, end: EarlyEnd, now_ns: int) -> None:
+        """A deliberate end is never doubtful here, because its date lets the next owner judge it."""
+        message = self._last_messages.before_deletion(context.ike_sa, now_ns)
+        end.is_forced &= how is Deletion.FORCED or message.is_unprovoked()
+        if end.is_forced:
+            self._early_forced.append(end)
+            self._forced_ns = now_ns
+        if end.is_forced or how is Deletion.PENDING:
+            end.kind = EndKind.TERMINATED
+        elif how is Deletion.CLOSED and (end.at_ns < now_ns or message.ends()):
+            end.kind = EndKind.CLOSED
+        self._early.add(context.record.state, end)
+
+    def end_returned(self, record: ClientRecord, now_ns: int) -> bool:
+        """Apply the end of a session to an earlier instance's record, whose client is no longer here.
+
+        Returns:
+            False if the session is not known to have ended.
+        """
+        early = self._early.find(record.state)
+        if early is None or early.kind is EndKind.DOUBTFUL:
+            return False
+        if (record.presumed or record).epoch.boot == self._me.boot:
+            # This instance has served that session since. It may be the peer's next connection.
+            return False
+        last, is_closed = Ownership.of(record), early.kind is EndKind.CLOSED
+        termination = Termination(
+            early.is_forced, True, None, last=last, at_ns=early.at_ns, may_be_stale=True, is_closed=is_closed
+        )
+        self._terminations.add(record.client, termination)
+        if record.epoch.counter:
+            self._publish(SessionEnd(client=record.client, kind=early.kind, last=last), self._peers.live())
+            if not is_closed:
+                self._farewells.begin(record, may_be_ahead=False, now_ns=now_ns)
+        return True
 
     def _watch(self, client: ClientId, how: Deletion, age_ns: int, now_ns: int) -> None:
         """Have the session ordered to end if this deletion turns out to have crossed a move or a repair."""
@@ -195,11 +238,12 @@ class EndedSessions(FailoverComponent):
         )
         is_crossed = context is None or is_own_move or context.is_contested
         termination = Termination(is_forced, is_crossed, None, may_be_stale=may_be_stale)
-        if how is not Deletion.CLOSED:
+        if how is not Deletion.CLOSED or age_ns:
             termination.last, termination.at_ns = last, now_ns - age_ns
+            termination.is_closed = how is Deletion.CLOSED
         elif may_be_stale:
             return
-        if how in (Deletion.CLOSED, Deletion.TIMEOUT):
+        if how in (Deletion.CLOSED, Deletion.TIMEOUT) and not termination.is_closed:
             if (record := context.record if context else self._store.get(client)) is None:
                 return
             message = self._last_messages.before_deletion(record.state.ike_sa, now_ns)
@@ -271,6 +315,8 @@ class EndedSessions(FailoverComponent):
     def ike_daemon_exited(self, *, now_ns: int) -> None:
         """Take back the ends that were part of a shutdown. This gateway may be only a former owner."""
         self._terminations.ike_daemon_exited()
+        for early in self._early_forced:
+            early.kind = EndKind.DOUBTFUL
         for client in self._forced:
             self._leave_copies(client, now_ns)
             if (end := self._ends.get(client)) is not None and end.kind is EndKind.TERMINATED:
@@ -294,7 +340,10 @@ class EndedSessions(FailoverComponent):
             return
         if source.owner == last.owner:
             last = Ownership.of(source)
-        end = SessionEnd(client=client, kind=EndKind.TERMINATED, last=last)
+        elif source.presumed is not None and source.presumed.owner == last.owner:
+            # The client has moved on, but has confirmed no owner since the sender.
+            last = Ownership(client, last.owner, source.presumed.epoch, source.obeyed)
+        end = SessionEnd(client, EndKind.CLOSED if dated.is_closed else EndKind.TERMINATED, last)
         if not end.covers(source):
             # The client has been at a third gateway, for an unknown time.
             return
@@ -302,7 +351,7 @@ class EndedSessions(FailoverComponent):
         if since_ns is None:
             # Not an order, because this gateway may be unaware of another one that serves the client.
             self._publish(end, ())
-        elif not was_stale(dated, served_since_ns=since_ns, now_ns=now_ns):
+        elif not dated.is_closed and not was_stale(dated, served_since_ns=since_ns, now_ns=now_ns):
             # mark: dated-end-ordered
             self.order((client,))
 
@@ -445,6 +494,7 @@ class EndedSessions(FailoverComponent):
             self._departed.clear()
         if now_ns > self._forced_ns + _SHUTDOWN_NS:
             self._forced.clear()
+            self._early_forced.clear()
 
 
 def _may_have_new_owner(context: ClientContext) -> bool:

@@ -56,6 +56,8 @@ class Termination(msgspec.Struct):
     """Set if the IKE daemon has begun the deletion, so that it can become a `DatedEnd`."""
     at_ns: int = 0
     may_be_stale: bool = False
+    is_closed: bool = False
+    """See `DatedEnd`."""
 
 
 def was_stale(dated: DatedEnd, *, served_since_ns: int, now_ns: int) -> bool:
@@ -99,7 +101,7 @@ class Terminations:
 
     def dated_ends(self, clients: Iterable[ClientId], now_ns: int) -> list[DatedEnd]:
         found = filter(None, map(self.dated.get, clients))
-        return [DatedEnd(each.last, (now_ns - each.at_ns) // _MS) for each in found if each.last]
+        return [DatedEnd(it.last, (now_ns - it.at_ns) // _MS, it.is_closed) for it in found if it.last]
 
     def take_newly_dated(self) -> list[ClientId]:
         clients, self._newly_dated = self._newly_dated, []

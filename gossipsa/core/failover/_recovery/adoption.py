@@ -90,6 +90,7 @@ class Adoption(FailoverComponent):
         super().__init__(shared)
         self.before_release: Callable[[ClientContext], None] = Unwired("Adoption.before_release", None)
         self.on_adopted: Action = Unwired("Adoption.on_adopted", None)
+        self.end_returned: Callable[[ClientRecord, int], bool] = Unwired("Adoption.end_returned", False)
         self.was_host_empty = False
         self._keyring = keyring
         self._coordinator = coordinator
@@ -234,6 +235,11 @@ class Adoption(FailoverComponent):
                 self._own(record, now_ns)
                 spis = (child.inbound_spi for child in record.state.children)
                 counters += [self._counters.pop(spi) for spi in spis if spi in self._counters]
+            elif not is_present and self.end_returned(record, now_ns):
+                # mark: record-of-ended-session-dropped
+                self._drop_everywhere(record)
+                if not self._is_accounted_for(client):
+                    self._removals.release(record)
             else:
                 absent.append(record)
         self._release(absent)

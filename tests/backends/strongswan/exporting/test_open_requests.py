@@ -12,6 +12,7 @@ import trio
 
 from gossipsa.backends.ike_daemon import ActivateIkeSa, ExpectRequest, ImportClient
 from gossipsa.backends.strongswan._exporting import unseen_deletions
+from gossipsa.backends.strongswan._exporting.sweep import Sweep
 from gossipsa.core.model._ike_daemon import UNINTERRUPTIBLE
 from gossipsa.core.model.inputs import Deletion
 from gossipsa.ikev2.header import decode_header
@@ -109,6 +110,51 @@ async def test_backlog_shows_only_a_forced_termination_by_the_running_charon(
     is_forced = cause == "force"
     assert follower.deletions[name] is (Deletion.FORCED if is_forced else Deletion.CLOSED)
     assert (follower.last_deletion.age_ns > 400_000_000) == is_forced
+
+
+@pytest.mark.parametrize(
+    ("cause", "how"),
+    [
+        ("unanswered", Deletion.PENDING),
+        ("still-open", Deletion.PENDING),
+        ("force", Deletion.FORCED),
+        ("rekey-and-force", Deletion.FORCED),
+        ("quit", Deletion.CLOSED),
+    ],
+)
+async def test_end_before_the_record_returns_is_reported_with_its_age(
+    gateway, client, cause, how, monkeypatch
+):
+    monkeypatch.setattr(unseen_deletions, "AT_ONCE_S", 0.15)
+    # The end comes before charon has repeated the IKE_SA.
+    monkeypatch.setattr(Sweep, "want", lambda _: None)
+    await gateway.start()
+    held = held_socket()
+    async with beside(gateway, inherited=held.dup()) as follower:
+        await connect(client, 0, QUIET)
+        name, state = await follower.only_client()
+    force = ("terminate", {"ike": "rw", "force": "yes", "timeout": "-1"})
+    if cause == "rekey-and-force":
+        await gateway.request("rekey", {"ike": "rw"})
+        await follower.until(lambda: "IKE_SA deleted" in gateway.log)
+        await gateway.request(*force)
+    if how is Deletion.PENDING:
+        client.freeze()
+        await gateway.request(*TERMINATE)
+    async with beside(gateway, inherited=held) as follower:
+        follower.charon.follower.requests.is_followed = True
+        await follower.charon.adopt_clients([])
+        if cause == "force":
+            await gateway.request(*force)
+        elif cause == "quit":
+            await client.request("terminate", {"ike-id": "1"})
+        elif cause == "unanswered":
+            await follower.until(lambda: "giving up" in gateway.log)
+        await trio.sleep(0.5)
+        await follower.charon.adopt_clients([ImportClient(client=name, state=state)])
+        await follower.until(lambda: name in follower.deletions)
+    assert follower.deletions[name] is how
+    assert follower.last_deletion.age_ns > 400_000_000
 
 
 async def test_radius_disconnect_request_ends_a_sleepers_session(gateway, client):

@@ -31,6 +31,33 @@ def test_only_a_deletion_at_once_after_a_request_is_forced(asked_s, deleted_s, h
     assert unseen.explain(ClientDeleted(CLIENT), spis).how is how
 
 
+@pytest.mark.parametrize(
+    ("request_kind", "deleted_s", "is_dated"),
+    [
+        (MessageType.IKE_MID_RESPONDER, 2.0002, True),
+        (MessageType.IKE_MID_INITIATOR, 2.1, True),
+        (MessageType.IKE_MID_INITIATOR, 167.0, False),
+    ],
+    ids=["clients-delete", "answered", "timeout"],
+)
+def test_only_a_deletion_after_an_exchange_is_dated(request_kind, deleted_s, is_dated):
+    unseen, spis = UnseenDeletions(), STATE.ike_sa.spis
+    unseen.charon_started_s = 1.0
+    unseen.hear(request_kind, spis, 2.0)
+    unseen.hear(MessageType.IKE_DELETE, spis, deleted_s)
+    event = unseen.explain(ClientDeleted(CLIENT), spis)
+    assert (event.how, bool(event.age_ns)) == (Deletion.CLOSED, is_dated)
+
+
+def test_deletion_of_a_replaced_ike_sa_is_not_dated():
+    unseen, spis = UnseenDeletions(), STATE.ike_sa.spis
+    unseen.charon_started_s = 1.0
+    unseen.rekeyed(spis, CLIENT)
+    unseen.hear(MessageType.IKE_MID_RESPONDER, spis, 2.0)
+    unseen.hear(MessageType.IKE_DELETE, spis, 2.001)
+    assert unseen.explain(ClientDeleted(CLIENT), spis) == ClientDeleted(CLIENT)
+
+
 def test_message_that_an_older_release_has_left_gets_no_false_date():
     with socket.socket(type=socket.SOCK_DGRAM) as held, socket.socket(type=socket.SOCK_DGRAM) as charon:
         held.bind(("127.0.0.1", 0))

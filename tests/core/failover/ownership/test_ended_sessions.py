@@ -336,3 +336,37 @@ def test_dated_end_is_forgotten_when_the_session_returns(gateway, is_back):
         gateway.own(MOVED)
         gateway.ended_sessions.check(CLIENT)
     assert gateway.ended_sessions.has_any != is_back
+
+
+def end_early(gateway, how):
+    gateway.own(MOVED).installed.found_ns = NOW
+    delete(gateway, how)
+
+
+def test_early_end_applies_only_to_records_of_an_earlier_instance(gateway):
+    end_early(gateway, Deletion.PENDING)
+    assert not gateway.ended_sessions.end_returned(record_of(ME, 4), NOW)
+    assert gateway.ended_sessions.end_returned(record_of(), NOW)
+
+
+def test_early_end_is_taken_back_if_it_was_a_shutdown(gateway):
+    end_early(gateway, Deletion.FORCED)
+    gateway.ended_sessions.ike_daemon_exited(now_ns=NOW)
+    assert not gateway.ended_sessions.end_returned(record_of(), NOW)
+
+
+def test_early_timeout_of_a_gateway_that_is_cut_off_ends_no_record(gateway):
+    gateway.pull_cable()
+    end_early(gateway, Deletion.TIMEOUT)
+    assert not gateway.ended_sessions.end_returned(record_of(), NOW)
+
+
+@pytest.mark.parametrize(("is_heard", "kind"), [(False, CLOSED), (True, None)])
+def test_dated_close_ends_only_a_client_that_was_not_heard(gateway, is_heard, kind):
+    context = gateway.own(MOVED)
+    context.whereabouts.taken = record_of()
+    context.whereabouts.heard_ns = NOW if is_heard else None
+    dated = DatedEnd(Ownership.of(record_of()), 0, is_closed=True)
+    gateway.ended_sessions.hear(EndSessions(ends=(), dated=(dated,)), now_ns=NOW)
+    end = gateway.ended.get(CLIENT)
+    assert (end and end.kind) == kind
