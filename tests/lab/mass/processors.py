@@ -66,6 +66,8 @@ class Processors:
     def _core(self, name: str) -> Path:
         group = _cgroup(name)
         (group / "cpu.max").write_text(f"{_TICK_US} {_TICK_US * self.cores}")
+        # Busy clients must not get any of this share.
+        (group / "cpu.weight").write_text("10000")
         # The kernel charges whole ticks. Without a reserve, each would pause even an idle daemon.
         (group / "cpu.max.burst").write_text(str(_TICK_US))
         Path("/proc/sys/kernel/sched_cfs_bandwidth_slice_us").write_text("1000")
