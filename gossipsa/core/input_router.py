@@ -112,6 +112,7 @@ class InputRouter:
                     parts.imports.awaited((client,))
                 else:
                     parts.imports.imported(client)
+                    parts.lifetimes.activated(client, now_ns)
             case RekeyTimesListed():
                 parts.rekeys.keys.rekey_times = event.seconds
                 parts.lifetimes.listed(event, now_ns=now_ns)

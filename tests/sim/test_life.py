@@ -6,6 +6,7 @@ import pytest
 
 from sim.life.campaign import draw_life_schedule
 from sim.play import judge, play
+from sim.virtual_clock import SECOND_NS
 
 LAN = "g2 c1; 0 service lan"
 LONG_CHILD = "0 lifetimes c1 child.rekey_time=40 child.life_time=600 child.rand_time=0"
@@ -140,3 +141,18 @@ def test_ordinary_life_does_no_harm(seed):
     outcome, _ = judge(draw_life_schedule(seed), seed)
     assert not outcome.problem
     assert outcome.cluster.trace.counts["ike-rekey"] > outcome.cluster.settings.clients
+
+
+def test_overdue_ike_rekey_of_a_client_with_an_expired_key_follows_its_activation():
+    outcome = play(
+        f"{LAN}; 0 defer off; 0 lifetimes c1 rekey_time=30 over_time=40 rand_time=0 child.rekey_time=20 "
+        "child.life_time=25; 2000 vanish c1; 60000 drain g1 +50000"
+    )
+    assert not outcome.problem
+
+
+def test_standby_that_gives_a_client_up_lets_the_next_one_try_at_once():
+    outcome = play(f"g3 c1; {LONG_CHILD}; 2000 vanish c1; 190000 crash g1 +99000")
+    assert not outcome.problem
+    first, second = (each.at_ns for each in outcome.cluster.trace.notes if "client-given-up" in each.text)
+    assert second - first < 16 * SECOND_NS

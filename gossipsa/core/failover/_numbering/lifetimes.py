@@ -118,6 +118,8 @@ class _Progress(msgspec.Struct):
     """When an IKE_SA of unknown age gets its extra rekey."""
     is_silent: bool = False
     """True while that waits for a sign of the client."""
+    is_lacking: bool = False
+    """True while the timers wait for the IKE daemon to get the client."""
 
 
 class Lifetimes(FailoverComponent):
@@ -173,6 +175,11 @@ class Lifetimes(FailoverComponent):
         progress = self._progress.get(context.client)
         if progress is not None and any(each.is_silent for each in progress.values()):
             self._timers.set(context.client, now_ns)
+
+    def activated(self, client: ClientId, now_ns: int) -> None:
+        """Resume the timers that were due before the IKE daemon had the client."""
+        if any(each.is_lacking for each in self._progress.get(client, {}).values()):
+            self._timers.set(client, now_ns)
 
     def forget(self, client: ClientId) -> None:
         self._timers.cancel(client)
@@ -266,7 +273,8 @@ class Lifetimes(FailoverComponent):
 
     def _run(self, context: ClientContext, sa: _Sa, progress: _Progress, now_ns: int) -> int | None:
         """Do what is due for one SA, and return when to look at it again."""
-        if self._is_lacking(context.client):
+        progress.is_lacking = self._is_lacking(context.client)
+        if progress.is_lacking:
             return now_ns + _LACKING_NS
         if progress.endings:
             return self._end(context, sa, progress, now_ns)

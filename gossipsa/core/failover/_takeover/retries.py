@@ -110,6 +110,7 @@ class TakeoverRetries(FailoverComponent):
         hold_ns = self._hold_ns(context)
         held_until_ns = attempt.hold(until_ns=now_ns + hold_ns)
         if not attempt.failure and self._is_abandoned(context, now_ns):
+            self._end_claim(context, record)
             self._give_up(context, now_ns)
             return
         wait_ns = self._settings.hold_retry_ns
@@ -136,13 +137,18 @@ class TakeoverRetries(FailoverComponent):
         if context.cause is Event.UNFIT:
             # No claim was sent, and dead_gateways.py has reported all such clients in one event.
             return
+        self._end_claim(context, record)
+        if not self.leave_to_owner(context, now_ns) and not self._sleepers.is_asleep(context):
+            detail = attempt.failure or _refusal_of(attempt)
+            self._outbox.report("client-held", client=context.client, gateway=attempt.owner, detail=detail)
+
+    def _end_claim(self, context: ClientContext, record: ClientRecord) -> None:
+        """Let the next replica try. It would otherwise wait for this takeover's outcome."""
+        attempt = context.attempt
         others = dict.fromkeys(holder.gateway for holder in (*record.replicas, *attempt.entrusted))
         for name in self._peers.live() if attempt.is_brought else others:
             if name != self._me.gateway and self._peers.is_live(name):
                 self._notices.end_claim(name, context.client, attempt.ended_claim)
-        if not self.leave_to_owner(context, now_ns) and not self._sleepers.is_asleep(context):
-            detail = attempt.failure or _refusal_of(attempt)
-            self._outbox.report("client-held", client=context.client, gateway=attempt.owner, detail=detail)
 
     def is_outdated(self, context: ClientContext) -> bool:
         """True if the stored copy shows that a rekey has replaced the IKE_SA that the takeover uses.
