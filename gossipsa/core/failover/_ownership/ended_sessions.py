@@ -9,6 +9,8 @@ from __future__ import annotations
 from collections.abc import Callable, Collection, Iterable
 from itertools import islice
 
+from msgspec.structs import replace
+
 from gossipsa.core.failover._ownership.conflict import Conflicts
 from gossipsa.core.failover._ownership.early_ends import EarlyEnd, EarlyEnds
 from gossipsa.core.failover._ownership.farewells import Farewells
@@ -86,6 +88,8 @@ class EndedSessions(FailoverComponent):
         self._forced: dict[ClientId, None] = {}
         """The last forced deletions, which may turn out to be a shutdown."""
         self._departed_ns = self._forced_ns = 0
+        self._left_behind: dict[IkeSpis, ClientId] = {}
+        """The IKE_SAs that ended sessions may have left at former owners that were out of touch."""
         self._early = EarlyEnds()
         self._early_forced: list[EarlyEnd] = []
         """Those of the early ends that may turn out to be a shutdown."""
@@ -176,6 +180,10 @@ class EndedSessions(FailoverComponent):
             if record.former_owners and record.presumed is None:
                 self._ends.add(end)
             return
+        if (taken := context.whereabouts.taken) is not None and not self._peers.is_alive(taken.owner):
+            self._left_behind[taken.state.ike_sa.spis] = client
+            if len(self._left_behind) > _REPEATED_MAX:
+                del self._left_behind[next(iter(self._left_behind))]
         replicas = [each.gateway for each in record.replicas]
         self._publish(end, (*(replicas or self._peers.live()[:_WITNESSES]), *context.owned.former))
         if kind is not EndKind.CLOSED:
@@ -423,6 +431,14 @@ class EndedSessions(FailoverComponent):
         if (unsaved := self._ends.take_unsaved()) is not None and self._has_effects:
             self._outbox.do(unsaved)
 
+    def _end_twins(self) -> None:
+        """A former owner that restarts without the record can give its stale IKE_SA another client ID."""
+        for spis, client in self._left_behind.items():
+            twin, end = self._store.of_ike_sa(spis), self._ends.get(client)
+            if twin is not None and twin.client != client and end is not None and end.covers(twin):
+                last = end.last and replace(end.last, client=twin.client)
+                self._publish(SessionEnd(twin.client, end.kind, last), (twin.owner,))
+
     def _apply(self, client: ClientId, now_ns: int, *, is_overdue: bool = False) -> None:
         end, context = self._ends.get(client), self._contexts.ours(client)
         record = context.record if context else self._store.get(client)
@@ -489,6 +505,7 @@ class EndedSessions(FailoverComponent):
             self._owe_dated(name, dated)
         for name in tuple(filter(self._peers.is_live, self._unannounced)):
             self._announce_again(name)
+        self._end_twins()
         self._last_messages.every_second(now_ns)
         if now_ns > self._departed_ns + _REMOVAL_NS:
             self._departed.clear()
