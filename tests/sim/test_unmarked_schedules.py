@@ -371,3 +371,13 @@ def test_restarted_owner_gets_the_record_of_a_client_that_is_being_taken_over() 
 def test_deferred_import_of_an_abandoned_connection_leaves_the_traffic_to_the_next_one() -> None:
     schedule = "g3 c3; 0 tickets 1; 0 defer 4000; 500 cutoff g3 all +2038; 1500 reconnect c3 g3"
     assert not play(schedule, 1799300292).problem
+
+
+def test_takeover_starts_again_for_a_client_that_roamed_into_a_nat_behind_a_partition() -> None:
+    schedule = (
+        "g2 c4; 0 service route; 0 divide g1,c2,c3,c1|g2,c4 +6957; 0 steps 3000 +12648; 0 defer 4000; "
+        "0 quirk c1 nat; 0 quirk c2 nat; 0 quirk c3 nat; 218 lose to c4 4; 447 sleep c1 rebind +22261; "
+        "1205 oneway g2 c1,c3,g1 ike +4252; 1983 sleep c3 +16653; 4616 roam c4 nat; 6589 rebind c3; "
+        "11309 sleep c2 rebind +12121"
+    )
+    assert not play(schedule, 1799700131).problem

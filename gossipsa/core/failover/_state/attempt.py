@@ -10,6 +10,7 @@ from gossipsa.core.model._final_states import FinalState
 from gossipsa.core.model.record import ClientRecord
 from gossipsa.core.replication.packed_record import PackedRecord
 from gossipsa.identifiers import BootId, Endpoint, Epoch, GatewayInstance, GatewayName, IpAddress
+from gossipsa.ikev2.nat_detection import is_encapsulated
 from gossipsa.ipsec.lanes import NumberRange
 from gossipsa.ipsec.security_association import IkeSpis
 
@@ -232,10 +233,11 @@ class TakeoverAttempt:
                 self.redirect.begin_again()
 
     def is_outdated_by(self, newest: PackedRecord | None) -> bool:
-        """True if the stored copy shows that a rekey has replaced the IKE_SA that this attempt uses."""
+        """True if the stored copy shows that the client has rekeyed its IKE_SA, or roamed across a NAT."""
         if self.record is None or newest is None or newest.version == self.record.version:
             return False
-        return newest.unpack().state.ike_sa.spis != self.record.state.ike_sa.spis
+        theirs, ours = newest.unpack().state.ike_sa, self.record.state.ike_sa
+        return theirs.spis != ours.spis or is_encapsulated(theirs) != is_encapsulated(ours)
 
     def heard_at(self, source: Endpoint) -> None:
         """Send further redirects to `source`, from which an authentic request came."""

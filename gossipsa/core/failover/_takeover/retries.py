@@ -151,9 +151,9 @@ class TakeoverRetries(FailoverComponent):
                 self._notices.end_claim(name, context.client, attempt.ended_claim)
 
     def is_outdated(self, context: ClientContext) -> bool:
-        """True if the stored copy shows that a rekey has replaced the IKE_SA that the takeover uses.
+        """True if the stored copy shows that the takeover uses an old IKE_SA, or the wrong encapsulation.
 
-        An owner behind a partition may have rekeyed the client, and replicates that when the partition ends.
+        An owner behind a partition replicates a rekey or an address update only when the partition ends.
         """
         return context.attempt.is_outdated_by(self._store.peek(context.client))
 

@@ -37,7 +37,7 @@ class Reason(Enum):
     OWNER_MAY_RELEASE = "the client's owner is back, and may have newer keys"
 
     ADDRESS_ELSEWHERE = "it does not hold the client's service address"
-    RECORD_OUTDATED = "the client's IKE_SA was rekeyed during this attempt"
+    RECORD_OUTDATED = "the client has rekeyed its IKE_SA or roamed during this attempt"
     CLAIM_REFUSED = "another replica has refused its claim"
     CHARON_DOWN = "its charon is down"
     GROUP_TIMED_OUT = "the takeover of the client's group has timed out"
@@ -125,7 +125,7 @@ def _cannot_serve_here(facts: ClientFacts | GroupFacts) -> Reason | None:
         return Reason.ADDRESS_ELSEWHERE
     # mark: outdated-redirect-ended
     if facts.step is Step.COMMIT and facts.is_outdated:
-        # The owner rekeyed the client behind a partition, and its copy has only now arrived.
+        # The client did that with its owner behind a partition, whose copy has only now arrived.
         return Reason.RECORD_OUTDATED
     return None
 
