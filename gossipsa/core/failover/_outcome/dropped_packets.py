@@ -86,7 +86,7 @@ class DroppedPackets(FailoverComponent):
         return spi in self._lost or self._contexts.has_inbound_spi(spi)
 
     def persists_without_child(self, context: ClientContext, sample: EspSample, now_ns: int) -> bool:
-        """Count a packet with an unknown SPI from a client without a CHILD_SA. True once it keeps sending."""
+        """Count a packet with an unknown SPI that seems to be a client's. True once such packets persist."""
         is_awaited = context.installed.owes_child or context.record.state.uncarried
         if is_awaited or sample.has_sa or sample.destination.address != context.ike_sa.local.address:
             return False

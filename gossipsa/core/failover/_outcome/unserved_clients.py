@@ -28,6 +28,7 @@ from gossipsa.core.model.record import ClientRecord
 from gossipsa.identifiers import ClientId, IpAddress
 from gossipsa.ikev2._empty_messages import is_empty
 from gossipsa.ikev2.header import Header
+from gossipsa.ikev2.rekey_support import refuses_child_rekeys
 
 _S = 1_000_000_000
 REPAIRS_MAX, _REPAIR_NS = 2, 8 * _S
@@ -142,7 +143,8 @@ class UnservedClients(FailoverComponent):
             if not self._packets.is_known(each.spi)
         }
         for context in tuple(self._contexts.all_ours()) if senders else ():
-            if not (context.owned.is_presumed or context.record.state.is_bare):
+            is_bare = context.record.state.is_bare
+            if not (context.owned.is_presumed or is_bare or _may_have_other_keys(context, now_ns)):
                 continue
             address, port = context.remote.address, context.remote.port
             if (sample := senders.get((address, port)) or senders.get((address, False))) is None:
@@ -245,3 +247,10 @@ def _is_protected(context: ClientContext) -> bool:
     """True if the record has all that an import needs, although it may differ from the real SAs."""
     reasons = {IneligibleReason.of(each.what) for each in context.record.state.uncarried}
     return {context.owned.obstacle(), *reasons} <= {None, IneligibleReason.SA_DIFFERS}
+
+
+def _may_have_other_keys(context: ClientContext, now_ns: int) -> bool:
+    """True if a moved client seems silent, and no rekey has replaced a CHILD_SA that may be outdated."""
+    if not context.record.former_owners or context.whereabouts.is_heard_since(now_ns - AWAKE_NS):
+        return False
+    return refuses_child_rekeys(context.ike_sa)
