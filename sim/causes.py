@@ -1,7 +1,8 @@
 """Recognises the causes in docs/internals/known-races.md, from what a run has done to each client.
 
-A cause counts only for the connection that it has struck, and lapses when that recovers. Except for
-`IN_FLIGHT`, it also needs two faults by the time at which it strikes.
+A cause counts only for the connection that it has struck, and lapses when that recovers. It also needs two
+faults by the time at which it strikes, unless the one fault has kept a message from every gateway that could
+have used it: state in flight, keys from behind a partition, or a request to an unrouted address.
 """
 
 from __future__ import annotations
@@ -20,6 +21,7 @@ from gossipsa.ikev2.header import decode_header
 from gossipsa.ikev2.message import Message
 from gossipsa.ipsec.security_association import IkeSpis
 from sim import ike_session
+from sim.addresses.service_cluster import ServiceHost
 from sim.checkers.moves import BystandersStay
 from sim.checkers.servability import is_heard
 from sim.client import Client
@@ -27,6 +29,7 @@ from sim.cluster import SAMPLE_INTERVAL_NS, Cluster
 from sim.few_faults import count_faults
 from sim.habits import Quirk
 from sim.host import Host
+from sim.ike_daemon import DaemonSession
 from sim.network import MESH_TRAFFIC, Weather
 from sim.observations import ClientDismissed, ClientMoved, Observation
 from sim.reach import Fact, Reach, facts_of, newest_facts, tapping
@@ -70,6 +73,8 @@ class _Copies:
 
     receiver: object
     """The IKE daemon that the client was talking to when the fact arose."""
+    unlinked: frozenset[Host]
+    """The gateways that a partition hid from the client's gateway then."""
     uncopied_ns: int = 0
     """For how long its owner could have copied it, and has not."""
     is_unknown: bool = False
@@ -101,6 +106,8 @@ class _Case:
     """For how long some gateway has been able to serve it."""
     was_ignored: bool = False
     """Whether it has transmitted its current request when a gateway should have answered."""
+    was_routed: bool = False
+    """Whether its address was routed at any of those transmissions."""
     busy_with: dict[int, int] = field(default_factory=dict)
     """By the message ID of a rekey that it has refused: that of its own request, if one was open."""
 
@@ -131,6 +138,7 @@ class Causes:
         return tapping(
             (Host, "send_ike_message", self._note_request),
             (Host, "receive_ike", self._note_arrival),
+            (Host, "client_dismissed", self._note_dismissal),
             (ike_session.IkeSession, "_garbles_refusal", self._note_refusal),
             (ike_session, "open_message", self._note_opened),
             (Client, "send_ike", self._note_transmission),
@@ -173,6 +181,10 @@ class Causes:
             case ClientDismissed(client=name, gateway=gateway):
                 self._explain_deletion(cluster.clients[name], gateway)
 
+    def _note_dismissal(self, _: None, host: Host, known: DaemonSession) -> None:
+        """Unlike `observe`, this goes on while the fates are found."""
+        self._explain_deletion(self._cluster.clients[known.name], host.name)
+
     def _explain_deletion(self, client: Client, gateway: str) -> None:
         own, response = self._cluster.gateway_of(client), self._opened
         if own.name != gateway or response is None or not response.is_response:
@@ -205,7 +217,9 @@ class Causes:
     def _of_outage(self, client: Client) -> Cause:
         """Like `of`, with the causes that explain only the current outage, and no broken client."""
         case, own = self._cases[client], self._cluster.gateway_of(client)
-        if any(each.is_cut_off for each in case.facts.values()):
+        if any(each.is_cut_off and own in each.unlinked for each in case.facts.values()):
+            case.outage = Cause.PARTITIONED, client.served_ns
+        elif any(each.is_cut_off for each in case.facts.values()):
             case.outage = self._after_two_faults(client, Cause.PARTITIONED), client.served_ns
         elif self._cluster.serves(own, client) and not is_heard(own, client):
             case.outage = self._after_two_faults(client, Cause.OVERTAKEN), client.served_ns
@@ -232,6 +246,7 @@ class Causes:
             is_answerable = self._is_answerable(client, own)
             case.answerable_ns = case.answerable_ns + SAMPLE_INTERVAL_NS if is_answerable else 0
             case.was_ignored &= client.session.is_asking
+            case.was_routed &= client.session.is_asking
             has_traffic = min(client.received_ns, client.heard_ns) > case.blow_ns + SECOND_NS
             if has_traffic and not client.gave_up and cluster.gateway_side(client) is not None:
                 case.blow = None
@@ -241,7 +256,7 @@ class Causes:
     def _review_facts(self, client: Client, case: _Case, own: Host) -> None:
         reach, needed = self._reach, newest_facts(client)
         facts = needed | {each.outbound_spi for each in client.session.state.children[-1:]}
-        case.facts = {each: case.facts.get(each) or _Copies(own.ike_daemon) for each in facts}
+        case.facts = {each: case.facts.get(each) or self._new_copies(own) for each in facts}
         known = self._cluster.gateway_side(client)
         served = facts_of(known.state) if known is not None and not known.session.is_passive else ()
         for fact, copies in case.facts.items():
@@ -252,7 +267,7 @@ class Causes:
             copies.is_cut_off = (
                 bool(holders) and own.is_up and not any(self._are_linked(own, each) for each in holders)
             )
-            if holders == {own} and not copies.is_superseded and self._could_copy(own, client):
+            if holders == {own} and not copies.is_unknown and self._could_copy(own, client):
                 copies.uncopied_ns += SAMPLE_INTERVAL_NS
             elif holders - {own} or copies.uncopied_ns <= _REPLICATION_NS:
                 copies.uncopied_ns = 0
@@ -266,6 +281,10 @@ class Causes:
                 copies.loss = (
                     Cause.IN_FLIGHT if is_in_flight else self._after_two_faults(client, Cause.NO_COPY)
                 )
+
+    def _new_copies(self, own: Host) -> _Copies:
+        unlinked = (each for each in self._cluster.hosts.values() if not self._are_linked(own, each))
+        return _Copies(own.ike_daemon, frozenset(unlinked))
 
     def _is_found_in_partition(self, fact: Fact, holders: set[Host], ever: set[Host]) -> bool:
         """Return whether a restarted gossipsa lacks a CHILD_SA's keys, and reaches none of their holders."""
@@ -328,11 +347,16 @@ class Causes:
         )
 
     def _note_transmission(self, _: None, client: Client, data: bytes, __: Endpoint) -> None:
-        case = self._cases[client]
-        case.was_ignored |= case.answerable_ns >= _TAKEOVER_NS and not decode_header(data).is_response
+        case, own = self._cases[client], self._cluster.gateway_of(client)
+        if not decode_header(data).is_response:
+            case.was_ignored |= case.answerable_ns >= _TAKEOVER_NS
+            case.was_routed |= not (isinstance(own, ServiceHost) and own.is_unreachable)
 
     def _note_timeout(self, _: None, client: Client, __: object) -> None:
-        is_explained = client.session.abandoned_ns and not self._cases[client].was_ignored
+        case = self._cases[client]
+        is_explained = client.session.abandoned_ns and not case.was_ignored
+        if is_explained and not case.was_routed and case.blow is None:
+            case.blow, case.blow_ns = Cause.TIMEOUT, self._cluster.clock.now_ns
         self._strike(client, Cause.TIMEOUT if is_explained else Cause.UNKNOWN)
 
     # Responses to another gateway's request.

@@ -15,12 +15,14 @@ from sim.causes import Cause
 from sim.observations import SentUnsealed
 from sim.play import judge
 from sim.rates import BASELINE, compare
+from sim.repairs import repairs_in
 from sim.results import CampaignSummary, Source
 from sim.schedule import parse_schedule
 from sim.virtual_clock import SECOND_NS
 
 ALL_CRASH = "0 crash g1 +500; 0 crash g2 +500"
-ANDROID_REKEYS = "0 quirk c1 android; 500 rekey c1 ike"
+ANDROID = "0 quirk c1 android"
+ANDROID_REKEYS = f"{ANDROID}; 500 rekey c1 ike"
 LOST_CHILD = "g2 c1; 0 quirk c1 host; 500 corrupt c1 child; 1500 kill g1 +2000"
 MOVED_BY_TICKET = "g3 c3; 0 tickets 0; 500 suspend g1 +2000"
 SITES = "0 service sites; 0 converge 3000"
@@ -50,7 +52,9 @@ EXAMPLES = (
     (Cause.CROSSED_REKEY, 1799130055, f"{CROSSING}; 8018 lose from c2 1"),
     (Cause.FORMER_TICKET, 1799300001, f"{MOVED_BY_TICKET}; 1000 sleep c1 +8000; 3000 crash g2 +1000"),
     (Cause.TIMEOUT, 1, f"g2 c1; {ANDROID_REKEYS}; 0 oneway c1 g1 ike +5000; 5000 oneway g1 c1 ike +4000"),
+    (Cause.TIMEOUT, 1, f"g4 c1; 0 service sites; 2892 unroute g1 +23000; 4000 rekey c1 ike; {ANDROID}"),
     (Cause.CORRUPTION, 1, LOST_CHILD),
+    (Cause.PARTITIONED, 1, "g2 c2; 0 service sites; 1000 divide g1|g2 +14000; 1300 rekey c2 ike"),
     (Cause.PARTITIONED, 1, f"g2 c2; {SITES}; 1000 divide g1|g2 +14000; 3000 rekey c2 ike"),
     (
         Cause.OVERTAKEN,
@@ -190,3 +194,36 @@ def test_a_request_that_the_former_owner_has_ignored_excuses_no_crossed_rekey(mo
     outcome, causes = judge(parse_schedule(text), 1)
     assert outcome.violation
     assert Cause.CROSSED_REKEY not in causes.values()
+
+
+def test_deletion_while_the_fates_are_found_is_explained_too():
+    text = (
+        "g4 c4; 0 service sites; 0 converge 12000; 0 quirk c2 nat; 0 quirk c2 android; 0 quirk c3 nat; "
+        "533 idle c4 +4140; 1617 lose to c3 1; 2840 divide g1,g2|g3,g4 +11228; 3206 sleep c3 +15728; "
+        "3376 sleep c2 +9390; 3939 idle c1 +23595; 6206 lose to c4 5; 14120 disconnect c3 g1"
+    )
+    assert verdict(text, 1799700054) == (None, {"c2": Cause.REPEATED_REKEY})
+
+
+def test_keys_from_before_a_partition_must_be_on_both_sides(monkeypatch):
+    put = RecordStore.put
+
+    def put_unless_rekeyed(store, copy, *arguments, **named):
+        is_rekeyed = len(copy.record.state.ike_sas) > 1
+        return None if is_rekeyed else put(store, copy, *arguments, **named)
+
+    monkeypatch.setattr(RecordStore, "put", put_unless_rekeyed)
+    checker, causes = verdict("g2 c2; 0 service sites; 0 rekey c2 ike; 3000 divide g1|g2 +14000")
+    assert checker
+    assert Cause.PARTITIONED not in causes.values()
+
+
+def test_windows_client_that_is_reclaimed_with_outdated_keys_is_reported():
+    quirks = "; ".join(f"0 quirk {name} no-path-test" for name in ("c1", "c3", "c2", "c5"))
+    text = (
+        f"g2 c5; 0 tickets 0; 0 defer off; {quirks}; 0 quirk c2 windows; 5947 roam c4; "
+        "8881 suspend g2 +2853; 9823 return 2500; 10829 leave g1 +4342"
+    )
+    outcome, causes = judge(parse_schedule(text), 1799700255)
+    assert (outcome.violation, causes) == (None, {"c2": Cause.NO_COPY})
+    assert len(list(repairs_in(outcome.cluster.trace))) == 1
