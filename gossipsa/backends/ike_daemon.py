@@ -11,6 +11,7 @@ from typing import Protocol
 import msgspec
 import trio
 
+from gossipsa.core.model._ike_daemon import TerminationsFound
 from gossipsa.core.model.effects import ExpectRequest
 from gossipsa.core.model.inputs import (
     CapabilitiesChanged,
@@ -40,7 +41,13 @@ __all__ = [
 
 
 IkeDaemonEvent = (
-    ClientChanged | ClientDeleted | IkeDaemonStarted | IkeDaemonStopped | CapabilitiesChanged | IkeFrozen
+    ClientChanged
+    | ClientDeleted
+    | IkeDaemonStarted
+    | IkeDaemonStopped
+    | CapabilitiesChanged
+    | IkeFrozen
+    | TerminationsFound
 )
 
 

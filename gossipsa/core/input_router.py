@@ -12,7 +12,13 @@ from gossipsa.core.failover._takeover.pinholes import PinholeKeepaliveReceived
 from gossipsa.core.model import inputs
 from gossipsa.core.model._ends import EndsOrdered, EndsRestored
 from gossipsa.core.model._final_states import RekeyTimesListed
-from gossipsa.core.model._ike_daemon import UNINTERRUPTIBLE, CheckAnswered, HostWasEmpty, ImportsRunning
+from gossipsa.core.model._ike_daemon import (
+    UNINTERRUPTIBLE,
+    CheckAnswered,
+    HostWasEmpty,
+    ImportsRunning,
+    TerminationsFound,
+)
 from gossipsa.core.model._outcomes import EspObserved
 from gossipsa.core.model.effects import SendIke
 from gossipsa.core.model.flow_inputs import FlowInput
@@ -116,6 +122,8 @@ class InputRouter:
             case RekeyTimesListed():
                 parts.rekeys.keys.rekey_times = event.seconds
                 parts.lifetimes.listed(event, now_ns=now_ns)
+            case TerminationsFound():
+                parts.ike_daemon.terminated.update(event.ike_sas)
             case ImportsRunning():
                 parts.ike_daemon.is_importing = event.is_running
             case inputs.ClientImported(client=client):

@@ -10,8 +10,8 @@ from gossipsa.backends._decoys import with_decoy_keys
 from gossipsa.backends.ike_daemon import ActivateIkeSa, Answer, ExpectRequest, ImportClient
 from gossipsa.backends.kernel.client_sas import client_sas
 from gossipsa.backends.kernel.memory_sad import Operation
-from gossipsa.core.model._ike_daemon import UNINTERRUPTIBLE
-from gossipsa.core.model.inputs import ClientDeleted
+from gossipsa.core.model._ike_daemon import UNINTERRUPTIBLE, TerminationsFound
+from gossipsa.core.model.inputs import ClientDeleted, Deletion
 from gossipsa.errors import ClientNotHeldError, IkeDaemonError, IkeDaemonUnavailableError
 from gossipsa.identifiers import BootId, ClientId, IpAddress
 from gossipsa.ipsec.security_association import ChildSa
@@ -143,6 +143,10 @@ class SimulatedIkeAdapter:
             if known.state != each.state:
                 self._changed_unseen.append(known)
         self._drop_unfinished_imports()
+        unseen = self._host.deleted_unseen
+        forced = tuple(each.state.ike_sa.spis for each in unseen if Deletion.FORCED in (each.unseen or ()))
+        if forced and self._host.process is not None:
+            self._host.process.feed(TerminationsFound(forced))
         return tuple(held)
 
     def _report_if_deleted(self, absent: ImportClient) -> None:

@@ -381,3 +381,22 @@ def test_takeover_starts_again_for_a_client_that_roamed_into_a_nat_behind_a_part
         "11309 sleep c2 rebind +12121"
     )
     assert not play(schedule, 1799700131).problem
+
+
+def test_stale_owner_does_not_revive_a_session_that_was_terminated_while_gossipsa_was_down() -> None:
+    schedule = (
+        "g2 c3; 0 service lan; 0 steps 500 +9544; 0 defer off; 0 quirk c3 nat; 0 forward 64; "
+        "9 receive c1 +19388; 4600 interrupt any install 1 charon +2794; 5515 cutoff g2 all +1930; "
+        "7277 kill g1 +2315; 9043 roam c3 public; 9060 terminate c2 force"
+    )
+    assert not play(schedule, 1799800073).problem
+
+
+def test_last_response_of_an_abandoned_connection_is_no_move() -> None:
+    schedule = (
+        "g4 c5; 0 service route; 0 steps 500 +11152; 0 defer 1000; 0 quirk c1 nat; 0 quirk c2 nat; "
+        "0 quirk c3 nat; 1019 roam c2 public; 2372 rekey c2 esp; 2538 idle c4 +1246; 3242 crash g1 +5408; "
+        "5439 kill g4 +4302; 5865 lose to c2 1; 8314 roam c4 nat; 8971 reconnect c5 g3; 9206 rebind c3; "
+        "11750 sleep c1 rebind +16103"
+    )
+    assert not play(schedule, 1799800055).problem

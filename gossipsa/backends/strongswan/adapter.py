@@ -66,7 +66,7 @@ from gossipsa.backends.strongswan.errors import CharonRefusedError, CharonUnavai
 from gossipsa.backends.strongswan.segments import segment_of
 from gossipsa.backends.strongswan.settings import CharonSettings
 from gossipsa.core.model._final_states import RekeyTimesListed
-from gossipsa.core.model._ike_daemon import UNINTERRUPTIBLE
+from gossipsa.core.model._ike_daemon import UNINTERRUPTIBLE, TerminationsFound
 from gossipsa.core.model._ikev1 import Ikev1Peer
 from gossipsa.core.model._wiring import require_wired
 from gossipsa.core.model.ineligible_reasons import IneligibleReason
@@ -533,6 +533,8 @@ class Charon:
                 self._follower.unseen.listed(())
             for client in {each.client for each in clients}.difference(held):
                 self._table.forget(client)
+            if terminated := self._follower.unseen.terminated():
+                self._follower.outbox.put(TerminationsFound(terminated))
         self._follower.sweep.begin()
         if activations:
             await self.activate_clients(activations)

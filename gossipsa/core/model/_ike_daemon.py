@@ -6,7 +6,9 @@ from enum import Enum, auto
 from typing import NamedTuple
 
 from gossipsa.core.model.inputs import Input
+from gossipsa.core.model.record import ClientRecord
 from gossipsa.identifiers import ClientId
+from gossipsa.ipsec.security_association import IkeSpis
 
 UNINTERRUPTIBLE = "the IKE daemon is replacing the IKE_SA, and could not resume that"
 """The reason with which a driver declines to set a message ID."""
@@ -33,6 +35,12 @@ class HostWasEmpty(Input, frozen=True):
     """This instance has found no client in the kernel or the IKE daemon, as after a reboot."""
 
 
+class TerminationsFound(Input, frozen=True):
+    """The IKE daemon has deleted these IKE_SAs by force before this instance began, which has no record."""
+
+    ike_sas: tuple[IkeSpis, ...]
+
+
 class IkeDaemonState(Enum):
     UNSEEN = auto()
     """The driver has not reported on it yet. A driver without an IKE daemon never does."""
@@ -48,7 +56,12 @@ class IkeDaemon:
     def __init__(self) -> None:
         self.state = IkeDaemonState.UNSEEN
         self.is_importing = False
+        self.terminated: set[IkeSpis] = set()
         self._backlog_until_ns = 0
+
+    def has_terminated(self, record: ClientRecord | None) -> bool:
+        """True if a `TerminationsFound` has named the IKE_SA. A stale owner may still pass its record on."""
+        return record is not None and record.state.ike_sa.spis in self.terminated
 
     def expect_backlog(self, now_ns: int) -> None:
         """Note that its next reports may be from the time when gossipsa was not following it."""

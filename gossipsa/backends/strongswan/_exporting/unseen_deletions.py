@@ -75,6 +75,10 @@ class UnseenDeletions:
         elif kind in _REQUESTS and arrived_s is not None and arrived_s > self.charon_started_s:
             self._requests[spis] = kind, arrived_s
 
+    def terminated(self) -> tuple[IkeSpis, ...]:
+        """Return the IKE_SAs that were deleted by force, and of which no record has arrived."""
+        return tuple(spis for spis, (how, _) in self._causes.items() if how is Deletion.FORCED)
+
     def explain(self, event: ClientDeleted, spis: IkeSpis | None) -> ClientDeleted:
         """Return the event with what is known of that IKE_SA's deletion."""
         cause = self._causes.pop(spis, None) if spis else None

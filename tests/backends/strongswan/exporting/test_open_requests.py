@@ -13,7 +13,7 @@ import trio
 from gossipsa.backends.ike_daemon import ActivateIkeSa, ExpectRequest, ImportClient
 from gossipsa.backends.strongswan._exporting import unseen_deletions
 from gossipsa.backends.strongswan._exporting.sweep import Sweep
-from gossipsa.core.model._ike_daemon import UNINTERRUPTIBLE
+from gossipsa.core.model._ike_daemon import UNINTERRUPTIBLE, TerminationsFound
 from gossipsa.core.model.inputs import Deletion
 from gossipsa.ikev2.header import decode_header
 from tests.backends.strongswan.exporting.test_agreement import QUIET
@@ -155,6 +155,20 @@ async def test_end_before_the_record_returns_is_reported_with_its_age(
         await follower.until(lambda: name in follower.deletions)
     assert follower.deletions[name] is how
     assert follower.last_deletion.age_ns > 400_000_000
+
+
+async def test_forced_termination_without_a_record_is_reported_by_its_ike_sa(gateway, client, monkeypatch):
+    monkeypatch.setattr(unseen_deletions, "AT_ONCE_S", 0.15)
+    await gateway.start()
+    held = held_socket()
+    async with beside(gateway, inherited=held.dup()) as follower:
+        await connect(client, 0, QUIET)
+        _, state = await follower.only_client()
+    await gateway.request("terminate", {"ike": "rw", "force": "yes", "timeout": "-1"})
+    await trio.sleep(0.3)
+    async with beside(gateway, inherited=held) as follower:
+        await follower.charon.adopt_clients([])
+        await follower.until(lambda: TerminationsFound((state.ike_sa.spis,)) in follower.daemon_events)
 
 
 async def test_radius_disconnect_request_ends_a_sleepers_session(gateway, client):
