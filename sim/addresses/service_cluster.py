@@ -342,7 +342,9 @@ class ServiceCluster(Cluster):
         before = self._served_by[client.name]
         is_heard = host.is_up and self.hosts[host.name].is_here(destination.address)
         is_asked = is_heard and self._is_first_answer(host, data)
-        if is_asked and host.name != before and destination.address in SERVICE_NETWORK:
+        # The last response of an abandoned connection does not move the next one.
+        is_current = client is self.clients[client.name]
+        if is_asked and is_current and host.name != before and destination.address in SERVICE_NETWORK:
             self._came_to(client, host)
         super().hear_client(client, host, data, source, destination)
 
