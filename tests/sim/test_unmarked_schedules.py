@@ -400,3 +400,12 @@ def test_last_response_of_an_abandoned_connection_is_no_move() -> None:
         "11750 sleep c1 rebind +16103"
     )
     assert not play(schedule, 1799800055).problem
+
+
+def test_rekey_waits_for_a_request_that_arrived_during_the_takeover() -> None:
+    schedule = (
+        "g3 c2; 0 service lan; 0 defer 1000; 0 timers short; 0 quirk c2 no-path-test; 0 quirk c2 android; "
+        "0 quirk c1 nat; 0 forward 2; 110 rebind c1; 1682 sleep c2 +3226; 2762 leave g3 +3830; "
+        "2834 leave g3 +3447; 3875 crash g2 +845; 5684 receive c1 +3915"
+    )
+    assert not play(schedule, 1799800169).problem

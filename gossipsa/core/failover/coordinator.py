@@ -561,6 +561,8 @@ class Coordinator(FailoverComponent):
             return
         is_elsewhere = attempt.redirect is not None and attempt.redirect.remote != source
         attempt.heard_at(source)
+        # Nothing may answer this transmission, so the rekey has to wait for the next.
+        context.whereabouts.asked_ns = now_ns
         spis = record.state.ike_sa.spis
         context.installed.unheard = SentRequest(spis=spis, message_id=header.message_id)
         is_own = to is not None and not self._advertised_addresses.is_service_address(to)
