@@ -23,6 +23,7 @@ from gossipsa.ipsec.security_association import IkeSpis
 from sim import ike_session
 from sim.addresses.service_cluster import ServiceHost
 from sim.checkers.moves import BystandersStay
+from sim.checkers.records_survive import RecordsSurvive
 from sim.checkers.servability import is_heard
 from sim.client import Client
 from sim.cluster import SAMPLE_INTERVAL_NS, Cluster
@@ -65,6 +66,9 @@ class Cause(StrEnum):
     OVERTAKEN = "A client accepts only rising sequence numbers"
     SECOND_MOVE = "A new owner falls silent before all standbys know of it"
     UNKNOWN = "no known cause"
+
+
+_DELETIONS = (Cause.FOREIGN_RESPONSE, Cause.REPEATED_REKEY, Cause.CROSSED_REKEY)
 
 
 @dataclass(slots=True)
@@ -204,7 +208,11 @@ class Causes:
 
     def _is_excused(self, name: str, checker: str) -> bool:
         client = self._cluster.clients[name]
-        if checker != BystandersStay.__name__:
+        if checker == RecordsSurvive.__name__:
+            # Only a session that charon has deleted needs no record.
+            blow = self._cases[client].blow
+            cause = blow if blow is not None and blow in _DELETIONS else Cause.UNKNOWN
+        elif checker != BystandersStay.__name__:
             cause = self._of_outage(client)
         elif self._cases[client].has_left_silent_owner:
             cause = self._after_two_faults(client, Cause.SECOND_MOVE)

@@ -63,7 +63,7 @@ class Checker:
         return Violation(type(self).__name__, self.now_ns, text)
 
     def object_for(self, client: str, text: str) -> None:
-        """Raise Violation for a client's outage or needless move, unless a known cause explains it.
+        """Raise Violation for an outage, needless move or lost record, unless a known cause explains it.
 
         Nothing excuses any other violation, such as clear text or a reused number.
         """

@@ -117,9 +117,8 @@ class RecordsSurvive(Checker):
                 # A gateway that could not serve the client may have left it to the stalled one.
                 and not self.cluster.stands_still_with(client)
             ):
-                raise self.violated(
-                    f"the record of {client} is lost, though {', '.join(living)} kept running"
-                )
+                text = f"the record of {client} is lost, though {', '.join(living)} kept running"
+                self.object_for(client, text)
 
     def _note(
         self, client: str, owner: str, holders: dict[str, ClientStatus], boots: dict[str, BootId]

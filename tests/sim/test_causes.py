@@ -227,3 +227,12 @@ def test_windows_client_that_is_reclaimed_with_outdated_keys_is_reported():
     outcome, causes = judge(parse_schedule(text), 1799700255)
     assert (outcome.violation, causes) == (None, {"c2": Cause.NO_COPY})
     assert len(list(repairs_in(outcome.cluster.trace))) == 1
+
+
+def test_session_that_a_known_cause_has_deleted_needs_no_record():
+    text = (
+        "g6 c4; 0 service sites; 0 quirk c2 nat; 0 quirk c2 windows; 0 quirk c3 nat; 0 quirk c4 nat; "
+        "0 quirk c4 android; 771 sleep c3 +14919; 2477 divide g1,g2,g3|g4,g5,g6 +39913; "
+        "2539 terminate c2 force; 3240 sleep c1 +22984; 3253 rekey c4 esp; 3720 lose from c4 2"
+    )
+    assert verdict(text, 1799700281) == (None, {"c4": Cause.REPEATED_REKEY})
