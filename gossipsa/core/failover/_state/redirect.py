@@ -49,7 +49,12 @@ from gossipsa.core.model.settings import TakeoverSettings
 from gossipsa.identifiers import ClientId, Endpoint, IpAddress
 from gossipsa.ikev2.errors import IkeMessageError
 from gossipsa.ikev2.message import Message, open_message, seal_message
-from gossipsa.ikev2.nat_detection import NAT_DETECTION_TYPES, is_encapsulated, nat_detection
+from gossipsa.ikev2.nat_detection import (
+    NAT_DETECTION_TYPES,
+    is_encapsulated,
+    nat_detection,
+    nat_detection_between,
+)
 from gossipsa.ikev2.notify import (
     Notify,
     additional_address,
@@ -206,6 +211,7 @@ class Redirect:
         """Encoded requests by message ID and NAT detection payloads, which depend on the client's address."""
         self._plain_answer: int | None = None
         """Message ID of the last answer without our cookie."""
+        self._has_doubted = False
         self._is_told = False
         """True once a response has revealed which message ID the client expects."""
         self.next_message_id = 0
@@ -341,8 +347,12 @@ class Redirect:
         # client caches only its last response, so its response to the next ID must be new. A response with
         # another gateway's cookie means that the client accepted that gateway's request instead of ours.
         cookie = _cookie_in(message)
+        is_next = cookie is None and self._plain_answer == message.message_id - 1
+        if is_next and not self._has_doubted and _is_for_another(message, self.local):
+            # Another standby was one request ahead both times. A NAT at this gateway looks the same.
+            is_next, self._has_doubted = False, True
         # mark: foreign-cookie-ignored
-        if cookie != self._cookie and (cookie is not None or self._plain_answer != message.message_id - 1):
+        if cookie != self._cookie and not is_next:
             self._plain_answer = message.message_id
             self._expect(self.next_message_id)
             return False
@@ -418,6 +428,12 @@ def _has_nat_detection(answer: Message) -> bool:
     return any(
         isinstance(payload, Notify) and payload.type in NAT_DETECTION_TYPES for payload in answer.payloads
     )
+
+
+def _is_for_another(answer: Message, local: Endpoint) -> bool:
+    """True if its NAT detection payloads name another destination."""
+    _, ours = nat_detection_between(IkeSpis(answer.spi_i, answer.spi_r), source=local, destination=local)
+    return _has_nat_detection(answer) and ours not in answer.payloads
 
 
 def _error_in(answer: Message, *, only_fatal: bool) -> str | None:

@@ -13,14 +13,15 @@ from gossipsa.core.failover._state.redirect import MOBIKE_SUPPORTED, STAYS, Redi
 from gossipsa.core.model.settings import TakeoverSettings
 from gossipsa.identifiers import Endpoint
 from gossipsa.ikev2.message import Message, open_message, seal_message
-from gossipsa.ikev2.nat_detection import NAT_DETECTION_TYPES
+from gossipsa.ikev2.nat_detection import NAT_DETECTION_TYPES, nat_detection_between
 from gossipsa.ikev2.notify import Notify
 from gossipsa.ikev2.registry import NotifyType
 from gossipsa.ikev2.sa_keys import ike_keys_of
-from gossipsa.ipsec.security_association import ClientState
+from gossipsa.ipsec.security_association import ClientState, IkeSpis
 from tests.client_states import make_client_state
 
 TAKER = Endpoint(IPv4Address("10.0.3.2"), 4500)
+ELSEWHERE = Endpoint(IPv4Address("10.0.4.2"), 4500)
 SETTINGS = TakeoverSettings()
 
 
@@ -278,6 +279,33 @@ def test_client_without_cookies_proves_that_it_hears_us_by_a_second_answer(state
     client = PlainClient(state, expects=3)
     assert converse(redirect, client) == 4
     assert client.expects == 5
+
+
+class CookielessClient(Client):
+    """Hashes the address that it answers, as it sees that."""
+
+    asker = TAKER
+
+    def answer(self, request: Message) -> bytes:
+        spis = IkeSpis(request.spi_i, request.spi_r)
+        hashes = nat_detection_between(spis, source=self.asker, destination=self.asker)
+        return super().answer(msgspec.structs.replace(request, payloads=hashes))
+
+
+@pytest.mark.parametrize(("seen_as", "confirming_id"), [(TAKER, 4), (ELSEWHERE, 5)], ids=["plain", "nat"])
+def test_client_without_cookies_confirms_later_behind_a_nat(state, redirect, seen_as, confirming_id):
+    client = CookielessClient(state, expects=3)
+    client.asker = seen_as
+    assert converse(redirect, client) == confirming_id
+
+
+def test_two_cached_responses_to_another_standby_confirm_nothing(state, redirect):
+    client = CookielessClient(state, expects=3)
+    client.asker = ELSEWHERE
+    other = Redirect(state, local=ELSEWHERE, settings=SETTINGS, entropy=Random(4).randbytes)
+    for is_second in (False, True):
+        assert other.hear(client.hear(next(rounds(other))[0])) == is_second
+        assert not redirect.hear(client.hear(next(rounds(redirect))[0]))
 
 
 class StayingClient(Client):
