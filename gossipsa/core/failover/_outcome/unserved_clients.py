@@ -78,7 +78,8 @@ class UnservedClients(FailoverComponent):
         self._packets = DroppedPackets(shared)
         self.exchanges = StuckExchanges(shared, freezes.exchanges)
         self._differing: dict[ClientId, int] = {}
-        """Since when the driver has reported each difference."""
+        self._damaged: dict[ClientId, int] = {}
+        """Since when the driver has reported each difference, and each damage."""
         self._cases: dict[ClientId, _Case] = {}
         self._read_ns = 0
         """When the previous reading arrived."""
@@ -170,8 +171,10 @@ class UnservedClients(FailoverComponent):
             # The client's line may be the cause, and its traffic flows. So there is no alarm.
             if self._is_watched(context) and not self._is_busy(context):
                 self._repairs.search(context, expected, now_ns)
-        for context in filter(None, map(self._contexts.ours, sorted(event.damaged))):
-            if context.whereabouts.is_heard_since(now_ns - AWAKE_NS):
+        self._damaged = {client: self._damaged.get(client, now_ns) for client in sorted(event.damaged)}
+        for context in filter(None, map(self._contexts.ours, self._damaged)):
+            # A client that has just fallen asleep cannot answer the rekey that replaces its SA.
+            if context.whereabouts.is_heard_since(max(self._damaged[context.client] - _S, now_ns - AWAKE_NS)):
                 yield context, Evidence(Symptom.NO_SA)
         for context, evidence in self._packets.take(event, now_ns):
             self._arrived(context.ike_sa.local.address, now_ns)

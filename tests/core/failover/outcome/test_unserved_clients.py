@@ -50,3 +50,12 @@ def test_refusal_counts_only_if_the_host_had_the_address_during_the_whole_readin
     owner.address.state, owner.address.since_ns = AddressState.HELD, owner.now_ns + 1
     assert not owner.read(refused)
     assert owner.read(refused) == [("client-not-served", Symptom.REFUSED)]
+
+
+def test_missing_sa_raises_the_alarm_only_once_the_client_shows_that_it_is_awake():
+    owner, damaged = Owner(), reading(damaged=frozenset({CLIENT}))
+    owner.read(reading())
+    owner.now_ns += 3 * 10**9
+    owner.unserved_clients.observed(damaged, now_ns=owner.now_ns)
+    assert not owner.unserved_clients.symptom_of(CLIENT)
+    assert owner.read(damaged) == [("client-not-served", Symptom.NO_SA)]
