@@ -20,6 +20,7 @@ from gossipsa.core.failover._takeover.pinholes import PinholeKeepaliveReceived
 from gossipsa.core.model import inputs
 from gossipsa.core.model._ends import EndsRestored, SessionEnd
 from gossipsa.core.model._final_states import RekeyTimesListed
+from gossipsa.core.model._ike_daemon import DeleteWasBegun
 from gossipsa.core.model._outcomes import EspSample
 from gossipsa.core.model.effects import AddressEffect, FreezeIke, Report
 from gossipsa.core.model.pinhole_datagrams import decode_answer, decode_knock
@@ -653,6 +654,8 @@ class Host:
         if self.process is not None and daemon_session.follower == self.process.boot:
             how, is_premature = daemon_session.deletion, daemon_session.is_premature
             self._feed_soon(inputs.ClientDeleted(daemon_session.client, how, is_premature=is_premature))
+            if daemon_session.was_deleting:
+                self._feed_soon(DeleteWasBegun(daemon_session.state.ike_sa.spis))
         else:
             self.deleted_unseen.append(daemon_session)
             if daemon_session.has_sent_delete or daemon_session.is_prompt:

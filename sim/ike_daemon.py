@@ -75,6 +75,8 @@ class DaemonSession:
         """True if the session was deleted while an open request was too young to time out."""
         self.has_sent_delete = False
         """True if a forced deletion has sent its DELETE."""
+        self.was_deleting = False
+        """True if a DELETE was in flight or queued when the last message arrived."""
         self.is_prompt = False
         """True while the daemon handles a request, or a response that is not overdue."""
         self.unseen: tuple[Deletion, int] | None = None
@@ -328,6 +330,7 @@ class SimulatedIkeDaemon:
         if (known := self._with_ike_sa(header)) is not None:
             asked_ns = known.session.asked_ns if header.is_response else self._clock.now_ns
             known.is_prompt = asked_ns is not None and self._clock.now_ns - asked_ns < OVERDUE_S * SECOND_NS
+            known.was_deleting = known.session.is_deleting
             known.session.receive(header, data, source)
             known.is_prompt = False
 

@@ -11,7 +11,7 @@ from typing import Protocol
 import msgspec
 import trio
 
-from gossipsa.core.model._ike_daemon import TerminationsFound
+from gossipsa.core.model._ike_daemon import DeleteWasBegun, TerminationsFound
 from gossipsa.core.model.effects import ExpectRequest
 from gossipsa.core.model.inputs import (
     CapabilitiesChanged,
@@ -48,6 +48,7 @@ IkeDaemonEvent = (
     | CapabilitiesChanged
     | IkeFrozen
     | TerminationsFound
+    | DeleteWasBegun
 )
 
 

@@ -15,6 +15,7 @@ from gossipsa.core.model._final_states import RekeyTimesListed
 from gossipsa.core.model._ike_daemon import (
     UNINTERRUPTIBLE,
     CheckAnswered,
+    DeleteWasBegun,
     HostWasEmpty,
     ImportsRunning,
     TerminationsFound,
@@ -58,6 +59,9 @@ class InputRouter:
             case inputs.ClientDeleted(client=client):
                 if client not in parts.replicator or not parts.stalled_deletions.hold(event, now_ns):
                     self._deleted(event, now_ns)
+            case DeleteWasBegun(ike_sa=spis):
+                parts.ended_sessions.delete_was_begun(spis)
+                parts.stalled_deletions.delete_was_begun(parts.replicator.index.with_ike_sa(spis))
             case EndsOrdered():
                 parts.ended_sessions.order(event.clients)
             case EndsRestored():
@@ -123,7 +127,7 @@ class InputRouter:
                 parts.rekeys.keys.rekey_times = event.seconds
                 parts.lifetimes.listed(event, now_ns=now_ns)
             case TerminationsFound():
-                parts.ike_daemon.terminated.update(event.ike_sas)
+                parts.ike_daemon.found_terminations(event)
             case ImportsRunning():
                 parts.ike_daemon.is_importing = event.is_running
             case inputs.ClientImported(client=client):

@@ -409,3 +409,12 @@ def test_rekey_waits_for_a_request_that_arrived_during_the_takeover() -> None:
         "2834 leave g3 +3447; 3875 crash g2 +845; 5684 receive c1 +3915"
     )
     assert not play(schedule, 1799800169).problem
+
+
+def test_termination_holds_if_the_client_answers_the_delete_from_its_cache() -> None:
+    schedule = (
+        "g3 c5; 0 defer 4000; 0 timers short; 745 burst c4 3261384; 1272 idle c4 +2522; 2311 rekey c3 ike; "
+        "2593 cutoff g3 all +4697; 3630 rekey c2 ike; 3797 break g1,g2,g3 link +2764; 4677 pause g3 +2696; "
+        "6732 terminate c1 gently everywhere"
+    )
+    assert not play(schedule, 1799800200).problem

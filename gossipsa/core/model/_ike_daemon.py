@@ -15,6 +15,7 @@ UNINTERRUPTIBLE = "the IKE daemon is replacing the IKE_SA, and could not resume 
 NOT_INSTALLED = "the client is no longer installed on this gateway"
 """The reason with which it reports that neither the IKE daemon nor the kernel has a client."""
 _BACKLOG_NS = 5_000_000_000
+_TERMINATED_KEPT_S = 60
 
 
 class ImportsRunning(Input, frozen=True):
@@ -41,6 +42,12 @@ class TerminationsFound(Input, frozen=True):
     ike_sas: tuple[IkeSpis, ...]
 
 
+class DeleteWasBegun(Input, frozen=True):
+    """The IKE daemon had sent or queued a DELETE of this IKE_SA. It may follow `ClientDeleted`."""
+
+    ike_sa: IkeSpis
+
+
 class IkeDaemonState(Enum):
     UNSEEN = auto()
     """The driver has not reported on it yet. A driver without an IKE daemon never does."""
@@ -56,12 +63,23 @@ class IkeDaemon:
     def __init__(self) -> None:
         self.state = IkeDaemonState.UNSEEN
         self.is_importing = False
-        self.terminated: set[IkeSpis] = set()
+        self._terminated: set[IkeSpis] = set()
+        self._terminated_left_s = 0
         self._backlog_until_ns = 0
+
+    def found_terminations(self, event: TerminationsFound) -> None:
+        self._terminated.update(event.ike_sas)
+        self._terminated_left_s = _TERMINATED_KEPT_S
+
+    def age_terminations(self) -> None:
+        """Count a second in touch with all gateways. A session that outlives these was stale here."""
+        self._terminated_left_s -= 1
+        if self._terminated_left_s <= 0:
+            self._terminated.clear()
 
     def has_terminated(self, record: ClientRecord | None) -> bool:
         """True if a `TerminationsFound` has named the IKE_SA. A stale owner may still pass its record on."""
-        return record is not None and record.state.ike_sa.spis in self.terminated
+        return record is not None and record.state.ike_sa.spis in self._terminated
 
     def expect_backlog(self, now_ns: int) -> None:
         """Note that its next reports may be from the time when gossipsa was not following it."""

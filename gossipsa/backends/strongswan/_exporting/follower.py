@@ -84,6 +84,7 @@ from gossipsa.backends.strongswan._vici.vici_codec import ViciMessage, text
 from gossipsa.backends.strongswan.errors import CharonRefusedError, CharonUnavailableError
 from gossipsa.backends.strongswan.segments import SEGMENTS_MAX
 from gossipsa.backends.strongswan.settings import CharonSettings
+from gossipsa.core.model._ike_daemon import DeleteWasBegun
 from gossipsa.core.model._wiring import Unwired
 from gossipsa.errors import IkeDaemonError
 from gossipsa.identifiers import ClientId, Endpoint, IpAddress
@@ -673,6 +674,8 @@ class CharonFollower:
                 if any(signs) and (client := self.table.client_of(sa.spis)):
                     self.moved_in_flip[client] = all(signs) or self.moved_in_flip.get(client, False)
             elif name == "ike-updown" and text(message, "up") != "yes":
+                if sa.is_deleting:
+                    self.outbox.put(DeleteWasBegun(sa.spis))
                 # This event is the only notification that a passive IKE_SA was deleted. The HA message
                 # about a DELETE must be read first.
                 if self._may_read.is_set():

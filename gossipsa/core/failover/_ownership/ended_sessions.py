@@ -139,6 +139,9 @@ class EndedSessions(FailoverComponent):
         context = self._contexts.ours(client)
         self._last_messages.hear(header, data, context.ike_sa if context else None, now_ns)
 
+    def delete_was_begun(self, spis: IkeSpis) -> None:
+        self._last_messages.delete_was_begun(spis)
+
     def deleted(
         self,
         client: ClientId,
@@ -488,8 +491,10 @@ class EndedSessions(FailoverComponent):
 
     def every_second(self, *, now_ns: int) -> None:
         is_cut_off = self._is_cut_off(now_ns)
+        if is_in_touch := not (is_cut_off or self._misses_gateways()):
+            self._ike_daemon.age_terminations()
         crossed = self._terminations.review(
-            is_in_touch=not (is_cut_off or self._misses_gateways()),
+            is_in_touch=is_in_touch,
             is_old_loss=not (is_cut_off or self._isolation.has_just_lost(now_ns=now_ns)),
             has_ike_daemon=self._ike_daemon.is_running,
             now_ns=now_ns,

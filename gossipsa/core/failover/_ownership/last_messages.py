@@ -34,13 +34,17 @@ class LastMessage(msgspec.Struct, gc=False):
     is_ahead: bool = False
     """True if the client has skipped a request. That may have been a rekey, whose old IKE_SA it deletes."""
     responded_ns: int | None = None
+    was_deleting: bool = False
+    """True if the IKE daemon had begun a DELETE. It takes any response with that ID, also a cached one."""
 
     def is_unprovoked(self) -> bool:
         """True if no response has arrived that may have made the IKE daemon delete the IKE_SA."""
         return self.responded_ns is None or self.responded_ns < self.at_ns - _PROVOKES_NS
 
     def ends(self) -> bool:
-        """True for the client's DELETE, or its empty response to the IKE daemon's last request."""
+        """True for a DELETE of either side, or an empty response to the IKE daemon's last request."""
+        if self.was_deleting:
+            return True
         ike_sa = self.ike_sa
         try:
             message = open_message(self.data, ike_keys_of(ike_sa))
@@ -71,6 +75,10 @@ class LastMessages:
             last.responded_ns = now_ns
         else:
             last.is_ahead |= header.message_id > last.ike_sa.message_id_responder
+
+    def delete_was_begun(self, spis: IkeSpis) -> None:
+        if (last := self._last.get(spis)) is not None:
+            last.was_deleting = True
 
     def before_deletion(self, ike_sa: IkeSa, now_ns: int) -> LastMessage:
         last = self._of(ike_sa, now_ns)

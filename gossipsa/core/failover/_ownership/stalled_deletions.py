@@ -2,8 +2,8 @@
 
 The client's response to the standby can wait in this host's socket. charon reads it when the host resumes,
 and drops the IKE_SA without a word, because the response has the ID of its own next request. The session has
-not ended then. Only gossipsa's requests have a cookie, so a DELETE of either side is never mistaken for this.
-If charon had just sent a request of another kind under that ID, the deletion is reported as a forced one.
+not ended then, unless that request was a DELETE. Only gossipsa's requests have a cookie, which identifies
+that response. If charon had just sent a request under that ID, the deletion may be reported as a forced one.
 """
 
 from __future__ import annotations
@@ -25,7 +25,7 @@ from gossipsa.ikev2.sa_keys import ike_keys_of
 
 _AFTER_STALL_NS = 2_000_000_000
 _READ_NS = 100_000_000
-"""charon's report can overtake gossipsa's copy of the response by this much."""
+"""charon's report can overtake gossipsa's copy of the response, and `DeleteWasBegun`, by this much."""
 
 
 class StalledDeletions:
@@ -38,7 +38,7 @@ class StalledDeletions:
     def __init__(self) -> None:
         self.settle: Callable[[ClientDeleted, bool, int], None] = Unwired("StalledDeletions.settle", None)
         self._until_ns = 0
-        self._confused: set[ClientId] = set()
+        self._confused: dict[ClientId, bool] = {}
         self._held: Timers[ClientId] = Timers()
         self._events: dict[ClientId, ClientDeleted] = {}
 
@@ -55,7 +55,11 @@ class StalledDeletions:
         with suppress(CallerError, PeerError):
             payloads = open_message(data, ike_keys_of(ike_sa)).payloads
             if any(isinstance(each, Notify) and each.type == NotifyType.COOKIE2 for each in payloads):
-                self._confused.add(context.client)
+                self._confused.setdefault(context.client, True)
+
+    def delete_was_begun(self, client: ClientId | None) -> None:
+        if client in self._confused or client in self._events:
+            self._confused[client] = False
 
     def hold(self, event: ClientDeleted, now_ns: int) -> bool:
         """Return True if `settle` will get this deletion of an owned client."""
@@ -63,7 +67,7 @@ class StalledDeletions:
         if now_ns >= self._until_ns or not may_be_confused:
             return False
         self._events[event.client] = event
-        self._held.set(event.client, now_ns + (0 if event.client in self._confused else _READ_NS))
+        self._held.set(event.client, now_ns + _READ_NS)
         return True
 
     def next_deadline_ns(self) -> int | None:
@@ -71,4 +75,4 @@ class StalledDeletions:
 
     def tick(self, *, now_ns: int) -> None:
         for client in self._held.pop_due(now_ns):
-            self.settle(self._events.pop(client), client in self._confused, now_ns)
+            self.settle(self._events.pop(client), self._confused.get(client, False), now_ns)

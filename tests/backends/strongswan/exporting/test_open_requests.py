@@ -13,7 +13,7 @@ import trio
 from gossipsa.backends.ike_daemon import ActivateIkeSa, ExpectRequest, ImportClient
 from gossipsa.backends.strongswan._exporting import unseen_deletions
 from gossipsa.backends.strongswan._exporting.sweep import Sweep
-from gossipsa.core.model._ike_daemon import UNINTERRUPTIBLE, TerminationsFound
+from gossipsa.core.model._ike_daemon import UNINTERRUPTIBLE, DeleteWasBegun, TerminationsFound
 from gossipsa.core.model.inputs import Deletion
 from gossipsa.ikev2.header import decode_header
 from tests.backends.strongswan.exporting.test_agreement import QUIET
@@ -62,6 +62,21 @@ async def test_delete_is_found_when_the_client_moves(gateway, client):
         await follower.until(lambda: follower.state.ike_sa.message_id_initiator > 0)
         await follower.charon.forget_clients([name])
         await follower.until(lambda: follower.deletions == {name: Deletion.PENDING})
+
+
+@pytest.mark.parametrize("by_gateway", [True, False])
+async def test_only_charons_own_delete_is_reported_as_begun(gateway, client, by_gateway):
+    await gateway.start()
+    async with beside(gateway) as follower:
+        await connect(client, 0, QUIET)
+        name, state = await follower.only_client()
+        await gateway.request("rekey", {"child": "net"})
+        await follower.until(lambda: "CHILD_SA closed" in gateway.log)
+        await (gateway.request(*TERMINATE) if by_gateway else client.request("terminate", {"ike-id": "1"}))
+        await follower.until(lambda: name in follower.deletions)
+        await trio.sleep(0.3)
+        begun = [each for each in follower.daemon_events if isinstance(each, DeleteWasBegun)]
+        assert begun == [DeleteWasBegun(state.ike_sa.spis)] * by_gateway
 
 
 async def test_forced_termination_is_told_from_a_timeout(gateway, client):

@@ -13,6 +13,7 @@ from gossipsa.core.model._ends import (
     SessionEnd,
     TerminateClient,
 )
+from gossipsa.core.model._ike_daemon import TerminationsFound
 from gossipsa.core.model.effects import RemoveClient, Report
 from gossipsa.core.model.failover_messages import Ownership
 from gossipsa.core.model.inputs import Deletion
@@ -370,3 +371,13 @@ def test_dated_close_ends_only_a_client_that_was_not_heard(gateway, is_heard, ki
     gateway.ended_sessions.hear(EndSessions(ends=(), dated=(dated,)), now_ns=NOW)
     end = gateway.ended.get(CLIENT)
     assert (end and end.kind) == kind
+
+
+@pytest.mark.parametrize(("situation", "is_kept"), [("", False), ("missing", True)])
+def test_termination_without_a_record_is_forgotten_after_a_minute_in_touch(gateway, situation, is_kept):
+    arrange(gateway, situation)
+    gateway.ike_daemon.found_terminations(TerminationsFound((STATE.ike_sa.spis,)))
+    for second in range(60):
+        assert gateway.ike_daemon.has_terminated(MOVED)
+        gateway.ended_sessions.every_second(now_ns=NOW + second * S)
+    assert gateway.ike_daemon.has_terminated(MOVED) == is_kept

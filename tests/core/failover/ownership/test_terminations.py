@@ -158,7 +158,17 @@ def test_deletion_beside_a_response_is_not_taken_for_a_forced_one(after_ms, is_u
     assert last.is_unprovoked() == is_unprovoked
 
 
-def test_rekey_that_a_response_to_a_standby_has_ended_after_a_stall_is_no_termination():
+def test_cached_response_ends_the_session_only_if_the_request_was_a_delete():
+    messages, data = LastMessages(), message(ASKED, COOKIE, is_response=True)
+    messages.hear(peek_header(data), data, IKE_SA, NOW)
+    last = messages.before_deletion(IKE_SA, NOW)
+    assert not last.ends()
+    messages.delete_was_begun(IKE_SA.spis)
+    assert last.ends()
+
+
+@pytest.mark.parametrize("was_delete", [False, True])
+def test_response_to_a_standby_after_a_stall_ends_the_session_only_after_a_delete(was_delete):
     stalled, settled = StalledDeletions(), []
     stalled.settle = lambda event, is_alive, _: settled.append((event, is_alive))
     stalled.resume(NOW)
@@ -167,4 +177,7 @@ def test_rekey_that_a_response_to_a_standby_has_ended_after_a_stall_is_no_termin
     event = ClientDeleted(CLIENT, Deletion.FORCED)
     assert stalled.hold(event, NOW)
     stalled.tick(now_ns=NOW)
-    assert settled == [(event, True)]
+    if was_delete:
+        stalled.delete_was_begun(CLIENT)
+    stalled.tick(now_ns=NOW + 100 * MS)
+    assert settled == [(event, not was_delete)]
