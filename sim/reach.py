@@ -1,8 +1,10 @@
 """Records which daemons have ever received a client's keys and address, to explain why it was lost.
 
 It taps what arrives at the daemons, and forgets nothing. So a daemon that receives a record and then refuses
-or drops it still counts as having it, until it dies. The exception is a copy that its owner has withdrawn
-before the first fault, while the mesh was forming: `KeyHoldersAreFew` requires that.
+or drops it still counts as having it, until it dies. There are two exceptions:
+
+- A copy that its owner has withdrawn while the mesh was forming: `KeyHoldersAreFew` requires that.
+- A record that a restarted owner has got back and released, until a standby has had time to entrust it.
 """
 
 from __future__ import annotations
@@ -14,7 +16,13 @@ from typing import Any, NamedTuple
 
 from gossipsa.core.gateway import Gateway
 from gossipsa.core.mesh import mesh_port
-from gossipsa.core.model.replication_messages import DropRecords, PutRecords, ReturnRecords
+from gossipsa.core.model.replication_messages import (
+    DropRecords,
+    PutRecords,
+    RecordVersion,
+    ReleaseRecords,
+    ReturnRecords,
+)
 from gossipsa.core.model.ticket import TicketBody, TicketKey
 from gossipsa.core.model.ticket_messages import GiveTicketKey
 from gossipsa.core.tickets import issuing
@@ -36,6 +44,9 @@ from sim.virtual_clock import SECOND_NS
 Fact = IkeSpis | int | IpAddress | tuple[IkeSpis, bool] | bytes
 """An IKE_SA, a CHILD_SA by the gateway's inbound SPI, a client's address, an IKE_SA with whether its ESP
 travels in UDP, or a ticket key by its name."""
+
+_ENTRUSTED_NS = 3 * SECOND_NS
+"""A standby waits 2 s for a silent client, and reviews its copies every second (custody.py)."""
 
 
 class _Holder(NamedTuple):
@@ -59,6 +70,9 @@ class Reach:
         self._copies_in_run: list[tuple[ClientId, tuple[Fact, ...]]] = []
         """The same for the copies of the warm-up. One without facts is withdrawn."""
         self._first_copies: dict[tuple[_Holder, ClientId], tuple[Fact, ...]] = {}
+        self._returned: dict[RecordVersion, tuple[Fact, ...]] = {}
+        self._released_in_run: list[Fact] = []
+        self._released_ns: dict[tuple[_Holder, Fact], int] = {}
         self._deleting_ns: dict[IkeSession, int] = {}
         self._unnoticed: set[IkeSpis] = set()
         self._cluster: Cluster
@@ -91,7 +105,12 @@ class Reach:
 
     def hosts_with(self, fact: Fact) -> set[Host]:
         """Return the hosts whose current gossipsa process has received the fact."""
-        return {each.host for each in self._holders_of(fact) if each.daemon is each.host.process}
+        running = {each for each in self._holders_of(fact) if each.daemon is each.host.process}
+        keeping = {each for each in running if (each, fact) not in self._released_ns}
+        for each in running - keeping if keeping else ():
+            if self._cluster.clock.now_ns > self._released_ns[each, fact] + _ENTRUSTED_NS:
+                del self._released_ns[each, fact]
+        return {each.host for each in keeping}
 
     def _holders_of(self, fact: Fact) -> set[_Holder]:
         first = {holder for (holder, _), facts in self._first_copies.items() if fact in facts}
@@ -108,7 +127,11 @@ class Reach:
     def _note_run(self, _: object, core: Gateway, *__: object) -> None:
         if self._in_run:
             self._add(self._in_run, self._by_core[core])
+            for fact in self._in_run:
+                self._released_ns.pop((self._by_core[core], fact), None)
             self._in_run.clear()
+        while self._released_in_run:
+            self._released_ns[self._by_core[core], self._released_in_run.pop()] = self._cluster.clock.now_ns
         for client, facts in self._copies_in_run:
             self._first_copies[self._by_core[core], client] = facts
         self._copies_in_run.clear()
@@ -124,10 +147,14 @@ class Reach:
                 self._in_run += (fact for copy in copies for fact in facts_of(copy.record.state))
             case ReturnRecords(records=records):
                 self._in_run += (fact for record in records for fact in facts_of(record.state))
+                self._returned |= {RecordVersion.of(each): facts_of(each.state) for each in records}
 
     def _note_sent(self, _: bytes, message: object, *__: object) -> None:
         if isinstance(message, GiveTicketKey):
             self._in_run.append(message.key.name)
+        elif isinstance(message, ReleaseRecords):
+            for each in message.versions:
+                self._released_in_run += self._returned.pop(each, ())
 
     def _note_ticket(self, _: object, body: TicketBody, keys: Sequence[TicketKey]) -> None:
         """A ticket counts for every daemon that could open it."""

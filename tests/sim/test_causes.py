@@ -7,6 +7,7 @@ import pytest
 from gossipsa.core.failover._numbering import message_id_sync
 from gossipsa.core.failover._outcome.repairs import Repairs
 from gossipsa.core.failover._outcome.unserved_clients import UnservedClients
+from gossipsa.core.failover._ownership.custody import Custody
 from gossipsa.core.failover._recovery.recovery_source import RecoverySource
 from gossipsa.core.failover._state import rekeying
 from gossipsa.core.replication.store import RecordStore
@@ -25,6 +26,7 @@ ANDROID = "0 quirk c1 android"
 ANDROID_REKEYS = f"{ANDROID}; 500 rekey c1 ike"
 LOST_CHILD = "g2 c1; 0 quirk c1 host; 500 corrupt c1 child; 1500 kill g1 +2000"
 MOVED_BY_TICKET = "g3 c3; 0 tickets 0; 500 suspend g1 +2000"
+REBOOTED = "g2 c1; 0 quirk c1 host; 0 sleep c1 +19000; 500 crash g1 +1200"
 SITES = "0 service sites; 0 converge 3000"
 CROSSING = (
     "g4 c4; 0 service sites; 0 quirk c2 nat; 0 quirk c2 android; 2546 divide g1,g2|g3,g4 +19460; "
@@ -34,6 +36,7 @@ EXAMPLES = (
     (Cause.IN_FLIGHT, 1, "g2 c1; 0 quirk c1 android; 490 roam c1; 500 crash g1 +20000"),
     (Cause.IN_FLIGHT, 1, "g2 c1; 0 cutoff g1 stream +900; 300 rekey c1 ike; 600 crash g1 +500"),
     (Cause.NO_COPY, 1, f"g2 c1; {ALL_CRASH}"),
+    (Cause.NO_COPY, 1, f"{REBOOTED}; 2000 crash g2 +6000"),
     (Cause.NO_COPY, 1, "g2 c1; 0 tickets 0; 0 crash g1 +500; 0 kill g2 +500"),
     (Cause.NO_COPY, 1, "g2 c1; 0 quirk c1 windows; 0 kill g1 +1000; 0 kill g2 +1000; 4000 crash g1 +1000"),
     (
@@ -100,6 +103,13 @@ def test_known_cause_has_a_description_and_an_example(cause):
 def test_second_fault_must_have_struck_that_client_in_time(no_second_fault):
     text = f"g2 c2; {ANDROID_REKEYS}; 0 oneway c1 g1 ike +9000; {no_second_fault}"
     assert verdict(text) == ("SessionsSurvive", {"c1": Cause.UNKNOWN})
+
+
+def test_record_that_a_rebooted_owner_has_released_must_be_entrusted_to_it_soon(monkeypatch):
+    text = f"{REBOOTED}; 5500 crash g2 +6000"
+    assert verdict(text) == (None, {})
+    monkeypatch.setattr(Custody, "review", lambda *_, **__: None)
+    assert verdict(text, kinds_of_checker=()) == ("SessionsSurvive", {"c1": Cause.UNKNOWN})
 
 
 def test_standby_that_drops_its_copy_has_no_excuse(monkeypatch):
