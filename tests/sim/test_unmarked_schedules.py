@@ -418,3 +418,7 @@ def test_termination_holds_if_the_client_answers_the_delete_from_its_cache() -> 
         "6732 terminate c1 gently everywhere"
     )
     assert not play(schedule, 1799800200).problem
+
+
+def test_path_probes_use_up_no_block_of_the_search_for_a_message_id() -> None:
+    assert not play("g2 c1; 0 service route; 500 corrupt c1 id; 700 drain g1 +5000", 3).problem

@@ -272,7 +272,7 @@ class UsedMessageIds(FailoverComponent):
         if ids is not None and not ids.is_in_sync:
             ids.asked_ns = ids.asked_ns or now_ns
             if not self._deadlines.has(Due.UNTAKEN, case):
-                ids.since_ns, ids.rounds = now_ns, 0
+                ids.since_ns, ids.rounds, ids.searches = now_ns, 0, 0
                 self._deadlines.set(Due.UNTAKEN, case, now_ns + _SECOND_NS)
             return True
         self._deadlines.cancel(Due.UNTAKEN, case)
@@ -308,8 +308,8 @@ class UsedMessageIds(FailoverComponent):
             self._deadlines.set(Due.UNTAKEN, case, now_ns + _SECOND_NS)
             return
         self._skip(case, ids)
-        if ids.skipping is None:
-            self._fill(case, ids, _candidates(ids))
+        if ids.skipping is None and self._fill(case, ids, _candidates(ids)) and ids.rounds:
+            ids.searches += 1
         if case.owned.is_presumed and not ids.has_unknown_spi and self._has_only_path_tests(case, ids):
             # The client owes no response. A leap would have it rekeyed in the moment in which it wakes up.
             ids.since_ns = now_ns
@@ -405,13 +405,14 @@ class UsedMessageIds(FailoverComponent):
             )
         )
 
-    def _fill(self, context: ClientContext, ids: MessageIds, message_ids: Sequence[int]) -> None:
+    def _fill(self, context: ClientContext, ids: MessageIds, message_ids: Sequence[int]) -> bool:
+        """Return True if the requests were sent, and not path probes in their place."""
         # A target or a rival may need the IDs.
         if not message_ids or context.state in AT_TARGET or (context.is_contested and not ids.is_reclaim):
-            return
+            return False
         if context.client in self._missed:
             # The IKE daemon would read the responses when it resumes, before it has skipped their IDs.
-            return
+            return False
         if ids.redirect is None:
             # mark: lost-requests-filled
             ids.redirect = self.stay_here(context, ())
@@ -423,6 +424,8 @@ class UsedMessageIds(FailoverComponent):
             tests = None if self._needs_no_path_test(context) else redirect.way_tests()
             for effect in redirect.as_effects(map(redirect.request, message_ids) if tests is None else tests):
                 self._outbox.do(effect)
+            return tests is None
+        return False
 
     def _has_only_path_tests(self, context: ClientContext, ids: MessageIds) -> bool:
         if ids.redirect is None or ids.redirect.has_path:
@@ -468,6 +471,6 @@ def _candidates(ids: MessageIds) -> list[int]:
     tried = set(range(ids.position - (0 if ids.is_certain else _NEAR), ids.position + _REACH))
     blocks = range(ids.position, max(0, ids.position - _REACH), -_BLOCK)
     if blocks and ids.rounds and not ids.is_certain:
-        end = blocks[(ids.rounds - 1) % len(blocks)]
+        end = blocks[ids.searches % len(blocks)]
         tried.update(range(end - _BLOCK, end))
     return sorted(each for each in tried if 0 <= each < ids.passed)

@@ -296,6 +296,8 @@ class MessageIds(msgspec.Struct, gc=False):
     since_ns: int = 0
     """When the client last answered, or the wait for its response began."""
     rounds: int = 0
+    searches: int = 0
+    """How many of these rounds have tried a block of distant IDs."""
     has_leapt: bool = False
 
     # The client's requests (message_id_sync.py).
