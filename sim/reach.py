@@ -146,8 +146,10 @@ class Reach:
             case PutRecords(copies=copies):
                 self._in_run += (fact for copy in copies for fact in facts_of(copy.record.state))
             case ReturnRecords(records=records):
-                self._in_run += (fact for record in records for fact in facts_of(record.state))
-                self._returned |= {RecordVersion.of(each): facts_of(each.state) for each in records}
+                # A record with epoch 0 is no copy. It only says that the client has another owner.
+                found = {RecordVersion.of(it): facts_of(it.state) for it in records if it.epoch.counter}
+                self._in_run += (fact for facts in found.values() for fact in facts)
+                self._returned |= found
 
     def _note_sent(self, _: bytes, message: object, *__: object) -> None:
         if isinstance(message, GiveTicketKey):
