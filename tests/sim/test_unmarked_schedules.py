@@ -422,3 +422,7 @@ def test_termination_holds_if_the_client_answers_the_delete_from_its_cache() -> 
 
 def test_path_probes_use_up_no_block_of_the_search_for_a_message_id() -> None:
     assert not play("g2 c1; 0 service route; 500 corrupt c1 id; 700 drain g1 +5000", 3).problem
+
+
+def test_takeover_by_ticket_ends_when_the_restarted_owner_has_the_client_under_the_same_id() -> None:
+    assert not play("g2 c1; 0 tickets 0; 500 kill g1 +3000; 1800 divide g2|g1,c1 +5000", 3).problem

@@ -9,8 +9,8 @@ conflicts would never be resolved:
 - gossipsa restarted while the IKE daemon kept serving the client. No record was returned, so the client has a
   new ID. A stalled former owner still knows it by the old ID. That gateway matches the client by its IKE_SA
   or, since that may have been rekeyed, by digests of the peer.
-- After such a restart, another gateway is redirecting the client by its ticket, under the old ID. That
-  gateway yields, because the client is being served.
+- After such a restart, another gateway is redirecting the client by an old ticket. That gateway yields,
+  because the client is being served.
 
 A gateway is sent all such clients when it joins, and then each new one.
 """
@@ -189,7 +189,10 @@ class Newcomers(FailoverComponent):
     def _yield_to(self, sender: GatewayInstance, found: TicketClient, now_ns: int) -> None:
         """Abort our takeover if it uses a ticket from the sender's previous instance for this client."""
         record = self._store.of_ike_sa(found.ike_sa)
-        if record is None or record.owner != sender.gateway or record.client == found.version.client:
+        if record is None or record.owner != sender.gateway:
+            return
+        # The ID is the same unless the IKE_SA was rekeyed, and two instances' first epochs are in any order.
+        if record.client == found.version.client and record.epoch.boot == sender.boot:
             return
         self._takeovers.leave_to_twin(record.client, sender.gateway, found.version)
         # mark: ticket-copy-dropped
