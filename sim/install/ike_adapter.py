@@ -191,6 +191,15 @@ class SimulatedIkeAdapter:
             raise IkeDaemonUnavailableError(_STALLED if self._is_behind else _DOWN)
         return {each for each in clients if (known := self._find(each)) and known.session.is_deleting_child}
 
+    async def networks_behind(self, clients: Sequence[ClientId]) -> dict[ClientId, list[IpAddress]]:
+        if self._host.ike_daemon is None or self._is_behind:
+            raise IkeDaemonUnavailableError(_STALLED if self._is_behind else _DOWN)
+        found = {each: known.state.children for each in clients if (known := self._find(each))}
+        return {
+            client: [each.start for child in children for each in child.remote_selectors]
+            for client, children in found.items()
+        }
+
     def forget_child(self, client: ClientId, child: ChildSa) -> None:
         """Do nothing: a simulated IKE daemon deletes both SAs of a rekeyed CHILD_SA together."""
 

@@ -34,3 +34,14 @@ def test_failback_waits_until_the_keys_are_known(habit):
     # Windows refuses the rekey that would reveal them.
     served_at = outcome.cluster.gateway_of(outcome.cluster.clients["c1"]).name
     assert served_at == ("g2" if habit == WINDOWS else "g1")
+
+
+def has_route(cluster):
+    return bool(cluster.hosts["g1"].kernel.routes())
+
+
+@pytest.mark.parametrize("habit", ["0 sleep c1 +30000", WINDOWS])
+def test_site_keeps_its_route_while_its_keys_are_unknown_and_loses_it_with_its_session(habit):
+    schedule = f"g2 c1; 0 service sites; 0 quirk c1 no-dpd; {habit}; 500 kill g1 +3000; 500 kill g2 +6000"
+    assert has_route(after(25, f"{schedule}; 28000 terminate c1 force"))
+    assert not has_route(after(35, f"{schedule}; 28000 terminate c1 force"))

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable
+from contextlib import suppress
 
 import trio
 
@@ -22,7 +23,7 @@ from gossipsa.backends.install.client_parts import (
     sa_pairs,
 )
 from gossipsa.backends.install.packet_limits import is_fenced
-from gossipsa.backends.kernel.backend import SaId
+from gossipsa.backends.kernel.backend import Answer, SaId
 from gossipsa.core.model.effects import AdoptClients, Report
 from gossipsa.core.model.inputs import ClientsAdopted
 from gossipsa.errors import IkeDaemonError, KernelError
@@ -152,7 +153,10 @@ async def delete_unclaimed(host: Host) -> None:
     """Delete the routes, SAs and policies of an earlier instance's clients that are gone."""
     kernel, calls = host.kernel, host.calls
     try:
-        answers = await host.routes.delete_unused()
+        answers: list[Answer] = []
+        # A stale route does less harm than a missing one.
+        with suppress(IkeDaemonError):
+            answers = await host.routes.delete_unused(getattr(host.ike, "networks_behind", None))
         if host.paths is not None:
             policies = await calls.in_time(host.paths.own_traffic())
             await _delete_leftovers(host)

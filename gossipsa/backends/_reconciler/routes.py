@@ -2,8 +2,9 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection, Iterable, Mapping
+from collections.abc import Awaitable, Callable, Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass
+from ipaddress import ip_network
 
 from msgspec.structs import replace
 
@@ -13,11 +14,13 @@ from gossipsa.backends.install.client_parts import client_routes
 from gossipsa.backends.install.shared_use import SharedUse
 from gossipsa.backends.kernel.backend import Answer, ClientRoute, Destination, Kernel
 from gossipsa.core.model._wiring import Unwired
-from gossipsa.identifiers import ClientId
+from gossipsa.identifiers import ClientId, IpAddress
 
 _SHARERS_MAX = 4
 """Enough to show that a route has several interfaces. Hundreds of tenants may have the same network."""
 MOVED_SITES_MAX = 65_536
+NetworksBehind = Callable[[Sequence[ClientId]], Awaitable[Mapping[ClientId, Sequence[IpAddress]]]]
+"""Asks the IKE daemon for the first address of each remote traffic selector of these clients."""
 
 
 class MovedSites:
@@ -76,6 +79,8 @@ class Routes:
         self._announces_own = announces_own
         self._clients: dict[ClientId, _Routed] = {}
         self._destinations: SharedUse[Destination] = SharedUse()
+        self._spared: SharedUse[Destination] = SharedUse()
+        """The inherited routes of clients whose CHILD_SAs only the IKE daemon knows."""
         self.moved_sites = MovedSites()
         self.inherited: dict[Destination, int] = {}
 
@@ -123,18 +128,32 @@ class Routes:
         """Delete the clients' routes, unless another client has their addresses now."""
         await self._calls.kernel(batch, self._kernel.delete_routes, self._release, retry=True)
 
-    async def delete_unused(self) -> list[Answer]:
-        """Delete the routes that no client needs. Raises KernelError."""
+    async def delete_unused(self, behind: NetworksBehind | None) -> list[Answer]:
+        """Delete the routes that no client needs. Raises KernelError, and the errors of `behind`."""
         unused = self._unused(await self._calls.in_time(self._kernel.routes()))
-        return await self._calls.kernel_items(self._kernel.delete_routes, unused, retry=True)
+        if behind is not None and unused and (keyless := list(filter(self._lacks_keys, self._entries))):
+            self._spare(unused, await behind(keyless))
+        return await self._calls.kernel_items(self._kernel.delete_routes, self._unused(unused), retry=True)
 
-    def _unused(self, destinations: tuple[Destination, ...]) -> list[Destination]:
-        return [each for each in destinations if each not in self._destinations]
+    def _spare(self, routed: list[Destination], starts: Mapping[ClientId, Sequence[IpAddress]]) -> None:
+        networks = {ip_network(each): each for each in routed}
+        lengths = {each.prefixlen for each in networks}
+        for client in filter(self._lacks_keys, starts):
+            around = ((it, bits) for it in starts[client] for bits in lengths if bits <= it.max_prefixlen)
+            self._spared.take(client, filter(None, (networks.get(ip_network(it, False)) for it in around)))
+
+    def _lacks_keys(self, client: ClientId) -> bool:
+        return client in self._entries and self._entries[client].state.lacks_keys
+
+    def _unused(self, destinations: Iterable[Destination]) -> list[Destination]:
+        return [each for each in destinations if each not in self._destinations and each not in self._spared]
 
     def _update(self, entry: Entry) -> tuple[Destination, ...]:
         routed, routes = self._clients[entry.client], client_routes(entry.state)
         released = self._destinations.release(entry.client)
         self._destinations.take(entry.client, [route.destination for route in routes])
+        if not entry.state.lacks_keys:
+            released += self._spared.release(entry.client)
         for route in routes if self.inherited else ():
             if route.destination in self.inherited:
                 # The record may have been lost in the restart. A former owner's route must not win again.
@@ -166,6 +185,7 @@ class Routes:
         client, generation = entry.client, self.generation_of(entry.client)
         self._clients.pop(client, None)
         # An earlier instance may have added routes that this one did not record.
+        self._destinations.take(client, self._spared.release(client))
         self._destinations.take(client, (route.destination for route in client_routes(entry.state)))
         destinations, unused = self._destinations.of(client), self._destinations.release(client)
         for destination in destinations:

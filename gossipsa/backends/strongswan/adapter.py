@@ -34,6 +34,7 @@ from gossipsa.backends.strongswan._exporting.follower import (
     CounterName,
 )
 from gossipsa.backends.strongswan._exporting.lifetimes import listed_lifetimes
+from gossipsa.backends.strongswan._exporting.networks import networks_behind
 from gossipsa.backends.strongswan._files.configured_children import ConfiguredChildren
 from gossipsa.backends.strongswan._ha.ha_attributes import Attribute, MessageType
 from gossipsa.backends.strongswan._ha.ha_codec import HaMessage, IkeId, encode_in_each
@@ -248,6 +249,10 @@ class Charon:
     async def deleting_children(self, clients: Sequence[ClientId]) -> set[ClientId]:
         """Return the clients of which charon is deleting a CHILD_SA. Raises IkeDaemonError."""
         return await self._follower.requests.deleting_children(clients)
+
+    async def networks_behind(self, clients: Sequence[ClientId]) -> dict[ClientId, list[IpAddress]]:
+        """Return the first address of each remote traffic selector. Raises IkeDaemonError."""
+        return await networks_behind(self._settings, self._table, clients)
 
     async def report_after_others(self, event: IkeDaemonEvent) -> None:
         """Emit an event behind all that charon has reported, unless it hangs. Raises IkeDaemonError."""
