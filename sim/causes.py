@@ -28,7 +28,7 @@ from sim.checkers.servability import is_heard
 from sim.client import Client
 from sim.cluster import SAMPLE_INTERVAL_NS, Cluster
 from sim.few_faults import count_faults
-from sim.habits import Quirk
+from sim.habits import REFUSING_REKEYS, Quirk
 from sim.host import Host
 from sim.ike_daemon import DaemonSession
 from sim.network import MESH_TRAFFIC, Weather
@@ -55,6 +55,7 @@ class Cause(StrEnum):
     """
 
     FOREIGN_RESPONSE = "A service address does not identify a gateway"
+    SHARED_IDS = "Several senders share the IKE message IDs"
     REPEATED_REKEY = "An interrupted rekey is repeated"
     CROSSED_REKEY = "A rekey crosses a request that has yet to arrive"
     IN_FLIGHT = "Copies lag behind charon"
@@ -68,7 +69,7 @@ class Cause(StrEnum):
     UNKNOWN = "no known cause"
 
 
-_DELETIONS = (Cause.FOREIGN_RESPONSE, Cause.REPEATED_REKEY, Cause.CROSSED_REKEY)
+_DELETIONS = (Cause.FOREIGN_RESPONSE, Cause.SHARED_IDS, Cause.REPEATED_REKEY, Cause.CROSSED_REKEY)
 
 
 @dataclass(slots=True)
@@ -164,6 +165,12 @@ class Causes:
         for cause in Cause:
             if cause in found:
                 return cause
+        own = self._cluster.gateway_of(client)
+        lacks_keys = any(each.is_unknown for each in case.facts.values())
+        is_stuck = lacks_keys and client.session.quirks & REFUSING_REKEYS
+        if is_stuck and self._cluster.serves(own, client) and not is_heard(own, client):
+            # Only a key's record has the lanes in which its owner could overtake the other gateway.
+            return self._after_two_faults(client, Cause.NO_COPY)
         if is_beyond_repair(self._cluster.trace, client):
             return self._after_two_faults(client, Cause.CORRUPTION)
         return Cause.UNKNOWN
@@ -191,11 +198,17 @@ class Causes:
 
     def _explain_deletion(self, client: Client, gateway: str) -> None:
         own, response = self._cluster.gateway_of(client), self._opened
-        if own.name != gateway or response is None or not response.is_response:
+        if response is None or not response.is_response:
             return
         known, children = self._cluster.gateway_side(client), client.session.state.children
+        askers = self._askers[response.spi_i, response.message_id, response.exchange]
+        if own.name != gateway:
+            # The client has followed a standby that has lost it, so this IKE_SA was not a stale one.
+            if known is None and own.name in askers:
+                self._strike(client, Cause.SHARED_IDS)
+            return
         has_missed_rekey = known and any(each.outbound_spi not in facts_of(known.state) for each in children)
-        if self._askers[response.spi_i, response.message_id, response.exchange] - {own.name}:
+        if askers - {own.name}:
             self._strike(client, Cause.FOREIGN_RESPONSE)
         elif Quirk.ANDROID in client.session.quirks and has_missed_rekey:
             self._strike(client, Cause.REPEATED_REKEY)

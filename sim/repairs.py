@@ -10,6 +10,9 @@ from gossipsa.daemon._events.event_catalogue import WARNINGS
 from sim.client import Client
 from sim.habits import REFUSING_REKEYS
 from sim.trace import Note, Trace
+from sim.virtual_clock import SECOND_NS
+
+_ID_REPAIR_NS = 20 * SECOND_NS
 
 
 class Repair(NamedTuple):
@@ -36,22 +39,26 @@ def repairs_in(trace: Trace) -> tuple[Repair, ...]:
 def is_beyond_repair(trace: Trace, client: Client) -> bool:
     """Return whether gossipsa has warned about a corrupted client that it cannot be expected to repair.
 
-    That holds if a restart or a move came before the repair, or if the symptom has no repair.
+    That holds if a restart or a move came before the repair, or if the symptom has no repair. A wrong message
+    ID causes no warning, and needs none if a restart of gossipsa has hidden charon's unanswered request.
     """
     incurable = {
         Symptom.DELETED,
         *([Symptom.BELOW_WINDOW] if client.session.quirks & REFUSING_REKEYS else ()),
     }
     corrupted, gateway, is_reported, is_hindered = None, "", False, False
+    hidden_until_ns = 0
     for note, event, detail, about in _events(trace):
         if event == "corrupted" and detail.endswith(f" of {client.name}"):
             corrupted, gateway = about, note.node
+            hidden_until_ns = note.at_ns + _ID_REPAIR_NS if detail.startswith("id ") else 0
         elif about == corrupted and event == "client-served-again":
             corrupted, is_reported, is_hindered = None, False, False
         elif about == corrupted and event in WARNINGS:
             is_reported = True
             is_hindered |= detail in incurable
         elif corrupted is not None:
+            is_reported |= (note.node, event) == (gateway, "gossipsa-killed") and note.at_ns < hidden_until_ns
             is_hindered |= note.node == gateway and event in ("gossipsa-killed", "ike-daemon-killed")
             is_hindered |= note.node == client.name and event == "moved"
     return is_reported and is_hindered

@@ -58,6 +58,19 @@ EXAMPLES = (
     (Cause.TIMEOUT, 1, f"g2 c1; {ANDROID_REKEYS}; 0 oneway c1 g1 ike +5000; 5000 oneway g1 c1 ike +4000"),
     (Cause.TIMEOUT, 1, f"g4 c1; 0 service sites; 2892 unroute g1 +23000; 4000 rekey c1 ike; {ANDROID}"),
     (Cause.CORRUPTION, 1, LOST_CHILD),
+    (Cause.CORRUPTION, 1, "g2 c1; 500 corrupt c1 id; 550 kill g1 +2800"),
+    (
+        Cause.SHARED_IDS,
+        1799900228,
+        "g5 c4; 0 roam c4; 0 steps 500 +8968; 0 defer 1000; 0 quirk c2 busy-roaming; 3128 return 2500; "
+        "3430 divide g4,g1,g2,c1|g3,g5,c2,c3,c4 +2771; 4615 rekey c1 esp; "
+        "4895 interrupt any activate 1 crash +395; 5709 unplug g4 +7295",
+    ),
+    (
+        Cause.NO_COPY,
+        1799900177,
+        "g2 c1; 0 quirk c1 windows; 6189 kill g1 +2987; 7472 divide g2,c1|g1 +5875",
+    ),
     (Cause.PARTITIONED, 1, "g2 c2; 0 service sites; 1000 divide g1|g2 +14000; 1300 rekey c2 ike"),
     (Cause.PARTITIONED, 1, f"g2 c2; {SITES}; 1000 divide g1|g2 +14000; 3000 rekey c2 ike"),
     (
