@@ -298,7 +298,9 @@ class SimulatedIkeDaemon:
                     known.deletion = Deletion.FORCED
                 known.is_premature = OVERDUE_S <= open_s < PATIENCE_S
             known.session.dismiss()
-        self._delete(known.session)
+        # A DELETE that cannot be encrypted has deleted the session already.
+        if known in self._sessions:
+            self._delete(known.session)
 
     def forget(self, known: DaemonSession) -> None:
         """Drops a client without telling it."""

@@ -167,7 +167,7 @@ class Clients:
         """Handle a stall, which either the clock or another gateway's suspicion has shown."""
         self._parts.service_addresses.resume(now_ns)
         self._parts.stalled_deletions.resume(now_ns)
-        self._parts.unserved_clients.exchanges.forget()
+        self._parts.unserved_clients.exchanges.resume(now_ns)
 
     def stood_still(self, late_ns: int) -> None:
         """Give other gateways more time to answer, because the event loop stalled for `late_ns`."""

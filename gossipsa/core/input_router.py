@@ -127,7 +127,7 @@ class InputRouter:
                 parts.rekeys.keys.rekey_times = event.seconds
                 parts.lifetimes.listed(event, now_ns=now_ns)
             case TerminationsFound():
-                parts.ike_daemon.found_terminations(event)
+                parts.ike_daemon.found_terminations(event.ike_sas)
             case ImportsRunning():
                 parts.ike_daemon.is_importing = event.is_running
             case inputs.ClientImported(client=client):

@@ -6,6 +6,7 @@ import pytest
 
 from sim.play import play
 from sim.schedule import parse_schedule
+from sim.sequential_ivs import SequentialIvs
 from sim.standard import run_schedule
 from sim.standby import is_armed, with_standby
 
@@ -426,3 +427,34 @@ def test_path_probes_use_up_no_block_of_the_search_for_a_message_id() -> None:
 
 def test_takeover_by_ticket_ends_when_the_restarted_owner_has_the_client_under_the_same_id() -> None:
     assert not play("g2 c1; 0 tickets 0; 500 kill g1 +3000; 1800 divide g2|g1,c1 +5000", 3).problem
+
+
+def test_found_session_that_has_ended_is_not_presumed_from_a_former_owner() -> None:
+    schedule = (
+        "g2 c5; 0 service lan; 0 roam c4; 0 defer 100; 0 quirk c5 android; 0 quirk c4 nat; 0 quirk c5 "
+        "nat; 0 forward 1; 763 kill g2 +4196; 6633 roam c3 nat; 7021 rebind c5; 8315 divide "
+        "g2,c3,c1,c5|g1,c2,c4 +3836; 8909 sleep c4 rebind +10121; 8997 leave g1 +4513; 8997 before remove "
+        "2 terminate c2 gently; 11193 rekey c4 ike"
+    )
+    assert not play(schedule, 1800000291).problem
+
+
+def test_requests_that_waited_through_a_stall_raise_no_alarm() -> None:
+    schedule = (
+        "g5 c3; 0 service lan; 0 roam c2; 0 steps 50 +10835; 0 defer off; 0 forward 8; 2430 receive c3 "
+        "+23772; 2656 interrupt any activate 1 stall +1665; 2932 kill g3 +1893; 5989 roam c3 nat; 6190 "
+        "rekey c2 esp; 6687 crash g2 +5660; 7943 idle c2 +21710; 9320 reconnect c2 g3"
+    )
+    assert not play(schedule, 1800000031).problem
+
+
+def test_request_that_another_holder_has_overtaken_is_not_encrypted_again(monkeypatch) -> None:
+    schedule = (
+        "g4 c12; 0 service lan; 0 defer off; 0 quirk c1 no-cookie; 0 quirk c1 android; 0 quirk c1 nat; 0 "
+        "forward 2; 985 replay c2; 1978 burst c2 14315945; 3135 crash g4 +5113; 3765 divide "
+        "g1,g4,g2,c2|g3,c1 +7808; 4104 reconnect c2 g1; 5984 rekey c1 ike; 11573 disconnect c4 g3"
+    )
+    taken, take = [], SequentialIvs.take
+    monkeypatch.setattr(SequentialIvs, "take", lambda *each: taken.append(take(*each)) or taken[-1])
+    assert not play(schedule, 1800000006).problem
+    assert set(taken) == {True}

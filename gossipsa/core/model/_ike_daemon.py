@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterable
 from enum import Enum, auto
 from typing import NamedTuple
 
@@ -67,18 +68,21 @@ class IkeDaemon:
         self._terminated_left_s = 0
         self._backlog_until_ns = 0
 
-    def found_terminations(self, event: TerminationsFound) -> None:
-        self._terminated.update(event.ike_sas)
+    def found_terminations(self, ike_sas: Iterable[IkeSpis]) -> None:
+        self._terminated.update(ike_sas)
         self._terminated_left_s = _TERMINATED_KEPT_S
 
     def age_terminations(self) -> None:
         """Count a second in touch with all gateways. A session that outlives these was stale here."""
         self._terminated_left_s -= 1
         if self._terminated_left_s <= 0:
-            self._terminated.clear()
+            self.forget_terminations()
+
+    def forget_terminations(self) -> None:
+        self._terminated.clear()
 
     def has_terminated(self, record: ClientRecord | None) -> bool:
-        """True if a `TerminationsFound` has named the IKE_SA. A stale owner may still pass its record on."""
+        """True if the IKE_SA has ended here without its record, which a stale owner may still pass on."""
         return record is not None and record.state.ike_sa.spis in self._terminated
 
     def expect_backlog(self, now_ns: int) -> None:

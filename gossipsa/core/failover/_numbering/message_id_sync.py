@@ -175,6 +175,8 @@ class MessageIdSync(FailoverComponent):
             ids.first_answered = min(ids.first_answered, ids.ignored)
             # Without a record, a request from before this instance is not known.
             may_be_asked = context.is_asked or (context.record.awaits_keys and not ids.is_certain)
+            # The client may have answered another holder of the address instead.
+            may_be_asked |= ids.passed < ids.reported < ids.position
             if may_be_asked and _counts_ivs(context.ike_sa):
                 # The aborted request would be encrypted again under the same ID.
                 self._repair.suspend(context, now_ns=now_ns)

@@ -40,13 +40,14 @@ class StuckExchanges(FailoverComponent):
         self._repeated: dict[ClientId, _Repeated] = {}
         self._awake_ns: dict[IkeSpis, int] = {}
         """Since when each client with an unanswered request has been sending."""
+        self._late_until_ns = 0
 
     def hear_request(self, context: ClientContext, header: Header, data: bytes, now_ns: int) -> None:
         """Only a retransmission is authenticated, which spares all other requests a key derivation."""
         ike_sa, evidence = context.ike_sa, context.whereabouts
         is_repeated, evidence.asked_id = evidence.asked_id == header.message_id, header.message_id
         is_open = is_repeated and header.message_id >= ike_sa.message_id_responder
-        if not self._ike_daemon.is_running or self._ike_daemon.is_importing:
+        if not self._ike_daemon.is_running or self._ike_daemon.is_importing or now_ns < self._late_until_ns:
             # The IKE daemon cannot have seen this request, and a client that falls asleep sends no other.
             return
         if is_open and context.client not in self._repeated and is_authentic(data, ike_sa):
@@ -59,6 +60,11 @@ class StuckExchanges(FailoverComponent):
         """Start again, because the IKE daemon has had a reason to be slow."""
         self._repeated.clear()
         self._awake_ns.clear()
+
+    def resume(self, now_ns: int) -> None:
+        """After a stall, the next requests may be from before the IKE daemon had their clients."""
+        self.forget()
+        self._late_until_ns = now_ns + _S
 
     def review(self, now_ns: int) -> Iterator[tuple[ClientContext, Evidence]]:
         """Yield the clients whose request the IKE daemon ignores."""

@@ -203,6 +203,9 @@ class EndedSessions(FailoverComponent):
             end.kind = EndKind.TERMINATED
         elif how is Deletion.CLOSED and (end.at_ns < now_ns or message.ends()):
             end.kind = EndKind.CLOSED
+        if end.kind is not EndKind.DOUBTFUL and context.record.found_ike_sa == context.ike_sa.spis:
+            # A former owner that is unaware of this one may yet release the client to this gateway.
+            self._ike_daemon.found_terminations((context.ike_sa.spis,))
         self._early.add(context.record.state, end)
 
     def end_returned(self, record: ClientRecord, now_ns: int) -> bool:
@@ -326,6 +329,8 @@ class EndedSessions(FailoverComponent):
     def ike_daemon_exited(self, *, now_ns: int) -> None:
         """Take back the ends that were part of a shutdown. This gateway may be only a former owner."""
         self._terminations.ike_daemon_exited()
+        if self._early_forced:
+            self._ike_daemon.forget_terminations()
         for early in self._early_forced:
             early.kind = EndKind.DOUBTFUL
         for client in self._forced:

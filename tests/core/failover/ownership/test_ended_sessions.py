@@ -13,7 +13,6 @@ from gossipsa.core.model._ends import (
     SessionEnd,
     TerminateClient,
 )
-from gossipsa.core.model._ike_daemon import TerminationsFound
 from gossipsa.core.model.effects import RemoveClient, Report
 from gossipsa.core.model.failover_messages import Ownership
 from gossipsa.core.model.inputs import Deletion
@@ -376,7 +375,7 @@ def test_dated_close_ends_only_a_client_that_was_not_heard(gateway, is_heard, ki
 @pytest.mark.parametrize(("situation", "is_kept"), [("", False), ("missing", True)])
 def test_termination_without_a_record_is_forgotten_after_a_minute_in_touch(gateway, situation, is_kept):
     arrange(gateway, situation)
-    gateway.ike_daemon.found_terminations(TerminationsFound((STATE.ike_sa.spis,)))
+    gateway.ike_daemon.found_terminations((STATE.ike_sa.spis,))
     for second in range(60):
         assert gateway.ike_daemon.has_terminated(MOVED)
         gateway.ended_sessions.every_second(now_ns=NOW + second * S)
