@@ -289,7 +289,9 @@ class Causes:
                 bool(holders) and own.is_up and not any(self._are_linked(own, each) for each in holders)
             )
             if holders == {own} and not copies.is_unknown and self._could_copy(own, client):
-                copies.uncopied_ns += SAMPLE_INTERVAL_NS
+                # A standby that waits for a silent client has 3 s to entrust its copy.
+                is_waiting = fact not in served and not self._cluster.serves(own, client)
+                copies.uncopied_ns += SAMPLE_INTERVAL_NS // (3 if is_waiting else 1)
             elif holders - {own} or copies.uncopied_ns <= _REPLICATION_NS:
                 copies.uncopied_ns = 0
             if fact in served or is_on_its_way or (holders and not copies.is_unknown):

@@ -101,7 +101,7 @@ class _IkeTest:
         known = self._cluster.gateway_side(client)
         sides = (client.session, known.session if known else None)
         for side in sides:
-            if side is not None and side not in self._asked:
+            if side is not None and not side.is_passive and side not in self._asked:
                 self._asked.add(side)
                 side.probe(partial(self._answered.add, side))
         return self._answered.issuperset(sides)

@@ -1,9 +1,10 @@
 """Records which daemons have ever received a client's keys and address, to explain why it was lost.
 
 It taps what arrives at the daemons, and forgets nothing. So a daemon that receives a record and then refuses
-or drops it still counts as having it, until it dies. There are two exceptions:
+or drops it still counts as having it, until it dies. There are these exceptions:
 
-- A copy that its owner has withdrawn while the mesh was forming: `KeyHoldersAreFew` requires that.
+- A copy that its owner has withdrawn while the mesh was forming, or from a drained gateway:
+  `KeyHoldersAreFew` requires that.
 - A record that a restarted owner has got back and released, until a standby has had time to entrust it.
 """
 
@@ -70,6 +71,9 @@ class Reach:
         self._copies_in_run: list[tuple[ClientId, tuple[Fact, ...]]] = []
         """The same for the copies of the warm-up. One without facts is withdrawn."""
         self._first_copies: dict[tuple[_Holder, ClientId], tuple[Fact, ...]] = {}
+        self._copied: defaultdict[ClientId, set[Fact]] = defaultdict(set)
+        self._dropped_in_run: list[Fact] = []
+        self._withdrawn: set[tuple[_Holder, Fact]] = set()
         self._returned: dict[RecordVersion, tuple[Fact, ...]] = {}
         self._released_in_run: list[Fact] = []
         self._released_ns: dict[tuple[_Holder, Fact], int] = {}
@@ -106,6 +110,7 @@ class Reach:
     def hosts_with(self, fact: Fact) -> set[Host]:
         """Return the hosts whose current gossipsa process has received the fact."""
         running = {each for each in self._holders_of(fact) if each.daemon is each.host.process}
+        running = {each for each in running if (each, fact) not in self._withdrawn}
         keeping = {each for each in running if (each, fact) not in self._released_ns}
         for each in running - keeping if keeping else ():
             if self._cluster.clock.now_ns > self._released_ns[each, fact] + _ENTRUSTED_NS:
@@ -129,7 +134,11 @@ class Reach:
             self._add(self._in_run, self._by_core[core])
             for fact in self._in_run:
                 self._released_ns.pop((self._by_core[core], fact), None)
+                self._withdrawn.discard((self._by_core[core], fact))
             self._in_run.clear()
+        if self._dropped_in_run and self._by_core[core].host.is_drained:
+            self._withdrawn.update((self._by_core[core], fact) for fact in self._dropped_in_run)
+        self._dropped_in_run.clear()
         while self._released_in_run:
             self._released_ns[self._by_core[core], self._released_in_run.pop()] = self._cluster.clock.now_ns
         for client, facts in self._copies_in_run:
@@ -138,6 +147,8 @@ class Reach:
 
     def _note_received(self, decoded: tuple[object, int], *_: object) -> None:
         is_warming_up = self._cluster.clock.now_ns < SECOND_NS + WARM_UP_NS
+        for copy in decoded[0].copies if isinstance(decoded[0], PutRecords) else ():
+            self._copied[copy.record.client].update(facts_of(copy.record.state))
         match decoded[0]:
             case PutRecords(copies=copies) if is_warming_up:
                 self._copies_in_run += ((each.record.client, facts_of(each.record.state)) for each in copies)
@@ -145,6 +156,8 @@ class Reach:
                 self._copies_in_run += ((each.client, ()) for each in versions)
             case PutRecords(copies=copies):
                 self._in_run += (fact for copy in copies for fact in facts_of(copy.record.state))
+            case DropRecords(versions=versions):
+                self._dropped_in_run += (fact for each in versions for fact in self._copied[each.client])
             case ReturnRecords(records=records):
                 # A record with epoch 0 is no copy. It only says that the client has another owner.
                 found = {RecordVersion.of(it): facts_of(it.state) for it in records if it.epoch.counter}

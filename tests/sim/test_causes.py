@@ -38,6 +38,12 @@ EXAMPLES = (
     (Cause.NO_COPY, 1, f"g2 c1; {ALL_CRASH}"),
     (Cause.NO_COPY, 1, f"{REBOOTED}; 2000 crash g2 +6000"),
     (Cause.NO_COPY, 1799900030, "g2 c5; 0 tickets 0; 0 defer 100; 5423 crash g1 +1247; 6757 crash g2 +6582"),
+    (
+        Cause.NO_COPY,
+        1800000201,
+        "g3 c1; 0 service route; 0 drain g2 +7800; 5000 sleep c1 +20000; 6100 crash g1 +2200; "
+        "7700 crash g3 +1700",
+    ),
     (Cause.NO_COPY, 1, "g2 c1; 0 tickets 0; 0 crash g1 +500; 0 kill g2 +500"),
     (Cause.NO_COPY, 1, "g2 c1; 0 quirk c1 windows; 0 kill g1 +1000; 0 kill g2 +1000; 4000 crash g1 +1000"),
     (
