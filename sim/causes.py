@@ -112,7 +112,8 @@ class _Case:
     was_ignored: bool = False
     """Whether it has transmitted its current request when a gateway should have answered."""
     was_routed: bool = False
-    """Whether its address was routed at any of those transmissions."""
+    """Whether its address was routed at any of those transmissions, and until the next review."""
+    is_in_flight: bool = False
     busy_with: dict[int, int] = field(default_factory=dict)
     """By the message ID of a rekey that it has refused: that of its own request, if one was open."""
 
@@ -267,6 +268,8 @@ class Causes:
             is_answerable = self._is_answerable(client, own)
             case.answerable_ns = case.answerable_ns + SAMPLE_INTERVAL_NS if is_answerable else 0
             case.was_ignored &= client.session.is_asking
+            case.was_routed |= case.is_in_flight and _is_routed(own)
+            case.is_in_flight = False
             case.was_routed &= client.session.is_asking
             has_traffic = min(client.received_ns, client.heard_ns) > case.blow_ns + SECOND_NS
             if has_traffic and not client.gave_up and cluster.gateway_side(client) is not None:
@@ -373,7 +376,7 @@ class Causes:
         case, own = self._cases[client], self._cluster.gateway_of(client)
         if not decode_header(data).is_response:
             case.was_ignored |= case.answerable_ns >= _TAKEOVER_NS
-            case.was_routed |= not (isinstance(own, ServiceHost) and own.is_unreachable)
+            case.is_in_flight = _is_routed(own)
 
     def _note_timeout(self, _: None, client: Client, __: object) -> None:
         case = self._cases[client]
@@ -417,3 +420,7 @@ class Causes:
             if client.session is session:
                 asked = session.state.ike_sa.message_id_initiator - 1
                 self._cases[client].busy_with[rekey.message_id] = asked
+
+
+def _is_routed(host: Host) -> bool:
+    return not (isinstance(host, ServiceHost) and host.is_unreachable)

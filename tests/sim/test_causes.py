@@ -63,6 +63,7 @@ EXAMPLES = (
     (Cause.FORMER_TICKET, 1799300001, f"{MOVED_BY_TICKET}; 1000 sleep c1 +8000; 3000 crash g2 +1000"),
     (Cause.TIMEOUT, 1, f"g2 c1; {ANDROID_REKEYS}; 0 oneway c1 g1 ike +5000; 5000 oneway g1 c1 ike +4000"),
     (Cause.TIMEOUT, 1, f"g4 c1; 0 service sites; 2892 unroute g1 +23000; 4000 rekey c1 ike; {ANDROID}"),
+    (Cause.TIMEOUT, 1, f"g4 c1; 0 service sites; 2890 rekey c1 ike; 2892 unroute g1 +23000; {ANDROID}"),
     (Cause.CORRUPTION, 1, LOST_CHILD),
     (Cause.CORRUPTION, 1, "g2 c1; 500 corrupt c1 id; 550 kill g1 +2800"),
     (
