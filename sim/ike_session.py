@@ -296,7 +296,10 @@ class IkeSession:
             self._owner.add_child(self, child, with_outbound=True)
             self._report()
             if is_rekey:
+                # charon's rekey task stays active, so its DELETE precedes the queued requests.
+                queued, self._waiting = self._waiting, deque()
                 self._delete_child(old)
+                self._waiting += queued
 
         self._ask(
             _Request(exchange=ExchangeType.CREATE_CHILD_SA, build=build, complete=complete, is_rekey=True)

@@ -458,3 +458,21 @@ def test_request_that_another_holder_has_overtaken_is_not_encrypted_again(monkey
     monkeypatch.setattr(SequentialIvs, "take", lambda *each: taken.append(take(*each)) or taken[-1])
     assert not play(schedule, 1800000006).problem
     assert set(taken) == {True}
+
+
+def test_delete_that_the_client_has_confirmed_ends_the_session_on_a_former_owner_too() -> None:
+    schedule = (
+        "g2 c5; 0 tickets 1; 0 roam c4; 0 defer 100; 0 quirk c5 android; 8315 divide g2,c3,c1,c5|g1,c2,c4 "
+        "+3836; 8997 leave g1 +4513; 8997 before remove 2 terminate c2 gently; 10538 leave g1 +1953; "
+        "11193 rekey c4 ike"
+    )
+    assert not play(schedule, 1800000291).problem
+
+
+def test_rekey_of_the_ike_sa_waits_for_the_delete_of_a_replaced_child_sa() -> None:
+    schedule = (
+        "g4 c5; 0 tickets 0; 0 steps 3000 +10825; 0 defer 100; 0 quirk c5 android; 0 quirk c1 android; "
+        "3411 receive c3 +19594; 9220 suspend g1 +5657; 9507 reconnect c5 g3; 10258 kill g3 +4199; 10375 "
+        "crash g1 +956; 10524 terminate c4 gently everywhere"
+    )
+    assert not play(schedule, 1800000089).problem

@@ -256,6 +256,10 @@ class EndedSessions(FailoverComponent):
             termination.last, termination.at_ns = last, now_ns - age_ns
             termination.is_closed = how is Deletion.CLOSED
         elif may_be_stale:
+            # A client answers no DELETE of a stale IKE_SA.
+            if context is not None:
+                confirms = self._last_messages.before_deletion(context.ike_sa, now_ns).confirms_delete
+                self._terminations.add(client, Termination(False, True, confirms))
             return
         if how in (Deletion.CLOSED, Deletion.TIMEOUT) and not termination.is_closed:
             if (record := context.record if context else self._store.get(client)) is None:

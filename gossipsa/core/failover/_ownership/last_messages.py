@@ -43,8 +43,13 @@ class LastMessage(msgspec.Struct, gc=False):
 
     def ends(self) -> bool:
         """True for a DELETE of either side, or an empty response to the IKE daemon's last request."""
-        if self.was_deleting:
-            return True
+        return self.was_deleting or self._is_last()
+
+    def confirms_delete(self) -> bool:
+        """True if the client itself has answered the IKE daemon's DELETE, and so has closed the IKE_SA."""
+        return self.was_deleting and self._is_last()
+
+    def _is_last(self) -> bool:
         ike_sa = self.ike_sa
         try:
             message = open_message(self.data, ike_keys_of(ike_sa))

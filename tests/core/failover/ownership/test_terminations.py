@@ -165,6 +165,7 @@ def test_cached_response_ends_the_session_only_if_the_request_was_a_delete():
     assert not last.ends()
     messages.delete_was_begun(IKE_SA.spis)
     assert last.ends()
+    assert not last.confirms_delete()
 
 
 @pytest.mark.parametrize("was_delete", [False, True])
