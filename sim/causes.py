@@ -107,6 +107,8 @@ class _Case:
     """For how long since then its gateway could have given its agent a ticket."""
     has_left_silent_owner: bool = False
     """True if its last move was away from a gossipsa that had died or stalled just after taking it over."""
+    is_half_taken: bool = False
+    """True if its gateway's gossipsa died in the moment of its move, and the IKE daemon has not got it."""
     answerable_ns: int = 0
     """For how long some gateway has been able to serve it."""
     was_ignored: bool = False
@@ -188,7 +190,8 @@ class Causes:
             case ClientMoved(client=name, source=source):
                 case, now_ns = self._cases[cluster.clients[name]], cluster.clock.now_ns
                 is_new = case.moved_ns > 0 and now_ns - case.moved_ns < _CLAIMS_NS
-                case.has_left_silent_owner = is_new and cluster.hosts[source] not in cluster.running()
+                is_silent = is_new and cluster.hosts[source] not in cluster.running()
+                case.has_left_silent_owner, case.is_half_taken = is_silent or case.is_half_taken, False
                 case.moved_ns, case.issuable_ns = now_ns, 0
             case ClientDismissed(client=name, gateway=gateway):
                 self._explain_deletion(cluster.clients[name], gateway)
@@ -265,6 +268,9 @@ class Causes:
             self._review_facts(client, case, own)
             if self._can_issue(own, client):
                 case.issuable_ns += SAMPLE_INTERVAL_NS
+            has_just_moved = case.moved_ns > 0 and cluster.clock.now_ns - case.moved_ns <= SAMPLE_INTERVAL_NS
+            case.is_half_taken |= has_just_moved and own.process is None
+            case.is_half_taken &= cluster.gateway_side(client) is None
             is_answerable = self._is_answerable(client, own)
             case.answerable_ns = case.answerable_ns + SAMPLE_INTERVAL_NS if is_answerable else 0
             case.was_ignored &= client.session.is_asking
@@ -285,6 +291,9 @@ class Causes:
         served = facts_of(known.state) if known is not None and not known.session.is_passive else ()
         for fact, copies in case.facts.items():
             holders, ever = reach.hosts_with(fact), reach.hosts_ever_with(fact)
+            if fact == client.endpoint.address and not self._cluster.settings.replication.replicas:
+                # Without copies, only a gateway that has the keys can tell whose packet it has received.
+                holders &= reach.hosts_with(client.session.state.ike_sa.spis)
             copies.is_superseded |= self._is_found_in_partition(fact, holders, ever)
             copies.is_unknown |= copies.is_superseded or (known is not None and fact in known.untold_spis)
             is_on_its_way = not ever and own.ike_daemon is not None and copies.receiver is own.ike_daemon

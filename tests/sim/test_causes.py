@@ -63,7 +63,18 @@ EXAMPLES = (
     (Cause.FORMER_TICKET, 1799300001, f"{MOVED_BY_TICKET}; 1000 sleep c1 +8000; 3000 crash g2 +1000"),
     (Cause.TIMEOUT, 1, f"g2 c1; {ANDROID_REKEYS}; 0 oneway c1 g1 ike +5000; 5000 oneway g1 c1 ike +4000"),
     (Cause.TIMEOUT, 1, f"g4 c1; 0 service sites; 2892 unroute g1 +23000; 4000 rekey c1 ike; {ANDROID}"),
-    (Cause.TIMEOUT, 1, f"g4 c1; 0 service sites; 2890 rekey c1 ike; 2892 unroute g1 +23000; {ANDROID}"),
+    (Cause.TIMEOUT, 1, f"g2 c1; 0 service sites; {ANDROID}; 0 sleep c1 +2890; 2892 unroute g1 +23000"),
+    (
+        Cause.IN_FLIGHT,
+        1800000180,
+        "g2 c2; 0 tickets 0; 0 cutoff g2 all +7618; 0 defer off; 466 crash g1 +6053; 1453 roam c2",
+    ),
+    (
+        Cause.SECOND_MOVE,
+        1800000004,
+        "g3 c5; 0 steps 500 +11246; 0 defer 1000; 0 timers short; 2269 interrupt any activate 1 kill +3195; "
+        "2601 suspend g1 +1990",
+    ),
     (Cause.CORRUPTION, 1, LOST_CHILD),
     (Cause.CORRUPTION, 1, "g2 c1; 500 corrupt c1 id; 550 kill g1 +2800"),
     (
