@@ -117,7 +117,8 @@ class CloudVpn(GatewayPair):
         log = self._charon.log.read_text()
         initiated = {f"cloud{n}": len(re.findall(rf"cloud{n}\[\d+\] established", log)) for n in _TUNNELS}
         return {
-            "initiated": initiated | {"branch": self._pluto_log.read_text().count("established IKE SA")},
+            # A rekeyed IKE_SA is also logged as established, but authenticates nobody.
+            "initiated": initiated | {"branch": self._pluto_log.read_text().count("authenticated peer")},
             "bgp_flows": [f"server > cloud{each}" for each in _TUNNELS],
             "bgp_routes": survivors[0].run("ip route show proto bird").stdout,
             "verify": self._verified,

@@ -80,8 +80,10 @@ class FinalStates(FailoverComponent):
     # The new owner
 
     def hear(self, sender: GatewayInstance, message: TellFinalStates, *, now_ns: int) -> None:
+        """The address may still be on its way: with trap policies, it follows the releases."""
         for state in message.states:
-            if state.epoch.boot == sender.boot and self._applies(state):
+            kept = self._store.peek(state.client)
+            if state.epoch.boot == sender.boot and kept is not None and kept.epoch == state.epoch:
                 self._received[state.client] = state, now_ns
 
     def every_second(self, *, now_ns: int) -> None:

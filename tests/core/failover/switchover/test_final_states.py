@@ -104,4 +104,6 @@ def test_statement_counts_only_from_the_copys_owner_at_the_addresss_holder(
     if not has_address:
         holder.lose_address()
     holder.final_states.hear(sender, TellFinalStates((state,)), now_ns=NOW)
+    assert (CLIENT in holder.final_states._received) == (is_kept or not has_address)
+    holder.final_states.every_second(now_ns=NOW)
     assert (CLIENT in holder.final_states._received) == is_kept
