@@ -71,3 +71,12 @@ def test_requests_of_an_owner_that_was_cut_off_during_a_repair_end_no_session(cu
     phone = "0 quirk c1 android; 0 quirk c1 nat; 0 sleep c1 +9000"
     schedule = f"g2 c1; 0 service lan; 500 drain g1 +9000; {phone}; 9085 divide g2|g1,c1 +{cut_ms}"
     assert not play(schedule, seed=347).problem
+
+
+def test_reboot_of_a_former_owner_that_has_let_go_leaves_a_sleeper_alone():
+    outcome = play(
+        "g2 c1; 0 service lan; 0 quirk c1 host; 500 drain g1 +12000; 3000 sleep c1 +12000; 4000 ask c1; "
+        "5000 crash g1 +2000"
+    )
+    assert not outcome.problem
+    assert not [each for each in outcome.cluster.trace.notes if each.text.startswith("handover-failed")]

@@ -169,8 +169,13 @@ class Reclaim(FailoverComponent):
 
     def _reclaim_if_unanswered(self, former: GatewayInstance, client: ClientId, now_ns: int) -> None:
         context = self._contexts.ours(client)
+        if context is None or not context.is_asked:
+            return
+        # A former owner that has sent its last counters had removed the client.
+        taken = context.whereabouts.taken
+        has_let_go = taken and taken.owner == former.gateway and context.whereabouts.former is None
         # mark: former-owner-may-have-reclaimed
-        if context is not None and context.is_asked and former.gateway in context.record.former_owners:
+        if former.gateway in context.record.former_owners and not has_let_go:
             self.left_to_us(client, former, now_ns=now_ns)
 
     def ask(self, case: ClientContext, rival: Rival, *, now_ns: int) -> None:
