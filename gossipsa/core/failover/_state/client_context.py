@@ -296,8 +296,6 @@ class MessageIds(msgspec.Struct, gc=False):
     since_ns: int = 0
     """When the client last answered, or the wait for its response began."""
     rounds: int = 0
-    searches: int = 0
-    """How many of these rounds have tried a block of distant IDs."""
     has_leapt: bool = False
 
     # The client's requests (message_id_sync.py).
@@ -342,6 +340,8 @@ class MessageIds(msgspec.Struct, gc=False):
     """The last liveness check that gossipsa has answered while the client waited for its import."""
     repeated_ns: int = 0
     """By then the IKE daemon has repeated the request that the client has slept through."""
+    searches: int = 0
+    """How many of the `rounds` have tried a block of distant IDs."""
 
     @property
     def end(self) -> int:
