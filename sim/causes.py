@@ -28,7 +28,7 @@ from sim.checkers.servability import is_heard
 from sim.client import Client
 from sim.cluster import SAMPLE_INTERVAL_NS, Cluster
 from sim.few_faults import count_faults
-from sim.habits import REFUSING_REKEYS, Quirk
+from sim.habits import Quirk
 from sim.host import Host
 from sim.ike_daemon import DaemonSession
 from sim.network import MESH_TRAFFIC, Weather
@@ -168,12 +168,6 @@ class Causes:
         for cause in Cause:
             if cause in found:
                 return cause
-        own = self._cluster.gateway_of(client)
-        lacks_keys = any(each.is_unknown for each in case.facts.values())
-        is_stuck = lacks_keys and client.session.quirks & REFUSING_REKEYS
-        if is_stuck and self._cluster.serves(own, client) and not is_heard(own, client):
-            # Only a key's record has the lanes in which its owner could overtake the other gateway.
-            return self._after_two_faults(client, Cause.NO_COPY)
         if is_beyond_repair(self._cluster.trace, client):
             return self._after_two_faults(client, Cause.CORRUPTION)
         return Cause.UNKNOWN

@@ -28,6 +28,7 @@ _APART_NS = 3 * SECOND_NS
 _MOVES = frozenset({"takeover-begun", "client-moved", "client-handed-over", "address-held"})
 _REPAIRS = frozenset({"client-not-served", "host-repaired", "repair-failed"})
 _REINSTALLED = "is being reinstalled"
+_REKEY_ABORTED = "has not answered a rekey of its IKE_SA"
 _HELD = "could not take over"
 _OUTAGES = frozenset({Condition.CLIENTS_NOT_SERVED, Condition.ADDRESS_NOT_SERVED})
 _PLANNED = frozenset({"drain", "leave"})
@@ -93,6 +94,10 @@ class AlarmsAreExplained(Checker):
         ]
         if event == "rekey-overdue" and any(map(self._refuses_unrecognised, names)):
             return
+        if _REKEY_ABORTED in detail and any(map(self._has_slept_through_rekey, names)):
+            aftermath_ns = dict.fromkeys(names, self.now_ns + _AFTERMATH_NS)
+            self._causes.append(_Cause(is_planned=True, ends_ns=0, longer_ns=aftermath_ns))
+            return
         text = f"{observation.gateway} reports {event} {detail}".strip() + "".join(
             f" of {it}" for it in names
         )
@@ -130,6 +135,20 @@ class AlarmsAreExplained(Checker):
         return Quirk.NO_REKEY in session.quirks or (
             Quirk.WINDOWS in session.quirks and not session.is_behind_nat
         )
+
+    def _has_slept_through_rekey(self, name: str) -> bool:
+        """True if only an abort saves the session from an IKE rekey that the client could not receive.
+
+        Either no transmission is left, or the client still sleeps and the plain gateway has no such request.
+        """
+        device = self._devices[name]
+        known, twins = self.cluster.gateway_side(device.client), device.plain.gateway_side(device.twin)
+        if known is None or not known.session.is_rekeying_ike_sa:
+            return False
+        if device.reachable_ns is None:
+            return twins is not None and not twins.session.is_rekeying_ike_sa
+        is_last = known.session.sendings_since(0) == len(self.cluster.settings.ike_waits_ns)
+        return is_last and not known.session.sendings_since(device.reachable_ns)
 
     def _reasons(self) -> Iterator[tuple[str, bool]]:
         """Yield what `gossipsa status` shows on each gateway, and whether it is an outage."""

@@ -5,7 +5,7 @@ from __future__ import annotations
 from sim.checkers import Checker, Patience
 from sim.cluster import Cluster
 from sim.life.births import Births
-from sim.observations import EspAccepted, EspSent, Observation
+from sim.observations import EspAccepted, EspSent, EventReported, Observation
 from sim.timers.timed_daemon import timed
 from sim.virtual_clock import SECOND_NS
 
@@ -13,6 +13,7 @@ _LATE_NS = 3 * SECOND_NS
 """charon and gossipsa count whole seconds."""
 _REKEY_NS = 35 * SECOND_NS
 """A move may have delayed the rekey of an IKE_SA, so that request gets this long after an import."""
+_RECLAIM_NS = 15 * SECOND_NS
 
 
 class KeysExpire(Checker):
@@ -21,15 +22,24 @@ class KeysExpire(Checker):
     No IKE daemon keeps an IKE_SA beyond `rekey_time` and `over_time`, except to await its DELETE's response.
     """
 
-    observes = (EspSent, EspAccepted)
+    observes = (EspSent, EspAccepted, EventReported)
 
     def __init__(self, cluster: Cluster, ages: Births) -> None:
         super().__init__(cluster, Patience())
         self._ages = ages
         self._active_ns: dict[tuple[str, str], int] = {}
         """By gateway and client: since when its IKE daemon has served the client."""
+        self._reclaimed_ns: dict[tuple[str, str], int] = {}
+        """Likewise, until when a reclaim lasts. The client may be elsewhere, so that time does not count."""
+        self._sampled_ns = self.now_ns
 
     def observe(self, observation: Observation) -> None:
+        if isinstance(observation, EventReported):
+            if observation.event == "handover-failed":
+                for name, holders in self.cluster.holders().items():
+                    if any(entry.client == observation.client for entry in holders.values()):
+                        self._reclaimed_ns[observation.gateway, name] = self.now_ns + _RECLAIM_NS
+            return
         assert isinstance(observation, EspSent | EspAccepted)
         spi = observation.spi if isinstance(observation, EspSent) else int.from_bytes(observation.packet[:4])
         life_s = self.cluster.settings.lifetimes[observation.client].child.life_time
@@ -41,12 +51,15 @@ class KeysExpire(Checker):
 
     def sample(self) -> None:
         before, self._active_ns = self._active_ns, {}
+        passed_ns, self._sampled_ns = self.now_ns - self._sampled_ns, self.now_ns
         for host in self.cluster.hosts.values():
             for known in host.ike_daemon or ():
                 session, key = timed(known.session), (host.name, known.name)
                 if session.is_passive or session.is_deleting or not session.lifetimes.rekey_time:
                     continue
                 self._active_ns[key] = before.get(key, self.now_ns)
+                if self.now_ns < self._reclaimed_ns.get(key, 0):
+                    self._active_ns[key] += passed_ns
                 hard_s = session.lifetimes.rekey_time + session.lifetimes.over_time
                 over_ns = self._ages.age_ns(session.state.ike_sa.spis) - hard_s * SECOND_NS
                 allowed_ns = _REKEY_NS if session.is_asking else _LATE_NS

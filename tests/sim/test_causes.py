@@ -84,11 +84,6 @@ EXAMPLES = (
         "3430 divide g4,g1,g2,c1|g3,g5,c2,c3,c4 +2771; 4615 rekey c1 esp; "
         "4895 interrupt any activate 1 crash +395; 5709 unplug g4 +7295",
     ),
-    (
-        Cause.NO_COPY,
-        1799900177,
-        "g2 c1; 0 quirk c1 windows; 6189 kill g1 +2987; 7472 divide g2,c1|g1 +5875",
-    ),
     (Cause.PARTITIONED, 1, "g2 c2; 0 service sites; 1000 divide g1|g2 +14000; 1300 rekey c2 ike"),
     (Cause.PARTITIONED, 1, f"g2 c2; {SITES}; 1000 divide g1|g2 +14000; 3000 rekey c2 ike"),
     (

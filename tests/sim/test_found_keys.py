@@ -45,3 +45,9 @@ def test_site_keeps_its_route_while_its_keys_are_unknown_and_loses_it_with_its_s
     schedule = f"g2 c1; 0 service sites; 0 quirk c1 no-dpd; {habit}; 500 kill g1 +3000; 500 kill g2 +6000"
     assert has_route(after(25, f"{schedule}; 28000 terminate c1 force"))
     assert not has_route(after(35, f"{schedule}; 28000 terminate c1 force"))
+
+
+@pytest.mark.parametrize("method", ["0 quirk c1 no-dpd", "0 service lan", "0 service sites"])
+def test_client_that_refuses_rekeys_survives_a_restart_behind_a_partition(method):
+    outcome = play(f"g2 c1; {method}; {WINDOWS}; 500 kill g1 +3000; 1800 divide g2,c1|g1 +6000")
+    assert (outcome.problem, outcome.fates) == ("", {"c1": Fate.SERVED})

@@ -156,3 +156,14 @@ def test_standby_that_gives_a_client_up_lets_the_next_one_try_at_once():
     assert not outcome.problem
     first, second = (each.at_ns for each in outcome.cluster.trace.notes if "client-given-up" in each.text)
     assert second - first < 16 * SECOND_NS
+
+
+@pytest.mark.parametrize(("asleep_ms", "aborts"), [(50_000, 0), (110_000, 1)])
+def test_ike_rekey_of_a_moved_sleeper_is_aborted_only_after_its_last_transmission(asleep_ms, aborts):
+    outcome = play(
+        f"{LAN}; 0 quirk c1 no-dpd; 0 lifetimes c1 rekey_time=80 over_time=200 rand_time=0; "
+        "0 own-lifetimes c1 child.rekey_time=110 child.life_time=0 child.rand_time=0; "
+        f"5000 drain g1 +1000; 70000 sleep c1 +{asleep_ms}; 230000 end"
+    )
+    assert not outcome.problem
+    assert outcome.cluster.trace.counts["client-ahead"] == aborts

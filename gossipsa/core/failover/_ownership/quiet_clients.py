@@ -15,6 +15,7 @@ from gossipsa.core.failover._numbering.used_message_ids import UsedMessageIds
 from gossipsa.core.failover._state.client_context import ClientContext
 from gossipsa.core.failover._state.client_contexts import Due
 from gossipsa.core.failover._state.contact import RECENT_NS
+from gossipsa.core.failover._state.isolation import REJOINING_NS
 from gossipsa.core.failover._state.part import FailoverComponent, FailoverDependencies
 from gossipsa.core.failover._state.states import State
 from gossipsa.core.failover._takeover.reinstallations import Reinstallations
@@ -57,6 +58,7 @@ class QuietClients(FailoverComponent):
         self._repair = repair
         self._rekeys = rekeys
         self._reinstallations = reinstallations
+        self._alone_ns: int | None = None
         self.is_lacking: Callable[[ClientId], bool] = Unwired("QuietClients.is_lacking", False)
         self.is_timing_out: Callable[[ClientContext], bool] = Unwired("QuietClients.is_timing_out", False)
         """True while the IKE daemon has a request that a plain gateway would have sent too."""
@@ -184,8 +186,13 @@ class QuietClients(FailoverComponent):
         """Send an idle client a request that never times out. Its answer starts the rekey."""
         if not context.is_ours or not context.record.state.lacks_keys:
             return
+        if not self._peers.live():
+            # The keys are of no use yet, and the request could take the client from another gateway.
+            # mark: keys-not-asked-alone
+            self._alone_ns = now_ns
+        was_alone = self._alone_ns is not None and now_ns - self._alone_ns < REJOINING_NS
         # An unanswered request is suspended, which leads to the same repair.
-        is_busy = context.state is not State.OURS or context.is_asked
+        is_busy = context.state is not State.OURS or context.is_asked or was_alone
         self._deadlines.set(Due.UNKNOWN_KEYS, context, now_ns + (_IDLE_NS if is_busy else _ASK_AGAIN_NS))
         if not is_busy:
             context.watch_message_ids().owes_rekey = True
