@@ -118,7 +118,7 @@ class AlarmsAreExplained(Checker):
                 self._require(text, self._devices, needs_fault=is_outage and text in before)
 
     def _is_late_failback(self, gateway: str) -> bool:
-        """Each failback of an address doubles the wait for the next, which can outlast the aftermath."""
+        """A failback waits for its target's probes, and each one doubles the wait for the next."""
         process = self.cluster.hosts[gateway].process
         assert process is not None
         assert isinstance(process.core, Gateway)
@@ -127,6 +127,8 @@ class AlarmsAreExplained(Checker):
         doublings = max((each.returns for each in left), default=0) - 1
         wait_ns = self.cluster.settings.takeover.return_after_ns
         ends_ns = max(each.ends_ns for each in self._causes)
+        if doublings >= 0 and self._mistake_ns - _AFTERMATH_NS <= self.now_ns < self._mistake_ns:
+            return True
         return doublings > 0 and self.now_ns < ends_ns + (wait_ns << doublings) - wait_ns
 
     def _refuses_unrecognised(self, name: str) -> bool:

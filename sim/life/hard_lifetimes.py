@@ -13,7 +13,8 @@ _LATE_NS = 3 * SECOND_NS
 """charon and gossipsa count whole seconds."""
 _REKEY_NS = 35 * SECOND_NS
 """A move may have delayed the rekey of an IKE_SA, so that request gets this long after an import."""
-_RECLAIM_NS = 15 * SECOND_NS
+_RECLAIMS, _RECLAIM_NS = "handover-failed", 15 * SECOND_NS
+"""The same goes for the end of a reclaim, until which the client may be at another gateway."""
 
 
 class KeysExpire(Checker):
@@ -28,17 +29,13 @@ class KeysExpire(Checker):
         super().__init__(cluster, Patience())
         self._ages = ages
         self._active_ns: dict[tuple[str, str], int] = {}
-        """By gateway and client: since when its IKE daemon has served the client."""
-        self._reclaimed_ns: dict[tuple[str, str], int] = {}
-        """Likewise, until when a reclaim lasts. The client may be elsewhere, so that time does not count."""
-        self._sampled_ns = self.now_ns
+        """By gateway and client: since when its IKE daemon has served the client without a move."""
 
     def observe(self, observation: Observation) -> None:
         if isinstance(observation, EventReported):
-            if observation.event == "handover-failed":
-                for name, holders in self.cluster.holders().items():
-                    if any(entry.client == observation.client for entry in holders.values()):
-                        self._reclaimed_ns[observation.gateway, name] = self.now_ns + _RECLAIM_NS
+            for name, holders in self.cluster.holders().items() if observation.event == _RECLAIMS else ():
+                if any(entry.client == observation.client for entry in holders.values()):
+                    self._active_ns[observation.gateway, name] = self.now_ns + _RECLAIM_NS
             return
         assert isinstance(observation, EspSent | EspAccepted)
         spi = observation.spi if isinstance(observation, EspSent) else int.from_bytes(observation.packet[:4])
@@ -51,15 +48,12 @@ class KeysExpire(Checker):
 
     def sample(self) -> None:
         before, self._active_ns = self._active_ns, {}
-        passed_ns, self._sampled_ns = self.now_ns - self._sampled_ns, self.now_ns
         for host in self.cluster.hosts.values():
             for known in host.ike_daemon or ():
                 session, key = timed(known.session), (host.name, known.name)
                 if session.is_passive or session.is_deleting or not session.lifetimes.rekey_time:
                     continue
                 self._active_ns[key] = before.get(key, self.now_ns)
-                if self.now_ns < self._reclaimed_ns.get(key, 0):
-                    self._active_ns[key] += passed_ns
                 hard_s = session.lifetimes.rekey_time + session.lifetimes.over_time
                 over_ns = self._ages.age_ns(session.state.ike_sa.spis) - hard_s * SECOND_NS
                 allowed_ns = _REKEY_NS if session.is_asking else _LATE_NS

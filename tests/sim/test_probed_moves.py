@@ -31,6 +31,16 @@ def test_standbys_whose_ike_ports_are_closed_get_no_address(mesh, closed):
     assert watch.at(85).has_traffic
 
 
+@pytest.mark.parametrize("method", ["lan", "sites"])
+@pytest.mark.parametrize("fault", ["drain", "crash"])
+def test_failback_waits_until_the_ike_ports_of_its_target_are_open(method, fault):
+    faults = f"10000 {fault} g1 +3000; 15000 noike g1 +60000"
+    watch = Watch(f"g2 c1; 0 service {method}; 0 return 20000; {faults}")
+    (client,) = watch.at(70).cluster.clients.values()
+    assert (watch.cluster.gateway_of(client).name, watch.has_traffic) == ("g2", True)
+    assert watch.at(100).cluster.gateway_of(client).name == "g1"
+
+
 @pytest.mark.parametrize("closed_s", [20, 45, 52, 60, 68])
 def test_repair_of_a_standbys_firewall_moves_nothing(closed_s):
     quiet = "0 quirk c1 host; 0 quirk c1 no-dpd; 30000 idle c1 +120000"

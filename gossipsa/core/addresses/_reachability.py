@@ -301,11 +301,15 @@ class Reachability(AddressComponent):
         have_stopped = pause_ns <= _IN_USE_S * _S and now_ns - watch.heard_ns >= _PAUSE_FACTOR * pause_ns
         return have_stopped and now_ns >= max(watch.since_ns + _PASS_NS, known.since_ns + _ARRIVED_NS)
 
-    def has_failed_at(self, known: ServiceAddress, name: GatewayName) -> bool:
-        watch = self._watch_of(known)
-        return watch is not None and any(
-            it and it.gateway == name for it in (watch.silent_at, *watch.failed_at)
-        )
+    def may_fail_at(self, known: ServiceAddress, name: GatewayName) -> bool:
+        """True if the address was silent at that gateway, or its IKE ports may have been closed.
+
+        Its probes use these ports, so even the loss of the latest one counts.
+        """
+        if (watch := self._watch_of(known)) is None:
+            return False
+        is_mute = name in watch.witnesses and watch.missed.get(name, 0) > PROBE_REVIEWS
+        return is_mute or any(it and it.gateway == name for it in (watch.silent_at, *watch.failed_at))
 
     def _watch_of(self, known: ServiceAddress) -> _Watch | None:
         return self._watches.get(known.address) if known.state is AddressState.HELD else None

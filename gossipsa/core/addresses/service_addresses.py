@@ -842,7 +842,7 @@ class ServiceAddresses(AddressComponent):
             can_wait = False
         elif to is None:
             to = self._planned.home(known, now_ns)
-            to = None if to is None or self.reachability.has_failed_at(known, to) else to
+            to = None if to is None or self.reachability.may_fail_at(known, to) else to
             known.returns += to is not None
             to = to or self._planned.better_holder(known, now_ns)
         if to is not None:
