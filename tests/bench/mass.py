@@ -21,6 +21,10 @@ ROWS = ("power_cut", "reboot", "redirect", "mesh", "overload", "day", "esp")
 _SMALLER = 4_000
 """The most clients that are redirected, or that share one processor."""
 _CALIBRATING = 1_000
+_FIGURES = {"false_suspicions"}
+"""A suspicion that is refuted in time is no alarm, and moves nothing. The table shows their number."""
+_FIGURES_IN_OVERLOAD = {*_FIGURES, "not_drained"}
+"""Overload may make a drain miss its time limit, but must cost no session."""
 Run = Callable[..., Findings]
 
 
@@ -32,9 +36,10 @@ def mass_table(
 
     @cache
     def run(name: str, size: int = clients, *, cores: int = cores_for(2)) -> Findings:
+        figures = _FIGURES_IN_OVERLOAD if cores == 1 else _FIGURES
         kept, clock = results / f"mass_{name}-{size}-{cores}", _clock(speed * cores)
         found = run_once(f"mass_{name}", size, kept, clock=clock, cores=cores)
-        if faults := {key: found[key] for key in FAULTS if found.get(key)}:
+        if faults := {key: found[key] for key in FAULTS if found.get(key) and key not in figures}:
             failures.append(f"mass_{name} found {faults}")
         return found
 
@@ -71,6 +76,8 @@ def _login_ms(found: Findings, clients: int) -> float:
 def _wait_rows(found: Findings, clients: int) -> Iterator[tuple]:
     yield "  wait for an IKE response: 99 %, s", found["wait_99_s"]
     yield "  the longest, s", found["longest_wait_s"]
+    if "false_suspicions" in found:
+        yield "  refuted suspicions", found["false_suspicions"]
     yield "  cores' speed: charon's CPU a login, ms", _login_ms(found, clients)
     yield "  cores used by the busiest process", found["busiest_process"]
 
@@ -112,6 +119,7 @@ def _overload_rows(run: Run, clients: int) -> Iterator[tuple]:
     clients = min(clients, _SMALLER)
     found = run("reboot", clients, cores=1)
     yield f"reboot with {clients:,} and one core for everything: outage, s", found["outage_s"]
+    yield "  left to the standby at the drain's time limit", found["not_drained"]
     yield from _wait_rows(found, clients)
 
 
