@@ -94,6 +94,13 @@ def test_a_wrong_replay_window_that_no_rekey_can_cure_is_reported_after_a_move()
     assert "clients-not-served" in watch.at(20).conditions("g2")
 
 
+def test_liveness_checks_do_not_hide_that_a_client_sends_on_a_child_sa_that_died_with_its_gateway():
+    faults = "500 pause g1 +4000; 3000 rekey c1 esp; 4000 crash g2 +3000"
+    watch = Watch(f"{PAIR}; 0 quirk c1 windows; {faults}; {LONG}").at(22)
+    assert not watch.has_traffic
+    assert "clients-not-served" in watch.conditions("g1")
+
+
 def test_the_last_lanes_are_not_spent():
     watch = Watch(f"{PAIR}; 0 quirk c1 windows; 8000 corrupt c1 encapsulation; {LONG}")
     with pytest.MonkeyPatch.context() as patch:

@@ -253,7 +253,12 @@ def _is_protected(context: ClientContext) -> bool:
 
 
 def _may_have_other_keys(context: ClientContext, now_ns: int) -> bool:
-    """True if a moved client seems silent, and no rekey has replaced a CHILD_SA that may be outdated."""
-    if not context.record.former_owners or context.whereabouts.is_heard_since(now_ns - AWAKE_NS):
+    """True if a moved client seems to send no ESP, and no rekey has replaced its possibly outdated CHILD_SA.
+
+    Its liveness checks say nothing about that.
+    """
+    seen = context.whereabouts
+    arrived_ns = max(seen.first_heard_ns or seen.heard_ns or 0, seen.reclaimed_ns)
+    if not context.record.former_owners or now_ns - max(arrived_ns, seen.accepted_ns) < AWAKE_NS:
         return False
     return refuses_child_rekeys(context.ike_sa)

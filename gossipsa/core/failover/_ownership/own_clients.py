@@ -137,6 +137,7 @@ class OwnClients(FailoverComponent):
             if self._replicator.update_counters(client, tuple(entries)) and (
                 context := self._contexts.ours(client)
             ):
+                context.whereabouts.accepted_ns = now_ns
                 self._conflicts.hear(context, now_ns=now_ns)
 
     def ike_daemon_started(self, *, resumed: bool, now_ns: int) -> None:

@@ -94,6 +94,8 @@ class OwnershipEvidence(msgspec.Struct, gc=False):
     """An unproven rival whose liveness check got no answer here. The client's next packet decides."""
     first_heard_ns: int | None = None
     """The earliest `heard_ns`, once a later one has replaced it."""
+    accepted_ns: int = 0
+    """When the counters last showed ESP from the client."""
 
     @property
     def keeps_keys(self) -> bool:
