@@ -476,3 +476,11 @@ def test_rekey_of_the_ike_sa_waits_for_the_delete_of_a_replaced_child_sa() -> No
         "crash g1 +956; 10524 terminate c4 gently everywhere"
     )
     assert not play(schedule, 1800000089).problem
+
+
+def test_liveness_probes_take_no_room_from_the_requests_of_released_clients() -> None:
+    schedule = (
+        "g3 c2; 0 jump g3 30000; 0 defer 4000; 0 timers short; 0 service lan; 649 drain g3 +5885; 1046 "
+        "suspend g1 +2941; 1048 drain g2 +6228; 1564 charon g2 +3039; 3112 slow g2 40 +2154"
+    )
+    assert not play(schedule, 1800100090).problem

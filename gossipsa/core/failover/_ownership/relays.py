@@ -27,6 +27,7 @@ from gossipsa.identifiers import ClientId, Endpoint, GatewayInstance, IpAddress
 from gossipsa.ikev2.errors import IkeMessageError
 from gossipsa.ikev2.header import Header
 from gossipsa.ikev2.message import peek_header
+from gossipsa.ikev2.registry import ExchangeType
 from gossipsa.ipsec.security_association import IkeSpis
 
 _RELAYS_A_SECOND_MAX = 200
@@ -95,6 +96,9 @@ class Relays(FailoverComponent):
     def ike_received(self, header: Header, data: bytes, source: Endpoint, to: IpAddress) -> None:
         """Relay a request that a client without an owner sends from another address than its record has."""
         if header.is_response or len(data) > RELAYED_BYTES_MAX or self._relayed >= _RELAYS_A_SECOND_MAX:
+            return
+        if header.exchange == ExchangeType.IKE_SA_INIT:
+            # New clients and liveness probes would displace the requests that are kept.
             return
         spis = IkeSpis(header.spi_i, header.spi_r)
         record = self._being_taken(spis)
