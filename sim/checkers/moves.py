@@ -45,23 +45,38 @@ class _PlannedMoves:
         """By gateway: when a reason to drain last ended."""
         self._planned: dict[str, ClientMoved] = {}
         """By client: its last move, if that was planned."""
+        self._seen_at: dict[str, str] = {}
+        """By client: its gateway, according to the observations."""
+        self._unseen: dict[str, str] = {}
+        """By client: where a drain has silently taken it. Only its next packet shows that move."""
         self.covers_last_move = False
 
     def observe(self, observation: Observation) -> None:
         match observation:
             case FaultInjected(fault=fault, node=node) if fault in _BROKEN_CHECKS:
                 self._broken[node] += _BROKEN_CHECKS[fault]
-                self._ended_ns[node] = self._cluster.clock.now_ns
+                self._end(node)
             case FaultInjected(fault="undrained", node=node):
-                self._ended_ns[node] = self._cluster.clock.now_ns
-            case ClientConnected(client=client):
+                self._end(node)
+            case ClientConnected(client=client, gateway=gateway):
                 self._planned.pop(client, None)
+                self._unseen.pop(client, None)
+                self._seen_at[client] = gateway
             case ClientMoved(client=client):
                 before = self._planned.pop(client, None)
-                if self._drains(observation.source) or self._is_failback(observation):
+                self._seen_at[client] = observation.destination
+                is_late = self._unseen.pop(client, None) == observation.destination
+                if is_late or self._drains(observation.source) or self._is_failback(observation):
                     self._planned[client] = observation
                 is_reclaim = before is not None and before.source == observation.destination
                 self.covers_last_move = client in self._planned or is_reclaim
+
+    def _end(self, gateway: str) -> None:
+        cluster = self._cluster
+        self._ended_ns[gateway] = cluster.clock.now_ns
+        for name in (name for name, seen_at in self._seen_at.items() if seen_at == gateway):
+            if (host := cluster.gateway_of(cluster.clients[name])).name != gateway:
+                self._unseen[name] = host.name
 
     def _drains(self, gateway: str) -> bool:
         ended_ns = self._ended_ns.get(gateway)

@@ -484,3 +484,8 @@ def test_liveness_probes_take_no_room_from_the_requests_of_released_clients() ->
         "suspend g1 +2941; 1048 drain g2 +6228; 1564 charon g2 +3039; 3112 slow g2 40 +2154"
     )
     assert not play(schedule, 1800100090).problem
+
+
+def test_silent_move_that_shows_only_long_after_its_drain_counts_as_planned() -> None:
+    faults = "0 crash g1 +2000; 9000 sleep c1 +30000; 10000 drain g2 +3000"
+    assert not play(f"g2 c1; 0 service lan; 0 timers short; {faults}", 1800100072).problem
