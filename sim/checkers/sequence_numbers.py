@@ -115,7 +115,8 @@ class NoSendingBeforeAnswer(Checker):
         if isinstance(observation, ClientConnected):
             self._known(observation.client, observation.gateway).add(observation.gateway)
         elif isinstance(observation, ClientMoved):
-            self._known(observation.client, observation.source).add(observation.destination)
+            known = self._known(observation.client, observation.source)
+            known.update((observation.destination, *self._successors(observation)))
         elif isinstance(observation, EspSent):
             client = self.cluster.clients[observation.client]
             known = self._known(observation.client, self.cluster.gateway_of(client).name)
@@ -131,6 +132,14 @@ class NoSendingBeforeAnswer(Checker):
             for name, known in self._answered.items():
                 if host.may_forward_early(self.cluster.clients[name].gateway, name):
                     known.add(host.name)
+
+    def _successors(self, move: ClientMoved) -> list[str]:
+        """Return the holders that took the client with its address, but have yet to send it a packet."""
+        client, source = self.cluster.clients[move.client], self.cluster.hosts[move.source]
+        if not source.is_up or source.is_here(client.gateway):
+            return []
+        holders = (each for each in self.cluster.hosts.values() if each.is_here(client.gateway))
+        return [each.name for each in holders if self.cluster.serves(each, client)]
 
     def _known(self, client: str, gateway: str) -> set[str]:
         return self._answered.setdefault(client, {gateway})

@@ -489,3 +489,13 @@ def test_liveness_probes_take_no_room_from_the_requests_of_released_clients() ->
 def test_silent_move_that_shows_only_long_after_its_drain_counts_as_planned() -> None:
     faults = "0 crash g1 +2000; 9000 sleep c1 +30000; 10000 drain g2 +3000"
     assert not play(f"g2 c1; 0 service lan; 0 timers short; {faults}", 1800100072).problem
+
+
+def test_holder_may_send_although_a_resumed_gateway_is_first_to_hear_the_client() -> None:
+    schedule = (
+        "g3 c4; 0 service route; 0 oneway g3,g2 g2,g3 all +7933; 0 defer off; 0 quirk c3 no-path-test; 0 "
+        "quirk c2 no-rekey; 0 quirk c4 android; 0 quirk c3 no-rekey; 0 quirk c1 android; 0 quirk c2 nat; 0 "
+        "quirk c4 nat; 1443 refuse g3 add EAGAIN 5; 3507 kill g3 +3095; 5263 suspend g1 +4664; 7818 drain "
+        "g2 +6489"
+    )
+    assert run_schedule(parse_schedule(schedule), 1800100196).violation is None
