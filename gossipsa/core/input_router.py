@@ -218,6 +218,8 @@ class InputRouter:
                     parts.imports.ike_daemon_restarted(now_ns=now_ns)
                 parts.own_clients.ike_daemon_started(resumed=resumed, now_ns=now_ns)
                 parts.used_message_ids.repeat_missed(resumed=resumed, now_ns=now_ns)
+                if resumed:
+                    parts.rekeys.repeat_missed(now_ns=now_ns)
                 parts.eligibility.ike_daemon_changed()
                 parts.protection.ike_daemon_obstacle = event.obstacle
                 parts.unused_routes.started(now_ns=now_ns)

@@ -155,3 +155,10 @@ def test_rekey_that_is_due_while_charon_hangs_follows_when_it_resumes():
     assert not outcome.problem
     assert outcome.cluster.trace.counts["client-rekeyed"]
     assert not outcome.cluster.trace.counts["rekey-refused"]
+
+
+def test_rekey_that_charon_misses_before_its_hang_is_noticed_is_requested_again():
+    outcome = play("g2 c1; 0 quirk c1 no-dpd; 500 drain g1 +9000; 5300 hang g2 +1867", seed=1800100043)
+    assert not outcome.problem
+    assert outcome.cluster.trace.counts["rekey-refused"]
+    assert outcome.cluster.trace.counts["client-rekeyed"]

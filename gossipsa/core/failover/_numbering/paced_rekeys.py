@@ -103,6 +103,12 @@ class PacedRekeys(FailoverComponent):
         self._waiting.cancel(client)
         self._hurried.cancel(client)
 
+    def repeat_missed(self, *, now_ns: int) -> None:
+        """Schedule the unfinished rekeys again. The IKE daemon may have hung before that was noticed."""
+        for context in self._contexts.all_ours():
+            if context.installed.rekeys_asked and self._replicator.keys_to_replace(context.record):
+                self.schedule(context.client, now_ns=now_ns)
+
     def _open_queues(self) -> tuple[Timers[ClientId], ...]:
         """A hung IKE daemon accepts no request, and keeps its keys when it resumes. So the rekeys wait."""
         return () if self._ike_daemon.is_hung else (self._hurried, self._waiting)
