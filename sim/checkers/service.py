@@ -5,12 +5,15 @@ from __future__ import annotations
 from gossipsa.status import ClientStatus
 from sim.checkers.checker import Checker, Patience
 from sim.checkers.servability import able_gateways
+from sim.client import Client
 from sim.cluster import Cluster
 from sim.network import Weather
 from sim.observations import Observation, SentUnsealed
 from sim.virtual_clock import SECOND_NS
 
 _OUTAGE_MAX_NS = 3 * SECOND_NS
+_PASSED_NS = SECOND_NS // 5
+"""A drain has passed its address on within this time."""
 
 
 class OutagesAreShort(Checker):
@@ -37,6 +40,7 @@ class OutagesAreShort(Checker):
                 client.is_dismissed
                 or served_ns <= self.cluster.disturbed_ns
                 or self.now_ns - served_ns <= self._silence_ns
+                or self._has_met_hung_daemon(client)
             ):
                 self._servable_since_ns.pop(client.name, None)
                 continue
@@ -51,6 +55,12 @@ class OutagesAreShort(Checker):
                     client.name,
                     f"{client.name} lost service again for {(self.now_ns - served_ns) / SECOND_NS:.1f} s",
                 )
+
+    def _has_met_hung_daemon(self, client: Client) -> bool:
+        """True if a planned move has taken the client's address to a fault that nobody could notice yet."""
+        host = self.cluster.gateway_of(client)
+        is_hung = host.ike_daemon is not None and host.ike_daemon.is_stalled
+        return is_hung and client.served_ns <= self.cluster.disturbed_ns + _PASSED_NS
 
 
 class NothingLeavesUnsealed(Checker):
