@@ -40,10 +40,16 @@ def test_standby_follows_only_a_relayed_request_that_is_authentic(monkeypatch, i
 
 
 @pytest.mark.parametrize(("gateways", "down_ms"), [(2, 100), (2, 2_000), (2, 7_000), (3, 2_000), (3, 6_000)])
+@pytest.mark.parametrize("arming", ["", "0 arm off;"])
+@pytest.mark.parametrize("standby", ["armed"], indirect=True)
 @pytest.mark.installs_singly
-def test_restarted_owner_answers_the_update_of_a_client_that_refuses_the_standbys(gateways, down_ms):
-    """Android transmits its update for the last time after 7.5 s."""
-    schedule = parse_schedule(f"g{gateways} c1; 0 quirk c1 android; 490 roam c1; 500 crash g1 +{down_ms}")
+def test_restarted_owner_answers_the_update_of_a_client_that_refuses_the_standbys(gateways, down_ms, arming):
+    """Android transmits its update for the last time after 7.5 s.
+
+    The fixture's unarmed driver cannot pass a kept request to the IKE daemon, as the Linux backend does.
+    """
+    faults = f"0 quirk c1 android; 490 roam c1; 500 crash g1 +{down_ms}"
+    schedule = parse_schedule(f"g{gateways} c1; {arming} {faults}")
     outcome = with_fates(run_schedule(schedule, 1))
     assert outcome.violation is None
     assert outcome.fates == {"c1": Fate.SERVED}
