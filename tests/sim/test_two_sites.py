@@ -165,8 +165,10 @@ def test_history_counts_a_sleeper_as_unconfirmed_and_later_as_moved(monkeypatch)
 
 
 @pytest.mark.long
-def test_phone_sleeps_for_eight_hours_after_a_failure():
-    hours_ms = 8 * 3_600_000
+@pytest.mark.parametrize(("hours", "rekey_hours", "is_kept"), [(8, 5, True), (3, 1, False)])
+def test_phone_sleeps_for_hours_after_a_failure(hours, rekey_hours, is_kept):
+    """A plain gateway gives a sleeper up at its first unanswered rekey."""
+    hours_ms = hours * 3_600_000
     # The text of a schedule is limited to one hour.
     faults = (
         *parse_schedule(f"g2 c1; {SITES}; {phone('c1')}; 0 quirk c1 host").faults,
@@ -174,9 +176,12 @@ def test_phone_sleeps_for_eight_hours_after_a_failure():
         Fault(500, "crash", ("g1",), hours_ms + 9000),
     )
     run = prepare_schedule(Schedule(2, 1, faults), 1)
+    cluster = run.stage.cluster
+    cluster.rekey_times = dict.fromkeys(cluster.rekey_times, rekey_hours * 3_600)
     run.advance((hours_ms // 1000 + 2) * SECOND_NS)
     assert run.violation is None
-    assert receives(run.stage.cluster, "c1")
+    assert receives(cluster, "c1") == is_kept
+    assert bool(cluster.trace.counts["client-given-up"]) != is_kept
 
 
 def test_receivers_with_and_without_nat_do_not_wait_after_a_planned_move():
@@ -226,10 +231,7 @@ def test_cut_wan_moves_nobody_and_raises_no_alarm_while_the_address_answers(monk
             )
 
 
-_HEALS_IN_A_REKEY = pytest.mark.xfail(strict=True, reason="the next owner searches for a message ID: 3.2 s")
-
-
-@pytest.mark.parametrize("seed", [2, pytest.param(1, marks=_HEALS_IN_A_REKEY)])
+@pytest.mark.parametrize("seed", [1, 2])
 def test_drain_in_a_partition_leaves_the_other_sites_clients_alone(seed):
     schedule = f"g4 c4; {SITES}; {phone('c3')}; {SPLIT}; 8000 drain g1 +6000"
     assert max(outages_s(schedule, seed).values()) < 3
