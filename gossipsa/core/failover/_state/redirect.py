@@ -244,6 +244,9 @@ class Redirect:
         likeliest = self._message_ids[0]
         tried = [likeliest]
         turn = self._sendings - self._sendings_a_message_id
+        if turn > 1 and self._sendings == len(waits_ns) - 1:
+            # Every ID has been tried, so the client is asleep. If it has woken up, no request follows soon.
+            turn = 1
         if turn >= 0:
             tried = [each for each in self._message_ids if (each - likeliest - turn) % 2] or tried
         self._sendings += 1
