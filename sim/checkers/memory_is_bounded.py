@@ -30,6 +30,8 @@ _BOUNDS: Mapping[str, int] = MappingProxyType(
         "Replicator._to_place": SHARD_COUNT,
         # The event history for operators, which drops its oldest entries.
         "History._events": EVENTS_MAX,
+        # Caches, which are cleared at this size.
+        "Interned._values": 8_192,
     }
 )
 """Containers with a bound of their own, by class and attribute."""

@@ -63,10 +63,14 @@ class RecordsSurvive(Checker):
         super().__init__(cluster, patience)
         self._safe: dict[str, _Safe] = {}
         self._emptied: set[str] = set()
+        self._ended: set[str] = set()
+        """The clients that an IKE daemon has deleted since the last sample. Its gossipsa may not know yet."""
 
     def observe(self, observation: Observation) -> None:
         if isinstance(observation, ClientConnected | ClientForgotten):
             self._safe.pop(observation.client, None)
+            if isinstance(observation, ClientForgotten):
+                self._ended.add(observation.client)
         elif isinstance(observation, EventReported):
             if observation.event == "client-given-up" and self.cluster.settings.lifetimes:
                 self._safe = {name: it for name, it in self._safe.items() if it.client != observation.client}
@@ -85,9 +89,10 @@ class RecordsSurvive(Checker):
             name: host.process.boot for name, host in self.cluster.hosts.items() if host.process is not None
         }
         running = {host.name for host in self.cluster.running()}
+        ended, self._ended = self._ended, set()
         for client, holders in self.cluster.holders().items():
             for owner, entry in holders.items():
-                if entry.role == "owner":
+                if entry.role == "owner" and client not in ended:
                     self._note(client, owner, holders, boots)
             safe = self._safe.get(client)
             if safe is None or self.cluster.clients[client].is_terminated:

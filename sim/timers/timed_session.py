@@ -210,8 +210,12 @@ class TimedSession(IkeSession):
 
     def rekey_child(self, outbound_spi: int) -> None:
         child = self._child(outbound_spi)
-        # charon rekeys no CHILD_SA that the peer has rekeyed, or that is being deleted.
-        if child is not None and outbound_spi not in self._replaced and outbound_spi not in self._closing:
+        if child is None or outbound_spi in self._replaced:
+            return
+        if outbound_spi in self._closing:
+            # charon's rekey task does nothing then, but its job starts the postponed requests.
+            self._next()
+        else:
             self._scheduler.tell(self, Milestone.CHILD_REKEY, child.inbound_spi)
             super().rekey_child(outbound_spi)
 

@@ -167,3 +167,13 @@ def test_ike_rekey_of_a_moved_sleeper_is_aborted_only_after_its_last_transmissio
     )
     assert not outcome.problem
     assert outcome.cluster.trace.counts["client-ahead"] == aborts
+
+
+def test_suspended_delete_and_the_ike_rekey_behind_it_continue_when_the_client_wakes():
+    outcome = play(
+        "g2 c1; 0 quirk c1 no-dpd; 0 lifetimes c1 rekey_time=50 over_time=69 rand_time=0 child.rekey_time=0 "
+        "child.life_time=45 child.rand_time=0; 30000 sleep c1 +45000; 32000 leave g1 +1000; "
+        "46000 leave g2 +1000; 140000 end"
+    )
+    assert not outcome.problem
+    assert not outcome.cluster.trace.counts["ike-expiry"]
