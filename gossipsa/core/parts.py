@@ -350,6 +350,7 @@ class Parts:
         self.lifetimes.on_listed = self.arming.review_all
         takeovers.retries.abandoned_ns = self.lifetimes.abandoned_ns
         self.quiet_clients.is_timing_out = self.lifetimes.is_waiting_for
+        self.quiet_clients.is_due = self.lifetimes.is_due
         self.spoiled_keys = SpoiledKeys(
             shared, is_lacking=self.imports.is_lacking, replace_keys=self.replace_keys
         )

@@ -169,7 +169,7 @@ def test_ike_rekey_of_a_moved_sleeper_is_aborted_only_after_its_last_transmissio
     assert outcome.cluster.trace.counts["client-ahead"] == aborts
 
 
-def test_suspended_delete_and_the_ike_rekey_behind_it_continue_when_the_client_wakes():
+def test_sleeper_gets_the_requests_that_were_queued_during_a_rolling_restart():
     outcome = play(
         "g2 c1; 0 quirk c1 no-dpd; 0 lifetimes c1 rekey_time=50 over_time=69 rand_time=0 child.rekey_time=0 "
         "child.life_time=45 child.rand_time=0; 30000 sleep c1 +45000; 32000 leave g1 +1000; "
@@ -177,3 +177,25 @@ def test_suspended_delete_and_the_ike_rekey_behind_it_continue_when_the_client_w
     )
     assert not outcome.problem
     assert not outcome.cluster.trace.counts["ike-expiry"]
+
+
+@pytest.mark.parametrize(
+    ("timers", "restarts"),
+    [
+        ("rekey_time=50 child.rekey_time=300", "32000 leave g1 +1000; 53000 leave g2 +1000"),
+        ("rekey_time=900 child.rekey_time=50", "32000 leave g1 +1000; 53000 leave g2 +1000"),
+        (
+            "rekey_time=900 child.rekey_time=150 child.rand_time=110",
+            "110000 leave g1 +1000; 140000 leave g2 +1000",
+        ),
+    ],
+    ids=["ike-rekey", "child-rekey", "early-draw"],
+)
+def test_rolling_restart_lets_charon_give_a_vanished_client_up(timers, restarts):
+    outcome = play(
+        "g2 c1; 0 quirk c1 no-dpd; 0 lifetimes c1 over_time=200 rand_time=0 child.life_time=600 "
+        f"child.rand_time=0 {timers}; 30000 vanish c1; {restarts}; 320000 end"
+    )
+    assert not outcome.problem
+    assert outcome.cluster.trace.counts["gave-up"] == 1
+    assert not outcome.cluster.trace.counts["client-ahead"]

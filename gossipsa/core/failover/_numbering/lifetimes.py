@@ -78,6 +78,12 @@ class _Sa(NamedTuple):
         draw = zlib.crc32(self.spi.to_bytes(8))
         return self.at_ns + rekey_s * _S - least_ns - ((most_ns - least_ns) * draw >> 32)
 
+    def due_ns(self, *, is_early: bool) -> int | None:
+        """Return when the IKE daemon acts on an SA of its own, with its earliest or its latest draw."""
+        if self.at_ns is None or not self.lifetime.rekey_s:
+            return self.end_ns
+        return self.at_ns + (self.lifetime.rekey_s - self.lifetime.rand_s * is_early) * _S
+
     @property
     def end_ns(self) -> int | None:
         if self.at_ns is None or not self.lifetime.hard_s:
@@ -192,6 +198,11 @@ class Lifetimes(FailoverComponent):
             (each := progress.get(sa.spi)) and sa.at_ns is not None and (each.requests or each.endings)
             for sa in self._sas(context)
         )
+
+    def is_due(self, context: ClientContext, is_early: bool, now_ns: int) -> bool:
+        """True if a plain gateway would have begun to rekey or delete an SA: see `_Sa.due_ns`."""
+        times = (sa.due_ns(is_early=is_early) for sa in self._sas(context))
+        return any(due_ns is not None and now_ns >= due_ns for due_ns in times)
 
     def has_expired(self, context: ClientContext, *, now_ns: int) -> bool:
         """True if a CHILD_SA has reached its hard lifetime, also one that the IKE daemon times itself."""

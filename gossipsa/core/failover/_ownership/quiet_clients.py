@@ -3,7 +3,8 @@
 The IKE daemon deletes a client that leaves one of its requests unanswered. So a presumed client is not
 rekeyed until it has answered a request of gossipsa, which never times out. Any client may fall asleep just
 before its rekey. That rekey is then suspended, and repeated when the client is back. A rekey that
-replaces one of the IKE daemon's own timers is never suspended (lifetimes.py).
+replaces one of the IKE daemon's own timers is never suspended (lifetimes.py). Nor is any request once
+such a timer is due, because a plain gateway would give the client up too.
 """
 
 from __future__ import annotations
@@ -62,6 +63,7 @@ class QuietClients(FailoverComponent):
         self.is_lacking: Callable[[ClientId], bool] = Unwired("QuietClients.is_lacking", False)
         self.is_timing_out: Callable[[ClientContext], bool] = Unwired("QuietClients.is_timing_out", False)
         """True while the IKE daemon has a request that a plain gateway would have sent too."""
+        self.is_due: Callable[[ClientContext, bool, int], bool] = Unwired("QuietClients.is_due", False)
         self.asked_ns: Callable[[IkeSpis], int | None] = Unwired("QuietClients.asked_ns", None)
         """Returns when the IKE daemon began an unanswered request."""
         self._deadlines.on(Due.ROAMED, self._follow)
@@ -163,8 +165,13 @@ class QuietClients(FailoverComponent):
         return self._reinstallations.reinstall(context, context.record.state, now_ns, cause=cause)
 
     def rekey_requested(self, context: ClientContext, now_ns: int) -> None:
-        """Watch a rekey that gossipsa has requested."""
-        context.watch_message_ids()
+        """Watch a rekey that gossipsa is requesting now."""
+        ids = context.watch_message_ids()
+        if not self._deadlines.has(Due.OWN_REKEY, context):
+            ids.before_rekey = ids.reported
+        self._watch_rekey(context, now_ns)
+
+    def _watch_rekey(self, context: ClientContext, now_ns: int) -> None:
         if not self._deadlines.has(Due.OWN_REKEY, context):
             self._deadlines.set(Due.OWN_REKEY, context, now_ns + _UNANSWERED_NS)
 
@@ -176,7 +183,7 @@ class QuietClients(FailoverComponent):
         if context.is_asked:
             # The request is the adapter's rekey, or else DPD, which must not be put off more than once.
             if not ids.has_suspended:
-                self.rekey_requested(context, now_ns)
+                self._watch_rekey(context, now_ns)
             # Starting again at each of the client's own requests would put a leap off for good.
             is_new = before is None or before.state.ike_sa.message_id_initiator != ids.reported
             if context.is_asleep and is_new:
@@ -202,11 +209,14 @@ class QuietClients(FailoverComponent):
         if not context.is_ours or (ids := context.window) is None or self.is_timing_out(context):
             return
         is_overdue = now_ns - ids.since_ns >= _UNANSWERED_NS // 2
-        if context.is_asked and is_overdue and not context.whereabouts.is_heard_since(now_ns - RECENT_NS):
+        is_silent = is_overdue and not context.whereabouts.is_heard_since(now_ns - RECENT_NS)
+        # If the rekey is queued behind another request, the IKE daemon's draw may have been an early one.
+        is_queued = ids.before_rekey == ids.reported
+        if context.is_asked and is_silent and not self.is_due(context, is_queued, now_ns):
             # mark: rekey-suspended
             self._repair.suspend(context, now_ns=now_ns)
         elif context.is_asked:
-            self.rekey_requested(context, now_ns)
+            self._watch_rekey(context, now_ns)
 
 
 def _is_elsewhere(context: ClientContext) -> bool:
