@@ -122,14 +122,20 @@ reference: $(STAMP)
 clean:
 	rm -rf $(VENV) out build *.egg-info
 
-# Upgrade the pinned versions. Those for newer Pythons, which need other wheels, are edited by hand.
+# Upgrades the pinned versions. Needs both Pythons: where the newest release of a library has left Debian 12's behind, each gets a pin.
+OLDEST := 3.11
+NEWEST := 3.15
 pins:
-	$(PYTHON) -m venv --clear out/pins
-	out/pins/bin/pip install --quiet --disable-pip-version-check -e '.[dev,demo]'
-	{ echo '# The versions in .venv. `make pins` upgrades them.'; out/pins/bin/pip freeze --exclude-editable; } |
-		sed -E 's/^(numpy|contourpy)==.*/&; python_version < "3.15"/' >out/pins/constraints.txt
-	grep -F 'python_version >=' constraints.txt >>out/pins/constraints.txt
-	cp out/pins/constraints.txt constraints.txt
+	set -e; for version in $(OLDEST) $(NEWEST); do \
+		python$$version -m venv --clear out/pins/$$version; \
+		out/pins/$$version/bin/pip install --quiet --disable-pip-version-check -e '.[dev,demo]'; \
+		out/pins/$$version/bin/pip freeze --exclude-editable | LC_ALL=C sort >out/pins/$$version.txt; \
+	done
+	{ echo '# The versions in .venv. `make pins` upgrades them.'; export LC_ALL=C; { \
+		comm -12 out/pins/$(OLDEST).txt out/pins/$(NEWEST).txt; \
+		comm -23 out/pins/$(OLDEST).txt out/pins/$(NEWEST).txt | sed 's/$$/; python_version < "$(NEWEST)"/'; \
+		comm -13 out/pins/$(OLDEST).txt out/pins/$(NEWEST).txt | sed 's/$$/; python_version >= "$(NEWEST)"/'; \
+	} | sort -f -t= -k1,1; } >constraints.txt
 	$(MAKE) bundled
 
 $(DEMO_STAMP): pyproject.toml constraints.txt

@@ -46,8 +46,8 @@ ALL = "all"
 _WHEEL_PLATFORMS = ("manylinux2014", "manylinux_2_28", "manylinux_2_34")
 """The platform tags of the wheels that the libc of every system can run."""
 _PIP = (sys.executable, "-m", "pip", "--disable-pip-version-check", "--quiet")
-PYTHONS = ("3.11", "3.12", "3.13", "3.14")
-"""Those of Debian 12, Ubuntu 24.04, Debian 13 and Debian unstable."""
+PYTHONS = ("3.11", "3.12", "3.13", "3.14", "3.15")
+"""From that of Debian 12 to the newest."""
 
 
 def main() -> None:
