@@ -12,6 +12,7 @@ from contextlib import AbstractContextManager, nullcontext
 from pathlib import Path
 from typing import BinaryIO, TypeVar
 
+from gossipsa._input.input_files import path_exists
 from gossipsa.errors import ConfigurationError, PeerError
 from gossipsa.file_kinds import KINDS, recognise, wrong_kind
 from gossipsa.wire.enrolment_key import EnrolmentKey, decode_enrolment_key
@@ -203,7 +204,7 @@ def remove_file(file: Path) -> None:
 
 def make_directory(directory: Path) -> None:
     """Create a directory and its missing parents durably. Raises OSError."""
-    missing = [each for each in (directory, *directory.parents) if not each.exists()]
+    missing = [each for each in (directory, *directory.parents) if not path_exists(each)]
     directory.mkdir(mode=0o755, parents=True, exist_ok=True)
     for each in missing:
         sync_directory(each)

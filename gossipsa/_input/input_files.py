@@ -27,3 +27,19 @@ def file_bytes(file: Path, bytes_max: int = FILE_BYTES_MAX) -> bytes:
             data += chunk
     cause = f"it is larger than {bytes_max / _MIB:g} MiB; check that it is the right file"
     raise OSError(errno.EFBIG, cause, str(file))
+
+
+def path_exists(path: Path) -> bool:
+    """Whether there is a file or directory. Raises OSError if that cannot be told.
+
+    Since Python 3.14, `Path.exists` takes a missing permission or a failing disk for a missing file.
+    """
+    try:
+        path.stat()
+    except ValueError:
+        return False
+    except OSError as error:
+        if error.errno not in (errno.ENOENT, errno.ENOTDIR, errno.ELOOP):
+            raise
+        return False
+    return True

@@ -8,6 +8,7 @@ from pathlib import Path
 import msgspec
 
 from gossipsa._input.config_table import ConfigTable, read_toml
+from gossipsa._input.input_files import path_exists
 
 CLIENT_FILE = Path("/etc/gossipsa/client.toml")
 STATUS_FILE = Path("/run/gossipsa-client/status.json")
@@ -31,7 +32,7 @@ class ClientSettings(msgspec.Struct, frozen=True, kw_only=True):
 
 def load_client_settings(file: Path) -> ClientSettings:
     """Read the settings. A missing file at the default path gives the defaults. Raises ConfigurationError."""
-    if file == CLIENT_FILE and not file.exists():
+    if file == CLIENT_FILE and not path_exists(file):
         return ClientSettings()
     table = ConfigTable(read_toml(file), file=file, known=lambda: {"": ClientSettings.__struct_fields__})
     default = ClientSettings()

@@ -109,3 +109,11 @@ def test_manual_pages_format_without_warnings_and_have_every_option() -> None:
     for parser in all_parsers(build_parser()):
         for word in {parser.prog, *parser._option_string_actions} - {"-h", "--help"}:
             assert word in shown["gossipsa.8"]
+
+
+def test_manual_pages_are_the_same_when_built_in_a_colour_terminal(monkeypatch: pytest.MonkeyPatch) -> None:
+    manual_pages = runpy.run_path(str(REPOSITORY / "packaging/manual_pages.py"))["manual_pages"]
+    monkeypatch.setenv("PYTHON_COLORS", "0")
+    uncoloured = manual_pages()
+    monkeypatch.setenv("PYTHON_COLORS", "1")
+    assert manual_pages() == uncoloured

@@ -8,6 +8,7 @@ import socket
 import struct
 from pathlib import Path
 
+from gossipsa._input.input_files import path_exists
 from gossipsa.backends._packets import bpf
 from gossipsa.backends._packets.neighbours import ETHERTYPES, EVERYONE, announcements
 from gossipsa.identifiers import IpAddress
@@ -38,7 +39,7 @@ def send_announcements(link: socket.socket, address: IpAddress, interface: str) 
     """Tell all neighbours that an address is on this host. Does nothing unless the link is an Ethernet."""
     if hardware := ethernet_address(interface):
         forwarding = Path("/proc/sys/net/ipv6/conf", interface, "forwarding")
-        is_router = address.version == 6 and forwarding.exists() and forwarding.read_text() != "0\n"
+        is_router = address.version == 6 and path_exists(forwarding) and forwarding.read_text() != "0\n"
         for packet in announcements(address, hardware, is_router=is_router):
             link.sendto(packet, (interface, ETHERTYPES[address.version], 0, 0, EVERYONE[address.version]))
 

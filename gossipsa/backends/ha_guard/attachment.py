@@ -17,7 +17,7 @@ from contextlib import contextmanager, suppress
 from pathlib import Path
 from typing import NamedTuple
 
-from gossipsa._input.input_files import file_bytes
+from gossipsa._input.input_files import file_bytes, path_exists
 from gossipsa.backends.ha_guard import bpf
 from gossipsa.backends.ha_guard.bpf import Hook
 from gossipsa.backends.ha_guard.programs import bind_filter, packet_filter
@@ -119,7 +119,7 @@ def _locked() -> Iterator[None]:
 
 @contextmanager
 def _root_cgroup() -> Iterator[int]:
-    root = next((each for each in _CGROUP_ROOTS if (each / "cgroup.controllers").exists()), None)
+    root = next((each for each in _CGROUP_ROOTS if path_exists(each / "cgroup.controllers")), None)
     if root is None:
         raise OSError(errno.ENOENT, f"cgroup v2 is not mounted at {_CGROUP_ROOTS[0]}")
     cgroup = os.open(root, os.O_RDONLY | os.O_DIRECTORY)

@@ -12,6 +12,7 @@ from collections.abc import Iterator
 from ipaddress import ip_address
 from pathlib import Path
 
+from gossipsa._input.input_files import path_exists
 from gossipsa.backends.ha_guard.protection import inspect_protection
 from gossipsa.backends.ha_guard.sockets import udp_sockets
 from gossipsa.backends.strongswan._files.charon_configuration import read_charon_configuration
@@ -37,7 +38,7 @@ def disable_charon_settings() -> Path | None:
     for daemon in _DAEMONS:
         _refuse_pools(daemon)
     enabled, disabled = _files()
-    was_enabled = enabled.exists()
+    was_enabled = path_exists(enabled)
     if was_enabled:
         _rename(enabled, disabled)
     for daemon in _DAEMONS:
@@ -61,7 +62,7 @@ def force_charon_settings_off() -> Iterator[str]:
     """
     pools = {name: each for daemon in _DAEMONS for name, each in _linked_pools(daemon).items()}
     enabled, disabled = _files()
-    if enabled.exists():
+    if path_exists(enabled):
         _rename(enabled, disabled)
         yield (
             f"{enabled} is now {disabled.name}. After a reboot, this host has no service addresses. To get "
@@ -104,7 +105,7 @@ def restore_charon_settings() -> Path | None:
             restored = files.origins[name]
             _rename_setting(restored, f"remote{_DISABLED}", "remote", files.settings[name])
     enabled, disabled = _files()
-    if enabled.exists() or not disabled.exists():
+    if path_exists(enabled) or not path_exists(disabled):
         return restored
     _rename(disabled, enabled)
     return enabled

@@ -9,6 +9,7 @@ from dataclasses import dataclass
 from ipaddress import IPv6Address, ip_address
 from pathlib import Path
 
+from gossipsa._input.input_files import path_exists
 from gossipsa.identifiers import Endpoint
 
 _TABLES = Path("/proc/thread-self/net")
@@ -42,7 +43,7 @@ def udp_sockets(port: int, *, versions: tuple[int, ...] = (4, 6)) -> list[UdpSoc
     wanted = f":{port:04X}"
     for version in versions:
         table = _TABLES / ("udp" if version == 4 else "udp6")
-        if version == 6 and not table.exists():
+        if version == 6 and not path_exists(table):
             continue
         for fields in (line.split() for line in table.read_text().splitlines() if wanted in line):
             if fields[_LOCAL].endswith(wanted):

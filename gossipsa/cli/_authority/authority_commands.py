@@ -6,6 +6,7 @@ import argparse
 import os
 from pathlib import Path
 
+from gossipsa._input.input_files import path_exists
 from gossipsa.cli._authority.enrolment_keys import add_enrolment_key
 from gossipsa.cli._authority.issued_identities import begin_issued
 from gossipsa.cli._authority.issuing import add_admit, add_issue, add_renew, read_own_trust_list
@@ -107,7 +108,7 @@ def _add_init(parser: argparse.ArgumentParser) -> None:
 
 
 def _init(options: argparse.Namespace) -> None:
-    if options.trust.exists():
+    if path_exists(options.trust):
         if options.if_missing and (trust := read_own_trust_list(options.trust)).mesh == options.mesh:
             print(to_text(TextKind.AUTHORITY, trust.signer))
             return

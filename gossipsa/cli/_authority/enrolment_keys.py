@@ -7,6 +7,7 @@ import os
 import time
 from pathlib import Path
 
+from gossipsa._input.input_files import path_exists
 from gossipsa.cli._authority.issued_identities import list_grant
 from gossipsa.cli._authority.issuing import DAYS, check_days, known_seeds, read_own_trust_list, seed_argument
 from gossipsa.cli._authority.passphrases import open_key
@@ -87,7 +88,7 @@ def create_enrolment_key(options: argparse.Namespace) -> None:
         raise ConfigurationError("--if-missing needs --out FILE, in which to look for an existing key")
     gateways_max = _gateways_max(options.name, options.max_gateways)
     trust, now_s = read_own_trust_list(options.trust), int(time.time())
-    if options.if_missing and options.out.exists():
+    if options.if_missing and path_exists(options.out):
         grant = read_enrolment_key(options.out).grant
         if not is_granted(grant, trust):
             raise ConfigurationError(f"{options.out}: is a key of another mesh. Use another path")

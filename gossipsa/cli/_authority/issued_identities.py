@@ -10,7 +10,7 @@ import logging
 from dataclasses import dataclass
 from pathlib import Path
 
-from gossipsa._input.input_files import RECORDS_BYTES_MAX, file_bytes
+from gossipsa._input.input_files import RECORDS_BYTES_MAX, file_bytes, path_exists
 from gossipsa.errors import ConfigurationError, PeerError
 from gossipsa.key_files import append_to_file, read_text
 from gossipsa.wire.codec import encode
@@ -55,7 +55,7 @@ def begin_issued(trust_file: Path) -> None:
 def list_issued(trust_file: Path, identity: MeshIdentity) -> None:
     """Adds an identity to the file. Raises ConfigurationError."""
     file = issued_file(trust_file)
-    earlier = "" if file.exists() else f"{_EARLIER}\n"
+    earlier = "" if path_exists(file) else f"{_EARLIER}\n"
     append_to_file(file, f"{earlier}{to_text(TextKind.IDENTITY, encode(identity))}\n")
 
 
@@ -93,7 +93,7 @@ def recorded_grants(trust_file: Path, trust: TrustList) -> list[EnrolmentGrant]:
     """The enrolment keys created for a mesh. Damaged lines are skipped, so they cannot block a revocation."""
     file = _grants_file(trust_file)
     try:
-        lines = read_text(file, _GRANTS_BYTES_MAX).splitlines() if file.exists() else []
+        lines = read_text(file, _GRANTS_BYTES_MAX).splitlines() if path_exists(file) else []
     except ConfigurationError as error:
         logger.warning("%s", error)
         return []

@@ -12,6 +12,7 @@ from pathlib import Path
 
 from nacl import pwhash
 
+from gossipsa._input.input_files import path_exists
 from gossipsa.cli._authority.authority_key_file import is_sealed, read_authority_key, write_authority_key
 from gossipsa.errors import ConfigurationError
 from gossipsa.key_files import open_input
@@ -39,7 +40,7 @@ def add_passphrase(parser: argparse.ArgumentParser, prefix: str, whose: str) -> 
 
 def make_key(file: Path, seed: bytes, passphrase_file: Path | None, *, no_passphrase: bool) -> None:
     """Creates the file of a new authority key. Raises ConfigurationError."""
-    if file.exists():
+    if path_exists(file):
         raise ConfigurationError(
             f"{file}: already exists, and a key is never overwritten. Use another path, or move "
             "that file away"

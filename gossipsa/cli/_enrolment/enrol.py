@@ -7,6 +7,7 @@ import os
 import time
 from pathlib import Path
 
+from gossipsa._input.input_files import path_exists
 from gossipsa._input.seeds import SeedName
 from gossipsa.cli._authority.enrolment_keys import moment
 from gossipsa.cli._authority.issuing import seed_argument
@@ -88,10 +89,10 @@ def _enrol(options: argparse.Namespace) -> None:
 
 def membership(config: Path, key: EnrolmentKey, *, now_s: int) -> tuple[MeshIdentity | None, TrustList]:
     """This gateway's mesh identity if it has a usable one, and the newest trust list."""
-    if not config.exists():
+    if not path_exists(config):
         return None, key.trust
     configuration = load_configuration(config)
-    if not (configuration.identity_file.exists() and configuration.trust_file.exists()):
+    if not (path_exists(configuration.identity_file) and path_exists(configuration.trust_file)):
         return None, key.trust
     state = configuration.state_directory
     identity = newest_identity(read_identity(configuration.identity_file), state)
@@ -106,7 +107,7 @@ def membership(config: Path, key: EnrolmentKey, *, now_s: int) -> tuple[MeshIden
             "again"
         )
     key_file = configuration.private_key_file
-    has_keys = key_file.exists() and read_gateway_keys(key_file).signing.public == identity.signing_key
+    has_keys = path_exists(key_file) and read_gateway_keys(key_file).signing.public == identity.signing_key
     is_valid = trust.refusal(identity, now_s=max(now_s, identity.not_before_s)) is None
     return identity if has_keys and is_valid else None, trust
 
@@ -154,12 +155,12 @@ def gateway_keys(configuration: Configuration, trust: TrustList) -> GatewayKeys:
     A new identity for a stolen private key would readmit the thief, because identities are public.
     """
     file = configuration.private_key_file
-    if file.exists() and configuration.identity_file.exists():
+    if path_exists(file) and path_exists(configuration.identity_file):
         former = newest_identity(read_identity(configuration.identity_file), configuration.state_directory)
         if trust.is_revoked(former) and read_gateway_keys(file).signing.public == former.signing_key:
             file.unlink()
             advise(f"deleted {file}, because the mesh identity for this private key was revoked")
-    if not file.exists():
+    if not path_exists(file):
         write_gateway_key(file, os.urandom(SEED_BYTES))
         advise(f"created {file}; never copy it to another host, or into an image")
     return read_gateway_keys(file)

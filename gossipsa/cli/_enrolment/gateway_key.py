@@ -6,6 +6,7 @@ import argparse
 import os
 from pathlib import Path
 
+from gossipsa._input.input_files import path_exists
 from gossipsa.cli._common.advice import advise
 from gossipsa.cli.command_parser import describe
 from gossipsa.daemon.config import private_key_file_of
@@ -42,7 +43,7 @@ def add_genkey(parser: argparse.ArgumentParser) -> None:
 def _genkey(options: argparse.Namespace) -> None:
     seed = os.urandom(SEED_BYTES)
     file = options.out or private_key_file_of(options.config)
-    if options.if_missing and file.exists():
+    if options.if_missing and path_exists(file):
         _print_request(read_gateway_keys(file))
         return
     write_gateway_key(file, seed)

@@ -13,6 +13,7 @@ from pathlib import Path
 from typing import NamedTuple, TypeVar
 
 from gossipsa._input.config_table import parse_endpoint
+from gossipsa._input.input_files import path_exists
 from gossipsa._input.spellings import host_address, network_or_address
 from gossipsa.backends.addresses.settings import KINDS
 from gossipsa.backends.strongswan._files.configuration_file import find_file
@@ -215,7 +216,7 @@ def _with_enrolment(plan: Plan, planned: Configuration, *, is_member: bool) -> l
 def _request(configuration: Configuration, labels: Labels) -> str:
     """The request as text. Creates the private key if there is none."""
     key_file = configuration.private_key_file
-    if not key_file.exists():
+    if not path_exists(key_file):
         write_gateway_key(key_file, os.urandom(SEED_BYTES))
         advise(f"created {key_file}, this gateway's private key; never copy it to another host")
     plain = make_request(read_gateway_keys(key_file))

@@ -7,6 +7,7 @@ from pathlib import Path
 
 import msgspec
 
+from gossipsa._input.input_files import path_exists
 from gossipsa.backends import services
 from gossipsa.cli._common.asking import CONFIG_FILE, admin_socket
 from gossipsa.daemon._admin.admin_client import DaemonUnreachableError, ask_daemon
@@ -21,7 +22,7 @@ _SILENCE_S = 10.0
 
 def drain_for_stop(config: Path, *, as_json: bool) -> None:
     """Return when strongSwan may stop. Raises GossipsaError if clients or addresses are left behind."""
-    if config == CONFIG_FILE and not config.exists():
+    if config == CONFIG_FILE and not path_exists(config):
         # The package is installed, but this host is not a gateway yet.
         return
     socket = admin_socket(config)

@@ -8,6 +8,7 @@ from ipaddress import ip_network
 from typing import Any
 
 from gossipsa._input.config_table import read_toml
+from gossipsa._input.input_files import path_exists
 from gossipsa.backends.addresses._groups import AddressGroup, Member
 from gossipsa.cli._setup.keepalived.translation import Translation
 from gossipsa.cli.host_setup._group_tables import group_tables, obstacle_of, same_link
@@ -70,7 +71,7 @@ def with_keepalived(
         takes=list(map(str, takes)),
         group=group_tables(groups.values()),
     )
-    written = read_toml(options.config) if options.config.exists() else {}
+    written = read_toml(options.config) if path_exists(options.config) else {}
     if not translation.notify or "notify" in written:
         return changed
     return replace(changed, settings=(*changed.settings, ("", "notify", translation.notify)))

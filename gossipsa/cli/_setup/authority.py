@@ -11,6 +11,7 @@ import os
 import time
 from pathlib import Path
 
+from gossipsa._input.input_files import path_exists
 from gossipsa.cli._authority.authority_key_file import (
     authority_key_text,
     read_authority_key,
@@ -86,7 +87,7 @@ def sign(
 
 def own_key(configuration: Configuration) -> SigningKey | None:
     """This gateway's authority key, if it has one that the mesh still trusts."""
-    if not key_file(configuration).exists():
+    if not path_exists(key_file(configuration)):
         return None
     key = read_authority_key(key_file(configuration), passphrase=None)
     return key if key.public in keyring_of(configuration).trust.authorities else None

@@ -16,6 +16,7 @@ from typing import NamedTuple
 
 import msgspec
 
+from gossipsa._input.input_files import path_exists
 from gossipsa.cli._setup.terminal import say
 from gossipsa.cli.host_setup.plan import FilePlan, read_if_present
 from gossipsa.errors import ConfigurationError
@@ -62,7 +63,7 @@ class Backup:
                 raise ConfigurationError(f"{each.file}: was changed meanwhile. Run this command again")
             if each.old is not None and each.file not in self._written:
                 self._copy(each.file)
-            if self._directory is not None and self._place(each.file).exists():
+            if self._directory is not None and path_exists(self._place(each.file)):
                 write_file(Path(f"{self._place(each.file)}{_RESULT}"), each.new.encode())
         for each in changed:
             each.write()
@@ -79,7 +80,7 @@ class Backup:
 
     def remove(self, file: Path) -> None:
         """Move a file into the backup, if it exists. Raises ConfigurationError."""
-        if file.exists():
+        if path_exists(file):
             self._copy(file)
             file.unlink()
 
@@ -100,7 +101,7 @@ class Backup:
     def last_undone(self, file: Path) -> Path | None:
         """The copy that the latest undo has kept of a file."""
         copies = (run / file.resolve().relative_to("/") for run in self._parent.glob(f"{_BEFORE_UNDO}*"))
-        return max(filter(Path.exists, copies), key=lambda each: each.stat().st_mtime_ns, default=None)
+        return max(filter(path_exists, copies), key=lambda each: each.stat().st_mtime_ns, default=None)
 
     def mark_undone(self) -> None:
         """Keep all copies, but hide them from `edits`."""

@@ -16,6 +16,7 @@ from contextlib import nullcontext, suppress
 from dataclasses import replace
 from pathlib import Path
 
+from gossipsa._input.input_files import path_exists
 from gossipsa.backends import services
 from gossipsa.cli._enrolment.enrol import extends, gateway_keys, key_obstacle, membership
 from gossipsa.cli._enrolment.init import setup_options, wanted_labels
@@ -197,11 +198,11 @@ class GatewaySetup:
                     f"the mesh already has a gateway named {name}. Add --name NAME. To replace that gateway, "
                     f"first run `gossipsa setup --revoke {name}` on another one"
                 )
-        elif self._config.exists() and self._config.stat().st_size:
+        elif path_exists(self._config) and self._config.stat().st_size:
             configuration = load_configuration(self._config)
-            if configuration.identity_file.exists():
+            if path_exists(configuration.identity_file):
                 present = keyring_of(configuration).own
-            elif configuration.trust_file.exists():
+            elif path_exists(configuration.trust_file):
                 raise ConfigurationError(
                     f"{configuration.trust_file}: belongs to a mesh, but this gateway has no identity. "
                     f"{_NEW_SECRET}. To create a new mesh, delete the file"

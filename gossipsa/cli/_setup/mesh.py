@@ -9,6 +9,7 @@ from pathlib import Path
 
 import msgspec
 
+from gossipsa._input.input_files import path_exists
 from gossipsa.cli._common.asking import ask, ask_summary
 from gossipsa.daemon._admin.admin_client import DaemonUnreachableError
 from gossipsa.daemon._finding_codes import Code, code_of
@@ -56,7 +57,7 @@ def status_of(config: Path) -> GatewayStatus:
 def is_running(config: Path) -> bool:
     """True if this gateway's daemon answers."""
     try:
-        return config.exists() and bool(ask_summary(config))
+        return path_exists(config) and bool(ask_summary(config))
     except DaemonUnreachableError:
         return False
 

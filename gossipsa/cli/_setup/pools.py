@@ -12,6 +12,7 @@ from dataclasses import replace
 from pathlib import Path
 
 from gossipsa._input.config_table import read_toml
+from gossipsa._input.input_files import path_exists
 from gossipsa.backends.strongswan._files.charon_configuration import Source
 from gossipsa.backends.strongswan._pools.placeholders import placeholder_obstacle
 from gossipsa.cli._setup.secret import GatewayPools
@@ -68,7 +69,7 @@ def with_reservations(survey: HostSurvey, options: SetupOptions) -> SetupOptions
 
 
 def _reserves(options: SetupOptions) -> object:
-    table = (read_toml(options.config) if options.config.exists() else {}).get(_SETTING[0])
+    table = (read_toml(options.config) if path_exists(options.config) else {}).get(_SETTING[0])
     written = table.get(_SETTING[1]) if isinstance(table, dict) else None
     return next((each[2] for each in options.settings if each[:2] == _SETTING), written)
 

@@ -15,6 +15,7 @@ from ipaddress import ip_address, ip_network
 import trio
 
 from gossipsa._input.config_table import read_toml
+from gossipsa._input.input_files import path_exists
 from gossipsa.backends._packets.hosts import check_ping
 from gossipsa.backends.strongswan._files.charon_configuration import split_list
 from gossipsa.cli._setup.keepalived.translation import proposed_settings
@@ -32,7 +33,7 @@ _PING_S = 1.0
 
 def propose(survey: HostSurvey, options: SetupOptions, secret: SetupSecret | None) -> SetupOptions:
     """Complete the operator's options. This pings the candidates for drills, and changes nothing."""
-    written = read_toml(options.config) if options.config.exists() else {}
+    written = read_toml(options.config) if path_exists(options.config) else {}
     decided = {(table, key) for table, keys in written.items() if isinstance(keys, dict) for key in keys}
     decided.update(each[:2] for each in options.settings)
     lans = [network for network, _ in trio.run(connected_networks)]

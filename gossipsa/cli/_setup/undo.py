@@ -9,6 +9,7 @@ import argparse
 from collections.abc import Iterator
 from contextlib import suppress
 
+from gossipsa._input.input_files import path_exists
 from gossipsa.backends import services
 from gossipsa.cli._common.asking import ask
 from gossipsa.cli._operate.draining import drain_and_wait
@@ -50,7 +51,7 @@ class Undo:
         self._arguments, self._config = arguments, arguments.config
         if not can_write(self._config):
             raise ConfigurationError(f"{self._config}: cannot be written. Run this command as root")
-        self._configuration = ours = load_configuration(self._config) if self._config.exists() else None
+        self._configuration = ours = load_configuration(self._config) if path_exists(self._config) else None
         self._vici = arguments.vici or (ours.charon.vici_path if ours and ours.charon else None)
         self._survey = survey_host(self._vici)
         self._backup = Backup(self._config, is_undo=True)
@@ -148,7 +149,7 @@ class Undo:
                     f"warning: this host keeps {', '.join(map(str, (*group.members, *group.routes)))} "
                     "only until it reboots. Add what clients need to its network configuration."
                 )
-        if ours and self._others and key_file(ours).exists():
+        if ours and self._others and path_exists(key_file(ours)):
             yield "warning: afterwards, only the recovery key can add and revoke gateways."
         if self._starts_keepalived and ours:
             yield (

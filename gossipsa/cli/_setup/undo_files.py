@@ -6,6 +6,7 @@ import re
 from collections.abc import Iterator
 from pathlib import Path
 
+from gossipsa._input.input_files import path_exists
 from gossipsa.backends.strongswan._files.configuration_file import find_file, read_settings
 from gossipsa.backends.strongswan._files.pool_listing import HA_POOLS
 from gossipsa.cli._setup.backup import Backup
@@ -29,7 +30,7 @@ class UndoFiles:
     ) -> None:
         self._backup = backup
         own = own_file(find_file())
-        self._removed = [each for each in (Path(f"{own}.disabled"), own) if each.exists()]
+        self._removed = [each for each in (Path(f"{own}.disabled"), own) if path_exists(each)]
         self._settings = {key: value for each in self._removed for key, value in read_settings(each).items()}
         pools = self._below(HA_POOLS) | {
             name: str(each) for name, each in stored_shared_pools(config).items()

@@ -8,14 +8,16 @@ import shutil
 import sys
 from pathlib import Path
 
+from gossipsa._input.input_files import path_exists
+
 
 def typed_command(*arguments: str) -> str:
     """Return a command line that runs this installation of gossipsa, even if it is not on the PATH."""
     on_path = shutil.which("gossipsa")
     own = Path(sys.executable).with_name("gossipsa")
-    if on_path and (not own.exists() or own.samefile(on_path)):
+    if on_path and (not path_exists(own) or own.samefile(on_path)):
         program = ["gossipsa"]
-    elif own.exists():
+    elif path_exists(own):
         is_below = own.parent.parent.is_relative_to(Path.cwd())
         program = [os.path.relpath(own) if is_below else str(own)]
     else:

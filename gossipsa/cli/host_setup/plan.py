@@ -11,7 +11,7 @@ from difflib import SequenceMatcher
 from pathlib import Path
 from typing import NamedTuple
 
-from gossipsa._input.input_files import file_bytes
+from gossipsa._input.input_files import file_bytes, path_exists
 from gossipsa.errors import ConfigurationError
 from gossipsa.key_files import make_directory, sync_directory
 
@@ -57,7 +57,7 @@ class FilePlan:
         target = self.file.resolve()
         temporary = target.with_name(f".{target.name}.{os.getpid()}")
         try:
-            if not target.parent.exists():
+            if not path_exists(target.parent):
                 make_directory(target.parent)
                 target.parent.chmod(0o755)
             status = None if self.old is None else target.stat()

@@ -19,7 +19,7 @@ from pathlib import Path
 from typing import NamedTuple, TypeVar
 
 from gossipsa._input.config_table import parse_endpoint
-from gossipsa._input.input_files import file_bytes
+from gossipsa._input.input_files import file_bytes, path_exists
 from gossipsa.backends._reconciler.routes import MOVED_SITES_MAX
 from gossipsa.backends.kernel.backend import Destination
 from gossipsa.core.failover._recovery.redirected_owners import CALLED_OWNERS_MAX
@@ -93,7 +93,7 @@ class RememberSites(NamedTuple):
 def newest_trust_list(configured: TrustList, directory: Path) -> TrustList:
     """The stored trust list if it is a valid successor of the configured one, or else the configured one."""
     file = directory / TRUST_FILE
-    if not file.exists():
+    if not path_exists(file):
         return configured
     try:
         kept = read_trust_list(file)
@@ -126,7 +126,7 @@ def read_members(directory: Path) -> tuple[Endpoint, ...]:
 def read_gateways(directory: Path) -> tuple[KnownGateway, ...] | None:
     """The other gateways that should be up; None if there never were any; empty if the file is unreadable."""
     with suppress(OSError):
-        if not (directory / GATEWAYS_FILE).exists():
+        if not path_exists(directory / GATEWAYS_FILE):
             return None
     return _read_list(directory / GATEWAYS_FILE, _parse_gateway, PEERS_MAX, PEERS_MAX * _GATEWAY_BYTES_MAX)
 
@@ -156,7 +156,7 @@ def read_sites(directory: Path) -> tuple[Destination, ...]:
 def is_drained(directory: Path) -> bool:
     """Whether the operator has drained the gateway and not undrained it since."""
     try:
-        return (directory / DRAINED_FILE).exists()
+        return path_exists(directory / DRAINED_FILE)
     except OSError as error:
         logger.warning("cannot check whether %s exists: %s", directory / DRAINED_FILE, error)
         return False
@@ -210,7 +210,7 @@ def write_drained(directory: Path, *, draining: bool) -> None:
 def _put(file: Path, data: bytes) -> None:
     """Replace a file, first creating the format marker if it is missing. Raises OSError."""
     told = file.with_name(FORMAT_FILE)
-    if not told.exists():
+    if not path_exists(told):
         replace_file(told, _FORMAT.encode())
     replace_file(file, data)
 
@@ -218,7 +218,7 @@ def _put(file: Path, data: bytes) -> None:
 def _kept_identities(directory: Path) -> tuple[MeshIdentity, ...]:
     file = directory / IDENTITIES_FILE
     try:
-        return read_identities(file) if file.exists() else ()
+        return read_identities(file) if path_exists(file) else ()
     except ConfigurationError as error:
         logger.warning("%s; using the configured mesh identity instead", error)
         return ()
@@ -230,7 +230,7 @@ def _read_list(
     """Parse a file with one item per line. A missing or invalid file gives no items."""
     try:
         told = file.with_name(FORMAT_FILE)
-        if told.exists():
+        if path_exists(told):
             refuse_later_format(saved_text(file_bytes(told)))
         with file.open("rb") as opened:
             text = saved_text(opened.read(min(bytes_max, file.stat().st_size)))
@@ -240,7 +240,8 @@ def _read_list(
     except FileNotFoundError:
         return ()
     except (OSError, ValueError, LaterFormatError, IdentityError) as error:
-        logger.warning("%s: cannot be used: %s", file, error)
+        # The error quotes the line, which can be the whole file.
+        logger.warning("%s: cannot be used: %.200s", file, error)
         return ()
 
 

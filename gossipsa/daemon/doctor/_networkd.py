@@ -11,7 +11,7 @@ from collections.abc import Iterable, Iterator, Mapping
 from pathlib import Path
 from typing import NamedTuple
 
-from gossipsa._input.input_files import file_bytes
+from gossipsa._input.input_files import file_bytes, path_exists
 from gossipsa.daemon.doctor.processes import is_running
 
 _PROCESS = "systemd-network"
@@ -53,7 +53,7 @@ def read_networkd() -> Networkd | None:
     links = {name: link for name, link in _managed_links() if link.keeps != "yes"}
     if not links:
         return None
-    main = [file for each in _DIRECTORIES if (file := each / "networkd.conf").exists()][:1]
+    main = [file for each in _DIRECTORIES if path_exists(file := each / "networkd.conf")][:1]
     settings = _assignments([*main, *_drop_ins("networkd.conf.d")])
     return Networkd(
         links,

@@ -14,6 +14,7 @@ from pathlib import Path
 
 import trio
 
+from gossipsa._input.input_files import path_exists
 from gossipsa.backends._netlink.framing import NETLINK_ROUTE
 from gossipsa.backends._netlink.sockets import RequestSocket
 from gossipsa.backends.kernel.xfrm._codec.offload_modules import has_segmentation
@@ -109,7 +110,8 @@ def read_host(*, tries_esp: bool = False, expected: Iterable[IpAddress] = ()) ->
         udp=udp_listeners(),
         is_clock_set=is_clock_synchronised(gaps),
         offload_modules=read_offload_modules(),
-        has_xfrm=(_PROC / "net" / "xfrm_stat").exists() or (_PROC / "sys/net/core/xfrm_acq_expires").exists(),
+        has_xfrm=path_exists(_PROC / "net" / "xfrm_stat")
+        or path_exists(_PROC / "sys/net/core/xfrm_acq_expires"),
         forwards=frozenset(
             version
             for version, name in ((4, "ipv4/ip_forward"), (6, "ipv6/conf/all/forwarding"))

@@ -25,6 +25,7 @@ from gossipsa.daemon._state.state_files import (
     is_drained,
     newest_trust_list,
     read_called_owners,
+    read_gateways,
     read_members,
     read_pins,
     read_sites,
@@ -148,3 +149,23 @@ async def test_moved_sites_are_read_back_in_order(tmp_path: Path, nursery: trio.
     keeper.keep(RememberSites(sites))
     await until_there(tmp_path / SITES_FILE)
     assert read_sites(tmp_path) == sites
+
+
+def test_a_list_of_zeros_costs_one_short_line_in_the_log(
+    tmp_path: Path, caplog: pytest.LogCaptureFixture
+) -> None:
+    (tmp_path / PINNED_FILE).write_bytes(bytes(4096))
+    assert read_pins(tmp_path) == ()
+    (line,) = caplog.messages
+    assert line.startswith(f"{tmp_path / PINNED_FILE}: cannot be used")
+    assert len(line) < len(str(tmp_path)) + 300
+
+
+def test_a_directory_that_cannot_be_searched_is_not_taken_for_a_new_one(
+    tmp_path: Path, caplog: pytest.LogCaptureFixture
+) -> None:
+    # A name that is too long fails like a missing permission or a bad disk, and for root too.
+    directory = tmp_path / ("x" * 256)
+    assert read_gateways(directory) == ()
+    assert not is_drained(directory)
+    assert f"cannot check whether {directory / DRAINED_FILE} exists" in caplog.text

@@ -12,7 +12,7 @@ from pathlib import Path
 
 import trio
 
-from gossipsa._input.input_files import file_bytes
+from gossipsa._input.input_files import file_bytes, path_exists
 from gossipsa.backends.strongswan.settings import POOL_FALLBACK_S
 from gossipsa.daemon.doctor.host_facts import udp_listeners
 from gossipsa.key_files import replace_file
@@ -68,7 +68,7 @@ class Gate:
             self._is_stored = is_needed
 
     def _store(self, is_needed: bool) -> None:
-        rules, exists = self._rules.encode(), self._file.exists()
+        rules, exists = self._rules.encode(), path_exists(self._file)
         if is_needed and not (exists and file_bytes(self._file) == rules):
             replace_file(self._file, rules)
         elif exists and not is_needed:

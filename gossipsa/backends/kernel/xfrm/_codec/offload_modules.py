@@ -8,6 +8,8 @@ import time
 from pathlib import Path
 from socket import AF_INET
 
+from gossipsa._input.input_files import path_exists
+
 _MODULES = Path("/sys/module")
 _SYMBOLS = Path("/proc/kallsyms")
 _BUILT_IN = Path("/lib/modules") / os.uname().release / "modules.builtin"
@@ -20,7 +22,7 @@ _lately: dict[int, tuple[float, bool]] = {}
 def has_segmentation(family: int) -> bool:
     """True if the kernel segments packets after XFRM. The module can be loaded at any time."""
     module = "esp4_offload" if family == AF_INET else "esp6_offload"
-    has_it = (_MODULES / module).exists() or module in built_in_modules()
+    has_it = path_exists(_MODULES / module) or module in built_in_modules()
     if has_it:
         # No later answer of `had_segmentation` may be older than this one.
         _lately.pop(family, None)
