@@ -11,18 +11,6 @@ from tests.lab.acceptance.chaos.summary import HistorySummary
 from tests.report.ledger import Entry, SuiteSummary
 
 PAGE = Path(__file__).parents[2] / "docs/internals/testing.md"
-_CAUSES = {
-    "gossipsa found a client without service, which no corruption explains": "A client had no traffic for up "
-    "to 15 s, until gossipsa noticed that and repaired it. This is not a documented limit",
-    "After a failure at a routed address, a client that only receives": "After a failure at a routed "
-    "address, a client that only receives waited until it sent a packet",
-    "One that refuses the rekey is unprotected until it rekeys by itself": "gossipsa had restarted without a "
-    "replica, and the client refused the rekey that would have protected it again",
-    "An IKE request that meets a move": "An IKE request met a move, and had to be retransmitted",
-    "Its handshake was unfinished": "The client's handshake was unfinished when the address moved",
-    "A client that sleeps through a redirect": "The client slept through a redirect, and waited for the next",
-}
-"""The results name each excuse by a fragment. These are the sentences for the page."""
 
 
 def filled(page: str, entries: Sequence[Entry], version: str = __version__) -> str:
@@ -78,7 +66,7 @@ def _limits(histories: Iterable[HistorySummary]) -> str:
     counts = Counter[str]()
     for each in histories:
         counts.update(each.limits)
-    rows = [(_CAUSES.get(limit, limit), count) for limit, count in counts.most_common()]
+    rows = counts.most_common()
     return _table(("Accepted cause", "Clients"), rows) if rows else "No client was excused."
 
 
