@@ -15,7 +15,7 @@ from tests.lab.acceptance.chaos.allowances import (
     UNREPLICATED,
 )
 from tests.lab.acceptance.chaos.history import History
-from tests.lab.acceptance.chaos.judge import UNTIMED, exceptions, timeline, violations
+from tests.lab.acceptance.chaos.judge import UNTIMED, exceptions, explanation, timeline, violations
 from tests.lab.acceptance.chaos.predictions import Prediction, Result
 from tests.lab.acceptance.chaos.probes import DOWN, UP, missed_spans
 from tests.lab.acceptance.chaos.record import (
@@ -63,6 +63,15 @@ def _phone(**change):
 def test_the_timeline_shows_an_allowed_lag_beside_its_step():
     assert not violations(GOOD)
     assert "fault switch-reboot.all  (phone is 2.9 s behind its twin)" in timeline(GOOD)
+
+
+def test_an_explanation_ends_with_the_violations():
+    failed = replace(GOOD, **_lag("phone", 30, 3.1))
+    assert explanation(failed).startswith(timeline(failed))
+    assert explanation(failed).endswith(
+        f"00:00:30 ! traffic {UP} is more than 3.0 s behind the twin's: phone 3.1 s"
+    )
+    assert explanation(GOOD) == timeline(GOOD)
 
 
 def test_a_client_may_lose_its_session_if_its_twin_does():

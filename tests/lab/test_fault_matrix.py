@@ -10,7 +10,7 @@ from tests.lab.acceptance.chaos import cells
 from tests.lab.acceptance.chaos.draw import draw
 from tests.lab.acceptance.chaos.history import FIXED, History
 from tests.lab.acceptance.chaos.job import run_and_summarise
-from tests.lab.acceptance.chaos.judge import timeline, violations
+from tests.lab.acceptance.chaos.judge import explanation, violations
 from tests.lab.acceptance.matrix.faults import cells_of
 from tests.lab.conftest import LAB_ENVIRONMENT_NAME
 
@@ -49,4 +49,4 @@ def test_no_client_fares_worse_than_its_twin(history, system_name, tmp_path):
         history, HISTORIES[history], system=system, results=results, show=lambda text: None
     )
     if violations(record):
-        pytest.fail(f"{timeline(record)}\nlogs are in {results}", pytrace=False)
+        pytest.fail(f"logs are in {results}\n{explanation(record)}", pytrace=False)

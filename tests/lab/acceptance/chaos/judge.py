@@ -66,7 +66,17 @@ def timeline(record: Record) -> str:
             (each.at_s, f"~ {each.text} (a known limit: {each.limit})" if each.limit else f"! {each.text}")
         )
     lines.sort(key=lambda each: each[0])
-    return "\n".join(f"{time.strftime('%T', time.gmtime(at_s))} {text}" for at_s, text in lines)
+    return "\n".join(f"{_time_of_day(at_s)} {text}" for at_s, text in lines)
+
+
+def explanation(record: Record) -> str:
+    """Return the timeline, and then its violations again, for readers who see only the end of a log."""
+    found = [f"{_time_of_day(each.at_s)} ! {each.text}" for each in violations(record)]
+    return "\n".join([timeline(record), *(["", "Violations:", *sorted(found)] if found else [])])
+
+
+def _time_of_day(at_s: float) -> str:
+    return time.strftime("%T", time.gmtime(at_s))
 
 
 def _findings(record: Record) -> Iterator[Finding]:

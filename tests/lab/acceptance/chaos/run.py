@@ -6,7 +6,7 @@ from pathlib import Path
 import msgspec
 
 from tests.lab.acceptance.chaos.history import History
-from tests.lab.acceptance.chaos.judge import timeline, violations
+from tests.lab.acceptance.chaos.judge import explanation, timeline, violations
 from tests.lab.acceptance.chaos.lab import Lab
 from tests.lab.acceptance.chaos.layouts import layout_for
 from tests.lab.acceptance.chaos.player import Player
@@ -30,7 +30,7 @@ def play(lab: Lab, history: History, directory: Path) -> None:
     (directory / "timeline.txt").write_text(f"{timeline(record)}\n")
     if violations(record):
         (directory / SHORT_FILE).write_text(shortened(history, record))
-    say(f"{'FAIL' if violations(record) else 'PASS'} {directory.name}\n{timeline(record)}")
+    say(f"{'FAIL' if violations(record) else 'PASS'} {directory.name}\n{explanation(record)}")
 
 
 def shortened(history: History, record: Record) -> str:

@@ -193,11 +193,12 @@ def sessions(gateways: Iterable[Gateway], client: Client) -> list[tuple[Gateway,
 
 
 def _require_sessions(mesh: Mesh) -> None:
-    _require(
-        lambda: all(len(sessions(mesh.gateways, each)) == 1 for each in mesh.clients),
-        _SESSIONS_S,
-        "a client does not have exactly one IKE_SA on the gateways",
-    )
+    def wrong() -> list[str]:
+        counts = {each.name: len(sessions(mesh.gateways, each)) for each in mesh.clients}
+        return [f"{name} has {count}" for name, count in counts.items() if count != 1]
+
+    if not comes_true(lambda: not wrong(), _SESSIONS_S) and (found := wrong()):
+        raise RuntimeError(f"each client must have one IKE_SA on the gateways, but {', '.join(found)}")
 
 
 def _require(condition: Callable[[], bool], within_s: float, otherwise: str) -> None:
