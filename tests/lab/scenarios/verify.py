@@ -41,7 +41,7 @@ def verify_drills(results: Path) -> dict[str, Any]:
         start_ns = time.time_ns()
 
         found["healthy"] = _verify(lab)
-        found["kernels"]["healthy"] = _kernels()
+        found["kernels"]["healthy"] = _kernels_after_expiry(found["kernels"]["before"])
         found["healthy status"] = _status(lab)
 
         _set_faults("A")
@@ -94,7 +94,7 @@ def _kernels() -> dict[str, str]:
 
 
 def _kernels_after_expiry(expected: dict[str, str]) -> dict[str, str]:
-    """Wait for the end of the policies that block late replies to an unanswered drill."""
+    """Wait for the end of the policies that block late replies to a drill."""
     with contextlib.suppress(TimeoutError):
         wait_until(lambda: _kernels() == expected, timeout_s=20, what="expiry", interval_s=2)
     return _kernels()

@@ -233,8 +233,7 @@ class Drills:
         if not isinstance(ready, Ready):
             if ready is SILENT:
                 # The standby may only be slow.
-                finish = Finish(token=carry.token, is_answered=True)
-                await self._exchange.ask(name, finish, within_s=_LAST_WORD_S)
+                await self._exchange.ask(name, Finish(token=carry.token), within_s=_LAST_WORD_S)
             return _refused(subject, name, ready)
         endpoint, replies = Endpoint(theirs, ready.port), Replies()
         others = [
@@ -271,9 +270,7 @@ class Drills:
                 name,
                 *(each for each, it in watching.items() if not isinstance(it, Refusal) or it is SILENT),
             ]
-            answered = {each.target for each in replies.answered | replies.refused if not each.flow}
-            is_answered = bool(missing) or len(answered) == len(carry.targets)
-            seen = await self._ask_all(present, Finish(token=carry.token, is_answered=is_answered))
+            seen = await self._ask_all(present, Finish(token=carry.token))
         if missing:
             return _refused(subject, missing[0], watching[missing[0]])
         if not isinstance(seen[name], Seen):

@@ -121,7 +121,7 @@ class Finish(Value, frozen=True, tag=3):
 
     token: Token
     is_answered: bool = False
-    """Every target has answered, or nothing was sent. Otherwise an ICMP error may follow seconds later."""
+    """Ignored, and never set: it makes earlier releases end the drill's block too soon."""
 
 
 class Stage(IntEnum):

@@ -49,15 +49,13 @@ from gossipsa.daemon._features.verify.proxy_arp import answering_for
 from gossipsa.daemon._features.verify.relay import ReplyRelay, deliver
 from gossipsa.daemon._features.verify.settings import is_host_address
 from gossipsa.daemon._features.verify.tap import Tap
-from gossipsa.daemon._features.verify.tunnel import LINGER_S, DrillKernel, Tunnel, UntestableError
+from gossipsa.daemon._features.verify.tunnel import LINGER_S, DrillKernel, Tunnel, UntestableError, unblock
 from gossipsa.daemon.config import Configuration
 from gossipsa.daemon.request_boundary import RequestBoundary
 from gossipsa.errors import IkeDaemonError, KernelError
 from gossipsa.identifiers import Endpoint, GatewayName, IpAddress
 
 _SESSIONS_MAX = 64
-_IN_FLIGHT_S = 0.3
-"""How long the address stays blocked after a drill, for replies that are still in flight."""
 _LARGE_ESP_BYTES = 400
 _FILES_FRESH_S = 2.0
 _STAGES = {
@@ -85,23 +83,9 @@ class _Session:
     sightings: dict[tuple[Stage, Probe], Sighting] = field(default_factory=dict)
     inlet: Tap | None = None
     """Set while this gateway is the standby and accepts relayed replies."""
-    is_answered: bool = False
-    """As in `Finish`."""
     begun: trio.Event = field(default_factory=trio.Event)
     watching: trio.CancelScope = field(default_factory=trio.CancelScope)
     ended: trio.Event = field(default_factory=trio.Event)
-
-    def may_get_errors(self) -> bool:
-        """True if an ICMP error may still answer a request.
-
-        One that waits for a dead next hop gets it seconds later, even if a repaired route has carried others.
-        """
-        counts = {key: each.count for key, each in self.sightings.items() if not each.is_large}
-        is_waiting = any(
-            stage is Stage.REQUEST_IN and count > counts.get((Stage.REQUEST_OUT, probe), 0)
-            for (stage, probe), count in counts.items()
-        )
-        return self.begun.is_set() and (is_waiting or not self.is_answered)
 
     def note(
         self, stage: Stage, probe: Probe, interface: str, address: IpAddress, next_hop: IpAddress | None
@@ -134,8 +118,8 @@ class Participant:
     ) -> None:
         self._is_busy = is_busy
         self._routers = Routers()
-        self._blocked_s: dict[IpAddress, float] = {}
-        """Until when ICMP errors may come for the addresses of drills that have ended."""
+        self._lingering: dict[IpAddress, trio.CancelScope] = {}
+        """The addresses that are still blocked after a drill."""
         self._open_relay = open_relay
         self._kernel = kernel
         self._configuration = configuration
@@ -175,7 +159,6 @@ class Participant:
         if isinstance(request, Finish):
             for session in self._sessions.values():
                 if (session.owner, session.request.token) == (owner, request.token):
-                    session.is_answered = request.is_answered
                     session.watching.cancel()
                     await session.ended.wait()
                     return session.answer
@@ -188,6 +171,9 @@ class Participant:
         return session.answer
 
     async def _run(self, session: _Session) -> None:
+        address = session.request.address
+        if earlier := self._lingering.pop(address, None):
+            earlier.cancel()
         try:
             with RequestBoundary("drill", self._report, gateway=session.owner) as boundary:
                 try:
@@ -197,9 +183,14 @@ class Participant:
             if boundary.failure:
                 session.answer = _cannot_test(boundary.failure, "report this as a bug")
         finally:
-            del self._sessions[session.request.address]
+            del self._sessions[address]
             session.begun.set()
             session.ended.set()
+        with trio.CancelScope() as self._lingering[address]:
+            await trio.sleep(LINGER_S)
+            if settings := self._configuration().xfrm:
+                await unblock(address, settings)
+            self._lingering.pop(address, None)
 
     async def _take_part(self, session: _Session) -> Answer:
         request, settings = session.request, self._configuration().xfrm
@@ -217,28 +208,13 @@ class Participant:
                 )
             async with (
                 aclosing(Tap(request.token, request.address)) as tap,
-                kernel.blocking(
-                    request.address,
-                    lifetime_s=request.lifetime_s,
-                    is_answered=lambda: self._may_unblock(session),
-                ),
+                kernel.blocking(request.address, lifetime_s=request.lifetime_s),
             ):
                 if isinstance(request, Carry):
-                    answer = await self._carry(session, request, kernel, route, tap)
-                else:
-                    links, relay = await self._held(request, route), self._open_relay(request)
-                    await _watch(session, tap, Ready(), passed_on=links, relay=relay)
-                    answer = _seen(session)
-                await trio.sleep(_IN_FLIGHT_S)
-                return answer
-
-    def _may_unblock(self, session: _Session) -> bool:
-        """A drill that passes must not lift the block that the one before it still needs."""
-        now_s = trio.current_time()
-        self._blocked_s = {each: until_s for each, until_s in self._blocked_s.items() if now_s < until_s}
-        if session.may_get_errors():
-            self._blocked_s[session.request.address] = now_s + LINGER_S
-        return session.request.address not in self._blocked_s
+                    return await self._carry(session, request, kernel, route, tap)
+                links, relay = await self._held(request, route), self._open_relay(request)
+                await _watch(session, tap, Ready(), passed_on=links, relay=relay)
+                return _seen(session)
 
     async def _is_in_use(self, address: IpAddress, kernel: DrillKernel, route: RequestSocket) -> bool:
         """True for an address that a drill must neither block nor attract."""

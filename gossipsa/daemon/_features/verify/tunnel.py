@@ -8,8 +8,8 @@ next daemon deletes because no client needs it.
 from __future__ import annotations
 
 import errno
-from collections.abc import AsyncIterator, Callable, Sequence
-from contextlib import asynccontextmanager
+from collections.abc import AsyncIterator, Sequence
+from contextlib import asynccontextmanager, suppress
 from dataclasses import dataclass
 from ipaddress import ip_network
 from typing import Any
@@ -64,8 +64,10 @@ _DRILL_USER, _DRILL_BLOCK_USER = 0x67737076, 0x67737077
 _CHARON_PRIORITY = 400_000
 """charon subtracts 256 from this for each bit of a policy's prefixes."""
 LINGER_S = 6
-"""How long the block outlives a drill that may still get replies. If a target does not answer ARP, its router
-sends an ICMP error after 3 s, which quotes the request."""
+"""How long the block outlives every drill. If a next hop does not answer ARP, an ICMP error quotes the
+request 3 s later. That can happen to any request, even if the drill has passed."""
+_EXPIRY_S = LINGER_S + 2
+"""Leaves time for `unblock`."""
 _CLEAN_UP_S = 5.0
 
 
@@ -126,20 +128,17 @@ class DrillKernel:
         self._route = route
 
     @asynccontextmanager
-    async def blocking(
-        self, address: IpAddress, *, lifetime_s: int, is_answered: Callable[[], bool] = lambda: True
-    ) -> AsyncIterator[None]:
+    async def blocking(self, address: IpAddress, *, lifetime_s: int) -> AsyncIterator[None]:
         """Drop the packets to an address that no other policy covers, so that none leaves unencrypted.
 
-        Args:
-            is_answered: tells at the end whether the block can go at once. Otherwise it expires soon after.
+        The block stays for at least `LINGER_S` afterwards, and then expires.
         """
         try:
             await self._execute([_block(address, lifetime_s)], f"cannot block traffic to {address}")
             yield
         finally:
             with trio.move_on_after(_CLEAN_UP_S, shield=True):
-                await self._xfrm.execute([_unblock(address) if is_answered() else _block(address, LINGER_S)])
+                await self._xfrm.execute([_block(address, _EXPIRY_S)])
 
     @asynccontextmanager
     async def carrying(self, tunnel: Tunnel) -> AsyncIterator[None]:
@@ -204,6 +203,15 @@ class DrillKernel:
         for refusal in await self._xfrm.execute(messages):
             if refusal is not None:
                 raise refusal.to_error(what)
+
+
+async def unblock(address: IpAddress, settings: XfrmSettings) -> None:
+    """Delete a drill's block before it expires, because charon logs each expiry as an unknown event."""
+    with (
+        suppress(KernelError, OSError),
+        RequestSocket(NETLINK_XFRM, timeout_s=settings.answer_timeout_s) as xfrm,
+    ):
+        await xfrm.execute([_unblock(address)])
 
 
 def _additions(tunnel: Tunnel) -> list[bytearray]:
