@@ -183,11 +183,11 @@ def _routes(*gateways: Gateway) -> set[str]:
 
 
 def sessions(gateways: Iterable[Gateway], client: Client) -> list[tuple[Gateway, Message]]:
-    """Return the client's established IKE_SAs in the gateways' charons."""
+    """Return the client's live IKE_SAs in the gateways' charons. A sleeper's can be rekeying for minutes."""
     found = []
     for gateway in gateways:
         with ViciClient(gateway.running_path("/run/charon.vici")) as vici:
-            sas = [sa for _, sa in vici.list_sas() if sa["state"] == "ESTABLISHED"]
+            sas = [sa for _, sa in vici.list_sas() if sa["state"] in ("ESTABLISHED", "REKEYING")]
         found += [(gateway, sa) for sa in sas if sa["remote-id"] == client.name]
     return found
 
