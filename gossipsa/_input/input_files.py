@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import errno
+import stat
 from pathlib import Path
 
 _MIB = 1 << 20
@@ -30,16 +31,32 @@ def file_bytes(file: Path, bytes_max: int = FILE_BYTES_MAX) -> bytes:
 
 
 def path_exists(path: Path) -> bool:
-    """Whether there is a file or directory. Raises OSError if that cannot be told.
+    """Whether there is a file or directory. Raises OSError if that cannot be told."""
+    return bool(_mode(path))
 
-    Since Python 3.14, `Path.exists` takes a missing permission or a failing disk for a missing file.
-    """
+
+def is_file(path: Path) -> bool:
+    """Raises OSError if that cannot be told."""
+    return stat.S_ISREG(_mode(path))
+
+
+def is_symlink(path: Path) -> bool:
+    """Raises OSError if that cannot be told."""
+    return stat.S_ISLNK(_mode(path, follow_symlinks=False))
+
+
+def is_directory(path: Path) -> bool:
+    """Raises OSError if that cannot be told."""
+    return stat.S_ISDIR(_mode(path))
+
+
+def _mode(path: Path, *, follow_symlinks: bool = True) -> int:
+    """0 for a missing file. Since Python 3.14, `Path` also takes a denied or failing check for that."""
     try:
-        path.stat()
+        return path.stat(follow_symlinks=follow_symlinks).st_mode
     except ValueError:
-        return False
+        return 0
     except OSError as error:
         if error.errno not in (errno.ENOENT, errno.ENOTDIR, errno.ELOOP):
             raise
-        return False
-    return True
+        return 0

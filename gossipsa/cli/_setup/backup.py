@@ -16,7 +16,7 @@ from typing import NamedTuple
 
 import msgspec
 
-from gossipsa._input.input_files import path_exists
+from gossipsa._input.input_files import is_file, path_exists
 from gossipsa.cli._setup.terminal import say
 from gossipsa.cli.host_setup.plan import FilePlan, read_if_present
 from gossipsa.errors import ConfigurationError
@@ -90,7 +90,7 @@ class Backup:
             (each.stat().st_mtime_ns, each, "/" / each.relative_to(run))
             for run in self._parent.glob(_RUNS)
             for each in run.rglob("*")
-            if each.is_file() and each.suffix != _RESULT
+            if is_file(each) and each.suffix != _RESULT
         ]
         found: dict[Path, list[Edit]] = {}
         for _, copy, file in sorted(copies):

@@ -9,7 +9,7 @@ from collections.abc import Iterable, Iterator
 from dataclasses import dataclass, field
 from pathlib import Path
 
-from gossipsa._input.input_files import FILE_BYTES_MAX, file_bytes
+from gossipsa._input.input_files import FILE_BYTES_MAX, file_bytes, is_file
 from gossipsa.wire.text_form import saved_text
 
 _DEPTH_MAX = 10
@@ -100,7 +100,7 @@ class _Reader:
         if file in self._unreadable:
             return ""
         try:
-            if not file.is_file():
+            if not is_file(file):
                 return ""
             is_endless = len(including) > _DEPTH_MAX or os.path.realpath(file) in including
             if self._files_left >= 0 and not is_endless:

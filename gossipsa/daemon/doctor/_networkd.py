@@ -11,7 +11,7 @@ from collections.abc import Iterable, Iterator, Mapping
 from pathlib import Path
 from typing import NamedTuple
 
-from gossipsa._input.input_files import file_bytes, path_exists
+from gossipsa._input.input_files import file_bytes, is_directory, is_file, path_exists
 from gossipsa.daemon.doctor.processes import is_running
 
 _PROCESS = "systemd-network"
@@ -80,9 +80,9 @@ def _drop_ins(name: str) -> list[Path]:
     """In the order of their names, whichever directory has them."""
     files: dict[str, Path] = {}
     for directory in (each / name for each in reversed(_DIRECTORIES)):
-        if directory.is_dir():
+        if is_directory(directory):
             files |= {it.name: it for it in directory.iterdir() if re.fullmatch(r"[^.].*\.conf", it.name)}
-    return [file for _, file in sorted(files.items()) if file.is_file()]
+    return [file for _, file in sorted(files.items()) if is_file(file)]
 
 
 def _assignments(files: Iterable[Path]) -> list[_Assignment]:

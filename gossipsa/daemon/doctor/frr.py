@@ -12,6 +12,7 @@ import subprocess
 from collections.abc import Iterator
 from pathlib import Path
 
+from gossipsa._input.input_files import is_symlink
 from gossipsa.daemon.config import Configuration
 from gossipsa.daemon.doctor.processes import is_running
 from gossipsa.examination import Check, Outcome, not_checked, problem, warning
@@ -34,7 +35,7 @@ def check_frr(configuration: Configuration) -> Iterator[Outcome]:
     """Report FRR 10 or later, running or enabled, on a gateway with `[addresses] by = "route"`."""
     if configuration.address_means.by != "route" or not configuration.gateway.addresses.has_any:
         return
-    if not is_running("zebra") and not UNIT_LINK.is_symlink():
+    if not is_running("zebra") and not is_symlink(UNIT_LINK):
         return
     version = _installed_version()
     if version is None:

@@ -13,6 +13,7 @@ from dataclasses import dataclass, field
 from ipaddress import ip_interface
 from pathlib import Path
 
+from gossipsa._input.input_files import is_symlink
 from gossipsa.daemon.config import Configuration
 from gossipsa.daemon.doctor._keepalived_conf import read_configuration
 from gossipsa.daemon.doctor.interfaces import InterfaceAddress
@@ -96,7 +97,7 @@ def find_keepalived(host: Sequence[InterfaceAddress] = ()) -> Keepalived:
     return Keepalived(
         addresses=tuple(addresses.values()),
         is_running=bool(commands),
-        starts_at_boot=_UNIT_LINK.is_symlink() if _SYSTEMD.is_dir() else is_configured,
+        starts_at_boot=is_symlink(_UNIT_LINK) if _SYSTEMD.is_dir() else is_configured,
         unreadable=tuple(unreadable),
         files=files,
         config_id=own_id,

@@ -35,3 +35,11 @@ def test_keepalived_conf_with_includes_parameters_and_conditions(tmp_path: Path)
         ("192.0.2.102", "eth0", "wan"),
         ("2001:db8::1", "", "six"),
     ]
+
+
+def test_a_file_that_cannot_be_checked_is_not_taken_for_a_missing_one(tmp_path):
+    """A name that is too long fails like a missing permission, and also for root."""
+    unchecked, unreadable = tmp_path / ("k" * 300), []
+    for file in (unchecked, tmp_path / "missing"):
+        assert read_addresses(file, config_id="north", unreadable=unreadable) == []
+    assert unreadable == [unchecked]
