@@ -55,6 +55,11 @@ def test_absent_target_fails_the_drills(findings: Findings) -> None:
     assert steps["b", POOL] == steps["c", POOL] == ("failed", "routing")
 
 
+def test_dead_next_hop_of_the_large_packets_fails_the_drill(findings: Findings) -> None:
+    """Here too, the scenario fails if ICMP errors leave in the clear."""
+    assert _steps(findings["dead next hop"])["b", POOL][0] == "failed"
+
+
 def test_real_clients_lose_nothing(findings: Findings) -> None:
     assert set(findings["pings_lost"]) == {0}
 
@@ -62,7 +67,7 @@ def test_real_clients_lose_nothing(findings: Findings) -> None:
 def test_nothing_is_left_even_by_a_killed_standby(findings: Findings) -> None:
     kernels = findings["kernels"]
     assert kernels == dict.fromkeys(
-        ("before", "healthy", "faulty", "absent target", "killed"), kernels["before"]
+        ("before", "healthy", "faulty", "absent target", "dead next hop", "killed"), kernels["before"]
     )
     assert _steps(findings["killed"])["b", POOL] == ("not-checked", "")
 

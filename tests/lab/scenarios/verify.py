@@ -17,7 +17,7 @@ from tests.lab.waiting import wait_until
 _TARGETS = [topology.SERVER_ADDRESS, topology.SERVER_ADDRESS_6, f"{topology.SERVER_ADDRESS}:7"]
 _VERIFY = f"[verify]\ntargets = {json.dumps(_TARGETS)}\ninterval_ms = 0\n"
 _ABSENT = "192.168.7.99"
-_TIMEOUT_S = 70.0
+_TIMEOUT_S, _ARP_S = 70.0, 4.0
 _POOL, _POOL_6 = topology.GATEWAY["a"].pool, topology.GATEWAY["a"].pool_6
 _FAULTS = (
     ("b", f"iptables-legacy -w -{{}} FORWARD -s {_POOL} -j DROP"),
@@ -62,6 +62,7 @@ def verify_drills(results: Path) -> dict[str, Any]:
         # The standbys' ARP requests for this target fail after the drill, and cause ICMP errors.
         found["absent target"] = _verify(lab, "--owner", "a", _ABSENT)
         found["kernels"]["absent target"] = _kernels_after_expiry(found["kernels"]["before"])
+        found["dead next hop"] = _lose_large_packets(lab, found["kernels"])
         found["killed"] = _kill_standby(lab, found["kernels"])
         listener.close()
         return found
@@ -98,6 +99,20 @@ def _kernels_after_expiry(expected: dict[str, str]) -> dict[str, str]:
     with contextlib.suppress(TimeoutError):
         wait_until(lambda: _kernels() == expected, timeout_s=20, what="expiry", interval_s=2)
     return _kernels()
+
+
+def _lose_large_packets(lab: Laboratory, kernels: dict[str, Any]) -> dict[str, Any]:
+    """Only b's large packets wait for a dead next hop, as if its link had failed after the small ones."""
+    large = f"PREROUTING -s {_POOL} -m length --length 1000: -j MARK --set-mark 7"
+    mark = f"iptables-legacy -w -t mangle -{{}} {large}"
+    rule = f"ip rule add fwmark 7 to {topology.INNER_NETWORK} table 7"
+    route = f"ip route add default via {_ABSENT} table 7"
+    topology.in_namespace("b", ["sh", "-ec", f"{route}; {rule}; {mark.format('A')}"])
+    found = _verify(lab, "--owner", "a")
+    kernels["dead next hop"] = _kernels_after_expiry(kernels["before"])
+    time.sleep(_ARP_S)
+    topology.in_namespace("b", mark.format("D").split())
+    return found
 
 
 def _kill_standby(lab: Laboratory, kernels: dict[str, Any]) -> dict[str, Any]:
