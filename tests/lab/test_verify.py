@@ -64,6 +64,12 @@ def test_real_clients_lose_nothing(findings: Findings) -> None:
     assert set(findings["pings_lost"]) == {0}
 
 
+def test_only_the_block_outlasts_a_healthy_drill(findings: Findings) -> None:
+    kernels = findings["without blocks"]
+    assert "src " in kernels["before"]["a"]
+    assert kernels["at once"] == kernels["before"]
+
+
 def test_nothing_is_left_even_by_a_killed_standby(findings: Findings) -> None:
     kernels = findings["kernels"]
     assert kernels == dict.fromkeys(

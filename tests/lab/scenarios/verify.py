@@ -40,7 +40,9 @@ def verify_drills(results: Path) -> dict[str, Any]:
         pings = [lab.ping_clients(), lab.ping_bystanders()]
         start_ns = time.time_ns()
 
+        found["without blocks"] = {"before": _kernels("action allow")}
         found["healthy"] = _verify(lab)
+        found["without blocks"]["at once"] = _kernels("action allow")
         found["kernels"]["healthy"] = _kernels_after_expiry(found["kernels"]["before"])
         found["healthy status"] = _status(lab)
 
@@ -85,10 +87,11 @@ def _set_faults(action: str) -> None:
         topology.in_namespace(gateway, rule.format(action).split())
 
 
-def _kernels() -> dict[str, str]:
+def _kernels(policies: str = "") -> dict[str, str]:
     """The SAs, the policies and the client routes of each gateway."""
     script = (
-        "ip xfrm state | grep -o 'spi 0x[0-9a-f]*' | sort; ip xfrm policy list nosock | grep ^src | sort; "
+        "ip xfrm state | grep -o 'spi 0x[0-9a-f]*' | sort; "
+        f"ip xfrm policy list nosock {policies} | grep ^src | sort; "
         f"ip route show proto {topology.ROUTE_PROTOCOL}; ip -6 route show proto {topology.ROUTE_PROTOCOL}"
     )
     return {name: topology.in_namespace(name, ["sh", "-c", script]) for name in topology.GATEWAY}
