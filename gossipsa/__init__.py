@@ -23,7 +23,7 @@ Start with docs/internals/architecture.md, then read `core.gateway`.
 
 from gossipsa._compat import importer as _importer
 
-__version__ = "0.8.0"
+__version__ = "0.9.0"
 """The only definition of the version. The wheel and the Debian packages read it from here."""
 
 _importer.install()

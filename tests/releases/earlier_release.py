@@ -106,6 +106,8 @@ FIFTH = Release("a51fcafb")
 """Version 0.5.0."""
 SIXTH = Release("cd877a3d")
 """Version 0.6.0."""
-LATEST = Release("830d4b07")
+SEVENTH = Release("830d4b07")
 """Version 0.7.0."""
-RELEASES = (FIRST, BEFORE, THIRD, FOURTH, FIFTH, SIXTH, LATEST)
+LATEST = Release("60501fb1")
+"""Version 0.8.0."""
+RELEASES = (FIRST, BEFORE, THIRD, FOURTH, FIFTH, SIXTH, SEVENTH, LATEST)
