@@ -16,14 +16,9 @@ Beside them:
 - What programs see: `api`, and the schemas `status`, `examination` and `client_events`.
 - What operators supply: `_input` (settings), `key_files` and `file_kinds`.
 - What all packages share: `identifiers`, `errors` and `plain_text`.
-- Earlier releases: `_compat` keeps their import paths working, and `_released` holds their retired code.
 
 Start with docs/internals/architecture.md, then read `core.gateway`.
 """
 
-from gossipsa._compat import importer as _importer
-
 __version__ = "0.9.0"
 """The only definition of the version. The wheel and the Debian packages read it from here."""
-
-_importer.install()

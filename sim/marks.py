@@ -55,7 +55,7 @@ class _Line:
 def marked_lines() -> dict[str, _Line]:
     """Return the line of each mark in the source. Raises MarkError if two marks have one name."""
     found: dict[str, _Line] = {}
-    for path in sorted(set(_ROOT.rglob("*.py")) - set(_ROOT.glob("_released/**/*.py"))):
+    for path in sorted(_ROOT.rglob("*.py")):
         for number, text in enumerate(map(str.strip, path.read_text().splitlines()), start=1):
             if text.startswith(_PREFIX):
                 name, line = text.removeprefix(_PREFIX), _Line(path, number + 1)

@@ -66,12 +66,6 @@ def test_wheel_has_every_example_file_that_the_manual_links_to(wheel: Path) -> N
     assert linked - shipped == set()
 
 
-def test_wheel_has_the_retired_modules(wheel: Path) -> None:
-    retired = {str(file.relative_to(REPOSITORY)) for file in REPOSITORY.glob("gossipsa/_released/**/*.py")}
-    assert "gossipsa/_released/_members/gateway.py" in retired
-    assert retired - set(zipfile.ZipFile(wheel).namelist()) == set()
-
-
 def test_wheel_has_the_whole_manual(wheel: Path) -> None:
     shipped = {name.partition("/share/doc/gossipsa/")[2] for name in zipfile.ZipFile(wheel).namelist()}
     pages = {str(file.relative_to(REPOSITORY)) for file in REPOSITORY.glob("docs/**/*") if file.is_file()}

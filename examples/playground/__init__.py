@@ -3,7 +3,3 @@
 Start with `__main__`. With `--simulated`, the module `simulated` replaces the daemons with the simulator.
 That needs the package `sim`, which exists only in a checkout.
 """
-
-from examples.moved import keep_old_paths
-
-keep_old_paths(__name__)

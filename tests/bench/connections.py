@@ -24,11 +24,11 @@ from pathlib import Path
 from unittest import mock
 
 import trio
-from examples.demo.client_states import invent_client
-from examples.demo.gateway_processes import GatewayProcess, comes_true, run_gateways
-from examples.demo.mesh_files import LoopbackAddresses, write_mesh
 from rich.table import Table
 
+from gossipsa.cli.demo.client_states import invent_client
+from gossipsa.cli.demo.gateway_processes import GatewayProcess, comes_true, run_gateways
+from gossipsa.cli.demo.mesh_files import LoopbackAddresses, write_mesh
 from gossipsa.core.model.flows import Flow
 from gossipsa.daemon._features.connections import flow_keeper
 from gossipsa.daemon._features.connections.messages import NETLINK_NETFILTER

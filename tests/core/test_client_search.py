@@ -7,8 +7,8 @@ from random import Random
 
 import msgspec
 import pytest
-from examples.demo.client_states import invent_client
 
+from gossipsa.cli.demo.client_states import invent_client
 from gossipsa.core.client_search import ClientSearch, names_of, numbers_of, traces_of
 from gossipsa.identifiers import Endpoint
 from gossipsa.ipsec.security_association import Identity

@@ -8,10 +8,10 @@ from pathlib import Path
 
 import pytest
 import trio
-from examples.demo.mesh_files import LoopbackAddresses, write_mesh
 
 from gossipsa.cli._authority.authority_key_file import write_authority_key
 from gossipsa.cli.commands import EXIT_FAILED, main
+from gossipsa.cli.demo.mesh_files import LoopbackAddresses, write_mesh
 from gossipsa.key_files import read_trust_list
 from gossipsa.wire.signing import SigningKey
 from gossipsa.wire.text_form import TextKind, to_text

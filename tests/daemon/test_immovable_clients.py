@@ -8,8 +8,8 @@ from ipaddress import IPv4Address
 import msgspec
 import pytest
 import trio
-from examples.demo.client_states import invent_client
 
+from gossipsa.cli.demo.client_states import invent_client
 from gossipsa.core.model.ineligible_reasons import IneligibleReason
 from gossipsa.identifiers import Endpoint
 from gossipsa.ipsec.security_association import IpsecMode

@@ -9,10 +9,10 @@ from pathlib import Path
 
 import pytest
 import trio
-from examples.demo.mesh_files import LoopbackAddresses, write_mesh
 
 from gossipsa.cli._authority.authority_key_file import write_authority_key
 from gossipsa.cli.commands import main
+from gossipsa.cli.demo.mesh_files import LoopbackAddresses, write_mesh
 from gossipsa.key_files import (
     identity_text,
     read_gateway_keys,

@@ -13,13 +13,13 @@ from typing import Any
 
 import msgspec
 import trio
-from examples.demo.client import Client
-from examples.demo.client_states import invent_client
-from examples.demo.mesh_files import GatewayFiles, LoopbackAddresses, write_mesh
-from examples.demo.traffic import ClientSockets, exchange_packets
 
 from gossipsa.backends.kernel.memory import MemoryKernel, MemoryKernelSettings, open_memory_kernel
 from gossipsa.cli._inspect.status_view import render_status
+from gossipsa.cli.demo.client import Client
+from gossipsa.cli.demo.client_states import invent_client
+from gossipsa.cli.demo.mesh_files import GatewayFiles, LoopbackAddresses, write_mesh
+from gossipsa.cli.demo.traffic import ClientSockets, exchange_packets
 from gossipsa.daemon._admin.admin_client import ask_daemon
 from gossipsa.daemon._events.event_log import EventLog
 from gossipsa.daemon._events.line_writer import LineWriter

@@ -15,11 +15,11 @@ from ipaddress import IPv4Address, ip_network
 from pathlib import Path
 from types import TracebackType
 
-from examples.demo.client import Client
-from examples.demo.client_states import invent_client
 from msgspec.structs import replace
 
 from gossipsa.cli._common.asking import admin_socket
+from gossipsa.cli.demo.client import Client
+from gossipsa.cli.demo.client_states import invent_client
 from gossipsa.daemon._admin.admin_client import decode_answer
 from gossipsa.identifiers import IKE_SPI_BYTES, ClientId, Endpoint
 from gossipsa.ikev2.header import NON_ESP_MARKER

@@ -5,8 +5,7 @@ import os
 from collections.abc import Mapping, Sequence
 from pathlib import Path
 
-from examples.demo.mesh_authority import MeshAuthority
-
+from gossipsa.cli.demo.mesh_authority import MeshAuthority
 from tests.lab import topology
 from tests.lab.floating_ips import COMMAND_TIMEOUT_MS, FloatingIps
 

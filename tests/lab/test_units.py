@@ -4,8 +4,8 @@ import os
 from pathlib import Path
 
 import pytest
-from examples.demo.mesh_authority import MeshAuthority
 
+from gossipsa.cli.demo.mesh_authority import MeshAuthority
 from tests.lab import kernel, systems
 from tests.lab.scenario_job import REPOSITORY, compile_sources
 from tests.releases.earlier_release import FIRST

@@ -19,8 +19,6 @@ from pathlib import Path
 from random import Random
 from typing import Any, NamedTuple
 
-from examples.demo.mesh_files import LoopbackAddresses, write_mesh
-
 from examples.observer.form import unpack
 from examples.observer.identity import Keys, prefixed, read_files
 from examples.observer.introductions import INTRODUCTION_BYTES, Endpoint
@@ -29,6 +27,7 @@ from examples.observer.noise import Handshake, open_sealed, public_key
 from examples.observer.observer import Observer
 from examples.observer.sessions import DATAGRAM, FRAME
 from examples.observer.sockets import Sockets
+from gossipsa.cli.demo.mesh_files import LoopbackAddresses, write_mesh
 
 ROOT = Path(__file__).parents[2]
 PAGE = ROOT / "docs" / "internals" / "protocol-conversation.md"

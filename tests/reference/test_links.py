@@ -9,9 +9,6 @@ from functools import cache
 from pathlib import Path
 from urllib.parse import unquote
 
-import pytest
-
-from tests.releases.earlier_release import FIFTH, FOURTH, LATEST, SIXTH, THIRD, Release
 from tools.reference.markdown import slug
 
 ROOT = Path(__file__).parents[2]
@@ -51,7 +48,6 @@ def broken_links(page: Path) -> Iterator[str]:
 
 def _files(*directories: str) -> list[Path]:
     found = (file for directory in directories for file in (ROOT / directory).rglob("*"))
-    found = (file for file in found if "_released" not in file.parts)
     return sorted(file for file in found if file.is_file() and file.suffix not in (".pyc", ".png"))
 
 
@@ -69,29 +65,6 @@ def test_pages_named_in_messages_and_shipped_files_exist() -> None:
         if not exists(path, start=ROOT / "README.md")
     ]
     assert missing == []
-
-
-@pytest.mark.parametrize("release", [THIRD, FOURTH, FIFTH, SIXTH, LATEST], ids=str)
-def test_pages_that_released_versions_name_exist(release: Release, tmp_path: Path) -> None:
-    """Version 0.2.0 is left out, because its manual had another outline."""
-    release.unpack(tmp_path, "gossipsa", "examples")
-    files = (file for file in tmp_path.rglob("*") if file.is_file())
-    texts = (_JOINED_LITERALS.sub("", file.read_text("utf-8", "replace")) for file in files)
-    named = {path for text in texts for path in _NAMED_PAGE.findall(text)}
-    assert "docs/troubleshooting.md" in named
-    assert sorted(path for path in named if not exists(path, start=ROOT / "README.md")) == []
-
-
-def test_only_released_versions_refer_to_moved_pages() -> None:
-    moved = {page for page in _files("docs") if page.read_text("utf-8").startswith("This page has moved.")}
-    stale = []
-    for file in [*ROOT.glob("*.md"), *_files("gossipsa", "examples", "packaging", "docs")]:
-        text = file.read_text("utf-8", "replace")
-        targets = [ROOT / path for path in _NAMED_PAGE.findall(text)]
-        targets += [file.parent / link for link in re.findall(r"\]\(([\w./-]+\.md)", text)]
-        stale += [f"{file.relative_to(ROOT)}: {each.name}" for each in targets if each.resolve() in moved]
-    assert moved
-    assert stale == []
 
 
 def test_broken_links_are_found(tmp_path: Path) -> None:

@@ -22,8 +22,8 @@ from pathlib import Path
 from statistics import median
 
 import trio
-from examples.demo.mesh_files import GatewayFiles, LoopbackAddresses, write_mesh
 
+from gossipsa.cli.demo.mesh_files import GatewayFiles, LoopbackAddresses, write_mesh
 from gossipsa.daemon.config import load_configuration
 from gossipsa.identifiers import Endpoint
 from gossipsa.wire.introduction import (

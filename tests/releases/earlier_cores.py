@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import importlib
 import inspect
+import os
 import re
 import sys
 from collections.abc import Callable, Iterable
@@ -18,7 +19,6 @@ from typing import Any, ClassVar
 
 import msgspec
 
-from gossipsa._compat.table import MOVED, MOVED_FROM_0_1, RENAMED
 from gossipsa.core.gateway import Gateway
 from gossipsa.core.model.effects import Effect
 from gossipsa.core.model.inputs import Input
@@ -127,7 +127,7 @@ class SixthCore(EarlierCore):
 class LatestCore(EarlierCore):
     """The core of the latest release."""
 
-    release, package = LATEST, "gossipsa_seventh"
+    release, package = LATEST, "gossipsa_latest"
 
 
 def translated(value: Any, to: str) -> Any:
@@ -163,30 +163,14 @@ def _known(kind: type, to: str) -> Any:
 
 @cache
 def _counterpart(kind: type, to: str) -> type | None:
-    """The same class in the other package. The compatibility table relates old and current names."""
-    path = kind.__module__.partition(".")[2]
-    if to == _OURS:
-        return _find(_OURS, path, kind.__name__)
-    moved = MOVED_FROM_0_1 | MOVED
-    elsewhere = [old for old, names in RENAMED.items() if f"{path}:{kind.__name__}" in names.values()]
-    for old in (path, *(old for old, current in moved.items() if current == path), *elsewhere):
-        names = dir(importlib.import_module(f"{_OURS}.{old}"))
-        for name in names:
-            if _stands_for(_find(_OURS, old, name), kind) and (found := _find(to, old, name)):
-                return found
-    return None
-
-
-def _stands_for(old: Any, kind: type) -> bool:
-    """True for the class itself, and for the subclass that adapts it to version 0.1.0."""
-    return old is kind or (getattr(old, "__base__", None) is kind and old.__name__ == kind.__name__)
-
-
-def _find(package: str, path: str, name: str) -> type | None:
-    try:
-        return getattr(importlib.import_module(f"{package}.{path}"), name, None)
-    except ModuleNotFoundError:
-        return None
+    """The class of the same name in the other package. Among several, the one with the most similar path."""
+    found = {
+        other
+        for name, module in list(sys.modules.items())
+        if name.partition(".")[0] == to and isinstance(other := vars(module).get(kind.__name__), type)
+    }
+    path = kind.__module__[::-1]
+    return max(found, key=lambda it: len(os.path.commonprefix([it.__module__[::-1], path])), default=None)
 
 
 @cache

@@ -14,9 +14,9 @@ from pathlib import Path
 from typing import Any
 
 import trio
-from examples.demo.client_states import invent_client
-from examples.demo.mesh_files import GatewayFiles
 
+from gossipsa.cli.demo.client_states import invent_client
+from gossipsa.cli.demo.mesh_files import GatewayFiles
 from gossipsa.daemon._admin.admin_client import DaemonUnreachableError, ask_daemon
 from gossipsa.daemon._process.graceful_restart import listening_process
 from gossipsa.identifiers import ClientId, Endpoint

@@ -23,10 +23,10 @@ from statistics import median
 
 import msgspec
 import trio
-from examples.demo.client import Client
-from examples.demo.mesh_files import LoopbackAddresses, write_mesh
-from examples.demo.traffic import ClientSockets, exchange_packets
 
+from gossipsa.cli.demo.client import Client
+from gossipsa.cli.demo.mesh_files import LoopbackAddresses, write_mesh
+from gossipsa.cli.demo.traffic import ClientSockets, exchange_packets
 from tests.releases.absence import Caller
 from tests.releases.earlier_release import FIRST, Release
 from tests.releases.gateway_process import ROOT, WITHIN_S, Gateway

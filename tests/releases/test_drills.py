@@ -6,8 +6,8 @@ import os
 from pathlib import Path
 
 import pytest
-from examples.demo.mesh_files import LoopbackAddresses, write_mesh
 
+from gossipsa.cli.demo.mesh_files import LoopbackAddresses, write_mesh
 from tests.releases.earlier_release import BEFORE, FIRST, NoHistoryError
 from tests.releases.gateway_process import ROOT, Gateway
 

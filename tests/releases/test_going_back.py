@@ -8,8 +8,8 @@ import sys
 from pathlib import Path
 
 import pytest
-from examples.demo.mesh_files import GatewayFiles, LoopbackAddresses, write_mesh
 
+from gossipsa.cli.demo.mesh_files import GatewayFiles, LoopbackAddresses, write_mesh
 from gossipsa.daemon._admin.admin_client import ask_daemon
 from gossipsa.daemon._process.graceful_restart import GracefulRestartError, Successor, listening_process
 from tests.daemon.process.test_process import Supervisor, running

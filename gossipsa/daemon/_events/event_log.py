@@ -13,7 +13,6 @@ from typing import Literal
 
 import msgspec
 
-from gossipsa._compat.importer import released_path
 from gossipsa.backends._journal import JournalPriorities
 from gossipsa.core.model.effects import Report
 from gossipsa.daemon._events.appended_file import AppendedFile
@@ -206,7 +205,7 @@ class EventLog:
                 level=record.levelname.lower(),
                 event="log",
                 own=self._own,
-                logger=released_path(record.name),
+                logger=record.name,
                 detail=encodable(message),
             )
         )

@@ -9,8 +9,8 @@ from ipaddress import IPv4Address
 from pathlib import Path
 
 import msgspec
-from examples.demo.mesh_files import write_mesh
 
+from gossipsa.cli.demo.mesh_files import write_mesh
 from gossipsa.daemon._events.event_log import EventLine
 from gossipsa.identifiers import GatewayName
 from tests.bench.mesh.network import Host

@@ -4,8 +4,7 @@ from __future__ import annotations
 
 from ipaddress import IPv4Address
 
-from examples.demo.client_states import Draw, invent_client
-
+from gossipsa.cli.demo.client_states import Draw, invent_client
 from gossipsa.identifiers import ClientId, Endpoint
 from gossipsa.ipsec.security_association import ClientState
 

@@ -7,8 +7,7 @@ from collections.abc import Iterator
 from ipaddress import IPv4Address
 from random import Random
 
-from examples.demo.client_states import Draw, invent_client
-
+from gossipsa.cli.demo.client_states import Draw, invent_client
 from gossipsa.core.model.effects import InstallClient, Report
 from gossipsa.core.model.inputs import ClientChanged, ClientDeleted
 from gossipsa.core.model.shards import SHARD_COUNT, shard_of

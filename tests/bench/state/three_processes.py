@@ -12,8 +12,8 @@ from contextlib import ExitStack, contextmanager
 from pathlib import Path
 
 import msgspec
-from examples.demo.mesh_files import GatewayFiles, LoopbackAddresses, write_mesh
 
+from gossipsa.cli.demo.mesh_files import GatewayFiles, LoopbackAddresses, write_mesh
 from tests.bench.state.figures import Changes, Replication
 
 _GATEWAYS = 3

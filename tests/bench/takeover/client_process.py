@@ -18,9 +18,9 @@ from ipaddress import ip_address
 from pathlib import Path
 
 import msgspec
-from examples.demo.analysis import Run, judge
-from examples.demo.client import Client, Datagram
 
+from gossipsa.cli.demo.analysis import Run, judge
+from gossipsa.cli.demo.client import Client, Datagram
 from gossipsa.identifiers import IKE_SPI_BYTES, ClientId, Endpoint
 from gossipsa.ikev2.header import NON_ESP_MARKER
 from gossipsa.ipsec.security_association import ClientState

@@ -15,12 +15,12 @@ from pathlib import Path
 
 import msgspec
 import trio
-from examples.demo.analysis import FailureKind
-from examples.demo.client_states import invent_client
-from examples.demo.gateway_processes import GatewayProcess, comes_true, run_gateways
-from examples.demo.happenings import EventFiles
-from examples.demo.mesh_files import LoopbackAddresses, write_mesh
 
+from gossipsa.cli.demo.analysis import FailureKind
+from gossipsa.cli.demo.client_states import invent_client
+from gossipsa.cli.demo.gateway_processes import GatewayProcess, comes_true, run_gateways
+from gossipsa.cli.demo.happenings import EventFiles
+from gossipsa.cli.demo.mesh_files import LoopbackAddresses, write_mesh
 from gossipsa.errors import GossipsaError
 from gossipsa.identifiers import ClientId, Endpoint
 from gossipsa.ipsec.security_association import ClientState

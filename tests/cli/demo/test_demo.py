@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 from rich.console import Console
 
-from examples.demo.__main__ import main
+from gossipsa.cli import main
 from gossipsa.cli.demo._pair import run_pair
 from gossipsa.cli.demo.run import DemoOptions, run_demo
 from gossipsa.cli.demo.terminal import Terminal
@@ -58,4 +58,4 @@ async def test_service_address_keeps_its_clients_through_a_reboot_and_a_power_cu
 )
 def test_impossible_arguments_are_refused(arguments: list[str]) -> None:
     with pytest.raises(SystemExit):
-        main(arguments)
+        main(["demo", *arguments])

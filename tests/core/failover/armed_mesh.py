@@ -6,8 +6,7 @@ from collections import Counter
 from ipaddress import IPv4Address, ip_network
 from random import Random
 
-from examples.demo.client_states import invent_client
-
+from gossipsa.cli.demo.client_states import invent_client
 from gossipsa.core.addresses.listening import ClientHeard
 from gossipsa.core.model import effects as do
 from gossipsa.core.model import inputs

@@ -12,8 +12,8 @@ from ipaddress import IPv4Address, IPv6Address
 from pathlib import Path
 
 import pytest
-from examples.demo.mesh_files import write_mesh
 
+from gossipsa.cli.demo.mesh_files import write_mesh
 from gossipsa.identifiers import IpAddress
 from tests.daemon.test_three_gateways import until
 from tests.releases.gateway_process import ROOT, WITHIN_S, Gateway

@@ -12,10 +12,10 @@ from contextlib import suppress
 from pathlib import Path
 
 import pytest
-from examples.demo.mesh_files import GatewayFiles
 
 from gossipsa.cli import main
 from gossipsa.cli.commands import EXIT_CONFIGURATION, EXIT_FAILED
+from gossipsa.cli.demo.mesh_files import GatewayFiles
 from tests.daemon.process.test_process import (
     WAIT_S,
     Supervisor,

@@ -12,8 +12,8 @@ import time
 from pathlib import Path
 
 import pytest
-from examples.demo.mesh_files import GatewayFiles
 
+from gossipsa.cli.demo.mesh_files import GatewayFiles
 from gossipsa.daemon._process.main_pid import renew_main_pid
 from tests.daemon.process.test_process import WAIT_S, files
 

@@ -17,9 +17,9 @@ from collections.abc import Callable, Iterator
 from pathlib import Path
 
 import pytest
-from examples.demo.mesh_files import GatewayFiles, LoopbackAddresses, write_mesh
 
 from gossipsa.cli.commands import EXIT_FAILED
+from gossipsa.cli.demo.mesh_files import GatewayFiles, LoopbackAddresses, write_mesh
 from tests.daemon.loopback import unused_endpoint
 
 WAIT_S = 60.0

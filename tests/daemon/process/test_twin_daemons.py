@@ -8,9 +8,9 @@ from collections.abc import Callable
 from pathlib import Path
 
 import trio
-from examples.demo.gateway_processes import GatewayProcess, run_gateways
-from examples.demo.mesh_files import LoopbackAddresses, write_mesh
 
+from gossipsa.cli.demo.gateway_processes import GatewayProcess, run_gateways
+from gossipsa.cli.demo.mesh_files import LoopbackAddresses, write_mesh
 from gossipsa.status import GatewayStatus
 
 WAIT_S = 60.0

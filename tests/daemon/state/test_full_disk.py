@@ -16,9 +16,9 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from examples.demo.mesh_files import GatewayFiles, LoopbackAddresses, write_mesh
 
 from gossipsa.cli.commands import EXIT_CONFIGURATION
+from gossipsa.cli.demo.mesh_files import GatewayFiles, LoopbackAddresses, write_mesh
 from gossipsa.daemon._admin.admin_client import DaemonUnreachableError, ask_daemon
 
 F_SETPIPE_SZ = 1031

@@ -6,9 +6,9 @@ from ipaddress import IPv4Address
 from random import Random
 
 import pytest
-from examples.demo.client_states import invent_client
 from msgspec.structs import replace
 
+from gossipsa.cli.demo.client_states import invent_client
 from gossipsa.core.failover._hot_standby.group_claims import GroupGrants
 from gossipsa.core.failover._state.redirect import SendRedirect
 from gossipsa.core.model import inputs

@@ -7,11 +7,11 @@ import time
 from pathlib import Path
 
 import pytest
-from examples.demo.mesh_authority import MeshAuthority
 
 from gossipsa.backends.kernel.xfrm._routing.guard_tables import DEVICE
 from gossipsa.backends.kernel.xfrm._spd.departures import GUARDED_S
 from gossipsa.backends.kernel.xfrm.kernel import XfrmSettings, open_xfrm_kernel
+from gossipsa.cli.demo.mesh_authority import MeshAuthority
 from gossipsa.daemon._features.guards._boot import guard_after_boot
 from gossipsa.daemon._features.guards.network_guards import STATE_FILE
 from tests.backends.guards.kernel_state import REMOVE_GUARDS

@@ -1,1 +1,0 @@
-"""Keeps the names of earlier releases importable: `importer` applies `table` and `retired_members`."""
