@@ -1,4 +1,4 @@
-/* The steps of gossipsa/backends/_reconciler, as a model for Spin (https://spinroot.com).
+/* The steps of gossipsa/backends/reconciler, as a model for Spin (https://spinroot.com).
  *
  * The model has one key of one client on its new owner: the kernel, charon with its queue of HA messages, and
  * gossipsa, which makes one request in each step. Between any two steps, packets flow and are replayed, and either

@@ -4,7 +4,7 @@
  *
  * There are one key and three gateways. Messages are lost, duplicated and delayed, and daemons restart without
  * state. Epochs and claims are left out: any gateway may take the client over or give it up at any time, and share
- * any lane with any other. The policy in gossipsa/core/failover/_numbering/lane_sharing.py therefore cannot affect P1.
+ * any lane with any other. The policy in gossipsa/core/failover/keys/lane_sharing.py therefore cannot affect P1.
  *
  * The gateways in the bit set OLDER run a release without R11. They ignore shares, know no floor, and discard their
  * lanes with the record. A restart may upgrade them.

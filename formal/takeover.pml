@@ -36,7 +36,7 @@
 #endif
 #define NOBODY 3
 
-/* The states of gossipsa/core/failover/_state/states.py. A gateway rests in four of them: kept, queued, redirecting and
+/* The states of gossipsa/core/failover/state/states.py. A gateway rests in four of them: kept, queued, redirecting and
  * ours. It passes through or skips the others, which do not affect the properties. A switchover is a takeover from
  * a live owner, which the model allows at any time: the owner's consent changes no sequence number (rule R9). */
 mtype = { kept, waiting, claiming, queued, installing, ready, redirecting, activating, yielded, removing, held, ours, chosen, offered, moving, leaving, recalling };

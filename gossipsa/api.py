@@ -22,7 +22,7 @@ import msgspec
 
 from gossipsa.client_events import Arrived, Changed, Client, Left, Present, SnapshotHeader, WatchLine
 from gossipsa.core.model.attachments import AttachmentError, check_attachment
-from gossipsa.daemon._admin.admin_client import (
+from gossipsa.daemon.admin.admin_client import (
     TIMEOUT_S,
     DaemonNotRunningError,
     DaemonPermissionError,

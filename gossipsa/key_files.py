@@ -12,7 +12,7 @@ from contextlib import AbstractContextManager, nullcontext
 from pathlib import Path
 from typing import BinaryIO, TypeVar
 
-from gossipsa._input.input_files import path_exists
+from gossipsa.config_files.input_files import path_exists
 from gossipsa.errors import ConfigurationError, PeerError
 from gossipsa.file_kinds import KINDS, recognise, wrong_kind
 from gossipsa.wire.enrolment_key import EnrolmentKey, decode_enrolment_key

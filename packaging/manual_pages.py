@@ -15,9 +15,9 @@ sys.path.insert(0, str(REPOSITORY))
 # The package is built from a checkout in which gossipsa need not be installed.
 # ruff: noqa: E402
 from gossipsa import __version__
-from gossipsa.cli._system import completion
 from gossipsa.cli.command_parser import examples_of, subcommands
 from gossipsa.cli.commands import COMMANDS, EXIT_STATUSES, build_parser
+from gossipsa.cli.system import completion
 
 _ENVIRONMENT = (
     ("NO_COLOR", "If set, output has no colours, even on a terminal."),

@@ -13,8 +13,8 @@ import msgspec
 
 from gossipsa.backends.kernel.backend import KernelSa, NewSa
 from gossipsa.backends.kernel.covering_network import covering_network, destination_of
-from gossipsa.backends.kernel.direct_install import child_sas
-from gossipsa.backends.kernel.memory_sad import OpenedPacket
+from gossipsa.backends.memory.ike_daemon import child_sas
+from gossipsa.backends.memory.sad import OpenedPacket
 from gossipsa.identifiers import Endpoint, IpAddress
 from gossipsa.ikev2.errors import IkeMessageError
 from gossipsa.ikev2.header import decode_header

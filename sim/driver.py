@@ -10,14 +10,14 @@ from __future__ import annotations
 from collections.abc import Awaitable, Callable, Sequence
 from functools import partial
 
-from gossipsa.backends._reconciler import host as reconciled
-from gossipsa.backends._reconciler.calls import Batch
-from gossipsa.backends._reconciler.entry import Step
-from gossipsa.backends._reconciler.loop import Loop
-from gossipsa.backends._reconciler.reconciler import SWEEP_S, Chore, HostEffect, Reconciler
+from gossipsa.backends.reconciler import host as reconciled
+from gossipsa.backends.reconciler.calls import Batch
+from gossipsa.backends.reconciler.entry import Step
+from gossipsa.backends.reconciler.loop import Loop
+from gossipsa.backends.reconciler.reconciler import SWEEP_S, Chore, HostEffect, Reconciler
 from gossipsa.core.model import effects
-from gossipsa.core.model._ends import RememberEnds, TerminateClient
 from gossipsa.core.model.effects import Effect
+from gossipsa.core.model.ends import RememberEnds, TerminateClient
 from gossipsa.core.model.inputs import Input
 from gossipsa.identifiers import ClientId, Endpoint
 from gossipsa.ikev2.liveness import KEY_EXCHANGE_BYTES, NONCE_BYTES_MIN, encode_liveness_probe

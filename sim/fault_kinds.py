@@ -12,7 +12,7 @@ from functools import partial
 from random import Random
 from types import MappingProxyType
 
-from gossipsa.backends.kernel.memory_sad import Operation
+from gossipsa.backends.memory.sad import Operation
 from sim.addresses.service_cluster import ServiceCluster
 from sim.addresses.sites import SitesCluster
 from sim.cluster import Cluster

@@ -7,9 +7,9 @@ from collections import deque
 from collections.abc import Iterable
 from functools import partial
 
-from gossipsa.backends.kernel.memory_sad import Operation
+from gossipsa.backends.memory.sad import Operation
 from gossipsa.core.model import inputs
-from gossipsa.core.model._ends import EndsOrdered
+from gossipsa.core.model.ends import EndsOrdered
 from gossipsa.identifiers import ClientId
 from gossipsa.ipsec.security_association import ClientState
 from sim.cluster import Cluster

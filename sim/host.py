@@ -12,17 +12,17 @@ from functools import partial
 from random import Random
 from typing import Protocol
 
-from gossipsa.backends.install.packet_limits import creator_limit, needs_fence
 from gossipsa.backends.kernel.backend import IkeDatagram, SaId
-from gossipsa.backends.kernel.memory_sad import InboundDrop, OpenedPacket, Operation
-from gossipsa.core.addresses._probes import AddressProbeReceived, is_address_probe
-from gossipsa.core.failover._takeover.pinholes import PinholeKeepaliveReceived
+from gossipsa.backends.memory.sad import InboundDrop, OpenedPacket, Operation
+from gossipsa.backends.reconciler.packet_limits import creator_limit, needs_fence
+from gossipsa.core.addresses.probes import AddressProbeReceived, is_address_probe
+from gossipsa.core.failover.takeover.pinholes import PinholeKeepaliveReceived
 from gossipsa.core.model import inputs
-from gossipsa.core.model._ends import EndsRestored, SessionEnd
-from gossipsa.core.model._final_states import RekeyTimesListed
-from gossipsa.core.model._ike_daemon import DeleteWasBegun
-from gossipsa.core.model._outcomes import EspSample
 from gossipsa.core.model.effects import AddressEffect, FreezeIke, Report
+from gossipsa.core.model.ends import EndsRestored, SessionEnd
+from gossipsa.core.model.final_states import RekeyTimesListed
+from gossipsa.core.model.ike_daemon import DeleteWasBegun
+from gossipsa.core.model.outcomes import EspSample
 from gossipsa.core.model.pinhole_datagrams import decode_answer, decode_knock
 from gossipsa.core.model.ticket_datagrams import peek_datagram
 from gossipsa.core.tickets.resuming import HeardOfTicket

@@ -11,10 +11,10 @@ import msgspec
 
 from gossipsa.backends.kernel.backend import NewSa
 from gossipsa.backends.kernel.covering_network import covering_network
-from gossipsa.backends.kernel.direct_install import child_sas
-from gossipsa.backends.strongswan._exporting.client_table import client_id_of
-from gossipsa.backends.strongswan._exporting.comparison import UNKNOWN_KEYS
-from gossipsa.backends.strongswan._exporting.open_requests import OVERDUE_S, PATIENCE_S
+from gossipsa.backends.memory.ike_daemon import child_sas
+from gossipsa.backends.strongswan.exporting.client_table import client_id_of
+from gossipsa.backends.strongswan.exporting.comparison import UNKNOWN_KEYS
+from gossipsa.backends.strongswan.exporting.open_requests import OVERDUE_S, PATIENCE_S
 from gossipsa.core.model.inputs import Deletion
 from gossipsa.identifiers import BootId, ClientId, Endpoint
 from gossipsa.ikev2.errors import IkeMessageError

@@ -10,8 +10,8 @@ from msgspec.structs import replace
 
 from gossipsa.backends.kernel.backend import Answer, KernelSa, NewSa, OutboundBlock, SaId, SetNumbers
 from gossipsa.backends.kernel.covering_network import covering_network
-from gossipsa.backends.kernel.memory_sad import MemorySad
 from gossipsa.backends.kernel.prefix import covering_prefix
+from gossipsa.backends.memory.sad import MemorySad
 from gossipsa.identifiers import Endpoint, IpAddress
 from gossipsa.ipsec.traffic_selector import Network
 

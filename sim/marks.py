@@ -26,9 +26,9 @@ from pathlib import Path
 from types import CodeType, FunctionType
 
 import gossipsa
-from gossipsa.core.failover._state.client_context import ClientContext
-from gossipsa.core.failover._state.client_contexts import ClientContexts
-from gossipsa.core.failover._state.states import TRANSITIONS, Event
+from gossipsa.core.failover.state.client_context import ClientContext
+from gossipsa.core.failover.state.client_contexts import ClientContexts
+from gossipsa.core.failover.state.states import TRANSITIONS, Event
 from sim.mutations.mutation import patched
 
 _ROOT = Path(gossipsa.__file__).parent

@@ -13,14 +13,14 @@ from random import Random
 
 import msgspec
 
-from gossipsa.core.failover._state.redirect import MOBIKE_SUPPORTED
+from gossipsa.core.failover.state.redirect import MOBIKE_SUPPORTED
 from gossipsa.identifiers import Endpoint, Secret
-from gossipsa.ikev2._reconnect import REDIRECT_SUPPORTED
 from gossipsa.ikev2.header import Header
 from gossipsa.ikev2.message import Message, encode_message
 from gossipsa.ikev2.nat_detection import NatCondition
 from gossipsa.ikev2.notify import Notify
 from gossipsa.ikev2.payloads import Payload, RawPayload
+from gossipsa.ikev2.reconnect import REDIRECT_SUPPORTED
 from gossipsa.ikev2.registry import (
     DiffieHellmanGroup,
     EncryptionTransform,

@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import NamedTuple
 
-from gossipsa.core.failover._outcome.symptoms import Symptom
-from gossipsa.daemon._events.event_catalogue import WARNINGS
+from gossipsa.core.failover.repair.symptoms import Symptom
+from gossipsa.daemon.events.event_catalogue import WARNINGS
 from sim.client import Client
 from sim.habits import REFUSING_REKEYS
 from sim.trace import Note, Trace

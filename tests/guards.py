@@ -4,7 +4,7 @@ CI runs them however long they take. `test_guards.py` fails if a rule has none, 
 An entry names a file, a test function, or the start of an ID with parameters.
 """
 
-from tools.mutate._planted_bugs import PLANTED_BUGS
+from tools.mutate.planted_bugs import PLANTED_BUGS
 
 _GRID = "tests/sim/test_grid.py::test_no_client_is_lost_avoidably"
 _SCENARIO = "tests/sim/test_scenarios.py::test_scenario_breaks_no_promise"

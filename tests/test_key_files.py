@@ -11,7 +11,7 @@ from pathlib import Path
 
 import pytest
 
-from gossipsa.cli._authority.authority_key_file import is_sealed, read_authority_key, write_authority_key
+from gossipsa.cli.authority.authority_key_file import is_sealed, read_authority_key, write_authority_key
 from gossipsa.errors import ConfigurationError
 from gossipsa.key_files import (
     read_gateway_keys,

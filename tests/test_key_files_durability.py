@@ -5,7 +5,7 @@ from pathlib import Path
 
 import pytest
 
-from gossipsa.cli.host_setup.plan import FilePlan
+from gossipsa.cli.setup.plan.plan import FilePlan
 from gossipsa.key_files import append_to_file, write_new_file, write_private_file
 
 

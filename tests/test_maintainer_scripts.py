@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from gossipsa.cli._setup.backup import Backup
+from gossipsa.cli.setup.backup import Backup
 
 REPOSITORY = Path(__file__).parents[1]
 SYSTEMCTL = shutil.which("systemctl")

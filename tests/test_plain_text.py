@@ -16,12 +16,12 @@ NOUN = re.compile(
 )
 NEVER_ONE = {
     # Limits, and counts for which the surrounding code handles 1.
-    ("client/report.py", "count"),
+    ("agent/report.py", "count"),
     ("cli/demo/picture.py", "scale"),
     ("cli/demo/playground.py", "self._gateways"),
     ("cli/demo/run.py", "len(gateways)"),
     ("cli/demo/run.py", "len(states)"),
-    ("backends/strongswan/_exporting/client_table.py", "self._limits.clients_max"),
+    ("backends/strongswan/exporting/client_table.py", "self._limits.clients_max"),
 }
 
 

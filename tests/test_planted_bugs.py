@@ -1,4 +1,4 @@
-"""Each bug of `tools/mutate/_planted_bugs.py` fails its test. `test_guards.py` checks that CI runs those."""
+"""Each bug of `tools/mutate/planted_bugs.py` fails its test. `test_guards.py` checks that CI runs those."""
 
 import os
 import subprocess
@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from tools.mutate._planted_bugs import PLANTED_BUGS
+from tools.mutate.planted_bugs import PLANTED_BUGS
 
 
 @pytest.mark.parametrize("name", PLANTED_BUGS)

@@ -6,7 +6,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from gossipsa._input.seeds import SeedName, parse_seed
+from gossipsa.config_files.seeds import SeedName, parse_seed
 from gossipsa.identifiers import Endpoint
 
 

@@ -10,8 +10,8 @@ from typing import Any, TypeVar
 
 import msgspec
 
-from gossipsa.core.inspection import Inspection
-from gossipsa.daemon._admin.admin_client import DaemonRefusedError, DaemonUnreachableError
+from gossipsa.core.inspection.inspection import Inspection
+from gossipsa.daemon.admin.admin_client import DaemonRefusedError, DaemonUnreachableError
 from gossipsa.errors import GossipsaError
 from sim.cluster import Cluster, ClusterSettings
 from sim.faults import Faults

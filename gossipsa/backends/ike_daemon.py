@@ -11,8 +11,8 @@ from typing import Protocol
 import msgspec
 import trio
 
-from gossipsa.core.model._ike_daemon import DeleteWasBegun, TerminationsFound
 from gossipsa.core.model.effects import ExpectRequest
+from gossipsa.core.model.ike_daemon import DeleteWasBegun, TerminationsFound
 from gossipsa.core.model.inputs import (
     CapabilitiesChanged,
     ClientChanged,

@@ -13,10 +13,10 @@ from collections.abc import Iterator, Sequence
 from importlib import import_module
 from typing import NamedTuple
 
-from gossipsa.backends._journal import JournalPriorities
-from gossipsa.cli._common.asking import output_format
+from gossipsa.backends.journal import JournalPriorities
 from gossipsa.cli.command_parser import EXIT_USAGE, CommandParser, describe, subcommands
-from gossipsa.daemon._process.version import release
+from gossipsa.cli.common.asking import output_format
+from gossipsa.daemon.process.version import release
 from gossipsa.errors import ConfigurationError, GossipsaError
 from gossipsa.plain_text import plain
 
@@ -67,73 +67,71 @@ class Command(NamedTuple):
 
 _EVERYDAY = {
     "Get started": (
-        ("setup", "_setup.command:add_setup", "Set up this gateway; add or revoke other gateways."),
+        ("setup", "setup.command:add_setup", "Set up this gateway; add or revoke other gateways."),
         ("demo", "demo.command:add_demo", "Show a failover on this machine, without root or strongSwan."),
     ),
     "Monitor": (
-        ("status", "_inspect.status:add_status", "Show the health of this gateway and the mesh."),
-        ("doctor", "_inspect.doctor:add_doctor", "Find problems on this gateway and in the mesh."),
-        ("members", "_inspect.members:add_members", "List the gateways of the mesh."),
-        ("clients", "_inspect.clients:add_clients", "List this gateway's clients and their protection."),
-        ("explain", "_inspect.explain:add_explain", "Show one client's gateway, standbys and history."),
-        ("history", "_inspect.history:add_history", "List past failovers and planned moves."),
-        ("page", "web._command:add_page", "Serve a live web page of the mesh."),
+        ("status", "inspect.status:add_status", "Show the health of this gateway and the mesh."),
+        ("doctor", "inspect.doctor:add_doctor", "Find problems on this gateway and in the mesh."),
+        ("members", "inspect.members:add_members", "List the gateways of the mesh."),
+        ("clients", "inspect.clients:add_clients", "List this gateway's clients and their protection."),
+        ("explain", "inspect.explain:add_explain", "Show one client's gateway, standbys and history."),
+        ("history", "inspect.history:add_history", "List past failovers and planned moves."),
+        ("page", "web.command:add_page", "Serve a live web page of the mesh."),
     ),
     "Test failover and do maintenance": (
-        ("verify", "_operate.verify:add_verify", "Send test traffic through every standby."),
-        ("drain", "_operate.draining:add_drain", "Move all clients to other gateways."),
-        ("undrain", "_operate.draining:add_undrain", "Put a drained gateway back into service."),
-        ("disconnect", "_operate.disconnect:add_disconnect", "End a user's sessions on all gateways."),
+        ("verify", "operate.verify:add_verify", "Send test traffic through every standby."),
+        ("drain", "operate.draining:add_drain", "Move all clients to other gateways."),
+        ("undrain", "operate.draining:add_undrain", "Put a drained gateway back into service."),
+        ("disconnect", "operate.disconnect:add_disconnect", "End a user's sessions on all gateways."),
         (
             "addresses",
-            "_operate.addresses:add_addresses",
+            "operate.addresses:add_addresses",
             "List, move and pin service addresses (floating IPs).",
         ),
     ),
 }
 _ADVANCED = {
     "Manual setup": (
-        ("init", "_enrolment.init:add_init", "Configure this gateway and print its enrolment request."),
-        ("join", "_enrolment.join:add_join", "Join the mesh with a token from `authority admit`."),
-        ("enrol", "_enrolment.enrol:add_enrol", "Configure and join in one step, with an enrolment key."),
+        ("init", "enrolment.init:add_init", "Configure this gateway and print its enrolment request."),
+        ("join", "enrolment.join:add_join", "Join the mesh with a token from `authority admit`."),
+        ("enrol", "enrolment.enrol:add_enrol", "Configure and join in one step, with an enrolment key."),
         (
             "genkey",
-            "_enrolment.gateway_key:add_genkey",
+            "enrolment.gateway_key:add_genkey",
             "Create a gateway key and print its enrolment request.",
         ),
-        ("request", "_enrolment.gateway_key:add_request", "Print the enrolment request for an existing key."),
+        ("request", "enrolment.gateway_key:add_request", "Print the enrolment request for an existing key."),
     ),
     "Mesh identities": (
         (
             "authority",
-            "_authority.authority_commands:add_authority_commands",
+            "authority.authority_commands:add_authority_commands",
             "Create a mesh; admit, renew and revoke its gateways.",
         ),
-        ("renew", "_authority.renew:add_renew", "Install renewed mesh identities on all gateways."),
-        ("trust", "_authority.trust:add_trust", "Install a new trust list on all gateways."),
+        ("renew", "authority.renew:add_renew", "Install renewed mesh identities on all gateways."),
+        ("trust", "authority.trust:add_trust", "Install a new trust list on all gateways."),
         (
             "enrolled",
-            "_authority.enrolled:add_enrolled",
+            "authority.enrolled:add_enrolled",
             "List the gateways that joined with an enrolment key.",
         ),
     ),
     "Diagnostics": (
-        ("check", "_inspect.checking:add_check", "Validate the configuration and key files."),
-        ("rehearse", "_inspect.rehearse:add_rehearse", "Show what would happen if a gateway failed now."),
-        ("events", "_inspect.events:add_events", "Show recent events from all gateways."),
-        ("metrics", "_inspect.metrics:add_metrics", "Print the daemon's metrics in Prometheus text format."),
+        ("check", "inspect.checking:add_check", "Validate the configuration and key files."),
+        ("rehearse", "inspect.rehearse:add_rehearse", "Show what would happen if a gateway failed now."),
+        ("events", "inspect.events:add_events", "Show recent events from all gateways."),
+        ("metrics", "inspect.metrics:add_metrics", "Print the daemon's metrics in Prometheus text format."),
     ),
     "System": (
-        ("run", "_system.running:add_run", "Run the daemon in the foreground."),
-        ("restart", "_system.restarting:add_restart", "Restart the daemon without interrupting clients."),
-        ("leave", "_system.leaving:add_leave", "Leave the mesh and stop the daemon."),
-        ("notify", "_system.notify:add_notify", "Run programs when service addresses move."),
-        ("ha-guard", "_system.ha_guard:add_ha_guard", "Keep other local users from reading clients' keys."),
-        ("completion", "_system.completion:add_completion", "Print the completion script for bash or zsh."),
+        ("run", "system.running:add_run", "Run the daemon in the foreground."),
+        ("restart", "system.restarting:add_restart", "Restart the daemon without interrupting clients."),
+        ("leave", "system.leaving:add_leave", "Leave the mesh and stop the daemon."),
+        ("notify", "system.notify:add_notify", "Run programs when service addresses move."),
+        ("ha-guard", "system.ha_guard:add_ha_guard", "Keep other local users from reading clients' keys."),
+        ("completion", "system.completion:add_completion", "Print the completion script for bash or zsh."),
     ),
-    "On a VPN client": (
-        ("client", "_system.client:add_client", "Run the client agent, or show its status."),
-    ),
+    "On a VPN client": (("client", "system.client:add_client", "Run the client agent, or show its status."),),
 }
 SYNONYMS = {
     "version": "--version",

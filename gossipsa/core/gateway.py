@@ -11,10 +11,11 @@ from collections.abc import Callable, Iterable, Iterator
 from functools import partial
 from random import Random
 
-from gossipsa.core.clients import Clients
+from gossipsa.core.clients.clients import Clients
+from gossipsa.core.clients.scheduler import Entry, Scheduler, Step
 from gossipsa.core.drain import Drain, StopDrainRequested
 from gossipsa.core.first_contact import FirstContact, is_unsealed
-from gossipsa.core.inspection import Inspection
+from gossipsa.core.inspection.inspection import Inspection
 from gossipsa.core.membership_changes import MembershipChanges
 from gossipsa.core.mesh.contacts import Contacts
 from gossipsa.core.mesh.introductions import Introductions
@@ -26,18 +27,17 @@ from gossipsa.core.mesh.questions import HeardFromGateway, Question, SayToGatewa
 from gossipsa.core.mesh.renewed_identities import IdentitiesGiven, PassIdentities, RenewedIdentities
 from gossipsa.core.mesh.trust_keeper import TrustKeeper
 from gossipsa.core.model import inputs
-from gossipsa.core.model._batches import batched
-from gossipsa.core.model._uplink import UplinkChecked
-from gossipsa.core.model._wiring import require_wired
+from gossipsa.core.model.batches import batched
 from gossipsa.core.model.effects import OPTIONAL_EFFECTS, Effect, Report, SendDatagram
 from gossipsa.core.model.outbox import Outbox
 from gossipsa.core.model.settings import GatewaySettings
+from gossipsa.core.model.uplink import UplinkChecked
+from gossipsa.core.model.wiring import require_wired
 from gossipsa.core.replica_set import ReplicaSet
 from gossipsa.core.replication.lane_ledger import LaneLedger
 from gossipsa.core.replication.placement import Placement
 from gossipsa.core.replication.replicator import Replicator
 from gossipsa.core.replication.store import RecordStore
-from gossipsa.core.scheduler import Entry, Scheduler, Step
 from gossipsa.core.steady_time import SteadyTime
 from gossipsa.core.swim.member import MemberView
 from gossipsa.core.swim.swim import Swim

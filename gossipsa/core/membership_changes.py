@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from gossipsa.core.clients import Clients
+from gossipsa.core.clients.clients import Clients
 from gossipsa.core.mesh.mesh_message import Gossip
 from gossipsa.core.mesh.mesh_port import MeshPort
 from gossipsa.core.mesh.mesh_view import MeshView

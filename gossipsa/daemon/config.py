@@ -12,10 +12,6 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Literal
 
-from gossipsa._input.config_table import ConfigTable, read_toml
-from gossipsa._input.seeds import MESH_PORT as MESH_PORT  # noqa: PLC0414
-from gossipsa._input.seeds import SeedName, take_seeds
-from gossipsa._input.setting_checks import SettingError
 from gossipsa.backends.addresses.settings import (
     KINDS,
     AddressBackendSettings,
@@ -24,7 +20,11 @@ from gossipsa.backends.addresses.settings import (
     with_groups,
 )
 from gossipsa.backends.strongswan.settings import CharonSettings
-from gossipsa.core.model._cookie_only import CookieOnlySettings
+from gossipsa.config_files.config_table import ConfigTable, read_toml
+from gossipsa.config_files.seeds import MESH_PORT as MESH_PORT  # noqa: PLC0414
+from gossipsa.config_files.seeds import SeedName, take_seeds
+from gossipsa.config_files.setting_checks import SettingError
+from gossipsa.core.model.cookie_only import CookieOnlySettings
 from gossipsa.core.model.ike_addresses import IkeAddresses
 from gossipsa.core.model.settings import (
     SEEDS_MAX,
@@ -34,13 +34,13 @@ from gossipsa.core.model.settings import (
     TakeoverSettings,
 )
 from gossipsa.core.swim.settings import PROFILES, SwimSettings
-from gossipsa.daemon._features.connections.settings import ConnectionSettings
-from gossipsa.daemon._features.notify.settings import NotifyProgram, take_program
-from gossipsa.daemon._features.radius.settings import RadiusSettings
-from gossipsa.daemon._features.stops.drain_progress import STOP_LIMIT_MAX_S
-from gossipsa.daemon._features.tracking.settings import TrackSettings, take_track
-from gossipsa.daemon._features.verify.settings import VerifySettings, take_verify
-from gossipsa.daemon._settings.declaration import (
+from gossipsa.daemon.features.conntrack.settings import ConnectionSettings
+from gossipsa.daemon.features.drills.settings import VerifySettings, take_verify
+from gossipsa.daemon.features.notify.settings import NotifyProgram, take_program
+from gossipsa.daemon.features.radius.settings import RadiusSettings
+from gossipsa.daemon.features.stops.drain_progress import STOP_LIMIT_MAX_S
+from gossipsa.daemon.features.tracking.settings import TrackSettings, take_track
+from gossipsa.daemon.settings.declaration import (
     Key,
     Table,
     declared,
@@ -52,7 +52,7 @@ from gossipsa.daemon._settings.declaration import (
     number,
     path,
 )
-from gossipsa.daemon._state.state_files import newest_identity, newest_trust_list
+from gossipsa.daemon.state.state_files import newest_identity, newest_trust_list
 from gossipsa.errors import CallerError, ConfigurationError, KernelError
 from gossipsa.identifiers import Endpoint, IpAddress
 from gossipsa.key_files import read_gateway_keys, read_identity, read_trust_list
@@ -303,7 +303,7 @@ def private_key_file_of(file: Path) -> Path:
 
 def _known_keys() -> Mapping[str, Collection[str]]:
     # Loads pyroute2, so it is imported only to explain an error.
-    from gossipsa.daemon._settings.config_keys import KEYS  # noqa: PLC0415
+    from gossipsa.daemon.settings.config_keys import KEYS  # noqa: PLC0415
 
     return {"": KEYS, **KEYS}
 

@@ -22,25 +22,25 @@ import trio
 from gossipsa.backends.ike_daemon import IkeDaemon
 from gossipsa.backends.kernel.architecture import require_supported
 from gossipsa.backends.kernel.backend import Kernel
-from gossipsa.backends.kernel.direct_install import DirectInstall
-from gossipsa.backends.strongswan._files.configuration_file import read_settings
-from gossipsa.daemon._events.event_log import EventLog, EventLogHandler
-from gossipsa.daemon._events.line_writer import LineWriter
-from gossipsa.daemon._features.registry import FEATURES
-from gossipsa.daemon._metrics.counts import Counts
-from gossipsa.daemon._process.collector import freeze_survivors
-from gossipsa.daemon._process.graceful_restart import Successor, addressee, end_running
-from gossipsa.daemon._process.hardening import harden_process
-from gossipsa.daemon._process.main_pid import renew_main_pid
-from gossipsa.daemon._process.shared_ha_socket import DAEMON, share_ha_socket
-from gossipsa.daemon._process.supervisor import (
+from gossipsa.backends.memory.ike_daemon import DirectInstall
+from gossipsa.backends.strongswan.files.configuration_file import read_settings
+from gossipsa.daemon.clock import monotonic_ns
+from gossipsa.daemon.config import Configuration
+from gossipsa.daemon.events.event_log import EventLog, EventLogHandler
+from gossipsa.daemon.events.line_writer import LineWriter
+from gossipsa.daemon.features.registry import FEATURES
+from gossipsa.daemon.metrics.counts import Counts
+from gossipsa.daemon.process.collector import freeze_survivors
+from gossipsa.daemon.process.graceful_restart import Successor, addressee, end_running
+from gossipsa.daemon.process.hardening import harden_process
+from gossipsa.daemon.process.main_pid import renew_main_pid
+from gossipsa.daemon.process.shared_ha_socket import DAEMON, share_ha_socket
+from gossipsa.daemon.process.supervisor import (
     HA_SOCKET_NAME,
     feed_watchdog,
     inherited_sockets,
     notify_supervisor,
 )
-from gossipsa.daemon.clock import monotonic_ns
-from gossipsa.daemon.config import Configuration
 from gossipsa.daemon.service import Service, open_service
 from gossipsa.errors import AddressAbsentError, ConfigurationError
 from gossipsa.identifiers import Endpoint, IpAddress
@@ -200,11 +200,11 @@ def import_parts(configuration: Configuration) -> None:
     if configuration.charon is not None:
         parts.append("backends.strongswan.adapter")
     if configuration.xfrm is None:
-        parts.append("backends.kernel.memory")
+        parts.append("backends.memory.kernel")
     else:
         parts += (
             "backends.kernel.xfrm.kernel",
-            "backends.kernel.xfrm._sad.preload",
+            "backends.kernel.xfrm.preload",
             "backends.addresses.backend",
             "backends.addresses.client_packets",
         )
@@ -216,7 +216,7 @@ def import_parts(configuration: Configuration) -> None:
 
 async def _preload_kernel() -> None:
     """Make the kernel load its ciphers now. Otherwise the first SA of each stalls the SAD for seconds."""
-    from gossipsa.backends.kernel.xfrm._sad.preload import preload_ciphers  # noqa: PLC0415
+    from gossipsa.backends.kernel.xfrm.preload import preload_ciphers  # noqa: PLC0415
 
     for missing in await preload_ciphers():
         logger.info("this kernel does not support the cipher %s", missing)
@@ -227,7 +227,7 @@ async def open_kernel(configuration: Configuration) -> AsyncIterator[Kernel]:
     """Open the configured kernel backend. Raises KernelError."""
     # Imported late: each backend loads much that the other does not need.
     if configuration.xfrm is None:
-        from gossipsa.backends.kernel.memory import (  # noqa: PLC0415
+        from gossipsa.backends.memory.kernel import (  # noqa: PLC0415
             MemoryKernelSettings,
             open_memory_kernel,
         )

@@ -8,8 +8,8 @@ from types import MappingProxyType
 from typing import NamedTuple
 
 from gossipsa.ikev2.registry import PrfTransform, describe
-from gossipsa.ipsec._macs import aes_cmac, aes_xcbc, keyed_hmac
 from gossipsa.ipsec.cipher_suite import UnsupportedTransformError
+from gossipsa.ipsec.macs import aes_cmac, aes_xcbc, keyed_hmac
 
 
 class _Prf(NamedTuple):

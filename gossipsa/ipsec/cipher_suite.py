@@ -19,7 +19,7 @@ import msgspec
 
 from gossipsa.errors import CallerError
 from gossipsa.ipsec import crypto
-from gossipsa.ipsec._macs import Mac, aes_cmac, aes_xcbc, hmac_with
+from gossipsa.ipsec.macs import Mac, aes_cmac, aes_xcbc, hmac_with
 from gossipsa.ipsec.transforms import EncryptionTransform as Encr
 from gossipsa.ipsec.transforms import IntegrityTransform as Integ
 

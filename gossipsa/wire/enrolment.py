@@ -12,7 +12,7 @@ from typing import Annotated
 
 from msgspec import Meta
 
-from gossipsa._input.seeds import SeedName, parse_seed
+from gossipsa.config_files.seeds import SeedName, parse_seed
 from gossipsa.errors import PeerError
 from gossipsa.identifiers import Endpoint
 from gossipsa.wire.codec import Decoder, MessageDecodeError, Value

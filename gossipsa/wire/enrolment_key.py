@@ -12,7 +12,7 @@ from typing import Annotated
 import msgspec
 from msgspec import Meta
 
-from gossipsa._input.seeds import SeedName
+from gossipsa.config_files.seeds import SeedName
 from gossipsa.identifiers import Endpoint, Secret
 from gossipsa.wire.authority import AuthorityError, check_trusted
 from gossipsa.wire.codec import Decoder, MessageDecodeError, Value, encode

@@ -8,8 +8,9 @@ from types import MappingProxyType
 from msgspec.structs import replace
 
 from gossipsa.identifiers import BootId, GatewayName
-from gossipsa.wire import _hybrid, handshake, noise_handshake, old_handshake
-from gossipsa.wire._capabilities import OWN_CAPABILITIES, Capability
+from gossipsa.wire import handshake, noise_handshake, old_handshake
+from gossipsa.wire import hybrid as _hybrid
+from gossipsa.wire.capabilities import OWN_CAPABILITIES, Capability
 from gossipsa.wire.channel import UNEXPECTED_WELCOME, SealError
 from gossipsa.wire.conversation import HELLO_INTERVAL_NS, Conversation, Session
 from gossipsa.wire.handshake import Greeting, HandshakeError, Parties

@@ -18,8 +18,7 @@ import msgspec
 
 from gossipsa.errors import CallerError
 from gossipsa.identifiers import BootId, GatewayInstance, GatewayName
-from gossipsa.wire._capabilities import Capability
-from gossipsa.wire._hybrid import is_key_share
+from gossipsa.wire.capabilities import Capability
 from gossipsa.wire.channel import Channel, SealError
 from gossipsa.wire.conversation import (
     HEADER_BYTES,
@@ -32,6 +31,7 @@ from gossipsa.wire.conversation import (
 )
 from gossipsa.wire.greetings import HANDSHAKES, Greetings
 from gossipsa.wire.handshake import HELLO, WELCOME, hint_of_hello
+from gossipsa.wire.hybrid import is_key_share
 from gossipsa.wire.keyring import Keyring, Peer
 from gossipsa.wire.levels import LEVEL, NotAtLevelError
 

@@ -12,7 +12,6 @@ from typing import cast
 
 from gossipsa.core.addresses.service_addresses import ServiceAddresses
 from gossipsa.core.addresses.states import AddressState
-from gossipsa.core.model._ike_daemon import IkeDaemon
 from gossipsa.core.model.address_messages import AddressMessage
 from gossipsa.core.model.effects import (
     AddressEffect,
@@ -22,6 +21,7 @@ from gossipsa.core.model.effects import (
     Report,
     TakeAddress,
 )
+from gossipsa.core.model.ike_daemon import IkeDaemon
 from gossipsa.core.model.inputs import AddressesThere, AddressFailed, AddressInput, AddressLeft, AddressTaken
 from gossipsa.core.model.outbox import Outbox
 from gossipsa.core.model.settings import AddressSettings, GatewaySettings, TakeoverSettings

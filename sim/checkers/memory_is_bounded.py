@@ -10,7 +10,7 @@ from typing import Any
 
 import msgspec
 
-from gossipsa.core.history import EVENTS_MAX
+from gossipsa.core.inspection.history import EVENTS_MAX
 from gossipsa.core.model.shards import SHARD_COUNT
 from sim.checkers.checker import Checker, Patience
 from sim.cluster import Cluster

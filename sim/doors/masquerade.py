@@ -8,8 +8,8 @@ from __future__ import annotations
 
 from ipaddress import IPv4Address
 
-from gossipsa.client.connection import Connection
-from gossipsa.client.pinhole_keeper import PinholeKeeper
+from gossipsa.agent.connection import Connection
+from gossipsa.agent.pinhole_keeper import PinholeKeeper
 from gossipsa.core.model.pinhole_datagrams import PinholeKeepalive, decode_answer, encode_knock
 from gossipsa.identifiers import Endpoint, IpAddress
 from sim.client import Client

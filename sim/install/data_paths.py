@@ -7,13 +7,13 @@ from collections.abc import Sequence
 
 from msgspec.structs import replace
 
-from gossipsa.backends.kernel._buffers import Blueprint, ChildSettings
 from gossipsa.backends.kernel.backend import Answer, ClientRoute, IkeDatagram
+from gossipsa.backends.kernel.buffers import Blueprint, ChildSettings
 from gossipsa.backends.kernel.client_sas import client_sas
 from gossipsa.backends.kernel.covering_network import covering_network
 from gossipsa.backends.kernel.data_paths import NotInstalledError, OwnPolicy, own_reqid
-from gossipsa.backends.kernel.memory_sad import Operation
 from gossipsa.backends.kernel.prefix import prefix_of
+from gossipsa.backends.memory.sad import Operation
 from gossipsa.errors import KernelError
 from gossipsa.ikev2.nat_detection import is_encapsulated
 from gossipsa.ipsec.security_association import ClientState
@@ -23,7 +23,7 @@ from sim.install.steps import Steps
 
 
 class SimulatedBuffer:
-    """Implements `gossipsa.backends.kernel._buffers.Buffer`."""
+    """Implements `gossipsa.backends.kernel.buffers.Buffer`."""
 
     def __init__(self, blueprint: Blueprint) -> None:
         self.path, _, self.routes = blueprint
@@ -39,7 +39,7 @@ class SimulatedBuffer:
 
 
 class SimulatedDataPaths:
-    """Implements `gossipsa.backends.kernel._buffers.Buffers`. It covers every client."""
+    """Implements `gossipsa.backends.kernel.buffers.Buffers`. It covers every client."""
 
     worthwhile_from = 0
 

@@ -6,11 +6,11 @@ from collections.abc import Callable, Sequence
 from functools import partial
 from typing import NoReturn
 
-from gossipsa.backends._decoys import with_decoy_keys
+from gossipsa.backends.decoys import with_decoy_keys
 from gossipsa.backends.ike_daemon import ActivateIkeSa, Answer, ExpectRequest, ImportClient
 from gossipsa.backends.kernel.client_sas import client_sas
-from gossipsa.backends.kernel.memory_sad import Operation
-from gossipsa.core.model._ike_daemon import UNINTERRUPTIBLE, TerminationsFound
+from gossipsa.backends.memory.sad import Operation
+from gossipsa.core.model.ike_daemon import UNINTERRUPTIBLE, TerminationsFound
 from gossipsa.core.model.inputs import ClientDeleted, Deletion
 from gossipsa.errors import ClientNotHeldError, IkeDaemonError, IkeDaemonUnavailableError
 from gossipsa.identifiers import BootId, ClientId, IpAddress

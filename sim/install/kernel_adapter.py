@@ -6,7 +6,6 @@ import errno
 from collections.abc import Callable, Mapping, Sequence
 from typing import NoReturn, TypeVar
 
-from gossipsa.backends.kernel._sa_keys import KeyedSa, SaKey
 from gossipsa.backends.kernel.backend import (
     Answer,
     BlockedTraffic,
@@ -19,7 +18,8 @@ from gossipsa.backends.kernel.backend import (
     SetNumbers,
     SetPacketLimit,
 )
-from gossipsa.backends.kernel.memory_sad import Operation
+from gossipsa.backends.kernel.sa_keys import KeyedSa, SaKey
+from gossipsa.backends.memory.sad import Operation
 from gossipsa.errors import KernelError
 from gossipsa.identifiers import Endpoint
 from gossipsa.ipsec.traffic_selector import Network

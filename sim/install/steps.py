@@ -6,7 +6,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from random import Random
 
-from gossipsa.backends._reconciler.entry import Entry, Forwarding, KernelOnly, Passive, Step, Suspended
+from gossipsa.backends.reconciler.entry import Entry, Forwarding, KernelOnly, Passive, Step, Suspended
 from gossipsa.core.model.effects import ActivateClient
 from gossipsa.identifiers import ClientId
 from sim.host import Host

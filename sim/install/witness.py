@@ -6,12 +6,12 @@ from collections.abc import Callable, Iterable, Mapping
 
 from msgspec.structs import replace
 
-from gossipsa.backends.install.client_parts import sa_pairs
-from gossipsa.backends.kernel._inbound_watch import InboundWatch
-from gossipsa.backends.kernel._outbound_watch import OutboundWatch
 from gossipsa.backends.kernel.backend import KernelSa, SaId
-from gossipsa.core.model._outcomes import EspObserved, EspSample
+from gossipsa.backends.kernel.inbound_watch import InboundWatch
+from gossipsa.backends.kernel.outbound_watch import OutboundWatch
+from gossipsa.backends.reconciler.client_parts import sa_pairs
 from gossipsa.core.model.effects import OwnedClientChanged
+from gossipsa.core.model.outcomes import EspObserved, EspSample
 from gossipsa.identifiers import ClientId
 from gossipsa.ipsec.security_association import ClientState
 

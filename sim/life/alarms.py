@@ -8,9 +8,9 @@ from dataclasses import dataclass, field
 from msgspec.structs import replace
 
 from gossipsa.core.addresses.states import OURS
-from gossipsa.core.failover._outcome.symptoms import Symptom
+from gossipsa.core.failover.repair.symptoms import Symptom
 from gossipsa.core.gateway import Gateway
-from gossipsa.daemon._events.event_catalogue import ERRORS, WARNINGS
+from gossipsa.daemon.events.event_catalogue import ERRORS, WARNINGS
 from gossipsa.daemon.health.conditions import Condition
 from gossipsa.daemon.health.summary import assess
 from sim.checkers import Checker, Patience

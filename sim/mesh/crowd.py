@@ -8,7 +8,7 @@ from dataclasses import dataclass, field
 from functools import partial
 
 from gossipsa.core.swim.settings import MILLISECOND_NS
-from gossipsa.daemon._transport.unread_datagrams import WORTH_READING_NS
+from gossipsa.daemon.transport.unread_datagrams import WORTH_READING_NS
 from gossipsa.identifiers import GatewayName
 from sim.mesh.network import Host, Network
 

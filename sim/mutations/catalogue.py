@@ -7,21 +7,21 @@ from contextlib import contextmanager
 from functools import partial
 from typing import Any
 
-from gossipsa.backends._reconciler.served import ServedTraffic
-from gossipsa.core.failover._numbering.message_id_sync import MessageIdSync
-from gossipsa.core.failover._numbering.paced_rekeys import PacedRekeys
-from gossipsa.core.failover._numbering.used_message_ids import UsedMessageIds
-from gossipsa.core.failover._outcome.repairs import Repairs
-from gossipsa.core.failover._ownership import conflict
-from gossipsa.core.failover._ownership.conflict import Conflicts
-from gossipsa.core.failover._state import redirect
-from gossipsa.core.failover._state.client_context import ClientContext
-from gossipsa.core.failover._state.notices import Notices
-from gossipsa.core.failover._state.states import Event, State
-from gossipsa.core.failover._takeover.claims import Claims
-from gossipsa.core.failover._takeover.dead_gateways import LeftGateways
-from gossipsa.core.failover._takeover.priority import TakeoverPriority
-from gossipsa.core.failover._takeover.takeovers import Takeovers
+from gossipsa.backends.reconciler.served import ServedTraffic
+from gossipsa.core.failover.keys.paced_rekeys import PacedRekeys
+from gossipsa.core.failover.message_ids.message_id_sync import MessageIdSync
+from gossipsa.core.failover.message_ids.used_message_ids import UsedMessageIds
+from gossipsa.core.failover.ownership import conflict
+from gossipsa.core.failover.ownership.conflict import Conflicts
+from gossipsa.core.failover.repair.repairs import Repairs
+from gossipsa.core.failover.state import redirect
+from gossipsa.core.failover.state.client_context import ClientContext
+from gossipsa.core.failover.state.notices import Notices
+from gossipsa.core.failover.state.states import Event, State
+from gossipsa.core.failover.takeover.claims import Claims
+from gossipsa.core.failover.takeover.dead_gateways import LeftGateways
+from gossipsa.core.failover.takeover.priority import TakeoverPriority
+from gossipsa.core.failover.takeover.takeovers import Takeovers
 from gossipsa.core.gateway import Gateway
 from gossipsa.core.model.effects import Effect
 from gossipsa.core.model.record import ClientRecord

@@ -7,12 +7,8 @@ from typing import Any, ClassVar
 
 from msgspec.structs import replace
 
-from gossipsa.backends._reconciler.calls import Batch
-from gossipsa.backends._reconciler.entry import Step
 from gossipsa.backends.ike_daemon import Answer as IkeAnswer
 from gossipsa.backends.ike_daemon import ImportClient
-from gossipsa.backends.install.client_parts import block_of, outbound_blocks
-from gossipsa.backends.kernel._sa_keys import SaKey
 from gossipsa.backends.kernel.backend import (
     UNLIMITED_PACKETS,
     Answer,
@@ -20,6 +16,10 @@ from gossipsa.backends.kernel.backend import (
     KernelSa,
     OutboundBlock,
 )
+from gossipsa.backends.kernel.sa_keys import SaKey
+from gossipsa.backends.reconciler.calls import Batch
+from gossipsa.backends.reconciler.client_parts import block_of, outbound_blocks
+from gossipsa.backends.reconciler.entry import Step
 from gossipsa.core.addresses.listening import ListenForClients
 from gossipsa.core.model import effects
 from gossipsa.core.model.effects import Effect

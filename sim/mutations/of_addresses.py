@@ -6,12 +6,12 @@ from typing import Any
 
 from msgspec.structs import replace
 
-from gossipsa.backends._reconciler.numbers import _Key
-from gossipsa.core.addresses._vacancies import Vacancies
+from gossipsa.backends.reconciler.numbers import _Key
 from gossipsa.core.addresses.paths import PathProbes
 from gossipsa.core.addresses.service_addresses import ServiceAddresses
 from gossipsa.core.addresses.states import AddressEvent, AddressState
-from gossipsa.core.failover._numbering.numbers import TakerNumbers
+from gossipsa.core.addresses.vacancies import Vacancies
+from gossipsa.core.failover.keys.numbers import TakerNumbers
 from gossipsa.core.model.inputs import AddressesThere
 from sim.addresses import service_cluster
 from sim.mutations import drivers

@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from gossipsa.core.failover._hot_standby.arming import Armed, Arming, Stage
-from gossipsa.core.failover._hot_standby.bursts import Burst
+from gossipsa.core.failover.hot_standby.arming import Armed, Arming, Stage
+from gossipsa.core.failover.hot_standby.bursts import Burst
 from sim.mutations.mutation import Mutation, patched
 
 ARMED = "0 defer 100; 0 arm"

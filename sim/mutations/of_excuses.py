@@ -6,7 +6,7 @@ from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
 from typing import Any
 
-from gossipsa.core.clients import Clients
+from gossipsa.core.clients.clients import Clients
 from gossipsa.core.replication.replicator import Replicator
 from gossipsa.identifiers import ClientId
 from gossipsa.ipsec.security_association import ClientState

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 
-from gossipsa.client.connection import Connection
-from gossipsa.client.datagram import AgentDatagram
-from gossipsa.client.keeper import Keeper
+from gossipsa.agent.connection import Connection
+from gossipsa.agent.datagram import AgentDatagram
+from gossipsa.agent.keeper import Keeper
 from gossipsa.core.model.pinhole_datagrams import PinholeKeepalive, decode_answer
 from gossipsa.core.model.ticket_datagrams import channel_key, peek_datagram
 from gossipsa.identifiers import Endpoint, IpAddress, Secret

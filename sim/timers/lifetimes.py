@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, fields
 
-from gossipsa.core.model._lifetimes import Lifetime
+from gossipsa.core.model.lifetimes import Lifetime
 
 _CHILD = "child."
 

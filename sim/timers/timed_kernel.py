@@ -8,7 +8,7 @@ from functools import partial
 from typing import Any
 
 from gossipsa.backends.kernel.backend import NewSa, SaId
-from gossipsa.backends.kernel.memory_sad import InboundDrop, OpenedPacket, Sealed
+from gossipsa.backends.memory.sad import InboundDrop, OpenedPacket, Sealed
 from sim.kernel import SimulatedKernel
 from sim.virtual_clock import SECOND_NS, VirtualClock
 

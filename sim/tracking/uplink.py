@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from gossipsa.core.model._uplink import UplinkChecked
+from gossipsa.core.model.uplink import UplinkChecked
 from sim.cluster import Cluster
 from sim.host import Host
 from sim.network import Traffic

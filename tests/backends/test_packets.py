@@ -5,7 +5,7 @@ import struct
 from hypothesis import given
 from hypothesis import strategies as st
 
-from gossipsa.backends._packets.ip import ICMP, Packet, checksum, decode_ip
+from gossipsa.backends.packets.ip import ICMP, Packet, checksum, decode_ip
 
 
 @given(st.binary().filter(any))

@@ -21,10 +21,10 @@ import msgspec
 import trio
 from rich.table import Table
 
-from gossipsa.backends._reconciler.entry import Step
-from gossipsa.backends._reconciler.loop import BATCH_MAX
 from gossipsa.backends.batches import in_turns
 from gossipsa.backends.ike_daemon import ActivateIkeSa, IkeDaemonStarted, ImportClient
+from gossipsa.backends.reconciler.entry import Step
+from gossipsa.backends.reconciler.loop import BATCH_MAX
 from gossipsa.backends.strongswan.adapter import Charon
 from gossipsa.backends.strongswan.settings import CharonSettings
 from gossipsa.daemon import batch_size
@@ -66,7 +66,7 @@ class _LongestStep(trio.abc.Instrument):
 def measure(sizes: Sequence[int]) -> list[Work]:
     """Needs root. Raises BenchError if a client is refused, or is not found again."""
     found = []
-    # The daemon's collector looks at little at a time: see `gossipsa.daemon._process.collector`.
+    # The daemon's collector looks at little at a time: see `gossipsa.daemon.process.collector`.
     gc.disable()
     try:
         for count in sizes:

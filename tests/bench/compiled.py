@@ -19,7 +19,7 @@ _PARTS = ("core", "ikev2", "ipsec")
 _NOT_COMPILED = {
     "gossipsa/ipsec/replay_window.py",
     "gossipsa/ipsec/crypto.py",
-    "gossipsa/core/model/_wiring.py",
+    "gossipsa/core/model/wiring.py",
 }
 """mypyc fails on objects made without their constructor, modules loaded by name, and a generic dataclass."""
 _SEEDS = range(1, 17)

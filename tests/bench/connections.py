@@ -30,9 +30,9 @@ from gossipsa.cli.demo.client_states import invent_client
 from gossipsa.cli.demo.gateway_processes import GatewayProcess, comes_true, run_gateways
 from gossipsa.cli.demo.mesh_files import LoopbackAddresses, write_mesh
 from gossipsa.core.model.flows import Flow
-from gossipsa.daemon._features.connections import flow_keeper
-from gossipsa.daemon._features.connections.messages import NETLINK_NETFILTER
-from gossipsa.daemon._features.connections.table import ConntrackTable
+from gossipsa.daemon.features.conntrack import flow_keeper
+from gossipsa.daemon.features.conntrack.messages import NETLINK_NETFILTER
+from gossipsa.daemon.features.conntrack.table import ConntrackTable
 from gossipsa.identifiers import Endpoint
 from tests.bench.takeover.measure import BenchError, _know_each_other, cpu_s
 from tests.flow_samples import flow

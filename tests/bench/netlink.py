@@ -10,14 +10,14 @@ from ipaddress import ip_address, ip_network
 
 from rich.table import Table
 
-from gossipsa.backends._netlink.addresses import AddressEntry, decode_address
-from gossipsa.backends._netlink.framing import HEADER
-from gossipsa.backends._netlink.routes import TableRoute, decode_route, encode_lookup, encode_route
-from gossipsa.backends._netlink.rules import Rule, decode_rule, encode_rule
-from gossipsa.backends.kernel.xfrm._codec.messages import encode
-from gossipsa.backends.kernel.xfrm._codec.uapi import Algorithm, ReplayStateEsn, UserSaInfo, XfrmMessageType
+from gossipsa.backends.kernel.xfrm.codec.messages import encode
+from gossipsa.backends.kernel.xfrm.codec.uapi import Algorithm, ReplayStateEsn, UserSaInfo, XfrmMessageType
+from gossipsa.backends.netlink.addresses import AddressEntry, decode_address
+from gossipsa.backends.netlink.framing import HEADER
+from gossipsa.backends.netlink.routes import TableRoute, decode_route, encode_lookup, encode_route
+from gossipsa.backends.netlink.rules import Rule, decode_rule, encode_rule
 from gossipsa.core.model.flows import TCP, TCP_ESTABLISHED
-from gossipsa.daemon._features.connections.messages import encode_creation
+from gossipsa.daemon.features.conntrack.messages import encode_creation
 from tests.backends.netlink import by_pyroute2
 from tests.flow_samples import flow
 

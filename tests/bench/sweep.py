@@ -19,11 +19,11 @@ import trio.testing
 from msgspec.structs import replace
 from rich.table import Table
 
-from gossipsa.backends.install.client_parts import client_routes, outbound_blocks
 from gossipsa.backends.kernel.xfrm.kernel import XfrmKernel, XfrmSettings, open_xfrm_kernel
+from gossipsa.backends.reconciler.client_parts import client_routes, outbound_blocks
 from gossipsa.cli.demo.client_states import invent_client
 from gossipsa.core.model.effects import Report
-from gossipsa.daemon._clients.upkeep import SWEEP_S, Upkeep
+from gossipsa.daemon.clients.upkeep import SWEEP_S, Upkeep
 from gossipsa.identifiers import Endpoint
 from gossipsa.ipsec.security_association import ClientState
 from tests.backends.kernel.rigs import prepare_network, run

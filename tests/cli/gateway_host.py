@@ -7,7 +7,7 @@ import subprocess
 import time
 from pathlib import Path
 
-from gossipsa.backends.strongswan._files.configuration_file import read_settings
+from gossipsa.backends.strongswan.files.configuration_file import read_settings
 from gossipsa.daemon.config import Configuration, load_configuration
 from tests.backends.strongswan.real_charon import CHARON
 from tests.cli.operators import Operator

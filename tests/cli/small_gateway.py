@@ -11,8 +11,8 @@ from pathlib import Path
 import trio
 
 from gossipsa.cli.commands import main
-from gossipsa.daemon._admin.admin import AdminActions, AdminRequests, AdminServer
-from gossipsa.daemon._metrics.counts import Counts
+from gossipsa.daemon.admin.admin import AdminActions, AdminRequests, AdminServer
+from gossipsa.daemon.metrics.counts import Counts
 from gossipsa.status import ClientStatus, GatewayStatus, IdentityStatus, MemberStatus
 from gossipsa.wire.trust import decode_trust_list
 

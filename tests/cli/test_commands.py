@@ -29,7 +29,7 @@ def test_interrupted_command_ends_without_a_traceback(
     def interrupt(_: float) -> None:
         raise KeyboardInterrupt
 
-    monkeypatch.setattr("gossipsa.cli._operate.draining.time.sleep", interrupt)
+    monkeypatch.setattr("gossipsa.cli.operate.draining.time.sleep", interrupt)
     with daemon_answering(config.parent / "a.sock"):
         assert main(["drain", "--wait", "--config", str(config)]) == EXIT_INTERRUPTED
     assert capsys.readouterr().err.count("Traceback") == 0
@@ -44,7 +44,7 @@ def test_unknown_command_is_refused(capsys: pytest.CaptureFixture[str]) -> None:
 @pytest.mark.parametrize(
     ("loaded", "unwanted"),
     [
-        ("()", {"msgspec", "gossipsa.cli._inspect"}),
+        ("()", {"msgspec", "gossipsa.cli.inspect"}),
         ("{'status'}", {"trio", "pyroute2", "shtab"}),
         ("None", {"tomlkit"}),
     ],

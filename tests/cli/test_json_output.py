@@ -9,9 +9,9 @@ from pathlib import Path
 import msgspec
 import pytest
 
+from gossipsa.agent.pinhole_keeper import StandbyList
+from gossipsa.agent.report import ClientReport, ConnectionReport
 from gossipsa.cli import main
-from gossipsa.client.pinhole_keeper import StandbyList
-from gossipsa.client.report import ClientReport, ConnectionReport
 from tests.cli.small_gateway import STATUS, daemon_answering, enrol
 from tests.reference.json_shapes import assert_documented
 
@@ -28,7 +28,7 @@ def test_commands_print_json(
     capsys: pytest.CaptureFixture[str],
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
-    monkeypatch.setattr("gossipsa.cli._operate.draining.POLL_S", 0.0)
+    monkeypatch.setattr("gossipsa.cli.operate.draining.POLL_S", 0.0)
     enrol(config)
     capsys.readouterr()
     where = ("--json", "--config", str(config))

@@ -7,8 +7,8 @@ from ipaddress import IPv4Address, ip_address
 import pytest
 import trio
 
-from gossipsa.client.key_teller import HIDDEN, KeyTeller, start_key_teller
-from gossipsa.client.privileges import keep_capabilities
+from gossipsa.agent.key_teller import HIDDEN, KeyTeller, start_key_teller
+from gossipsa.agent.privileges import keep_capabilities
 from gossipsa.core.model.ticket_datagrams import channel_key
 from gossipsa.errors import KernelError
 

@@ -10,10 +10,10 @@ from pathlib import Path
 import msgspec
 import pytest
 
+from gossipsa.agent.pinhole_keeper import StandbyList
+from gossipsa.agent.report import ClientReport, ConnectionReport
+from gossipsa.agent.settings import load_client_settings
 from gossipsa.cli import main
-from gossipsa.client.pinhole_keeper import StandbyList
-from gossipsa.client.report import ClientReport, ConnectionReport
-from gossipsa.client.settings import load_client_settings
 from gossipsa.errors import ConfigurationError
 
 WORK = ConnectionReport(
@@ -78,13 +78,13 @@ def test_bad_configuration_is_refused_in_words(tmp_path: Path, text: str, compla
 
 
 def test_no_configuration_is_needed() -> None:
-    code = "from gossipsa.client.settings import *; print(load_client_settings(CLIENT_FILE).gateways)"
+    code = "from gossipsa.agent.settings import *; print(load_client_settings(CLIENT_FILE).gateways)"
     assert subprocess.run([sys.executable, "-c", code], capture_output=True, check=True).stdout == b"()\n"
 
 
 def test_rights_are_gone_for_good() -> None:
     code = (
-        "from gossipsa.client.privileges import keep_capabilities as keep; keep()\n"
+        "from gossipsa.agent.privileges import keep_capabilities as keep; keep()\n"
         "kept = ('CapPrm', 'CapEff', 'NoNewPrivs')\n"
         "print([line for line in open('/proc/self/status') if line.startswith(kept)])"
     )

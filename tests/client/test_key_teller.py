@@ -34,7 +34,7 @@ def test_keys_follow_from_those_of_the_kernel(tmp_path: Path, system: str) -> No
 REFUSED = """
 import trio
 from ipaddress import ip_address
-from gossipsa.client.key_teller import KeyTeller, start_key_teller
+from gossipsa.agent.key_teller import KeyTeller, start_key_teller
 from gossipsa.errors import KernelError
 async def ask(channel):
     try:

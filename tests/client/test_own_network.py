@@ -6,13 +6,13 @@ from ipaddress import ip_address
 import msgspec
 import pytest
 
-from gossipsa.backends.kernel.host_addresses import HostAddress
-from gossipsa.client.own_network import (
+from gossipsa.agent.own_network import (
     address_towards_others,
     default_interface,
     present_address,
     with_present_addresses,
 )
+from gossipsa.backends.kernel.host_addresses import HostAddress
 from gossipsa.identifiers import Endpoint, IpAddress
 from tests.client.test_pinhole_keeper import WORK
 

@@ -5,8 +5,8 @@ from ipaddress import ip_address
 import msgspec
 import pytest
 
-from gossipsa.client.connection import Connection, connections_in, outgoing_in
-from gossipsa.client.pinhole_keeper import KNOCK_INTERVAL_NS, PinholeKeeper, may_be_gateway
+from gossipsa.agent.connection import Connection, connections_in, outgoing_in
+from gossipsa.agent.pinhole_keeper import KNOCK_INTERVAL_NS, PinholeKeeper, may_be_gateway
 from gossipsa.core.model.pinhole_datagrams import PinholeKeepalive, decode_knock, encode_answer
 from gossipsa.identifiers import Endpoint
 from gossipsa.ipsec.security_association import IkeSpis

@@ -2,7 +2,7 @@
 
 import pytest
 
-from gossipsa.client.report import read_report
+from gossipsa.agent.report import read_report
 from gossipsa.errors import ConfigurationError
 
 

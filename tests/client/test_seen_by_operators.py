@@ -5,8 +5,8 @@ from __future__ import annotations
 import msgspec
 import pytest
 
-from gossipsa.cli._inspect.client_account import prospects
-from gossipsa.cli._inspect.found_client import FoundClient
+from gossipsa.cli.inspect.client_account import prospects
+from gossipsa.cli.inspect.found_client import FoundClient
 from tests.cli.small_gateway import STATUS
 
 

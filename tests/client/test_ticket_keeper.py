@@ -5,10 +5,10 @@ from ipaddress import ip_address
 import msgspec
 import pytest
 
-from gossipsa.client.connection import Connection
-from gossipsa.client.datagram import AgentDatagram
-from gossipsa.client.keeper import Keeper
-from gossipsa.client.ticket_keeper import TicketStatus
+from gossipsa.agent.connection import Connection
+from gossipsa.agent.datagram import AgentDatagram
+from gossipsa.agent.keeper import Keeper
+from gossipsa.agent.ticket_keeper import TicketStatus
 from gossipsa.core.model.pinhole_datagrams import PinholeKeepalive, decode_knock
 from gossipsa.core.model.ticket_datagrams import (
     BringTicket,

@@ -2,7 +2,7 @@ from __future__ import annotations
 
 import trio
 
-from gossipsa.client.waking_clock import WakingTimer, waking_ns
+from gossipsa.agent.waking_clock import WakingTimer, waking_ns
 
 
 def test_who_waits_is_woken_at_the_time_and_not_before() -> None:

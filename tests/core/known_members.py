@@ -5,7 +5,7 @@ from collections import defaultdict
 from gossipsa.core.model.members import Members
 from gossipsa.core.swim.member import MemberState
 from gossipsa.identifiers import BootId, GatewayInstance, GatewayName, IpAddress
-from gossipsa.wire._capabilities import Capability
+from gossipsa.wire.capabilities import Capability
 from gossipsa.wire.levels import LEVEL
 
 

@@ -9,7 +9,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from gossipsa.core.attaching import REPLICATION_WAIT_NS
+from gossipsa.core.clients.attaching import REPLICATION_WAIT_NS
 from gossipsa.core.gateway import Gateway
 from gossipsa.core.model.attachments import (
     NAMES_MAX,

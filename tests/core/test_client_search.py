@@ -9,7 +9,7 @@ import msgspec
 import pytest
 
 from gossipsa.cli.demo.client_states import invent_client
-from gossipsa.core.client_search import ClientSearch, names_of, numbers_of, traces_of
+from gossipsa.core.inspection.client_search import ClientSearch, names_of, numbers_of, traces_of
 from gossipsa.identifiers import Endpoint
 from gossipsa.ipsec.security_association import Identity
 from gossipsa.wire.codec import encode

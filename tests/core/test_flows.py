@@ -10,8 +10,8 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from gossipsa.core.flows.delivery import FlowDelivery
-from gossipsa.core.flows.scope import FlowScope
+from gossipsa.core.conntrack.delivery import FlowDelivery
+from gossipsa.core.conntrack.scope import FlowScope
 from gossipsa.core.gateway import Gateway
 from gossipsa.core.model.effects import ActivateClient, DeleteFlows, Effect, TakeAddress, WriteFlows
 from gossipsa.core.model.flow_inputs import FlowListingBegan, FlowListingEnded, FlowsChanged, FlowsEnabled

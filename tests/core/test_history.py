@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from gossipsa.core.history import CLIENTS_MAX, EVENTS_MAX, History
+from gossipsa.core.inspection.history import CLIENTS_MAX, EVENTS_MAX, History
 from gossipsa.core.model.effects import Report
 from gossipsa.identifiers import ClientId, GatewayName
 

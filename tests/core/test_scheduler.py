@@ -9,7 +9,7 @@ from types import CodeType
 
 import pytest
 
-from gossipsa.core.scheduler import ChangedMember, Entry, Membership, Priority, Scheduler, Step
+from gossipsa.core.clients.scheduler import ChangedMember, Entry, Membership, Priority, Scheduler, Step
 from gossipsa.identifiers import GatewayName
 from sim.schedule import parse_schedule
 from sim.standard import run_schedule

@@ -3,7 +3,7 @@
 import pytest
 from msgspec.structs import replace
 
-from gossipsa.core._stop_plan import StopPlan, targets
+from gossipsa.core.inspection.stop_plan import StopPlan, targets
 from gossipsa.core.model.ineligible_reasons import IneligibleReason
 from gossipsa.core.swim.messages import MemberState
 from gossipsa.status import AddressStatus, StopCost

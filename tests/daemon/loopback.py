@@ -8,8 +8,8 @@ from ipaddress import IPv4Address
 import trio
 
 from gossipsa.core.model.inputs import Input
-from gossipsa.daemon._transport.stream_listener import open_listener
-from gossipsa.daemon._transport.udp import open_udp
+from gossipsa.daemon.transport.stream_listener import open_listener
+from gossipsa.daemon.transport.udp import open_udp
 from gossipsa.identifiers import Endpoint
 
 HERE = IPv4Address("127.0.0.1")

@@ -14,7 +14,6 @@ import trio
 from gossipsa.backends.ike_daemon import ActivateIkeSa as IkeActivation
 from gossipsa.backends.ike_daemon import Answer as IkeAnswer
 from gossipsa.backends.ike_daemon import ExpectRequest, ImportClient
-from gossipsa.backends.kernel._sa_keys import KeyedSa, SaKey
 from gossipsa.backends.kernel.backend import (
     Answer,
     BlockedTraffic,
@@ -29,8 +28,9 @@ from gossipsa.backends.kernel.backend import (
     SetNumbers,
     SetPacketLimit,
 )
-from gossipsa.backends.kernel.direct_install import DirectInstall
-from gossipsa.backends.kernel.memory_sad import MemorySad
+from gossipsa.backends.kernel.sa_keys import KeyedSa, SaKey
+from gossipsa.backends.memory.ike_daemon import DirectInstall
+from gossipsa.backends.memory.sad import MemorySad
 from gossipsa.core.model.effects import ActivateClient, InstallClient, OutboundNumbers, RemoveClient
 from gossipsa.errors import ClientNotHeldError, IkeDaemonError, KernelError
 from gossipsa.identifiers import CLIENT_ID_BYTES, BootId, ClientId, Endpoint, Epoch, IpAddress

@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 import trio
 
-from gossipsa.cli._authority.authority_key_file import write_authority_key
+from gossipsa.cli.authority.authority_key_file import write_authority_key
 from gossipsa.cli.commands import EXIT_FAILED, main
 from gossipsa.cli.demo.mesh_files import LoopbackAddresses, write_mesh
 from gossipsa.key_files import read_trust_list

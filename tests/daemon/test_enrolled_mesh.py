@@ -10,7 +10,7 @@ import pytest
 import trio
 
 from gossipsa.cli.demo.mesh_files import LoopbackAddresses, write_mesh
-from gossipsa.daemon._state.state_files import read_renewed
+from gossipsa.daemon.state.state_files import read_renewed
 from gossipsa.key_files import identity_text, read_gateway_keys, trust_list_text
 from gossipsa.wire.authority import issue
 from gossipsa.wire.codec import encode

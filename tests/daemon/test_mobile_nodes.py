@@ -8,10 +8,10 @@ from random import Random
 import msgspec
 import pytest
 
-from gossipsa.backends.install.client_parts import client_routes, inbound_id, outbound_id
 from gossipsa.backends.kernel.backend import SaId
 from gossipsa.backends.kernel.client_sas import client_sas
-from gossipsa.core.failover._state.redirect import Redirect
+from gossipsa.backends.reconciler.client_parts import client_routes, inbound_id, outbound_id
+from gossipsa.core.failover.state.redirect import Redirect
 from gossipsa.core.model.settings import TakeoverSettings
 from gossipsa.identifiers import Endpoint
 from gossipsa.ikev2.message import open_message

@@ -18,14 +18,14 @@ import trio
 import trio.testing
 
 from gossipsa.core.model.effects import Report
-from gossipsa.daemon._admin.admin import AdminRequests
-from gossipsa.daemon._metrics.counts import Count, Counts
-from gossipsa.daemon._metrics.metrics_server import serve_metrics
-from gossipsa.daemon._transport.single_frames import SingleFrames
-from gossipsa.daemon._transport.stream_sender import SenderLimits, StreamSender
-from gossipsa.daemon._transport.udp import MeshSocket
-from gossipsa.daemon._transport.unread_datagrams import UnreadDatagrams
+from gossipsa.daemon.admin.admin import AdminRequests
+from gossipsa.daemon.metrics.counts import Count, Counts
+from gossipsa.daemon.metrics.metrics_server import serve_metrics
 from gossipsa.daemon.request_boundary import RequestBoundary
+from gossipsa.daemon.transport.single_frames import SingleFrames
+from gossipsa.daemon.transport.stream_sender import SenderLimits, StreamSender
+from gossipsa.daemon.transport.udp import MeshSocket
+from gossipsa.daemon.transport.unread_datagrams import UnreadDatagrams
 from gossipsa.identifiers import Endpoint, GatewayName
 from tests.daemon.admin.test_admin import Daemon, ask, serving
 from tests.daemon.test_three_gateways import until
@@ -76,7 +76,7 @@ async def test_admin_request_that_fails_is_answered_and_reported_without_the_mes
     answer = json.loads(await requests.answer(b'{"op": "metrics"}'))
     (report,) = reports
     assert answer == {"error": report.detail}
-    assert report.detail.startswith("admin request failed: ValueError at gossipsa.daemon._admin.admin:")
+    assert report.detail.startswith("admin request failed: ValueError at gossipsa.daemon.admin.admin:")
     assert KEY not in report.detail
 
 

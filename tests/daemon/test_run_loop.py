@@ -18,10 +18,10 @@ from gossipsa.core.model.inputs import (
     Started,
     TimerDue,
 )
-from gossipsa.daemon._metrics.counts import Counts
-from gossipsa.daemon._transport.unread_datagrams import UnreadDatagrams
 from gossipsa.daemon.gathered_inputs import GatheredInputs
+from gossipsa.daemon.metrics.counts import Counts
 from gossipsa.daemon.run_loop import RunLoop
+from gossipsa.daemon.transport.unread_datagrams import UnreadDatagrams
 from gossipsa.identifiers import Endpoint
 from gossipsa.ipsec.security_association import SaCounters
 from tests.daemon.loopback import HERE

@@ -12,9 +12,9 @@ from pathlib import Path
 
 import trio
 
-from gossipsa.backends.kernel.memory import MemoryKernelSettings, open_memory_kernel
+from gossipsa.backends.memory.kernel import MemoryKernelSettings, open_memory_kernel
 from gossipsa.cli.demo.mesh_files import GatewayFiles, LoopbackAddresses, write_mesh
-from gossipsa.daemon._admin.admin_client import ask_daemon
+from gossipsa.daemon.admin.admin_client import ask_daemon
 from tests.daemon.awaited_lines import AwaitedLines
 from tests.daemon.test_three_gateways import Host
 

@@ -14,11 +14,11 @@ import msgspec
 import pytest
 
 from gossipsa.backends import services
-from gossipsa.cli._setup.authority import key_file, keyring_of, own_key
-from gossipsa.cli._setup.mesh import comes_true, is_running, status_of
 from gossipsa.cli.commands import EXIT_CONFIGURATION
-from gossipsa.daemon._state.state_files import read_gateways, read_members, read_renewed
+from gossipsa.cli.setup.authority import key_file, keyring_of, own_key
+from gossipsa.cli.setup.mesh import comes_true, is_running, status_of
 from gossipsa.daemon.config import load_configuration
+from gossipsa.daemon.state.state_files import read_gateways, read_members, read_renewed
 from gossipsa.key_files import write_private_file
 from gossipsa.wire.trust import sign_trust_list
 from tests.backends.strongswan.real_charon import network_namespace
@@ -153,7 +153,7 @@ def test_cancelled_invitation_admits_no_further_gateway(hosts, monkeypatch, has_
     hosts.setup("b", "--join", piped=secret)
     hosts.setup("a", "--cancel-invitations")
     with monkeypatch.context() as patch:
-        patch.setattr("gossipsa.cli._setup.gateway.wait_for_others", lambda *_: None)
+        patch.setattr("gossipsa.cli.setup.gateway.wait_for_others", lambda *_: None)
         hosts.setup("c", "--join", piped=secret)
     assert comes_true(lambda: status_of(hosts.config("a")).refusals)
     assert status_of(hosts.config("a")).refusals[0].reason == "enrolment key closed"

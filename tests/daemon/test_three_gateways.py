@@ -14,19 +14,19 @@ from typing import Any
 import msgspec
 import trio
 
-from gossipsa.backends.kernel.memory import MemoryKernel, MemoryKernelSettings, open_memory_kernel
-from gossipsa.cli._inspect.status_view import render_status
+from gossipsa.backends.memory.kernel import MemoryKernel, MemoryKernelSettings, open_memory_kernel
 from gossipsa.cli.demo.client import Client
 from gossipsa.cli.demo.client_states import invent_client
 from gossipsa.cli.demo.mesh_files import GatewayFiles, LoopbackAddresses, write_mesh
 from gossipsa.cli.demo.traffic import ClientSockets, exchange_packets
-from gossipsa.daemon._admin.admin_client import ask_daemon
-from gossipsa.daemon._events.event_log import EventLog
-from gossipsa.daemon._events.line_writer import LineWriter
-from gossipsa.daemon._metrics.counts import Counts
+from gossipsa.cli.inspect.status_view import render_status
+from gossipsa.daemon.admin.admin_client import ask_daemon
 from gossipsa.daemon.config import load_configuration
+from gossipsa.daemon.events.event_log import EventLog
+from gossipsa.daemon.events.line_writer import LineWriter
 from gossipsa.daemon.health.summary import assess
 from gossipsa.daemon.main import open_ike_daemon
+from gossipsa.daemon.metrics.counts import Counts
 from gossipsa.daemon.service import open_service
 from gossipsa.identifiers import ClientId
 from gossipsa.ipsec.security_association import ClientState

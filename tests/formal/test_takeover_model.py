@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from formal.spin import TAKEOVER, search
-from gossipsa.core.failover._state.states import TRANSITIONS
+from gossipsa.core.failover.state.states import TRANSITIONS
 from tests.formal.model_steps import assert_steps_are_those_of_the_code
 
 _TIMEOUT_S = 240.0

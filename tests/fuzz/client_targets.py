@@ -9,10 +9,10 @@ from pathlib import Path
 
 import msgspec
 
-from gossipsa.client.connection import Connection
-from gossipsa.client.pinhole_keeper import PinholeKeeper, StandbyList
-from gossipsa.client.report import ClientReport, ConnectionReport, read_report
-from gossipsa.client.settings import load_client_settings
+from gossipsa.agent.connection import Connection
+from gossipsa.agent.pinhole_keeper import PinholeKeeper, StandbyList
+from gossipsa.agent.report import ClientReport, ConnectionReport, read_report
+from gossipsa.agent.settings import load_client_settings
 from gossipsa.core.model.pinhole_datagrams import (
     PinholeKeepalive,
     decode_answer,

@@ -5,9 +5,9 @@ from __future__ import annotations
 from collections import defaultdict
 from collections.abc import Iterator
 
-from gossipsa.backends._netlink.framing import HEADER, NetlinkFormatError
+from gossipsa.backends.netlink.framing import HEADER, NetlinkFormatError
 from gossipsa.core.model.flows import ICMPV6
-from gossipsa.daemon._features.connections.messages import decode_flow, encode_creation
+from gossipsa.daemon.features.conntrack.messages import decode_flow, encode_creation
 from tests.flow_samples import flow
 from tests.fuzz.target import Target, name_of
 

@@ -11,29 +11,27 @@ from collections.abc import Callable, Iterator
 from pathlib import Path
 from random import Random
 
-from gossipsa._input.config_table import parse_endpoint
-from gossipsa._input.seeds import parse_seed
-from gossipsa.backends._netlink.framing import read_answer, split_attributes, split_messages
-from gossipsa.backends._packets.udp import read_datagram
 from gossipsa.backends.addresses.client_packets import decode_client_packet
-from gossipsa.backends.kernel.xfrm._codec.sa_copies import decode_sa_copy
-from gossipsa.backends.kernel.xfrm._codec.sa_record import (
+from gossipsa.backends.kernel.xfrm.codec.sa_copies import decode_sa_copy
+from gossipsa.backends.kernel.xfrm.codec.sa_record import (
     decode_kernel_sa,
     decode_mark,
     decode_sa_record,
     decode_usersa_info,
 )
-from gossipsa.backends.kernel.xfrm._hot_standby.buffers import decode_own_traffic
-from gossipsa.backends.kernel.xfrm._sad.expiry import decode_expire
-from gossipsa.backends.kernel.xfrm._sad.sa_dumps import decode_changed
-from gossipsa.backends.kernel.xfrm._sad.tunnel_interfaces import decode_carrier, decode_tunnel_interface
-from gossipsa.backends.kernel.xfrm._spd.policies import decode_own_policy, decode_policy_record
-from gossipsa.backends.kernel.xfrm._spd.policy_ledger import decode_key
+from gossipsa.backends.kernel.xfrm.hot_standby.buffers import decode_own_traffic
 from gossipsa.backends.kernel.xfrm.ike_sockets import decode_ipv4, decode_ipv6
-from gossipsa.backends.strongswan._exporting.client_table import ClientTable
-from gossipsa.backends.strongswan._ha.ha_codec import HaDecodeError, HaMessage, decode, format_of
-from gossipsa.backends.strongswan._vici.sa_listing import connections_in, ike_sas_in
-from gossipsa.backends.strongswan._vici.vici_codec import (
+from gossipsa.backends.kernel.xfrm.sad.expiry import decode_expire
+from gossipsa.backends.kernel.xfrm.sad.sa_dumps import decode_changed
+from gossipsa.backends.kernel.xfrm.sad.tunnel_interfaces import decode_carrier, decode_tunnel_interface
+from gossipsa.backends.kernel.xfrm.spd.policies import decode_own_policy, decode_policy_record
+from gossipsa.backends.kernel.xfrm.spd.policy_ledger import decode_key
+from gossipsa.backends.netlink.framing import read_answer, split_attributes, split_messages
+from gossipsa.backends.packets.udp import read_datagram
+from gossipsa.backends.strongswan.exporting.client_table import ClientTable
+from gossipsa.backends.strongswan.ha.ha_codec import HaDecodeError, HaMessage, decode, format_of
+from gossipsa.backends.strongswan.vici.sa_listing import connections_in, ike_sas_in
+from gossipsa.backends.strongswan.vici.vici_codec import (
     PACKET_BYTES_MAX,
     PacketType,
     ViciDecodeError,
@@ -43,10 +41,13 @@ from gossipsa.backends.strongswan._vici.vici_codec import (
     encode_message,
     encode_packet,
 )
-from gossipsa.cli._authority.authority_key_file import read_authority_key, write_authority_key
+from gossipsa.cli.authority.authority_key_file import read_authority_key, write_authority_key
 from gossipsa.cli.web.server import decode_wish
-from gossipsa.daemon._admin import admin, admin_client
-from gossipsa.daemon._state.state_files import (
+from gossipsa.config_files.config_table import parse_endpoint
+from gossipsa.config_files.seeds import parse_seed
+from gossipsa.daemon.admin import admin, admin_client
+from gossipsa.daemon.config import load_configuration
+from gossipsa.daemon.state.state_files import (
     CALLED_FILE,
     GATEWAYS_FILE,
     MEMBERS_FILE,
@@ -60,7 +61,6 @@ from gossipsa.daemon._state.state_files import (
     read_sites,
     read_stopped,
 )
-from gossipsa.daemon.config import load_configuration
 from gossipsa.errors import ConfigurationError, GossipsaError, KernelError, PeerError
 from gossipsa.key_files import (
     read_gateway_keys,
@@ -325,7 +325,7 @@ def _operator() -> Iterator[Target]:
         refuses=(admin.RequestError,),
         seeds=tuple(json.dumps(request).encode() for request in requests),
         input_bytes_max=admin.REQUEST_BYTES_MAX,
-        covers=("gossipsa.daemon._admin.admin:_REQUEST_DECODER", name_of(admin.AdminRequests.answer)),
+        covers=("gossipsa.daemon.admin.admin:_REQUEST_DECODER", name_of(admin.AdminRequests.answer)),
         syntax=Syntax.TEXT,
         growth=400,
     )

@@ -5,15 +5,15 @@ from __future__ import annotations
 from collections.abc import Iterator
 from ipaddress import IPv4Address
 
-from gossipsa._input.config_table import read_toml
-from gossipsa.backends.strongswan._files.configuration_file import (
+from gossipsa.backends.strongswan.files.configuration_file import (
     parse_statements,
     read_settings,
     read_settings_file,
 )
-from gossipsa.backends.strongswan._files.ipsec_conf import parse_lines, read_ipsec_conf
-from gossipsa.cli.host_setup.toml_edit import parse_setting
-from gossipsa.daemon._state.state_files import IDENTITIES_FILE, read_renewed
+from gossipsa.backends.strongswan.files.ipsec_conf import parse_lines, read_ipsec_conf
+from gossipsa.cli.setup.plan.toml_edit import parse_setting
+from gossipsa.config_files.config_table import read_toml
+from gossipsa.daemon.state.state_files import IDENTITIES_FILE, read_renewed
 from gossipsa.errors import ConfigurationError, PeerError
 from gossipsa.identifiers import Endpoint
 from gossipsa.key_files import identity_text, open_input, read_enrolment_key, read_identities, read_text

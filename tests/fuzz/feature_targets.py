@@ -7,14 +7,14 @@ from collections.abc import Iterator
 
 import msgspec
 
-from gossipsa.daemon._features.drift.inventory import Inventory, unpack
-from gossipsa.daemon._features.drift.task import decode_answer
-from gossipsa.daemon._features.history import ledger
-from gossipsa.daemon._features.leases import exchange
-from gossipsa.daemon._features.leases._share import Share, Tenant
-from gossipsa.daemon._features.leases.exchange import decode_share, encode_share
-from gossipsa.daemon._features.leases.ledger import Range
-from gossipsa.daemon._features.leases.ledger_file import decode_ledgers
+from gossipsa.daemon.features.drift.inventory import Inventory, unpack
+from gossipsa.daemon.features.drift.task import decode_answer
+from gossipsa.daemon.features.history import ledger
+from gossipsa.daemon.features.leases import exchange
+from gossipsa.daemon.features.leases.exchange import decode_share, encode_share
+from gossipsa.daemon.features.leases.ledger import Range
+from gossipsa.daemon.features.leases.ledger_file import decode_ledgers
+from gossipsa.daemon.features.leases.share import Share, Tenant
 from gossipsa.errors import PeerError
 from gossipsa.ipsec.security_association import Identity
 from tests.fuzz.target import Syntax, Target, name_of

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from gossipsa.daemon._features.guards.formats import decode_answer, decode_saved
+from gossipsa.daemon.features.guards.formats import decode_answer, decode_saved
 from tests.fuzz.target import Syntax, Target, name_of
 
 _BYTES_MAX = 4096

@@ -7,8 +7,8 @@ from collections.abc import Iterator
 from functools import partial
 from random import Random
 
-from gossipsa.core.failover._numbering.message_id_sync import MessageIdSync
-from gossipsa.core.failover._switchover.stray_clients import StrayClients
+from gossipsa.core.failover.message_ids.message_id_sync import MessageIdSync
+from gossipsa.core.failover.switchover.stray_clients import StrayClients
 from gossipsa.errors import PeerError
 from gossipsa.identifiers import Endpoint, Secret
 from gossipsa.ikev2.errors import IkeMessageError

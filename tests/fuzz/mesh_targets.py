@@ -28,10 +28,11 @@ from gossipsa.core.swim.coordinates import (
     Vivaldi,
     decode_coordinate,
 )
-from gossipsa.daemon._transport.framing import FrameError, FrameReader, encode_frame
+from gossipsa.daemon.transport.framing import FrameError, FrameReader, encode_frame
 from gossipsa.errors import PeerError
 from gossipsa.identifiers import BootId, Endpoint, GatewayName
-from gossipsa.wire import _hybrid, noise, noise_handshake
+from gossipsa.wire import hybrid as _hybrid
+from gossipsa.wire import noise, noise_handshake
 from gossipsa.wire.codec import Decoder, MessageDecodeError, encode
 from gossipsa.wire.conversation import Session
 from gossipsa.wire.greetings import HANDSHAKES, Greetings

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from functools import partial
 
-from gossipsa.backends._packets.neighbours import decode_question
+from gossipsa.backends.packets.neighbours import decode_question
 from tests.daemon.features.arrivals.test_arrivals import QUESTIONS
 from tests.fuzz.target import Target, name_of
 

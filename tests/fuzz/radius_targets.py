@@ -4,21 +4,21 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from gossipsa.backends._netlink.framing import HEADER, NetlinkFormatError
 from gossipsa.backends.kernel.backend import SaId
-from gossipsa.backends.kernel.xfrm._codec.migrations import decode_migration
-from gossipsa.backends.kernel.xfrm._codec.uapi import Mark, UserSaInfo, UserSaInfoField, XfrmMessageType
-from gossipsa.backends.kernel.xfrm._sad.traffic import decode_sa_events
-from gossipsa.daemon._features.radius.capture import decode_datagram
-from gossipsa.daemon._features.radius.packet import (
+from gossipsa.backends.kernel.xfrm.codec.migrations import decode_migration
+from gossipsa.backends.kernel.xfrm.codec.uapi import Mark, UserSaInfo, UserSaInfoField, XfrmMessageType
+from gossipsa.backends.kernel.xfrm.sad.traffic import decode_sa_events
+from gossipsa.backends.netlink.framing import HEADER, NetlinkFormatError
+from gossipsa.daemon.features.radius.capture import decode_datagram
+from gossipsa.daemon.features.radius.packet import (
     Packet,
     RadiusFormatError,
     StatusType,
     decode_attributes,
     decode_packet,
 )
-from gossipsa.daemon._features.radius.session import Request, Session, decode_session
-from gossipsa.daemon._features.radius.session_file import SavedState, decode_state
+from gossipsa.daemon.features.radius.session import Request, Session, decode_session
+from gossipsa.daemon.features.radius.session_file import SavedState, decode_state
 from gossipsa.wire.codec import MessageDecodeError, encode
 from tests.backends.kernel.samples import CLIENT, CLIENT6, GATEWAY6
 from tests.backends.kernel.xfrm.migrating import encode_migration

@@ -53,23 +53,23 @@ def all_targets() -> dict[str, Target]:
 
 
 NOT_DECODERS = {
-    "gossipsa.daemon._features.guards.network_guards:load_state": "calls `decode_saved`, which has a target",
-    "gossipsa.daemon._features.history.ledger:read": "calls `decode`, which has a target",
-    "gossipsa.backends.kernel.xfrm._upkeep.notifications:Notifications.read": "only the kernel sends these",
-    "gossipsa.daemon._features.radius.session_file:read_state": "calls `decode_state`, which has a target",
+    "gossipsa.daemon.features.guards.network_guards:load_state": "calls `decode_saved`, which has a target",
+    "gossipsa.daemon.features.history.ledger:read": "calls `decode`, which has a target",
+    "gossipsa.backends.kernel.xfrm.upkeep.notifications:Notifications.read": "only the kernel sends these",
+    "gossipsa.daemon.features.radius.session_file:read_state": "calls `decode_state`, which has a target",
     "gossipsa.daemon.doctor.charon_facts:read_charon": "reads by the VICI codec, which has targets",
-    "gossipsa.cli._authority.issuing:read_own_trust_list": "calls `read_trust_list`, which has a target",
+    "gossipsa.cli.authority.issuing:read_own_trust_list": "calls `read_trust_list`, which has a target",
     "gossipsa.wire.handshake:Cipher.open": "a protocol: its classes have targets, as those below",
     "gossipsa.wire.handshake:Handshake.open_hello": "a protocol",
     "gossipsa.wire.handshake:HeardHello.answer": "a protocol",
     "gossipsa.wire.handshake:PendingHello.accept": "a protocol",
     "gossipsa.ipsec.cipher_suite:CipherSuite.open": "decodes nothing",
-    "gossipsa.backends.kernel.memory_sad:MemorySad.open_inbound": "only looks an SA up",
-    "gossipsa.core.failover._ownership.last_messages:LastMessages.hear": "only stores a message",
-    "gossipsa.backends.kernel.xfrm._codec.uapi:unpack_address": "takes 16 bytes that a struct has cut out",
-    "gossipsa.backends.kernel.xfrm._codec.uapi:StructField.decode_from": "used by tests to read back",
-    "gossipsa.backends.kernel.xfrm._codec.uapi:ReplayStateEsnField.decode_from": "used by tests to read back",
-    "gossipsa.backends.kernel.xfrm._codec.uapi:_AlgorithmField.decode_from": "used by tests to read back",
+    "gossipsa.backends.memory.sad:MemorySad.open_inbound": "only looks an SA up",
+    "gossipsa.core.failover.ends.last_messages:LastMessages.hear": "only stores a message",
+    "gossipsa.backends.kernel.xfrm.codec.uapi:unpack_address": "takes 16 bytes that a struct has cut out",
+    "gossipsa.backends.kernel.xfrm.codec.uapi:StructField.decode_from": "used by tests to read back",
+    "gossipsa.backends.kernel.xfrm.codec.uapi:ReplayStateEsnField.decode_from": "used by tests to read back",
+    "gossipsa.backends.kernel.xfrm.codec.uapi:_AlgorithmField.decode_from": "used by tests to read back",
     "gossipsa.daemon.doctor.charon_facts:parse_certificate": "the parser is that of `cryptography`",
     **{
         f"gossipsa.core.failover.{name}": "leaves the bytes to `open_message` or `is_authentic`"
@@ -81,7 +81,7 @@ NOT_DECODERS = {
         )
     },
     "gossipsa.core.addresses.paths:PathProbes.hear": "looks at a message as `ike-sign-of-life` does",
-    "gossipsa.core.failover._state.redirect:Redirect.hear": "opens by `open_message`, and never raises",
-    "gossipsa.core.failover._hot_standby.bursts:Burst.hear": "passes the message to `Redirect.hear`",
+    "gossipsa.core.failover.state.redirect:Redirect.hear": "opens by `open_message`, and never raises",
+    "gossipsa.core.failover.hot_standby.bursts:Burst.hear": "passes the message to `Redirect.hear`",
 }
 """Functions that the search finds, with the reason why no target runs them."""

@@ -6,12 +6,12 @@ from collections.abc import Iterator
 from functools import partial
 from socket import AF_INET
 
-from gossipsa.backends._netlink.addresses import decode_address
-from gossipsa.backends._netlink.framing import NetlinkFormatError, split_payload
-from gossipsa.backends._netlink.links import decode_link_state
-from gossipsa.backends._netlink.neighbours import decode_neighbour
-from gossipsa.backends._netlink.routes import decode_next_hop, decode_route
-from gossipsa.backends._netlink.rules import decode_rule
+from gossipsa.backends.netlink.addresses import decode_address
+from gossipsa.backends.netlink.framing import NetlinkFormatError, split_payload
+from gossipsa.backends.netlink.links import decode_link_state
+from gossipsa.backends.netlink.neighbours import decode_neighbour
+from gossipsa.backends.netlink.routes import decode_next_hop, decode_route
+from gossipsa.backends.netlink.rules import decode_rule
 from tests.fuzz.target import Target, name_of
 
 _HEADER = bytes([AF_INET, 24, 24, 0, 254, 4, 0, 1, 0, 0, 0, 0])

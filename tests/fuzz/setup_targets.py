@@ -5,14 +5,14 @@ from __future__ import annotations
 import tomllib
 from collections.abc import Iterator
 
-from gossipsa.cli._setup.backup import Backup
-from gossipsa.cli._setup.secret import SetupSecret, decode_secret
-from gossipsa.cli.host_setup.plan import read_if_present
-from gossipsa.cli.host_setup.pool_plan import parse_pool
-from gossipsa.cli.host_setup.settings_edit import set_setting
-from gossipsa.cli.host_setup.toml_edit import set_key
-from gossipsa.daemon.doctor._keepalived_conf import _Reader, read_configuration
+from gossipsa.cli.setup.backup import Backup
+from gossipsa.cli.setup.plan.plan import read_if_present
+from gossipsa.cli.setup.plan.pool_plan import parse_pool
+from gossipsa.cli.setup.plan.settings_edit import set_setting
+from gossipsa.cli.setup.plan.toml_edit import set_key
+from gossipsa.cli.setup.secret import SetupSecret, decode_secret
 from gossipsa.daemon.doctor.keepalived import read_addresses
+from gossipsa.daemon.doctor.keepalived_conf import _Reader, read_configuration
 from gossipsa.errors import ConfigurationError, PeerError
 from gossipsa.wire.text_form import TextKind, from_text
 from tests.fuzz.memory_files import directory

@@ -23,22 +23,22 @@ INPUT = re.compile(r"\b(bytes|bytearray|memoryview|Buffer|Path)\b")
 TEXT_PARSERS = re.compile(r"^(parse_|from_text)")
 LIBRARIES = re.compile(r"\b(json\.Decoder|json\.decode|msgpack\.Decoder|msgpack\.decode|tomllib\.loads?)\(")
 IN_A_DECODER = {
-    "client/report.py",
-    "_input/config_table.py",
-    "daemon/_admin/admin.py",
-    "daemon/_admin/admin_client.py",
+    "agent/report.py",
+    "config_files/config_table.py",
+    "daemon/admin/admin.py",
+    "daemon/admin/admin_client.py",
     "cli/demo/happenings.py",
-    "daemon/_features/guards/formats.py",
-    "cli/host_setup/configuration_plan.py",
-    "cli/host_setup/toml_edit.py",
+    "daemon/features/guards/formats.py",
+    "cli/setup/plan/configuration_plan.py",
+    "cli/setup/plan/toml_edit.py",
     "cli/web/server.py",
     "wire/codec.py",
-    "cli/_setup/backup.py",
-    "daemon/_features/drift/inventory.py",
-    "daemon/_features/drift/task.py",
-    "daemon/_features/history/ledger.py",
-    "daemon/_features/leases/exchange.py",
-    "daemon/_features/leases/ledger_file.py",
+    "cli/setup/backup.py",
+    "daemon/features/drift/inventory.py",
+    "daemon/features/drift/task.py",
+    "daemon/features/history/ledger.py",
+    "daemon/features/leases/exchange.py",
+    "daemon/features/leases/ledger_file.py",
 }
 
 

@@ -6,9 +6,9 @@ from collections.abc import Iterator
 from ipaddress import IPv4Address
 from random import Random
 
-from gossipsa.client.connection import Connection
-from gossipsa.client.keeper import Keeper
-from gossipsa.client.ticket_keeper import TicketKeeper
+from gossipsa.agent.connection import Connection
+from gossipsa.agent.keeper import Keeper
+from gossipsa.agent.ticket_keeper import TicketKeeper
 from gossipsa.core.model import ticket_datagrams as datagrams
 from gossipsa.core.model.ticket import open_ticket
 from gossipsa.core.model.ticket_datagrams import TICKET_BYTES_MAX, open_clear, open_sealed, peek_datagram

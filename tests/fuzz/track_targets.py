@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from functools import partial
 
-from gossipsa.backends._packets.hosts import decode_echo_reply
+from gossipsa.backends.packets.hosts import decode_echo_reply
 from tests.fuzz.target import Target, name_of
 
 _BYTES_MAX = 256

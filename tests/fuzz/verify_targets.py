@@ -6,8 +6,8 @@ from collections.abc import Iterator
 from functools import partial
 from ipaddress import ip_address
 
-from gossipsa.backends._packets.ip import ICMP, Packet, decode_ip
-from gossipsa.daemon._features.verify.packets import (
+from gossipsa.backends.packets.ip import ICMP, Packet, decode_ip
+from gossipsa.daemon.features.drills.packets import (
     REDIRECT,
     TOKENS,
     build_discard,

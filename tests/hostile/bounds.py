@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
-from gossipsa.core import history
-from gossipsa.core.failover._state.client_contexts import REMEMBERED_MAX
-from gossipsa.core.flows.table import FLOWS_MAX
+from gossipsa.core.conntrack.table import FLOWS_MAX
+from gossipsa.core.failover.state.client_contexts import REMEMBERED_MAX
+from gossipsa.core.inspection import history
 from gossipsa.core.replication.drops import DROPS_MAX
 from gossipsa.core.replication.lane_ledger import _RETIRED_KEYS_MAX
 from gossipsa.core.replication.recovery_requester import RETURNED_MAX

@@ -9,10 +9,10 @@ import time
 import pytest
 
 from gossipsa.core.model.effects import Report
-from gossipsa.daemon._events.event_log import EventLog
-from gossipsa.daemon._events.line_writer import LineWriter
-from gossipsa.daemon._metrics.counts import Counts
 from gossipsa.daemon.config import LogConfiguration
+from gossipsa.daemon.events.event_log import EventLog
+from gossipsa.daemon.events.line_writer import LineWriter
+from gossipsa.daemon.metrics.counts import Counts
 from gossipsa.identifiers import GatewayName
 from sim.cluster import Cluster, ClusterSettings
 from sim.virtual_clock import SECOND_NS

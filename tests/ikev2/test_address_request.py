@@ -6,7 +6,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from gossipsa.identifiers import Secret
-from gossipsa.ikev2._address_request import PROPOSALS, AddressRequest, addresses_in
+from gossipsa.ikev2.address_request import PROPOSALS, AddressRequest, addresses_in
 from gossipsa.ikev2.errors import IkeMessageError
 from gossipsa.ikev2.message import Message, encode_message
 from gossipsa.ikev2.payloads import RawPayload

@@ -10,7 +10,7 @@ import struct
 from ipaddress import ip_address
 from pathlib import Path
 
-from gossipsa.backends._packets.hosts import PING_LABEL
+from gossipsa.backends.packets.hosts import PING_LABEL
 from tests.lab import topology
 from tests.lab.capture import IKE_PORTS, Tcpdump, read_frames
 from tests.lab.gossipsa_configuration import MESH_PORT

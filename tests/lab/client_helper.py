@@ -6,7 +6,7 @@ import sys
 from collections.abc import Callable
 from typing import Any
 
-import gossipsa.client.agent  # noqa: F401  Forks have it then.
+import gossipsa.agent.agent  # noqa: F401  Forks have it then.
 from tests.lab import topology
 from tests.lab.forks import Fork, fork_module
 from tests.lab.laboratory import Laboratory

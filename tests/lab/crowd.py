@@ -17,10 +17,10 @@ from types import TracebackType
 
 from msgspec.structs import replace
 
-from gossipsa.cli._common.asking import admin_socket
+from gossipsa.cli.common.asking import admin_socket
 from gossipsa.cli.demo.client import Client
 from gossipsa.cli.demo.client_states import invent_client
-from gossipsa.daemon._admin.admin_client import decode_answer
+from gossipsa.daemon.admin.admin_client import decode_answer
 from gossipsa.identifiers import IKE_SPI_BYTES, ClientId, Endpoint
 from gossipsa.ikev2.header import NON_ESP_MARKER
 from gossipsa.ikev2.nat_detection import NatCondition

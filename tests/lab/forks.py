@@ -18,13 +18,13 @@ from collections.abc import Mapping, Sequence
 from pathlib import Path
 
 _DAEMON = (
-    "gossipsa.cli._system.running",
+    "gossipsa.cli.system.running",
     "gossipsa.cli.commands",
     "gossipsa.daemon.main",
     "gossipsa.daemon.doctor.examine",
     "gossipsa.backends.ha_guard.protection",
     "gossipsa.backends.kernel.xfrm.kernel",
-    "gossipsa.backends.kernel.xfrm._sad.preload",
+    "gossipsa.backends.kernel.xfrm.preload",
     "gossipsa.backends.strongswan.adapter",
     "gossipsa.backends.addresses.backend",
 )

@@ -19,8 +19,8 @@ from collections.abc import Sequence
 from pathlib import Path
 from typing import Any
 
-from gossipsa.cli._common.asking import admin_socket
-from gossipsa.daemon._admin.admin_client import ask_daemon
+from gossipsa.cli.common.asking import admin_socket
+from gossipsa.daemon.admin.admin_client import ask_daemon
 from gossipsa.errors import GossipsaError
 from tests.lab import topology
 from tests.lab.forks import Fork, fork_module, is_other_release

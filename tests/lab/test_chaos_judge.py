@@ -4,7 +4,7 @@ from dataclasses import replace
 
 import pytest
 
-from gossipsa.core.failover._outcome.symptoms import Symptom
+from gossipsa.core.failover.repair.symptoms import Symptom
 from tests.lab.acceptance.chaos.allowances import (
     HANDSHAKE,
     LIBRESWAN,

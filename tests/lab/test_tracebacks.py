@@ -5,7 +5,7 @@ import traceback
 import msgspec
 import pytest
 
-from gossipsa.daemon._events.event_log import EventLine, format_text
+from gossipsa.daemon.events.event_log import EventLine, format_text
 from gossipsa.daemon.request_boundary import RequestBoundary
 from tests.lab import run
 from tests.lab.laboratory import CLEAR_TEXT_FILE

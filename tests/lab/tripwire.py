@@ -9,11 +9,11 @@ import os
 from collections.abc import Callable, Sequence
 from typing import Any
 
-from gossipsa.backends._netlink.framing import NETLINK_XFRM
-from gossipsa.backends._netlink.sockets import RequestSocket
-from gossipsa.backends.kernel.xfrm._codec.uapi import XfrmMessageType
-from gossipsa.backends.strongswan._ha.ha_attributes import MessageType
-from gossipsa.backends.strongswan._ha.ha_sender import HaSender
+from gossipsa.backends.kernel.xfrm.codec.uapi import XfrmMessageType
+from gossipsa.backends.netlink.framing import NETLINK_XFRM
+from gossipsa.backends.netlink.sockets import RequestSocket
+from gossipsa.backends.strongswan.ha.ha_attributes import MessageType
+from gossipsa.backends.strongswan.ha.ha_sender import HaSender
 
 
 class _Order(ctypes.Structure):

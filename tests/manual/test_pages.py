@@ -11,8 +11,8 @@ from pathlib import Path
 
 import pytest
 
-from gossipsa.backends.strongswan._files.configuration_file import read_settings
-from gossipsa.cli.host_setup._new_configuration import CHARON_SETTINGS
+from gossipsa.backends.strongswan.files.configuration_file import read_settings
+from gossipsa.cli.setup.plan.new_configuration import CHARON_SETTINGS
 from gossipsa.daemon.config import load_configuration
 from tests.lab.acceptance.changes import jobs
 from tests.lab.acceptance.chaos.layouts import Routed

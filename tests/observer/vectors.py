@@ -9,7 +9,7 @@ from pathlib import Path
 
 import msgspec
 
-from gossipsa.core.failover._state.redirect import Redirect
+from gossipsa.core.failover.state.redirect import Redirect
 from gossipsa.core.model.failover_messages import (
     AnswerClaims,
     CeilingClaim,

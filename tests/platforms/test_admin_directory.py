@@ -3,7 +3,7 @@
 import stat
 from pathlib import Path
 
-from gossipsa.daemon._admin.admin import _listen
+from gossipsa.daemon.admin.admin import _listen
 
 
 def test_new_directory_can_be_entered_without_cap_dac_override(tmp_path: Path) -> None:

@@ -8,7 +8,7 @@ import kubernetes_validate
 import pytest
 import yaml
 
-from gossipsa.backends.strongswan._files.configuration_file import read_settings_file
+from gossipsa.backends.strongswan.files.configuration_file import read_settings_file
 from gossipsa.cli.commands import build_parser
 from tests.lab.pods import MANIFESTS, pod_spec
 

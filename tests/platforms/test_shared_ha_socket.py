@@ -10,7 +10,7 @@ from pathlib import Path
 
 import pytest
 
-from gossipsa.daemon._process.shared_ha_socket import DAEMON, KEEPER, share_ha_socket
+from gossipsa.daemon.process.shared_ha_socket import DAEMON, KEEPER, share_ha_socket
 from gossipsa.errors import ConfigurationError, GossipsaError
 from gossipsa.identifiers import Endpoint
 

@@ -11,7 +11,7 @@ import pytest
 
 from gossipsa.cli.command_parser import subcommands
 from gossipsa.cli.commands import build_parser
-from gossipsa.daemon._events.event_catalogue import EVENTS, GROUPS
+from gossipsa.daemon.events.event_catalogue import EVENTS, GROUPS
 from tests.product_files import product_files
 from tools.reference.json_outputs import OUTPUTS
 from tools.reference.pages import DIRECTORY, PAGES, render

@@ -7,8 +7,8 @@ from pathlib import Path
 
 import pytest
 
-from gossipsa.daemon._settings.config_keys import KEYS
 from gossipsa.daemon.config import load_configuration
+from gossipsa.daemon.settings.config_keys import KEYS
 from gossipsa.errors import ConfigurationError
 
 SMALLEST = {"gateway": {"listen": '"192.0.2.10:7946"'}, "ike": {"addresses": '["192.0.2.10"]'}}

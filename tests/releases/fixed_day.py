@@ -11,9 +11,9 @@ from random import Random
 import trio
 from msgspec.structs import replace
 
-from gossipsa.cli.demo._service_address import PathTestedClient, add_service_address
 from gossipsa.cli.demo.client_states import invent_client
 from gossipsa.cli.demo.mesh_files import LoopbackAddresses, write_mesh
+from gossipsa.cli.demo.service_address import PathTestedClient, add_service_address
 from gossipsa.cli.demo.traffic import ClientSockets, exchange_packets
 from gossipsa.identifiers import Endpoint
 from gossipsa.ipsec.security_association import Identity

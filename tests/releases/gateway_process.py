@@ -17,8 +17,8 @@ import trio
 
 from gossipsa.cli.demo.client_states import invent_client
 from gossipsa.cli.demo.mesh_files import GatewayFiles
-from gossipsa.daemon._admin.admin_client import DaemonUnreachableError, ask_daemon
-from gossipsa.daemon._process.graceful_restart import listening_process
+from gossipsa.daemon.admin.admin_client import DaemonUnreachableError, ask_daemon
+from gossipsa.daemon.process.graceful_restart import listening_process
 from gossipsa.identifiers import ClientId, Endpoint
 from gossipsa.ipsec.security_association import ClientState
 from gossipsa.wire.levels import encode_at

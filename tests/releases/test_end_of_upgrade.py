@@ -8,7 +8,7 @@ import msgspec
 import pytest
 
 from gossipsa.cli import main
-from gossipsa.cli._authority.trust import (
+from gossipsa.cli.authority.trust import (
     ExpulsionError,
     KnownMember,
     KnownMesh,

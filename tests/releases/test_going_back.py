@@ -10,8 +10,8 @@ from pathlib import Path
 import pytest
 
 from gossipsa.cli.demo.mesh_files import GatewayFiles, LoopbackAddresses, write_mesh
-from gossipsa.daemon._admin.admin_client import ask_daemon
-from gossipsa.daemon._process.graceful_restart import GracefulRestartError, Successor, listening_process
+from gossipsa.daemon.admin.admin_client import ask_daemon
+from gossipsa.daemon.process.graceful_restart import GracefulRestartError, Successor, listening_process
 from tests.daemon.process.test_process import Supervisor, running
 from tests.releases.earlier_release import FIRST, LATEST, NoHistoryError
 

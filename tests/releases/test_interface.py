@@ -96,12 +96,12 @@ def test_only_documented_python_names_are_offered_from_now_on(current: Interface
     page = (ROOT / _PYTHON_PAGE).read_text()
     offered = documented(current, page)
     assert {"name gossipsa.api:AdminClient.watch", "module gossipsa.api", "request drain"} <= set(offered)
-    assert "name gossipsa.core.clients:Clients.why_not_served" in current.keys() - offered.keys()
+    assert "name gossipsa.core.clients.clients:Clients.why_not_served" in current.keys() - offered.keys()
     assert "._" not in page
 
 
 def test_path_that_version_0_6_has_documented_stays() -> None:
-    assert importlib.import_module("gossipsa.backends.kernel.xfrm._sad.preload").preload_ciphers
+    assert importlib.import_module("gossipsa.backends.kernel.xfrm.preload").preload_ciphers
 
 
 def test_breaking_changes_are_found() -> None:

@@ -6,13 +6,13 @@ from ipaddress import ip_address
 import pytest
 import trio
 
-from gossipsa.daemon._features.leases.ledger import Ledger, Range
-from gossipsa.daemon._features.leases.ledger_file import LedgerFile
+from gossipsa.daemon.features.leases.ledger import Ledger, Range
+from gossipsa.daemon.features.leases.ledger_file import LedgerFile
 from tests.releases.earlier_release import FIFTH
 
 _FIFTH = """
 import pathlib, sys, trio
-from gossipsa.daemon._features.leases.ledger_file import LedgerFile
+from gossipsa.daemon.features.leases.ledger_file import LedgerFile
 file = LedgerFile(pathlib.Path(sys.argv[1]))
 ledgers = file.read("run")
 ledgers["staff"].top += 1

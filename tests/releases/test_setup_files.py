@@ -6,8 +6,8 @@ import subprocess
 import pytest
 
 from gossipsa.backends import services
-from gossipsa.cli._setup.authority import key_file
-from gossipsa.cli._setup.mesh import status_of
+from gossipsa.cli.setup.authority import key_file
+from gossipsa.cli.setup.mesh import status_of
 from tests.backends.strongswan.real_charon import needs_charon
 from tests.cli.conftest import gateway
 from tests.cli.setup.test_gateway import FILE, SWANCTL, files, run

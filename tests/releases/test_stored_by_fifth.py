@@ -9,15 +9,15 @@ from pathlib import Path
 
 import pytest
 
-from gossipsa.cli._setup.backup import Backup, Record
-from gossipsa.cli._setup.pools import stored_shared_pools
-from gossipsa.daemon._features.guards.network_guards import STATE_FILE, load_state
-from gossipsa.daemon._features.history import ledger as history
-from gossipsa.daemon._features.history.entries import Account, join
-from gossipsa.daemon._features.leases.gate import Gate
-from gossipsa.daemon._features.leases.ledger import Ledger, Range, between
-from gossipsa.daemon._features.leases.ledger_file import LedgerFile
-from gossipsa.daemon._state.state_files import KnownGateway, read_gateways
+from gossipsa.cli.setup.backup import Backup, Record
+from gossipsa.cli.setup.pools import stored_shared_pools
+from gossipsa.daemon.features.guards.network_guards import STATE_FILE, load_state
+from gossipsa.daemon.features.history import ledger as history
+from gossipsa.daemon.features.history.entries import Account, join
+from gossipsa.daemon.features.leases.gate import Gate
+from gossipsa.daemon.features.leases.ledger import Ledger, Range, between
+from gossipsa.daemon.features.leases.ledger_file import LedgerFile
+from gossipsa.daemon.state.state_files import KnownGateway, read_gateways
 from gossipsa.ipsec.security_association import Identity
 from gossipsa.key_files import read_identities
 from tests.releases.earlier_release import FIFTH, LATEST, SIXTH, NoHistoryError

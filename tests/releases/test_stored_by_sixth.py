@@ -8,8 +8,8 @@ from ipaddress import ip_address, ip_network
 import msgspec
 import pytest
 
-from gossipsa.daemon._features.ends.end_file import EndFile
-from gossipsa.daemon._state.state_files import read_sites
+from gossipsa.daemon.features.ends.end_file import EndFile
+from gossipsa.daemon.state.state_files import read_sites
 from tests.releases.earlier_release import LATEST, SIXTH
 
 _STORE = """
@@ -19,11 +19,11 @@ from pathlib import Path
 
 import msgspec
 
-from gossipsa.core.model._ends import EndKind, SessionEnd
+from gossipsa.core.model.ends import EndKind, SessionEnd
 from gossipsa.core.model.failover_messages import Ownership
 from gossipsa.core.model.sent_request import SentRequest
-from gossipsa.daemon._features.ends.end_file import EndFile
-from gossipsa.daemon._state.state_files import write_sites
+from gossipsa.daemon.features.ends.end_file import EndFile
+from gossipsa.daemon.state.state_files import write_sites
 from gossipsa.identifiers import Epoch
 from gossipsa.ipsec.security_association import IkeSpis
 
@@ -41,7 +41,7 @@ from pathlib import Path
 
 import msgspec
 
-from gossipsa.daemon._features.ends.end_file import EndFile
+from gossipsa.daemon.features.ends.end_file import EndFile
 
 print(msgspec.json.encode(EndFile(Path(sys.argv[1]), report=print).ends).decode())
 """

@@ -13,10 +13,10 @@ from pathlib import Path
 
 import pytest
 
-from gossipsa.cli._authority.authority_key_file import is_sealed, read_authority_key, write_authority_key
-from gossipsa.cli._authority.issued_identities import issued_under, recorded_grants
-from gossipsa.daemon._features.radius.session_file import read_state
-from gossipsa.daemon._state.state_files import (
+from gossipsa.cli.authority.authority_key_file import is_sealed, read_authority_key, write_authority_key
+from gossipsa.cli.authority.issued_identities import issued_under, recorded_grants
+from gossipsa.daemon.features.radius.session_file import read_state
+from gossipsa.daemon.state.state_files import (
     FORMAT_FILE,
     is_drained,
     newest_identity,

@@ -2,7 +2,7 @@
 
 import pytest
 
-from gossipsa.core.failover._recovery.recovery_source import RecoverySource
+from gossipsa.core.failover.recovery.recovery_source import RecoverySource
 from gossipsa.core.model.settings import TakeoverSettings
 from gossipsa.core.replication.recovery_requester import RecoveryRequester
 from sim.addresses.service_cluster import ServiceCluster

@@ -4,12 +4,12 @@ from pathlib import Path
 
 import pytest
 
-from gossipsa.core.failover._numbering import message_id_sync
-from gossipsa.core.failover._outcome.repairs import Repairs
-from gossipsa.core.failover._outcome.unserved_clients import UnservedClients
-from gossipsa.core.failover._ownership.custody import Custody
-from gossipsa.core.failover._recovery.recovery_source import RecoverySource
-from gossipsa.core.failover._state import rekeying
+from gossipsa.core.failover.message_ids import message_id_sync
+from gossipsa.core.failover.ownership.custody import Custody
+from gossipsa.core.failover.recovery.recovery_source import RecoverySource
+from gossipsa.core.failover.repair.repairs import Repairs
+from gossipsa.core.failover.repair.unserved_clients import UnservedClients
+from gossipsa.core.failover.state import rekeying
 from gossipsa.core.replication.store import RecordStore
 from gossipsa.core.tickets.issuing import TicketOffice
 from sim.causes import Cause

@@ -5,8 +5,8 @@ from typing import NamedTuple
 
 import pytest
 
-from gossipsa.core.failover._hot_standby import groups
-from gossipsa.core.input_router import InputRouter
+from gossipsa.core.clients.input_router import InputRouter
+from gossipsa.core.failover.hot_standby import groups
 from gossipsa.ikev2.message import peek_header
 from sim.client import Client
 from sim.play import judge

@@ -7,7 +7,7 @@ from collections.abc import Callable
 import pytest
 from msgspec.structs import replace
 
-from gossipsa.core.failover._state.move import Rival
+from gossipsa.core.failover.state.move import Rival
 from gossipsa.core.model.replication_messages import RecordVersion
 from gossipsa.identifiers import Epoch
 from sim.checkers import Patience, watch
@@ -164,7 +164,7 @@ def _site(connections):
 @pytest.mark.installs_singly
 def test_traffic_on_one_connection_of_a_site_does_not_end_its_silent_ones(monkeypatch):
     # As with parallel tunnels, the networks do not show which connection the new one replaces.
-    monkeypatch.setattr("gossipsa.core.failover._ownership.connections.may_be_one", lambda *_: True)
+    monkeypatch.setattr("gossipsa.core.failover.ownership.connections.may_be_one", lambda *_: True)
     cluster, faults = _site(3)
     faults.lull("c1", Lull.SLEEP, 4 * SECOND_NS)
     faults.lull("c2", Lull.SLEEP, 4 * SECOND_NS)

@@ -2,7 +2,7 @@
 
 import pytest
 
-from gossipsa.core.failover._hot_standby import groups
+from gossipsa.core.failover.hot_standby import groups
 from sim.kept import kept_schedules
 from sim.standard import run_schedule
 from sim.standby import with_standby

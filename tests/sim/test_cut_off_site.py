@@ -2,7 +2,7 @@
 
 import pytest
 
-from gossipsa.core.addresses._route_ranks import AddressesProven, RoutesTracked
+from gossipsa.core.addresses.route_ranks import AddressesProven, RoutesTracked
 from gossipsa.core.model.inputs import AddressAction, AddressRequested
 from sim.driver import Driver
 from sim.schedule import parse_schedule

@@ -2,8 +2,8 @@
 
 import pytest
 
-from gossipsa.backends._reconciler.reconciler import Reconciler
-from gossipsa.core.failover._outcome.repairs import Repairs
+from gossipsa.backends.reconciler.reconciler import Reconciler
+from gossipsa.core.failover.repair.repairs import Repairs
 from sim.fates import Fate
 from sim.scenarios.scenario import Outcome, with_fates
 from sim.schedule import parse_schedule

@@ -2,7 +2,7 @@
 
 import pytest
 
-from gossipsa.core.failover._takeover.installing import Installs
+from gossipsa.core.failover.takeover.installing import Installs
 from gossipsa.core.model.effects import RemoveClient
 from sim.fates import Fate
 from sim.play import play

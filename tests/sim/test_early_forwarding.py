@@ -6,7 +6,7 @@ from contextlib import nullcontext
 
 import pytest
 
-from gossipsa.core.failover._state.attempt import TakeoverAttempt
+from gossipsa.core.failover.state.attempt import TakeoverAttempt
 from sim.checkers.sequence_numbers import NumbersAreUsedOnce
 from sim.marks import watched
 from sim.mutations.mutation import patched

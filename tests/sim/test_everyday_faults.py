@@ -4,7 +4,7 @@ import errno
 
 import pytest
 
-from gossipsa.backends.kernel.memory_sad import Operation
+from gossipsa.backends.memory.sad import Operation
 from gossipsa.core.drain import StopDrainRequested
 from gossipsa.core.model.inputs import AddressAction, AddressRequested, DrainRequested
 from gossipsa.core.model.settings import TakeoverSettings

@@ -4,7 +4,7 @@ import errno
 
 import pytest
 
-from gossipsa.backends.kernel.memory_sad import Operation
+from gossipsa.backends.memory.sad import Operation
 from sim.addresses.service_cluster import ServiceCluster
 from sim.checkers import Checker, Patience
 from sim.cluster import ClusterSettings

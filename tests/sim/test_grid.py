@@ -14,7 +14,7 @@ from sim.grid.schedules import ROWS, Row
 
 _COMMAND = "import sys; from sim.__main__ import main; sys.exit(main())"
 _NO_NEW_CHILD_SA = """
-from gossipsa.core.failover._takeover.reinstallations import Reinstallations
+from gossipsa.core.failover.takeover.reinstallations import Reinstallations
 assert Reinstallations.recreate
 Reinstallations.recreate = lambda *_, **__: True
 # The former owner must resume before the new owner has rekeyed.

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from gossipsa.core.failover._recovery import recovery_source as returns
+from gossipsa.core.failover.recovery import recovery_source as returns
 from gossipsa.core.replication.recovery_requester import ASKED_MAX
 from sim.cluster import Cluster, ClusterSettings
 from sim.faults import Faults

@@ -2,7 +2,7 @@
 
 import pytest
 
-from gossipsa.core.failover._numbering.numbers import RaisedCeilings
+from gossipsa.core.failover.keys.numbers import RaisedCeilings
 from sim.schedule import parse_schedule
 from sim.standard import run_schedule
 

@@ -5,9 +5,9 @@ from __future__ import annotations
 import pytest
 
 from gossipsa.core.model import effects, inputs
-from gossipsa.core.model._ends import TerminateClient
-from gossipsa.core.model._lifetimes import ExpireChild
-from gossipsa.core.model._outcomes import BlockClient
+from gossipsa.core.model.ends import TerminateClient
+from gossipsa.core.model.lifetimes import ExpireChild
+from gossipsa.core.model.outcomes import BlockClient
 from sim.driver import Driver
 from sim.install.ike_adapter import SimulatedIkeAdapter
 from sim.install.kernel_adapter import SimulatedKernelAdapter

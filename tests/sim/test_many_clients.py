@@ -4,7 +4,7 @@ from collections import Counter
 
 import pytest
 
-from gossipsa.core.failover._state.states import State
+from gossipsa.core.failover.state.states import State
 from gossipsa.core.gateway import Gateway
 from gossipsa.core.model.outbox import Outbox
 from gossipsa.core.model.settings import TakeoverSettings

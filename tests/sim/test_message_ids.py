@@ -6,10 +6,10 @@ from collections.abc import Callable
 
 import pytest
 
-from gossipsa.core.failover._numbering import used_message_ids
-from gossipsa.core.failover._numbering.used_message_ids import UsedMessageIds
-from gossipsa.core.failover._outcome.repairs import Repairs
-from gossipsa.core.failover._state.client_context import MessageIds
+from gossipsa.core.failover.message_ids import used_message_ids
+from gossipsa.core.failover.message_ids.used_message_ids import UsedMessageIds
+from gossipsa.core.failover.repair.repairs import Repairs
+from gossipsa.core.failover.state.client_context import MessageIds
 from sim.checkers.ike_answers import QuestionsAreAnswered
 from sim.fates import Fate
 from sim.mutations.mutation import patched

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from gossipsa.core.failover._numbering.lane_sharing import LaneSharing
+from gossipsa.core.failover.keys.lane_sharing import LaneSharing
 from gossipsa.core.mesh.mesh_view import MeshView
 from gossipsa.core.model.replication_messages import ShareLanes
 from gossipsa.identifiers import GatewayInstance

@@ -5,8 +5,8 @@ from ipaddress import ip_address
 import pytest
 from msgspec.structs import replace
 
-from gossipsa.core.addresses._probes import Leg, ProbesHindered, encode_probe, is_address_probe
-from gossipsa.core.addresses._reachability import Reachability
+from gossipsa.core.addresses.probes import Leg, ProbesHindered, encode_probe, is_address_probe
+from gossipsa.core.addresses.reachability import Reachability
 from gossipsa.core.gateway import Gateway
 from gossipsa.core.model.inputs import DrillsFailed
 from gossipsa.daemon.health.summary import assess

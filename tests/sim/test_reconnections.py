@@ -44,5 +44,5 @@ def test_another_user_who_gets_the_nat_port_ends_no_session(monkeypatch):
 
 
 def test_a_session_that_could_not_be_asked_is_not_ended(monkeypatch):
-    monkeypatch.setattr("gossipsa.core.failover._takeover.serving_facts.may_contact", lambda *_, **__: False)
+    monkeypatch.setattr("gossipsa.core.failover.takeover.serving_facts.may_contact", lambda *_, **__: False)
     assert sessions_after(monkeypatch, reconnection(5000, back_ms=15000), identity="c1") == 2

@@ -7,7 +7,7 @@ import dataclasses
 import msgspec
 import pytest
 
-from gossipsa.core.failover._numbering.paced_rekeys import REKEY_REQUESTS_MAX, PacedRekeys
+from gossipsa.core.failover.keys.paced_rekeys import REKEY_REQUESTS_MAX, PacedRekeys
 from gossipsa.core.model.settings import ReplicationSettings
 from gossipsa.ikev2.nat_detection import NatCondition
 from gossipsa.ikev2.notify import Notify

@@ -2,7 +2,7 @@
 
 import pytest
 
-from gossipsa.core.failover._ownership.relays import Relays
+from gossipsa.core.failover.ownership.relays import Relays
 from gossipsa.core.model.failover_messages import RelayRequest
 from sim.fates import Fate
 from sim.scenarios.scenario import with_fates

@@ -2,7 +2,7 @@
 
 import pytest
 
-from gossipsa.core.clients import Clients
+from gossipsa.core.clients.clients import Clients
 from sim.checkers.moves import NoDismissal
 from sim.fates import Fate
 from sim.play import play

@@ -4,11 +4,11 @@ import pytest
 
 from gossipsa.core.addresses.priority import AddressPriority
 from gossipsa.core.addresses.service_addresses import ServiceAddresses
-from gossipsa.core.failover._takeover.retries import TakeoverRetries
 from gossipsa.core.failover.coordinator import Coordinator
+from gossipsa.core.failover.takeover.retries import TakeoverRetries
 from gossipsa.core.model.effects import Report
-from gossipsa.daemon._features.history.entries import join
-from gossipsa.daemon._features.history.recorder import Recorder
+from gossipsa.daemon.features.history.entries import join
+from gossipsa.daemon.features.history.recorder import Recorder
 from sim.addresses.campaign import draw_sites_schedule
 from sim.addresses.service_cluster import SERVICE_NETWORK
 from sim.addresses.sites import SitesCluster

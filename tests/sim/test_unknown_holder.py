@@ -1,7 +1,7 @@
 """A replica can get a client's release before it has heard of the gateway that has the client's address."""
 
 from gossipsa.core.addresses.places import AddressPlaces
-from gossipsa.core.failover._takeover.priority import TakeoverPriority
+from gossipsa.core.failover.takeover.priority import TakeoverPriority
 from sim.fates import Fate
 from sim.marks import watched
 from sim.play import play

@@ -4,7 +4,7 @@ from functools import partial
 
 import pytest
 
-from gossipsa.core.failover._outcome.repairs import Repairs
+from gossipsa.core.failover.repair.repairs import Repairs
 from gossipsa.daemon.health.summary import assess
 from sim.corruption import CORRUPTIONS
 from sim.fates import Fate
@@ -104,7 +104,7 @@ def test_liveness_checks_do_not_hide_that_a_client_sends_on_a_child_sa_that_died
 def test_the_last_lanes_are_not_spent():
     watch = Watch(f"{PAIR}; 0 quirk c1 windows; 8000 corrupt c1 encapsulation; {LONG}")
     with pytest.MonkeyPatch.context() as patch:
-        patch.setattr("gossipsa.core.failover._numbering.kept_keys._LANES_MIN", 1_000)
+        patch.setattr("gossipsa.core.failover.keys.kept_keys._LANES_MIN", 1_000)
         assert "clients-not-served" in watch.at(25).conditions("g1")
     assert not watch.events["client-moved"]
 

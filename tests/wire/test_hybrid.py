@@ -9,7 +9,7 @@ import pytest
 
 from gossipsa.core.gateway import Gateway
 from gossipsa.daemon.doctor.mesh_checks import check_key_exchange
-from gossipsa.wire import _hybrid
+from gossipsa.wire import hybrid as _hybrid
 from gossipsa.wire.sessions import Channel, SealError, Sessions
 from sim.schedule import parse_schedule
 from sim.standard import draw_schedule, run_schedule

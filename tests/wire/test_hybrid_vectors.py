@@ -9,7 +9,8 @@ from cryptography.hazmat.primitives.asymmetric.mlkem import MLKEM768PrivateKey
 from cryptography.hazmat.primitives.ciphers.aead import ChaCha20Poly1305
 from nacl.bindings import crypto_scalarmult, crypto_scalarmult_base
 
-from gossipsa.wire import _hybrid, noise_handshake
+from gossipsa.wire import hybrid as _hybrid
+from gossipsa.wire import noise_handshake
 from gossipsa.wire.channel import Channel
 from gossipsa.wire.conversation import Session
 from gossipsa.wire.handshake import Greeting, Parties, key_hint

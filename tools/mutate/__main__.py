@@ -15,8 +15,8 @@ from pathlib import Path
 
 import pytest
 
-from tools.mutate._conditions import Mutants
-from tools.mutate._trials import Trials
+from tools.mutate.conditions import Mutants
+from tools.mutate.trials import Trials
 
 
 def main() -> int:

@@ -11,7 +11,7 @@ from unittest.mock import patch
 
 import pytest
 
-from tools.mutate._planted_bugs import PLANTED_BUGS
+from tools.mutate.planted_bugs import PLANTED_BUGS
 
 
 class _Verdict:

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from gossipsa.daemon._declarations import EventKind
-from gossipsa.daemon._events.event_catalogue import GROUPS
+from gossipsa.daemon.declarations import EventKind
+from gossipsa.daemon.events.event_catalogue import GROUPS
 from tools.reference.markdown import anchored, link_to, prose, table
 
 _INTRODUCTION = """

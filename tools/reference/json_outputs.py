@@ -10,16 +10,16 @@ from typing import Any, NamedTuple
 
 import msgspec
 
-from gossipsa.cli._authority.trust import Handover
-from gossipsa.cli._inspect.checking import Checked
-from gossipsa.cli._inspect.found_client import FoundClient
-from gossipsa.cli._inspect.status import StatusReport
-from gossipsa.cli._operate.draining import Progress
-from gossipsa.cli._operate.real_rehearsal import RealRehearsal
-from gossipsa.client.report import ClientReport
-from gossipsa.daemon._admin.sessions import Disconnection
-from gossipsa.daemon._features.history.entries import FailoverHistory
+from gossipsa.agent.report import ClientReport
+from gossipsa.cli.authority.trust import Handover
+from gossipsa.cli.inspect.checking import Checked
+from gossipsa.cli.inspect.found_client import FoundClient
+from gossipsa.cli.inspect.status import StatusReport
+from gossipsa.cli.operate.draining import Progress
+from gossipsa.cli.operate.real_rehearsal import RealRehearsal
+from gossipsa.daemon.admin.sessions import Disconnection
 from gossipsa.daemon.doctor.mesh_diagnosis import Diagnosis
+from gossipsa.daemon.features.history.entries import FailoverHistory
 from gossipsa.status import AddressStatus, ClientStatus, Happening, Rehearsal, StopCost, Verification
 
 

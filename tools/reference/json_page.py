@@ -12,19 +12,19 @@ from typing import Any
 import msgspec
 
 from gossipsa import client_events, examination, status
-from gossipsa.cli._inspect.found_client import FoundClient, PastEvent
-from gossipsa.client.report import ConnectionReport
+from gossipsa.agent.report import ConnectionReport
+from gossipsa.cli.inspect.found_client import FoundClient, PastEvent
 from gossipsa.core.model.ineligible_reasons import IneligibleReason
-from gossipsa.daemon._admin.admin import REQUEST_BYTES_MAX
-from gossipsa.daemon._admin.admin_operations import OPERATIONS
-from gossipsa.daemon._admin.gateway_answers import Events, Found, TakeoversAnswer
-from gossipsa.daemon._admin.mesh_questions import MeshAnswer
-from gossipsa.daemon._admin.request import Request
-from gossipsa.daemon._admin.sessions import Disconnection, Session
-from gossipsa.daemon._declarations import Operation
-from gossipsa.daemon._events.event_log import EventLine
-from gossipsa.daemon._features.history.entries import FailoverHistory
-from gossipsa.daemon._features.stops.drain_progress import StopProgress
+from gossipsa.daemon.admin.admin import REQUEST_BYTES_MAX
+from gossipsa.daemon.admin.admin_operations import OPERATIONS
+from gossipsa.daemon.admin.gateway_answers import Events, Found, TakeoversAnswer
+from gossipsa.daemon.admin.mesh_questions import MeshAnswer
+from gossipsa.daemon.admin.request import Request
+from gossipsa.daemon.admin.sessions import Disconnection, Session
+from gossipsa.daemon.declarations import Operation
+from gossipsa.daemon.events.event_log import EventLine
+from gossipsa.daemon.features.history.entries import FailoverHistory
+from gossipsa.daemon.features.stops.drain_progress import StopProgress
 from gossipsa.daemon.health.conditions import Condition, Reason
 from gossipsa.daemon.health.summary import Health
 from gossipsa.status import AddressStatus

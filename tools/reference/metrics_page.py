@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
 
-from gossipsa.daemon._declarations import Family
-from gossipsa.daemon._metrics import metrics
-from gossipsa.daemon._metrics.metric_texts import COUNTERS, GAUGES, RENAMED
-from gossipsa.daemon._metrics.metrics import metric_families
+from gossipsa.daemon.declarations import Family
+from gossipsa.daemon.metrics import metrics
+from gossipsa.daemon.metrics.metric_texts import COUNTERS, GAUGES, RENAMED
+from gossipsa.daemon.metrics.metrics import metric_families
 from gossipsa.status import GatewayStatus, IdentityStatus
 from tools.reference.markdown import anchored, prose, table
 

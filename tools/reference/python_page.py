@@ -47,12 +47,12 @@ _SECTIONS = {
         "For drivers that use Linux's XFRM, and for programs that run a command in their own process.",
         {
             "backends.kernel.xfrm.kernel": ("open_xfrm_kernel", "XfrmKernel", "XfrmSettings"),
-            "backends.kernel.xfrm._sad.preload": ("preload_ciphers", "COMMON_CIPHERS"),
+            "backends.kernel.xfrm.preload": ("preload_ciphers", "COMMON_CIPHERS"),
             "cli": _EVERYTHING,
         },
     ),
 }
-_PUBLIC_PATHS = {"backends.kernel.xfrm._sad.preload": "backends.kernel.xfrm.preload"}
+_PUBLIC_PATHS = {"backends.kernel.xfrm.preload": "backends.kernel.xfrm.preload"}
 _WITH_METHODS = ("AdminClient", "Gateway")
 
 

@@ -8,13 +8,13 @@ from collections.abc import Iterator, Mapping
 from operator import attrgetter
 from pathlib import Path
 
-from gossipsa._input.setting_checks import as_typed, key_of_field
-from gossipsa.client.settings import CLIENT_FILE, ClientSettings
+from gossipsa.agent.settings import CLIENT_FILE, ClientSettings
+from gossipsa.config_files.setting_checks import as_typed, key_of_field
 from gossipsa.core.swim.settings import PROFILES, SwimSettings
-from gossipsa.daemon._features.notify.settings import NotifyProgram
-from gossipsa.daemon._settings.config_keys import KEYS, Source, fields_as_keys
-from gossipsa.daemon._settings.declaration import Table, declared
 from gossipsa.daemon.config import load_configuration
+from gossipsa.daemon.features.notify.settings import NotifyProgram
+from gossipsa.daemon.settings.config_keys import KEYS, Source, fields_as_keys
+from gossipsa.daemon.settings.declaration import Table, declared
 from tools.reference.docstrings import field_text
 from tools.reference.markdown import anchored, link_to, prose, table
 

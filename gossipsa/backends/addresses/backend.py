@@ -5,14 +5,14 @@ from __future__ import annotations
 from collections.abc import Iterable
 from typing import Protocol
 
-from gossipsa.backends.addresses._group_routes import GROUP_PROTOCOL
-from gossipsa.backends.addresses._unfinished import UnfinishedMoves
 from gossipsa.backends.addresses.command import CommandBackend
+from gossipsa.backends.addresses.group_routes import GROUP_PROTOCOL
 from gossipsa.backends.addresses.host import HostAddresses, PlacedAddress
 from gossipsa.backends.addresses.lan import LanBackend
 from gossipsa.backends.addresses.linked import LinkedAddresses
 from gossipsa.backends.addresses.route import RouteBackend
 from gossipsa.backends.addresses.settings import AddressBackendSettings
+from gossipsa.backends.addresses.unfinished import UnfinishedMoves
 from gossipsa.identifiers import Epoch, IpAddress
 
 

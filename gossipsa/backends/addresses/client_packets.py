@@ -15,10 +15,10 @@ from typing import Any
 
 import trio
 
-from gossipsa.backends._packets import bpf
-from gossipsa.backends._packets.bpf import Instruction
-from gossipsa.backends.kernel.xfrm._codec.uapi import family_of, unpack_address
+from gossipsa.backends.kernel.xfrm.codec.uapi import family_of, unpack_address
 from gossipsa.backends.kernel.xfrm.ike_sockets import open_raw_socket
+from gossipsa.backends.packets import bpf
+from gossipsa.backends.packets.bpf import Instruction
 from gossipsa.core.addresses.listening import ClientHeard, ListenForClients
 from gossipsa.core.model.inputs import Input
 from gossipsa.errors import KernelError

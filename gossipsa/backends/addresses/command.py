@@ -16,8 +16,8 @@ from functools import partial
 
 import trio
 
-from gossipsa.backends.addresses._unfinished import UnfinishedMoves
 from gossipsa.backends.addresses.host import HostAddresses, PlacedAddress, interface_index
+from gossipsa.backends.addresses.unfinished import UnfinishedMoves
 from gossipsa.backends.programs import is_exit_status, run_program
 from gossipsa.errors import GossipsaError
 from gossipsa.identifiers import Epoch, IpAddress

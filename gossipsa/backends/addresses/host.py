@@ -19,18 +19,18 @@ from contextlib import asynccontextmanager
 from ipaddress import ip_network
 from typing import NamedTuple
 
-from gossipsa.backends._netlink import rtnl
-from gossipsa.backends._netlink.addresses import IFA_F_SECONDARY, AddressEntry, list_addresses
-from gossipsa.backends._netlink.framing import NETLINK_ROUTE, NLM_F_CREATE, NLM_F_REPLACE, encode_request
-from gossipsa.backends._netlink.links import IFF_UP
-from gossipsa.backends._netlink.routes import (
+from gossipsa.backends.addresses.neighbours import Announcer
+from gossipsa.backends.kernel.xfrm.codec.uapi import family_of
+from gossipsa.backends.netlink import rtnl
+from gossipsa.backends.netlink.addresses import IFA_F_SECONDARY, AddressEntry, list_addresses
+from gossipsa.backends.netlink.framing import NETLINK_ROUTE, NLM_F_CREATE, NLM_F_REPLACE, encode_request
+from gossipsa.backends.netlink.links import IFF_UP
+from gossipsa.backends.netlink.routes import (
     TableRoute,
     encode_route,
     list_routes,
 )
-from gossipsa.backends._netlink.sockets import RequestSocket
-from gossipsa.backends.addresses.neighbours import Announcer
-from gossipsa.backends.kernel.xfrm._codec.uapi import family_of
+from gossipsa.backends.netlink.sockets import RequestSocket
 from gossipsa.errors import GossipsaError, KernelError
 from gossipsa.identifiers import Epoch, IpAddress
 

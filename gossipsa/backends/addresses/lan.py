@@ -13,10 +13,9 @@ from ipaddress import ip_network
 
 import trio
 
-from gossipsa.backends._netlink.addresses import AddressEntry
-from gossipsa.backends.addresses._devices import HostDevices, device_name, has_device
-from gossipsa.backends.addresses._group_routes import GROUP_PROTOCOL, GroupRoutes
-from gossipsa.backends.addresses._groups import AddressGroup, GroupRoute, Member
+from gossipsa.backends.addresses.devices import HostDevices, device_name, has_device
+from gossipsa.backends.addresses.group_routes import GROUP_PROTOCOL, GroupRoutes
+from gossipsa.backends.addresses.groups import AddressGroup, GroupRoute, Member
 from gossipsa.backends.addresses.host import (
     METRIC_FIRST,
     HostAddresses,
@@ -24,6 +23,7 @@ from gossipsa.backends.addresses.host import (
     interface_index,
     is_floating,
 )
+from gossipsa.backends.netlink.addresses import AddressEntry
 from gossipsa.errors import KernelError
 from gossipsa.identifiers import BOOT_ID_BYTES, BootId, Epoch, IpAddress
 

@@ -11,7 +11,7 @@ import errno
 import socket
 from contextlib import closing
 
-from gossipsa.backends._packets.link import open_packet_socket, send_announcements
+from gossipsa.backends.packets.link import open_packet_socket, send_announcements
 from gossipsa.errors import KernelError
 from gossipsa.identifiers import IpAddress
 

@@ -7,10 +7,10 @@ from dataclasses import dataclass, field
 from ipaddress import ip_network
 from typing import TypeVar
 
-from gossipsa._input.config_table import ConfigTable
-from gossipsa._input.setting_checks import SettingError, check_range
-from gossipsa._input.spellings import host_address
-from gossipsa.backends.addresses._groups import AddressGroup, GroupRoute, Member
+from gossipsa.backends.addresses.groups import AddressGroup, GroupRoute, Member
+from gossipsa.config_files.config_table import ConfigTable
+from gossipsa.config_files.setting_checks import SettingError, check_range
+from gossipsa.config_files.spellings import host_address
 from gossipsa.core.model.address_messages import ADDRESSES_MAX
 from gossipsa.core.model.settings import AddressSettings
 from gossipsa.identifiers import IpAddress

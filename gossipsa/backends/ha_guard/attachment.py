@@ -17,10 +17,10 @@ from contextlib import contextmanager, suppress
 from pathlib import Path
 from typing import NamedTuple
 
-from gossipsa._input.input_files import file_bytes, path_exists
 from gossipsa.backends.ha_guard import bpf
 from gossipsa.backends.ha_guard.bpf import Hook
 from gossipsa.backends.ha_guard.programs import bind_filter, packet_filter
+from gossipsa.config_files.input_files import file_bytes, path_exists
 from gossipsa.errors import KernelError
 
 RECORD = Path("/run/gossipsa-ha-guard.json")

@@ -12,12 +12,12 @@ from collections.abc import Iterator
 from ipaddress import ip_address
 from pathlib import Path
 
-from gossipsa._input.input_files import path_exists
 from gossipsa.backends.ha_guard.protection import inspect_protection
 from gossipsa.backends.ha_guard.sockets import udp_sockets
-from gossipsa.backends.strongswan._files.charon_configuration import read_charon_configuration
-from gossipsa.backends.strongswan._files.configuration_file import find_file
+from gossipsa.backends.strongswan.files.charon_configuration import read_charon_configuration
+from gossipsa.backends.strongswan.files.configuration_file import find_file
 from gossipsa.backends.strongswan.settings import HA_LOCAL, HA_PORT, HA_REMOTE
+from gossipsa.config_files.input_files import path_exists
 from gossipsa.errors import GossipsaError
 from gossipsa.key_files import replace_file
 

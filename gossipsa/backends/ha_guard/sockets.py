@@ -9,7 +9,7 @@ from dataclasses import dataclass
 from ipaddress import IPv6Address, ip_address
 from pathlib import Path
 
-from gossipsa._input.input_files import path_exists
+from gossipsa.config_files.input_files import path_exists
 from gossipsa.identifiers import Endpoint
 
 _TABLES = Path("/proc/thread-self/net")

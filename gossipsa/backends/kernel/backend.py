@@ -11,8 +11,8 @@ from typing import TYPE_CHECKING, Protocol
 
 import msgspec
 
-from gossipsa.backends.kernel._scope import Scope
 from gossipsa.backends.kernel.prefix import Prefix
+from gossipsa.backends.kernel.scope import Scope
 from gossipsa.errors import KernelError
 from gossipsa.identifiers import Endpoint, IpAddress, Secret
 from gossipsa.ipsec.security_association import IpsecMode
@@ -22,7 +22,7 @@ if TYPE_CHECKING:
     # Needed only for the channel types. The simulator imports this module and must not need trio.
     import trio
 
-    from gossipsa.backends.kernel._sa_keys import KeyedSa, SaKey
+    from gossipsa.backends.kernel.sa_keys import KeyedSa, SaKey
 
 UNLIMITED_PACKETS = 2**64 - 1
 """XFRM_INF: no limit."""

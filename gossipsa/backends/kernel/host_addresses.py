@@ -11,7 +11,7 @@ from typing import NamedTuple
 
 import trio
 
-from gossipsa.backends._netlink import addresses
+from gossipsa.backends.netlink import addresses
 from gossipsa.errors import KernelError
 from gossipsa.identifiers import IpAddress
 

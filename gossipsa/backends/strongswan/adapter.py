@@ -16,8 +16,8 @@ from functools import partial
 import trio
 from msgspec.structs import replace
 
-from gossipsa.backends._child_policies import ChildPolicies
 from gossipsa.backends.batches import in_turns
+from gossipsa.backends.child_policies import ChildPolicies
 from gossipsa.backends.ike_daemon import (
     ActivateIkeSa,
     Answer,
@@ -26,23 +26,24 @@ from gossipsa.backends.ike_daemon import (
     ImportClient,
 )
 from gossipsa.backends.kernel.backend import KernelSa, SaId
-from gossipsa.backends.strongswan._exporting.client_table import ClientTable, TableLimits
-from gossipsa.backends.strongswan._exporting.follower import (
+from gossipsa.backends.strongswan.errors import CharonRefusedError, CharonUnavailableError
+from gossipsa.backends.strongswan.exporting.client_table import ClientTable, TableLimits
+from gossipsa.backends.strongswan.exporting.follower import (
     CLIENTS_A_TURN,
     CharonFollower,
     CharonSession,
     CounterName,
 )
-from gossipsa.backends.strongswan._exporting.lifetimes import listed_lifetimes
-from gossipsa.backends.strongswan._exporting.networks import networks_behind
-from gossipsa.backends.strongswan._files.configured_children import ConfiguredChildren
-from gossipsa.backends.strongswan._ha.ha_attributes import Attribute, MessageType
-from gossipsa.backends.strongswan._ha.ha_codec import HaMessage, IkeId, encode_in_each
-from gossipsa.backends.strongswan._ha.ha_sender import HaDelivery
-from gossipsa.backends.strongswan._ha.ha_socket import HaSocket
-from gossipsa.backends.strongswan._ha.lease_messages import LeaseWatcher, keeping_messages
-from gossipsa.backends.strongswan._importing.activation import Activation, Activator, borrowed_addresses
-from gossipsa.backends.strongswan._importing.import_plan import (
+from gossipsa.backends.strongswan.exporting.lifetimes import listed_lifetimes
+from gossipsa.backends.strongswan.exporting.networks import networks_behind
+from gossipsa.backends.strongswan.files.configured_children import ConfiguredChildren
+from gossipsa.backends.strongswan.ha.ha_attributes import Attribute, MessageType
+from gossipsa.backends.strongswan.ha.ha_codec import HaMessage, IkeId, encode_in_each
+from gossipsa.backends.strongswan.ha.ha_sender import HaDelivery
+from gossipsa.backends.strongswan.ha.ha_socket import HaSocket
+from gossipsa.backends.strongswan.ha.lease_messages import LeaseWatcher, keeping_messages
+from gossipsa.backends.strongswan.importing.activation import Activation, Activator, borrowed_addresses
+from gossipsa.backends.strongswan.importing.import_plan import (
     NO_OPERATION,
     child_delete_message,
     delete_messages,
@@ -51,27 +52,26 @@ from gossipsa.backends.strongswan._importing.import_plan import (
     remote_address_message,
     with_barrier,
 )
-from gossipsa.backends.strongswan._importing.importer import Importer
-from gossipsa.backends.strongswan._importing.listing import list_aside
-from gossipsa.backends.strongswan._importing.stand_ins import as_importable, stand_ins
-from gossipsa.backends.strongswan._importing.suitability import CharonMeans, check_client
-from gossipsa.backends.strongswan._pools.address_pools import AddressPools
-from gossipsa.backends.strongswan._vici.sa_listing import (
+from gossipsa.backends.strongswan.importing.importer import Importer
+from gossipsa.backends.strongswan.importing.listing import list_aside
+from gossipsa.backends.strongswan.importing.stand_ins import as_importable, stand_ins
+from gossipsa.backends.strongswan.importing.suitability import CharonMeans, check_client
+from gossipsa.backends.strongswan.pools.address_pools import AddressPools
+from gossipsa.backends.strongswan.segments import segment_of
+from gossipsa.backends.strongswan.settings import CharonSettings
+from gossipsa.backends.strongswan.vici.sa_listing import (
     ESTABLISHED,
     PASSIVE,
     Connections,
     ListedIkeSa,
     rekey_times,
 )
-from gossipsa.backends.strongswan.errors import CharonRefusedError, CharonUnavailableError
-from gossipsa.backends.strongswan.segments import segment_of
-from gossipsa.backends.strongswan.settings import CharonSettings
-from gossipsa.core.model._final_states import RekeyTimesListed
-from gossipsa.core.model._ike_daemon import UNINTERRUPTIBLE, TerminationsFound
-from gossipsa.core.model._ikev1 import Ikev1Peer
-from gossipsa.core.model._wiring import require_wired
+from gossipsa.core.model.final_states import RekeyTimesListed
+from gossipsa.core.model.ike_daemon import UNINTERRUPTIBLE, TerminationsFound
+from gossipsa.core.model.ikev1 import Ikev1Peer
 from gossipsa.core.model.ineligible_reasons import IneligibleReason
 from gossipsa.core.model.inputs import Deletion
+from gossipsa.core.model.wiring import require_wired
 from gossipsa.errors import CallerError, ClientNotHeldError, IkeDaemonError
 from gossipsa.identifiers import ClientId, IpAddress
 from gossipsa.ipsec.security_association import ChildSa, ClientState, IkeSpis

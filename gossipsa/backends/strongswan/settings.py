@@ -6,8 +6,8 @@ from dataclasses import dataclass
 from ipaddress import IPv4Address
 from pathlib import Path
 
-from gossipsa._input.setting_checks import SettingError, check_range
 from gossipsa.backends.strongswan.segments import SEGMENTS_MAX
+from gossipsa.config_files.setting_checks import SettingError, check_range
 from gossipsa.identifiers import Endpoint, IpNetwork
 
 HA_PORT = 4510

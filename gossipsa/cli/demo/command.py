@@ -6,7 +6,6 @@ import argparse
 from functools import partial
 
 from gossipsa.cli.command_parser import describe
-from gossipsa.cli.demo._hints import typed_command
 from gossipsa.cli.demo.arguments import (
     add_failover_arguments,
     add_mesh_arguments,
@@ -14,6 +13,7 @@ from gossipsa.cli.demo.arguments import (
     check_playground,
     demo_options,
 )
+from gossipsa.cli.demo.hints import typed_command
 from gossipsa.errors import GossipsaError
 
 
@@ -51,7 +51,7 @@ def _demo(parser: argparse.ArgumentParser, options: argparse.Namespace) -> None:
         mesh = DaemonPlayground(gateways=options.gateways, clients=options.clients)
         serve_playground(mesh, port=options.port)
         return
-    from gossipsa.cli.demo._pair import show_pair  # noqa: PLC0415
+    from gossipsa.cli.demo.pair import show_pair  # noqa: PLC0415
     from gossipsa.cli.demo.run import run_until_interrupted  # noqa: PLC0415
 
     if options.out is None and options.format != parser.get_default("format"):

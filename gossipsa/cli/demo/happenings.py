@@ -9,7 +9,7 @@ from pathlib import Path
 import msgspec
 
 from gossipsa.cli.demo.mesh_files import GatewayFiles
-from gossipsa.daemon._events.event_log import EventLine
+from gossipsa.daemon.events.event_log import EventLine
 
 _DECODER = msgspec.json.Decoder(EventLine)
 _STATE_AFTER = {

@@ -5,7 +5,7 @@ from __future__ import annotations
 import struct
 from ipaddress import IPv4Address
 
-from gossipsa.backends._packets.ip import HEADER_BYTES, Packet
+from gossipsa.backends.packets.ip import HEADER_BYTES, Packet
 
 _NUMBER = struct.Struct("!Q")
 _PROTOCOL = 253  # RFC 3692: use for experimentation and testing

@@ -15,7 +15,7 @@ from contextlib import suppress
 from ipaddress import IPv4Address
 from pathlib import Path
 
-from gossipsa.cli.demo._service_address import SERVICE_INDEX
+from gossipsa.cli.demo.service_address import SERVICE_INDEX
 
 _CLONE_NEWUSER, _CLONE_NEWNET = 0x10000000, 0x40000000
 _GATEWAYS = IPv4Address("10.83.0.0")

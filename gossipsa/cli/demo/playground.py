@@ -15,8 +15,6 @@ from typing import Any
 
 import trio
 
-from gossipsa.cli.demo._hints import typed_command
-from gossipsa.cli.demo._service_address import PathTestedClient, add_service_address, holds_address
 from gossipsa.cli.demo.client import Client
 from gossipsa.cli.demo.client_states import invent_client
 from gossipsa.cli.demo.gateway_processes import (
@@ -26,11 +24,13 @@ from gossipsa.cli.demo.gateway_processes import (
     know_each_other,
     run_gateways,
 )
+from gossipsa.cli.demo.hints import typed_command
 from gossipsa.cli.demo.interruption import run_interruptibly
 from gossipsa.cli.demo.mesh_files import GatewayFiles, LoopbackAddresses, write_new_mesh
 from gossipsa.cli.demo.own_network import OwnNetwork
+from gossipsa.cli.demo.service_address import PathTestedClient, add_service_address, holds_address
 from gossipsa.cli.demo.traffic import ClientSockets, exchange_packets
-from gossipsa.daemon._admin.admin_client import DaemonUnreachableError, ask_daemon
+from gossipsa.daemon.admin.admin_client import DaemonUnreachableError, ask_daemon
 from gossipsa.errors import GossipsaError
 from gossipsa.identifiers import Endpoint
 

@@ -6,7 +6,7 @@ from collections.abc import Iterable
 
 import msgspec
 
-from gossipsa.cli._inspect.events import phrase
+from gossipsa.cli.inspect.events import phrase
 from gossipsa.plain_text import plain, plural
 from gossipsa.status import ClientCourse, TakeoverAccount
 

@@ -8,15 +8,15 @@ from typing import Literal
 
 import msgspec
 
-from gossipsa.cli._common.outcomes import describe_failover
-from gossipsa.cli._inspect.status_view import remarks_of
+from gossipsa.cli.common.outcomes import describe_failover
+from gossipsa.cli.inspect.status_view import remarks_of
 from gossipsa.cli.web.films import Film
-from gossipsa.core.outages import MOVING
-from gossipsa.daemon._process.version import actual_release
+from gossipsa.core.inspection.outages import MOVING
 from gossipsa.daemon.health.client_reasons import count_protected
 from gossipsa.daemon.health.conditions import Condition, Reason, Severity
 from gossipsa.daemon.health.gateway_reasons import reachable_peers
 from gossipsa.daemon.health.summary import Health, State, assess, not_checked_reason
+from gossipsa.daemon.process.version import actual_release
 from gossipsa.examination import named
 from gossipsa.plain_text import plain, plural
 from gossipsa.status import AddressStatus, DrillResult, GatewayStatus, MemberStatus, Unserved, UnservedClient

@@ -12,21 +12,21 @@ from typing import Any, Generic, TypeVar
 
 import msgspec
 
-from gossipsa.cli._common.mesh_answers import MeshAnswers
-from gossipsa.cli._common.times import now_s
-from gossipsa.cli._inspect.client_account import headline, particulars, prospects
-from gossipsa.cli._inspect.event_stream import EventStream
-from gossipsa.cli._inspect.events import phrase
-from gossipsa.cli._inspect.found_client import put_together
-from gossipsa.cli.web._client_total import ClientTotal
-from gossipsa.cli.web._moves import Moves
-from gossipsa.cli.web._routine import is_routine
+from gossipsa.cli.common.mesh_answers import MeshAnswers
+from gossipsa.cli.common.times import now_s
+from gossipsa.cli.inspect.client_account import headline, particulars, prospects
+from gossipsa.cli.inspect.event_stream import EventStream
+from gossipsa.cli.inspect.events import phrase
+from gossipsa.cli.inspect.found_client import put_together
+from gossipsa.cli.web.client_total import ClientTotal
 from gossipsa.cli.web.films import Film, make_films
 from gossipsa.cli.web.history import History, Sample, sample_of
+from gossipsa.cli.web.moves import Moves
 from gossipsa.cli.web.outlook import Outlook, look_out
-from gossipsa.daemon._admin.admin_client import DaemonRefusedError
-from gossipsa.daemon._events.event_catalogue import level_of
-from gossipsa.daemon._events.event_details import detail_in_words
+from gossipsa.cli.web.routine import is_routine
+from gossipsa.daemon.admin.admin_client import DaemonRefusedError
+from gossipsa.daemon.events.event_catalogue import level_of
+from gossipsa.daemon.events.event_details import detail_in_words
 from gossipsa.errors import GossipsaError
 from gossipsa.plain_text import plain
 from gossipsa.status import ClientStatus, GatewayStatus, TakeoverAccount, Unserved

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from gossipsa.core.addresses.states import AddressState
-from gossipsa.core.failover._takeover.dead_gateways import IkeLiveness
+from gossipsa.core.failover.takeover.dead_gateways import IkeLiveness
 from gossipsa.core.model.address_messages import AddressClaim, HoldReason
 from gossipsa.identifiers import BOOT_ID_BYTES, BootId, Epoch, GatewayName, IpAddress
 

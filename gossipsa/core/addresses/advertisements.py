@@ -4,13 +4,13 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from gossipsa.core.addresses._reachability import Reachability
 from gossipsa.core.addresses.address import NO_EPOCH, ServiceAddress
 from gossipsa.core.addresses.part import AddressComponent, AddressDependencies
 from gossipsa.core.addresses.paths import PathProbes
+from gossipsa.core.addresses.reachability import Reachability
 from gossipsa.core.addresses.served_clients import Copies
 from gossipsa.core.addresses.states import AddressState
-from gossipsa.core.failover._virtual_ips.unused_routes import SETTLING_NS
+from gossipsa.core.failover.virtual_ips.unused_routes import SETTLING_NS
 from gossipsa.core.model.address_messages import (
     ADDRESSES_MAX,
     AddressClaim,

@@ -14,7 +14,7 @@ from gossipsa.core.addresses.advertisements import Advertisements
 from gossipsa.core.addresses.part import AddressComponent, AddressDependencies
 from gossipsa.core.addresses.priority import AddressPriority
 from gossipsa.core.addresses.states import OURS, AddressEvent, AddressState
-from gossipsa.core.failover._takeover.dead_gateways import IkeLiveness, IkeVerdict
+from gossipsa.core.failover.takeover.dead_gateways import IkeLiveness, IkeVerdict
 from gossipsa.core.model.address_messages import AddressVerdict, AnswerForAddress, AskForAddress, HoldReason
 from gossipsa.core.model.effects import TakeAddress
 from gossipsa.core.timers import Timers, earliest

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from msgspec.structs import replace
 
-from gossipsa.core.addresses._reachability import Reachability
 from gossipsa.core.addresses.address import ServiceAddress
 from gossipsa.core.addresses.part import AddressComponent, AddressDependencies
+from gossipsa.core.addresses.reachability import Reachability
 from gossipsa.core.addresses.served_clients import AddressClientCount
 from gossipsa.core.addresses.states import OURS
 from gossipsa.core.model.address_messages import Probing

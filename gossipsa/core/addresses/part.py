@@ -7,10 +7,10 @@ import msgspec
 from gossipsa.core.addresses.served_clients import AddressClients
 from gossipsa.core.addresses.standbys import Standbys
 from gossipsa.core.addresses.table import AddressTable
-from gossipsa.core.model._uplink import Uplink
 from gossipsa.core.model.members import Members
 from gossipsa.core.model.outbox import Outbox
 from gossipsa.core.model.settings import GatewaySettings
+from gossipsa.core.model.uplink import Uplink
 from gossipsa.identifiers import GatewayInstance
 
 

@@ -15,7 +15,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable
 
-from gossipsa.core.model._wiring import Unwired
+from gossipsa.core.model.wiring import Unwired
 from gossipsa.identifiers import IKE_SPI_BYTES, Endpoint, IpAddress
 from gossipsa.ikev2.header import Header
 from gossipsa.ikev2.liveness import (

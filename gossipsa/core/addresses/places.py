@@ -9,7 +9,7 @@ from gossipsa.core.addresses.part import AddressComponent, AddressDependencies
 from gossipsa.core.addresses.paths import PathProbes
 from gossipsa.core.addresses.priority import AddressPriority
 from gossipsa.core.addresses.states import OURS, AddressState
-from gossipsa.core.failover._takeover.dead_gateways import IkeVerdict
+from gossipsa.core.failover.takeover.dead_gateways import IkeVerdict
 from gossipsa.core.model.address_messages import HoldReason
 from gossipsa.core.model.members import is_running
 from gossipsa.identifiers import GatewayInstance, GatewayName, IpAddress

@@ -17,14 +17,10 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator
 
-from gossipsa.core.addresses._failed_moves import FailedMoves
-from gossipsa.core.addresses._probes import AddressProbeReceived, ProbesHindered
-from gossipsa.core.addresses._reachability import Reachability
-from gossipsa.core.addresses._route_ranks import RouteRanks, RoutesTracked
-from gossipsa.core.addresses._vacancies import Vacancies
 from gossipsa.core.addresses.address import ServiceAddress
 from gossipsa.core.addresses.advertisements import Advertisements
 from gossipsa.core.addresses.election import Election
+from gossipsa.core.addresses.failed_moves import FailedMoves
 from gossipsa.core.addresses.inspection import AddressInspection
 from gossipsa.core.addresses.listening import ClientHeard, ListenForClients
 from gossipsa.core.addresses.part import AddressComponent, AddressDependencies
@@ -32,15 +28,17 @@ from gossipsa.core.addresses.pending_releases import PendingReleases
 from gossipsa.core.addresses.places import AddressPlaces
 from gossipsa.core.addresses.planned import PlannedPasses
 from gossipsa.core.addresses.priority import AddressPriority
+from gossipsa.core.addresses.probes import AddressProbeReceived, ProbesHindered
+from gossipsa.core.addresses.reachability import Reachability
+from gossipsa.core.addresses.route_ranks import RouteRanks, RoutesTracked
 from gossipsa.core.addresses.served_clients import AddressClients, Awaited, Copies
 from gossipsa.core.addresses.standbys import Standbys
 from gossipsa.core.addresses.states import OURS, TRANSITIONS, AddressEvent, AddressState
 from gossipsa.core.addresses.table import AddressTable
-from gossipsa.core.failover._switchover.freezes import POLL_NS, Freezes
-from gossipsa.core.failover._virtual_ips.unused_routes import SETTLING_NS
-from gossipsa.core.model._address_evidence import GroupsChecked, RoutesExported, TrapsConfigured
-from gossipsa.core.model._ike_daemon import IkeDaemon
-from gossipsa.core.model._uplink import Uplink
+from gossipsa.core.addresses.vacancies import Vacancies
+from gossipsa.core.failover.switchover.freezes import POLL_NS, Freezes
+from gossipsa.core.failover.virtual_ips.unused_routes import SETTLING_NS
+from gossipsa.core.model.address_evidence import GroupsChecked, RoutesExported, TrapsConfigured
 from gossipsa.core.model.address_messages import (
     AddressClaim,
     AddressMessage,
@@ -55,6 +53,7 @@ from gossipsa.core.model.address_messages import (
     TellAddresses,
 )
 from gossipsa.core.model.effects import LeaveAddress, ProveAddress, RememberPins, TakeAddress
+from gossipsa.core.model.ike_daemon import IkeDaemon
 from gossipsa.core.model.inputs import (
     AddressAction,
     AddressesThere,
@@ -67,6 +66,7 @@ from gossipsa.core.model.inputs import (
 from gossipsa.core.model.members import Members
 from gossipsa.core.model.outbox import Outbox
 from gossipsa.core.model.settings import GatewaySettings
+from gossipsa.core.model.uplink import Uplink
 from gossipsa.core.replication.owned_record import OwnedRecord
 from gossipsa.core.timers import Timers, earliest
 from gossipsa.identifiers import Epoch, GatewayInstance, GatewayName, IpAddress

@@ -17,7 +17,7 @@ from collections.abc import Callable, Iterable
 from functools import partial
 from ipaddress import ip_network
 
-from gossipsa.core.addresses._group_reports import GroupReports
+from gossipsa.core.addresses.group_reports import GroupReports
 from gossipsa.core.model.address_messages import TAKERS_MAX, AddressNetwork, TellAddresses
 from gossipsa.core.model.members import Members, drops_traffic, path_delay_ns
 from gossipsa.core.model.settings import AddressSettings, ReplicationSettings

@@ -2,7 +2,7 @@
 
 docs/internals/failover.md explains the design and defines the rule labels (R0 to R15, J1 to J9) that comments
 cite. This package does no IO. Its components receive inputs and the current time, and put effects, mesh
-messages and events into the `Outbox`. `core/parts.py` constructs them.
+messages and events into the `Outbox`. `core/clients/parts.py` constructs them.
 
 Start with `_takeover/serving.py`, which decides whether this gateway may serve a client now.
 

@@ -10,30 +10,30 @@ from collections import Counter
 from collections.abc import Callable, Iterator, Mapping
 from functools import partial
 
-from gossipsa.core.failover._hot_standby.arming import Arming
-from gossipsa.core.failover._hot_standby.group_claims import GroupGrants
-from gossipsa.core.failover._hot_standby.groups import Cause, GroupTakeovers
-from gossipsa.core.failover._numbering.numbers import TakerNumbers
-from gossipsa.core.failover._state.attempt import Exposure
-from gossipsa.core.failover._state.client_context import ClientContext
-from gossipsa.core.failover._state.part import FailoverComponent, FailoverDependencies
-from gossipsa.core.failover._state.redirect import is_address_update
-from gossipsa.core.failover._state.states import AWAITING_CLIENT, Event, State
-from gossipsa.core.failover._takeover.announcer import Announcer
-from gossipsa.core.failover._takeover.claims import Claims
-from gossipsa.core.failover._takeover.dead_gateways import DeadGateways
-from gossipsa.core.failover._takeover.pinholes import NatPinholes
-from gossipsa.core.failover._takeover.priority import TakeoverPriority
-from gossipsa.core.failover._takeover.serving import Reason, why_not_serve, why_wait_is_normal
-from gossipsa.core.failover._takeover.serving_facts import ClientFacts, Step
-from gossipsa.core.failover._takeover.sleepers import Sleepers
-from gossipsa.core.failover._takeover.takeovers import Takeovers
-from gossipsa.core.model._ike_daemon import NOT_INSTALLED
-from gossipsa.core.model._wiring import Unwired
+from gossipsa.core.failover.hot_standby.arming import Arming
+from gossipsa.core.failover.hot_standby.group_claims import GroupGrants
+from gossipsa.core.failover.hot_standby.groups import Cause, GroupTakeovers
+from gossipsa.core.failover.keys.numbers import TakerNumbers
+from gossipsa.core.failover.state.attempt import Exposure
+from gossipsa.core.failover.state.client_context import ClientContext
+from gossipsa.core.failover.state.part import FailoverComponent, FailoverDependencies
+from gossipsa.core.failover.state.redirect import is_address_update
+from gossipsa.core.failover.state.states import AWAITING_CLIENT, Event, State
+from gossipsa.core.failover.takeover.announcer import Announcer
+from gossipsa.core.failover.takeover.claims import Claims
+from gossipsa.core.failover.takeover.dead_gateways import DeadGateways
+from gossipsa.core.failover.takeover.pinholes import NatPinholes
+from gossipsa.core.failover.takeover.priority import TakeoverPriority
+from gossipsa.core.failover.takeover.serving import Reason, why_not_serve, why_wait_is_normal
+from gossipsa.core.failover.takeover.serving_facts import ClientFacts, Step
+from gossipsa.core.failover.takeover.sleepers import Sleepers
+from gossipsa.core.failover.takeover.takeovers import Takeovers
 from gossipsa.core.model.failover_messages import ClaimGroup, EndClaims, Offer, OfferClients, OfferOutcome
+from gossipsa.core.model.ike_daemon import NOT_INSTALLED
 from gossipsa.core.model.record import ClientRecord
 from gossipsa.core.model.replication_messages import CounterUpdate, RecordVersion
 from gossipsa.core.model.sent_request import SentRequest
+from gossipsa.core.model.wiring import Unwired
 from gossipsa.core.timers import earliest
 from gossipsa.identifiers import ClientId, Endpoint, Epoch, GatewayInstance, GatewayName, IpAddress
 from gossipsa.ikev2.authenticity import is_recent_request

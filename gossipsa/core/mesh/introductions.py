@@ -14,7 +14,7 @@ from enum import Enum
 
 import msgspec
 
-from gossipsa.core.mesh._refusals import Refusals, code_of, reason_of
+from gossipsa.core.mesh.refusals import Refusals, code_of, reason_of
 from gossipsa.core.model.effects import SendDatagram, SendFrame
 from gossipsa.core.model.outbox import Outbox
 from gossipsa.core.swim.token_bucket import TokenBucket

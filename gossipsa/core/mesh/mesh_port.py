@@ -16,10 +16,10 @@ from gossipsa.core.model.outbox import Outbox
 from gossipsa.core.swim.swim import Swim
 from gossipsa.identifiers import BootId, Endpoint, GatewayInstance, GatewayName
 from gossipsa.status import RefusalStatus
-from gossipsa.wire._hybrid import is_key_share
 from gossipsa.wire.channel import UNEXPECTED_WELCOME
 from gossipsa.wire.codec import MessageDecodeError, encode
 from gossipsa.wire.handshake import is_handshake, is_hello
+from gossipsa.wire.hybrid import is_key_share
 from gossipsa.wire.introduction import INTRODUCTION_BYTES, IntroductionError, trust_datagram
 from gossipsa.wire.keyring import Keyring
 from gossipsa.wire.levels import NotAtLevelError

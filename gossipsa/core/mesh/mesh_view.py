@@ -5,13 +5,13 @@ from __future__ import annotations
 from collections.abc import Callable
 
 from gossipsa.core.mesh.mesh_message import METADATA_DECODER, GatewayMetadata
-from gossipsa.core.model._wiring import Unwired
+from gossipsa.core.model.wiring import Unwired
 from gossipsa.core.replication.placement import Candidate
 from gossipsa.core.swim.messages import MemberState
 from gossipsa.core.swim.outputs import Way
 from gossipsa.core.swim.swim import Swim
 from gossipsa.identifiers import GatewayInstance, GatewayName, IpAddress
-from gossipsa.wire._capabilities import Capability
+from gossipsa.wire.capabilities import Capability
 from gossipsa.wire.codec import MessageDecodeError
 from gossipsa.wire.keyring import Keyring
 from gossipsa.wire.levels import LEVEL

@@ -12,8 +12,8 @@ from msgspec import Meta
 from gossipsa.core.model.effects import Effect
 from gossipsa.core.model.inputs import Input
 from gossipsa.identifiers import U64, GatewayName, Secret
-from gossipsa.wire._relayed import TaggedMessage
 from gossipsa.wire.codec import Value
+from gossipsa.wire.relayed import TaggedMessage
 
 ANSWER_BYTES_MAX = 512 << 10
 """Half of the maximum frame size."""
@@ -33,8 +33,8 @@ class AskGateway(Value, frozen=True, tag=80):
     change, with `{"home": name, "networks": [prefix, ...]}`. The topic `stopping` is a notice that the
     sender's IKE daemon is about to stop. It has the number 0, and needs no response. The same goes for
     `pass-address`, by which a standby asks the holder to move the service address in `subject` to it.
-    `inventory` asks for a description of charon's configuration, as in `daemon/_features/drift/task.py`, and
-    `leases` for the receiver's share of a pool, as in `daemon/_features/leases/exchange.py`.
+    `inventory` asks for a description of charon's configuration, as in `daemon/features/drift/task.py`, and
+    `leases` for the receiver's share of a pool, as in `daemon/features/leases/exchange.py`.
     `faults` is a notice that the sender's answers to `doctor` or `status` have changed."""
     subject: Annotated[str, Meta(max_length=512)] = ""
     """For `explain` and `sessions`: a client's name or address. For `rehearse`: a gateway's name.
@@ -48,8 +48,8 @@ class AskGateway(Value, frozen=True, tag=80):
     body: Secret = _NO_BODY
     """For the topic `verify`, whose numbers start at 2^63: a request of a failover drill, which may contain
     the key of a synthetic client. It and its answer are MessagePack, as in
-    `daemon/_features/verify/messages.py`. For `history`, a notice with the number 0: accounts of failovers as
-    JSON lines, as in `daemon/_features/history/entries.py`."""
+    `daemon/features/drills/messages.py`. For `history`, a notice with the number 0: accounts of failovers as
+    JSON lines, as in `daemon/features/history/entries.py`."""
 
 
 class AnswerGateway(Value, frozen=True, tag=81):

@@ -7,7 +7,7 @@ from typing import Annotated, ClassVar
 
 from msgspec import Meta
 
-from gossipsa.core.model._presumption import Presumption
+from gossipsa.core.model.presumption import Presumption
 from gossipsa.core.model.record import ClientRecord, Sequence
 from gossipsa.core.model.replication_messages import CounterUpdate, ListLength, RecordVersion
 from gossipsa.core.model.sent_request import SentRequest

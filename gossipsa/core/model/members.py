@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import Protocol
 
 from gossipsa.identifiers import GatewayInstance, GatewayName, IpAddress
-from gossipsa.wire._capabilities import Capability
+from gossipsa.wire.capabilities import Capability
 
 
 class Members(Protocol):

@@ -9,10 +9,10 @@ from gossipsa.core.model import failover_messages as takeover
 from gossipsa.core.model import flows
 from gossipsa.core.model import replication_messages as replication
 from gossipsa.core.model import ticket_messages as tickets
-from gossipsa.core.model._dates import TellClocks
-from gossipsa.core.model._ends import EndSessions, HandOverEnd
-from gossipsa.core.model._final_states import AskForReleases, TellFinalStates
+from gossipsa.core.model.dates import TellClocks
 from gossipsa.core.model.effects import Effect, Report
+from gossipsa.core.model.ends import EndSessions, HandOverEnd
+from gossipsa.core.model.final_states import AskForReleases, TellFinalStates
 from gossipsa.identifiers import ClientId, GatewayName
 
 StateMessage = (

@@ -1,6 +1,6 @@
 """The NAT pinhole keepalive and its answer. Both use the IKE ports, and IKE daemons ignore them.
 
-A NAT admits only replies. The client agent (`gossipsa.client`) therefore sends periodic keepalives to each
+A NAT admits only replies. The client agent (`gossipsa.agent`) therefore sends periodic keepalives to each
 standby, from the port of the client's IKE daemon. A keepalive identifies its client, because a NAT may use
 a different mapping for each gateway. The owner answers a keepalive with the addresses of the standbys.
 

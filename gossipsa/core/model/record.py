@@ -8,9 +8,9 @@ from typing import Annotated, ClassVar
 import msgspec
 from msgspec import Meta
 
-from gossipsa.core.model._dates import SaDates
-from gossipsa.core.model._presumption import Presumption, digest_of
 from gossipsa.core.model.attachments import Attachments
+from gossipsa.core.model.dates import SaDates
+from gossipsa.core.model.presumption import Presumption, digest_of
 from gossipsa.core.model.sent_request import SentRequest
 from gossipsa.identifiers import (
     BOOT_ID_BYTES,

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import msgspec
 
-from gossipsa._input.setting_checks import SettingError, broken_rule, check_length, check_range
+from gossipsa.config_files.setting_checks import SettingError, broken_rule, check_length, check_range
 from gossipsa.core.model.ike_addresses import IkeAddresses
 from gossipsa.core.swim.settings import SwimSettings
 from gossipsa.identifiers import Endpoint, IpAddress, IpNetwork

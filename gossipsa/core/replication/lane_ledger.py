@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections import OrderedDict
 from collections.abc import Callable
 
-from gossipsa.core.model._wiring import Unwired
+from gossipsa.core.model.wiring import Unwired
 from gossipsa.core.replication.interning import Interned
 from gossipsa.identifiers import ClientId, GatewayInstance, GatewayName
 from gossipsa.ipsec.lanes import LaneBook, NumberRange, lanes_of

@@ -86,7 +86,7 @@ class PackedRecord(msgspec.Struct, gc=False):
     """Orders clients by their last reported activity. Higher is more recent."""
     demands: int = 0
     """Identifies the client's requirements at the last eligibility check, or 0 if there was none. See
-    `gossipsa.core.failover._protection.eligibility`.
+    `gossipsa.core.failover.protection.eligibility`.
     """
     obstacle: str = ""
     """Why this gateway could not take the client over. Empty if no reason is known."""

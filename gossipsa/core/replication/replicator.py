@@ -12,9 +12,8 @@ from collections.abc import Callable, Iterable, Iterator, Mapping, Set
 
 import msgspec
 
-from gossipsa.core.model._dates import SaDates
-from gossipsa.core.model._wiring import Unwired
 from gossipsa.core.model.attachments import Attachments
+from gossipsa.core.model.dates import SaDates
 from gossipsa.core.model.record import ROUTE_OFFSET_MAX, ClientRecord, KeyNumbers, received_by
 from gossipsa.core.model.replication_messages import (
     CLIENTS_A_MESSAGE_MAX,
@@ -34,6 +33,7 @@ from gossipsa.core.model.replication_messages import (
 from gossipsa.core.model.sent_request import SentRequest
 from gossipsa.core.model.settings import ReplicationSettings
 from gossipsa.core.model.shards import NOWHERE, SHARD_COUNT, ShardMap, shard_of
+from gossipsa.core.model.wiring import Unwired
 from gossipsa.core.replication.delivery import RECORDS_A_FRAME_MAX, Delivery
 from gossipsa.core.replication.demands import demands_of
 from gossipsa.core.replication.drops import DROPS_MAX, Drops

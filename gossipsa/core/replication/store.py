@@ -6,10 +6,10 @@ from collections import Counter
 from collections.abc import Callable, Iterator, Mapping
 from itertools import chain
 
-from gossipsa.core.model._wiring import Unwired
 from gossipsa.core.model.record import ClientRecord, KeyNumbers, Version
 from gossipsa.core.model.replication_messages import Amendment, CounterUpdate, RecordCopy, RecordVersion
 from gossipsa.core.model.shards import shard_of
+from gossipsa.core.model.wiring import Unwired
 from gossipsa.core.replication.client_index import ClientIndex
 from gossipsa.core.replication.lane_ledger import KeyId, LaneLedger
 from gossipsa.core.replication.packed_record import LatelyRead, PackedRecord, Packer

@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Callable
 from dataclasses import dataclass
 
-from gossipsa._input.setting_checks import broken_rule
+from gossipsa.config_files.setting_checks import broken_rule
 from gossipsa.core.swim.messages import EVIDENCE_MAX, STATE_PARTS_MAX, UPDATES_MAX
 
 MILLISECOND_NS = 1_000_000

@@ -11,17 +11,17 @@ liveness checks are answered, so it would not notice.
 
 from __future__ import annotations
 
-from gossipsa.core.failover._state.client_context import ClientContext
-from gossipsa.core.failover._state.client_contexts import Due
-from gossipsa.core.failover._state.part import FailoverComponent, FailoverDependencies
-from gossipsa.core.failover._state.rekeying import Need, Rekeying
-from gossipsa.core.failover._takeover.last_resort import LastResort
+from gossipsa.core.failover.state.client_context import ClientContext
+from gossipsa.core.failover.state.client_contexts import Due
+from gossipsa.core.failover.state.part import FailoverComponent, FailoverDependencies
+from gossipsa.core.failover.state.rekeying import Need, Rekeying
+from gossipsa.core.failover.takeover.last_resort import LastResort
 from gossipsa.errors import CallerError
-from gossipsa.ikev2._reconnect import REDIRECT_SUPPORTED
 from gossipsa.ikev2.errors import IkeMessageError
 from gossipsa.ikev2.header import Header
 from gossipsa.ikev2.message import open_message
 from gossipsa.ikev2.notify import Notify
+from gossipsa.ikev2.reconnect import REDIRECT_SUPPORTED
 from gossipsa.ikev2.registry import ExchangeType, NotifyType
 from gossipsa.ikev2.sa_keys import ike_keys_of
 from gossipsa.ipsec.security_association import IkeSa

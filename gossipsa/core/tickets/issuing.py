@@ -12,9 +12,8 @@ from collections.abc import Callable, Mapping
 
 import msgspec
 
-from gossipsa.core.failover._state.client_context import ClientContext
-from gossipsa.core.failover._state.client_contexts import ClientContexts
-from gossipsa.core.model._wiring import Unwired
+from gossipsa.core.failover.state.client_context import ClientContext
+from gossipsa.core.failover.state.client_contexts import ClientContexts
 from gossipsa.core.model.effects import SendIke
 from gossipsa.core.model.members import Members, path_delay_ns
 from gossipsa.core.model.outbox import Outbox
@@ -40,6 +39,7 @@ from gossipsa.core.model.ticket_datagrams import (
     seal,
 )
 from gossipsa.core.model.ticket_messages import AskForTicketKey, GiveTicketKey
+from gossipsa.core.model.wiring import Unwired
 from gossipsa.core.replication.owned_record import OwnedRecord
 from gossipsa.core.replication.replicator import Replicator
 from gossipsa.core.tickets.given_keys import KEY_RENEWAL_NS

@@ -19,14 +19,14 @@ from __future__ import annotations
 
 from itertools import islice
 
-from gossipsa.core.failover._ownership.conflict import Conflicts
-from gossipsa.core.failover._ownership.connections import Connections
-from gossipsa.core.failover._recovery.adoption import FOUND_WITHIN_NS
-from gossipsa.core.failover._state.client_context import ClientContext, Rival
-from gossipsa.core.failover._state.part import FailoverComponent, FailoverDependencies
-from gossipsa.core.failover._switchover.reclaim import Reclaim
-from gossipsa.core.failover._takeover.announcer import Announcer
-from gossipsa.core.failover._takeover.takeovers import Takeovers
+from gossipsa.core.failover.ownership.conflict import Conflicts
+from gossipsa.core.failover.ownership.connections import Connections
+from gossipsa.core.failover.recovery.adoption import FOUND_WITHIN_NS
+from gossipsa.core.failover.state.client_context import ClientContext, Rival
+from gossipsa.core.failover.state.part import FailoverComponent, FailoverDependencies
+from gossipsa.core.failover.switchover.reclaim import Reclaim
+from gossipsa.core.failover.takeover.announcer import Announcer
+from gossipsa.core.failover.takeover.takeovers import Takeovers
 from gossipsa.core.model.replication_messages import CLIENTS_A_MESSAGE_MAX, RecordVersion
 from gossipsa.core.model.ticket_messages import PEER_KEYS_MAX, AcknowledgeFound, TellOfFound, TicketClient
 from gossipsa.core.replication.peer_index import peer_keys

@@ -11,7 +11,7 @@ from collections.abc import Iterator
 
 import msgspec
 
-from gossipsa.core.failover._takeover.pinholes import OPEN_NS
+from gossipsa.core.failover.takeover.pinholes import OPEN_NS
 from gossipsa.core.model.pinhole_datagrams import PinholeKeepalive
 from gossipsa.core.model.ticket_datagrams import StandBy, mark_of
 from gossipsa.identifiers import Endpoint, GatewayName

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Callable
 
-from gossipsa.core.failover._state.client_contexts import ClientContexts
 from gossipsa.core.failover.coordinator import Coordinator
+from gossipsa.core.failover.state.client_contexts import ClientContexts
 from gossipsa.core.model.members import Members
 from gossipsa.core.model.outbox import Outbox
 from gossipsa.core.model.ticket_datagrams import FetchTicket, Resume, StandBy, open_clear

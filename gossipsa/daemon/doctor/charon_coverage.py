@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from gossipsa.backends.strongswan._files.charon_configuration import Source
-from gossipsa.backends.strongswan._files.configuration_file import STRONGSWAN_CONF_PLACES
-from gossipsa.backends.strongswan._files.pool_listing import HA_POOLS
+from gossipsa.backends.strongswan.files.charon_configuration import Source
+from gossipsa.backends.strongswan.files.configuration_file import STRONGSWAN_CONF_PLACES
+from gossipsa.backends.strongswan.files.pool_listing import HA_POOLS
 from gossipsa.daemon.doctor.charon_facts import CharonFacts
 from gossipsa.daemon.doctor.pool_checks import pools_in_use
 from gossipsa.daemon.doctor.remedies import FILE_OF_INIT, RESTART_CHARON

@@ -11,20 +11,20 @@ from typing import TYPE_CHECKING
 
 import trio
 
-from gossipsa.backends.strongswan._files.charon_configuration import (
+from gossipsa.backends.strongswan.errors import CharonRefusedError, CharonUnavailableError
+from gossipsa.backends.strongswan.files.charon_configuration import (
     CharonConfiguration,
     Source,
     read_charon_configuration,
 )
-from gossipsa.backends.strongswan._files.configuration_file import find_file, included_files, text_of
-from gossipsa.backends.strongswan._files.ipsec_conf import parse_lines
-from gossipsa.backends.strongswan._files.pool_listing import Pool as Pool  # noqa: PLC0414
-from gossipsa.backends.strongswan._files.pool_listing import list_pools
-from gossipsa.backends.strongswan._ha.lease_messages import CONNECTION as LEASE_CONNECTION
-from gossipsa.backends.strongswan._vici.sa_listing import ListedConnection, connections_in, ike_sas_in
-from gossipsa.backends.strongswan._vici.vici import ViciCommands, message_of
-from gossipsa.backends.strongswan._vici.vici_codec import ViciMessage, subsections, text
-from gossipsa.backends.strongswan.errors import CharonRefusedError, CharonUnavailableError
+from gossipsa.backends.strongswan.files.configuration_file import find_file, included_files, text_of
+from gossipsa.backends.strongswan.files.ipsec_conf import parse_lines
+from gossipsa.backends.strongswan.files.pool_listing import Pool as Pool  # noqa: PLC0414
+from gossipsa.backends.strongswan.files.pool_listing import list_pools
+from gossipsa.backends.strongswan.ha.lease_messages import CONNECTION as LEASE_CONNECTION
+from gossipsa.backends.strongswan.vici.sa_listing import ListedConnection, connections_in, ike_sas_in
+from gossipsa.backends.strongswan.vici.vici import ViciCommands, message_of
+from gossipsa.backends.strongswan.vici.vici_codec import ViciMessage, subsections, text
 from gossipsa.identifiers import IpAddress
 from gossipsa.ikev2.identity_text import comparable, identity_text
 from gossipsa.ipsec.security_association import Identity

@@ -8,9 +8,9 @@ from itertools import combinations
 
 from msgspec.structs import replace
 
-from gossipsa.daemon.doctor._input_checks import compare_closed_ports
-from gossipsa.daemon.doctor._login_checks import compare_authorities
-from gossipsa.daemon.doctor._site_checks import missing_vti
+from gossipsa.daemon.doctor.input_checks import compare_closed_ports
+from gossipsa.daemon.doctor.login_checks import compare_authorities
+from gossipsa.daemon.doctor.site_checks import missing_vti
 from gossipsa.examination import Check, Finding, GatewayDigest, named, problem, warning
 from gossipsa.identifiers import IpAddress
 

@@ -11,42 +11,42 @@ import trio
 from msgspec.structs import replace
 
 from gossipsa.backends.ha_guard.protection import inspect_protection
-from gossipsa.backends.strongswan._files.charon_configuration import Source
-from gossipsa.backends.strongswan._files.configuration_file import is_enabled
-from gossipsa.backends.strongswan._importing.suitability import integrity_name
 from gossipsa.backends.strongswan.errors import CharonRefusedError, CharonUnavailableError
+from gossipsa.backends.strongswan.files.charon_configuration import Source
+from gossipsa.backends.strongswan.files.configuration_file import is_enabled
+from gossipsa.backends.strongswan.importing.suitability import integrity_name
 from gossipsa.backends.strongswan.settings import CharonSettings
-from gossipsa.daemon._features.registry import FEATURES
 from gossipsa.daemon.config import Configuration
-from gossipsa.daemon.doctor._conntrack_check import check_conntrack
-from gossipsa.daemon.doctor._crl_checks import check_crls
-from gossipsa.daemon.doctor._forecast_check import check_forecast
-from gossipsa.daemon.doctor._input_checks import closed_ports, doubtful_ports
-from gossipsa.daemon.doctor._login_checks import authority_key_of, authority_of
-from gossipsa.daemon.doctor._many_clients_checks import (
+from gossipsa.daemon.doctor.charon_checks import check_charon
+from gossipsa.daemon.doctor.charon_coverage import charon_gaps
+from gossipsa.daemon.doctor.charon_facts import CharonFacts, addresses_with_clients, find_charon
+from gossipsa.daemon.doctor.conntrack_check import check_conntrack
+from gossipsa.daemon.doctor.crl_checks import check_crls
+from gossipsa.daemon.doctor.firewall_rules import list_firewall
+from gossipsa.daemon.doctor.forecast_check import check_forecast
+from gossipsa.daemon.doctor.frr import check_frr
+from gossipsa.daemon.doctor.host_checks import check_charon_on_host, check_ha_link, check_host, ike_ports
+from gossipsa.daemon.doctor.host_facts import HostFacts, read_host
+from gossipsa.daemon.doctor.input_checks import closed_ports, doubtful_ports
+from gossipsa.daemon.doctor.interfaces import source_address_for, without_route
+from gossipsa.daemon.doctor.keepalived import find_keepalived
+from gossipsa.daemon.doctor.keepalived_checks import check_keepalived
+from gossipsa.daemon.doctor.login_checks import authority_key_of, authority_of
+from gossipsa.daemon.doctor.many_clients_checks import (
     check_policy_hashing,
     check_route_dumps,
     check_route_events,
 )
-from gossipsa.daemon.doctor._precautions import check_precautions
-from gossipsa.daemon.doctor._presented_certificates import with_presented
-from gossipsa.daemon.doctor._program_checks import check_address_command, check_updown_scripts
-from gossipsa.daemon.doctor._site_checks import check_sites, marked_children, read_children
-from gossipsa.daemon.doctor.charon_checks import check_charon
-from gossipsa.daemon.doctor.charon_coverage import charon_gaps
-from gossipsa.daemon.doctor.charon_facts import CharonFacts, addresses_with_clients, find_charon
-from gossipsa.daemon.doctor.firewall_rules import list_firewall
-from gossipsa.daemon.doctor.frr import check_frr
-from gossipsa.daemon.doctor.host_checks import check_charon_on_host, check_ha_link, check_host, ike_ports
-from gossipsa.daemon.doctor.host_facts import HostFacts, read_host
-from gossipsa.daemon.doctor.interfaces import source_address_for, without_route
-from gossipsa.daemon.doctor.keepalived import find_keepalived
-from gossipsa.daemon.doctor.keepalived_checks import check_keepalived
 from gossipsa.daemon.doctor.pool_checks import check_routes, pools_in_use
+from gossipsa.daemon.doctor.precautions import check_precautions
+from gossipsa.daemon.doctor.presented_certificates import with_presented
+from gossipsa.daemon.doctor.program_checks import check_address_command, check_updown_scripts
 from gossipsa.daemon.doctor.remedies import RUN_INIT
 from gossipsa.daemon.doctor.route_checks import INSTALL_ROUTES, check_site_routes
 from gossipsa.daemon.doctor.seed_checks import check_seed_names
+from gossipsa.daemon.doctor.site_checks import check_sites, marked_children, read_children
 from gossipsa.daemon.doctor.swanctl_checks import check_configured_children
+from gossipsa.daemon.features.registry import FEATURES
 from gossipsa.errors import ConfigurationError, KernelError, PeerError
 from gossipsa.examination import (
     OF_GATEWAY,

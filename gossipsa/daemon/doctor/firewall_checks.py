@@ -8,9 +8,9 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from ipaddress import ip_network
 
-from gossipsa.daemon._finding_codes import acknowledgement
 from gossipsa.daemon.doctor.comparison import pool_bounds
 from gossipsa.daemon.doctor.firewall_rules import AddressMatch, FirewallHook, FirewallRule
+from gossipsa.daemon.finding_codes import acknowledgement
 from gossipsa.examination import Check, Finding, GatewayDigest, named, warning
 from gossipsa.identifiers import IpAddress, IpNetwork
 

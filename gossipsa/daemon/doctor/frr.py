@@ -12,7 +12,7 @@ import subprocess
 from collections.abc import Iterator
 from pathlib import Path
 
-from gossipsa._input.input_files import is_symlink
+from gossipsa.config_files.input_files import is_symlink
 from gossipsa.daemon.config import Configuration
 from gossipsa.daemon.doctor.processes import is_running
 from gossipsa.examination import Check, Outcome, not_checked, problem, warning

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping
 
 from gossipsa.backends.ha_guard.protection import Protection, describe_foreign
-from gossipsa.backends.strongswan._files.configuration_file import is_enabled
+from gossipsa.backends.strongswan.files.configuration_file import is_enabled
 from gossipsa.daemon.config import IKE_NAT_PORT, IKE_PORT, Configuration
 from gossipsa.daemon.doctor.host_facts import HostFacts
 from gossipsa.daemon.doctor.remedies import RESTART_CHARON

@@ -14,12 +14,12 @@ from pathlib import Path
 
 import trio
 
-from gossipsa._input.input_files import path_exists
-from gossipsa.backends._netlink.framing import NETLINK_ROUTE
-from gossipsa.backends._netlink.sockets import RequestSocket
-from gossipsa.backends.kernel.xfrm._codec.offload_modules import has_segmentation
-from gossipsa.backends.kernel.xfrm._sad.preload import preload_ciphers
-from gossipsa.backends.kernel.xfrm._sad.tunnel_interfaces import TunnelInterface, dump_tunnel_interfaces
+from gossipsa.backends.kernel.xfrm.codec.offload_modules import has_segmentation
+from gossipsa.backends.kernel.xfrm.preload import preload_ciphers
+from gossipsa.backends.kernel.xfrm.sad.tunnel_interfaces import TunnelInterface, dump_tunnel_interfaces
+from gossipsa.backends.netlink.framing import NETLINK_ROUTE
+from gossipsa.backends.netlink.sockets import RequestSocket
+from gossipsa.config_files.input_files import path_exists
 from gossipsa.daemon.doctor.interfaces import (
     InterfaceAddress,
     mtu_of,

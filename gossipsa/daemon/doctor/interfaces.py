@@ -12,11 +12,11 @@ from pathlib import Path
 
 import trio
 
-from gossipsa.backends._netlink.framing import NETLINK_ROUTE, NetlinkRefusal
-from gossipsa.backends._netlink.routes import decode_next_hop, encode_lookup
-from gossipsa.backends._netlink.sockets import RequestSocket
 from gossipsa.backends.kernel.host_addresses import read_host_addresses
 from gossipsa.backends.kernel.host_addresses import source_address_for as source_address_for  # noqa: PLC0414
+from gossipsa.backends.netlink.framing import NETLINK_ROUTE, NetlinkRefusal
+from gossipsa.backends.netlink.routes import decode_next_hop, encode_lookup
+from gossipsa.backends.netlink.sockets import RequestSocket
 from gossipsa.identifiers import IpAddress
 
 _ROUTES = Path("/proc/net/route")

@@ -13,10 +13,10 @@ from dataclasses import dataclass, field
 from ipaddress import ip_interface
 from pathlib import Path
 
-from gossipsa._input.input_files import is_symlink
+from gossipsa.config_files.input_files import is_symlink
 from gossipsa.daemon.config import Configuration
-from gossipsa.daemon.doctor._keepalived_conf import read_configuration
 from gossipsa.daemon.doctor.interfaces import InterfaceAddress
+from gossipsa.daemon.doctor.keepalived_conf import read_configuration
 from gossipsa.daemon.doctor.processes import command_lines
 from gossipsa.identifiers import IpAddress
 

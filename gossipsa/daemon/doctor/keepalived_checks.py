@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from collections.abc import Collection, Iterator
 
-from gossipsa.daemon._finding_codes import Code
 from gossipsa.daemon.config import Configuration
 from gossipsa.daemon.doctor.keepalived import Keepalived, is_moved
 from gossipsa.daemon.doctor.remedies import RUN_INIT
+from gossipsa.daemon.finding_codes import Code
 from gossipsa.examination import Check, Outcome, named, not_checked, problem, warning
 from gossipsa.identifiers import IpAddress
 

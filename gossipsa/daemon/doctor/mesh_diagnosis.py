@@ -8,10 +8,8 @@ from dataclasses import dataclass, field
 import msgspec
 from msgspec.structs import replace
 
-from gossipsa.daemon._features.feature import MeshFacts
-from gossipsa.daemon._features.registry import FEATURES
-from gossipsa.daemon.doctor._exposure_checks import check_exposure
 from gossipsa.daemon.doctor.comparison import compare
+from gossipsa.daemon.doctor.exposure_checks import check_exposure
 from gossipsa.daemon.doctor.firewall_checks import check_firewall
 from gossipsa.daemon.doctor.firewall_rules import FirewallHook
 from gossipsa.daemon.doctor.mesh_checks import (
@@ -21,6 +19,8 @@ from gossipsa.daemon.doctor.mesh_checks import (
     check_statuses,
     check_upgrade,
 )
+from gossipsa.daemon.features.feature import MeshFacts
+from gossipsa.daemon.features.registry import FEATURES
 from gossipsa.daemon.health.conditions import Reason
 from gossipsa.daemon.health.summary import Health, assess, explained_gateways, not_checked_reason
 from gossipsa.examination import (

@@ -5,9 +5,9 @@ from __future__ import annotations
 from collections.abc import Collection, Iterator, Mapping
 from ipaddress import ip_network
 
-from gossipsa.backends.strongswan._files.charon_configuration import Source
-from gossipsa.backends.strongswan._files.configuration_file import is_enabled
-from gossipsa.backends.strongswan._files.pool_listing import HA_POOLS, Pool
+from gossipsa.backends.strongswan.files.charon_configuration import Source
+from gossipsa.backends.strongswan.files.configuration_file import is_enabled
+from gossipsa.backends.strongswan.files.pool_listing import HA_POOLS, Pool
 from gossipsa.backends.strongswan.settings import CharonSettings
 from gossipsa.daemon.doctor.charon_facts import CharonFacts
 from gossipsa.daemon.doctor.remedies import RESTART_CHARON, RUN_INIT

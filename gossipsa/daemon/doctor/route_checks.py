@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Collection, Iterable, Iterator
 
-from gossipsa.backends.strongswan._vici.sa_listing import AddressRange
+from gossipsa.backends.strongswan.vici.sa_listing import AddressRange
 from gossipsa.daemon.doctor.charon_facts import CharonFacts
 from gossipsa.daemon.doctor.remedies import FILE_OF_INIT, RESTART_CHARON
 from gossipsa.examination import Check, Finding, named, problem, warning

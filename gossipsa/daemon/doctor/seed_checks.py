@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import trio
 
-from gossipsa._input.seeds import SeedName
-from gossipsa.daemon._transport.seed_lookup import Resolve, SeedLookupError, look_up_seed, system_resolver
+from gossipsa.config_files.seeds import SeedName
 from gossipsa.daemon.config import Configuration
+from gossipsa.daemon.transport.seed_lookup import Resolve, SeedLookupError, look_up_seed, system_resolver
 from gossipsa.examination import Check, Outcome, named, not_checked, warning
 
 _TIMEOUT_S = 1.0

@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 from collections.abc import Collection, Iterator, Mapping
 
-from gossipsa.backends.strongswan._files.charon_configuration import CharonConfiguration, Source
+from gossipsa.backends.strongswan.files.charon_configuration import CharonConfiguration, Source
 from gossipsa.examination import Check, Finding, named, problem, warning
 
 _CONNECTIONS, _CHILDREN = "connections.", ".children."

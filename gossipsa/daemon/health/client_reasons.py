@@ -5,12 +5,12 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Iterable, Iterator
 
-from gossipsa.core.failover._state.states import IN_TAKEOVER, State
+from gossipsa.core.failover.state.states import IN_TAKEOVER, State
+from gossipsa.core.inspection.outages import MOVING, SILENT
 from gossipsa.core.model.ineligible_reasons import IneligibleReason
-from gossipsa.core.outages import MOVING, SILENT
-from gossipsa.daemon._process.version import actual_release
 from gossipsa.daemon.health.conditions import Condition, Reason, reason
 from gossipsa.daemon.health.gateway_reasons import peers, reachable_peers
+from gossipsa.daemon.process.version import actual_release
 from gossipsa.examination import Check, named
 from gossipsa.plain_text import form_for, plural
 from gossipsa.status import GatewayStatus, Unserved

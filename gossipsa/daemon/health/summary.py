@@ -8,8 +8,8 @@ from enum import StrEnum
 import msgspec
 from msgspec.structs import replace
 
-from gossipsa.daemon._features.registry import FEATURES
-from gossipsa.daemon._finding_codes import Code, code_of
+from gossipsa.daemon.features.registry import FEATURES
+from gossipsa.daemon.finding_codes import Code, code_of
 from gossipsa.daemon.health.client_reasons import (
     count_protected,
     protection_reasons,

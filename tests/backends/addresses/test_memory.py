@@ -8,9 +8,9 @@ from ipaddress import ip_address
 import pytest
 import trio
 
-from gossipsa.backends.addresses._memory import MemoryBackend
 from gossipsa.backends.addresses.settings import AddressBackendSettings
-from gossipsa.backends.kernel.memory import MemoryKernelSettings, open_memory_kernel
+from gossipsa.backends.memory.addresses import MemoryBackend
+from gossipsa.backends.memory.kernel import MemoryKernelSettings, open_memory_kernel
 from gossipsa.errors import GossipsaError, KernelError
 from gossipsa.identifiers import Endpoint, Epoch
 

@@ -13,10 +13,10 @@ import trio
 import trio.lowlevel
 
 from examples.addresses.aws import UNFINISHED
-from gossipsa.backends.addresses import _unfinished
-from gossipsa.backends.addresses._devices import HostDevices
-from gossipsa.backends.addresses._groups import AddressGroup, GroupRoute, Member
+from gossipsa.backends.addresses import unfinished as _unfinished
 from gossipsa.backends.addresses.command import CommandBackend, CommandFailedError
+from gossipsa.backends.addresses.devices import HostDevices
+from gossipsa.backends.addresses.groups import AddressGroup, GroupRoute, Member
 from gossipsa.backends.addresses.host import METRIC_FIRST, HostAddresses
 from gossipsa.backends.addresses.lan import LanBackend
 from gossipsa.backends.addresses.linked import LinkedAddresses
@@ -26,12 +26,12 @@ from gossipsa.backends.kernel.xfrm.kernel import XfrmSettings, open_xfrm_kernel
 from gossipsa.core.model.effects import LeaveAddress, ProveAddress, TakeAddress
 from gossipsa.core.model.inputs import AddressesThere, AddressFailed, AddressLeft, AddressTaken
 from gossipsa.core.model.settings import AddressSettings
-from gossipsa.daemon._addresses import address_holder
-from gossipsa.daemon._addresses.address_holder import AddressHolder
-from gossipsa.daemon._addresses.filtered_link import FilteredLink, is_answered
-from gossipsa.daemon._addresses.next_hops import NextHops, has_routing_daemon
-from gossipsa.daemon._clients.upkeep import Upkeep
-from gossipsa.daemon._features.groups.conflicts import find_claimants
+from gossipsa.daemon.addresses import address_holder
+from gossipsa.daemon.addresses.address_holder import AddressHolder
+from gossipsa.daemon.addresses.filtered_link import FilteredLink, is_answered
+from gossipsa.daemon.addresses.next_hops import NextHops, has_routing_daemon
+from gossipsa.daemon.clients.upkeep import Upkeep
+from gossipsa.daemon.features.groups.conflicts import find_claimants
 from gossipsa.errors import KernelError
 from gossipsa.identifiers import BootId, Epoch
 

@@ -3,8 +3,8 @@
 from hypothesis import given
 from hypothesis import strategies as st
 
-from gossipsa.backends.guards._quick_cover import quick_cover
 from gossipsa.backends.guards.cover import cover, widen
+from gossipsa.backends.guards.quick_cover import quick_cover
 from gossipsa.backends.kernel.prefix import Prefix
 
 

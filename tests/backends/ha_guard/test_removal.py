@@ -4,7 +4,7 @@ from pathlib import Path
 
 import pytest
 
-from gossipsa.backends.strongswan._files.configuration_file import read_settings
+from gossipsa.backends.strongswan.files.configuration_file import read_settings
 from gossipsa.cli.commands import main
 
 LINK = "charon {\n plugins {\n ha {\n local = 127.0.0.2\n remote = 127.0.0.1\n }\n }\n}\n"

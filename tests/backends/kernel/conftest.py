@@ -6,7 +6,7 @@ from collections.abc import AsyncIterator
 
 import pytest
 
-from gossipsa.backends.kernel.xfrm._codec.offload_modules import has_segmentation
+from gossipsa.backends.kernel.xfrm.codec.offload_modules import has_segmentation
 from tests.backends.kernel.rigs import UNDER_TEST, WITH_ESP, MemoryRig, Rig, XfrmRig, memory_rig, xfrm_rig
 
 

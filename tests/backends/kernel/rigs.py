@@ -17,8 +17,8 @@ from typing import Protocol
 import trio
 
 from gossipsa.backends.kernel.backend import Kernel, KernelSa, NewSa, SaId
-from gossipsa.backends.kernel.memory import MemoryKernel, MemoryKernelSettings, open_memory_kernel
 from gossipsa.backends.kernel.xfrm.kernel import XfrmKernel, XfrmSettings, open_xfrm_kernel
+from gossipsa.backends.memory.kernel import MemoryKernel, MemoryKernelSettings, open_memory_kernel
 from gossipsa.identifiers import Endpoint
 from tests.backends.guards.kernel_state import REMOVE_GUARDS
 from tests.backends.kernel.samples import CLIENT, CLIENT6, GATEWAY, GATEWAY6, INNER

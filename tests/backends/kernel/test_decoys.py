@@ -9,14 +9,14 @@ from random import Random
 import pytest
 from msgspec.structs import replace
 
-from gossipsa.backends._decoys import with_decoy_keys
-from gossipsa.backends._netlink.framing import HEADER
-from gossipsa.backends._netlink.sockets import RequestSocket
-from gossipsa.backends.kernel._sa_keys import KeyedSa, keyed_sas, sa_keys
+from gossipsa.backends.decoys import with_decoy_keys
 from gossipsa.backends.kernel.backend import SaId, SetNumbers, SetPacketLimit
 from gossipsa.backends.kernel.client_sas import client_sas
-from gossipsa.backends.kernel.xfrm._codec.sa_copies import decode_sa_copy
-from gossipsa.backends.kernel.xfrm._codec.sa_messages import encode_new_sa
+from gossipsa.backends.kernel.sa_keys import KeyedSa, keyed_sas, sa_keys
+from gossipsa.backends.kernel.xfrm.codec.sa_copies import decode_sa_copy
+from gossipsa.backends.kernel.xfrm.codec.sa_messages import encode_new_sa
+from gossipsa.backends.netlink.framing import HEADER
+from gossipsa.backends.netlink.sockets import RequestSocket
 from gossipsa.errors import CallerError
 from gossipsa.identifiers import Endpoint, Secret
 from gossipsa.ipsec.lanes import SHARED_FIRST

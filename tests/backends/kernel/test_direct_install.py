@@ -18,9 +18,9 @@ from gossipsa.backends.ike_daemon import (
 )
 from gossipsa.backends.kernel.backend import NewSa, SaId
 from gossipsa.backends.kernel.client_sas import client_sas
-from gossipsa.backends.kernel.direct_install import DirectInstall
-from gossipsa.backends.kernel.memory import MemoryKernel, MemoryKernelSettings, open_memory_kernel
-from gossipsa.backends.kernel.memory_sad import MemorySad, OpenedPacket, Operation
+from gossipsa.backends.memory.ike_daemon import DirectInstall
+from gossipsa.backends.memory.kernel import MemoryKernel, MemoryKernelSettings, open_memory_kernel
+from gossipsa.backends.memory.sad import MemorySad, OpenedPacket, Operation
 from gossipsa.errors import CallerError, IkeDaemonError
 from gossipsa.identifiers import ClientId, Endpoint, Secret
 from gossipsa.ipsec.security_association import ChildSa, ClientState, IkeSa, IkeSpis, IpsecMode

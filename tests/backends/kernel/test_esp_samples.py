@@ -8,7 +8,7 @@ from ipaddress import ip_address
 import pytest
 import trio
 
-from gossipsa.backends.kernel.xfrm._upkeep import esp_samples
+from gossipsa.backends.kernel.xfrm.upkeep import esp_samples
 from tests.backends.strongswan.real_charon import network_namespace
 
 pytestmark = [

@@ -12,9 +12,9 @@ from unittest.mock import patch
 
 import pytest
 
-from gossipsa.backends._netlink.nftables import Connection
-from gossipsa.backends.kernel import _ike_filter
-from gossipsa.backends.kernel._ike_filter import IkeFilter
+from gossipsa.backends.kernel import ike_filter as _ike_filter
+from gossipsa.backends.kernel.ike_filter import IkeFilter
+from gossipsa.backends.netlink.nftables import Connection
 from gossipsa.errors import KernelError
 from gossipsa.ipsec.security_association import IkeSpis
 

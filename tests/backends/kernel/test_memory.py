@@ -16,8 +16,8 @@ from gossipsa.backends.kernel.backend import (
     SaId,
     SetPacketLimit,
 )
-from gossipsa.backends.kernel.memory import MemoryKernelSettings, open_memory_kernel
-from gossipsa.backends.kernel.memory_sad import InboundDrop, MemorySad, OpenedPacket
+from gossipsa.backends.memory.kernel import MemoryKernelSettings, open_memory_kernel
+from gossipsa.backends.memory.sad import InboundDrop, MemorySad, OpenedPacket
 from gossipsa.errors import KernelError
 from gossipsa.identifiers import Endpoint
 from tests.backends.kernel.samples import INNER, gcm_sa, selector

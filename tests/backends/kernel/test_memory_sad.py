@@ -12,7 +12,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from gossipsa.backends.kernel.backend import ClientRoute, OutboundBlock, SaId, SetNumbers, SetPacketLimit
-from gossipsa.backends.kernel.memory_sad import InboundDrop, MemorySad, OpenedPacket, Operation
+from gossipsa.backends.memory.sad import InboundDrop, MemorySad, OpenedPacket, Operation
 from gossipsa.identifiers import Endpoint, Secret
 from tests.backends.kernel.samples import CLIENT, GATEWAY, INNER, cbc_sa, gcm_sa, selector
 from tests.backends.kernel.test_decoys import in_range
@@ -207,7 +207,7 @@ def test_core_of_the_memory_kernel_does_no_io() -> None:
     # The simulator runs it: no clock, no sockets, no randomness of its own.
     probe = (
         "import sys; before = set(sys.modules)\n"
-        "import gossipsa.backends.kernel.memory_sad, gossipsa.backends.kernel.client_sas\n"
+        "import gossipsa.backends.memory.sad, gossipsa.backends.kernel.client_sas\n"
         "print(sorted({'trio', 'pyroute2', 'secrets'} & (set(sys.modules) - before)))"
     )
     done = subprocess.run([sys.executable, "-c", probe], capture_output=True, text=True, check=True)

@@ -8,7 +8,7 @@ from hypothesis import strategies as st
 
 from gossipsa.backends.kernel.backend import SaId, SetNumbers
 from gossipsa.backends.kernel.number_setting import check_numbers, merge_window
-from gossipsa.backends.kernel.xfrm._codec.sa_messages import ring_after
+from gossipsa.backends.kernel.xfrm.codec.sa_messages import ring_after
 from gossipsa.errors import KernelError
 from gossipsa.ipsec.replay_window import ReplayVerdict, ReplayWindow
 from tests.backends.kernel.samples import CLIENT

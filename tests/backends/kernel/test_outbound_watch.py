@@ -4,8 +4,8 @@ from types import SimpleNamespace
 
 import pytest
 
-from gossipsa.backends.kernel._outbound_watch import OutboundWatch
 from gossipsa.backends.kernel.backend import SaId
+from gossipsa.backends.kernel.outbound_watch import OutboundWatch
 from tests.backends.kernel.samples import CLIENT
 
 SA = SaId(7, CLIENT)

@@ -12,13 +12,13 @@ import trio
 import trio.testing
 from msgspec.structs import replace
 
-from gossipsa.backends.kernel import _roaming_filter
-from gossipsa.backends.kernel._roaming_filter import RoamingFilter
+from gossipsa.backends.kernel import roaming_filter as _roaming_filter
+from gossipsa.backends.kernel.roaming_filter import RoamingFilter
 from gossipsa.core.model.effects import OwnedClientChanged
 from gossipsa.core.model.record import ClientRecord
 from gossipsa.core.model.settings import AddressSettings
-from gossipsa.daemon._clients.owned_clients import OwnedClients
-from gossipsa.daemon._clients.roaming import RoamingClients
+from gossipsa.daemon.clients.owned_clients import OwnedClients
+from gossipsa.daemon.clients.roaming import RoamingClients
 from gossipsa.identifiers import Epoch
 from gossipsa.ipsec.security_association import IkeSpis
 from tests.backends.kernel.test_ike_filter import (

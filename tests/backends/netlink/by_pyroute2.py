@@ -9,10 +9,10 @@ from pyroute2.netlink.rtnl.fibmsg import fibmsg
 from pyroute2.netlink.rtnl.ifaddrmsg import ifaddrmsg
 from pyroute2.netlink.rtnl.rtmsg import RTNH_F_LINKDOWN, rtmsg
 
-from gossipsa.backends._netlink.addresses import AddressEntry
-from gossipsa.backends._netlink.routes import TableRoute
-from gossipsa.backends._netlink.rules import Rule
-from gossipsa.backends.kernel.xfrm._codec.messages import MESSAGE_CLASSES
+from gossipsa.backends.kernel.xfrm.codec.messages import MESSAGE_CLASSES
+from gossipsa.backends.netlink.addresses import AddressEntry
+from gossipsa.backends.netlink.routes import TableRoute
+from gossipsa.backends.netlink.rules import Rule
 from gossipsa.core.model.flows import ICMP, TCP, UDP, addresses_of
 
 _FAMILIES = {4: AF_INET, 6: AF_INET6}

@@ -6,26 +6,26 @@ from hypothesis import given
 from hypothesis import strategies as st
 from pyroute2.netlink.nfnetlink.nfctsocket import nfct_msg
 
-from gossipsa.backends._netlink.addresses import AddressEntry, decode_address
-from gossipsa.backends._netlink.framing import HEADER
-from gossipsa.backends._netlink.routes import (
-    TableRoute,
-    decode_next_hop,
-    decode_route,
-    encode_lookup,
-    encode_route,
-)
-from gossipsa.backends._netlink.rules import Rule, decode_rule, encode_rule
-from gossipsa.backends.kernel.xfrm._codec.messages import encode
-from gossipsa.backends.kernel.xfrm._codec.uapi import (
+from gossipsa.backends.kernel.xfrm.codec.messages import encode
+from gossipsa.backends.kernel.xfrm.codec.uapi import (
     Algorithm,
     Mark,
     ReplayStateEsn,
     UserSaInfo,
     XfrmMessageType,
 )
+from gossipsa.backends.netlink.addresses import AddressEntry, decode_address
+from gossipsa.backends.netlink.framing import HEADER
+from gossipsa.backends.netlink.routes import (
+    TableRoute,
+    decode_next_hop,
+    decode_route,
+    encode_lookup,
+    encode_route,
+)
+from gossipsa.backends.netlink.rules import Rule, decode_rule, encode_rule
 from gossipsa.core.model.flows import ICMP, ICMPV6, TCP, UDP
-from gossipsa.daemon._features.connections.messages import decode_flow, encode_creation
+from gossipsa.daemon.features.conntrack.messages import decode_flow, encode_creation
 from tests.backends.netlink import by_pyroute2
 from tests.flow_samples import flow
 

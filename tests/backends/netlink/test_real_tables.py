@@ -7,15 +7,15 @@ from ipaddress import ip_address, ip_network
 import pytest
 import trio
 
-from gossipsa.backends._netlink import changes
-from gossipsa.backends._netlink.addresses import list_addresses, list_addresses_blocking
-from gossipsa.backends._netlink.blocking import exchange
-from gossipsa.backends._netlink.framing import NETLINK_ROUTE
-from gossipsa.backends._netlink.links import encode_link_query
-from gossipsa.backends._netlink.neighbours import NUD_PERMANENT, list_neighbours, neighbour_state
-from gossipsa.backends._netlink.routes import list_routes
-from gossipsa.backends._netlink.rules import Rule, encode_rule, list_rules
-from gossipsa.backends._netlink.sockets import RequestSocket
+from gossipsa.backends.netlink import changes
+from gossipsa.backends.netlink.addresses import list_addresses, list_addresses_blocking
+from gossipsa.backends.netlink.blocking import exchange
+from gossipsa.backends.netlink.framing import NETLINK_ROUTE
+from gossipsa.backends.netlink.links import encode_link_query
+from gossipsa.backends.netlink.neighbours import NUD_PERMANENT, list_neighbours, neighbour_state
+from gossipsa.backends.netlink.routes import list_routes
+from gossipsa.backends.netlink.rules import Rule, encode_rule, list_rules
+from gossipsa.backends.netlink.sockets import RequestSocket
 from tests.backends.strongswan.real_charon import network_namespace
 from tests.daemon.features.tracking.test_checks import run_ip
 

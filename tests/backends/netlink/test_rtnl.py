@@ -8,9 +8,9 @@ from socket import AF_INET
 
 import pytest
 
-from gossipsa.backends._netlink import rtnl
-from gossipsa.backends._netlink.framing import HEADER
-from gossipsa.backends._netlink.neighbours import decode_neighbour
+from gossipsa.backends.netlink import rtnl
+from gossipsa.backends.netlink.framing import HEADER
+from gossipsa.backends.netlink.neighbours import decode_neighbour
 
 
 def test_a_misspelt_attribute_is_an_error():
@@ -37,6 +37,6 @@ def test_messages_are_freed_without_the_garbage_collector():
 
 
 def test_the_client_agent_and_host_surveys_start_without_pyroute2():
-    modules = "gossipsa.client.agent, gossipsa.daemon.doctor.interfaces"
+    modules = "gossipsa.agent.agent, gossipsa.daemon.doctor.interfaces"
     program = f"import sys, {modules}; print('pyroute2' in sys.modules)"
     assert subprocess.check_output([sys.executable, "-c", program], text=True) == "False\n"

@@ -9,14 +9,14 @@ import trio
 from msgspec.structs import replace
 from trio.testing import wait_all_tasks_blocked
 
-from gossipsa.backends._reconciler.host import Host, Safeguards
-from gossipsa.backends._reconciler.loop import Loop
-from gossipsa.backends._reconciler.reconciler import HostEffect, Reconciler
-from gossipsa.backends._reconciler.runtime import TrioTaskRuntime
-from gossipsa.backends.install.client_parts import inbound_id, outbound_id
 from gossipsa.backends.kernel.backend import IkeDatagram, KernelSa
 from gossipsa.backends.kernel.client_sas import client_sas
 from gossipsa.backends.kernel.data_paths import own_reqid
+from gossipsa.backends.reconciler.client_parts import inbound_id, outbound_id
+from gossipsa.backends.reconciler.host import Host, Safeguards
+from gossipsa.backends.reconciler.loop import Loop
+from gossipsa.backends.reconciler.reconciler import HostEffect, Reconciler
+from gossipsa.backends.reconciler.runtime import TrioTaskRuntime
 from gossipsa.core.model.effects import Report, RestoreClient, RouteClient
 from gossipsa.core.model.inputs import IkeDaemonStarted, Input
 from gossipsa.identifiers import ClientId

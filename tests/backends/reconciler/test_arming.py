@@ -5,11 +5,10 @@ import errno
 import pytest
 from msgspec.structs import replace
 
-from gossipsa.backends._child_policies import ChildPolicy
-from gossipsa.backends._reconciler.arming import RETRY_S
-from gossipsa.backends.kernel._buffers import UndoneError
+from gossipsa.backends.child_policies import ChildPolicy
+from gossipsa.backends.kernel.buffers import UndoneError
 from gossipsa.backends.kernel.data_paths import NotInstalledError
-from gossipsa.core.model._ike_daemon import CheckAnswered, HostWasEmpty
+from gossipsa.backends.reconciler.arming import RETRY_S
 from gossipsa.core.model.effects import (
     AdoptClients,
     ArmClients,
@@ -19,6 +18,7 @@ from gossipsa.core.model.effects import (
     ForwardArmed,
     PatchWindows,
 )
+from gossipsa.core.model.ike_daemon import CheckAnswered, HostWasEmpty
 from gossipsa.core.model.inputs import (
     ArmedForwarded,
     ArmingPossible,

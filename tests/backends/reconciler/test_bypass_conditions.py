@@ -5,13 +5,13 @@ import errno
 import pytest
 from msgspec.structs import replace
 
-from gossipsa.backends._child_policies import ChildPolicy
-from gossipsa.backends.install.client_parts import client_routes, outbound_blocks, sa_ids
-from gossipsa.backends.kernel._buffers import UndoneError
-from gossipsa.backends.kernel._scope import Scope
+from gossipsa.backends.child_policies import ChildPolicy
+from gossipsa.backends.kernel.buffers import UndoneError
 from gossipsa.backends.kernel.client_sas import client_sas
 from gossipsa.backends.kernel.data_paths import NotInstalledError
-from gossipsa.backends.kernel.xfrm._sad.tunnel_interfaces import TunnelInterface
+from gossipsa.backends.kernel.scope import Scope
+from gossipsa.backends.kernel.xfrm.sad.tunnel_interfaces import TunnelInterface
+from gossipsa.backends.reconciler.client_parts import client_routes, outbound_blocks, sa_ids
 from gossipsa.core.model.inputs import ArmedForwarded, ArmingPossible, ClientFailed, ClientsArmed
 from gossipsa.errors import KernelError
 from tests.backends.reconciler.bench import with_same_traffic

@@ -6,11 +6,6 @@ import errno
 
 from msgspec.structs import replace
 
-from gossipsa.backends._reconciler.live_sas import CreatorLimits
-from gossipsa.backends.install.client_parts import (
-    outbound_id,
-)
-from gossipsa.backends.install.packet_limits import CREATOR_LAST
 from gossipsa.backends.kernel.backend import (
     UNLIMITED_PACKETS,
     KernelSa,
@@ -18,9 +13,14 @@ from gossipsa.backends.kernel.backend import (
     SetNumbers,
     SetPacketLimit,
 )
-from gossipsa.backends.kernel.memory_sad import Operation
-from gossipsa.daemon._clients.counters import CounterReader
-from gossipsa.daemon._metrics.counts import Count, Counts
+from gossipsa.backends.memory.sad import Operation
+from gossipsa.backends.reconciler.client_parts import (
+    outbound_id,
+)
+from gossipsa.backends.reconciler.live_sas import CreatorLimits
+from gossipsa.backends.reconciler.packet_limits import CREATOR_LAST
+from gossipsa.daemon.clients.counters import CounterReader
+from gossipsa.daemon.metrics.counts import Count, Counts
 from gossipsa.errors import KernelError
 from gossipsa.ipsec.security_association import ClientState
 from tests.backends.reconciler.bench import Bench

@@ -6,11 +6,11 @@ from collections.abc import Sequence
 
 import pytest
 
-from gossipsa.backends._reconciler.hand_over import FAILURES_MAX
-from gossipsa.backends._reconciler.requests import REQUESTS_MAX
 from gossipsa.backends.kernel.backend import (
     IkeDatagram,
 )
+from gossipsa.backends.reconciler.hand_over import FAILURES_MAX
+from gossipsa.backends.reconciler.requests import REQUESTS_MAX
 from gossipsa.core.model.effects import (
     AdoptClients,
     KeepAddresses,

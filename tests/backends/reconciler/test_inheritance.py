@@ -5,15 +5,15 @@ import errno
 import pytest
 from msgspec.structs import replace
 
-from gossipsa.backends._reconciler.adoption import RECORDS_WAIT_S
-from gossipsa.backends._reconciler.entry import Unknown
-from gossipsa.backends._reconciler.orders import Found
 from gossipsa.backends.ike_daemon import ImportClient
-from gossipsa.backends.install.client_parts import outbound_blocks, sa_ids, traffic_pairs
 from gossipsa.backends.kernel.client_sas import client_sas
 from gossipsa.backends.kernel.data_paths import OwnPolicy, own_reqid
-from gossipsa.backends.kernel.memory_sad import Operation
-from gossipsa.backends.kernel.xfrm._sad.tunnel_interfaces import TunnelInterface
+from gossipsa.backends.kernel.xfrm.sad.tunnel_interfaces import TunnelInterface
+from gossipsa.backends.memory.sad import Operation
+from gossipsa.backends.reconciler.adoption import RECORDS_WAIT_S
+from gossipsa.backends.reconciler.client_parts import outbound_blocks, sa_ids, traffic_pairs
+from gossipsa.backends.reconciler.entry import Unknown
+from gossipsa.backends.reconciler.orders import Found
 from gossipsa.core.model.effects import AdoptClients, DeleteUnusedRoutes
 from tests.backends.reconciler.bench import with_same_traffic
 from tests.backends.reconciler.test_bypass_conditions import ROUTE_BASED

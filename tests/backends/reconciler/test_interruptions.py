@@ -10,14 +10,14 @@ import pytest
 from msgspec.structs import replace
 
 from gossipsa.backends.ike_daemon import ImportClient
-from gossipsa.backends.install.client_parts import (
-    outbound_blocks,
-    sa_ids,
-)
 from gossipsa.backends.kernel.backend import (
     Answer,
 )
-from gossipsa.backends.kernel.memory_sad import Operation
+from gossipsa.backends.memory.sad import Operation
+from gossipsa.backends.reconciler.client_parts import (
+    outbound_blocks,
+    sa_ids,
+)
 from gossipsa.core.model.effects import (
     AdoptClients,
     UnblockClient,

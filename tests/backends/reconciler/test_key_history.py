@@ -3,10 +3,10 @@
 import pytest
 from msgspec.structs import replace
 
-from gossipsa.backends._reconciler.numbers import KeyHistory, remaining_numbers
-from gossipsa.backends.install.client_parts import sa_pairs
-from gossipsa.backends.install.packet_limits import CREATOR_LAST, SENT_MARGIN
 from gossipsa.backends.kernel.client_sas import client_sas
+from gossipsa.backends.reconciler.client_parts import sa_pairs
+from gossipsa.backends.reconciler.numbers import KeyHistory, remaining_numbers
+from gossipsa.backends.reconciler.packet_limits import CREATOR_LAST, SENT_MARGIN
 from gossipsa.ipsec.lanes import CREATOR_REKEY
 from tests.daemon.recorders import FIRST, LAST, RecordingKernel, make_client, numbers_of
 

@@ -7,9 +7,9 @@ from ipaddress import ip_address
 import pytest
 from msgspec.structs import replace
 
-from gossipsa.backends._reconciler.orders import Changed
-from gossipsa.backends.install.client_parts import sa_ids
 from gossipsa.backends.kernel.client_sas import client_sas
+from gossipsa.backends.reconciler.client_parts import sa_ids
+from gossipsa.backends.reconciler.orders import Changed
 from gossipsa.identifiers import ClientId, Endpoint
 from gossipsa.ipsec.security_association import ClientState
 from tests.backends.reconciler.bench import Bench, restore_of

@@ -7,10 +7,10 @@ import trio
 from msgspec.structs import replace
 
 from gossipsa.backends.kernel.backend import IkeDatagram
-from gossipsa.core.model._ike_daemon import CheckAnswered
+from gossipsa.core.model.ike_daemon import CheckAnswered
 from gossipsa.core.model.inputs import ClientImported
 from gossipsa.identifiers import Endpoint
-from gossipsa.ikev2._liveness_checks import response_to_check
+from gossipsa.ikev2.liveness_checks import response_to_check
 from gossipsa.ikev2.message import Message, open_message, seal_message
 from gossipsa.ikev2.nat_detection import nat_detection_between
 from gossipsa.ikev2.notify import Notify

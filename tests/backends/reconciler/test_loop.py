@@ -8,7 +8,7 @@ import pytest
 import trio
 from msgspec.structs import replace
 
-from gossipsa.backends.install.client_parts import sa_ids
+from gossipsa.backends.reconciler.client_parts import sa_ids
 from gossipsa.core.model.effects import (
     AdoptClients,
 )

@@ -7,14 +7,14 @@ from ipaddress import ip_network
 import pytest
 from msgspec.structs import replace
 
-from gossipsa.backends._reconciler.live_sas import CreatorLimits
-from gossipsa.backends._reconciler.orders import Changed
-from gossipsa.backends._reconciler.traffic import Traffic
-from gossipsa.backends.install.client_parts import outbound_blocks, sa_pairs
-from gossipsa.backends.install.packet_limits import CREATOR_LAST
 from gossipsa.backends.kernel.backend import SetNumbers
-from gossipsa.backends.kernel.memory_sad import Operation
 from gossipsa.backends.kernel.prefix import prefix_of
+from gossipsa.backends.memory.sad import Operation
+from gossipsa.backends.reconciler.client_parts import outbound_blocks, sa_pairs
+from gossipsa.backends.reconciler.live_sas import CreatorLimits
+from gossipsa.backends.reconciler.orders import Changed
+from gossipsa.backends.reconciler.packet_limits import CREATOR_LAST
+from gossipsa.backends.reconciler.traffic import Traffic
 from gossipsa.core.model.effects import RekeyChild
 from gossipsa.core.model.inputs import ClientFailed, ClientInstalled
 from gossipsa.ikev2.nat_detection import NatCondition

@@ -3,8 +3,8 @@
 import errno
 from collections import deque
 
-from gossipsa.backends._reconciler import plan
-from gossipsa.backends._reconciler.entry import (
+from gossipsa.backends.reconciler import plan
+from gossipsa.backends.reconciler.entry import (
     Absent,
     Active,
     Empty,
@@ -14,7 +14,7 @@ from gossipsa.backends._reconciler.entry import (
     Serving,
     Staged,
 )
-from gossipsa.backends._reconciler.hand_over import REFUSED_MAX_S
+from gossipsa.backends.reconciler.hand_over import REFUSED_MAX_S
 from gossipsa.core.model.effects import AdoptClients, RouteClient
 from gossipsa.errors import KernelError
 from tests.backends.reconciler.bench import Bench, restore_of, route_of

@@ -7,11 +7,11 @@ import errno
 import pytest
 from msgspec.structs import replace
 
-from gossipsa.backends.install.client_parts import (
+from gossipsa.backends.memory.sad import Operation
+from gossipsa.backends.reconciler.client_parts import (
     inbound_id,
     sa_ids,
 )
-from gossipsa.backends.kernel.memory_sad import Operation
 from gossipsa.core.model.effects import (
     CloseWindow,
     MoveNumbers,

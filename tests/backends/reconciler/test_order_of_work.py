@@ -3,12 +3,12 @@
 import pytest
 import trio
 
-from gossipsa.backends._reconciler.hand_over import BATCH_MAX, GROUP_MAX, ROUND_S
-from gossipsa.backends._reconciler.loop import PRECEDENCE_MAX_S
-from gossipsa.core.model._ike_daemon import ImportsRunning
+from gossipsa.backends.reconciler.hand_over import BATCH_MAX, GROUP_MAX, ROUND_S
+from gossipsa.backends.reconciler.loop import PRECEDENCE_MAX_S
 from gossipsa.core.model.effects import ExpectRequest
+from gossipsa.core.model.ike_daemon import ImportsRunning
 from gossipsa.core.model.inputs import ClientImported
-from gossipsa.daemon._clients.counters import POSTPONED_MAX_S
+from gossipsa.daemon.clients.counters import POSTPONED_MAX_S
 from tests.backends.reconciler.test_counters import _reader
 from tests.backends.reconciler.test_hand_over import _carried, _request
 from tests.daemon.recorders import activate_of, install_of, make_client

@@ -7,13 +7,13 @@ from ipaddress import IPv4Address
 import pytest
 from msgspec.structs import replace
 
-from gossipsa.backends._reconciler.orders import Changed
-from gossipsa.backends._reconciler.plan import REKEYS_MAX
-from gossipsa.backends.install.client_parts import (
+from gossipsa.backends.reconciler.client_parts import (
     sa_ids,
 )
+from gossipsa.backends.reconciler.orders import Changed
+from gossipsa.backends.reconciler.plan import REKEYS_MAX
 from gossipsa.core.model.effects import RemoveClient
-from gossipsa.daemon._clients.upkeep import AUDIT_S, Upkeep
+from gossipsa.daemon.clients.upkeep import AUDIT_S, Upkeep
 from gossipsa.identifiers import ClientId, Endpoint
 from tests.backends.reconciler.bench import Bench, route_of, with_same_traffic
 

@@ -13,7 +13,7 @@ from gossipsa.backends.kernel.backend import (
     SetNumbers,
 )
 from gossipsa.backends.kernel.client_sas import client_sas
-from gossipsa.backends.kernel.memory_sad import InboundDrop, OpenedPacket
+from gossipsa.backends.memory.sad import InboundDrop, OpenedPacket
 from gossipsa.core.model.effects import (
     CloseWindow,
 )

@@ -10,17 +10,17 @@ import pytest
 import trio
 from msgspec.structs import replace
 
-from gossipsa.backends._reconciler.hand_over import REFUSED_MAX_S
 from gossipsa.backends.ike_daemon import ImportClient
-from gossipsa.backends.install.client_parts import (
-    outbound_id,
-    sa_ids,
-)
-from gossipsa.backends.install.packet_limits import CREATOR_LAST, SENT_MARGIN
 from gossipsa.backends.kernel.backend import (
     SetNumbers,
 )
-from gossipsa.backends.kernel.memory_sad import Operation
+from gossipsa.backends.memory.sad import Operation
+from gossipsa.backends.reconciler.client_parts import (
+    outbound_id,
+    sa_ids,
+)
+from gossipsa.backends.reconciler.hand_over import REFUSED_MAX_S
+from gossipsa.backends.reconciler.packet_limits import CREATOR_LAST, SENT_MARGIN
 from gossipsa.core.model.effects import (
     AdoptClients,
     DeleteUnusedRoutes,

@@ -8,16 +8,16 @@ from itertools import pairwise
 import pytest
 from msgspec.structs import replace
 
-from gossipsa.backends._child_policies import ChildPolicy
-from gossipsa.backends._reconciler.routes import MovedSites
-from gossipsa.backends._reconciler.traffic import Traffic
-from gossipsa.backends.kernel._scope import UNIQUE, Scope
-from gossipsa.backends.kernel.xfrm._routing.route_ways import unusable_scopes
-from gossipsa.backends.kernel.xfrm._sad.tunnel_interfaces import TunnelInterface
+from gossipsa.backends.child_policies import ChildPolicy
+from gossipsa.backends.kernel.scope import UNIQUE, Scope
+from gossipsa.backends.kernel.xfrm.routing.route_ways import unusable_scopes
+from gossipsa.backends.kernel.xfrm.sad.tunnel_interfaces import TunnelInterface
+from gossipsa.backends.reconciler.routes import MovedSites
+from gossipsa.backends.reconciler.traffic import Traffic
 from gossipsa.core.model.effects import CheckClients
 from gossipsa.core.model.inputs import CapabilitiesChanged, ClientInstalled
 from gossipsa.core.replication.peer_index import may_be_one
-from gossipsa.daemon._state.state_files import read_sites, write_sites
+from gossipsa.daemon.state.state_files import read_sites, write_sites
 from gossipsa.ipsec.security_association import Identity
 from gossipsa.ipsec.traffic_selector import TrafficSelector
 from tests.backends.reconciler.bench import Bench, route_of

@@ -9,16 +9,16 @@ import pytest
 import trio
 from msgspec.structs import replace
 
-from gossipsa.backends._reconciler.orders import Changed
-from gossipsa.backends.install.client_parts import (
+from gossipsa.backends.kernel.backend import (
+    SetNumbers,
+)
+from gossipsa.backends.memory.sad import Operation
+from gossipsa.backends.reconciler.client_parts import (
     UnblockableError,
     outbound_blocks,
     outbound_id,
 )
-from gossipsa.backends.kernel.backend import (
-    SetNumbers,
-)
-from gossipsa.backends.kernel.memory_sad import Operation
+from gossipsa.backends.reconciler.orders import Changed
 from gossipsa.core.model.effects import (
     AdoptClients,
     RouteClient,

@@ -6,11 +6,11 @@ import pytest
 import trio
 from msgspec.structs import replace
 
-from gossipsa.backends._reconciler.hand_over import SUSPENDED_MAX_S
-from gossipsa.backends._reconciler.orders import Changed
 from gossipsa.backends.ike_daemon import ImportClient
-from gossipsa.backends.install.client_parts import sa_ids
-from gossipsa.backends.kernel.memory_sad import InboundDrop
+from gossipsa.backends.memory.sad import InboundDrop
+from gossipsa.backends.reconciler.client_parts import sa_ids
+from gossipsa.backends.reconciler.hand_over import SUSPENDED_MAX_S
+from gossipsa.backends.reconciler.orders import Changed
 from gossipsa.core.model.effects import (
     CloseWindow,
     ExpectRequest,
@@ -237,7 +237,7 @@ async def test_move_keeps_its_block_when_a_client_that_shares_it_is_unblocked(be
 
 
 async def test_window_that_stays_open_under_traffic_is_reported(bench, autojump_clock, monkeypatch):
-    monkeypatch.setattr("gossipsa.backends._reconciler.live_sas._GIVE_UP_S", 0.02)
+    monkeypatch.setattr("gossipsa.backends.reconciler.live_sas._GIVE_UP_S", 0.02)
     client, state = bench.client(1)
     await bench.connect(client, state)
     BusyClient(bench, state, arrivals=[1] * 20, between=0).send()

@@ -6,8 +6,8 @@ from dataclasses import dataclass
 from functools import cache
 from pathlib import Path
 
-from gossipsa.backends.strongswan._ha.ha_attributes import WireFormat, wire_formats_of_release
-from gossipsa.backends.strongswan._ha.ha_codec import HaMessage, decode
+from gossipsa.backends.strongswan.ha.ha_attributes import WireFormat, wire_formats_of_release
+from gossipsa.backends.strongswan.ha.ha_codec import HaMessage, decode
 from tests.vectors.strongswan_capture import DIRECTORY
 
 RELEASED, FIXED = wire_formats_of_release("5.9.8")

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from ipaddress import IPv4Address
 
-from gossipsa.backends.strongswan._ha.ha_attributes import Attribute, MessageType
-from gossipsa.backends.strongswan._ha.ha_codec import HaMessage, HaTrafficSelector, HaValue, IkeId
+from gossipsa.backends.strongswan.ha.ha_attributes import Attribute, MessageType
+from gossipsa.backends.strongswan.ha.ha_codec import HaMessage, HaTrafficSelector, HaValue, IkeId
 from gossipsa.identifiers import Endpoint, Secret
 from gossipsa.ipsec.security_association import Identity, IkeSpis
 from gossipsa.ipsec.traffic_selector import TrafficSelector

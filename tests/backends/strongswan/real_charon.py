@@ -22,13 +22,13 @@ from pathlib import Path
 import pytest
 import trio
 
-from gossipsa.backends.strongswan._importing.listing import CharonListing
-from gossipsa.backends.strongswan._vici.sa_listing import ListedIkeSa
-from gossipsa.backends.strongswan._vici.vici import ViciCommands, ViciConnection
-from gossipsa.backends.strongswan._vici.vici_codec import ViciArguments, ViciMessage
 from gossipsa.backends.strongswan.errors import CharonUnavailableError
+from gossipsa.backends.strongswan.importing.listing import CharonListing
 from gossipsa.backends.strongswan.segments import segment_of
 from gossipsa.backends.strongswan.settings import IKE_SA_TABLE_SIZE
+from gossipsa.backends.strongswan.vici.sa_listing import ListedIkeSa
+from gossipsa.backends.strongswan.vici.vici import ViciCommands, ViciConnection
+from gossipsa.backends.strongswan.vici.vici_codec import ViciArguments, ViciMessage
 
 CHARON = Path("/usr/lib/ipsec/charon")
 GATEWAY_ADDRESS = "10.255.0.1"

@@ -27,23 +27,23 @@ from gossipsa.backends.ike_daemon import (
     IkeDaemonStopped,
     ImportClient,
 )
-from gossipsa.backends.strongswan._ha.ha_codec import encode_in_each
-from gossipsa.backends.strongswan._ha.receive_queue import ReceiveQueue
-from gossipsa.backends.strongswan._importing.activation import Activator
-from gossipsa.backends.strongswan._importing.import_plan import (
+from gossipsa.backends.strongswan.adapter import Charon
+from gossipsa.backends.strongswan.errors import CharonRefusedError, CharonUnavailableError
+from gossipsa.backends.strongswan.ha.ha_codec import encode_in_each
+from gossipsa.backends.strongswan.ha.receive_queue import ReceiveQueue
+from gossipsa.backends.strongswan.importing.activation import Activator
+from gossipsa.backends.strongswan.importing.import_plan import (
     import_stages,
     pausing_messages,
     remote_address_message,
     with_barrier,
 )
-from gossipsa.backends.strongswan._importing.listing import CharonListing
-from gossipsa.backends.strongswan._importing.suitability import CharonMeans
-from gossipsa.backends.strongswan._vici.sa_listing import ListedChild, ListedConnection
-from gossipsa.backends.strongswan._vici.vici_codec import ViciMessage
-from gossipsa.backends.strongswan.adapter import Charon
-from gossipsa.backends.strongswan.errors import CharonRefusedError, CharonUnavailableError
+from gossipsa.backends.strongswan.importing.listing import CharonListing
+from gossipsa.backends.strongswan.importing.suitability import CharonMeans
 from gossipsa.backends.strongswan.segments import borrowed_address
 from gossipsa.backends.strongswan.settings import CharonSettings
+from gossipsa.backends.strongswan.vici.sa_listing import ListedChild, ListedConnection
+from gossipsa.backends.strongswan.vici.vici_codec import ViciMessage
 from gossipsa.core.model.ineligible_reasons import IneligibleReason
 from gossipsa.errors import ClientNotHeldError, IkeDaemonUnavailableError
 from gossipsa.identifiers import ClientId, Endpoint, IpNetwork

@@ -8,7 +8,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from gossipsa.backends.strongswan._importing.activation import quietest_segment
+from gossipsa.backends.strongswan.importing.activation import quietest_segment
 from gossipsa.backends.strongswan.segments import SEGMENTS_MAX, borrowed_address, segment_of
 
 counts = st.integers(1, SEGMENTS_MAX)

@@ -11,7 +11,7 @@ from pathlib import Path
 import msgspec
 
 from gossipsa.cli.demo.mesh_files import write_mesh
-from gossipsa.daemon._events.event_log import EventLine
+from gossipsa.daemon.events.event_log import EventLine
 from gossipsa.identifiers import GatewayName
 from tests.bench.mesh.network import Host
 from tests.bench.mesh.sighting import News, Sighting

@@ -40,16 +40,16 @@ from gossipsa.core.model.inputs import (
     Input,
     Started,
 )
-from gossipsa.daemon._metrics.counts import Counts
-from gossipsa.daemon._process.collector import freeze_survivors
-from gossipsa.daemon._transport.stream_listener import StreamLimits, StreamListener, open_listener
-from gossipsa.daemon._transport.stream_sender import SenderLimits, StreamSender
-from gossipsa.daemon._transport.udp import MeshSocket, open_udp
-from gossipsa.daemon._transport.unread_datagrams import UnreadDatagrams
 from gossipsa.daemon.clock import monotonic_ns
 from gossipsa.daemon.config import load_configuration
 from gossipsa.daemon.gathered_inputs import gather
+from gossipsa.daemon.metrics.counts import Counts
+from gossipsa.daemon.process.collector import freeze_survivors
 from gossipsa.daemon.run_loop import RunLoop
+from gossipsa.daemon.transport.stream_listener import StreamLimits, StreamListener, open_listener
+from gossipsa.daemon.transport.stream_sender import SenderLimits, StreamSender
+from gossipsa.daemon.transport.udp import MeshSocket, open_udp
+from gossipsa.daemon.transport.unread_datagrams import UnreadDatagrams
 from gossipsa.identifiers import BOOT_ID_BYTES, BootId, ClientId, Endpoint, GatewayName
 from gossipsa.ipsec.security_association import ClientState
 from tests.bench.state.clients import make_client

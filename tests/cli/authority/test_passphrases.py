@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from gossipsa.cli._authority.authority_key_file import is_sealed, write_authority_key
+from gossipsa.cli.authority.authority_key_file import is_sealed, write_authority_key
 from gossipsa.cli.commands import EXIT_CONFIGURATION
 from gossipsa.key_files import trust_list_text
 from gossipsa.wire.authority import first_trust_list

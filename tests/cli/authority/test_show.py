@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from gossipsa.cli._common.advice import date
+from gossipsa.cli.common.advice import date
 from tests.cli.authority.conftest import Operator
 
 

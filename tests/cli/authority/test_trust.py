@@ -8,7 +8,7 @@ from pathlib import Path
 import msgspec
 import pytest
 
-from gossipsa.cli._authority.trust import ExpulsionError, KnownMember, KnownMesh, OwnIdentity, hand_over
+from gossipsa.cli.authority.trust import ExpulsionError, KnownMember, KnownMesh, OwnIdentity, hand_over
 from gossipsa.cli.commands import EXIT_CONFIGURATION, main
 from gossipsa.wire.authority import add_successor, retire, revoke
 from gossipsa.wire.identity import MeshIdentity

@@ -6,8 +6,8 @@ from pathlib import Path
 
 import pytest
 
-from gossipsa.cli._common.asking import ADMIN_SOCKET, admin_socket
 from gossipsa.cli.commands import EXIT_FAILED, main
+from gossipsa.cli.common.asking import ADMIN_SOCKET, admin_socket
 from gossipsa.daemon import config as daemon_config
 
 

@@ -11,8 +11,8 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from gossipsa.backends.kernel.backend import SetNumbers
-from gossipsa.backends.kernel.direct_install import client_sas
-from gossipsa.backends.kernel.memory_sad import MemorySad, OpenedPacket
+from gossipsa.backends.memory.ike_daemon import client_sas
+from gossipsa.backends.memory.sad import MemorySad, OpenedPacket
 from gossipsa.cli.demo.client import Client
 from gossipsa.cli.demo.client_states import ESP_SUITES, invent_client
 from gossipsa.cli.demo.inner_packet import build_inner_packet, inner_header, number_in

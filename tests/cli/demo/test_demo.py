@@ -10,7 +10,7 @@ import pytest
 from rich.console import Console
 
 from gossipsa.cli import main
-from gossipsa.cli.demo._pair import run_pair
+from gossipsa.cli.demo.pair import run_pair
 from gossipsa.cli.demo.run import DemoOptions, run_demo
 from gossipsa.cli.demo.terminal import Terminal
 

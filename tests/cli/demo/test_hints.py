@@ -9,7 +9,7 @@ import pytest
 
 from gossipsa import __version__
 from gossipsa.cli import main
-from gossipsa.cli.demo._hints import typed_command
+from gossipsa.cli.demo.hints import typed_command
 
 
 @pytest.mark.parametrize(

@@ -13,7 +13,7 @@ from gossipsa.cli.demo.happenings import EventFiles
 from gossipsa.cli.demo.mesh_files import GatewayFiles, LoopbackAddresses, write_mesh
 from gossipsa.cli.demo.observation import ClientObservation, Move, PacketSeen
 from gossipsa.cli.demo.timeline import client_timeline, reported_timeline
-from gossipsa.daemon._events.event_log import EventLine
+from gossipsa.daemon.events.event_log import EventLine
 from gossipsa.identifiers import Endpoint
 
 ALPHA = Endpoint(IPv4Address("127.77.0.1"), 4500)

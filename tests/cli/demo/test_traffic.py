@@ -8,8 +8,8 @@ from itertools import count
 
 import trio
 
-from gossipsa.backends.kernel.direct_install import client_sas
-from gossipsa.backends.kernel.memory import MemoryKernelSettings, open_memory_kernel
+from gossipsa.backends.memory.ike_daemon import client_sas
+from gossipsa.backends.memory.kernel import MemoryKernelSettings, open_memory_kernel
 from gossipsa.cli.demo.client import Client
 from gossipsa.cli.demo.client_states import invent_client
 from gossipsa.cli.demo.traffic import ClientSockets, exchange_packets

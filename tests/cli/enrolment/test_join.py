@@ -9,10 +9,10 @@ from pathlib import Path
 
 import pytest
 
-from gossipsa._input.seeds import SeedName
 from gossipsa.backends import services
-from gossipsa.cli._enrolment import join
 from gossipsa.cli.commands import EXIT_CONFIGURATION
+from gossipsa.cli.enrolment import join
+from gossipsa.config_files.seeds import SeedName
 from gossipsa.daemon.config import load_configuration
 from gossipsa.key_files import read_identity
 from tests.cli.operators import Operator

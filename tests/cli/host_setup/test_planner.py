@@ -10,7 +10,7 @@ import subprocess
 import pytest
 
 from gossipsa.cli.commands import EXIT_CONFIGURATION
-from gossipsa.cli.host_setup._new_configuration import CHARON_SETTINGS
+from gossipsa.cli.setup.plan.new_configuration import CHARON_SETTINGS
 from tests.backends.strongswan.real_charon import needs_charon
 from tests.cli.gateway_host import PLUGINS, Gateway
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from gossipsa.cli._enrolment import join
+from gossipsa.cli.enrolment import join
 from tests.backends.strongswan.real_charon import needs_charon
 from tests.cli.gateway_host import PLUGINS, Gateway
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from gossipsa.cli.host_setup.settings_edit import set_setting
+from gossipsa.cli.setup.plan.settings_edit import set_setting
 
 
 @pytest.mark.parametrize(

@@ -6,7 +6,7 @@ import sys
 
 import pytest
 
-from gossipsa.cli.host_setup.toml_edit import TomlValue, set_key
+from gossipsa.cli.setup.plan.toml_edit import TomlValue, set_key
 from gossipsa.errors import ConfigurationError
 
 

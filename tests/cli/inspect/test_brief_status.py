@@ -9,7 +9,7 @@ from contextlib import suppress
 import pytest
 from msgspec.structs import replace
 
-from gossipsa.cli._inspect.brief_status import render_brief
+from gossipsa.cli.inspect.brief_status import render_brief
 from gossipsa.daemon.health.summary import assess
 from gossipsa.examination import Check, problem, warning
 from gossipsa.status import PoolStatus

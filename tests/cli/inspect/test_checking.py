@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from gossipsa.backends.kernel.xfrm._codec import offload_modules
+from gossipsa.backends.kernel.xfrm.codec import offload_modules
 from gossipsa.cli.commands import EXIT_CONFIGURATION, main
 from gossipsa.cli.demo.mesh_files import LoopbackAddresses, write_new_mesh
 from tests.cli.small_gateway import authority_files, enrol

@@ -3,7 +3,7 @@
 import pytest
 from msgspec.structs import replace
 
-from gossipsa.cli._inspect.readiness import obstacles, require_ready
+from gossipsa.cli.inspect.readiness import obstacles, require_ready
 from gossipsa.core.drain import DrainReason
 from gossipsa.daemon.health.summary import assess
 from gossipsa.errors import GossipsaError

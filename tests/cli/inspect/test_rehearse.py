@@ -6,8 +6,8 @@ import json
 
 import msgspec
 
-from gossipsa.cli._inspect import rehearse
 from gossipsa.cli.commands import main
+from gossipsa.cli.inspect import rehearse
 from gossipsa.status import Rehearsal
 from tests.cli.small_gateway import STATUS
 

@@ -7,8 +7,8 @@ import msgspec
 import pytest
 from msgspec.structs import replace
 
-from gossipsa.cli._inspect import safe_stop
-from gossipsa.daemon._admin.admin_client import DaemonRefusedError
+from gossipsa.cli.inspect import safe_stop
+from gossipsa.daemon.admin.admin_client import DaemonRefusedError
 from gossipsa.errors import GossipsaError
 from gossipsa.status import Rehearsal, StopCost
 

@@ -5,7 +5,7 @@ from datetime import datetime
 
 import pytest
 
-from gossipsa.cli._common import times
+from gossipsa.cli.common import times
 
 
 def parse(text):

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import msgspec
 
-from gossipsa.cli._inspect.status_view import render_status
+from gossipsa.cli.inspect.status_view import render_status
 from gossipsa.core.model.ineligible_reasons import IneligibleReason
 from tests.cli.small_gateway import STATUS
 

@@ -4,8 +4,8 @@ import os
 
 import trio
 
-from gossipsa.cli.demo._service_address import add_service_address
 from gossipsa.cli.demo.mesh_files import LoopbackAddresses, write_mesh
+from gossipsa.cli.demo.service_address import add_service_address
 from tests.daemon.features.history.test_running_mesh import run
 from tests.daemon.test_three_gateways import _power_up, until
 

@@ -6,11 +6,11 @@ import msgspec
 import pytest
 import trio
 
-from gossipsa.cli._operate import address_move as _address_move
 from gossipsa.cli.commands import main
-from gossipsa.daemon._admin.admin import AdminActions, AdminRequests, AdminServer
-from gossipsa.daemon._admin.mesh_questions import MeshAnswer
-from gossipsa.daemon._metrics.counts import Counts
+from gossipsa.cli.operate import address_move as _address_move
+from gossipsa.daemon.admin.admin import AdminActions, AdminRequests, AdminServer
+from gossipsa.daemon.admin.mesh_questions import MeshAnswer
+from gossipsa.daemon.metrics.counts import Counts
 from gossipsa.status import AddressStatus, GatewayStatus, IdentityStatus
 from tests.daemon.doctor.test_mesh_checks import ALIVE
 

@@ -25,7 +25,7 @@ def test_drain_waits_until_nobody_is_left(
         copies, moving = left.pop(0)
         return msgspec.structs.replace(STATUS, draining=True, copies=copies, moving=moving)
 
-    monkeypatch.setattr("gossipsa.cli._operate.draining.POLL_S", 0.0)
+    monkeypatch.setattr("gossipsa.cli.operate.draining.POLL_S", 0.0)
     with daemon_answering(config.parent / "a.sock", status=next_status) as asked:
         assert main(["drain", "--wait", "--config", str(config)]) == 0
 
@@ -43,7 +43,7 @@ def test_drain_ends_and_names_the_clients_that_do_not_follow(
     status = msgspec.structs.replace(
         STATUS, draining=True, copies={"2": 1}, moving=1, clients=STATUS.clients[:1]
     )
-    monkeypatch.setattr("gossipsa.cli._operate.draining.POLL_S", 0.0)
+    monkeypatch.setattr("gossipsa.cli.operate.draining.POLL_S", 0.0)
     with daemon_answering(config.parent / "a.sock", status=lambda: status):
         command = ["drain", "--wait", "--timeout", "0", "--config", str(config)]
         assert main(command) == EXIT_FAILED
@@ -76,7 +76,7 @@ def test_drain_of_an_empty_gateway_reports_what_has_not_arrived(
 def test_drain_that_is_undone_by_somebody_fails(
     config: Path, capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("gossipsa.cli._operate.draining.POLL_S", 0.0)
+    monkeypatch.setattr("gossipsa.cli.operate.draining.POLL_S", 0.0)
     with daemon_answering(config.parent / "a.sock") as asked:
         assert main(["drain", "--wait", "--config", str(config)]) == EXIT_FAILED
         assert main(["undrain", "--config", str(config)]) == 0

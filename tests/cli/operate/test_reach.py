@@ -4,7 +4,7 @@ from types import SimpleNamespace
 
 import pytest
 
-from gossipsa.cli._operate import reach
+from gossipsa.cli.operate import reach
 from gossipsa.status import AddressStatus
 
 

@@ -7,11 +7,11 @@ from types import SimpleNamespace
 import pytest
 from msgspec.structs import replace
 
-from gossipsa.backends._netlink.addresses import IFA_F_SECONDARY, AddressEntry
-from gossipsa.backends._netlink.routes import TableRoute
-from gossipsa.backends.strongswan._files.pool_listing import Pool
-from gossipsa.cli._setup import address_checks, own_address
-from gossipsa.cli._setup.address_checks import AddressChecks
+from gossipsa.backends.netlink.addresses import IFA_F_SECONDARY, AddressEntry
+from gossipsa.backends.netlink.routes import TableRoute
+from gossipsa.backends.strongswan.files.pool_listing import Pool
+from gossipsa.cli.setup import address_checks, own_address
+from gossipsa.cli.setup.address_checks import AddressChecks
 from gossipsa.daemon.config import load_configuration
 from gossipsa.errors import ConfigurationError
 from gossipsa.identifiers import Endpoint

@@ -14,17 +14,17 @@ from ipaddress import ip_network
 import pytest
 
 from gossipsa.backends import services
-from gossipsa.backends.kernel.xfrm._codec import offload_modules
-from gossipsa.cli._setup import terminal
-from gossipsa.cli._setup.keepalived.handover import why_not_stop
-from gossipsa.cli._setup.mesh import Mesh
-from gossipsa.cli._setup.pools import choose_pools
-from gossipsa.cli._setup.verification import drill_advice
+from gossipsa.backends.kernel.xfrm.codec import offload_modules
 from gossipsa.cli.commands import EXIT_CONFIGURATION, EXIT_FAILED
-from gossipsa.cli.host_setup.options import SetupOptions
-from gossipsa.cli.host_setup.survey import survey_host
+from gossipsa.cli.setup import terminal
+from gossipsa.cli.setup.keepalived.handover import why_not_stop
+from gossipsa.cli.setup.mesh import Mesh
+from gossipsa.cli.setup.plan.options import SetupOptions
+from gossipsa.cli.setup.plan.survey import survey_host
+from gossipsa.cli.setup.pools import choose_pools
+from gossipsa.cli.setup.verification import drill_advice
 from gossipsa.core.swim.settings import WAN
-from gossipsa.daemon.doctor import _networkd
+from gossipsa.daemon.doctor import networkd as _networkd
 from gossipsa.daemon.doctor.keepalived import Keepalived
 from gossipsa.daemon.doctor.keepalived_checks import check_keepalived
 from gossipsa.errors import ConfigurationError

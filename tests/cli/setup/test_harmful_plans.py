@@ -6,9 +6,9 @@ from ipaddress import ip_address
 
 import pytest
 
-from gossipsa.cli._setup import gateway as procedure
-from gossipsa.cli._setup.mesh import Mesh
 from gossipsa.cli.commands import EXIT_CONFIGURATION
+from gossipsa.cli.setup import gateway as procedure
+from gossipsa.cli.setup.mesh import Mesh
 from gossipsa.examination import Examination, GatewayDigest
 from tests.cli.setup.test_gateway import (
     FILE,

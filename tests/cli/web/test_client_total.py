@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from gossipsa.cli.web._client_total import ClientTotal
+from gossipsa.cli.web.client_total import ClientTotal
 from gossipsa.cli.web.outlook import look_out
 from gossipsa.status import Unserved
 from tests.cli.web.told_mesh import ToldMesh

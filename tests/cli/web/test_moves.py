@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from gossipsa.cli.web._moves import Moves
+from gossipsa.cli.web.moves import Moves
 from gossipsa.status import Happening
 
 

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import pytest
 
-from gossipsa.cli.web._routine import _NOTABLE, is_routine
-from gossipsa.daemon._events.event_catalogue import EVENTS
-from gossipsa.daemon._events.event_details import detail_in_words
+from gossipsa.cli.web.routine import _NOTABLE, is_routine
+from gossipsa.daemon.events.event_catalogue import EVENTS
+from gossipsa.daemon.events.event_details import detail_in_words
 from gossipsa.status import Happening
 
 

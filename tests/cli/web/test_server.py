@@ -11,7 +11,7 @@ from typing import Any
 import pytest
 
 from gossipsa.cli.web.server import PageServer
-from gossipsa.daemon._admin.admin_client import DaemonUnreachableError
+from gossipsa.daemon.admin.admin_client import DaemonUnreachableError
 from gossipsa.errors import GossipsaError
 from tests.cli.web.served import KEY, served
 from tests.cli.web.told_mesh import HOSTILE, NAMES, ToldMesh

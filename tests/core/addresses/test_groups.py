@@ -4,7 +4,7 @@ from ipaddress import ip_address, ip_network
 
 import pytest
 
-from gossipsa.core.model._address_evidence import GroupsChecked
+from gossipsa.core.model.address_evidence import GroupsChecked
 from gossipsa.core.model.address_messages import GroupObstacle
 from gossipsa.core.model.settings import AddressSettings, TakeoverSettings
 from sim.addresses.lan import Lan, S

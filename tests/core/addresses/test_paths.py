@@ -6,7 +6,7 @@ from random import Random
 import pytest
 
 from gossipsa.core.addresses.paths import OPEN_NS, PathProbes
-from gossipsa.core.failover._state.redirect import Redirect
+from gossipsa.core.failover.state.redirect import Redirect
 from gossipsa.core.model.settings import TakeoverSettings
 from gossipsa.identifiers import Endpoint
 from gossipsa.ikev2.message import peek_header

@@ -2,7 +2,7 @@
 
 import pytest
 
-from gossipsa.core.addresses._probes import RECEIPT_PORT, AddressProbeReceived, Leg, encode_probe
+from gossipsa.core.addresses.probes import RECEIPT_PORT, AddressProbeReceived, Leg, encode_probe
 from gossipsa.core.model.address_messages import Reach, ReportProbes
 from gossipsa.core.model.effects import SendIke
 from gossipsa.identifiers import Endpoint, Epoch

@@ -7,15 +7,15 @@ from random import Random
 from msgspec.structs import replace
 
 from gossipsa.core.addresses.states import AddressState
-from gossipsa.core.failover._state.attempt import TakeoverAttempt
-from gossipsa.core.failover._state.states import Event, State
-from gossipsa.core.model._uplink import FAILURES_FOR_DOWN
+from gossipsa.core.clients.parts import Parts
+from gossipsa.core.failover.state.attempt import TakeoverAttempt
+from gossipsa.core.failover.state.states import Event, State
 from gossipsa.core.model.address_messages import AddressClaim, HoldReason, TellAddresses
 from gossipsa.core.model.outbox import Outbox
 from gossipsa.core.model.record import ClientRecord, KeyNumbers
 from gossipsa.core.model.replication_messages import LaneGrant, RecordCopy
 from gossipsa.core.model.settings import AddressSettings, GatewaySettings, ReplicationSettings
-from gossipsa.core.parts import Parts
+from gossipsa.core.model.uplink import FAILURES_FOR_DOWN
 from gossipsa.core.replication.lane_ledger import LaneLedger
 from gossipsa.core.replication.owned_record import Copy
 from gossipsa.core.replication.replicator import Replicator

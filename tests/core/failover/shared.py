@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from random import Random
 
-from gossipsa.core.failover._state.advertised_addresses import AdvertisedAddresses
-from gossipsa.core.failover._state.client_contexts import ClientContexts
-from gossipsa.core.failover._state.notices import Notices
-from gossipsa.core.failover._state.part import FailoverDependencies
+from gossipsa.core.failover.state.advertised_addresses import AdvertisedAddresses
+from gossipsa.core.failover.state.client_contexts import ClientContexts
+from gossipsa.core.failover.state.notices import Notices
+from gossipsa.core.failover.state.part import FailoverDependencies
 from gossipsa.core.model.members import Members
 from gossipsa.core.model.outbox import Outbox
 from gossipsa.core.model.settings import GatewaySettings, ReplicationSettings

@@ -5,8 +5,8 @@ from __future__ import annotations
 import re
 from pathlib import Path
 
-from gossipsa.core import joint_rules
-from gossipsa.core.failover._state.states import TRANSITIONS
+from gossipsa.core.clients import joint_rules
+from gossipsa.core.failover.state.states import TRANSITIONS
 
 PAGE = Path(__file__).parents[3] / "docs" / "internals" / "failover.md"
 

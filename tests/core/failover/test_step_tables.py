@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import re
 
-from gossipsa.core.failover._state.states import TRANSITIONS
+from gossipsa.core.failover.state.states import TRANSITIONS
 from tests.core.failover.step_tables import PAGE, with_tables
 from tests.product_files import product_files
 

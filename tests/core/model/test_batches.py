@@ -4,7 +4,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 from msgspec.structs import astuple
 
-from gossipsa.core.model._batches import batched
+from gossipsa.core.model.batches import batched
 from gossipsa.core.model.failover_messages import AnnounceOwnership
 from gossipsa.core.model.replication_messages import CLIENTS_A_MESSAGE_MAX, AcknowledgeRecords, ReleaseRecords
 

@@ -2,7 +2,7 @@
 
 import pytest
 
-from gossipsa.core.model._uplink import Uplink
+from gossipsa.core.model.uplink import Uplink
 
 CHECK_NS = 200_000_000
 

@@ -7,8 +7,8 @@ from pathlib import Path
 import pytest
 
 import gossipsa
-from gossipsa.core.failover._switchover.planned_moves import PlannedMoves
-from gossipsa.core.parts import Parts
+from gossipsa.core.clients.parts import Parts
+from gossipsa.core.failover.switchover.planned_moves import PlannedMoves
 from tests.hostile.rig import Rig
 
 _PRODUCT = Path(gossipsa.__file__).parent
@@ -30,7 +30,7 @@ def test_gateway_does_not_start_without_an_assignment(monkeypatch: pytest.Monkey
 
 def test_gateway_does_not_start_without_an_argument(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(
-        "gossipsa.core.parts.PlannedMoves",
+        "gossipsa.core.clients.parts.PlannedMoves",
         lambda shared, has_unconfirmed, **others: PlannedMoves(shared, **others),
     )
     with pytest.raises(TypeError, match=r"callbacks: PlannedMoves\.has_unconfirmed$"):

@@ -12,10 +12,10 @@ import pytest
 import trio
 
 from gossipsa.backends.addresses.host import METRIC_FIRST
-from gossipsa.cli._setup.host_state import present_addresses
+from gossipsa.cli.setup.host_state import present_addresses
 from gossipsa.core.model.effects import LeaveAddress
 from gossipsa.core.model.inputs import AddressesFound, AddressesThere, AddressLeft
-from gossipsa.daemon._addresses.address_watch import AddressWatch
+from gossipsa.daemon.addresses.address_watch import AddressWatch
 from gossipsa.daemon.config import load_configuration
 from gossipsa.errors import ConfigurationError
 

@@ -11,7 +11,7 @@ import pytest
 import trio
 
 from gossipsa.backends.kernel.host_addresses import HostAddress
-from gossipsa.daemon._addresses.mesh_address import MeshAddress, successor
+from gossipsa.daemon.addresses.mesh_address import MeshAddress, successor
 
 OLD, NEW, THIRD, V6 = map(ip_address, ("192.0.2.10", "192.0.2.77", "192.0.2.78", "2001:db8::10"))
 _INSIDE = "GOSSIPSA_MESH_ADDRESS_TEST"

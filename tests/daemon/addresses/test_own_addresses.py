@@ -10,7 +10,7 @@ from ipaddress import ip_address
 import pytest
 import trio
 
-from gossipsa.daemon._addresses.own_addresses import OwnAddresses
+from gossipsa.daemon.addresses.own_addresses import OwnAddresses
 
 MESH, V6, OTHER_V6 = map(ip_address, ("192.0.2.10", "2001:db8::10", "2001:db8:1::10"))
 _INSIDE = "GOSSIPSA_ADDRESS_TEST"

@@ -14,9 +14,9 @@ import trio
 from hypothesis import given
 from hypothesis import strategies as st
 
-from gossipsa.daemon._admin.admin import REQUEST_BYTES_MAX, AdminActions, AdminRequests, AdminServer
-from gossipsa.daemon._admin.admin_client import DaemonRefusedError, DaemonUnreachableError, ask_daemon
-from gossipsa.daemon._metrics.counts import Count, Counts
+from gossipsa.daemon.admin.admin import REQUEST_BYTES_MAX, AdminActions, AdminRequests, AdminServer
+from gossipsa.daemon.admin.admin_client import DaemonRefusedError, DaemonUnreachableError, ask_daemon
+from gossipsa.daemon.metrics.counts import Count, Counts
 from gossipsa.errors import ConfigurationError, IkeDaemonError
 from gossipsa.identifiers import ClientId
 from gossipsa.ipsec.security_association import ClientState

@@ -8,8 +8,8 @@ from pathlib import Path
 
 import pytest
 
-from gossipsa.daemon._admin import admin_client
-from gossipsa.daemon._admin.admin_client import (
+from gossipsa.daemon.admin import admin_client
+from gossipsa.daemon.admin.admin_client import (
     DaemonNotRunningError,
     DaemonPermissionError,
     DaemonRefusedError,

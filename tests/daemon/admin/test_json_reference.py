@@ -9,8 +9,8 @@ import pytest
 import trio
 
 from gossipsa.cli import main
-from gossipsa.daemon._admin.admin_operations import OPERATIONS
-from gossipsa.daemon._admin.mesh_questions import MeshAnswer
+from gossipsa.daemon.admin.admin_operations import OPERATIONS
+from gossipsa.daemon.admin.mesh_questions import MeshAnswer
 from tests.daemon.admin.test_mesh_questions import four_gateways
 from tests.reference.json_shapes import assert_documented, assert_has_shape
 from tools.reference.metrics_page import all_families

@@ -25,11 +25,11 @@ from hypothesis import HealthCheck, example, given, settings
 from hypothesis import strategies as st
 
 from gossipsa.cli import main
-from gossipsa.cli._common.asking import ask
+from gossipsa.cli.common.asking import ask
 from gossipsa.cli.web.watch import MeshWatch
 from gossipsa.core.mesh.questions import AskGateway
-from gossipsa.daemon._admin.admin_client import ask_daemon
-from gossipsa.daemon._admin.mesh_questions import MeshQuestions
+from gossipsa.daemon.admin.admin_client import ask_daemon
+from gossipsa.daemon.admin.mesh_questions import MeshQuestions
 from gossipsa.wire.codec import encode
 from tests.cli.web.told_mesh import ToldMesh
 from tests.daemon.recorders import make_client
@@ -118,7 +118,7 @@ def running(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Gateways]:
     with pytest.MonkeyPatch.context() as patch:
         patch.setattr(MeshQuestions, "answer", answer)
         # The tests ask faster than a gateway is allowed to.
-        patch.setattr("gossipsa.daemon._admin.mesh_questions._BURST", 1_000_000)
+        patch.setattr("gossipsa.daemon.admin.mesh_questions._BURST", 1_000_000)
         patch.setattr("tests.daemon.test_three_gateways.PACKET_INTERVAL_S", 1.0)
         threading.Thread(target=run).start()
         gateways = started.result()

@@ -16,7 +16,7 @@ from gossipsa.cli.demo.client import Client
 from gossipsa.cli.demo.client_states import invent_client
 from gossipsa.cli.demo.mesh_files import LoopbackAddresses, write_mesh
 from gossipsa.cli.demo.traffic import ClientSockets, exchange_packets
-from gossipsa.daemon._admin.admin_client import DaemonRefusedError
+from gossipsa.daemon.admin.admin_client import DaemonRefusedError
 from tests.daemon.test_three_gateways import Host, _power_up, until
 
 CLIENTS = 3

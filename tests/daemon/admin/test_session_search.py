@@ -6,8 +6,8 @@ import pytest
 from hypothesis import assume, example, given
 from hypothesis import strategies as st
 
-from gossipsa.core.client_search import names_of
-from gossipsa.daemon._admin.session_search import search_texts, sessions_among
+from gossipsa.core.inspection.client_search import names_of
+from gossipsa.daemon.admin.session_search import search_texts, sessions_among
 from gossipsa.ipsec.security_association import Identity
 from gossipsa.plain_text import plain
 from tests.core.test_client_search import DN, client, is_found

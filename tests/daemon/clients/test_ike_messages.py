@@ -7,15 +7,15 @@ import trio
 from trio.testing import wait_all_tasks_blocked
 
 from gossipsa.backends.kernel.backend import IkeDatagram
-from gossipsa.core.addresses._probes import ProbesHindered
-from gossipsa.core.failover._takeover.pinholes import PinholeKeepaliveReceived
+from gossipsa.core.addresses.probes import ProbesHindered
+from gossipsa.core.failover.takeover.pinholes import PinholeKeepaliveReceived
 from gossipsa.core.model.effects import SendIke
 from gossipsa.core.model.inputs import IkeReceived
 from gossipsa.core.model.pinhole_datagrams import PinholeKeepalive, encode_knock
-from gossipsa.daemon._clients.ike_messages import KNOCKS_A_SECOND_MAX, IkeMessages, is_of_interest
-from gossipsa.daemon._metrics.counts import Count, Counts
+from gossipsa.daemon.clients.ike_messages import KNOCKS_A_SECOND_MAX, IkeMessages, is_of_interest
 from gossipsa.daemon.clock import NS_PER_S
 from gossipsa.daemon.gathered_inputs import GatheredInputs
+from gossipsa.daemon.metrics.counts import Count, Counts
 from gossipsa.errors import KernelError
 from gossipsa.identifiers import Endpoint
 from gossipsa.ikev2.header import Header, encode_header

@@ -7,8 +7,8 @@ import trio
 from trio.testing import wait_all_tasks_blocked
 
 from gossipsa.core.model.inputs import IkeProbeAnswered, Input
-from gossipsa.daemon._clients.ike_probe import ANSWER_WAIT_NS, IkeProber
-from gossipsa.daemon._metrics.counts import Count, Counts
+from gossipsa.daemon.clients.ike_probe import ANSWER_WAIT_NS, IkeProber
+from gossipsa.daemon.metrics.counts import Count, Counts
 from gossipsa.identifiers import GatewayName, IpAddress
 from gossipsa.ikev2.header import NON_ESP_MARKER
 from gossipsa.ikev2.message import Message, decode_message, encode_message

@@ -6,8 +6,8 @@ from ipaddress import ip_address
 import pytest
 import trio
 
-from gossipsa.core.addresses._probes import Leg
-from gossipsa.daemon._features.verify.logins import answers_ike
+from gossipsa.core.addresses.probes import Leg
+from gossipsa.daemon.features.drills.logins import answers_ike
 from gossipsa.identifiers import Endpoint
 from tests.backends.strongswan import real_charon
 from tests.backends.strongswan.real_charon import GATEWAY_ADDRESS, INNER_ADDRESS, needs_charon

@@ -8,9 +8,9 @@ import trio
 from msgspec.structs import replace
 
 from gossipsa.core.model.effects import SendIke
-from gossipsa.daemon._clients.ike_messages import IkeMessages
-from gossipsa.daemon._clients.refused_replies import RefusedReplies
-from gossipsa.daemon._metrics.counts import Counts
+from gossipsa.daemon.clients.ike_messages import IkeMessages
+from gossipsa.daemon.clients.refused_replies import RefusedReplies
+from gossipsa.daemon.metrics.counts import Counts
 from gossipsa.errors import KernelError
 from gossipsa.ikev2.nat_detection import NatCondition
 from tests.client_states import GATEWAY, make_client_state

@@ -5,10 +5,10 @@ from types import SimpleNamespace
 import pytest
 import trio
 
-from gossipsa.backends.strongswan._exporting.event_outbox import EventOutbox
-from gossipsa.backends.strongswan._exporting.unread import UnreadClients
-from gossipsa.core.model._ike_daemon import Unreported
-from gossipsa.daemon._clients.unreported import UnreportedClients
+from gossipsa.backends.strongswan.exporting.event_outbox import EventOutbox
+from gossipsa.backends.strongswan.exporting.unread import UnreadClients
+from gossipsa.core.model.ike_daemon import Unreported
+from gossipsa.daemon.clients.unreported import UnreportedClients
 from tests.hostile.rig import Rig
 
 pytestmark = pytest.mark.virtual_time

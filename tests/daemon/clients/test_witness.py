@@ -6,10 +6,10 @@ from types import SimpleNamespace
 
 import pytest
 
-from gossipsa.backends.install.client_parts import sa_pairs
 from gossipsa.backends.kernel.backend import KernelSa
-from gossipsa.daemon._clients.refused_replies import RefusedReplies
-from gossipsa.daemon._clients.witness import EspWitness
+from gossipsa.backends.reconciler.client_parts import sa_pairs
+from gossipsa.daemon.clients.refused_replies import RefusedReplies
+from gossipsa.daemon.clients.witness import EspWitness
 from gossipsa.ipsec.security_association import IpsecMode
 from tests.client_states import GATEWAY, make_client_state
 from tests.daemon.recorders import RecordingKernel

@@ -7,9 +7,9 @@ from pathlib import Path
 
 import pytest
 
-from gossipsa.backends.strongswan._files.configuration_file import read_settings, read_settings_file
-from gossipsa.backends.strongswan._vici.sa_listing import ListedChild, ListedConnection
+from gossipsa.backends.strongswan.files.configuration_file import read_settings, read_settings_file
 from gossipsa.backends.strongswan.settings import CharonSettings
+from gossipsa.backends.strongswan.vici.sa_listing import ListedChild, ListedConnection
 from gossipsa.daemon.doctor.charon_checks import check_charon
 from gossipsa.daemon.doctor.charon_facts import Certificate, CharonFacts, ConnectionFacts, find_charon
 from gossipsa.examination import Check, Finding

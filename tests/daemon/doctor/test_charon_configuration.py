@@ -8,9 +8,9 @@ from pathlib import Path
 
 import pytest
 
-from gossipsa.backends.strongswan._files import configuration_file
-from gossipsa.backends.strongswan._files.charon_configuration import Source, read_charon_configuration
-from gossipsa.backends.strongswan._files.pool_listing import list_pools
+from gossipsa.backends.strongswan.files import configuration_file
+from gossipsa.backends.strongswan.files.charon_configuration import Source, read_charon_configuration
+from gossipsa.backends.strongswan.files.pool_listing import list_pools
 from gossipsa.daemon.doctor.charon_facts import find_charon
 from gossipsa.daemon.doctor.pool_checks import check_pools
 from tests.daemon.doctor.local_charon import CHARON, needs_charon, running_charon, running_starter

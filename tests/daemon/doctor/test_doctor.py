@@ -10,11 +10,11 @@ import msgspec
 import pytest
 import trio
 
-from gossipsa.cli._common import asking
 from gossipsa.cli.commands import EXIT_FAILED, main
+from gossipsa.cli.common import asking
 from gossipsa.cli.demo.mesh_authority import MeshAuthority
 from gossipsa.cli.demo.mesh_files import LoopbackAddresses, write_mesh
-from gossipsa.daemon.doctor._examiner import Examiner
+from gossipsa.daemon.doctor.examiner import Examiner
 from gossipsa.daemon.health.summary import assess
 from gossipsa.status import GatewayStatus
 from tests.daemon.test_three_gateways import _power_up, until

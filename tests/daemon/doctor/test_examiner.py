@@ -5,8 +5,8 @@ from types import SimpleNamespace
 import pytest
 import trio
 
-from gossipsa.daemon.doctor import _conntrack_check
-from gossipsa.daemon.doctor import _examiner as examiner
+from gossipsa.daemon.doctor import conntrack_check as _conntrack_check
+from gossipsa.daemon.doctor import examiner
 from gossipsa.examination import Check, Examination, GatewayDigest, problem, warning
 
 NO_PLUGIN = problem(Check.CHARON, "charon runs without its plugin `ha`", "restart charon")

@@ -7,7 +7,7 @@ import re
 import pytest
 from msgspec.structs import replace
 
-from gossipsa.daemon.doctor._exposure_checks import check_exposure
+from gossipsa.daemon.doctor.exposure_checks import check_exposure
 from gossipsa.daemon.doctor.firewall_rules import iptables_hooks, nft_hooks
 from gossipsa.examination import GatewayDigest
 from tests.daemon.doctor.test_mesh_checks import ALIVE

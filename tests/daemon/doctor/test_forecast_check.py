@@ -1,7 +1,7 @@
 import pytest
 
-from gossipsa.backends.strongswan._files.charon_configuration import read_charon_configuration
-from gossipsa.daemon.doctor._forecast_check import check_forecast
+from gossipsa.backends.strongswan.files.charon_configuration import read_charon_configuration
+from gossipsa.daemon.doctor.forecast_check import check_forecast
 
 SWANCTL = "connections { site { children { net { remote_ts = %s\n mark_out = %s } } } }"
 

@@ -4,9 +4,9 @@ from ipaddress import ip_address
 
 import pytest
 
-from gossipsa.daemon.doctor._input_checks import closed_ports, doubtful_ports
 from gossipsa.daemon.doctor.comparison import compare
 from gossipsa.daemon.doctor.firewall_rules import iptables_hooks, nft_hooks
+from gossipsa.daemon.doctor.input_checks import closed_ports, doubtful_ports
 from gossipsa.examination import GatewayDigest
 
 ADDRESS = "192.0.2.100"

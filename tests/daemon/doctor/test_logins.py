@@ -13,9 +13,9 @@ from cryptography import x509
 from cryptography.hazmat.primitives import hashes, serialization
 from cryptography.hazmat.primitives.asymmetric import ec
 
-from gossipsa.daemon.doctor._login_checks import check_logins, compare_authorities
-from gossipsa.daemon.doctor._presented_certificates import with_presented
 from gossipsa.daemon.doctor.charon_facts import find_charon
+from gossipsa.daemon.doctor.login_checks import check_logins, compare_authorities
+from gossipsa.daemon.doctor.presented_certificates import with_presented
 from gossipsa.examination import ConnectionDigest, GatewayDigest
 from tests.daemon.doctor.local_charon import _PLUGINS, needs_charon, running_charon
 

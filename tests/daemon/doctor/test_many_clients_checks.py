@@ -1,4 +1,4 @@
-from gossipsa.daemon.doctor._many_clients_checks import (
+from gossipsa.daemon.doctor.many_clients_checks import (
     check_policy_hashing,
     check_route_dumps,
     check_route_events,

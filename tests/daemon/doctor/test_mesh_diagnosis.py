@@ -6,7 +6,7 @@ import msgspec
 import pytest
 from msgspec.structs import replace
 
-from gossipsa.cli._inspect.doctor import render
+from gossipsa.cli.inspect.doctor import render
 from gossipsa.daemon.doctor.comparison import compare
 from gossipsa.daemon.doctor.mesh_diagnosis import Diagnosis, MeshReports, diagnose_mesh
 from gossipsa.examination import OF_GATEWAY, Check, ConnectionDigest, Examination, not_checked, problem

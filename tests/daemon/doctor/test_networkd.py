@@ -12,7 +12,7 @@ from pathlib import Path
 import pytest
 
 from gossipsa.daemon.config import load_configuration
-from gossipsa.daemon.doctor._precautions import check_precautions
+from gossipsa.daemon.doctor.precautions import check_precautions
 
 NETWORKD = Path("/lib/systemd/systemd-networkd")
 pytestmark = pytest.mark.skipif(os.geteuid() != 0 or not NETWORKD.exists(), reason="needs root and networkd")

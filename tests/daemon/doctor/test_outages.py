@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
+from gossipsa.core.inspection.outages import COURSES_MAX, TAKEOVERS_MAX, TakeoverHistory
 from gossipsa.core.model.effects import Report
-from gossipsa.core.outages import COURSES_MAX, TAKEOVERS_MAX, TakeoverHistory
 from gossipsa.identifiers import ClientId, GatewayName
 
 SECOND = 1_000_000_000

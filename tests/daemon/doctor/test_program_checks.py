@@ -2,9 +2,9 @@
 
 import pytest
 
-from gossipsa.backends.strongswan._files.charon_configuration import read_charon_configuration
+from gossipsa.backends.strongswan.files.charon_configuration import read_charon_configuration
 from gossipsa.daemon.config import load_configuration
-from gossipsa.daemon.doctor._program_checks import check_address_command, check_updown_scripts
+from gossipsa.daemon.doctor.program_checks import check_address_command, check_updown_scripts
 from tests.daemon.doctor.test_swanctl_checks import swanctl_file  # noqa: F401
 
 

@@ -7,9 +7,9 @@ from ipaddress import ip_address
 import pytest
 
 from gossipsa.core.model.settings import AddressSettings
-from gossipsa.daemon.doctor._site_checks import check_sites, marked_children, read_children
 from gossipsa.daemon.doctor.charon_facts import find_charon
 from gossipsa.daemon.doctor.comparison import compare
+from gossipsa.daemon.doctor.site_checks import check_sites, marked_children, read_children
 from gossipsa.examination import Finding, GatewayDigest
 from tests.daemon.doctor.local_charon import needs_charon, running_charon
 

@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from gossipsa.backends.strongswan._files.configuration_file import find_swanctl_file, read_settings
+from gossipsa.backends.strongswan.files.configuration_file import find_swanctl_file, read_settings
 from gossipsa.daemon.doctor.swanctl_checks import check_children
 
 _CHILD = "connections {{ branch.example {{ children {{ net {{ {settings} }} }} }} }}"

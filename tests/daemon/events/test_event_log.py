@@ -8,11 +8,11 @@ from pathlib import Path
 import pytest
 
 from gossipsa.core.model.effects import Report
-from gossipsa.daemon._events.event_catalogue import level_of
-from gossipsa.daemon._events.event_log import EventLog, EventLogHandler, LineFormat, Repeats
-from gossipsa.daemon._events.line_writer import LineWriter
-from gossipsa.daemon._metrics.counts import Count, Counts
 from gossipsa.daemon.config import LogConfiguration
+from gossipsa.daemon.events.event_catalogue import level_of
+from gossipsa.daemon.events.event_log import EventLog, EventLogHandler, LineFormat, Repeats
+from gossipsa.daemon.events.line_writer import LineWriter
+from gossipsa.daemon.metrics.counts import Count, Counts
 from gossipsa.errors import ConfigurationError
 from gossipsa.identifiers import ClientId, GatewayName
 

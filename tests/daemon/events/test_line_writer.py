@@ -10,8 +10,8 @@ from pathlib import Path
 
 import pytest
 
-from gossipsa.daemon._events.line_writer import LineWriter, Trouble
-from gossipsa.daemon._metrics.counts import Count, Counts
+from gossipsa.daemon.events.line_writer import LineWriter, Trouble
+from gossipsa.daemon.metrics.counts import Count, Counts
 
 F_SETPIPE_SZ = 1031
 PIPE_BYTES = 4096
@@ -64,7 +64,7 @@ def test_line_that_was_torn_by_a_full_disk_spoils_no_other(
         room[0] -= written
         return written
 
-    monkeypatch.setattr("gossipsa.daemon._events.line_writer.os.write", write_with_room)
+    monkeypatch.setattr("gossipsa.daemon.events.line_writer.os.write", write_with_room)
     file = tmp_path / "events"
     with file.open("a") as stream:
         lines.write(stream, "abcdefghij")

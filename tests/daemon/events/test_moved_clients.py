@@ -7,7 +7,7 @@ from random import Random
 
 from msgspec.structs import replace
 
-from gossipsa.core.failover._state.client_label import client_label
+from gossipsa.core.failover.state.client_label import client_label
 from gossipsa.core.model.effects import Report
 from gossipsa.daemon.config import LogConfiguration
 from gossipsa.ipsec.security_association import Identity

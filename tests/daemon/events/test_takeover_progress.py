@@ -1,7 +1,7 @@
 import trio
 from trio.testing import MockClock, wait_all_tasks_blocked
 
-from gossipsa.daemon._events.takeover_progress import ProgressWatch
+from gossipsa.daemon.events.takeover_progress import ProgressWatch
 from gossipsa.status import TakeoverProgress
 
 

@@ -8,7 +8,7 @@ import trio.testing
 from msgspec.structs import replace
 
 from gossipsa.backends.strongswan.adapter import Charon
-from gossipsa.core.model._ends import (
+from gossipsa.core.model.ends import (
     EndKind,
     EndsOrdered,
     EndsRestored,
@@ -16,10 +16,10 @@ from gossipsa.core.model._ends import (
     SessionEnd,
     TerminateClient,
 )
-from gossipsa.daemon._admin.request import RequestError
-from gossipsa.daemon._admin.sessions import Disconnection, FoundSessions, Session
-from gossipsa.daemon._features.ends.end_file import EndFile
-from gossipsa.daemon._features.ends.task import EndsTask
+from gossipsa.daemon.admin.request import RequestError
+from gossipsa.daemon.admin.sessions import Disconnection, FoundSessions, Session
+from gossipsa.daemon.features.ends.end_file import EndFile
+from gossipsa.daemon.features.ends.task import EndsTask
 from gossipsa.errors import IkeDaemonError
 
 CAROL = Session(client="01" * 16, identity="carol", virtual_ips=("10.0.0.1",), gateway="b")
@@ -142,8 +142,8 @@ async def test_renamed_session_ends_only_if_it_cannot_be_another(
 
 
 async def test_ends_are_saved_before_a_stop_and_given_to_the_next_instance(tmp_path, nursery, monkeypatch):
-    monkeypatch.setattr("gossipsa.daemon._features.ends.end_file._PAUSE_S", 0)
-    monkeypatch.setattr("gossipsa.daemon._features.ends.task._SAVE_S", 60)
+    monkeypatch.setattr("gossipsa.daemon.features.ends.end_file._PAUSE_S", 0)
+    monkeypatch.setattr("gossipsa.daemon.features.ends.task._SAVE_S", 60)
     one, two, three = (SessionEnd(bytes([n]) * 16, EndKind.ORDERED) for n in range(3))
     (tmp_path / "ended").write_text("a torn li")
     task = Mesh(tmp_path).task
@@ -179,7 +179,7 @@ async def test_charon_is_asked_for_each_termination_although_one_fails(tmp_path,
 
 
 async def test_stop_waits_for_an_end_that_came_during_a_write(tmp_path, nursery, monkeypatch):
-    monkeypatch.setattr("gossipsa.daemon._features.ends.end_file._PAUSE_S", 0.02)
+    monkeypatch.setattr("gossipsa.daemon.features.ends.end_file._PAUSE_S", 0.02)
     file, ends = (
         EndFile(tmp_path, report=pytest.fail),
         [SessionEnd(bytes([n]) * 16, EndKind.ORDERED) for n in range(2)],

@@ -11,10 +11,10 @@ from msgspec.structs import replace
 
 from gossipsa.cli.commands import main
 from gossipsa.cli.demo.client_states import invent_client
-from gossipsa.core.model._ends import ENDS_MAX, EndKind, EndTable, RememberEnds, SessionEnd
-from gossipsa.daemon._admin.sessions import FoundSessions, Session
-from gossipsa.daemon._features.ends.disconnect import follow_up
-from gossipsa.daemon._features.ends.end_file import EndFile
+from gossipsa.core.model.ends import ENDS_MAX, EndKind, EndTable, RememberEnds, SessionEnd
+from gossipsa.daemon.admin.sessions import FoundSessions, Session
+from gossipsa.daemon.features.ends.disconnect import follow_up
+from gossipsa.daemon.features.ends.end_file import EndFile
 from gossipsa.identifiers import Endpoint
 from gossipsa.ipsec.security_association import Identity
 from tests.daemon.test_three_gateways import CLIENTS, running_mesh, until

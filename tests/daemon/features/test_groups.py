@@ -4,9 +4,9 @@ from ipaddress import ip_address
 
 import pytest
 
-from gossipsa.backends.strongswan._files.pool_listing import Pool
-from gossipsa.daemon._features.groups.checks import check_return_paths
+from gossipsa.backends.strongswan.files.pool_listing import Pool
 from gossipsa.daemon.config import load_configuration
+from gossipsa.daemon.features.groups.checks import check_return_paths
 from gossipsa.errors import ConfigurationError
 
 ONE, TWO, INNER = map(ip_address, ("192.0.2.100", "192.0.2.101", "10.0.0.100"))

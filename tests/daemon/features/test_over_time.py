@@ -2,9 +2,9 @@
 
 import pytest
 
-from gossipsa.backends.strongswan._files.charon_configuration import read_charon_configuration
-from gossipsa.backends.strongswan._vici.sa_listing import ListedConnection
-from gossipsa.daemon._features.reauthentication.over_time import over_time_s
+from gossipsa.backends.strongswan.files.charon_configuration import read_charon_configuration
+from gossipsa.backends.strongswan.vici.sa_listing import ListedConnection
+from gossipsa.daemon.features.reauthentication.over_time import over_time_s
 
 
 @pytest.mark.parametrize(

@@ -8,9 +8,9 @@ from importlib import import_module
 import pytest
 
 from gossipsa.core.mesh.questions import AnswerGateway, AskGateway
-from gossipsa.daemon import _features
-from gossipsa.daemon._features.registry import FEATURES
-from gossipsa.wire._relayed import ReportSessions, SeekSessions
+from gossipsa.daemon import features as _features
+from gossipsa.daemon.features.registry import FEATURES
+from gossipsa.wire.relayed import ReportSessions, SeekSessions
 
 PACKAGES = [each.name for each in pkgutil.iter_modules(_features.__path__) if each.ispkg]
 

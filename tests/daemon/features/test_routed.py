@@ -13,16 +13,16 @@ import pytest
 import trio
 import trio.testing
 
-from gossipsa.backends._netlink.routes import TableRoute
 from gossipsa.backends.addresses.host import METRIC_FIRST, HostAddresses
 from gossipsa.backends.kernel.xfrm.kernel import XfrmKernel
-from gossipsa.backends.strongswan._files.charon_configuration import read_charon_configuration
-from gossipsa.core.addresses._route_ranks import AddressesProven
-from gossipsa.daemon._clients.upkeep import Upkeep
-from gossipsa.daemon._features.routed.checks import check_routing
-from gossipsa.daemon._features.routed.pool_routes import pools_in, wanted_routes
-from gossipsa.daemon._features.routed.task import RoutedTask
+from gossipsa.backends.netlink.routes import TableRoute
+from gossipsa.backends.strongswan.files.charon_configuration import read_charon_configuration
+from gossipsa.core.addresses.route_ranks import AddressesProven
+from gossipsa.daemon.clients.upkeep import Upkeep
 from gossipsa.daemon.config import load_configuration
+from gossipsa.daemon.features.routed.checks import check_routing
+from gossipsa.daemon.features.routed.pool_routes import pools_in, wanted_routes
+from gossipsa.daemon.features.routed.task import RoutedTask
 from gossipsa.errors import KernelError
 from tests.backends.strongswan.real_charon import network_namespace
 

@@ -4,11 +4,11 @@ import msgspec
 import pytest
 from msgspec.structs import replace
 
-from gossipsa.cli._inspect.readiness import obstacles
-from gossipsa.daemon._finding_codes import Code, keepalived_addresses
-from gossipsa.daemon._metrics.metrics import metric_families, render_text
-from gossipsa.daemon.health._faults import compared_faults, judged_stop, own_faults
+from gossipsa.cli.inspect.readiness import obstacles
+from gossipsa.daemon.finding_codes import Code, keepalived_addresses
+from gossipsa.daemon.health.faults import compared_faults, judged_stop, own_faults
 from gossipsa.daemon.health.summary import assess
+from gossipsa.daemon.metrics.metrics import metric_families, render_text
 from gossipsa.examination import Check, ConnectionDigest, GatewayDigest, problem, warning
 from gossipsa.status import Difference, DriftStatus, DrillResult, GatewayStatus, PoolStatus, StopCost
 from tests.daemon.doctor.test_mesh_checks import ALIVE, STATUS

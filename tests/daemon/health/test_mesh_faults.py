@@ -6,8 +6,8 @@ import trio.testing
 from msgspec.structs import replace
 
 from gossipsa.core.mesh.questions import AnswerGateway, AskGateway, HeardFromGateway
-from gossipsa.daemon.health._mesh_faults import MeshFaults
 from gossipsa.daemon.health.conditions import Condition
+from gossipsa.daemon.health.mesh_faults import MeshFaults
 from gossipsa.daemon.health.summary import assess
 from gossipsa.examination import Check, ConnectionDigest, Examination, GatewayDigest, problem
 from tests.daemon.health.test_faults import DROPPED, STATUS
@@ -180,7 +180,7 @@ def test_other_messages_are_left_to_their_handlers(message):
 
 
 async def test_fault_reaches_gateways_that_are_not_compared(pair, monkeypatch, autojump_clock):
-    monkeypatch.setattr("gossipsa.daemon.health._mesh_faults._NEIGHBOURS_MAX", 0)
+    monkeypatch.setattr("gossipsa.daemon.health.mesh_faults._NEIGHBOURS_MAX", 0)
     a, b = pair
     await b.change(findings=(problem(Check.CERTIFICATES, "no key", ""),))
     assert a.faulty() == {"b"}

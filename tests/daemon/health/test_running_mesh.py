@@ -10,15 +10,15 @@ from ipaddress import ip_address
 import msgspec
 import trio
 
-from gossipsa.backends.kernel.direct_install import DirectInstall
+from gossipsa.backends.memory.ike_daemon import DirectInstall
 from gossipsa.cli.commands import main
-from gossipsa.core.inspection import Inspection
-from gossipsa.core.model._ikev1 import Ikev1Peer
+from gossipsa.core.inspection.inspection import Inspection
+from gossipsa.core.model.ikev1 import Ikev1Peer
 from gossipsa.core.model.inputs import IkeDaemonStarted, IkeDaemonStopped
 from gossipsa.daemon import service
-from gossipsa.daemon._state.state_files import read_gateways, read_stopped
-from gossipsa.daemon.health._watch import HealthWatch
 from gossipsa.daemon.health.summary import assess
+from gossipsa.daemon.health.watch import HealthWatch
+from gossipsa.daemon.state.state_files import read_gateways, read_stopped
 from gossipsa.identifiers import Endpoint
 from gossipsa.ipsec.security_association import IkeSpis
 from gossipsa.key_files import trust_list_text

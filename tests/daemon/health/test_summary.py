@@ -6,11 +6,11 @@ import msgspec
 import pytest
 from msgspec.structs import replace
 
-from gossipsa.cli._inspect.doctor import render
-from gossipsa.cli._inspect.status_view import render_status
+from gossipsa.cli.inspect.doctor import render
+from gossipsa.cli.inspect.status_view import render_status
 from gossipsa.core.drain import DrainReason
-from gossipsa.daemon._metrics.metrics import metric_families, render_text
 from gossipsa.daemon.health.summary import assess
+from gossipsa.daemon.metrics.metrics import metric_families, render_text
 from gossipsa.examination import Check, as_warnings, not_checked, problem, warning
 from gossipsa.status import AddressStatus, GatewayStatus, PoolStatus, RefusalStatus, Rehearsal, Unserved
 from tests.daemon.doctor.test_mesh_checks import ALIVE, DAY_S, NOW_S, STATUS

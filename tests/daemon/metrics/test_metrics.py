@@ -11,14 +11,14 @@ import pytest
 import trio
 from prometheus_client import CollectorRegistry, ProcessCollector, generate_latest
 
-from gossipsa.backends.kernel.memory import MemoryKernelCounters
 from gossipsa.backends.kernel.xfrm.counters import XfrmCounters
-from gossipsa.backends.strongswan._exporting.client_table import Neglected
-from gossipsa.backends.strongswan._exporting.follower import CounterName
-from gossipsa.daemon._metrics.counts import Count
-from gossipsa.daemon._metrics.metric_texts import RENAMED, TEXTS
-from gossipsa.daemon._metrics.metrics import Family, metric_families, render_text
-from gossipsa.daemon._metrics.metrics_server import MetricsUnavailableError, serve_metrics
+from gossipsa.backends.memory.kernel import MemoryKernelCounters
+from gossipsa.backends.strongswan.exporting.client_table import Neglected
+from gossipsa.backends.strongswan.exporting.follower import CounterName
+from gossipsa.daemon.metrics.counts import Count
+from gossipsa.daemon.metrics.metric_texts import RENAMED, TEXTS
+from gossipsa.daemon.metrics.metrics import Family, metric_families, render_text
+from gossipsa.daemon.metrics.metrics_server import MetricsUnavailableError, serve_metrics
 from gossipsa.status import GatewayStatus, IdentityStatus, MemberStatus, Rehearsal
 from tests.daemon.loopback import unused_endpoint
 from tools.reference.metrics_page import all_families

@@ -9,7 +9,7 @@ import pytest
 import trio
 from trio.testing import MockClock
 
-from gossipsa.daemon._process import collector
+from gossipsa.daemon.process import collector
 from gossipsa.identifiers import Secret
 
 

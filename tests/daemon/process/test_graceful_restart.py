@@ -32,7 +32,7 @@ __all__ = ["files", "supervisor"]
 _SLOW_TO_STOP = """
 import os, pathlib, sys, trio
 from gossipsa.cli import main
-from gossipsa.daemon._features.running import RunningFeatures
+from gossipsa.daemon.features.running import RunningFeatures
 RunningFeatures.finish = lambda _: trio.to_thread.run_sync(sys.stdin.read)
 pathlib.Path(sys.argv[3]).with_suffix(".pid").write_text(str(os.getpid()))
 sys.exit(main())
@@ -90,7 +90,7 @@ def test_slow_stop_ends_with_a_successor_or_with_a_failure_that_systemd_restarts
     stop_s: int | None,
 ) -> None:
     del supervisor.environment["WATCHDOG_USEC"]
-    monkeypatch.setattr("gossipsa.cli._system.restarting._WITHIN_S", 1)
+    monkeypatch.setattr("gossipsa.cli.system.restarting._WITHIN_S", 1)
     config = ["--config", str(files.configuration)]
     daemon = subprocess.Popen(
         [sys.executable, "-c", _SLOW_TO_STOP, "run", *config],

@@ -10,7 +10,7 @@ import pytest
 
 _HARDEN = """
 import os, resource, sys
-from gossipsa.daemon._process.hardening import harden_process
+from gossipsa.daemon.process.hardening import harden_process
 import msgspec
 {before}
 refused = harden_process()

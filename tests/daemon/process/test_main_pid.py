@@ -14,7 +14,7 @@ from pathlib import Path
 import pytest
 
 from gossipsa.cli.demo.mesh_files import GatewayFiles
-from gossipsa.daemon._process.main_pid import renew_main_pid
+from gossipsa.daemon.process.main_pid import renew_main_pid
 from tests.daemon.process.test_process import WAIT_S, files
 
 __all__ = ["files"]

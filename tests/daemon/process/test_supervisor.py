@@ -10,7 +10,7 @@ import pytest
 import trio
 import trio.testing
 
-from gossipsa.daemon._process.supervisor import (
+from gossipsa.daemon.process.supervisor import (
     feed_watchdog,
     inherited_sockets,
     notify_supervisor,
@@ -19,7 +19,7 @@ from gossipsa.daemon._process.supervisor import (
 
 _CHILD = """
 import os
-from gossipsa.daemon._process.supervisor import (
+from gossipsa.daemon.process.supervisor import (
     feed_watchdog,
     inherited_sockets,
     notify_supervisor,

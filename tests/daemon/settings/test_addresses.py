@@ -5,7 +5,7 @@ from pathlib import Path
 
 import pytest
 
-from gossipsa.cli._inspect.checking import address_complaints, describe_addresses
+from gossipsa.cli.inspect.checking import address_complaints, describe_addresses
 from gossipsa.daemon.config import load_configuration
 from gossipsa.errors import ConfigurationError
 

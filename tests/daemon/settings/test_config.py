@@ -13,10 +13,10 @@ import pytest
 from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
 
-from gossipsa._input.config_table import key_of_field, parse_endpoint, settings_fields
 from gossipsa.backends.kernel.xfrm.kernel import XfrmSettings
 from gossipsa.backends.strongswan.settings import CharonSettings
 from gossipsa.cli.demo.mesh_authority import MeshAuthority
+from gossipsa.config_files.config_table import key_of_field, parse_endpoint, settings_fields
 from gossipsa.core.model.settings import ReplicationSettings, TakeoverSettings
 from gossipsa.core.swim.settings import LAN, WAN
 from gossipsa.daemon.config import load_configuration

@@ -4,8 +4,8 @@ from pathlib import Path
 
 import pytest
 
-from gossipsa.daemon._settings.configuration_changes import changed_settings
 from gossipsa.daemon.config import load_configuration
+from gossipsa.daemon.settings.configuration_changes import changed_settings
 
 BEFORE = """
 kernel = "memory"

@@ -8,15 +8,15 @@ from pathlib import Path
 
 import pytest
 
-from gossipsa._input.config_table import read_toml
-from gossipsa.backends.strongswan._files.configuration_file import read_settings_file
-from gossipsa.cli._authority.known_places import known_places
-from gossipsa.cli._common.asking import admin_socket
-from gossipsa.client.report import read_report
-from gossipsa.client.settings import load_client_settings
-from gossipsa.daemon._features.radius import session_file
+from gossipsa.agent.report import read_report
+from gossipsa.agent.settings import load_client_settings
+from gossipsa.backends.strongswan.files.configuration_file import read_settings_file
+from gossipsa.cli.authority.known_places import known_places
+from gossipsa.cli.common.asking import admin_socket
+from gossipsa.config_files.config_table import read_toml
 from gossipsa.daemon.config import load_configuration
 from gossipsa.daemon.doctor.keepalived import read_addresses
+from gossipsa.daemon.features.radius import session_file
 from gossipsa.errors import ConfigurationError
 
 SMALLEST = '[ike]\naddresses = ["192.0.2.10"]\n[gateway]\nlisten = "192.0.2.10"\n'

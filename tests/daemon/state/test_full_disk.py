@@ -19,7 +19,7 @@ import pytest
 
 from gossipsa.cli.commands import EXIT_CONFIGURATION
 from gossipsa.cli.demo.mesh_files import GatewayFiles, LoopbackAddresses, write_mesh
-from gossipsa.daemon._admin.admin_client import DaemonUnreachableError, ask_daemon
+from gossipsa.daemon.admin.admin_client import DaemonUnreachableError, ask_daemon
 
 F_SETPIPE_SZ = 1031
 PIPE_BYTES = 4096

@@ -14,7 +14,7 @@ from gossipsa.core.model.effects import (
     Report,
 )
 from gossipsa.core.model.inputs import DrainRequested
-from gossipsa.daemon._state.state_files import (
+from gossipsa.daemon.state.state_files import (
     CALLED_FILE,
     DRAINED_FILE,
     MEMBERS_FILE,
@@ -30,7 +30,7 @@ from gossipsa.daemon._state.state_files import (
     read_pins,
     read_sites,
 )
-from gossipsa.daemon._state.state_keeper import StateKeeper
+from gossipsa.daemon.state.state_keeper import StateKeeper
 from gossipsa.errors import ConfigurationError
 from gossipsa.identifiers import BootId, Endpoint, GatewayInstance, GatewayName
 from gossipsa.wire.authority import revoke

@@ -4,7 +4,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from gossipsa.daemon._transport.framing import FrameError, FrameReader, encode_frame
+from gossipsa.daemon.transport.framing import FrameError, FrameReader, encode_frame
 from gossipsa.wire.sessions import FRAME_BYTES_MAX
 
 

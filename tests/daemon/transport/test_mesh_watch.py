@@ -6,7 +6,7 @@ import trio
 from trio.testing import MockClock
 
 from gossipsa.core.model.effects import Report
-from gossipsa.daemon._transport.mesh_watch import watch_mesh
+from gossipsa.daemon.transport.mesh_watch import watch_mesh
 
 
 async def test_gateway_that_finds_nobody_says_so_once_and_when_it_is_over(autojump_clock: MockClock) -> None:

@@ -11,8 +11,8 @@ import pytest
 import trio
 
 from gossipsa.core.model.effects import Report
-from gossipsa.daemon._metrics.counts import Counts
-from gossipsa.daemon._transport.stream_sender import SenderLimits, StreamSender
+from gossipsa.daemon.metrics.counts import Counts
+from gossipsa.daemon.transport.stream_sender import SenderLimits, StreamSender
 from gossipsa.identifiers import GatewayName
 from tests.daemon.transport.test_streams import listening
 

@@ -15,14 +15,14 @@ import pytest
 import trio
 from trio.testing import MockClock
 
-from gossipsa._input.seeds import SeedName
 from gossipsa.cli.demo.mesh_files import LoopbackAddresses, write_mesh
+from gossipsa.config_files.seeds import SeedName
 from gossipsa.core.model.effects import Report
 from gossipsa.core.model.inputs import Input, SeedsChanged
-from gossipsa.daemon._transport.seed_lookup import SeedLookupError, look_up_seed, system_resolver
-from gossipsa.daemon._transport.seed_resolver import SeedResolver
 from gossipsa.daemon.config import Configuration, load_configuration
 from gossipsa.daemon.doctor.seed_checks import check_seed_names
+from gossipsa.daemon.transport.seed_lookup import SeedLookupError, look_up_seed, system_resolver
+from gossipsa.daemon.transport.seed_resolver import SeedResolver
 from gossipsa.examination import Finding, NotChecked
 from gossipsa.identifiers import Endpoint, IpAddress
 from tests.daemon.loopback import unused_endpoint

@@ -10,13 +10,13 @@ from ipaddress import IPv4Address
 import trio
 from trio.testing import MockClock, wait_all_tasks_blocked
 
-from gossipsa.core.failover._state.redirect import SendRedirect
+from gossipsa.core.failover.state.redirect import SendRedirect
 from gossipsa.core.model.effects import Report
-from gossipsa.daemon._clients.ike_messages import IkeMessages
-from gossipsa.daemon._clients.ike_probe import IkeProber
-from gossipsa.daemon._events.event_catalogue import level_of
-from gossipsa.daemon._metrics.counts import Count, Counts
-from gossipsa.daemon._transport.send_failures import DESTINATIONS_MAX, REPEAT_S, SendFailures
+from gossipsa.daemon.clients.ike_messages import IkeMessages
+from gossipsa.daemon.clients.ike_probe import IkeProber
+from gossipsa.daemon.events.event_catalogue import level_of
+from gossipsa.daemon.metrics.counts import Count, Counts
+from gossipsa.daemon.transport.send_failures import DESTINATIONS_MAX, REPEAT_S, SendFailures
 from gossipsa.errors import KernelError
 from gossipsa.identifiers import ClientId, Endpoint, GatewayName
 from gossipsa.ikev2.registry import ExchangeType

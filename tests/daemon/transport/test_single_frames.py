@@ -6,9 +6,9 @@ from contextlib import asynccontextmanager
 import trio
 from trio.testing import wait_all_tasks_blocked
 
-from gossipsa.daemon._metrics.counts import Count, Counts
-from gossipsa.daemon._transport.framing import encode_frame
-from gossipsa.daemon._transport.single_frames import AT_ONCE_MAX, SingleFrames
+from gossipsa.daemon.metrics.counts import Count, Counts
+from gossipsa.daemon.transport.framing import encode_frame
+from gossipsa.daemon.transport.single_frames import AT_ONCE_MAX, SingleFrames
 from tests.daemon.loopback import tcp_listener, unused_endpoint
 from tests.daemon.transport.test_streams import listening
 

@@ -12,10 +12,10 @@ from trio.testing import wait_all_tasks_blocked
 
 from gossipsa.core.model.effects import Report
 from gossipsa.core.model.inputs import FrameReceived, Input
-from gossipsa.daemon._metrics.counts import Count, Counts
-from gossipsa.daemon._transport.framing import encode_frame
-from gossipsa.daemon._transport.stream_listener import StreamLimits, StreamListener
-from gossipsa.daemon._transport.stream_sender import SenderLimits, StreamSender
+from gossipsa.daemon.metrics.counts import Count, Counts
+from gossipsa.daemon.transport.framing import encode_frame
+from gossipsa.daemon.transport.stream_listener import StreamLimits, StreamListener
+from gossipsa.daemon.transport.stream_sender import SenderLimits, StreamSender
 from gossipsa.identifiers import Endpoint, GatewayName
 from gossipsa.wire.sessions import FRAME_BYTES_MAX
 from tests.daemon.loopback import input_channel, tcp_listener, unused_endpoint

@@ -7,9 +7,9 @@ import pytest
 import trio
 
 from gossipsa.core.model.inputs import DatagramReceived
-from gossipsa.daemon._metrics.counts import Count, Counts
-from gossipsa.daemon._transport.udp import MeshSocket, endpoint_of, family_of, open_udp, socket_address
-from gossipsa.daemon._transport.unread_datagrams import UnreadDatagrams
+from gossipsa.daemon.metrics.counts import Count, Counts
+from gossipsa.daemon.transport.udp import MeshSocket, endpoint_of, family_of, open_udp, socket_address
+from gossipsa.daemon.transport.unread_datagrams import UnreadDatagrams
 from gossipsa.errors import ConfigurationError
 from gossipsa.identifiers import Endpoint
 from gossipsa.wire.sessions import DATAGRAM_BYTES_MAX

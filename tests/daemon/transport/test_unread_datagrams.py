@@ -3,8 +3,8 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from gossipsa.core.model.inputs import DatagramReceived
-from gossipsa.daemon._metrics.counts import Count, Counts
-from gossipsa.daemon._transport.unread_datagrams import WORTH_READING_NS, UnreadDatagrams
+from gossipsa.daemon.metrics.counts import Count, Counts
+from gossipsa.daemon.transport.unread_datagrams import WORTH_READING_NS, UnreadDatagrams
 from gossipsa.identifiers import Endpoint
 from tests.daemon.loopback import HERE
 

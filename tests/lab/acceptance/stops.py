@@ -13,7 +13,7 @@ from contextlib import contextmanager
 from pathlib import Path
 from typing import Any
 
-from gossipsa.daemon._admin.admin_client import DaemonUnreachableError, ask_daemon
+from gossipsa.daemon.admin.admin_client import DaemonUnreachableError, ask_daemon
 from tests.lab.acceptance.console import say
 from tests.lab.acceptance.deployment import CHECK
 from tests.lab.acceptance.drill import DEPLOYMENTS, FINDINGS_FILE

@@ -12,7 +12,7 @@ from collections.abc import Callable
 from nacl.bindings import crypto_scalarmult, crypto_scalarmult_base
 
 from gossipsa.identifiers import Endpoint
-from gossipsa.ikev2._address_request import X25519, addresses_in
+from gossipsa.ikev2.address_request import X25519, addresses_in
 from gossipsa.ikev2.header import NON_ESP_MARKER, decode_header
 from gossipsa.ikev2.keymat import IkeKeys, derive_child_keys
 from gossipsa.ikev2.message import Message, decode_message, encode_message, open_message, seal_message

@@ -8,16 +8,16 @@ from pathlib import Path
 from typing import Any
 
 from gossipsa.backends.strongswan.settings import CharonSettings
-from gossipsa.cli._common.asking import admin_socket
-from gossipsa.cli.host_setup._many_clients import FOR_MANY
-from gossipsa.cli.host_setup.charon_plan import (
+from gossipsa.cli.common.asking import admin_socket
+from gossipsa.cli.setup.plan.charon_plan import (
     SEGMENT_COUNT,
     WITHOUT_MONITOR,
     WITHOUT_ROAMING,
     basic_settings,
     settings_text,
 )
-from gossipsa.daemon._admin.admin_client import ask_daemon
+from gossipsa.cli.setup.plan.many_clients import FOR_MANY
+from gossipsa.daemon.admin.admin_client import ask_daemon
 from tests.lab import strongswan, topology
 from tests.lab.client_kind import ClientKind
 from tests.lab.inner_routes import InnerRoutes

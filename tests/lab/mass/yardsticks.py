@@ -6,11 +6,11 @@ from pathlib import Path
 
 from msgspec.structs import replace
 
-from gossipsa.backends.strongswan._ha.ha_attributes import wire_formats_of_release
-from gossipsa.backends.strongswan._ha.ha_codec import encode_in_each
-from gossipsa.backends.strongswan._ha.ha_sender import BURST_DATAGRAMS
-from gossipsa.backends.strongswan._ha.receive_queue import ReceiveQueue
-from gossipsa.backends.strongswan._importing.import_plan import import_stages, segment_flip_messages
+from gossipsa.backends.strongswan.ha.ha_attributes import wire_formats_of_release
+from gossipsa.backends.strongswan.ha.ha_codec import encode_in_each
+from gossipsa.backends.strongswan.ha.ha_sender import BURST_DATAGRAMS
+from gossipsa.backends.strongswan.ha.receive_queue import ReceiveQueue
+from gossipsa.backends.strongswan.importing.import_plan import import_stages, segment_flip_messages
 from gossipsa.backends.strongswan.segments import SEGMENTS_MAX
 from gossipsa.backends.strongswan.settings import HA_LOCAL, HA_REMOTE
 from gossipsa.identifiers import Endpoint

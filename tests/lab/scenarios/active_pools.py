@@ -9,7 +9,7 @@ from ipaddress import ip_address, ip_network
 from pathlib import Path
 from typing import Any
 
-from gossipsa.daemon._state.state_files import read_stopped
+from gossipsa.daemon.state.state_files import read_stopped
 from tests.lab import topology
 from tests.lab.client_kind import ClientKind
 from tests.lab.gossipsa_node import filter_mesh

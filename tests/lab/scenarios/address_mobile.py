@@ -11,7 +11,7 @@ from contextlib import suppress
 from pathlib import Path
 from typing import Any
 
-from gossipsa.cli._common.asking import admin_socket
+from gossipsa.cli.common.asking import admin_socket
 from tests.lab import topology
 from tests.lab.client_kind import ClientKind
 from tests.lab.forks import fork_module

@@ -9,8 +9,8 @@ from pathlib import Path
 from typing import Any
 from unittest.mock import patch
 
-from gossipsa.backends._reconciler.loop import Loop
-from gossipsa.backends.kernel.xfrm._hot_standby.buffers import XfrmBuffers
+from gossipsa.backends.kernel.xfrm.hot_standby.buffers import XfrmBuffers
+from gossipsa.backends.reconciler.loop import Loop
 from tests.lab import topology
 from tests.lab.client_kind import ClientKind
 from tests.lab.laboratory import Laboratory

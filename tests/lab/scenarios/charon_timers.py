@@ -13,8 +13,8 @@ from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
 
-from gossipsa.backends.strongswan._ha.ha_attributes import Attribute, MessageType, wire_formats_of_release
-from gossipsa.backends.strongswan._ha.ha_codec import HaMessage, decode, encode, format_of
+from gossipsa.backends.strongswan.ha.ha_attributes import Attribute, MessageType, wire_formats_of_release
+from gossipsa.backends.strongswan.ha.ha_codec import HaMessage, decode, encode, format_of
 from tests.lab import topology
 from tests.lab.laboratory import Laboratory
 from tests.lab.namespaces import socket_in

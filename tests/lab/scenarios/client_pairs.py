@@ -6,7 +6,7 @@ from collections.abc import Iterable
 from pathlib import Path
 from typing import Any
 
-from gossipsa.daemon._admin.admin_client import ask_daemon
+from gossipsa.daemon.admin.admin_client import ask_daemon
 from tests.lab import topology
 from tests.lab.client_kind import ClientKind
 from tests.lab.laboratory import Laboratory

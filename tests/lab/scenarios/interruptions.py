@@ -12,13 +12,13 @@ from typing import Any, NamedTuple
 
 from msgspec.structs import replace
 
-from gossipsa.backends._reconciler import hand_over
-from gossipsa.backends._reconciler.reconciler import Reconciler
-from gossipsa.backends.kernel.xfrm._hot_standby.buffers import XfrmBuffers
-from gossipsa.cli._common.asking import admin_socket
-from gossipsa.core.failover._ownership.own_clients import _ADOPTION_GRACE_NS
+from gossipsa.backends.kernel.xfrm.hot_standby.buffers import XfrmBuffers
+from gossipsa.backends.reconciler import hand_over
+from gossipsa.backends.reconciler.reconciler import Reconciler
+from gossipsa.cli.common.asking import admin_socket
+from gossipsa.core.failover.ownership.own_clients import _ADOPTION_GRACE_NS
 from gossipsa.core.model.effects import InstallClient
-from gossipsa.daemon._admin.admin_client import ask_daemon
+from gossipsa.daemon.admin.admin_client import ask_daemon
 from tests.lab import topology
 from tests.lab.laboratory import Laboratory
 from tests.lab.number_watch import NumberWatch

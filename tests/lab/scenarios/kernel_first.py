@@ -7,7 +7,7 @@ from collections.abc import Callable
 from pathlib import Path
 from typing import Any
 
-from gossipsa.backends._reconciler.loop import Loop
+from gossipsa.backends.reconciler.loop import Loop
 from tests.lab import topology
 from tests.lab.client_kind import PLAIN, ClientKind
 from tests.lab.laboratory import Laboratory

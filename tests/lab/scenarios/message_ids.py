@@ -8,9 +8,9 @@ from contextlib import suppress
 from pathlib import Path
 from typing import Any
 
-from gossipsa.backends.strongswan._exporting.client_table import ClientTable
-from gossipsa.backends.strongswan._ha import ha_codec
-from gossipsa.backends.strongswan._ha.ha_attributes import wire_formats_of_release
+from gossipsa.backends.strongswan.exporting.client_table import ClientTable
+from gossipsa.backends.strongswan.ha import ha_codec
+from gossipsa.backends.strongswan.ha.ha_attributes import wire_formats_of_release
 from gossipsa.ikev2.message import Message, seal_message
 from gossipsa.ikev2.registry import ExchangeType
 from gossipsa.ikev2.sa_keys import ike_keys_of

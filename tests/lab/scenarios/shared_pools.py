@@ -12,8 +12,8 @@ from pathlib import Path
 from types import SimpleNamespace
 from typing import Any
 
-from gossipsa.cli._common.asking import admin_socket
-from gossipsa.daemon._admin.admin_client import ask_daemon
+from gossipsa.cli.common.asking import admin_socket
+from gossipsa.daemon.admin.admin_client import ask_daemon
 from tests.lab import topology
 from tests.lab.client_kind import ClientKind
 from tests.lab.gossipsa_node import filter_mesh

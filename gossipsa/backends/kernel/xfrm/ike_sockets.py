@@ -17,16 +17,8 @@ from typing import Any, Self
 
 import trio
 
-from gossipsa.backends._packets import bpf
-from gossipsa.backends._packets.bpf import Instruction
-from gossipsa.backends._packets.udp import (
-    IPPROTO_UDP,
-    UdpHeaderError,
-    build_datagram,
-    read_datagram,
-)
 from gossipsa.backends.kernel.backend import IkeDatagram
-from gossipsa.backends.kernel.xfrm._codec.uapi import (
+from gossipsa.backends.kernel.xfrm.codec.uapi import (
     SELECTOR,
     Action,
     Direction,
@@ -36,6 +28,14 @@ from gossipsa.backends.kernel.xfrm._codec.uapi import (
     unpack_address,
 )
 from gossipsa.backends.kernel.xfrm.counters import XfrmCounters
+from gossipsa.backends.packets import bpf
+from gossipsa.backends.packets.bpf import Instruction
+from gossipsa.backends.packets.udp import (
+    IPPROTO_UDP,
+    UdpHeaderError,
+    build_datagram,
+    read_datagram,
+)
 from gossipsa.errors import KernelError
 from gossipsa.identifiers import Endpoint
 

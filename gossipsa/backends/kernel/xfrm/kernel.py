@@ -8,11 +8,6 @@ from dataclasses import dataclass
 
 import trio
 
-from gossipsa._input.setting_checks import SettingError, broken_rule, check_range
-from gossipsa.backends._netlink.framing import NETLINK_ROUTE
-from gossipsa.backends._netlink.sockets import RequestSocket
-from gossipsa.backends.kernel._sa_keys import KeyedSa, SaKey
-from gossipsa.backends.kernel._scope import Scope, scope_of
 from gossipsa.backends.kernel.backend import (
     Answer,
     BlockedTraffic,
@@ -29,28 +24,33 @@ from gossipsa.backends.kernel.backend import (
 )
 from gossipsa.backends.kernel.covering_network import covering_network
 from gossipsa.backends.kernel.prefix import Prefix
-from gossipsa.backends.kernel.xfrm._hot_standby.buffers import XfrmBuffers
-from gossipsa.backends.kernel.xfrm._routing.absence_guards import AbsenceGuards
-from gossipsa.backends.kernel.xfrm._routing.client_routes import ClientRoutes
-from gossipsa.backends.kernel.xfrm._routing.departure_routes import DepartureRoutes
-from gossipsa.backends.kernel.xfrm._routing.guard_tables import NETWORK_TABLES, GuardTables, table_for
-from gossipsa.backends.kernel.xfrm._routing.ike_routes import IkeRoutes
-from gossipsa.backends.kernel.xfrm._routing.route_ways import unusable_scopes
-from gossipsa.backends.kernel.xfrm._routing.routes import Routes
-from gossipsa.backends.kernel.xfrm._sad.expiry import ExpiryMonitor
-from gossipsa.backends.kernel.xfrm._sad.fence_renewal import renew_fences
-from gossipsa.backends.kernel.xfrm._sad.new_marks import NewMarks
-from gossipsa.backends.kernel.xfrm._sad.security_associations import SecurityAssociations
-from gossipsa.backends.kernel.xfrm._sad.traffic import TrafficLedger, TrafficMeter
-from gossipsa.backends.kernel.xfrm._sad.tunnel_interfaces import dump_tunnel_interfaces
-from gossipsa.backends.kernel.xfrm._spd.departures import Departures
-from gossipsa.backends.kernel.xfrm._spd.guards import Guards
-from gossipsa.backends.kernel.xfrm._spd.policies import Policies, PolicyRecord
-from gossipsa.backends.kernel.xfrm._spd.policy_ledger import PolicyLedger
-from gossipsa.backends.kernel.xfrm._spd.policy_listing import PolicyListing
-from gossipsa.backends.kernel.xfrm._upkeep.kept import KeptObjects
+from gossipsa.backends.kernel.sa_keys import KeyedSa, SaKey
+from gossipsa.backends.kernel.scope import Scope, scope_of
 from gossipsa.backends.kernel.xfrm.counters import XfrmCounters
+from gossipsa.backends.kernel.xfrm.hot_standby.buffers import XfrmBuffers
 from gossipsa.backends.kernel.xfrm.ike_sockets import IkeSockets
+from gossipsa.backends.kernel.xfrm.routing.absence_guards import AbsenceGuards
+from gossipsa.backends.kernel.xfrm.routing.client_routes import ClientRoutes
+from gossipsa.backends.kernel.xfrm.routing.departure_routes import DepartureRoutes
+from gossipsa.backends.kernel.xfrm.routing.guard_tables import NETWORK_TABLES, GuardTables, table_for
+from gossipsa.backends.kernel.xfrm.routing.ike_routes import IkeRoutes
+from gossipsa.backends.kernel.xfrm.routing.route_ways import unusable_scopes
+from gossipsa.backends.kernel.xfrm.routing.routes import Routes
+from gossipsa.backends.kernel.xfrm.sad.expiry import ExpiryMonitor
+from gossipsa.backends.kernel.xfrm.sad.fence_renewal import renew_fences
+from gossipsa.backends.kernel.xfrm.sad.new_marks import NewMarks
+from gossipsa.backends.kernel.xfrm.sad.security_associations import SecurityAssociations
+from gossipsa.backends.kernel.xfrm.sad.traffic import TrafficLedger, TrafficMeter
+from gossipsa.backends.kernel.xfrm.sad.tunnel_interfaces import dump_tunnel_interfaces
+from gossipsa.backends.kernel.xfrm.spd.departures import Departures
+from gossipsa.backends.kernel.xfrm.spd.guards import Guards
+from gossipsa.backends.kernel.xfrm.spd.policies import Policies, PolicyRecord
+from gossipsa.backends.kernel.xfrm.spd.policy_ledger import PolicyLedger
+from gossipsa.backends.kernel.xfrm.spd.policy_listing import PolicyListing
+from gossipsa.backends.kernel.xfrm.upkeep.kept import KeptObjects
+from gossipsa.backends.netlink.framing import NETLINK_ROUTE
+from gossipsa.backends.netlink.sockets import RequestSocket
+from gossipsa.config_files.setting_checks import SettingError, broken_rule, check_range
 from gossipsa.identifiers import Endpoint
 from gossipsa.ipsec.replay_window import WINDOW_PACKETS_MAX
 from gossipsa.ipsec.traffic_selector import Network

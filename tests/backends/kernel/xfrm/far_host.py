@@ -8,7 +8,7 @@ from contextlib import contextmanager
 from ipaddress import IPv4Address
 
 from gossipsa.backends.kernel.backend import NewSa, SaId
-from gossipsa.backends.kernel.xfrm._codec.algorithms import algorithm_attributes
+from gossipsa.backends.kernel.xfrm.codec.algorithms import algorithm_attributes
 from tests.backends.kernel.rigs import run
 from tests.backends.kernel.samples import GCM_KEY, gcm_sa
 

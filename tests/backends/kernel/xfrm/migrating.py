@@ -8,10 +8,10 @@ import struct
 
 import pytest
 
-from gossipsa.backends._netlink.framing import HEADER, NETLINK_XFRM
 from gossipsa.backends.kernel.backend import SaId
-from gossipsa.backends.kernel.xfrm._codec.sa_messages import sa_identity
-from gossipsa.backends.kernel.xfrm._codec.uapi import Mark, UserSaIdField, family_of, pack_address
+from gossipsa.backends.kernel.xfrm.codec.sa_messages import sa_identity
+from gossipsa.backends.kernel.xfrm.codec.uapi import Mark, UserSaIdField, family_of, pack_address
+from gossipsa.backends.netlink.framing import HEADER, NETLINK_XFRM
 from gossipsa.identifiers import IpAddress
 from tests.backends.kernel.rigs import UNDER_TEST, WITH_ESP
 

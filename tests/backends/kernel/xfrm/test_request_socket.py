@@ -9,16 +9,16 @@ import pytest
 import trio
 from trio.testing import MockClock
 
-from gossipsa.backends._netlink.framing import (
+from gossipsa.backends.kernel.xfrm.codec.messages import encode
+from gossipsa.backends.kernel.xfrm.codec.uapi import UserSaId, XfrmMessageType
+from gossipsa.backends.netlink.framing import (
     HEADER,
     NETLINK_ROUTE,
     NETLINK_XFRM,
     NLM_F_REQUEST,
     NetlinkRefusal,
 )
-from gossipsa.backends._netlink.sockets import RequestSocket
-from gossipsa.backends.kernel.xfrm._codec.messages import encode
-from gossipsa.backends.kernel.xfrm._codec.uapi import UserSaId, XfrmMessageType
+from gossipsa.backends.netlink.sockets import RequestSocket
 
 ASK = """
 import trio

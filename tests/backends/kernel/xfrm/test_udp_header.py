@@ -7,7 +7,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from gossipsa.backends._packets.udp import UdpHeaderError, build_datagram, read_datagram
+from gossipsa.backends.packets.udp import UdpHeaderError, build_datagram, read_datagram
 from gossipsa.identifiers import Endpoint
 
 PORTS = st.integers(1, 65535)

@@ -4,7 +4,7 @@ import struct
 from pathlib import Path
 from typing import NamedTuple
 
-from gossipsa.backends.kernel.xfrm._codec.uapi import XfrmAttribute
+from gossipsa.backends.kernel.xfrm.codec.uapi import XfrmAttribute
 
 
 class Vector(NamedTuple):

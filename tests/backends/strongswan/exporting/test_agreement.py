@@ -15,11 +15,11 @@ import trio
 from msgspec.structs import replace
 
 from gossipsa.backends.ike_daemon import ActivateIkeSa, ImportClient
-from gossipsa.backends.strongswan._exporting import sweep as _sweep
-from gossipsa.backends.strongswan._exporting.comparison import OTHER_PATH, UNKNOWN_KEYS
-from gossipsa.backends.strongswan._importing.activation import Activator
-from gossipsa.backends.strongswan._importing.import_plan import remote_address_message
-from gossipsa.daemon._features.reauthentication.task import ATTACHMENT, ReauthenticationTask
+from gossipsa.backends.strongswan.exporting import sweep as _sweep
+from gossipsa.backends.strongswan.exporting.comparison import OTHER_PATH, UNKNOWN_KEYS
+from gossipsa.backends.strongswan.importing.activation import Activator
+from gossipsa.backends.strongswan.importing.import_plan import remote_address_message
+from gossipsa.daemon.features.reauthentication.task import ATTACHMENT, ReauthenticationTask
 from gossipsa.identifiers import ClientId, Endpoint
 from tests.backends.strongswan import real_charon
 from tests.backends.strongswan.exporting.test_comparison import kernel_sas
@@ -213,7 +213,7 @@ async def test_imported_client_keeps_its_deadline_for_reauthentication(
 
         records = [SimpleNamespace(client=c, state=state, attachment=a.get) for c, a in attached.items()]
         owned = SimpleNamespace(records=lambda: records, attach=attach)
-        clock = "gossipsa.daemon._features.reauthentication.task.is_clock_synchronised"
+        clock = "gossipsa.daemon.features.reauthentication.task.is_clock_synchronised"
         monkeypatch.setattr(clock, lambda _: False)
         await ReauthenticationTask(follower.charon, owned).start(nursery)
         await trio.sleep(3.2)

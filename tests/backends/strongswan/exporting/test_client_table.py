@@ -13,15 +13,15 @@ from hypothesis import strategies as st
 from hypothesis.stateful import RuleBasedStateMachine, invariant, rule
 
 from gossipsa.backends.ike_daemon import ClientChanged, ClientDeleted
-from gossipsa.backends.strongswan._exporting.client_table import (
+from gossipsa.backends.strongswan.exporting.client_table import (
     ClientTable,
     Neglected,
     TableLimits,
     client_id_of,
 )
-from gossipsa.backends.strongswan._ha.ha_attributes import CONDITION_PPK, Attribute, MessageType, WireFormat
-from gossipsa.backends.strongswan._ha.ha_codec import HaMessage, HaValue, decode, encode
-from gossipsa.backends.strongswan._importing.import_plan import delete_messages, import_stages
+from gossipsa.backends.strongswan.ha.ha_attributes import CONDITION_PPK, Attribute, MessageType, WireFormat
+from gossipsa.backends.strongswan.ha.ha_codec import HaMessage, HaValue, decode, encode
+from gossipsa.backends.strongswan.importing.import_plan import delete_messages, import_stages
 from gossipsa.errors import CallerError
 from gossipsa.identifiers import ClientId, Endpoint, Secret
 from gossipsa.ikev2.keymat import IkeKeys, derive_child_keys, derive_ike_keys

@@ -7,19 +7,19 @@ from ipaddress import ip_address
 import pytest
 from msgspec.structs import replace
 
-from gossipsa.backends.install.client_parts import sa_pairs
 from gossipsa.backends.kernel.backend import KernelSa, SaId
-from gossipsa.backends.strongswan._exporting.client_table import ClientTable
-from gossipsa.backends.strongswan._exporting.comparison import (
+from gossipsa.backends.reconciler.client_parts import sa_pairs
+from gossipsa.backends.strongswan.exporting.client_table import ClientTable
+from gossipsa.backends.strongswan.exporting.comparison import (
     OTHER_SELECTORS,
     UNKNOWN_KEYS,
     as_listed,
     moved,
     on_other_path,
 )
-from gossipsa.backends.strongswan._files.configured_children import ConfiguredChildren
-from gossipsa.backends.strongswan._importing.stand_ins import as_importable
-from gossipsa.backends.strongswan._vici.sa_listing import ListedIkeSa, ike_sas_in
+from gossipsa.backends.strongswan.files.configured_children import ConfiguredChildren
+from gossipsa.backends.strongswan.importing.stand_ins import as_importable
+from gossipsa.backends.strongswan.vici.sa_listing import ListedIkeSa, ike_sas_in
 from gossipsa.identifiers import Endpoint
 from gossipsa.ikev2.nat_detection import is_encapsulated
 from gossipsa.ipsec.security_association import ClientState, IpsecMode

@@ -13,8 +13,8 @@ from gossipsa.backends.ike_daemon import (
     IkeDaemonStarted,
     IkeDaemonStopped,
 )
-from gossipsa.backends.strongswan._exporting.event_outbox import EventOutbox
-from gossipsa.backends.strongswan._ha.sa_translation import ike_sa_added
+from gossipsa.backends.strongswan.exporting.event_outbox import EventOutbox
+from gossipsa.backends.strongswan.ha.sa_translation import ike_sa_added
 from gossipsa.identifiers import ClientId
 from gossipsa.ipsec.security_association import ClientState, IkeSa
 from tests.backends.strongswan.charon_messages import ike_add, spis

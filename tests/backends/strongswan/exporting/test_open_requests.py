@@ -11,9 +11,9 @@ import pytest
 import trio
 
 from gossipsa.backends.ike_daemon import ActivateIkeSa, ExpectRequest, ImportClient
-from gossipsa.backends.strongswan._exporting import unseen_deletions
-from gossipsa.backends.strongswan._exporting.sweep import Sweep
-from gossipsa.core.model._ike_daemon import UNINTERRUPTIBLE, DeleteWasBegun, TerminationsFound
+from gossipsa.backends.strongswan.exporting import unseen_deletions
+from gossipsa.backends.strongswan.exporting.sweep import Sweep
+from gossipsa.core.model.ike_daemon import UNINTERRUPTIBLE, DeleteWasBegun, TerminationsFound
 from gossipsa.core.model.inputs import Deletion
 from gossipsa.ikev2.header import decode_header
 from tests.backends.strongswan.exporting.test_agreement import QUIET

@@ -6,10 +6,10 @@ from types import SimpleNamespace
 import trio
 from msgspec.structs import replace
 
-from gossipsa.backends.strongswan._exporting.client_table import ClientTable, client_id_of
-from gossipsa.backends.strongswan._exporting.comparison import UNKNOWN_KEYS
-from gossipsa.backends.strongswan._exporting.unknown_keys import UnknownKeys
-from gossipsa.backends.strongswan._vici.sa_listing import ListedChildSa
+from gossipsa.backends.strongswan.exporting.client_table import ClientTable, client_id_of
+from gossipsa.backends.strongswan.exporting.comparison import UNKNOWN_KEYS
+from gossipsa.backends.strongswan.exporting.unknown_keys import UnknownKeys
+from gossipsa.backends.strongswan.vici.sa_listing import ListedChildSa
 from gossipsa.ipsec.security_association import Uncarried
 from tests.client_states import make_client_state
 

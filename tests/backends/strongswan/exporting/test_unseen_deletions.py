@@ -5,9 +5,9 @@ import time
 
 import pytest
 
-from gossipsa.backends.strongswan._exporting.unseen_deletions import UnseenDeletions
-from gossipsa.backends.strongswan._ha.ha_attributes import MessageType
-from gossipsa.backends.strongswan._ha.ha_socket import HaSocket
+from gossipsa.backends.strongswan.exporting.unseen_deletions import UnseenDeletions
+from gossipsa.backends.strongswan.ha.ha_attributes import MessageType
+from gossipsa.backends.strongswan.ha.ha_socket import HaSocket
 from gossipsa.core.model.inputs import ClientDeleted, Deletion
 from tests.core.failover.one_gateway import CLIENT, STATE
 

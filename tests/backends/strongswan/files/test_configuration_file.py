@@ -2,7 +2,7 @@
 
 import pytest
 
-from gossipsa.backends.strongswan._files.configuration_file import (
+from gossipsa.backends.strongswan.files.configuration_file import (
     Include,
     Setting,
     parse_statements,

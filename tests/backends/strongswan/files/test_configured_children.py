@@ -7,11 +7,11 @@ from pathlib import Path
 import pytest
 from msgspec.structs import replace
 
-from gossipsa.backends._child_policies import ChildPolicy
-from gossipsa.backends.kernel._buffers import ChildSettings
-from gossipsa.backends.kernel._scope import UNIQUE, Scope
-from gossipsa.backends.strongswan._files.configured_children import ConfiguredChildren
-from gossipsa.backends.strongswan._importing.stand_ins import CONNECTION_IF_ID, as_importable
+from gossipsa.backends.child_policies import ChildPolicy
+from gossipsa.backends.kernel.buffers import ChildSettings
+from gossipsa.backends.kernel.scope import UNIQUE, Scope
+from gossipsa.backends.strongswan.files.configured_children import ConfiguredChildren
+from gossipsa.backends.strongswan.importing.stand_ins import CONNECTION_IF_ID, as_importable
 from tests.daemon.recorders import make_client
 
 _, STATE = make_client(1)

@@ -2,11 +2,11 @@
 
 import pytest
 
-from gossipsa.backends.strongswan._exporting.lifetimes import listed_lifetimes
-from gossipsa.backends.strongswan._files.charon_configuration import read_charon_configuration
-from gossipsa.backends.strongswan._files.lifetime_settings import configured_lifetimes
-from gossipsa.backends.strongswan._vici.sa_listing import ListedChild, ListedConnection
-from gossipsa.core.model._lifetimes import Lifetime
+from gossipsa.backends.strongswan.exporting.lifetimes import listed_lifetimes
+from gossipsa.backends.strongswan.files.charon_configuration import read_charon_configuration
+from gossipsa.backends.strongswan.files.lifetime_settings import configured_lifetimes
+from gossipsa.backends.strongswan.vici.sa_listing import ListedChild, ListedConnection
+from gossipsa.core.model.lifetimes import Lifetime
 
 IKE, CHILD = ("rw", ""), ("rw", "net")
 

@@ -9,7 +9,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from gossipsa.backends.strongswan._ha.ha_attributes import (
+from gossipsa.backends.strongswan.ha.ha_attributes import (
     ENCODINGS,
     Attribute,
     Encoding,
@@ -17,7 +17,7 @@ from gossipsa.backends.strongswan._ha.ha_attributes import (
     WireFormat,
     wire_formats_of_release,
 )
-from gossipsa.backends.strongswan._ha.ha_codec import (
+from gossipsa.backends.strongswan.ha.ha_codec import (
     ByteOrder,
     HaDecodeError,
     HaEncodeError,

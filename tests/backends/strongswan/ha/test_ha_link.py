@@ -9,10 +9,10 @@ from ipaddress import IPv4Address, IPv6Address
 import pytest
 import trio
 
-from gossipsa.backends.strongswan._ha.ha_sender import BURST_DATAGRAMS, HaDelivery, HaSender
-from gossipsa.backends.strongswan._ha.ha_socket import BATCH_DATAGRAMS_MAX, HaSocket
-from gossipsa.backends.strongswan._ha.receive_queue import QueueState, ReceiveQueue
 from gossipsa.backends.strongswan.errors import CharonUnavailableError
+from gossipsa.backends.strongswan.ha.ha_sender import BURST_DATAGRAMS, HaDelivery, HaSender
+from gossipsa.backends.strongswan.ha.ha_socket import BATCH_DATAGRAMS_MAX, HaSocket
+from gossipsa.backends.strongswan.ha.receive_queue import QueueState, ReceiveQueue
 from gossipsa.identifiers import Endpoint, IpAddress
 
 LOOPBACK = IPv4Address("127.0.0.1")

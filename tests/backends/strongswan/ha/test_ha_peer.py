@@ -12,12 +12,12 @@ import pytest
 
 from gossipsa.backends.ha_guard.protection import inspect_protection
 from gossipsa.backends.ha_guard.removal import require_running_charon_guarded
-from gossipsa.backends.strongswan._ha.ha_peer import HaPeer
-from gossipsa.backends.strongswan._ha.ha_sender import HaSender
-from gossipsa.backends.strongswan._ha.ha_socket import HaSocket
-from gossipsa.backends.strongswan._ha.receive_queue import ReceiveQueue
 from gossipsa.backends.strongswan.adapter import Charon
 from gossipsa.backends.strongswan.errors import CharonUnavailableError
+from gossipsa.backends.strongswan.ha.ha_peer import HaPeer
+from gossipsa.backends.strongswan.ha.ha_sender import HaSender
+from gossipsa.backends.strongswan.ha.ha_socket import HaSocket
+from gossipsa.backends.strongswan.ha.receive_queue import ReceiveQueue
 from gossipsa.backends.strongswan.settings import HA_LOCAL, HA_PORT, HA_REMOTE, CharonSettings
 from gossipsa.errors import GossipsaError
 from tests.backends.strongswan import real_charon

@@ -2,10 +2,10 @@
 
 from types import SimpleNamespace
 
-from gossipsa.backends.strongswan._ha.ha_attributes import wire_formats_of_release
-from gossipsa.backends.strongswan._ha.ha_codec import encode
-from gossipsa.backends.strongswan._importing.activation import Activation, Activator
-from gossipsa.backends.strongswan._importing.import_plan import message_id_message
+from gossipsa.backends.strongswan.ha.ha_attributes import wire_formats_of_release
+from gossipsa.backends.strongswan.ha.ha_codec import encode
+from gossipsa.backends.strongswan.importing.activation import Activation, Activator
+from gossipsa.backends.strongswan.importing.import_plan import message_id_message
 from tests.core.failover.one_gateway import state_of
 
 

@@ -7,10 +7,10 @@ from ipaddress import IPv4Address
 import msgspec
 import pytest
 
-from gossipsa.backends.strongswan._exporting.client_table import ClientTable, client_id_of
-from gossipsa.backends.strongswan._ha.ha_attributes import Attribute, MessageType, wire_formats_of_release
-from gossipsa.backends.strongswan._ha.ha_codec import HaMessage, IkeId
-from gossipsa.backends.strongswan._importing.import_plan import (
+from gossipsa.backends.strongswan.exporting.client_table import ClientTable, client_id_of
+from gossipsa.backends.strongswan.ha.ha_attributes import Attribute, MessageType, wire_formats_of_release
+from gossipsa.backends.strongswan.ha.ha_codec import HaMessage, IkeId
+from gossipsa.backends.strongswan.importing.import_plan import (
     delete_messages,
     expected_request_message,
     import_stages,

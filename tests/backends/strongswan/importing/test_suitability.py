@@ -9,11 +9,11 @@ from ipaddress import IPv4Address, ip_address
 import msgspec
 import pytest
 
-from gossipsa.backends.strongswan._exporting.client_table import ClientTable, client_id_of
-from gossipsa.backends.strongswan._importing.import_datagrams import import_datagrams, is_surely_short
-from gossipsa.backends.strongswan._importing.suitability import CharonMeans, check_client
-from gossipsa.backends.strongswan._vici.sa_listing import AddressRange, ListedChild, ListedConnection
 from gossipsa.backends.strongswan.errors import CharonRefusedError
+from gossipsa.backends.strongswan.exporting.client_table import ClientTable, client_id_of
+from gossipsa.backends.strongswan.importing.import_datagrams import import_datagrams, is_surely_short
+from gossipsa.backends.strongswan.importing.suitability import CharonMeans, check_client
+from gossipsa.backends.strongswan.vici.sa_listing import AddressRange, ListedChild, ListedConnection
 from gossipsa.core.model.ineligible_reasons import IneligibleReason
 from gossipsa.identifiers import Endpoint, Secret
 from gossipsa.ipsec.security_association import ChildSa, ClientState, IkeSa, IpsecMode

@@ -12,10 +12,10 @@ import pytest
 import trio
 
 from gossipsa.backends.ike_daemon import ActivateIkeSa
-from gossipsa.backends.strongswan._pools import address_pools
 from gossipsa.backends.strongswan.errors import CharonRefusedError
-from gossipsa.cli.host_setup.charon_plan import HA, Wanted, settings_text
-from gossipsa.cli.host_setup.pool_plan import fallback_settings
+from gossipsa.backends.strongswan.pools import address_pools
+from gossipsa.cli.setup.plan.charon_plan import HA, Wanted, settings_text
+from gossipsa.cli.setup.plan.pool_plan import fallback_settings
 from gossipsa.identifiers import ClientId
 from tests.backends.strongswan import real_charon
 from tests.backends.strongswan.real_charon import (

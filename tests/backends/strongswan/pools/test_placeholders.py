@@ -9,10 +9,10 @@ from ipaddress import ip_address
 import pytest
 import trio
 
-from gossipsa.backends.strongswan._pools.placeholders import BATCH, PLACEHOLDER, Placeholders
 from gossipsa.backends.strongswan.errors import CharonRefusedError
+from gossipsa.backends.strongswan.pools.placeholders import BATCH, PLACEHOLDER, Placeholders
 from gossipsa.identifiers import Endpoint
-from gossipsa.ikev2._address_request import X25519
+from gossipsa.ikev2.address_request import X25519
 from gossipsa.ipsec.security_association import Identity
 from tests.backends.strongswan import real_charon
 from tests.backends.strongswan.pools.test_address_pools import lease

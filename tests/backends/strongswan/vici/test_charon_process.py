@@ -12,7 +12,7 @@ from pathlib import Path
 
 import trio
 
-from gossipsa.backends.strongswan._vici.charon_process import (
+from gossipsa.backends.strongswan.vici.charon_process import (
     CharonProcess,
     cpu_ticks,
     process_behind,

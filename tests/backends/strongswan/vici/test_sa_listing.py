@@ -6,7 +6,7 @@ from ipaddress import IPv4Address, IPv6Address
 
 import pytest
 
-from gossipsa.backends.strongswan._vici.sa_listing import (
+from gossipsa.backends.strongswan.vici.sa_listing import (
     AddressRange,
     ListedChild,
     ListedChildSa,
@@ -16,7 +16,7 @@ from gossipsa.backends.strongswan._vici.sa_listing import (
     endpoint,
     ike_sas_in,
 )
-from gossipsa.backends.strongswan._vici.vici_codec import ViciMessage
+from gossipsa.backends.strongswan.vici.vici_codec import ViciMessage
 from gossipsa.identifiers import Endpoint
 from gossipsa.ipsec.security_association import IkeSpis
 

@@ -13,9 +13,10 @@ import pytest
 import trio
 import trio.testing
 
-from gossipsa.backends.strongswan._vici.charon_process import CharonProcess, process_behind
-from gossipsa.backends.strongswan._vici.vici import ViciCommands, ViciConnection, message_of
-from gossipsa.backends.strongswan._vici.vici_codec import (
+from gossipsa.backends.strongswan.errors import CharonRefusedError, CharonUnavailableError
+from gossipsa.backends.strongswan.vici.charon_process import CharonProcess, process_behind
+from gossipsa.backends.strongswan.vici.vici import ViciCommands, ViciConnection, message_of
+from gossipsa.backends.strongswan.vici.vici_codec import (
     LENGTH_FIELD,
     PacketType,
     ViciArguments,
@@ -25,7 +26,6 @@ from gossipsa.backends.strongswan._vici.vici_codec import (
     encode_message,
     encode_packet,
 )
-from gossipsa.backends.strongswan.errors import CharonRefusedError, CharonUnavailableError
 
 TIMEOUT_NS = 10**9
 
@@ -245,7 +245,7 @@ def test_charon_of_another_user_is_told_with_the_remedy(tmp_path: Path) -> None:
     path = tmp_path / "charon.vici"
     connect = f"""if True:
         import pathlib, trio
-        from gossipsa.backends.strongswan._vici.vici import ViciConnection
+        from gossipsa.backends.strongswan.vici.vici import ViciConnection
         async def main():
             await ViciConnection.connect(pathlib.Path({str(path)!r}), timeout_ns=10**9)
         trio.run(main)

@@ -6,7 +6,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from gossipsa.backends.strongswan._vici.vici_codec import (
+from gossipsa.backends.strongswan.vici.vici_codec import (
     DEPTH_MAX,
     LENGTH_FIELD,
     PACKET_BYTES_MAX,

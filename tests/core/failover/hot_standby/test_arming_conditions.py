@@ -5,8 +5,8 @@ from ipaddress import IPv4Address
 import pytest
 from msgspec.structs import replace
 
-from gossipsa.core.failover._state.redirect import SendRedirect
-from gossipsa.core.failover._switchover.planned_moves import MoveClient
+from gossipsa.core.failover.state.redirect import SendRedirect
+from gossipsa.core.failover.switchover.planned_moves import MoveClient
 from gossipsa.core.mesh.mesh_view import MeshView
 from gossipsa.core.model import inputs
 from gossipsa.core.model.effects import ArmClients, CheckClients, ForwardArmed, PatchWindows
@@ -16,7 +16,7 @@ from gossipsa.core.replication.store import key_ids
 from gossipsa.identifiers import Epoch
 from gossipsa.ipsec.lanes import LANE_COUNT
 from gossipsa.ipsec.security_association import SaCounters
-from gossipsa.wire._capabilities import Capability
+from gossipsa.wire.capabilities import Capability
 from tests.client_states import after_a_rekey
 from tests.core.failover.armed_mesh import ADDRESS, OWNER, SECOND, ArmedMesh
 

@@ -3,9 +3,9 @@
 import pytest
 from msgspec.structs import replace
 
-from gossipsa.core.failover._hot_standby import group_claims as _group_claims
-from gossipsa.core.failover._state.redirect import SendRedirect
-from gossipsa.core.failover._state.states import State
+from gossipsa.core.failover.hot_standby import group_claims as _group_claims
+from gossipsa.core.failover.state.redirect import SendRedirect
+from gossipsa.core.failover.state.states import State
 from gossipsa.core.model import inputs
 from gossipsa.core.model.effects import (
     ActivateClient,

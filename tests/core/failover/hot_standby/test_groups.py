@@ -8,14 +8,14 @@ import pytest
 
 from gossipsa.core import timers
 from gossipsa.core.addresses.listening import ClientHeard
-from gossipsa.core.failover._hot_standby import group_claims as _group_claims
-from gossipsa.core.failover._hot_standby import groups as _groups
-from gossipsa.core.failover._hot_standby.arming import Arming
-from gossipsa.core.failover._state.redirect import SendRedirect
-from gossipsa.core.failover._takeover.claims import Claims
-from gossipsa.core.failover._takeover.priority import TakeoverPriority
+from gossipsa.core.failover.hot_standby import group_claims as _group_claims
+from gossipsa.core.failover.hot_standby import groups as _groups
+from gossipsa.core.failover.hot_standby.arming import Arming
+from gossipsa.core.failover.state.redirect import SendRedirect
+from gossipsa.core.failover.takeover.claims import Claims
+from gossipsa.core.failover.takeover.priority import TakeoverPriority
 from gossipsa.core.model import inputs
-from gossipsa.core.model._address_evidence import RoutesExported
+from gossipsa.core.model.address_evidence import RoutesExported
 from gossipsa.core.model.effects import (
     ActivateClient,
     ForwardArmed,

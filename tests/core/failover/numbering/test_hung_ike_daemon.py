@@ -2,8 +2,8 @@
 
 import pytest
 
-from gossipsa.core.failover._state.redirect import SendRedirect
-from gossipsa.core.failover._switchover.planned_moves import MoveClient
+from gossipsa.core.failover.state.redirect import SendRedirect
+from gossipsa.core.failover.switchover.planned_moves import MoveClient
 from gossipsa.core.model import inputs
 from gossipsa.core.model.effects import ActivateClient, SendIke
 from gossipsa.ikev2.message import peek_header

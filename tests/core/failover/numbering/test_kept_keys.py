@@ -3,9 +3,9 @@
 import pytest
 from msgspec.structs import replace
 
-from gossipsa.core.model._final_states import FinalState, KeyAge
+from gossipsa.core.model.final_states import FinalState, KeyAge
 from gossipsa.ipsec.lanes import SHARED_END
-from gossipsa.wire._capabilities import Capability
+from gossipsa.wire.capabilities import Capability
 from tests.core.failover.one_gateway import CLIENT, ME, NOW, REPLICA, SPARE, STATE, OneGateway, S, record_of
 
 SPI = STATE.children[0].outbound_spi

@@ -7,14 +7,14 @@ from hypothesis import given
 from hypothesis import strategies as st
 from msgspec.structs import replace
 
-from gossipsa.core.failover._numbering.lifetimes import Lifetimes
-from gossipsa.core.failover._numbering.sa_ages import SaAges
-from gossipsa.core.failover._numbering.used_message_ids import UsedMessageIds
-from gossipsa.core.model._dates import spi_of
-from gossipsa.core.model._ends import TerminateClient
-from gossipsa.core.model._final_states import RekeyTimesListed
-from gossipsa.core.model._lifetimes import DiscardKey, ExpireChild, Lifetime
+from gossipsa.core.failover.keys.lifetimes import Lifetimes
+from gossipsa.core.failover.keys.sa_ages import SaAges
+from gossipsa.core.failover.message_ids.used_message_ids import UsedMessageIds
+from gossipsa.core.model.dates import spi_of
 from gossipsa.core.model.effects import ActivateClient, RekeyChild, RekeyIkeSa
+from gossipsa.core.model.ends import TerminateClient
+from gossipsa.core.model.final_states import RekeyTimesListed
+from gossipsa.core.model.lifetimes import DiscardKey, ExpireChild, Lifetime
 from gossipsa.core.model.record import BROUGHT
 from gossipsa.identifiers import GatewayInstance
 from gossipsa.ipsec.security_association import SaCounters

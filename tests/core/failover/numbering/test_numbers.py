@@ -7,8 +7,8 @@ from random import Random
 import msgspec
 import pytest
 
-from gossipsa.core.failover._numbering.numbers import TakerNumbers
-from gossipsa.core.failover._state.attempt import TakeoverAttempt
+from gossipsa.core.failover.keys.numbers import TakerNumbers
+from gossipsa.core.failover.state.attempt import TakeoverAttempt
 from gossipsa.core.model.failover_messages import CeilingClaim, ClientClaim
 from gossipsa.core.model.record import ClientRecord, KeyNumbers
 from gossipsa.identifiers import BootId, ClientId, Epoch, GatewayInstance, GatewayName

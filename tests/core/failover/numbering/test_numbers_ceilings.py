@@ -6,7 +6,7 @@ from random import Random
 
 import pytest
 
-from gossipsa.core.failover._numbering.numbers import RaisedCeilings
+from gossipsa.core.failover.keys.numbers import RaisedCeilings
 from gossipsa.core.model.effects import RekeyChild
 from gossipsa.core.model.inputs import PacketLimitReached
 from gossipsa.identifiers import BootId, ClientId, GatewayInstance, GatewayName

@@ -6,13 +6,13 @@ from random import Random
 import pytest
 from msgspec.structs import replace
 
-from gossipsa.core.failover._numbering import lane_sharing as _lane_sharing
-from gossipsa.core.failover._numbering.lane_sharing import LaneSharing
-from gossipsa.core.failover._numbering.numbers import RaisedCeilings, TakerNumbers
-from gossipsa.core.failover._numbering.paced_rekeys import REKEY_OVERDUE_NS, REKEY_REQUESTS_MAX, PacedRekeys
-from gossipsa.core.model._presumption import Presumption
+from gossipsa.core.failover.keys import lane_sharing as _lane_sharing
+from gossipsa.core.failover.keys.lane_sharing import LaneSharing
+from gossipsa.core.failover.keys.numbers import RaisedCeilings, TakerNumbers
+from gossipsa.core.failover.keys.paced_rekeys import REKEY_OVERDUE_NS, REKEY_REQUESTS_MAX, PacedRekeys
 from gossipsa.core.model.effects import ActivateClient, MoveNumbers, RekeyChild
 from gossipsa.core.model.inputs import ClientChanged, NumbersSpent, PacketLimitReached
+from gossipsa.core.model.presumption import Presumption
 from gossipsa.core.model.replication_messages import LaneShare, ShareLanes
 from gossipsa.identifiers import GatewayInstance
 from gossipsa.ikev2.nat_detection import NatCondition

@@ -7,8 +7,8 @@ from hypothesis import given
 from hypothesis import strategies as st
 from msgspec.structs import replace
 
-from gossipsa.core.failover._numbering.sa_ages import SaAges
-from gossipsa.core.model._dates import (
+from gossipsa.core.failover.keys.sa_ages import SaAges
+from gossipsa.core.model.dates import (
     CLOCKS_MAX,
     MS,
     ClockReading,

@@ -10,8 +10,8 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from gossipsa.core.failover._numbering.used_message_ids import RESERVED
-from gossipsa.core.failover._state.redirect import Redirect
+from gossipsa.core.failover.message_ids.used_message_ids import RESERVED
+from gossipsa.core.failover.state.redirect import Redirect
 from gossipsa.core.model.effects import ActivateClient, RekeyChild, SendIke
 from gossipsa.core.model.sent_request import SentRequest
 from gossipsa.core.model.settings import TakeoverSettings

@@ -3,7 +3,7 @@
 import pytest
 from msgspec.structs import replace
 
-from gossipsa.core.failover._outcome.symptoms import Symptom
+from gossipsa.core.failover.repair.symptoms import Symptom
 from gossipsa.identifiers import Secret
 from tests.core.failover.one_gateway import CLIENT, ELSEWHERE, NOW, STATE, S
 from tests.core.failover.outcome.owner import CHILD, Owner, reading, sample

@@ -3,8 +3,8 @@
 import pytest
 from msgspec.structs import replace
 
-from gossipsa.core.failover._outcome.symptoms import Evidence, Symptom
-from gossipsa.core.failover._state.states import State
+from gossipsa.core.failover.repair.symptoms import Evidence, Symptom
+from gossipsa.core.failover.state.states import State
 from gossipsa.ipsec.lanes import SHARED_END
 from tests.core.failover.one_gateway import NOW, state_of
 from tests.core.failover.outcome.owner import CHILD, Owner

@@ -4,8 +4,8 @@ from random import Random
 
 import pytest
 
-from gossipsa.core.failover._outcome.spoiled_keys import SpoiledKeys
-from gossipsa.core.model._outcomes import BlockClient, EspObserved
+from gossipsa.core.failover.keys.spoiled_keys import SpoiledKeys
+from gossipsa.core.model.outcomes import BlockClient, EspObserved
 from gossipsa.identifiers import GatewayInstance
 from tests.client_states import make_client_state
 from tests.core.failover.ownership.test_conflict import AllLive

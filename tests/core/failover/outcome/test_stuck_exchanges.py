@@ -2,7 +2,7 @@
 
 from msgspec.structs import replace
 
-from gossipsa.core.failover._outcome.symptoms import Symptom
+from gossipsa.core.failover.repair.symptoms import Symptom
 from gossipsa.ikev2.header import decode_header
 from gossipsa.ikev2.message import Message, open_message, seal_message
 from gossipsa.ikev2.registry import ExchangeType

@@ -3,7 +3,7 @@
 from unittest.mock import patch
 
 from gossipsa.core.addresses.states import AddressState
-from gossipsa.core.failover._outcome.symptoms import Symptom
+from gossipsa.core.failover.repair.symptoms import Symptom
 from tests.core.failover.one_gateway import CLIENT
 from tests.core.failover.outcome.owner import CHILD, Owner, reading, sample
 

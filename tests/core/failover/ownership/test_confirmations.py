@@ -4,9 +4,9 @@ from collections import Counter
 
 import pytest
 
-from gossipsa.core.failover._hot_standby import groups
-from gossipsa.core.model._ike_daemon import ImportsRunning
+from gossipsa.core.failover.hot_standby import groups
 from gossipsa.core.model.effects import ActivateClient, ForwardArmed, InstallClient, RekeyChild, SendIke
+from gossipsa.core.model.ike_daemon import ImportsRunning
 from gossipsa.core.model.inputs import ClientChanged, DrainRequested, IkeReceived
 from gossipsa.ikev2.message import peek_header
 from gossipsa.ikev2.registry import ExchangeType

@@ -3,12 +3,12 @@
 import pytest
 from msgspec.structs import replace
 
-from gossipsa.core.failover._state.attempt import TakeoverAttempt
+from gossipsa.core.failover.state.attempt import TakeoverAttempt
 from gossipsa.core.model.failover_messages import AnnounceOwnership, EntrustRecord
 from gossipsa.core.model.replication_messages import ReturnRecords
 from gossipsa.core.replication.store import RecordStore
 from gossipsa.ipsec.security_association import Identity
-from gossipsa.wire._capabilities import Capability
+from gossipsa.wire.capabilities import Capability
 from tests.core.failover.one_gateway import (
     CLIENT,
     ME,
@@ -201,7 +201,7 @@ def test_entrusted_copy_of_a_replaced_connection_is_not_passed_on():
 
 
 def test_every_client_gets_its_turn(monkeypatch):
-    monkeypatch.setattr("gossipsa.core.failover._ownership.custody._REVIEWED_AT_ONCE", 1)
+    monkeypatch.setattr("gossipsa.core.failover.ownership.custody._REVIEWED_AT_ONCE", 1)
     gateway, _ = last_replica()
     gateway.redirect(record_of(client=OTHER, state=state_of(2)))
     assert {review(gateway)[SPARE].record.client for _ in range(2)} == {CLIENT, OTHER}

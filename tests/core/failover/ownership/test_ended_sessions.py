@@ -3,9 +3,10 @@
 import pytest
 from msgspec.structs import replace
 
-from gossipsa.core.failover._state.client_context import Rival
-from gossipsa.core.failover._state.states import State
-from gossipsa.core.model._ends import (
+from gossipsa.core.failover.state.client_context import Rival
+from gossipsa.core.failover.state.states import State
+from gossipsa.core.model.effects import RemoveClient, Report
+from gossipsa.core.model.ends import (
     DatedEnd,
     EndKind,
     EndSessions,
@@ -13,12 +14,11 @@ from gossipsa.core.model._ends import (
     SessionEnd,
     TerminateClient,
 )
-from gossipsa.core.model.effects import RemoveClient, Report
 from gossipsa.core.model.failover_messages import Ownership
 from gossipsa.core.model.inputs import Deletion
 from gossipsa.core.model.sent_request import SentRequest
 from gossipsa.identifiers import Epoch
-from gossipsa.wire._capabilities import Capability
+from gossipsa.wire.capabilities import Capability
 from tests.core.failover.one_gateway import (
     CLIENT,
     ME,

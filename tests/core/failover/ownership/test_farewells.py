@@ -4,9 +4,9 @@ from ipaddress import ip_address
 
 import pytest
 
-from gossipsa.core.failover._state.attempt import TakeoverAttempt
-from gossipsa.core.model._ends import EndKind, EndSessions, HandOverEnd, SessionEnd
+from gossipsa.core.failover.state.attempt import TakeoverAttempt
 from gossipsa.core.model.effects import SendIke
+from gossipsa.core.model.ends import EndKind, EndSessions, HandOverEnd, SessionEnd
 from gossipsa.core.model.failover_messages import Ownership
 from gossipsa.core.model.inputs import Deletion
 from gossipsa.core.model.sent_request import SentRequest
@@ -159,7 +159,7 @@ def test_only_the_client_can_move_or_end_its_farewell(is_from_client, is_respons
 
 
 def test_farewells_are_paced_and_limited(monkeypatch):
-    monkeypatch.setattr("gossipsa.core.failover._ownership.farewells.ENDS_MAX", 2)
+    monkeypatch.setattr("gossipsa.core.failover.ends.farewells.ENDS_MAX", 2)
     gateway = ended()
     for seed in (2, 3):
         gateway.farewells.begin(record_of(state=state_of(seed)), may_be_ahead=False, now_ns=NOW)

@@ -3,9 +3,9 @@
 import pytest
 from msgspec.structs import replace
 
-from gossipsa.core.failover._state.client_context import Rival
-from gossipsa.core.failover._state.client_contexts import Due
-from gossipsa.core.failover._state.states import State
+from gossipsa.core.failover.state.client_context import Rival
+from gossipsa.core.failover.state.client_contexts import Due
+from gossipsa.core.failover.state.states import State
 from gossipsa.core.model.effects import ActivateClient, RekeyChild, RemoveClient, Report, SendIke
 from gossipsa.ikev2.message import open_message
 from gossipsa.ikev2.sa_keys import ike_keys_of

@@ -3,9 +3,9 @@
 import pytest
 from msgspec.structs import replace
 
-from gossipsa.core.failover._state.states import State
-from gossipsa.core.model._ends import EndKind, SessionEnd
+from gossipsa.core.failover.state.states import State
 from gossipsa.core.model.effects import RemoveClient, Report
+from gossipsa.core.model.ends import EndKind, SessionEnd
 from gossipsa.core.model.failover_messages import AnnounceOwnership, CorrectPresumption, Ownership
 from gossipsa.identifiers import Endpoint, Epoch
 from gossipsa.ipsec.lanes import SHARED_FIRST

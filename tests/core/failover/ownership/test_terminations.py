@@ -2,9 +2,9 @@
 
 import pytest
 
-from gossipsa.core.failover._ownership.last_messages import LastMessages
-from gossipsa.core.failover._ownership.stalled_deletions import StalledDeletions
-from gossipsa.core.failover._ownership.terminations import Termination, Terminations
+from gossipsa.core.failover.ends.last_messages import LastMessages
+from gossipsa.core.failover.ends.stalled_deletions import StalledDeletions
+from gossipsa.core.failover.ends.terminations import Termination, Terminations
 from gossipsa.core.model.failover_messages import Ownership
 from gossipsa.core.model.inputs import ClientDeleted, Deletion
 from gossipsa.ikev2.message import Message, peek_header, seal_message

@@ -8,8 +8,8 @@ from random import Random
 import msgspec
 import pytest
 
-from gossipsa.core.failover._protection.eligibility import Eligibility
-from gossipsa.core.failover._state.redirect import with_endpoints
+from gossipsa.core.failover.protection.eligibility import Eligibility
+from gossipsa.core.failover.state.redirect import with_endpoints
 from gossipsa.core.model.effects import CheckClients
 from gossipsa.core.model.ineligible_reasons import IneligibleReason
 from gossipsa.core.model.inputs import ClientsChecked

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from gossipsa.core.failover._protection.eligibility_reports import EligibilityReports
+from gossipsa.core.failover.protection.eligibility_reports import EligibilityReports
 from gossipsa.core.model.ineligible_reasons import IneligibleReason
 from tests.client_states import make_client_state
 from tests.core.failover.ownership.test_conflict import AllLive

@@ -8,12 +8,12 @@ from random import Random
 import msgspec
 import pytest
 
-from gossipsa.backends.strongswan._importing.suitability import plugin_obstacle
-from gossipsa.cli._inspect.clients import _movable
-from gossipsa.core.failover._state.redirect import with_endpoints
+from gossipsa.backends.strongswan.importing.suitability import plugin_obstacle
+from gossipsa.cli.inspect.clients import _movable
+from gossipsa.core.failover.state.redirect import with_endpoints
 from gossipsa.core.model import inputs
 from gossipsa.core.model.effects import ActivateClient, CheckClients, RekeyUnknownChildren, SendIke
-from gossipsa.daemon._metrics.metrics import metric_families, render_text
+from gossipsa.daemon.metrics.metrics import metric_families, render_text
 from gossipsa.identifiers import ClientId, Endpoint, GatewayName
 from gossipsa.ikev2.nat_detection import NatCondition
 from gossipsa.ipsec.security_association import Uncarried
@@ -193,7 +193,7 @@ def test_an_idle_client_with_unknown_keys_gets_a_request_of_gossipsa_and_no_reke
 
 
 def test_a_large_gateway_does_not_call_a_stop_safe_after_its_standbys_have_died(monkeypatch):
-    monkeypatch.setattr("gossipsa.core.inspection._REHEARSED_ON_DEMAND_MAX", 1)
+    monkeypatch.setattr("gossipsa.core.inspection.inspection._REHEARSED_ON_DEMAND_MAX", 1)
     mesh = armed_mesh.ArmedMesh("lan", 2)
     inspection = mesh.cores[armed_mesh.OWNER].inspection
     inspection.keep_rehearsal([*inspection.rehearse(armed_mesh.OWNER)][-1])

@@ -6,7 +6,7 @@ from random import Random
 import msgspec
 import pytest
 
-from gossipsa.core.failover._state.redirect import with_endpoints
+from gossipsa.core.failover.state.redirect import with_endpoints
 from gossipsa.core.model import inputs
 from gossipsa.core.model.effects import CheckClients, TakeAddress
 from gossipsa.core.model.settings import AddressSettings

@@ -8,7 +8,7 @@ from itertools import chain
 import msgspec
 import pytest
 
-from gossipsa.core.failover._recovery.adoption import LOOKED_AT_AT_ONCE, SETTLED_AT_ONCE
+from gossipsa.core.failover.recovery.adoption import LOOKED_AT_AT_ONCE, SETTLED_AT_ONCE
 from gossipsa.core.model import inputs
 from gossipsa.core.model.effects import AdoptClients, Effect, RemoveClient, Report, RestoreClient
 from gossipsa.core.model.failover_messages import AnnounceOwnership, Claim, ClientClaim, Ownership

@@ -7,7 +7,7 @@ from ipaddress import IPv4Address
 import msgspec
 import pytest
 
-from gossipsa.core.failover._recovery.adoption import FOUND_WITHIN_NS
+from gossipsa.core.failover.recovery.adoption import FOUND_WITHIN_NS
 from gossipsa.core.model.effects import KeepAddresses
 from gossipsa.core.model.inputs import ClientChanged, ClientsAdopted
 from gossipsa.identifiers import GatewayName

@@ -3,8 +3,8 @@
 import pytest
 from msgspec.structs import replace
 
-from gossipsa.core.failover._state.client_context import Rival
-from gossipsa.core.failover._state.states import State
+from gossipsa.core.failover.state.client_context import Rival
+from gossipsa.core.failover.state.states import State
 from gossipsa.core.model.failover_messages import AnnounceOwnership, AskImports, Ownership, TellImports
 from gossipsa.core.model.replication_messages import (
     AcknowledgeRecords,
@@ -17,7 +17,7 @@ from gossipsa.core.swim.messages import MemberState
 from gossipsa.identifiers import Epoch
 from gossipsa.ipsec.lanes import LANE_COUNT, ROUND_PACKETS
 from gossipsa.ipsec.security_association import SaCounters
-from gossipsa.wire._capabilities import Capability
+from gossipsa.wire.capabilities import Capability
 from tests.core.failover.one_gateway import (
     ADDRESS,
     CLIENT,
@@ -272,7 +272,7 @@ def test_older_holder_first_gets_time_to_recover_its_own_records():
 
 
 def test_every_departure_gets_its_turn(monkeypatch):
-    monkeypatch.setattr("gossipsa.core.failover._recovery.departures._REVIEWED_AT_ONCE", 1)
+    monkeypatch.setattr("gossipsa.core.failover.recovery.departures._REVIEWED_AT_ONCE", 1)
     gateway = handed_over()
     gateway.departures.handed_over(
         replace(OURS, client=OTHER), Rival(SPARE.gateway, Epoch(3, SPARE.boot)), NOW

@@ -7,11 +7,11 @@ from random import Random
 import msgspec
 import pytest
 
-from gossipsa.core.failover._ownership.conflict import FRESH_NS, PATIENCE_NS
-from gossipsa.core.failover._ownership.connections import Connections
-from gossipsa.core.failover._ownership.own_clients import OwnClients
-from gossipsa.core.failover._takeover.pinholes import NatPinholes
 from gossipsa.core.failover.coordinator import Coordinator
+from gossipsa.core.failover.ownership.conflict import FRESH_NS, PATIENCE_NS
+from gossipsa.core.failover.ownership.connections import Connections
+from gossipsa.core.failover.ownership.own_clients import OwnClients
+from gossipsa.core.failover.takeover.pinholes import NatPinholes
 from gossipsa.core.model.failover_messages import Ownership
 from gossipsa.core.model.replication_messages import RecordVersion
 from gossipsa.identifiers import ClientId

@@ -2,13 +2,13 @@
 
 import pytest
 
-from gossipsa.core.failover._state.states import State
+from gossipsa.core.failover.state.states import State
 from gossipsa.core.model.failover_messages import AskImports, TellImports
 from gossipsa.core.model.replication_messages import RecordVersion, ReleaseRecords
 from gossipsa.core.model.settings import AddressSettings
 from gossipsa.core.replication.owned_record import Copy
 from gossipsa.identifiers import Endpoint
-from gossipsa.ikev2._reconnect import REDIRECT_SUPPORTED
+from gossipsa.ikev2.reconnect import REDIRECT_SUPPORTED
 from tests.core.failover.one_gateway import (
     ADDRESS,
     CLIENT,
@@ -224,7 +224,7 @@ def test_client_that_is_told_to_reconnect_is_not_moved_too():
 
 
 def test_oldest_refusal_is_forgotten_first(monkeypatch):
-    monkeypatch.setattr("gossipsa.core.failover._recovery.imports.REMEMBERED_MAX", 1)
+    monkeypatch.setattr("gossipsa.core.failover.recovery.imports.REMEMBERED_MAX", 1)
     gateway = settled()
     for record in (record_of(ME), record_of(ME, client=OTHER, state=state_of(2))):
         fail(gateway, gateway.own(record))

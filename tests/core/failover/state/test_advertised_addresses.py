@@ -6,7 +6,7 @@ from ipaddress import IPv4Address, IPv6Address, ip_address
 
 import msgspec
 
-from gossipsa.core.failover._state.advertised_addresses import AdvertisedAddresses
+from gossipsa.core.failover.state.advertised_addresses import AdvertisedAddresses
 from gossipsa.identifiers import BootId, GatewayInstance, GatewayName, IpAddress
 from tests.core.failover.ownership.test_conflict import ME, AllLive, Owner
 

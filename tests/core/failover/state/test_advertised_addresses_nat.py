@@ -7,8 +7,8 @@ from ipaddress import IPv4Address
 import msgspec
 import pytest
 
-from gossipsa.core.failover._state.advertised_addresses import AdvertisedAddresses
-from gossipsa.core.failover._state.redirect import SendRedirect
+from gossipsa.core.failover.state.advertised_addresses import AdvertisedAddresses
+from gossipsa.core.failover.state.redirect import SendRedirect
 from gossipsa.core.model import inputs
 from gossipsa.core.model.effects import InstallClient, ProbeIke
 from gossipsa.core.model.record import ClientRecord

@@ -5,16 +5,16 @@ from random import Random
 from hypothesis import strategies as st
 from hypothesis.stateful import RuleBasedStateMachine, invariant, rule
 
-from gossipsa.core.failover._state import client_contexts as module
-from gossipsa.core.failover._state.attempt import TakeoverAttempt
-from gossipsa.core.failover._state.client_context import (
+from gossipsa.core.failover.state import client_contexts as module
+from gossipsa.core.failover.state.attempt import TakeoverAttempt
+from gossipsa.core.failover.state.client_context import (
     ClientContext,
     ForeignRedirect,
     Installed,
     OwnershipEvidence,
 )
-from gossipsa.core.failover._state.move import Move
-from gossipsa.core.failover._state.states import IN_MOVE, IN_TAKEOVER, Event, State
+from gossipsa.core.failover.state.move import Move
+from gossipsa.core.failover.state.states import IN_MOVE, IN_TAKEOVER, Event, State
 from gossipsa.identifiers import ClientId
 from tests.client_states import make_client_state
 from tests.core.failover.ownership.test_conflict import ME, OTHER, RIVAL, AllLive

@@ -1,7 +1,7 @@
 """One heap for all that clients wait for."""
 
-from gossipsa.core.failover._state.client_context import ClientContext
-from gossipsa.core.failover._state.client_contexts import Deadlines, Due
+from gossipsa.core.failover.state.client_context import ClientContext
+from gossipsa.core.failover.state.client_contexts import Deadlines, Due
 from gossipsa.identifiers import ClientId
 
 ONE, OTHER = ClientContext(ClientId(b"one")), ClientContext(ClientId(b"other"))

@@ -2,7 +2,7 @@
 
 import pytest
 
-from gossipsa.core.failover._state.isolation import Isolation
+from gossipsa.core.failover.state.isolation import Isolation
 
 S = 10**9
 

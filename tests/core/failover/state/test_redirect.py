@@ -9,7 +9,7 @@ from random import Random
 import msgspec
 import pytest
 
-from gossipsa.core.failover._state.redirect import MOBIKE_SUPPORTED, STAYS, Redirect, local_endpoint
+from gossipsa.core.failover.state.redirect import MOBIKE_SUPPORTED, STAYS, Redirect, local_endpoint
 from gossipsa.core.model.settings import TakeoverSettings
 from gossipsa.identifiers import Endpoint
 from gossipsa.ikev2.message import Message, open_message, seal_message

@@ -3,7 +3,7 @@
 import msgspec
 import pytest
 
-from gossipsa.core.failover._state.redirect import with_endpoints
+from gossipsa.core.failover.state.redirect import with_endpoints
 from gossipsa.core.model.inputs import ClientChanged
 from gossipsa.ikev2.nat_detection import NatCondition
 from sim.cluster import Cluster, ClusterSettings

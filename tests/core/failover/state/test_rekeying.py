@@ -5,9 +5,9 @@ from random import Random
 import pytest
 from msgspec.structs import replace
 
-from gossipsa.core.failover._state.client_context import Rival
-from gossipsa.core.failover._state.rekeying import Need, Obstacle, Rekeying
-from gossipsa.core.model._ends import EndKind, SessionEnd
+from gossipsa.core.failover.state.client_context import Rival
+from gossipsa.core.failover.state.rekeying import Need, Obstacle, Rekeying
+from gossipsa.core.model.ends import EndKind, SessionEnd
 from gossipsa.identifiers import GatewayInstance
 from tests.client_states import make_client_state
 from tests.core.failover.ownership.test_conflict import AllLive

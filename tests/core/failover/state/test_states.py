@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from gossipsa.core.failover._state.states import (
+from gossipsa.core.failover.state.states import (
     AT_TARGET,
     IN_MOVE,
     IN_TAKEOVER,

@@ -1,6 +1,6 @@
 """A running gateway has an action for every state in which it must act."""
 
-from gossipsa.core.failover._state.states import TRANSITIONS, State
+from gossipsa.core.failover.state.states import TRANSITIONS, State
 from sim.schedule import parse_schedule
 from sim.standard import run_schedule
 

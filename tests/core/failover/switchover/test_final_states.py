@@ -3,9 +3,9 @@
 import pytest
 from msgspec.structs import replace
 
-from gossipsa.core.model._final_states import TellFinalStates
-from gossipsa.core.model._presumption import digest_of
-from gossipsa.wire._capabilities import Capability
+from gossipsa.core.model.final_states import TellFinalStates
+from gossipsa.core.model.presumption import digest_of
+from gossipsa.wire.capabilities import Capability
 from tests.client_states import after_a_rekey, after_a_request
 from tests.core.failover.one_gateway import (
     ADDRESS,

@@ -8,13 +8,13 @@ from random import Random
 import msgspec
 import pytest
 
-from gossipsa.core.failover._ownership.conflict import PATIENCE_NS
-from gossipsa.core.failover._state.client_context import Attempt, ClientContext, Rival
-from gossipsa.core.failover._state.redirect import Redirect
-from gossipsa.core.failover._state.states import Event, State
-from gossipsa.core.failover._switchover.handovers import Handovers
-from gossipsa.core.failover._switchover.reclaim import Reclaim
-from gossipsa.core.failover._takeover.installing import message_ids_for
+from gossipsa.core.failover.ownership.conflict import PATIENCE_NS
+from gossipsa.core.failover.state.client_context import Attempt, ClientContext, Rival
+from gossipsa.core.failover.state.redirect import Redirect
+from gossipsa.core.failover.state.states import Event, State
+from gossipsa.core.failover.switchover.handovers import Handovers
+from gossipsa.core.failover.switchover.reclaim import Reclaim
+from gossipsa.core.failover.takeover.installing import message_ids_for
 from gossipsa.core.model.effects import ActivateClient, RemoveClient, SendIke
 from gossipsa.core.model.failover_messages import (
     AnswerOffers,

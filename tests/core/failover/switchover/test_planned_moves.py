@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from gossipsa.core.failover._switchover.planned_moves import LOOKED_AT_AT_ONCE, PlannedMoves
+from gossipsa.core.failover.switchover.planned_moves import LOOKED_AT_AT_ONCE, PlannedMoves
 from gossipsa.identifiers import ClientId, GatewayInstance, GatewayName
 from tests.core.failover.ownership.test_conflict import AllLive
 from tests.core.failover.shared import make_shared

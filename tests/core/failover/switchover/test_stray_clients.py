@@ -7,7 +7,7 @@ from random import Random
 
 import pytest
 
-from gossipsa.core.failover._switchover.stray_clients import StrayClients
+from gossipsa.core.failover.switchover.stray_clients import StrayClients
 from gossipsa.core.model.failover_messages import AnswerOffers, OfferAnswer, OfferOutcome
 from gossipsa.core.model.record import ClientRecord
 from gossipsa.core.model.replication_messages import RecordCopy

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from random import Random
 
-from gossipsa.core.failover._takeover.announcer import Announcer
+from gossipsa.core.failover.takeover.announcer import Announcer
 from gossipsa.core.model.replication_messages import AcknowledgeRecords, PutRecords, RecordVersion
 from gossipsa.core.model.shards import SHARD_COUNT
 from gossipsa.identifiers import BootId, ClientId, GatewayInstance, GatewayName

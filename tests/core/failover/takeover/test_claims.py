@@ -2,12 +2,12 @@
 
 import pytest
 
-from gossipsa.core.failover._numbering.numbers import TakerNumbers
-from gossipsa.core.failover._state.attempt import Claiming, TakeoverAttempt
-from gossipsa.core.failover._state.states import Event, State
-from gossipsa.core.failover._takeover import claims as module
-from gossipsa.core.failover._takeover.dead_gateways import DeadGateways
-from gossipsa.core.failover._takeover.priority import TakeoverPriority
+from gossipsa.core.failover.keys.numbers import TakerNumbers
+from gossipsa.core.failover.state.attempt import Claiming, TakeoverAttempt
+from gossipsa.core.failover.state.states import Event, State
+from gossipsa.core.failover.takeover import claims as module
+from gossipsa.core.failover.takeover.dead_gateways import DeadGateways
+from gossipsa.core.failover.takeover.priority import TakeoverPriority
 from gossipsa.core.model.failover_messages import AnswerClaims, Claim, ClaimAnswer, ClaimVerdict
 from gossipsa.identifiers import BootId, GatewayInstance, GatewayName
 from tests.core.failover.ownership.test_conflict import CLIENT, ME, OTHER, RIVAL, AllLive

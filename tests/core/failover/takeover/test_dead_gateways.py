@@ -7,8 +7,8 @@ from random import Random
 
 import pytest
 
-from gossipsa.core.failover._takeover.dead_gateways import DeadGateways
-from gossipsa.core.failover._takeover.priority import TakeoverPriority
+from gossipsa.core.failover.takeover.dead_gateways import DeadGateways
+from gossipsa.core.failover.takeover.priority import TakeoverPriority
 from gossipsa.core.model.effects import ProbeIke, Report
 from gossipsa.core.model.ineligible_reasons import IneligibleReason
 from gossipsa.core.model.record import ClientRecord

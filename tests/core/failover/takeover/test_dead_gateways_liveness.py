@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from ipaddress import IPv4Address
 
-from gossipsa.core.failover._takeover.dead_gateways import IkeLiveness, IkeVerdict
+from gossipsa.core.failover.takeover.dead_gateways import IkeLiveness, IkeVerdict
 from gossipsa.core.model.settings import TakeoverSettings
 from gossipsa.identifiers import GatewayName
 

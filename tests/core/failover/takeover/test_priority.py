@@ -8,8 +8,8 @@ from unittest.mock import patch
 from hypothesis import given
 from hypothesis import strategies as st
 
-from gossipsa.core.failover._takeover import priority as turns
-from gossipsa.core.failover._takeover.priority import PendingTakeovers, TakeoverPriority
+from gossipsa.core.failover.takeover import priority as turns
+from gossipsa.core.failover.takeover.priority import PendingTakeovers, TakeoverPriority
 from gossipsa.core.model.record import ClientRecord
 from gossipsa.core.model.replication_messages import RecordCopy
 from gossipsa.identifiers import BootId, ClientId, Epoch, GatewayInstance, GatewayName

@@ -6,7 +6,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 from hypothesis.stateful import RuleBasedStateMachine, invariant, rule
 
-from gossipsa.core.failover._takeover.priority import InstallQueue
+from gossipsa.core.failover.takeover.priority import InstallQueue
 from gossipsa.identifiers import ClientId
 
 CLIENTS = [ClientId(bytes([number]) * 16) for number in range(8)]

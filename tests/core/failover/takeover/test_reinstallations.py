@@ -5,11 +5,11 @@ from random import Random
 import pytest
 from msgspec.structs import replace
 
-from gossipsa.core.failover._numbering.numbers import TakerNumbers
-from gossipsa.core.failover._state.client_context import ForeignRedirect, Rival
-from gossipsa.core.failover._takeover.reinstallations import Reinstallations
-from gossipsa.core.model._ends import EndKind, SessionEnd
+from gossipsa.core.failover.keys.numbers import TakerNumbers
+from gossipsa.core.failover.state.client_context import ForeignRedirect, Rival
+from gossipsa.core.failover.takeover.reinstallations import Reinstallations
 from gossipsa.core.model.effects import RemoveClient, Report
+from gossipsa.core.model.ends import EndKind, SessionEnd
 from gossipsa.identifiers import GatewayInstance
 from gossipsa.ipsec.security_association import Uncarried
 from tests.client_states import make_client_state

@@ -3,15 +3,15 @@
 import pytest
 from msgspec.structs import replace
 
-from gossipsa.core.failover._hot_standby import groups
-from gossipsa.core.failover._state.isolation import Isolation
-from gossipsa.core.failover._state.states import State
-from gossipsa.core.failover._takeover.serving import why_not_serve
-from gossipsa.core.failover._takeover.serving_facts import ClientFacts, Step
+from gossipsa.core.failover.hot_standby import groups
+from gossipsa.core.failover.state.isolation import Isolation
+from gossipsa.core.failover.state.states import State
+from gossipsa.core.failover.takeover.serving import why_not_serve
+from gossipsa.core.failover.takeover.serving_facts import ClientFacts, Step
 from gossipsa.core.model.effects import ForwardArmed
 from gossipsa.core.swim.messages import MemberState
 from gossipsa.ipsec.security_association import Identity
-from gossipsa.wire._capabilities import Capability
+from gossipsa.wire.capabilities import Capability
 from tests.client_states import GATEWAY
 from tests.core.failover import armed_mesh
 from tests.core.failover.one_gateway import (

@@ -2,10 +2,10 @@
 
 import pytest
 
-from gossipsa.core.failover._state.attempt import TakeoverAttempt
-from gossipsa.core.failover._state.states import Event
-from gossipsa.core.failover._takeover.serving import Reason, why_not_serve
-from gossipsa.core.failover._takeover.serving_facts import ClientFacts, Step
+from gossipsa.core.failover.state.attempt import TakeoverAttempt
+from gossipsa.core.failover.state.states import Event
+from gossipsa.core.failover.takeover.serving import Reason, why_not_serve
+from gossipsa.core.failover.takeover.serving_facts import ClientFacts, Step
 from gossipsa.core.model.settings import TakeoverSettings
 from tests.core.failover.one_gateway import (
     ADDRESS,

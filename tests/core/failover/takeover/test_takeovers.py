@@ -2,7 +2,7 @@
 
 from ipaddress import IPv4Address
 
-from gossipsa.core.failover._state.redirect import SendRedirect
+from gossipsa.core.failover.state.redirect import SendRedirect
 from gossipsa.identifiers import Endpoint
 from tests.core.failover.one_gateway import NOW, OneGateway, record_of, state_of
 

@@ -10,7 +10,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from gossipsa.core.failover._virtual_ips.address_book import ADDRESSES_A_MESSAGE_MAX, AddressBook
+from gossipsa.core.failover.virtual_ips.address_book import ADDRESSES_A_MESSAGE_MAX, AddressBook
 from gossipsa.core.model.effects import Report
 from gossipsa.core.model.failover_messages import HeldAddress, HoldAddresses
 from gossipsa.core.model.inputs import ClientChanged

@@ -6,7 +6,7 @@ from ipaddress import IPv4Address
 
 import pytest
 
-from gossipsa.core.failover._virtual_ips.kept_addresses import HEARING_NS, KeptAddresses
+from gossipsa.core.failover.virtual_ips.kept_addresses import HEARING_NS, KeptAddresses
 from gossipsa.core.model.effects import KeepAddresses
 from gossipsa.core.model.outbox import Outbox
 

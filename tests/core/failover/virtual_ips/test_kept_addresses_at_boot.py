@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from gossipsa.core.failover._virtual_ips.kept_addresses import KeptAddresses
+from gossipsa.core.failover.virtual_ips.kept_addresses import KeptAddresses
 from gossipsa.identifiers import IpAddress
 from sim.schedule import parse_schedule
 from sim.standard import run_schedule

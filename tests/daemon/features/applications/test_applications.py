@@ -13,12 +13,12 @@ import trio
 from trio.to_thread import run_sync
 
 from gossipsa import api
-from gossipsa.cli._common.asking import ask
-from gossipsa.cli._inspect.client_account import particulars
-from gossipsa.cli._inspect.explain import find
+from gossipsa.cli.common.asking import ask
+from gossipsa.cli.inspect.client_account import particulars
+from gossipsa.cli.inspect.explain import find
 from gossipsa.cli.web.watch import MeshWatch
-from gossipsa.daemon._clients.owned_clients import OwnedClients
-from gossipsa.daemon._features.applications import requests as applications
+from gossipsa.daemon.clients.owned_clients import OwnedClients
+from gossipsa.daemon.features.applications import requests as applications
 from tests.daemon.test_three_gateways import CLIENTS, running_mesh, until
 
 _ROOT = Path(__file__).parents[4]

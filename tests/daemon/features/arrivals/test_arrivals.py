@@ -10,9 +10,9 @@ import msgspec
 from hypothesis import given
 from hypothesis import strategies as st
 
-from gossipsa.backends._packets.neighbours import Question, announcements, decode_question
-from gossipsa.daemon._features.arrivals.proxied_networks import ProxiedNetworks
-from gossipsa.daemon._features.arrivals.updown_calls import Script, calls_for
+from gossipsa.backends.packets.neighbours import Question, announcements, decode_question
+from gossipsa.daemon.features.arrivals.proxied_networks import ProxiedNetworks
+from gossipsa.daemon.features.arrivals.updown_calls import Script, calls_for
 from gossipsa.identifiers import ClientId
 from gossipsa.ipsec.security_association import ClientState
 from gossipsa.ipsec.traffic_selector import TrafficSelector

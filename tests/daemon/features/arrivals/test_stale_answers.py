@@ -11,9 +11,9 @@ from ipaddress import ip_address, ip_network
 import pytest
 import trio
 
-from gossipsa.backends.strongswan._vici.sa_listing import AddressRange
-from gossipsa.daemon._features.arrivals.neighbour_socket import NeighbourSocket
-from gossipsa.daemon._features.arrivals.stale_answers import StaleAnswers
+from gossipsa.backends.strongswan.vici.sa_listing import AddressRange
+from gossipsa.daemon.features.arrivals.neighbour_socket import NeighbourSocket
+from gossipsa.daemon.features.arrivals.stale_answers import StaleAnswers
 from tests.backends.kernel.test_ike_filter import nft, run_in_namespace
 
 CLIENT, OTHER, OF_SITE = (ip_address(f"192.0.2.{host}") for host in (10, 11, 70))

@@ -12,9 +12,9 @@ import trio
 
 from gossipsa.core.model.effects import OwnedClientChanged, OwnershipCause, Report
 from gossipsa.core.model.record import ClientRecord
-from gossipsa.daemon._clients.owned_clients import OwnedClients
-from gossipsa.daemon._features.arrivals import updown_scripts
-from gossipsa.daemon._features.arrivals.updown_calls import Script
+from gossipsa.daemon.clients.owned_clients import OwnedClients
+from gossipsa.daemon.features.arrivals import updown_scripts
+from gossipsa.daemon.features.arrivals.updown_calls import Script
 from gossipsa.identifiers import ClientId
 from gossipsa.ipsec.security_association import IkeSpis
 from tests.core.tickets.test_ticket import long_state, record

@@ -2,8 +2,8 @@
 
 import pytest
 
-from gossipsa.daemon._features.connections.checks import check_connections, check_tracking_events, compare_nat
 from gossipsa.daemon.doctor.firewall_rules import iptables_hooks, nft_hooks
+from gossipsa.daemon.features.conntrack.checks import check_connections, check_tracking_events, compare_nat
 from gossipsa.examination import GatewayDigest
 
 _NAT = {"192.0.2.100": ("192.0.2.110", "2001:db8::110")}

@@ -2,8 +2,8 @@
 
 import pytest
 
-from gossipsa.daemon._features.connections.feature import replicates_connections
 from gossipsa.daemon.config import load_configuration
+from gossipsa.daemon.features.conntrack.feature import replicates_connections
 
 
 @pytest.mark.parametrize(("line", "expected"), [("", True), ("replicate = false", False)])

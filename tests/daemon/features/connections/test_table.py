@@ -13,21 +13,21 @@ import pytest
 import trio
 import trio.testing
 
-from gossipsa.backends._netlink.framing import HEADER
 from gossipsa.backends.addresses.backend import open_means
 from gossipsa.backends.addresses.host import HostAddresses
 from gossipsa.backends.addresses.settings import AddressBackendSettings
 from gossipsa.backends.kernel.xfrm.kernel import XfrmSettings, open_xfrm_kernel
+from gossipsa.backends.netlink.framing import HEADER
 from gossipsa.core.model.effects import OwnedClientChanged, OwnershipCause, WriteFlows
 from gossipsa.core.model.flow_inputs import FlowListingBegan, FlowListingEnded, FlowsChanged
 from gossipsa.core.model.flows import ICMP, ICMPV6, TCP, TCP_ESTABLISHED, UDP
 from gossipsa.core.model.settings import AddressSettings
-from gossipsa.daemon._features.connections import flow_keeper
-from gossipsa.daemon._features.connections.event_socket import EventSocket
-from gossipsa.daemon._features.connections.flow_keeper import FlowKeeper
-from gossipsa.daemon._features.connections.messages import decode_flow
-from gossipsa.daemon._features.connections.settings import ConnectionSettings
-from gossipsa.daemon._features.connections.table import ConntrackTable
+from gossipsa.daemon.features.conntrack import flow_keeper
+from gossipsa.daemon.features.conntrack.event_socket import EventSocket
+from gossipsa.daemon.features.conntrack.flow_keeper import FlowKeeper
+from gossipsa.daemon.features.conntrack.messages import decode_flow
+from gossipsa.daemon.features.conntrack.settings import ConnectionSettings
+from gossipsa.daemon.features.conntrack.table import ConntrackTable
 from gossipsa.identifiers import BootId, ClientId, Epoch
 from tests.flow_samples import flow
 

@@ -3,8 +3,8 @@
 import pytest
 from msgspec.structs import replace
 
-from gossipsa.daemon._features.drift.comparison import differences
-from gossipsa.daemon._features.drift.inventory import CONNECTION, PLUGIN, POOL, SECRET, Inventory
+from gossipsa.daemon.features.drift.comparison import differences
+from gossipsa.daemon.features.drift.inventory import CONNECTION, PLUGIN, POOL, SECRET, Inventory
 
 SERVICE, A, B = "192.0.2.100", "192.0.2.1", "192.0.2.2"
 FAR, UNRELATED = {"site": "far"}, {"addresses": ()}

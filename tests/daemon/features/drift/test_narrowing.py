@@ -4,7 +4,7 @@ from ipaddress import ip_address
 
 import pytest
 
-from gossipsa.daemon._features.drift.narrowing import _is_covered, _parsed, _resolved
+from gossipsa.daemon.features.drift.narrowing import _is_covered, _parsed, _resolved
 
 
 @pytest.mark.parametrize(

@@ -13,11 +13,11 @@ from cryptography.hazmat.primitives import hashes, serialization
 from gossipsa.backends.strongswan.settings import CharonSettings
 from gossipsa.core.mesh.questions import AnswerGateway, HeardFromGateway
 from gossipsa.core.model.settings import AddressSettings
-from gossipsa.daemon._features.drift.comparison import differences, gaps
-from gossipsa.daemon._features.drift.files import take_inventory
-from gossipsa.daemon._features.drift.inventory import Inventory, pack, unpack
-from gossipsa.daemon._features.drift.loaded import read_listing
-from gossipsa.daemon._features.drift.task import MESSAGES, DriftTask
+from gossipsa.daemon.features.drift.comparison import differences, gaps
+from gossipsa.daemon.features.drift.files import take_inventory
+from gossipsa.daemon.features.drift.inventory import Inventory, pack, unpack
+from gossipsa.daemon.features.drift.loaded import read_listing
+from gossipsa.daemon.features.drift.task import MESSAGES, DriftTask
 from tests.backends.strongswan import real_charon
 from tests.lab.certificates import CertificateAuthority
 

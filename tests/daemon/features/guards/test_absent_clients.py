@@ -2,9 +2,9 @@
 
 from msgspec.structs import replace
 
-from gossipsa.backends.guards._traffic import traffic_of
+from gossipsa.backends.guards.traffic import traffic_of
 from gossipsa.backends.kernel.prefix import host_prefix
-from gossipsa.daemon._features.guards.absent_clients import ADDRESS_LINGER_S, CLIENT_LINGER_S, AbsentClients
+from gossipsa.daemon.features.guards.absent_clients import ADDRESS_LINGER_S, CLIENT_LINGER_S, AbsentClients
 from gossipsa.identifiers import ClientId, Endpoint, IpAddress
 from gossipsa.ipsec.security_association import ClientState
 from gossipsa.ipsec.traffic_selector import TrafficSelector

@@ -16,8 +16,8 @@ import trio.testing
 from gossipsa.backends.kernel.prefix import prefix_of
 from gossipsa.core.mesh.questions import AnswerGateway, HeardFromGateway, SayToGateway
 from gossipsa.core.model.effects import NoteClientNetworks, Report
-from gossipsa.daemon._features.guards.formats import encode_answer
-from gossipsa.daemon._features.guards.network_guards import QUESTION_NUMBER, STATE_FILE, NetworkGuards
+from gossipsa.daemon.features.guards.formats import encode_answer
+from gossipsa.daemon.features.guards.network_guards import QUESTION_NUMBER, STATE_FILE, NetworkGuards
 from gossipsa.errors import KernelError
 from gossipsa.identifiers import BootId, GatewayInstance, GatewayName, IpNetwork
 from tests.daemon.recorders import make_client

@@ -2,8 +2,8 @@
 
 import pytest
 
-from gossipsa.daemon._features.history.entries import Account, join
-from gossipsa.daemon._features.history.ledger import ACCOUNTS_MAX, Ledger, decode, encode
+from gossipsa.daemon.features.history.entries import Account, join
+from gossipsa.daemon.features.history.ledger import ACCOUNTS_MAX, Ledger, decode, encode
 
 
 def account(author, time=100.0, origin="a", settled=True, **fields):

@@ -3,7 +3,7 @@
 import pytest
 
 from gossipsa.core.model.effects import Report
-from gossipsa.daemon._features.history.recorder import Recorder
+from gossipsa.daemon.features.history.recorder import Recorder
 from sim.schedule import parse_schedule
 from sim.standard import prepare_schedule
 from sim.virtual_clock import SECOND_NS

@@ -6,11 +6,11 @@ import pytest
 import trio
 
 from gossipsa.cli.commands import main
-from gossipsa.cli.demo._service_address import add_service_address
 from gossipsa.cli.demo.mesh_files import LoopbackAddresses, write_mesh
-from gossipsa.daemon._features.history import ledger
-from gossipsa.daemon._features.history.entries import Account
+from gossipsa.cli.demo.service_address import add_service_address
 from gossipsa.daemon.config import load_configuration
+from gossipsa.daemon.features.history import ledger
+from gossipsa.daemon.features.history.entries import Account
 from tests.daemon.features.stops.test_stop_drain import prepare_stop, set_limit
 from tests.daemon.test_three_gateways import CLIENTS, _power_up, running_mesh, until
 
@@ -71,7 +71,7 @@ async def test_stop_does_what_was_predicted_and_an_absent_gateway_learns_of_it(t
         assert (await owner.ask({"op": "rehearse"}))["stop"]["moved"] == {standby.files.name: CLIENTS}
         with monkeypatch.context() as patch:
             # The daemon stops before its next regular exchange.
-            patch.setattr("gossipsa.daemon._features.history.task._GATHERING_S", 3)
+            patch.setattr("gossipsa.daemon.features.history.task._GATHERING_S", 3)
             await prepare_stop(owner)
             await owner.stop()
         await absent.start()

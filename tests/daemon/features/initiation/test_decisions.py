@@ -4,12 +4,12 @@ from ipaddress import ip_address
 
 import pytest
 
-from gossipsa.backends.strongswan._files.charon_configuration import read_charon_configuration
-from gossipsa.backends.strongswan._vici.sa_listing import connections_in, ike_sas_in
+from gossipsa.backends.strongswan.files.charon_configuration import read_charon_configuration
+from gossipsa.backends.strongswan.vici.sa_listing import connections_in, ike_sas_in
 from gossipsa.core.model.settings import AddressSettings
-from gossipsa.daemon._features.initiation.checks import check_initiation
-from gossipsa.daemon._features.initiation.plan import Plan, is_unanswered, plan_for
-from gossipsa.daemon._features.initiation.tunnels import Tunnel, tunnels_of
+from gossipsa.daemon.features.initiation.checks import check_initiation
+from gossipsa.daemon.features.initiation.plan import Plan, is_unanswered, plan_for
+from gossipsa.daemon.features.initiation.tunnels import Tunnel, tunnels_of
 
 SERVICE, PEER = ip_address("192.0.2.100"), "198.51.100.7"
 

@@ -8,10 +8,10 @@ import pytest
 import trio
 
 from gossipsa.backends.ike_daemon import CapabilitiesChanged, ImportClient
-from gossipsa.backends.strongswan._vici.attempts import attempts
 from gossipsa.backends.strongswan.settings import CharonSettings
+from gossipsa.backends.strongswan.vici.attempts import attempts
 from gossipsa.core.model.settings import AddressSettings
-from gossipsa.daemon._features.initiation.initiator import Initiator
+from gossipsa.daemon.features.initiation.initiator import Initiator
 from gossipsa.ikev2.sa_keys import child_keys_of
 from tests.backends.strongswan import real_charon
 from tests.backends.strongswan.real_charon import CLIENT_ADDRESS, INNER_NETWORK, POOL, eventually

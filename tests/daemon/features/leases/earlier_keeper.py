@@ -9,7 +9,7 @@ import pytest
 from tests.daemon.features.leases.mesh_model import Gateway
 from tests.releases.earlier_release import LATEST, NoHistoryError
 
-_PACKAGE = "gossipsa.daemon._features.leases."
+_PACKAGE = "gossipsa.daemon.features.leases."
 
 
 @cache

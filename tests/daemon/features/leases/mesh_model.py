@@ -9,10 +9,10 @@ from itertools import count
 import trio
 from trio.testing import MockClock
 
-from gossipsa.daemon._features.leases._share import Share
-from gossipsa.daemon._features.leases.exchange import decode_share, encode_share
-from gossipsa.daemon._features.leases.keeper import Keeper
-from gossipsa.daemon._features.leases.ledger import Ledger, Range, bits_of
+from gossipsa.daemon.features.leases.exchange import decode_share, encode_share
+from gossipsa.daemon.features.leases.keeper import Keeper
+from gossipsa.daemon.features.leases.ledger import Ledger, Range, bits_of
+from gossipsa.daemon.features.leases.share import Share
 from gossipsa.ipsec.security_association import Identity
 from tests.daemon.features.leases.memory_pool import MemoryPool
 

@@ -12,9 +12,9 @@ from gossipsa.backends.strongswan.settings import CharonSettings
 from gossipsa.core.mesh.questions import HeardFromGateway
 from gossipsa.core.model.replication_messages import RecordCopy
 from gossipsa.core.model.settings import AddressSettings
-from gossipsa.daemon._features.leases.exchange import Exchange
-from gossipsa.daemon._features.leases.ledger import Range
-from gossipsa.daemon._features.leases.task import LeasesTask
+from gossipsa.daemon.features.leases.exchange import Exchange
+from gossipsa.daemon.features.leases.ledger import Range
+from gossipsa.daemon.features.leases.task import LeasesTask
 from gossipsa.errors import IkeDaemonError
 from gossipsa.ipsec.security_association import Identity
 from tests.core.failover.one_gateway import ME, OWNER, record_of, state_of
@@ -103,9 +103,9 @@ class OneHost:
         self.owned = SimpleNamespace(has_settled=True, attach=self._attach)
         monkeypatch.setenv("STRONGSWAN_CONF", str(directory / "strongswan.conf"))
         monkeypatch.setenv("SWANCTL_DIR", str(directory))
-        monkeypatch.setattr("gossipsa.daemon._features.leases.gate._load", self._load)
-        monkeypatch.setattr("gossipsa.daemon._features.leases.gate.udp_listeners", tuple)
-        monkeypatch.setattr("gossipsa.daemon._features.leases.host.Placeholders", lambda *_: self.charon)
+        monkeypatch.setattr("gossipsa.daemon.features.leases.gate._load", self._load)
+        monkeypatch.setattr("gossipsa.daemon.features.leases.gate.udp_listeners", tuple)
+        monkeypatch.setattr("gossipsa.daemon.features.leases.host.Placeholders", lambda *_: self.charon)
         # The mock clock would jump while a thread works.
         monkeypatch.setattr(trio.to_thread, "run_sync", _without_thread)
         self.write(SWANCTL)

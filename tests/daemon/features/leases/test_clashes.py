@@ -4,7 +4,7 @@ import pytest
 from msgspec.structs import replace
 
 from gossipsa.core.model.attachments import Attachment
-from gossipsa.daemon._features.leases.clashes import ATTACHMENT, losers, of_pool, tenant_of
+from gossipsa.daemon.features.leases.clashes import ATTACHMENT, losers, of_pool, tenant_of
 from tests.daemon.features.leases.one_host import client, user
 
 

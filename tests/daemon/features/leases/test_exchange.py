@@ -5,9 +5,9 @@ from ipaddress import ip_address
 import pytest
 import trio
 
-from gossipsa.daemon._features.leases._share import Share
-from gossipsa.daemon._features.leases.exchange import Exchange
-from gossipsa.daemon._features.leases.ledger import Range
+from gossipsa.daemon.features.leases.exchange import Exchange
+from gossipsa.daemon.features.leases.ledger import Range
+from gossipsa.daemon.features.leases.share import Share
 
 
 @pytest.mark.parametrize(("dead_s", "waited_s"), [(0.3, 0.3), (5, 1)])

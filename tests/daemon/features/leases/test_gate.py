@@ -13,8 +13,8 @@ from types import SimpleNamespace
 import pytest
 
 from gossipsa.backends.strongswan.settings import POOL_FALLBACK_S
-from gossipsa.daemon._features.leases import gate as module
-from gossipsa.daemon._features.leases.gate import FILE_NAME, Gate
+from gossipsa.daemon.features.leases import gate as module
+from gossipsa.daemon.features.leases.gate import FILE_NAME, Gate
 from gossipsa.ikev2.liveness import KEY_EXCHANGE_BYTES, encode_liveness_probe
 from tests.backends.strongswan.real_charon import network_namespace
 

@@ -6,13 +6,13 @@ from types import SimpleNamespace
 import pytest
 from msgspec.structs import replace
 
-from gossipsa.backends.strongswan._files.charon_configuration import Source
-from gossipsa.backends.strongswan._files.pool_listing import Pool
-from gossipsa.backends.strongswan._pools.placeholders import PLACEHOLDER
+from gossipsa.backends.strongswan.files.charon_configuration import Source
+from gossipsa.backends.strongswan.files.pool_listing import Pool
+from gossipsa.backends.strongswan.pools.placeholders import PLACEHOLDER
 from gossipsa.core.model.inputs import IkeDaemonStarted
 from gossipsa.core.model.settings import AddressSettings
-from gossipsa.daemon._features.leases._share import Share
-from gossipsa.daemon._features.leases.ledger import Ledger, Range, between
+from gossipsa.daemon.features.leases.ledger import Ledger, Range, between
+from gossipsa.daemon.features.leases.share import Share
 from tests.daemon.features.leases.memory_pool import MemoryPool
 from tests.daemon.features.leases.one_host import POOL, SWANCTL, client, user
 from tests.releases.earlier_release import ROOT

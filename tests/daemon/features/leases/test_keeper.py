@@ -2,12 +2,12 @@
 
 import pytest
 
-from gossipsa.backends.strongswan._pools.placeholders import PLACEHOLDER
-from gossipsa.daemon._features.leases._share import Share, Tenant
-from gossipsa.daemon._features.leases.exchange import decode_share, encode_share
-from gossipsa.daemon._features.leases.feature import LeasesFeature
-from gossipsa.daemon._features.leases.ledger import below, bits_of
-from gossipsa.daemon._features.leases.plan import Take
+from gossipsa.backends.strongswan.pools.placeholders import PLACEHOLDER
+from gossipsa.daemon.features.leases.exchange import decode_share, encode_share
+from gossipsa.daemon.features.leases.feature import LeasesFeature
+from gossipsa.daemon.features.leases.ledger import below, bits_of
+from gossipsa.daemon.features.leases.plan import Take
+from gossipsa.daemon.features.leases.share import Share, Tenant
 from gossipsa.errors import IkeDaemonError
 from tests.daemon.doctor.test_mesh_checks import STATUS
 from tests.daemon.features.leases.memory_pool import MemoryPool

@@ -8,9 +8,9 @@ import trio
 from hypothesis import given
 from hypothesis import strategies as st
 
-from gossipsa.daemon._features.leases._allotment import MARGIN, reserve_of
-from gossipsa.daemon._features.leases.exchange import decode_share
-from gossipsa.daemon._features.leases.ledger import Range
+from gossipsa.daemon.features.leases.allotment import MARGIN, reserve_of
+from gossipsa.daemon.features.leases.exchange import decode_share
+from gossipsa.daemon.features.leases.ledger import Range
 from gossipsa.errors import IkeDaemonError
 from tests.daemon.features.leases import stories
 from tests.daemon.features.leases.earlier_keeper import earlier_gateway

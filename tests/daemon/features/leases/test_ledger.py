@@ -5,8 +5,8 @@ from ipaddress import IPv6Address
 
 import pytest
 
-from gossipsa.daemon._features.leases.ledger import WINDOW, Ledger, Range, bits_of
-from gossipsa.daemon._features.leases.ledger_file import LedgerFile
+from gossipsa.daemon.features.leases.ledger import WINDOW, Ledger, Range, bits_of
+from gossipsa.daemon.features.leases.ledger_file import LedgerFile
 from tests.daemon.features.leases.one_host import POOL, user
 
 
@@ -73,7 +73,7 @@ async def test_failed_write_leaves_no_outdated_ledger(tmp_path, monkeypatch):
     file, ledgers = file_in(tmp_path), {"p": Ledger(POOL)}
     await file.write("run", ledgers)
     with monkeypatch.context() as patch:
-        patch.setattr("gossipsa.daemon._features.leases.ledger_file.replace_file", fail)
+        patch.setattr("gossipsa.daemon.features.leases.ledger_file.replace_file", fail)
         await file.write("run", {})
     assert file.read("run") == {}
     await file.write("run", ledgers)

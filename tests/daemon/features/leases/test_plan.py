@@ -4,10 +4,10 @@ from functools import partial
 
 import pytest
 
-from gossipsa.daemon._features.leases._allotment import reserve_of
-from gossipsa.daemon._features.leases._share import Share
-from gossipsa.daemon._features.leases.ledger import WINDOW, Ledger, Range, below, between
-from gossipsa.daemon._features.leases.plan import Plan, Take
+from gossipsa.daemon.features.leases.allotment import reserve_of
+from gossipsa.daemon.features.leases.ledger import WINDOW, Ledger, Range, below, between
+from gossipsa.daemon.features.leases.plan import Plan, Take
+from gossipsa.daemon.features.leases.share import Share
 from tests.daemon.features.leases.one_host import POOL, user
 
 

@@ -2,9 +2,9 @@
 
 import pytest
 
-from gossipsa.backends.strongswan._files.charon_configuration import Source
-from gossipsa.backends.strongswan._files.pool_listing import Pool
-from gossipsa.daemon._features.leases.survey import Survey
+from gossipsa.backends.strongswan.files.charon_configuration import Source
+from gossipsa.backends.strongswan.files.pool_listing import Pool
+from gossipsa.daemon.features.leases.survey import Survey
 from tests.daemon.features.leases.one_host import SWANCTL
 
 pytestmark = pytest.mark.virtual_time

@@ -7,17 +7,17 @@ import trio
 import trio.testing
 
 from gossipsa.backends.ike_daemon import ClientDeleted
-from gossipsa.backends.strongswan._files.pool_listing import Pool
-from gossipsa.backends.strongswan._pools.placeholders import PLACEHOLDER
+from gossipsa.backends.strongswan.files.pool_listing import Pool
+from gossipsa.backends.strongswan.pools.placeholders import PLACEHOLDER
 from gossipsa.backends.strongswan.settings import POOL_FALLBACK_S
-from gossipsa.core.failover._state.states import State
+from gossipsa.core.failover.state.states import State
 from gossipsa.core.mesh.questions import AskGateway, HeardFromGateway
 from gossipsa.core.model.inputs import IkeDaemonStarted, IkeDaemonStopped
-from gossipsa.daemon._features.leases._share import Share
-from gossipsa.daemon._features.leases.clashes import ATTACHMENT, tenant_of
-from gossipsa.daemon._features.leases.exchange import decode_share
-from gossipsa.daemon._features.leases.gate import FILE_NAME
-from gossipsa.daemon._features.leases.ledger import WINDOW
+from gossipsa.daemon.features.leases.clashes import ATTACHMENT, tenant_of
+from gossipsa.daemon.features.leases.exchange import decode_share
+from gossipsa.daemon.features.leases.gate import FILE_NAME
+from gossipsa.daemon.features.leases.ledger import WINDOW
+from gossipsa.daemon.features.leases.share import Share
 from gossipsa.errors import IkeDaemonError
 from tests.daemon.doctor.test_mesh_checks import STATUS
 from tests.daemon.features.leases.memory_pool import MemoryPool

@@ -10,11 +10,11 @@ import msgspec
 import pytest
 import trio
 
-from gossipsa.cli.demo._service_address import add_service_address
 from gossipsa.cli.demo.mesh_files import LoopbackAddresses, write_mesh
-from gossipsa.daemon._features.notify.checks import check_programs
-from gossipsa.daemon._features.notify.programs import AddressStates, Programs
+from gossipsa.cli.demo.service_address import add_service_address
 from gossipsa.daemon.config import load_configuration
+from gossipsa.daemon.features.notify.checks import check_programs
+from gossipsa.daemon.features.notify.programs import AddressStates, Programs
 from gossipsa.errors import ConfigurationError
 from tests.daemon.features.history.test_running_mesh import await_history, run
 from tests.daemon.test_three_gateways import _power_up, until

@@ -11,20 +11,20 @@ from hypothesis import given
 from hypothesis import strategies as st
 from msgspec.structs import replace
 
-from gossipsa.backends.install.client_parts import sa_pairs
 from gossipsa.backends.kernel.backend import SaId
-from gossipsa.backends.kernel.xfrm._sad.traffic import Traffic, TrafficLedger
+from gossipsa.backends.kernel.xfrm.sad.traffic import Traffic, TrafficLedger
+from gossipsa.backends.reconciler.client_parts import sa_pairs
 from gossipsa.core.model.attachments import with_attachment
 from gossipsa.core.model.effects import OwnedClientChanged, OwnershipCause
 from gossipsa.core.model.record import ClientRecord
-from gossipsa.daemon._features.radius.accountant import Accountant
-from gossipsa.daemon._features.radius.charon_sas import CharonSa
-from gossipsa.daemon._features.radius.observer import Observation
-from gossipsa.daemon._features.radius.packet import Attribute, Packet, StatusType, TerminateCause
-from gossipsa.daemon._features.radius.served import Now
-from gossipsa.daemon._features.radius.servers import PluginSettings
-from gossipsa.daemon._features.radius.session import ATTACHMENT, Request, Session
-from gossipsa.daemon._features.radius.session_file import (
+from gossipsa.daemon.features.radius.accountant import Accountant
+from gossipsa.daemon.features.radius.charon_sas import CharonSa
+from gossipsa.daemon.features.radius.observer import Observation
+from gossipsa.daemon.features.radius.packet import Attribute, Packet, StatusType, TerminateCause
+from gossipsa.daemon.features.radius.served import Now
+from gossipsa.daemon.features.radius.servers import PluginSettings
+from gossipsa.daemon.features.radius.session import ATTACHMENT, Request, Session
+from gossipsa.daemon.features.radius.session_file import (
     FILE_NAME,
     SavedSession,
     SavedState,
@@ -32,8 +32,8 @@ from gossipsa.daemon._features.radius.session_file import (
     write_state,
 )
 from gossipsa.identifiers import Endpoint
-from gossipsa.wire._relayed import ReportSessions, SeekSessions, Usage
 from gossipsa.wire.codec import encode
+from gossipsa.wire.relayed import ReportSessions, SeekSessions, Usage
 from tests.client_states import make_client_state
 from tests.core.tickets.test_ticket import record
 

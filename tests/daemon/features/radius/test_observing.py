@@ -13,16 +13,16 @@ import trio
 from hypothesis import given
 from hypothesis import strategies as st
 
-from gossipsa.backends.strongswan._files.configuration_file import read_settings
+from gossipsa.backends.strongswan.files.configuration_file import read_settings
 from gossipsa.core.model.attachments import VALUE_BYTES_MAX
-from gossipsa.daemon._features.radius.capture import Datagram, capture
-from gossipsa.daemon._features.radius.observer import Observer
-from gossipsa.daemon._features.radius.packet import Attribute, Code, Packet, decode_packet, integer_attribute
-from gossipsa.daemon._features.radius.servers import Server, plugin_settings
-from gossipsa.daemon._features.radius.session import ATTRIBUTES_BYTES_MAX, Session
+from gossipsa.daemon.features.radius.capture import Datagram, capture
+from gossipsa.daemon.features.radius.observer import Observer
+from gossipsa.daemon.features.radius.packet import Attribute, Code, Packet, decode_packet, integer_attribute
+from gossipsa.daemon.features.radius.servers import Server, plugin_settings
+from gossipsa.daemon.features.radius.session import ATTRIBUTES_BYTES_MAX, Session
 from gossipsa.identifiers import Endpoint, Secret
-from gossipsa.wire._relayed import COUNT_MAX, Usage
 from gossipsa.wire.codec import encode
+from gossipsa.wire.relayed import COUNT_MAX, Usage
 
 SECRET = Secret(b"xyzzy5461")
 SERVER = Server(host="radius", secret=SECRET, addresses=(ip_address("192.0.2.9"),))

@@ -2,11 +2,11 @@
 
 import trio
 
-from gossipsa.backends.kernel.memory import MemoryKernel
+from gossipsa.backends.memory.kernel import MemoryKernel
 from gossipsa.cli.commands import EXIT_FAILED, main
 from gossipsa.core.drain import DrainReason
 from gossipsa.core.mesh.questions import AskGateway, HeardFromGateway
-from gossipsa.daemon._features.stops.stop_notices import Phase, StopNotices
+from gossipsa.daemon.features.stops.stop_notices import Phase, StopNotices
 from tests.daemon.test_three_gateways import CLIENTS, running_mesh, until
 
 
@@ -56,7 +56,7 @@ async def test_cancelled_stop_ends_its_drain_and_keeps_the_operators(tmp_path, m
         await standby.ask({"op": "drain"})
         await prepare_stop(standby)
         assert len(await reasons(standby)) == 2
-        monkeypatch.setattr("gossipsa.daemon._features.stops.stop_drain._KEPT_S", 0)
+        monkeypatch.setattr("gossipsa.daemon.features.stops.stop_drain._KEPT_S", 0)
 
         async def has_ended():
             return await reasons(standby) == [DrainReason.OPERATOR.value]

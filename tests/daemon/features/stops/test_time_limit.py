@@ -6,10 +6,10 @@ import pytest
 import trio
 from msgspec.structs import replace
 
-from gossipsa.core.model._ike_daemon import Unreported
+from gossipsa.core.model.ike_daemon import Unreported
 from gossipsa.core.model.inputs import IkeDaemonStarted
-from gossipsa.daemon._features.stops.drain_progress import STOP_LIMIT_MAX_S
-from gossipsa.daemon._features.stops.stop_drain import StopDrain
+from gossipsa.daemon.features.stops.drain_progress import STOP_LIMIT_MAX_S
+from gossipsa.daemon.features.stops.stop_drain import StopDrain
 from tests.daemon.doctor.test_mesh_checks import STATUS
 
 pytestmark = pytest.mark.virtual_time

@@ -11,8 +11,8 @@ from ipaddress import ip_address
 import pytest
 import trio
 
-from gossipsa.backends._packets.hosts import check_ping, check_tcp
-from gossipsa.daemon._features.tracking.links import follow_links
+from gossipsa.backends.packets.hosts import check_ping, check_tcp
+from gossipsa.daemon.features.tracking.links import follow_links
 from gossipsa.identifiers import Endpoint
 from tests.backends.strongswan.real_charon import network_namespace
 

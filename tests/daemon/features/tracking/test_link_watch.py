@@ -9,9 +9,9 @@ from contextlib import closing
 import pytest
 import trio
 
-from gossipsa.cli._operate.address_boot import take_free_addresses
-from gossipsa.daemon._features.tracking.link_watch import LinkWatch
+from gossipsa.cli.operate.address_boot import take_free_addresses
 from gossipsa.daemon.config import load_configuration
+from gossipsa.daemon.features.tracking.link_watch import LinkWatch
 
 _INSIDE = "GOSSIPSA_LINK_WATCH_TEST"
 inside = pytest.mark.skipif(_INSIDE not in os.environ, reason="runs in the namespace of the last test")

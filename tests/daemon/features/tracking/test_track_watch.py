@@ -5,8 +5,8 @@ from __future__ import annotations
 import pytest
 import trio
 
-from gossipsa.daemon._features.tracking.settings import TrackSettings
-from gossipsa.daemon._features.tracking.track_watch import TrackWatch
+from gossipsa.daemon.features.tracking.settings import TrackSettings
+from gossipsa.daemon.features.tracking.track_watch import TrackWatch
 
 
 @pytest.mark.parametrize(

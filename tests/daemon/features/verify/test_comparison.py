@@ -5,14 +5,14 @@ from ipaddress import ip_address
 import pytest
 from msgspec.structs import replace
 
-from gossipsa.daemon._features.verify.comparison import with_blame, with_differences
-from gossipsa.daemon._features.verify.diagnosis import Evidence, diagnose
-from gossipsa.daemon._features.verify.health import drill_reasons
-from gossipsa.daemon._features.verify.messages import Sighting, Stage
-from gossipsa.daemon._features.verify.packets import Probe, flow_probes
-from gossipsa.daemon._features.verify.settings import parse_targets
-from gossipsa.daemon._features.verify.synthetic_client import Replies
-from gossipsa.daemon.health._faults import judged_stop
+from gossipsa.daemon.features.drills.comparison import with_blame, with_differences
+from gossipsa.daemon.features.drills.diagnosis import Evidence, diagnose
+from gossipsa.daemon.features.drills.health import drill_reasons
+from gossipsa.daemon.features.drills.messages import Sighting, Stage
+from gossipsa.daemon.features.drills.packets import Probe, flow_probes
+from gossipsa.daemon.features.drills.settings import parse_targets
+from gossipsa.daemon.features.drills.synthetic_client import Replies
+from gossipsa.daemon.health.faults import judged_stop
 from gossipsa.identifiers import Endpoint
 from gossipsa.status import DrillResult
 from tests.daemon.health.test_faults import ALIVE, STATUS, STOP

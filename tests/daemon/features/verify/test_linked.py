@@ -8,10 +8,10 @@ from ipaddress import ip_address
 import pytest
 import trio
 
-from gossipsa.daemon._features.verify.linked import HeldLink, Routers
-from gossipsa.daemon._features.verify.messages import Link
-from gossipsa.daemon._features.verify.packets import TOKENS
-from gossipsa.daemon._features.verify.tap import Captured, Tap
+from gossipsa.daemon.features.drills.linked import HeldLink, Routers
+from gossipsa.daemon.features.drills.messages import Link
+from gossipsa.daemon.features.drills.packets import TOKENS
+from gossipsa.daemon.features.drills.tap import Captured, Tap
 
 CLIENT, LINKED, FIXED = map(ip_address, ("10.99.0.0", "10.0.0.100", "10.0.0.10"))
 _ROUTER = bytes.fromhex("020000000001")

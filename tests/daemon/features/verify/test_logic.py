@@ -8,12 +8,12 @@ from hypothesis import given
 from hypothesis import strategies as st
 from msgspec.structs import replace
 
-from gossipsa.backends.kernel.xfrm._codec.uapi import Mark
-from gossipsa.backends.strongswan._files.charon_configuration import read_charon_configuration
-from gossipsa.daemon._features.verify.diagnosis import Evidence, diagnose
-from gossipsa.daemon._features.verify.forwarding import Obstacle
-from gossipsa.daemon._features.verify.messages import Sighting, Stage
-from gossipsa.daemon._features.verify.packets import (
+from gossipsa.backends.kernel.xfrm.codec.uapi import Mark
+from gossipsa.backends.strongswan.files.charon_configuration import read_charon_configuration
+from gossipsa.daemon.features.drills.diagnosis import Evidence, diagnose
+from gossipsa.daemon.features.drills.forwarding import Obstacle
+from gossipsa.daemon.features.drills.messages import Sighting, Stage
+from gossipsa.daemon.features.drills.packets import (
     TOKENS,
     Kind,
     Probe,
@@ -24,9 +24,9 @@ from gossipsa.daemon._features.verify.packets import (
     flow_probes,
     with_checksum,
 )
-from gossipsa.daemon._features.verify.pools import Binding, bindings, drill_pools
-from gossipsa.daemon._features.verify.settings import parse_targets
-from gossipsa.daemon._features.verify.synthetic_client import Replies
+from gossipsa.daemon.features.drills.pools import Binding, bindings, drill_pools
+from gossipsa.daemon.features.drills.settings import parse_targets
+from gossipsa.daemon.features.drills.synthetic_client import Replies
 from gossipsa.identifiers import Endpoint
 from gossipsa.status import DrillResult
 

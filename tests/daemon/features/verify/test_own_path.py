@@ -5,9 +5,9 @@ from types import SimpleNamespace
 import pytest
 from msgspec.structs import replace
 
-from gossipsa.daemon._features.verify.exchange import TOO_OLD
-from gossipsa.daemon._features.verify.messages import Results
-from gossipsa.daemon._features.verify.own_path import drill_own_path
+from gossipsa.daemon.features.drills.exchange import TOO_OLD
+from gossipsa.daemon.features.drills.messages import Results
+from gossipsa.daemon.features.drills.own_path import drill_own_path
 from tests.daemon.features.verify.test_schedule import DROPPED, SETTINGS, UNANSWERED, WORKS
 
 

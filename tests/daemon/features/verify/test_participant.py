@@ -10,9 +10,9 @@ import pytest
 import trio
 
 from gossipsa.backends.kernel.xfrm.kernel import XfrmSettings, open_xfrm_kernel
-from gossipsa.daemon._features.verify import participant as participants
-from gossipsa.daemon._features.verify.messages import Finish, Watch
-from gossipsa.daemon._features.verify.packets import TOKENS
+from gossipsa.daemon.features.drills import participant as participants
+from gossipsa.daemon.features.drills.messages import Finish, Watch
+from gossipsa.daemon.features.drills.packets import TOKENS
 
 OWN, LEASABLE, MULTICAST, RESERVED = "192.0.2.10", "10.99.2.7", "224.0.0.5", "10.99.1.0"
 _LINGER_S = 1.0

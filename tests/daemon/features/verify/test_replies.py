@@ -4,7 +4,7 @@ import socket
 
 import pytest
 
-from gossipsa.daemon._features.verify.replies import ReplyWatch, count_icmp_errors
+from gossipsa.daemon.features.drills.replies import ReplyWatch, count_icmp_errors
 
 BOTH_WAYS = {1: (5, 5), 2: (5, 5)}
 NO_REPLIES = {1: (5, 0), 2: (5, 0)}

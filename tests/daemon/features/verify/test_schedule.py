@@ -7,9 +7,9 @@ from hypothesis import given
 from hypothesis import strategies as st
 from msgspec.structs import replace
 
-from gossipsa.daemon._features.verify.comparison import with_blame
-from gossipsa.daemon._features.verify.schedule import GAP_S, LOST_MAX_S, SETTLE_S, Schedule
-from gossipsa.daemon._features.verify.settings import VerifySettings
+from gossipsa.daemon.features.drills.comparison import with_blame
+from gossipsa.daemon.features.drills.schedule import GAP_S, LOST_MAX_S, SETTLE_S, Schedule
+from gossipsa.daemon.features.drills.settings import VerifySettings
 from gossipsa.identifiers import Endpoint
 from gossipsa.status import DrillResult
 

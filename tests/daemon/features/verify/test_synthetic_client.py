@@ -7,11 +7,11 @@ from ipaddress import ip_address
 import pytest
 import trio
 
-from gossipsa.backends._packets.ip import Packet, decode_ip
-from gossipsa.daemon._features.verify.packets import TOKENS
-from gossipsa.daemon._features.verify.settings import PING
-from gossipsa.daemon._features.verify.synthetic_client import SyntheticClient
-from gossipsa.daemon._features.verify.tunnel import KEY_BYTES, esp_keys
+from gossipsa.backends.packets.ip import Packet, decode_ip
+from gossipsa.daemon.features.drills.packets import TOKENS
+from gossipsa.daemon.features.drills.settings import PING
+from gossipsa.daemon.features.drills.synthetic_client import SyntheticClient
+from gossipsa.daemon.features.drills.tunnel import KEY_BYTES, esp_keys
 from gossipsa.identifiers import Endpoint, Secret
 from gossipsa.ipsec.esp import EspCipher, peek_esp
 

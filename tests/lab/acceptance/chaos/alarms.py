@@ -3,7 +3,7 @@
 import re
 from collections.abc import Iterator
 
-from gossipsa.core.failover._outcome.symptoms import Symptom
+from gossipsa.core.failover.repair.symptoms import Symptom
 from tests.lab.acceptance.chaos.record import Finding, Played, Record
 
 _FLUSHES = ("fault policy-flush.", "fault sa-flush.")

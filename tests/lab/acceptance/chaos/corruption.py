@@ -8,7 +8,7 @@ from collections.abc import Callable, Iterator
 
 from cryptography.hazmat.primitives.ciphers.aead import AESGCM
 
-from gossipsa.backends.kernel.xfrm._spd.policies import BLOCK_USER
+from gossipsa.backends.kernel.xfrm.spd.policies import BLOCK_USER
 from tests.lab.namespaces import socket_in
 
 _NEWSA, _DELSA, _GETSA, _NEWAE = 0x10, 0x11, 0x12, 0x1E

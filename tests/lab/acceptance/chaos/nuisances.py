@@ -14,7 +14,7 @@ from ipaddress import ip_interface
 from pathlib import Path
 from typing import NamedTuple
 
-from gossipsa.core.addresses._probes import Leg
+from gossipsa.core.addresses.probes import Leg
 from tests.lab.acceptance.chaos import accounts
 from tests.lab.acceptance.chaos.corruption import send_dummy
 from tests.lab.acceptance.chaos.lab import Lab

@@ -8,7 +8,7 @@ from pathlib import Path
 
 import msgspec
 
-from gossipsa.daemon._admin.admin_client import ask_daemon
+from gossipsa.daemon.admin.admin_client import ask_daemon
 from gossipsa.daemon.config import ADMIN_SOCKET
 from gossipsa.daemon.health.summary import State, assess
 from gossipsa.errors import GossipsaError

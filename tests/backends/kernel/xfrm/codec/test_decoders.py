@@ -10,25 +10,15 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from gossipsa.backends._netlink.addresses import decode_address
-from gossipsa.backends._netlink.framing import (
-    NetlinkFormatError,
-    NetlinkRefusal,
-    read_answer,
-    split_attributes,
-    split_messages,
-)
-from gossipsa.backends._netlink.routes import decode_next_hop, decode_route
-from gossipsa.backends._packets.udp import UdpHeaderError
 from gossipsa.backends.kernel.backend import SaExpireEvent, SaId
-from gossipsa.backends.kernel.xfrm._codec.messages import encode
-from gossipsa.backends.kernel.xfrm._codec.sa_record import (
+from gossipsa.backends.kernel.xfrm.codec.messages import encode
+from gossipsa.backends.kernel.xfrm.codec.sa_record import (
     decode_kernel_sa,
     decode_mark,
     decode_sa_record,
     ring_of_legacy_bitmap,
 )
-from gossipsa.backends.kernel.xfrm._codec.uapi import (
+from gossipsa.backends.kernel.xfrm.codec.uapi import (
     Algorithm,
     Mark,
     Mode,
@@ -38,10 +28,20 @@ from gossipsa.backends.kernel.xfrm._codec.uapi import (
     XfrmMessageType,
     pack_address,
 )
-from gossipsa.backends.kernel.xfrm._sad.expiry import decode_expire
-from gossipsa.backends.kernel.xfrm._sad.tunnel_interfaces import decode_carrier, decode_tunnel_interface
-from gossipsa.backends.kernel.xfrm._spd.policies import decode_own_policy, decode_policy_record
 from gossipsa.backends.kernel.xfrm.ike_sockets import decode_ipv4, decode_ipv6
+from gossipsa.backends.kernel.xfrm.sad.expiry import decode_expire
+from gossipsa.backends.kernel.xfrm.sad.tunnel_interfaces import decode_carrier, decode_tunnel_interface
+from gossipsa.backends.kernel.xfrm.spd.policies import decode_own_policy, decode_policy_record
+from gossipsa.backends.netlink.addresses import decode_address
+from gossipsa.backends.netlink.framing import (
+    NetlinkFormatError,
+    NetlinkRefusal,
+    read_answer,
+    split_attributes,
+    split_messages,
+)
+from gossipsa.backends.netlink.routes import decode_next_hop, decode_route
+from gossipsa.backends.packets.udp import UdpHeaderError
 from gossipsa.ipsec.replay_window import ReplayWindow
 from gossipsa.ipsec.security_association import IpsecMode
 from tests.backends.kernel.samples import CLIENT, GATEWAY, GCM_KEY

@@ -7,9 +7,8 @@ from typing import Any
 
 import pytest
 
-from gossipsa.backends._netlink.framing import NLM_F_ACK, NLM_F_REPLACE
-from gossipsa.backends.kernel.xfrm._codec.messages import MESSAGE_CLASSES, encode
-from gossipsa.backends.kernel.xfrm._codec.uapi import (
+from gossipsa.backends.kernel.xfrm.codec.messages import MESSAGE_CLASSES, encode
+from gossipsa.backends.kernel.xfrm.codec.uapi import (
     SELECTOR,
     STATE_AF_UNSPEC,
     STATE_ESN,
@@ -32,6 +31,7 @@ from gossipsa.backends.kernel.xfrm._codec.uapi import (
     XfrmMessageType,
     pack_address,
 )
+from gossipsa.backends.netlink.framing import NLM_F_ACK, NLM_F_REPLACE
 from tests.backends.kernel.samples import CLIENT, CLIENT6, GATEWAY, GATEWAY6, GCM_KEY, INNER
 from tests.backends.kernel.xfrm.vectors import Vector, read_vectors
 

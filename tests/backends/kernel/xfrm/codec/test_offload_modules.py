@@ -6,8 +6,8 @@ from socket import AF_INET, AF_INET6
 
 import pytest
 
-from gossipsa.backends.kernel.xfrm._codec import offload_modules
-from gossipsa.backends.kernel.xfrm._codec.offload_modules import (
+from gossipsa.backends.kernel.xfrm.codec import offload_modules
+from gossipsa.backends.kernel.xfrm.codec.offload_modules import (
     built_in_modules,
     had_segmentation,
     has_segmentation,

@@ -7,10 +7,10 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from gossipsa.backends.kernel.backend import SaId, SetNumbers, SetPacketLimit
-from gossipsa.backends.kernel.xfrm._codec.sa_messages import encode_numbers
-from gossipsa.backends.kernel.xfrm._codec.sa_record import SEGMENT_BYTES_MIN, SaRecord
-from gossipsa.backends.kernel.xfrm._codec.segmentation import limited, used_part
-from gossipsa.backends.kernel.xfrm._codec.uapi import XFRM_INF, Encapsulation, ReplayStateEsn, UserSaInfo
+from gossipsa.backends.kernel.xfrm.codec.sa_messages import encode_numbers
+from gossipsa.backends.kernel.xfrm.codec.sa_record import SEGMENT_BYTES_MIN, SaRecord
+from gossipsa.backends.kernel.xfrm.codec.segmentation import limited, used_part
+from gossipsa.backends.kernel.xfrm.codec.uapi import XFRM_INF, Encapsulation, ReplayStateEsn, UserSaInfo
 from gossipsa.errors import KernelError
 from tests.backends.kernel.samples import CLIENT
 

@@ -5,13 +5,13 @@ import os
 import pytest
 from msgspec.structs import replace
 
-from gossipsa.backends._netlink.sockets import RequestSocket
-from gossipsa.backends._reconciler.leftovers import Leftovers
-from gossipsa.backends._reconciler.numbers import KeyHistory
-from gossipsa.backends._reconciler.scopes import Scopes
-from gossipsa.backends.install.client_parts import client_routes, sa_ids
-from gossipsa.backends.kernel._buffers import Blueprint, ChildSettings, UndoneError
+from gossipsa.backends.kernel.buffers import Blueprint, ChildSettings, UndoneError
 from gossipsa.backends.kernel.data_paths import NotInstalledError
+from gossipsa.backends.netlink.sockets import RequestSocket
+from gossipsa.backends.reconciler.client_parts import client_routes, sa_ids
+from gossipsa.backends.reconciler.leftovers import Leftovers
+from gossipsa.backends.reconciler.numbers import KeyHistory
+from gossipsa.backends.reconciler.scopes import Scopes
 from gossipsa.cli.demo.client_states import invent_client
 from gossipsa.errors import CallerError
 from gossipsa.identifiers import Endpoint

@@ -8,12 +8,12 @@ from pathlib import Path
 
 import pytest
 
-from gossipsa.backends.kernel.xfrm._routing.guard_tables import DEVICE
-from gossipsa.backends.kernel.xfrm._spd.departures import GUARDED_S
 from gossipsa.backends.kernel.xfrm.kernel import XfrmSettings, open_xfrm_kernel
+from gossipsa.backends.kernel.xfrm.routing.guard_tables import DEVICE
+from gossipsa.backends.kernel.xfrm.spd.departures import GUARDED_S
 from gossipsa.cli.demo.mesh_authority import MeshAuthority
-from gossipsa.daemon._features.guards._boot import guard_after_boot
-from gossipsa.daemon._features.guards.network_guards import STATE_FILE
+from gossipsa.daemon.features.guards.boot import guard_after_boot
+from gossipsa.daemon.features.guards.network_guards import STATE_FILE
 from tests.backends.guards.kernel_state import REMOVE_GUARDS
 from tests.backends.kernel.rigs import XfrmRig, run
 from tests.backends.kernel.samples import CLIENT, CLIENT6

@@ -11,9 +11,9 @@ from ipaddress import IPv4Address, ip_network
 import pytest
 
 from gossipsa.backends.kernel.backend import ClientRoute, OutboundBlock
-from gossipsa.backends.kernel.xfrm._routing.guard_tables import DEVICE
-from gossipsa.backends.kernel.xfrm._spd.departures import GUARDED_S
 from gossipsa.backends.kernel.xfrm.kernel import XfrmKernel, XfrmSettings, open_xfrm_kernel
+from gossipsa.backends.kernel.xfrm.routing.guard_tables import DEVICE
+from gossipsa.backends.kernel.xfrm.spd.departures import GUARDED_S
 from tests.backends.kernel.rigs import XfrmRig, run
 from tests.backends.kernel.samples import CLIENT, GATEWAY, GATEWAY6, INNER, gcm_sa, selector
 from tests.backends.kernel.xfrm.spd.test_real_policies import FORWARDED_SOURCE, forwards, policies

@@ -8,13 +8,13 @@ from unittest import mock
 
 import pytest
 
-from gossipsa.backends._child_policies import ChildPolicy
-from gossipsa.backends._netlink.sockets import RequestSocket
-from gossipsa.backends._reconciler.traffic import Traffic
-from gossipsa.backends.kernel._scope import PLAIN, Scope
+from gossipsa.backends.child_policies import ChildPolicy
 from gossipsa.backends.kernel.backend import ClientRoute, OutboundBlock, SaId, SetNumbers
 from gossipsa.backends.kernel.prefix import prefix_of
+from gossipsa.backends.kernel.scope import PLAIN, Scope
 from gossipsa.backends.kernel.xfrm.kernel import XfrmSettings, open_xfrm_kernel
+from gossipsa.backends.netlink.sockets import RequestSocket
+from gossipsa.backends.reconciler.traffic import Traffic
 from tests.backends.kernel.rigs import UNDER_TEST, WITH_ESP, XfrmRig, run
 from tests.backends.kernel.samples import CLIENT, GATEWAY, INNER, selector
 from tests.backends.kernel.xfrm.spd.test_real_policies import policies

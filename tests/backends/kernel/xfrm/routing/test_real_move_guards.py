@@ -9,12 +9,12 @@ import trio
 from msgspec.structs import replace
 
 from gossipsa.backends.guards.home_networks import NETWORKS_MAX
-from gossipsa.backends.kernel.xfrm._routing.guard_tables import DEVICE
 from gossipsa.backends.kernel.xfrm.kernel import XfrmKernel, XfrmSettings, open_xfrm_kernel
+from gossipsa.backends.kernel.xfrm.routing.guard_tables import DEVICE
 from gossipsa.core.model.effects import NoteClientNetworks
 from gossipsa.core.model.settings import AddressSettings
-from gossipsa.daemon._clients.upkeep import Upkeep
-from gossipsa.daemon._features.guards.move_guards import MoveGuards
+from gossipsa.daemon.clients.upkeep import Upkeep
+from gossipsa.daemon.features.guards.move_guards import MoveGuards
 from gossipsa.identifiers import BootId, ClientId, GatewayInstance, GatewayName, IpAddress
 from gossipsa.ipsec.security_association import ClientState
 from tests.backends.kernel.rigs import XfrmRig, run

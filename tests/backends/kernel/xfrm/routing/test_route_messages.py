@@ -5,8 +5,8 @@ import ipaddress
 import pytest
 from pyroute2.netlink.rtnl.rtmsg import rtmsg
 
-from gossipsa.backends._netlink.sockets import RequestSocket
-from gossipsa.backends.kernel.xfrm._routing.routes import RTM_DELROUTE, RTM_NEWROUTE, NextHop, Routes
+from gossipsa.backends.kernel.xfrm.routing.routes import RTM_DELROUTE, RTM_NEWROUTE, NextHop, Routes
+from gossipsa.backends.netlink.sockets import RequestSocket
 
 REPLACE = 0x501
 

@@ -3,8 +3,8 @@
 import pytest
 
 from gossipsa.backends.kernel.backend import SaId
-from gossipsa.backends.kernel.xfrm._routing.route_ways import Lead, way_for
-from gossipsa.backends.kernel.xfrm._sad.tunnel_interfaces import Carrier, TunnelInterface
+from gossipsa.backends.kernel.xfrm.routing.route_ways import Lead, way_for
+from gossipsa.backends.kernel.xfrm.sad.tunnel_interfaces import Carrier, TunnelInterface
 from tests.backends.kernel.samples import CLIENT, GATEWAY
 
 MAIN, RED = 254, 10

@@ -7,20 +7,20 @@ from unittest import mock
 
 import trio
 
-from gossipsa.backends._netlink.framing import NETLINK_XFRM, split_messages
-from gossipsa.backends._netlink.sockets import NetlinkSocket, RequestSocket
 from gossipsa.backends.kernel.backend import SaExpireEvent, SaId, SetNumbers, SetPacketLimit
-from gossipsa.backends.kernel.xfrm._codec.messages import encode
-from gossipsa.backends.kernel.xfrm._codec.sa_record import decode_usersa_info
-from gossipsa.backends.kernel.xfrm._codec.uapi import (
+from gossipsa.backends.kernel.xfrm.codec.messages import encode
+from gossipsa.backends.kernel.xfrm.codec.sa_record import decode_usersa_info
+from gossipsa.backends.kernel.xfrm.codec.uapi import (
     Group,
     UserSaInfo,
     UserSaInfoField,
     XfrmMessageType,
     pack_address,
 )
-from gossipsa.backends.kernel.xfrm._sad.preload import COMMON_CIPHERS, preload_ciphers
 from gossipsa.backends.kernel.xfrm.kernel import XfrmSettings, open_xfrm_kernel
+from gossipsa.backends.kernel.xfrm.preload import COMMON_CIPHERS, preload_ciphers
+from gossipsa.backends.netlink.framing import NETLINK_XFRM, split_messages
+from gossipsa.backends.netlink.sockets import NetlinkSocket, RequestSocket
 from gossipsa.ipsec.replay_window import ReplayWindow
 from tests.backends.kernel.rigs import XfrmRig, find, run
 from tests.backends.kernel.samples import CLIENT, CLIENT6, GATEWAY, GATEWAY6, cbc_sa, gcm_sa

@@ -9,11 +9,11 @@ from contextlib import asynccontextmanager
 import pytest
 import trio
 
-from gossipsa.backends._netlink.sockets import NetlinkSocket
 from gossipsa.backends.kernel.backend import SaId
-from gossipsa.backends.kernel.xfrm._codec.uapi import Mark
-from gossipsa.backends.kernel.xfrm._sad.new_marks import NewMarks
-from gossipsa.backends.kernel.xfrm._sad.traffic import Traffic, TrafficLedger, TrafficMeter
+from gossipsa.backends.kernel.xfrm.codec.uapi import Mark
+from gossipsa.backends.kernel.xfrm.sad.new_marks import NewMarks
+from gossipsa.backends.kernel.xfrm.sad.traffic import Traffic, TrafficLedger, TrafficMeter
+from gossipsa.backends.netlink.sockets import NetlinkSocket
 from gossipsa.identifiers import IpAddress
 from tests.backends.kernel.rigs import XfrmRig, find, run
 from tests.backends.kernel.samples import CLIENT, CLIENT6, GATEWAY, GATEWAY6, gcm_sa

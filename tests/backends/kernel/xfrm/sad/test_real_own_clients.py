@@ -2,17 +2,17 @@
 
 import trio
 
-from gossipsa.backends._reconciler.live_sas import CreatorLimits
-from gossipsa.backends._reconciler.loop import Loop
-from gossipsa.backends._reconciler.reconciler import Reconciler
-from gossipsa.backends.install.client_parts import outbound_id
-from gossipsa.backends.install.packet_limits import CREATOR_LAST
 from gossipsa.backends.kernel.backend import SetNumbers
-from gossipsa.backends.kernel.direct_install import DirectInstall
+from gossipsa.backends.memory.ike_daemon import DirectInstall
+from gossipsa.backends.reconciler.client_parts import outbound_id
+from gossipsa.backends.reconciler.live_sas import CreatorLimits
+from gossipsa.backends.reconciler.loop import Loop
+from gossipsa.backends.reconciler.packet_limits import CREATOR_LAST
+from gossipsa.backends.reconciler.reconciler import Reconciler
 from gossipsa.core.model.effects import AdoptClients, Report
 from gossipsa.core.model.inputs import IkeDaemonStarted
-from gossipsa.daemon._clients.counters import CounterReader
-from gossipsa.daemon._metrics.counts import Counts
+from gossipsa.daemon.clients.counters import CounterReader
+from gossipsa.daemon.metrics.counts import Counts
 from tests.backends.kernel.rigs import XfrmRig, find, run
 from tests.backends.reconciler.bench import make_host
 from tests.daemon.recorders import make_client

@@ -11,13 +11,13 @@ from pathlib import Path
 import pytest
 import trio
 
-from gossipsa.backends._netlink.framing import NETLINK_XFRM
-from gossipsa.backends._netlink.sockets import RequestSocket
 from gossipsa.backends.kernel.backend import SetNumbers, SetPacketLimit
-from gossipsa.backends.kernel.xfrm._codec.offload_modules import has_segmentation
-from gossipsa.backends.kernel.xfrm._codec.sa_record import SEGMENT_BYTES_MIN
-from gossipsa.backends.kernel.xfrm._codec.segmentation import used_part
-from gossipsa.backends.kernel.xfrm._sad.security_associations import SecurityAssociations
+from gossipsa.backends.kernel.xfrm.codec.offload_modules import has_segmentation
+from gossipsa.backends.kernel.xfrm.codec.sa_record import SEGMENT_BYTES_MIN
+from gossipsa.backends.kernel.xfrm.codec.segmentation import used_part
+from gossipsa.backends.kernel.xfrm.sad.security_associations import SecurityAssociations
+from gossipsa.backends.netlink.framing import NETLINK_XFRM
+from gossipsa.backends.netlink.sockets import RequestSocket
 from tests.backends.kernel.rigs import XfrmRig, find, run
 from tests.backends.kernel.samples import INNER, gcm_sa
 from tests.backends.kernel.xfrm.far_host import FAR, TO_FAR, far_host, highest_received, sas_near

@@ -2,16 +2,16 @@
 
 from types import SimpleNamespace
 
-from gossipsa.backends._reconciler.sa_table import SaTable
-from gossipsa.backends.kernel.xfrm._codec.messages import encode
-from gossipsa.backends.kernel.xfrm._codec.uapi import (
+from gossipsa.backends.kernel.xfrm.codec.messages import encode
+from gossipsa.backends.kernel.xfrm.codec.uapi import (
     Algorithm,
     Mode,
     UserSaInfo,
     XfrmMessageType,
     pack_address,
 )
-from gossipsa.backends.kernel.xfrm._sad.sa_dumps import SaDumps
+from gossipsa.backends.kernel.xfrm.sad.sa_dumps import SaDumps
+from gossipsa.backends.reconciler.sa_table import SaTable
 from tests.backends.kernel.samples import CLIENT, GATEWAY, GCM_KEY
 
 

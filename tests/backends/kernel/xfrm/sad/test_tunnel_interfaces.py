@@ -10,8 +10,8 @@ import pytest
 from pyroute2.netlink.rtnl.ifinfmsg import ifinfmsg
 
 from gossipsa.backends.kernel.backend import SaId
-from gossipsa.backends.kernel.xfrm._codec.uapi import Mark
-from gossipsa.backends.kernel.xfrm._sad.tunnel_interfaces import (
+from gossipsa.backends.kernel.xfrm.codec.uapi import Mark
+from gossipsa.backends.kernel.xfrm.sad.tunnel_interfaces import (
     Carrier,
     NoInterfaceError,
     TunnelInterface,

@@ -9,12 +9,12 @@ from unittest import mock
 import pytest
 import trio
 
-from gossipsa.backends._netlink.framing import NETLINK_ROUTE, NETLINK_XFRM
-from gossipsa.backends._netlink.sockets import RequestSocket
 from gossipsa.backends.kernel.backend import ClientRoute, OutboundBlock
 from gossipsa.backends.kernel.prefix import covering_prefix, host_prefix
-from gossipsa.backends.kernel.xfrm._spd.departures import GUARDED_S, Departures
 from gossipsa.backends.kernel.xfrm.kernel import XfrmSettings, open_xfrm_kernel
+from gossipsa.backends.kernel.xfrm.spd.departures import GUARDED_S, Departures
+from gossipsa.backends.netlink.framing import NETLINK_ROUTE, NETLINK_XFRM
+from gossipsa.backends.netlink.sockets import RequestSocket
 from gossipsa.identifiers import Endpoint
 from tests.backends.kernel.rigs import Rig, XfrmRig, run
 from tests.backends.kernel.samples import CLIENT, CLIENT6, GATEWAY, GATEWAY6, INNER, selector

@@ -2,11 +2,11 @@
 
 import pytest
 
-from gossipsa.backends._reconciler.blocks import Blocks
-from gossipsa.backends._reconciler.runtime import TrioTaskRuntime
-from gossipsa.backends._reconciler.scopes import Scopes
-from gossipsa.backends._reconciler.served import ServedTraffic
 from gossipsa.backends.kernel.xfrm.kernel import XfrmSettings, open_xfrm_kernel
+from gossipsa.backends.reconciler.blocks import Blocks
+from gossipsa.backends.reconciler.runtime import TrioTaskRuntime
+from gossipsa.backends.reconciler.scopes import Scopes
+from gossipsa.backends.reconciler.served import ServedTraffic
 from tests.backends.kernel.xfrm.spd.test_real_policies import policies
 from tests.daemon.recorders import make_client
 

@@ -8,10 +8,9 @@ from types import SimpleNamespace
 import pytest
 import trio
 
-from gossipsa.backends._netlink.framing import HEADER
 from gossipsa.backends.kernel.backend import SaId
-from gossipsa.backends.kernel.xfrm._codec.messages import encode
-from gossipsa.backends.kernel.xfrm._codec.uapi import (
+from gossipsa.backends.kernel.xfrm.codec.messages import encode
+from gossipsa.backends.kernel.xfrm.codec.uapi import (
     SELECTOR,
     Action,
     Direction,
@@ -23,8 +22,9 @@ from gossipsa.backends.kernel.xfrm._codec.uapi import (
     XfrmMessageType,
     pack_address,
 )
-from gossipsa.backends.kernel.xfrm._spd.policy_ledger import decode_key
-from gossipsa.backends.kernel.xfrm._upkeep import policy_check
+from gossipsa.backends.kernel.xfrm.spd.policy_ledger import decode_key
+from gossipsa.backends.kernel.xfrm.upkeep import policy_check
+from gossipsa.backends.netlink.framing import HEADER
 from tests.backends.kernel.samples import CLIENT
 
 IN, OUT, FORWARD = Direction

@@ -12,17 +12,17 @@ import trio
 import trio.testing
 from pyroute2.netlink.rtnl import RTM_NEWLINK
 
-from gossipsa.backends._netlink.framing import NETLINK_XFRM, encode_request
-from gossipsa.backends._packets import bpf
-from gossipsa.backends.install.client_parts import sa_pairs
 from gossipsa.backends.kernel.backend import ClientRoute, OutboundBlock, SaId
-from gossipsa.backends.kernel.xfrm._codec.uapi import XfrmMessageType
-from gossipsa.backends.kernel.xfrm._routing.guard_tables import DEVICE
-from gossipsa.backends.kernel.xfrm._spd.policies import decode_policy_record, encode_delete
-from gossipsa.backends.kernel.xfrm._upkeep.xfrm_watch import GRACE_S
+from gossipsa.backends.kernel.xfrm.codec.uapi import XfrmMessageType
 from gossipsa.backends.kernel.xfrm.kernel import XfrmKernel, XfrmSettings, open_xfrm_kernel
-from gossipsa.daemon._clients import upkeep as _upkeep
-from gossipsa.daemon._clients.upkeep import Upkeep
+from gossipsa.backends.kernel.xfrm.routing.guard_tables import DEVICE
+from gossipsa.backends.kernel.xfrm.spd.policies import decode_policy_record, encode_delete
+from gossipsa.backends.kernel.xfrm.upkeep.xfrm_watch import GRACE_S
+from gossipsa.backends.netlink.framing import NETLINK_XFRM, encode_request
+from gossipsa.backends.packets import bpf
+from gossipsa.backends.reconciler.client_parts import sa_pairs
+from gossipsa.daemon.clients import upkeep as _upkeep
+from gossipsa.daemon.clients.upkeep import Upkeep
 from tests.backends.kernel.rigs import XfrmRig, run
 from tests.backends.kernel.samples import CLIENT, CLIENT6, GATEWAY, INNER, gcm_sa, selector
 from tests.backends.kernel.xfrm.routing.test_real_guard_tables import SITE_ROUTE, guard_pool, having

@@ -1,1 +1,0 @@
-"""Calculations and bookkeeping about installed clients. `gossipsa.backends._reconciler` installs them."""

@@ -1,0 +1,166 @@
+"""Keeps traffic for clients that have moved away off the default route.
+
+Their SAs, policies and routes are gone from this gateway, but the inner network and the gateway's own
+programs may still send to them here. At the client's home gateway the guard lasts until the address is served
+here again. Elsewhere it expires, because the default route may be that gateway's normal path to the client.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import time
+from collections.abc import Iterable, Sequence
+from ipaddress import IPv4Network
+
+import trio
+
+from gossipsa.backends.kernel.backend import Answer, ClientRoute, Destination
+from gossipsa.backends.kernel.covering_network import network_of
+from gossipsa.backends.kernel.xfrm.routing.guard_tables import (
+    DEPARTURE_TABLES,
+    RULE_PRIORITY,
+    GuardTables,
+    forwarded_rule,
+    table_for,
+)
+from gossipsa.backends.kernel.xfrm.routing.ike_routes import IkeRoutes
+from gossipsa.backends.kernel.xfrm.spd.departures import GUARDED_S
+from gossipsa.backends.netlink.routes import TableRoute
+from gossipsa.backends.netlink.rules import Rule, any_source
+from gossipsa.errors import KernelError
+from gossipsa.identifiers import IpAddress
+from gossipsa.ipsec.traffic_selector import Network
+
+_LASTING_METRIC, _EXPIRING_METRIC = 1, 2
+_UNBOUND = IPv4Network("0.0.0.0/32")
+"""The source of a route lookup for a socket that has no address yet."""
+_LOOK_S = 10.0
+
+
+async def guard_forwarded(
+    tables: GuardTables, *, lasting: Iterable[Network], expiring: Iterable[Network]
+) -> None:
+    """Guard all forwarded traffic to these networks. `DepartureRoutes.adopt` takes the guards over.
+
+    The host's own packets pass: an operator may be logged in through another gateway and the default route.
+
+    Raises:
+        KernelError: a guard was refused.
+    """
+    metrics = dict.fromkeys(expiring, _EXPIRING_METRIC) | dict.fromkeys(lasting, _LASTING_METRIC)
+    for version in sorted({each.version for each in metrics}):
+        table = table_for(f"forwarded {version}", DEPARTURE_TABLES)
+        await tables.add_routes(
+            [TableRoute(table, each, metric=metrics[each]) for each in metrics if each.version == version]
+        )
+        await tables.set_rules(table, version, [forwarded_rule(table, version)])
+
+
+class DepartureRoutes:
+    """Uses one guard table for each distinct set of source networks."""
+
+    def __init__(self, tables: GuardTables, ike_routes: IkeRoutes) -> None:
+        self._tables = tables
+        self._ike_routes = ike_routes
+        self._routes: dict[Network, dict[TableRoute, float]] = {}
+        """The routes for each destination, and when they were added."""
+        self._changing = trio.Lock()
+
+    async def adopt(self) -> None:
+        """Take over the routes of an earlier instance. Raises KernelError."""
+        for route in await self._tables.adopt():
+            if route.table in DEPARTURE_TABLES:
+                self._routes.setdefault(route.destination, {})[route._replace(interface=0)] = time.monotonic()
+
+    def is_guarded(self, destination: Destination) -> bool:
+        """True if a destination has a guard."""
+        return network_of(destination) in self._routes
+
+    async def guard(self, routes: Sequence[ClientRoute], *, lasting: bool) -> tuple[Answer, ...]:
+        """Guard the traffic that these routes carried. Call it before the IKE daemon deletes its own."""
+        sites = [network_of(route.destination) for route in routes if route.sources]
+        own_sources = await self._ike_routes.source_addresses(sites)
+        groups: dict[tuple[tuple[Network, ...], bool], list[int]] = {}
+        for index, route in enumerate(routes):
+            network = network_of(route.destination)
+            sources = [each for each in route.sources if each.version == network.version]
+            key = tuple(sorted(sources or [any_source(network.version)], key=str)), network in own_sources
+            groups.setdefault(key, []).append(index)
+        answers: list[Answer] = [None] * len(routes)
+        async with self._changing:
+            for (group, is_reached_locally), indexes in groups.items():
+                networks = {network_of(routes[index].destination) for index in indexes}
+                try:
+                    await self._add(
+                        {each: own_sources.get(each) for each in networks},
+                        group,
+                        is_reached_locally=is_reached_locally,
+                        metric=_LASTING_METRIC if lasting else _EXPIRING_METRIC,
+                    )
+                except KernelError as error:
+                    for index in indexes:
+                        answers[index] = error
+        return tuple(answers)
+
+    async def _add(
+        self,
+        destinations: dict[Network, IpAddress | None],
+        sources: Sequence[Network],
+        *,
+        is_reached_locally: bool,
+        metric: int,
+    ) -> None:
+        version = sources[0].version
+        table = table_for(f"{' '.join(map(str, sources))} {is_reached_locally}", DEPARTURE_TABLES)
+        rules = [Rule(RULE_PRIORITY, table, each) for each in sources]
+        if is_reached_locally and all(each.prefixlen for each in sources):
+            # The IKE daemon's route gave local programs their inner source address. Without it they would
+            # pick the outer address, which none of the other rules matches.
+            rules.append(
+                Rule(RULE_PRIORITY, table, _UNBOUND if version == 4 else any_source(6), is_local=True)
+            )
+        added = [
+            TableRoute(table, each, metric=metric, source=source) for each, source in destinations.items()
+        ]
+        await self._tables.add_routes(added)
+        for route in added:
+            self._routes.setdefault(route.destination, {})[route] = time.monotonic()
+        await self._tables.set_rules(table, version, rules)
+
+    async def end(self, destinations: Iterable[Destination]) -> None:
+        """Delete the guards of destinations that are served here again. Raises KernelError."""
+        if self._routes:
+            await self._delete(
+                [route for each in destinations for route in self._routes.get(network_of(each), ())]
+            )
+
+    async def end_expired(self, *, now_s: float) -> None:
+        """Delete the expired guards. Raises KernelError."""
+        await self._delete(
+            [
+                route
+                for routes in self._routes.values()
+                for route, since_s in routes.items()
+                if route.metric == _EXPIRING_METRIC and now_s - since_s >= GUARDED_S
+            ]
+        )
+
+    async def run(self) -> None:
+        """Delete expired guards until cancelled."""
+        while True:
+            await trio.sleep(_LOOK_S)
+            with contextlib.suppress(KernelError):  # The next round tries again.
+                await self.end_expired(now_s=time.monotonic())
+
+    async def _delete(self, routes: Sequence[TableRoute]) -> None:
+        if not routes:
+            return
+        async with self._changing:
+            await self._tables.delete_routes(routes)
+            for route in routes:
+                self._routes.get(route.destination, {}).pop(route, None)
+                if not self._routes.get(route.destination):
+                    self._routes.pop(route.destination, None)
+            for table, version in {(route.table, route.destination.version) for route in routes}:
+                if not any(route.table == table for each in self._routes.values() for route in each):
+                    await self._tables.set_rules(table, version, ())

@@ -1,0 +1,1 @@
+"""Backends that keep everything in memory, for the demo and the simulator."""

@@ -1,0 +1,103 @@
+"""Computes the soft and hard packet limits that keep an SA within its range of sequence numbers.
+
+This works because an SA's packet counter advances together with its sequence number.
+"""
+
+from __future__ import annotations
+
+import msgspec
+
+from gossipsa.backends.kernel.backend import KernelSa, SaId, SetNumbers, SetPacketLimit
+from gossipsa.backends.reconciler.client_parts import Sas, children_in, inbound_id, outbound_id
+from gossipsa.ipsec.lanes import CREATOR_REKEY, LANE_PACKETS, SHARED_END, SHARED_FIRST
+from gossipsa.ipsec.security_association import ChildSa, ClientState
+
+SENT_MARGIN = 4096
+"""Sequence numbers skipped when an SA is reinstalled. Packets already past the block may be numbered after
+the counters are read, and a large packet uses one number per segment.
+"""
+
+CREATOR_LAST = SHARED_FIRST - 1
+"""The highest sequence number that a key's creator may use without a lane."""
+
+
+_CREATOR_NEAR = CREATOR_REKEY // 2
+"""A creator's SA gets its limit at this number. The next 2^28 numbers last 30 s at 100 Gbit/s, which allows
+for many readings of the counters.
+"""
+
+
+def creator_limit(sa: KernelSa) -> SetPacketLimit:
+    """Return the limits for a key that this gateway negotiated. The soft limit triggers a rekey.
+
+    Lower limits that the IKE daemon has set are kept. An SA that passed its range while gossipsa was not
+    running may continue until it is rekeyed.
+    """
+    last = CREATOR_LAST if sa.sent < CREATOR_LAST else sa.sent + LANE_PACKETS
+    return SetPacketLimit(id=sa.id, soft=CREATOR_REKEY, hard=last, keeps_lower=True)
+
+
+def needs_fence(sa: KernelSa) -> bool:
+    """Return True if an outbound SA is nearing the shared region and has no limit to stop it there.
+
+    With hardware offload the kernel may know only the packet count, not the sequence number.
+    """
+    return max(sa.sent, sa.packets) >= _CREATOR_NEAR and sa.packet_limit > CREATOR_LAST and not is_in_lane(sa)
+
+
+def lane_limit(sa: SaId, *, sent: int, last: int) -> SetPacketLimit:
+    """Return limits that stop an SA at `last`. The soft limit leaves a quarter of the range to react in."""
+    assert sent <= last
+    return SetPacketLimit(id=sa, soft=sent + (last - sent) * 3 // 4, hard=last)
+
+
+def is_fenced(sa: KernelSa) -> bool:
+    """Return True if the SA's packet limit stops it before the end of the shared region."""
+    return sa.packet_limit < SHARED_END
+
+
+def is_in_lane(sa: KernelSa) -> bool:
+    """Return True if an outbound SA was installed by a takeover and is limited to a lane."""
+    return sa.sent >= CREATOR_LAST and is_fenced(sa)
+
+
+def last_number_of(sa: KernelSa) -> int:
+    """Return the highest number that an outbound SA may send. None is left unless it exceeds `sa.sent`.
+
+    An SA without a packet limit belongs to its creator, which has not set the limit yet.
+    """
+    return sa.packet_limit if is_fenced(sa) else CREATOR_LAST
+
+
+def limit_as_before(sa: KernelSa, *, sent: int) -> SetPacketLimit:
+    """Return the limits for a reinstalled SA that continues after `sent` in its previous range."""
+    last = last_number_of(sa)
+    if sent < CREATOR_REKEY < last:
+        # Override the IKE daemon's new limits, which assume a count from zero.
+        return msgspec.structs.replace(creator_limit(sa), keeps_lower=False)
+    return lane_limit(sa.id, sent=sent, last=last)
+
+
+def usable_children(state: ClientState, sas: Sas) -> tuple[ChildSa, ...]:
+    """Return the CHILD_SAs that are among `sas` and have sequence numbers left."""
+    return tuple(
+        child
+        for child in children_in(sas, state)
+        if (outbound := sas[outbound_id(state, child)]).sent < last_number_of(outbound)
+    )
+
+
+def fences_as_before(state: ClientState, sas: Sas) -> tuple[list[SetPacketLimit], list[SetNumbers]]:
+    """Return the limits and numbers with which a client's reinstalled SAs continue after `sas`."""
+    limits: list[SetPacketLimit] = []
+    numbers: list[SetNumbers] = []
+    for child in state.children:
+        outbound, inbound = sas[outbound_id(state, child)], sas[inbound_id(state, child)]
+        # Near the limit, the margin takes all remaining numbers. The next packet then causes a rekey.
+        sent = max(outbound.sent, min(outbound.sent + SENT_MARGIN, last_number_of(outbound)))
+        limits.append(limit_as_before(outbound, sent=sent))
+        numbers.append(SetNumbers(id=outbound.id, sent=sent))
+        numbers.append(
+            SetNumbers(id=inbound.id, received=inbound.received, window_bitmap=inbound.window_bitmap)
+        )
+    return limits, numbers

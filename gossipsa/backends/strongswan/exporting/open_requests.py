@@ -1,0 +1,206 @@
+"""Follows charon's unanswered requests, of which HA messages report only the message IDs.
+
+Two of them must not get lost when gossipsa sets a message ID or moves the client. charon never resumes a
+DELETE or a rekey of the IKE_SA (task_manager_v2.c, `initiate`), and reports a deletion only when it is over.
+So gossipsa lists each IKE_SA whose request stays unanswered, and completes a deletion that it finds.
+"""
+
+from __future__ import annotations
+
+import logging
+from collections.abc import Iterable
+from contextlib import closing, suppress
+from dataclasses import dataclass
+from typing import TYPE_CHECKING
+
+import trio
+
+from gossipsa.backends.strongswan.errors import CharonRefusedError
+from gossipsa.backends.strongswan.importing.listing import CharonListing
+from gossipsa.backends.strongswan.settings import CharonSettings
+from gossipsa.backends.strongswan.vici.sa_listing import ListedIkeSa
+from gossipsa.backends.strongswan.vici.vici import ViciCommands
+from gossipsa.core.model.inputs import ClientDeleted, Deletion
+from gossipsa.errors import IkeDaemonError
+from gossipsa.identifiers import ClientId
+from gossipsa.ikev2.header import Header
+from gossipsa.ikev2.registry import ExchangeType
+from gossipsa.ipsec.security_association import IkeSpis
+
+if TYPE_CHECKING:
+    from gossipsa.backends.strongswan.exporting.follower import CharonFollower
+
+logger = logging.getLogger(__name__)
+
+OVERDUE_S = 0.5
+"""A client that is awake answers within this time. It is also the shortest interval between listings."""
+_READ_S = 2.0
+"""Even a busy charon has read a response by then."""
+PATIENCE_S = 20.0
+"""By default charon gives no request up this soon: path probing lasts 27.5 s, any other request 165 s."""
+_SHARE = 0.02
+"""The largest share of time that these listings may take."""
+_SETTLE_S, _FEW_CLIENTS = 0.5, 256
+"""How long a change waits for a listing, and up to how many clients that may be a full one."""
+
+
+@dataclass(slots=True)
+class _Request:
+    spis: IkeSpis
+    message_id: int
+    sent_s: float
+    is_deleting: bool = False
+    is_uninterruptible: bool = False
+    is_timed: bool = False
+    """True if `sent_s` is within `_READ_S` of the first transmission."""
+
+
+class OpenRequests:
+    """Idle unless `is_followed` is set, by a caller that passes the clients' messages to `hear`."""
+
+    def __init__(self, follower: CharonFollower, settings: CharonSettings) -> None:
+        self._follower, self._table, self._settings = follower, follower.table, settings
+        self._open: dict[ClientId, _Request] = {}
+        self._early: dict[ClientId, tuple[IkeSpis, int]] = {}
+        """Responses that have overtaken the report of their request."""
+        self._rekeying: dict[ClientId, _Request] = {}
+        """Rekeys that were just answered, with that time. gossipsa can see a response before charon does."""
+        self._numbers: dict[ClientId, str] = {}
+        """charon's unique IDs, by which single IKE_SAs are listed. A rekey outdates them."""
+        self.is_followed = False
+        self.has_default_timeouts = False
+
+    def sent(self, client: ClientId, spis: IkeSpis, message_id: int, *, late_s: float = 0.0) -> None:
+        known = self._open.get(client)
+        if known is not None and known.is_deleting:
+            known.message_id = message_id
+        elif self._early.pop(client, None) == (spis, message_id):
+            self._open.pop(client, None)
+        elif self.is_followed:
+            self._open[client] = _Request(spis, message_id, trio.current_time(), is_timed=late_s < _READ_S)
+
+    def hear(self, header: Header) -> None:
+        """A forged response can only postpone the listing, or a change of the message IDs."""
+        spis = IkeSpis(header.spi_i, header.spi_r)
+        if header.is_response and (client := self._table.client_of(spis)) is not None:
+            request = self._open.get(client)
+            if header.exchange == ExchangeType.CREATE_CHILD_SA:
+                self._rekeying[client] = _Request(spis, header.message_id, trio.current_time())
+            if request is None or (request.spis, request.message_id) != (spis, header.message_id):
+                self._early[client] = (spis, header.message_id)
+            elif not request.is_deleting:
+                del self._open[client]
+
+    def listed(self, client: ClientId, sa: ListedIkeSa, *, message_id: int) -> None:
+        """Find the requests from before this instance, and the deletions that an earlier release aborted."""
+        self._numbers[client] = sa.unique_id
+        if self.is_followed and (sa.is_asking or sa.is_deleting):
+            self._open.setdefault(client, _Request(sa.spis, message_id, trio.current_time() - OVERDUE_S))
+
+    def close(self, client: ClientId) -> ClientDeleted:
+        """Forget a client that charon no longer has, and return what its last request says of the cause."""
+        self._numbers.pop(client, None)
+        if (request := self._open.pop(client, None)) is None:
+            return ClientDeleted(client, Deletion.CLOSED)
+        if request.is_deleting:
+            return ClientDeleted(client, Deletion.PENDING)
+        if (open_s := trio.current_time() - request.sent_s) < OVERDUE_S:
+            return ClientDeleted(client, Deletion.FORCED)
+        is_premature = request.is_timed and self.has_default_timeouts and open_s < PATIENCE_S
+        return ClientDeleted(client, Deletion.TIMEOUT, is_premature=is_premature)
+
+    def is_uninterruptible(self, client: ClientId) -> bool:
+        """True if setting a message ID would leave the IKE_SA unusable. Call `settle` first."""
+        return client in self._open and self._open[client].is_uninterruptible
+
+    def has_unread_rekey(self, client: ClientId) -> bool:
+        """True if charon may have yet to read the response to its rekey. A skip would make it ignore that."""
+        rekey = self._rekeying.get(client)
+        if rekey and trio.current_time() - rekey.sent_s < _READ_S and (state := self._table.state(client)):
+            ike_sa = state.ike_sa
+            # A completed rekey changes the IKE_SA, or is followed by a DELETE.
+            return (ike_sa.spis, ike_sa.message_id_initiator) == (rekey.spis, rekey.message_id + 1)
+        return False
+
+    async def settle(self, clients: Iterable[ClientId]) -> None:
+        """Look at the open requests of clients that are about to be changed, if charon answers."""
+        if (
+            self.is_followed
+            and self._follower.is_up
+            and (held := list(filter(self._table.ike_sa_of, clients)))
+        ):
+            await self._follower.catch_up()
+            with trio.move_on_after(_SETTLE_S):
+                # charon can begin a DELETE during a listing, and would not report it after the change.
+                listed: dict[ClientId, _Request] = {}
+                while new := {c: it for c in held if (it := self._open.get(c)) and it is not listed.get(c)}:
+                    listed |= new
+                    await self._list(new, may_list_all=self._table.client_count <= _FEW_CLIENTS)
+                    await self._follower.catch_up()
+
+    async def deleting_children(self, clients: Iterable[ClientId]) -> set[ClientId]:
+        """Return those of the clients for which a DELETE of a CHILD_SA is unanswered or queued."""
+        wanted = {spis: client for client in clients if (spis := self._table.ike_sa_of(client))}
+        path, timeout_ns = self._settings.vici_path, self._settings.command_timeout_ns
+        with closing(ViciCommands(path, timeout_ns=timeout_ns)) as commands:
+            listing, listed = CharonListing(commands, listing_sas_max=0), {}
+            for client in wanted.values() if len(wanted) <= _FEW_CLIENTS else ():
+                if number := self._numbers.get(client):
+                    listed.update(await listing.ike_sas(unique_id=number))
+            if wanted.keys() - listed.keys():
+                listed = await listing.ike_sas()
+        return {wanted[spis] for spis in wanted.keys() & listed.keys() if listed[spis].is_deleting_child}
+
+    async def run(self) -> None:
+        pause_s = OVERDUE_S
+        while True:
+            await trio.sleep(pause_s)
+            self._early.clear()
+            began_s = trio.current_time()
+            self._rekeying = {c: it for c, it in self._rekeying.items() if began_s - it.sent_s < _READ_S}
+            if self._follower.is_up:
+                # A DELETE can be queued behind an unanswered request at any time, without any report.
+                overdue = [c for c, each in self._open.items() if began_s - each.sent_s >= OVERDUE_S]
+                await self._list(overdue, may_list_all=not self._follower.changing.locked())
+            # A stall of the host says nothing about the cost of a listing.
+            took_s = min(trio.current_time() - began_s, self._table.client_count / 1_000)
+            pause_s = max(OVERDUE_S, took_s / _SHARE)
+
+    async def _list(self, clients: Iterable[ClientId], *, may_list_all: bool) -> None:
+        if not (requests := {client: self._open[client] for client in clients if client in self._open}):
+            return
+        path, timeout_ns = self._settings.vici_path, self._settings.command_timeout_ns
+        try:
+            # On a connection of its own, so that no takeover queues behind it.
+            with closing(ViciCommands(path, timeout_ns=timeout_ns)) as commands:
+                listing = CharonListing(commands, listing_sas_max=0)
+                for client, request in tuple(requests.items()):
+                    number = self._numbers.get(client)
+                    if number and (sa := (await listing.ike_sas(unique_id=number)).get(request.spis)):
+                        await self._take(client, requests.pop(client), sa, commands)
+                if requests and may_list_all:
+                    listed = await listing.ike_sas()
+                    current = ((each, self._table.ike_sa_of(each)) for each in self._table.clients())
+                    self._numbers = {
+                        c: listed[spis].unique_id for c, spis in current if spis and spis in listed
+                    }
+                    for client, request in requests.items():
+                        await self._take(client, request, listed.get(request.spis), commands)
+        except IkeDaemonError as error:
+            logger.debug("cannot list charon's unanswered requests: %s", error)
+
+    async def _take(
+        self, client: ClientId, request: _Request, sa: ListedIkeSa | None, commands: ViciCommands
+    ) -> None:
+        await self._follower.catch_up()
+        if self._open.get(client) is not request:
+            return
+        if sa is None or sa.spis != self._table.ike_sa_of(client) or not (sa.is_asking or sa.is_deleting):
+            del self._open[client]
+        elif sa.is_deleting:
+            request.is_deleting = True
+            with suppress(CharonRefusedError):
+                await commands.request("terminate", {"ike-id": sa.unique_id, "force": "yes", "timeout": "-1"})
+        else:
+            # DELETING without a DELETE of its own is a reauthentication.
+            request.is_uninterruptible = sa.state in ("REKEYING", "DELETING")

@@ -1,0 +1,113 @@
+"""Follows the children in charon's files. VICI does not list their marks, interface IDs or priorities.
+
+Source: strongSwan, src/libstrongswan/ipsec/ipsec_types.c.
+"""
+
+from __future__ import annotations
+
+import math
+import os
+from collections.abc import Iterable, Mapping
+from contextlib import suppress
+from pathlib import Path
+
+import trio
+
+from gossipsa.backends.child_policies import ChildPolicies, ChildPolicy
+from gossipsa.backends.kernel.scope import UNIQUE, Scope
+from gossipsa.backends.strongswan.files.charon_configuration import (
+    CharonConfiguration,
+    read_charon_configuration,
+)
+from gossipsa.backends.strongswan.files.child_settings import ALL_BITS, child_of_conn, child_settings, number
+from gossipsa.backends.strongswan.files.configuration_file import find_file, find_swanctl_file, is_enabled
+from gossipsa.backends.strongswan.files.lifetime_settings import ConfiguredLifetimes, configured_lifetimes
+
+_READ_AGAIN_S = 60.0
+"""This finds a new file in an included directory that had none."""
+
+
+class ConfiguredChildren:
+    """The children in the files, as of the last `read`.
+
+    Attributes:
+        inheriting: the complete settings of each child that has its if_id from the connection.
+    """
+
+    def __init__(self) -> None:
+        self.policies: ChildPolicies = {}
+        self.inheriting: Mapping[tuple[str, str], Mapping[str, str]] = {}
+        self.lifetimes: ConfiguredLifetimes = {}
+        self._versions: dict[Path, int] = {}
+        self._read_s = -math.inf
+        self._reading = trio.Lock()
+
+    async def read(self) -> ChildPolicies:
+        """Return the policies, after reading the files again if they have changed."""
+        async with self._reading:
+            versions, now_s = _versions(self._versions), trio.current_time()
+            if versions != self._versions or now_s - self._read_s >= _READ_AGAIN_S:
+                configuration = await trio.to_thread.run_sync(read_charon_configuration)
+                self._take(configuration)
+                # The earlier version counts, in case a file has changed while it was read.
+                self._versions = {path: versions.get(path, -1) for path in _paths(configuration)}
+                self._read_s = now_s
+        return self.policies
+
+    def _take(self, configuration: CharonConfiguration) -> None:
+        values = configuration.swanctl.values
+        children: dict[tuple[str, str], dict[str, str]] = {}
+        for path, value in values.items():
+            match path:
+                case ("connections", name, "children", child, key) if value:
+                    children.setdefault((name, child), {})[key] = value
+        for name, connection in configuration.connections.items():
+            # charon may list a `conn` as a child of another one.
+            if (conn := connection.conn) is not None:
+                children["", name] = child_of_conn(conn.settings, connection.children[name].updown)
+        policies, inheriting = {}, {}
+        for names, own in children.items():
+            # charon does not load a connection with an invalid number either.
+            with suppress(ValueError):
+                inherited = {
+                    key: value
+                    for key in ("if_id_in", "if_id_out")
+                    if number(value := values.get(("connections", names[0], key), ""))
+                    and not number(own.get(key, ""))
+                }
+                policies[names] = _policy(own | inherited, configuration.settings)
+                if inherited:
+                    inheriting[names] = own | inherited
+        self.policies, self.inheriting = policies, inheriting
+        self.lifetimes = configured_lifetimes(configuration)
+
+
+def _policy(settings: Mapping[str, str], charon: Mapping[str, str]) -> ChildPolicy:
+    value, _, bits = settings.get("mark_out", "").partition("/")
+    mark, mask = number(value), number(bits) if bits else ALL_BITS
+    if mark != UNIQUE:
+        mark &= mask
+    # Policies that the operator installs may have any priority.
+    has_policies = is_enabled(settings.get("policies"), default=True)
+    return ChildPolicy(
+        Scope(mark, mask if mark else 0, number(settings.get("if_id_out", ""))),
+        priority=number(settings.get("priority", "")) if has_policies else 1,
+        has_script=bool(settings.get("updown")),
+        has_trap=any(word in settings.get("start_action", "").lower() for word in ("trap", "route")),
+        settings=child_settings(settings, charon),
+    )
+
+
+def _paths(configuration: CharonConfiguration) -> set[Path]:
+    swanctl = find_swanctl_file()
+    files = {swanctl, swanctl.parent / "conf.d", *configuration.swanctl.origins.values()}
+    files.update(each.file for each in configuration.connections.values())
+    return {find_file().parent / "ipsec.conf", *files, *(file.parent for file in files)}
+
+
+def _versions(paths: Iterable[Path]) -> dict[Path, int]:
+    versions = dict.fromkeys(paths, 0)
+    for path in versions:
+        with suppress(OSError):
+            versions[path] = os.stat(path).st_ctime_ns
+    return versions

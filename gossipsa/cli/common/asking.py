@@ -1,0 +1,141 @@
+"""Options and requests shared by the commands that talk to the running daemon."""
+
+from __future__ import annotations
+
+import argparse
+import re
+import sys
+from collections.abc import Iterator
+from contextlib import contextmanager
+from contextvars import ContextVar
+from functools import cache
+from pathlib import Path
+from typing import Any
+
+from gossipsa.config_files.input_files import CONFIGURATION_BYTES_MAX, file_bytes
+from gossipsa.errors import ConfigurationError
+from gossipsa.plain_text import plain, plain_json, plain_values
+
+CONFIG_FILE = Path("/etc/gossipsa/gossipsa.toml")
+ADMIN_SOCKET = Path("/run/gossipsa/admin.sock")
+"""Both repeat `config.py`, because importing that module would load most of the daemon."""
+
+_EXAMINATION_S = 45.0
+"""The daemon's checks wait up to 5 s each for charon, the kernel and FRR, and the host may be overloaded."""
+_PRINTS_JSON = ContextVar("prints_json", default=False)
+_TABLE = re.compile(r"^\s*\[([^\]]*)\]")
+_SOCKET = re.compile(r"""^\s*socket\s*=\s*(["'])([^"'\\]+)\1\s*(#.*)?$""")
+
+
+def add_config(parser: argparse.ArgumentParser) -> None:
+    """Adds `--config` to the parser of a command."""
+    parser.add_argument(
+        "--config",
+        type=Path,
+        default=CONFIG_FILE,
+        metavar="FILE",
+        help=f"the gateway's configuration file (default: {CONFIG_FILE})",
+    )
+
+
+def add_json(parser: argparse.ArgumentParser) -> None:
+    """Adds `--json` to the parser of a command."""
+    parser.add_argument(
+        "--json", action="store_true", help="print JSON; docs/reference/json.md describes the fields"
+    )
+
+
+def print_json(value: object) -> None:
+    """Print a value as indented JSON that is safe on a terminal."""
+    import msgspec  # noqa: PLC0415
+
+    print(plain_json(msgspec.json.format(msgspec.json.encode(value)).decode()))
+
+
+@contextmanager
+def output_format(*, is_json: bool) -> Iterator[None]:
+    """Tells `ask` whether the running command prints JSON, in which strings keep their exact values."""
+    token = _PRINTS_JSON.set(is_json)
+    try:
+        yield
+    finally:
+        _PRINTS_JSON.reset(token)
+
+
+def ask(config: Path, op: str, **arguments: object) -> dict[str, Any]:
+    """Send a request to the daemon that uses this configuration file. Raises GossipsaError.
+
+    Answers contain texts from clients and other gateways. Control characters in them are escaped here, for
+    all commands and the web page, so that no such text can control the terminal or start a line of its own.
+    """
+    from gossipsa.daemon.admin.admin_client import TIMEOUT_S, ask_daemon  # noqa: PLC0415
+
+    within_s = _EXAMINATION_S if op == "doctor" else TIMEOUT_S
+    answer = ask_daemon(admin_socket(config), {"op": op, **arguments}, within_s=within_s)
+    # The answer to `metrics` is one text of many lines, whose labels the daemon has escaped.
+    if op != "metrics" and not _PRINTS_JSON.get():
+        answer = plain_values(answer)
+    if "warning" in answer:
+        print(f"gossipsa: warning: {answer['warning']}", file=sys.stderr)
+    return answer
+
+
+def ask_summary(config: Path) -> dict[str, Any]:
+    """The daemon's status without the list of clients, which can be long."""
+    from gossipsa.daemon.admin.admin_client import DaemonRefusedError  # noqa: PLC0415
+
+    try:
+        return ask(config, "summary")
+    except DaemonRefusedError:
+        # The running daemon may be older than this command.
+        return ask(config, "status")
+
+
+def admin_socket(config: Path) -> Path:
+    """The path of the admin socket. An error elsewhere in the file must not cut the operator off.
+
+    Raises:
+        ConfigurationError: the file is missing or unreadable.
+    """
+    try:
+        data = file_bytes(config, CONFIGURATION_BYTES_MAX)
+    except FileNotFoundError:
+        remedy = (
+            "This host is not set up as a gateway: run `gossipsa setup`, or name another file with --config"
+            if config == CONFIG_FILE
+            else "Check the path given with --config"
+        )
+        raise ConfigurationError(f"{config}: cannot be read: the file does not exist. {remedy}") from None
+    except PermissionError:
+        raise ConfigurationError(
+            f"{config}: cannot be read: permission denied. Run the command with sudo"
+        ) from None
+    except OSError as error:
+        raise ConfigurationError(f"{config}: cannot be read: {error.strerror}") from None
+    from gossipsa.config_files.config_table import ConfigTable, toml_values  # noqa: PLC0415
+
+    try:
+        table = ConfigTable(toml_values(data, file=config), file=config).take_table("admin")
+        return table.take_path("socket", ADMIN_SOCKET)
+    except ConfigurationError as error:
+        named = _socket_line(data.decode("utf-8-sig", errors="replace").splitlines())
+        socket = ADMIN_SOCKET if named is None else config.parent / named
+        _warn_once(f"{error}. Trying the {'' if named else 'default '}admin socket, {socket}")
+        return socket
+
+
+@cache
+def _warn_once(text: str) -> None:
+    """Some commands send a request every second."""
+    print(f"gossipsa: warning: {plain(text)}", file=sys.stderr)
+
+
+def _socket_line(lines: list[str]) -> str | None:
+    """The value of a plain `socket = ...` line in the `[admin]` table, if there is one."""
+    table = ""
+    for line in lines:
+        if begun := _TABLE.match(line):
+            table = begun[1].strip()
+        elif table == "admin" and (found := _SOCKET.match(line)):
+            return found[2]
+    return None

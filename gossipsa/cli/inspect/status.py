@@ -1,0 +1,95 @@
+"""`gossipsa status`: this gateway's health summary, its view of the mesh, and its clients."""
+
+from __future__ import annotations
+
+import argparse
+import sys
+
+import msgspec
+
+from gossipsa.cli.command_parser import describe
+from gossipsa.cli.common.asking import add_config, add_json, ask, print_json
+from gossipsa.cli.inspect.brief_status import render_brief
+from gossipsa.cli.inspect.safe_stop import require_safe_stop
+from gossipsa.cli.inspect.status_view import CLIENTS_SHOWN, render_status
+from gossipsa.daemon.health.summary import Health, assess
+from gossipsa.status import GatewayStatus
+
+
+class StatusReport(GatewayStatus, frozen=True, kw_only=True):
+    """What `gossipsa status --json` prints."""
+
+    health: Health
+    """The health summary of this gateway. The command computes it, also for an older daemon."""
+
+
+def add_status(parser: argparse.ArgumentParser) -> None:
+    describe(
+        parser,
+        "The first line is the health summary for this gateway and its clients: healthy, degraded or "
+        "critical. The exit status is 0 in all three cases; monitoring reads `health.state` of --json.",
+        examples=[
+            ("Show the status", "sudo gossipsa status"),
+            ("Ask whether a reboot would lose a client", "sudo gossipsa status --safe-to-stop"),
+            ("Print everything that the daemon reports, for a script", "sudo gossipsa status --json"),
+        ],
+    )
+    add_config(parser)
+    add_json(parser)
+    parser.add_argument(
+        "--all",
+        action="store_true",
+        help="show all tables, every client and why any is unprotected. Without it, a terminal gets a "
+        f"summary, and a pipe the tables with the first {CLIENTS_SHOWN} clients",
+    )
+    parser.add_argument(
+        "--client",
+        metavar="TEXT",
+        help="list only the clients whose identity, ID, SPIs, connection name or address contains TEXT",
+    )
+    question = parser.add_mutually_exclusive_group()
+    question.add_argument(
+        "--safe-to-stop",
+        action="store_true",
+        help="drill and examine the standbys, and print only what a reboot or a stop of strongSwan would "
+        "cost now. Fail unless all clients and service addresses would move to gateways without a fault",
+    )
+    question.add_argument(
+        "--ready",
+        action="store_true",
+        help="for rolling upgrades: fail unless this gateway runs the installed version, has joined the "
+        "mesh, has its copies and has no fault",
+    )
+    parser.set_defaults(command=_status)
+
+
+def _status(options: argparse.Namespace) -> None:
+    if options.safe_to_stop:
+        require_safe_stop(options.config, as_json=options.json)
+        return
+    answer = ask(options.config, "status")
+    health = assess(msgspec.convert(answer, GatewayStatus))
+    if options.client is not None:
+        answer["clients"] = [client for client in answer["clients"] if is_like(client, options.client)]
+    status = msgspec.convert(answer, GatewayStatus)
+    if options.json:
+        print_json({**answer, "health": health})
+    elif sys.stdout.isatty() and not options.all and options.client is None:
+        print(*render_brief(status, health), sep="\n")
+    else:
+        all_clients = options.all or options.client is not None
+        for line in render_status(status, all_clients=all_clients, health=health):
+            print(line)
+    if options.ready:
+        # Imported late: it loads most of the daemon.
+        from gossipsa.cli.inspect.readiness import require_ready  # noqa: PLC0415
+
+        require_ready(options.config, status)
+
+
+def is_like(client: dict[str, object], text: str) -> bool:
+    """True if any name or address of a client in the status contains the text, ignoring case."""
+    names = [client.get(key, "") for key in ("identity", "client", "ike_spis", "connection", "remote")]
+    addresses = client["virtual_addresses"]
+    assert isinstance(addresses, list)
+    return any(text.casefold() in str(name).casefold() for name in (*names, *addresses))

@@ -1,0 +1,75 @@
+"""Returns a service address whose new holder cannot serve it, even to a drained gateway (rule R15)."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+
+from gossipsa.core.addresses.part import AddressComponent, AddressDependencies
+from gossipsa.core.model.members import is_current, is_responsive
+from gossipsa.core.model.wiring import Unwired
+from gossipsa.identifiers import GatewayInstance, GatewayName, IpAddress
+
+
+class FailedMoves(AddressComponent):
+    """Chooses where such an address goes, and keeps it from going back and forth.
+
+    Attributes:
+        has_departures: True if former clients of an address are not known to be in another IKE daemon.
+        is_unfinished: True if our IKE daemon lacks a client of an address that came from a gateway.
+    """
+
+    def __init__(self, shared: AddressDependencies) -> None:
+        super().__init__(shared)
+        self.has_departures: Callable[[IpAddress], bool] = Unwired("FailedMoves.has_departures", False)
+        self.is_unfinished: Callable[[IpAddress, GatewayName], bool] = Unwired(
+            "FailedMoves.is_unfinished", False
+        )
+        self._senders: dict[IpAddress, GatewayInstance] = {}
+        self._kept_until_ns: dict[IpAddress, int] = {}
+        self._avoided: dict[IpAddress, tuple[GatewayInstance, int]] = {}
+        """The instance that has returned each address, and until when our drain does not try it again."""
+
+    def has_group_departures(self, address: IpAddress) -> bool:
+        return any(map(self.has_departures, self._settings.members(address)))
+
+    def passed(self, address: IpAddress, sender: GatewayInstance, *, now_ns: int) -> None:
+        """Note that an address is passed to us."""
+        self._senders[address] = sender
+        # A sender that drains says by itself when it can take clients again.
+        if self.has_group_departures(address) and not self._peers.is_draining(sender.gateway):
+            self._avoided[address] = (sender, now_ns + self._takeover.hold_ns)
+
+    def forget_failures(self) -> None:
+        self._avoided.clear()
+
+    def avoided(self, address: IpAddress, now_ns: int) -> GatewayName | None:
+        """The gateway to which a drain must not pass the address now."""
+        sender, until_ns = self._avoided.get(address, (None, 0))
+        is_same = sender is not None and is_current(self._peers, sender)
+        return sender.gateway if sender and is_same and now_ns < until_ns else None
+
+    def waiting_sender(self, address: IpAddress) -> GatewayName | None:
+        """The gateway that passed us the address, if the move is unfinished and it could serve again."""
+        sender = self._senders.get(address)
+        if sender is None or not is_responsive(self._peers, sender):
+            return None
+        name = sender.gateway
+        if self._clients.has_unchecked(address, name):
+            return None
+        return (
+            name if any(self.is_unfinished(each, name) for each in self._settings.members(address)) else None
+        )
+
+    def choose_target(
+        self, address: IpAddress, standby: GatewayName | None, now_ns: int
+    ) -> GatewayName | None:
+        """Choose the next holder of an address none of whose clients can be imported here.
+
+        A gateway in service gets it only once. If that one fails too, the clients are told to reconnect.
+        """
+        to = standby or self.waiting_sender(address)
+        if to is not None and not self._peers.is_draining(to):
+            if now_ns < self._kept_until_ns.get(address, 0):
+                return None
+            self._kept_until_ns[address] = now_ns + self._takeover.hold_ns
+        return to

@@ -1,0 +1,474 @@
+"""Constructs the parts of the core that deal with clients, and connects them to each other.
+
+A new part is created here and gets one entry in `part_table.py`.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator
+from functools import partial
+from random import Random
+
+from gossipsa.core.addresses.service_addresses import ServiceAddresses
+from gossipsa.core.clients.attaching import Attaching
+from gossipsa.core.clients.joint_rules import JointRules
+from gossipsa.core.clients.ownership_changes import OwnershipChanges
+from gossipsa.core.conntrack.replication import FlowReplication
+from gossipsa.core.failover.coordinator import Coordinator
+from gossipsa.core.failover.ends.ended_sessions import EndedSessions
+from gossipsa.core.failover.ends.farewells import Farewells
+from gossipsa.core.failover.ends.reconnections import Reconnections
+from gossipsa.core.failover.ends.stalled_deletions import StalledDeletions
+from gossipsa.core.failover.keys.lane_sharing import LaneSharing
+from gossipsa.core.failover.keys.lifetimes import Lifetimes
+from gossipsa.core.failover.keys.numbers import RaisedCeilings
+from gossipsa.core.failover.keys.paced_rekeys import PacedRekeys
+from gossipsa.core.failover.keys.spoiled_keys import SpoiledKeys
+from gossipsa.core.failover.message_ids.message_id_sync import MessageIdSync
+from gossipsa.core.failover.message_ids.used_message_ids import UsedMessageIds
+from gossipsa.core.failover.ownership.confirmations import Confirmations
+from gossipsa.core.failover.ownership.conflict import Conflicts
+from gossipsa.core.failover.ownership.connections import Connections
+from gossipsa.core.failover.ownership.custody import Custody
+from gossipsa.core.failover.ownership.kept_records import KeptRecords
+from gossipsa.core.failover.ownership.own_clients import OwnClients
+from gossipsa.core.failover.ownership.quiet_clients import QuietClients
+from gossipsa.core.failover.ownership.relays import Relays
+from gossipsa.core.failover.protection.eligibility import Eligibility
+from gossipsa.core.failover.protection.eligibility_reports import EligibilityReports
+from gossipsa.core.failover.protection.protection import OwnerChecks
+from gossipsa.core.failover.recovery.adoption import Adoption
+from gossipsa.core.failover.recovery.departures import Departures
+from gossipsa.core.failover.recovery.imports import Imports
+from gossipsa.core.failover.recovery.recovery_source import RecoverySource
+from gossipsa.core.failover.recovery.redirected_owners import RedirectedOwners
+from gossipsa.core.failover.repair.repairs import Repairs
+from gossipsa.core.failover.repair.unserved_clients import UnservedClients
+from gossipsa.core.failover.state.advertised_addresses import AdvertisedAddresses
+from gossipsa.core.failover.state.client_context import ClientContext, Rival
+from gossipsa.core.failover.state.client_contexts import ClientContexts
+from gossipsa.core.failover.state.isolation import Isolation
+from gossipsa.core.failover.state.notices import Notices
+from gossipsa.core.failover.state.part import FailoverDependencies
+from gossipsa.core.failover.state.rekeying import Need, Rekeying
+from gossipsa.core.failover.switchover.final_states import FinalStates
+from gossipsa.core.failover.switchover.freezes import Freezes
+from gossipsa.core.failover.switchover.handovers import Handovers
+from gossipsa.core.failover.switchover.planned_moves import PlannedMoves
+from gossipsa.core.failover.switchover.reclaim import Reclaim
+from gossipsa.core.failover.switchover.stray_clients import StrayClients
+from gossipsa.core.failover.takeover.activation_retries import ActivationRetries
+from gossipsa.core.failover.takeover.announcer import Announcer
+from gossipsa.core.failover.takeover.dead_gateways import LeftGateways
+from gossipsa.core.failover.takeover.installing import Removals
+from gossipsa.core.failover.takeover.last_resort import LastResort
+from gossipsa.core.failover.takeover.pinholes import NatPinholes
+from gossipsa.core.failover.virtual_ips.address_book import AddressBook
+from gossipsa.core.failover.virtual_ips.kept_addresses import KeptAddresses
+from gossipsa.core.failover.virtual_ips.unused_routes import UnusedRoutes
+from gossipsa.core.model.ike_daemon import IkeDaemon
+from gossipsa.core.model.members import Members
+from gossipsa.core.model.outbox import Outbox
+from gossipsa.core.model.record import ClientRecord
+from gossipsa.core.model.settings import GatewaySettings
+from gossipsa.core.model.uplink import Uplink
+from gossipsa.core.replication.anti_entropy import RecordAntiEntropy
+from gossipsa.core.replication.audit import Audited, Auditor
+from gossipsa.core.replication.lane_ledger import LaneLedger
+from gossipsa.core.replication.replicator import Replicator
+from gossipsa.core.replication.store import RecordStore
+from gossipsa.core.tickets.awaited_keys import AwaitedKeys
+from gossipsa.core.tickets.given_keys import GivenKeys
+from gossipsa.core.tickets.newcomers import Newcomers
+from gossipsa.core.tickets.standing_by import StandingBy
+from gossipsa.core.tickets.tickets import Tickets
+from gossipsa.core.timers import Backlog
+from gossipsa.identifiers import ClientId, GatewayInstance, IpAddress
+from gossipsa.wire.keyring import Keyring
+
+
+class Parts:
+    """Every part that deals with clients, as an attribute. The arguments are those of `Clients`."""
+
+    def __init__(
+        self,
+        *,
+        me: GatewayInstance,
+        settings: GatewaySettings,
+        keyring: Keyring,
+        peers: Members,
+        ledger: LaneLedger,
+        store: RecordStore,
+        replicator: Replicator,
+        given_keys: GivenKeys,
+        outbox: Outbox,
+        random: Random,
+        entropy: Callable[[int], bytes],
+        called_owners: tuple[GatewayInstance, ...],
+    ) -> None:
+        self.members = peers
+        self.store = store
+        self.replicator = replicator
+        self.outbox = outbox
+        self.has_joined = False
+        """True once this gateway has learned all members of the mesh."""
+        self.backlog = Backlog()
+        self.uplink = Uplink()
+        self.ike_daemon = IkeDaemon()
+        self.cases = ClientContexts(replicator)
+        self.attaching = Attaching(replicator, outbox)
+        self.ownership_changes = OwnershipChanges(replicator, self.cases, outbox)
+        self.anti_entropy = RecordAntiEntropy(
+            auditor=Auditor(
+                replicator=replicator,
+                interval_ns=settings.replication.audit_interval_ns,
+                entropy=entropy,
+            ),
+            audited=Audited(store),
+            outbox=outbox,
+        )
+        self.redirected_owners = RedirectedOwners(outbox=outbox, earlier=called_owners)
+        self.freezes = Freezes(replicator, outbox, self.ike_daemon)
+        self.service_addresses = ServiceAddresses(
+            me=me,
+            settings=settings,
+            peers=peers,
+            copies=replicator,
+            awaited=self._awaited,
+            freezes=self.freezes,
+            uplink=self.uplink,
+            ike_daemon=self.ike_daemon,
+            outbox=outbox,
+            entropy=entropy,
+        )
+        told_addresses = self.advertised_addresses = AdvertisedAddresses(
+            me=me.gateway,
+            own=settings.ike_addresses,
+            translated=settings.translated_ike_addresses,
+            peers=peers,
+            places=self.service_addresses.places,
+        )
+        shared = FailoverDependencies(
+            me=me,
+            settings=settings,
+            peers=peers,
+            cases=self.cases,
+            replicator=replicator,
+            store=store,
+            ledger=ledger,
+            told_addresses=told_addresses,
+            notices=Notices(peers=peers, outbox=outbox),
+            backlog=self.backlog,
+            isolation=Isolation(self.uplink),
+            uplink=self.uplink,
+            ike_daemon=self.ike_daemon,
+            outbox=outbox,
+            random=random,
+            entropy=entropy,
+        )
+        self.isolation = shared.isolation
+        self.pinholes = NatPinholes(
+            store=store, replicator=replicator, takers=told_addresses.of_takers, outbox=outbox
+        )
+        self.protection = OwnerChecks(
+            addresses=told_addresses,
+            doors=self.pinholes,
+            first_standby=self.service_addresses.places.first_standby,
+            standbys=self.replicator.standbys,
+        )
+        self.announcer = Announcer(shared)
+        standing_by = StandingBy()
+        self.eligibility = Eligibility(shared)
+        self.coordinator = Coordinator(
+            shared,
+            announcer=self.announcer,
+            calls_client_of=self.redirected_owners.add,
+            open_doors=self.pinholes,
+            awaits_clients_of=lambda name: standing_by.has_any_of(name) or bool(self.departures),
+            is_checked=self._may_arm,
+        )
+        self.arming = self.coordinator.arming
+        self.groups = self.coordinator.groups
+        self.grants = self.coordinator.grants
+        self._connect_arming(ledger)
+        takeovers = self.takeovers = self.coordinator.takeovers
+        self.left_gateways = LeftGateways(shared, is_being_taken=self._is_being_taken)
+        self.rekeys = PacedRekeys(shared)
+        self.ages = self.rekeys.keys.dates
+        takeovers.reinstallations.is_stopping = lambda address: self.freezes.stops.get(address) is not None
+        self.ceilings = RaisedCeilings(shared)
+        self.lane_sharing = LaneSharing(shared, rekeys=self.rekeys)
+        self.departures: Departures = Departures(
+            shared,
+            takeovers=takeovers,
+            lanes=self.lane_sharing,
+            holder_of=self.service_addresses.places.other_holder,
+        )
+        takeovers.on_stand_by = self._released
+        takeovers.is_departing = lambda client: self.departures.has(client) or self.custody.has(client)
+        removals = self.removals = Removals(shared)
+        conflicts = self.conflicts = Conflicts(
+            shared, announcer=self.announcer, rekeys=self.rekeys, removals=removals
+        )
+        connections = self.connections = Connections(shared, takeovers=takeovers, conflicts=conflicts)
+        connections.route_generations.floor_at = self.service_addresses.places.route_floor
+        self.address_book = AddressBook(shared)
+        self.kept_addresses = KeptAddresses(outbox)
+        self.own_clients = OwnClients(
+            shared,
+            coordinator=self.coordinator,
+            conflicts=conflicts,
+            connections=connections,
+            leased=self.address_book.check,
+        )
+        self.kept_records = KeptRecords(
+            shared,
+            takeovers=takeovers,
+            announcer=self.announcer,
+            conflicts=conflicts,
+            removals=removals,
+            connections=connections,
+            succeeded=self.departures.succeeded,
+        )
+
+        self.activation_retries = ActivationRetries(shared)
+        used = self.used_message_ids = UsedMessageIds(shared)
+        takeovers.on_late_commit = self.committed
+        self.quiet_clients = QuietClients(
+            shared, reinstallations=takeovers.reinstallations, repair=used, rekeys=self.rekeys
+        )
+        self.confirmations = Confirmations(shared, repair=used, rekeys=self.rekeys)
+        self.rekeys.ask_presumed = self.quiet_clients.ask
+        conflicts.on_heard = self._heard
+        self.message_id_sync = MessageIdSync(shared, used_message_ids=used)
+
+        self.reclaim = Reclaim(shared, conflicts=conflicts, used_message_ids=used, ceilings=self.ceilings)
+        self.handovers = Handovers(
+            shared,
+            conflicts=conflicts,
+            removals=removals,
+            used_message_ids=used,
+            calls_back=self.reclaim,
+            freezes=self.freezes,
+            handed_over=self._handed_over,
+        )
+        self.last_resort = LastResort(shared, takeovers=takeovers, answered=self._told_to_reconnect)
+        self.planned_moves = PlannedMoves(
+            shared,
+            handovers=self.handovers,
+            last_resort=self.last_resort,
+            has_unconfirmed=self.departures.has_unconfirmed,
+        )
+        self.relays = Relays(shared, coordinator=self.coordinator)
+        self.service_addresses.paths.inbound_spis = self.relays.sought_spis
+        self.stray_clients = StrayClients(
+            shared, is_being_taken=self._is_being_taken, claim_if_served=connections.claim_if_served
+        )
+
+        self.tickets = Tickets(
+            me=me,
+            keyring=keyring,
+            peers=peers,
+            given_keys=given_keys,
+            standing_by=standing_by,
+            store=store,
+            cases=self.cases,
+            replicator=replicator,
+            coordinator=self.coordinator,
+            outbox=outbox,
+            entropy=entropy,
+        )
+        rekeying = Rekeying(shared)
+        self.tickets.office.rekey_ike_sa = lambda context, now_ns: (
+            not rekeying.ike_sa(context, Need.REVOKED, now_ns=now_ns)
+        )
+        self.awaited_keys = AwaitedKeys(shared, last_resort=self.last_resort)
+        self.newcomers = Newcomers(
+            shared,
+            takeovers=takeovers,
+            announcer=self.announcer,
+            conflicts=conflicts,
+            connections=connections,
+            calls_back=self.reclaim,
+        )
+
+        self.flows = FlowReplication(
+            addresses=settings.addresses, peers=peers, replicator=replicator, store=store, outbox=outbox
+        )
+
+        self.eligibility_reports = EligibilityReports(shared)
+
+        self.unused_routes = UnusedRoutes(outbox)
+        self.recovery_source = RecoverySource(shared)
+        self.adoption = Adoption(
+            shared,
+            keyring=keyring,
+            coordinator=self.coordinator,
+            removals=removals,
+            announcer=self.announcer,
+            own_clients=self.own_clients,
+            connections=connections,
+            used_message_ids=used,
+            rekeys=self.rekeys,
+            released=self.relays.released,
+        )
+        self.final_states = FinalStates(shared, stops=self.freezes.stops, keys=self.rekeys.keys)
+        self.adoption.before_release = self.final_states.releasing
+        self.imports = Imports(
+            shared,
+            adoption=self.adoption,
+            last_resort=self.last_resort,
+            has_departed=self.departures.has,
+            members=self.service_addresses.members,
+            give_address_away=self.service_addresses.give_away,
+            evacuate_address=self.service_addresses.pass_to_heir,
+        )
+        self.service_addresses.failed_moves.has_departures = self.departures.has_any_at
+        self.service_addresses.failed_moves.is_unfinished = self.imports.lacks_any
+        self.custody = Custody(
+            shared,
+            takeovers=takeovers,
+            announcer=self.announcer,
+            lanes=self.lane_sharing,
+            holder_of=self.service_addresses.places.other_holder,
+        )
+        self.ended = shared.ended
+        self.farewells = Farewells(shared)
+        self.ended_sessions: EndedSessions = EndedSessions(
+            shared,
+            takeovers=takeovers,
+            conflicts=conflicts,
+            farewells=self.farewells,
+            is_lacking=self.imports.is_lacking,
+            removed=self.ownership_changes.deleted,
+        )
+        self.reconnections = Reconnections(shared, takeovers=takeovers, ends=self.ended_sessions)
+        self.quiet_clients.asked_ns = self.freezes.exchanges.asked_ns
+        self.quiet_clients.is_lacking = self.imports.is_lacking
+        self.lifetimes = Lifetimes(shared, ages=self.ages, ids=used, is_lacking=self.imports.is_lacking)
+        takeovers.installs.key_ends = self.lifetimes.key_ends
+        self.lifetimes.on_listed = self.arming.review_all
+        takeovers.retries.abandoned_ns = self.lifetimes.abandoned_ns
+        self.quiet_clients.is_timing_out = self.lifetimes.is_waiting_for
+        self.quiet_clients.is_due = self.lifetimes.is_due
+        self.spoiled_keys = SpoiledKeys(
+            shared, is_lacking=self.imports.is_lacking, replace_keys=self.replace_keys
+        )
+        self.adoption.on_adopted = self._adopted
+        self.adoption.end_returned = self.ended_sessions.end_returned
+        self.stalled_deletions = StalledDeletions()
+        self.unserved_clients = UnservedClients(
+            shared,
+            repairs=Repairs(
+                shared, reinstallations=takeovers.reinstallations, ids=used, keys=self.rekeys.keys
+            ),
+            quiet=self.quiet_clients,
+            spoiled=self.spoiled_keys,
+            lifetimes=self.lifetimes,
+            freezes=self.freezes,
+            arrived=partial(self.service_addresses.reachability.heard, is_accepted=False),
+            is_lacking=self.imports.is_lacking,
+        )
+        self.rules = JointRules(
+            shared,
+            adoption=self.adoption,
+            announcer=self.announcer,
+            calls_back=self.reclaim,
+            ceilings=self.ceilings,
+            connections=connections,
+            newcomers=self.newcomers,
+            rekeys=self.rekeys,
+        )
+
+    def _connect_arming(self, ledger: LaneLedger) -> None:
+        """Report every change of a copy, its lanes or its ownership to `Arming` (rule R12).
+
+        Without this, prepared SAs could be sent with sequence numbers that this gateway no longer holds.
+        """
+        arming = self.arming
+        ledger.before_loss = arming.disarm
+        self.store.on_change = self.cases.on_begin = self._record_changed
+        self.store.on_amendment = self.eligibility.on_checked = arming.review
+        self.store.on_counters = arming.note_counters
+        self.cases.armed_with_inbound_spi = arming.by_inbound_spi.get
+
+    def _record_changed(self, client: ClientId) -> None:
+        self.arming.disarm(client)
+        self.ended_sessions.check(client)
+
+    def _released(self, record: ClientRecord, now_ns: int) -> None:
+        self.departures.begin(record, now_ns)
+        stop = self.freezes.stops.get(record.state.ike_sa.local.address)
+        is_planned = stop is not None and stop.target is not None
+        self.ended_sessions.departed(record, now_ns, is_switchover=is_planned)
+
+    def _handed_over(self, record: ClientRecord, target: Rival, now_ns: int) -> None:
+        self.departures.handed_over(record, target, now_ns)
+        self.ended_sessions.departed(record, now_ns, is_switchover=True)
+
+    def committed(self, context: ClientContext, now_ns: int) -> None:
+        """Watch the message IDs of a client that has just been taken over."""
+        assert context.attempt.redirect is not None
+        self.final_states.committed(context)
+        self.lifetimes.imported(context, now_ns=now_ns)
+        self.lifetimes.spoil_overdue(context, now_ns=now_ns)
+        self.spoiled_keys.block(context)
+        if context.attempt.is_brought:
+            ike_sa = context.ike_sa
+            context.whereabouts.awaits_response_ns = self.tickets.waking_until_ns(ike_sa.remote, ike_sa.spis)
+        self.freezes.exchanges.forget(context.ike_sa.spis)
+        self.used_message_ids.taken_over(context, context.attempt.redirect, now_ns=now_ns)
+        if context.is_put_off:
+            self.confirmations.add(context, now_ns)
+
+    def imported(self, context: ClientContext, now_ns: int) -> None:
+        """Time the SAs of a client that the IKE daemon has imported apart from its commit."""
+        self.ages.imported(context)
+        self.lifetimes.imported(context, now_ns=now_ns)
+
+    def replace_keys(self, context: ClientContext, now_ns: int) -> None:
+        """Request the rekeys that a client is owed, and repeat those without which it has no traffic."""
+        self.rekeys.replace_keys(context, now_ns=now_ns)
+        self.awaited_keys.asked(context, now_ns=now_ns)
+
+    def _adopted(self, context: ClientContext, now_ns: int) -> None:
+        self.ages.adopted(context)
+        self.lifetimes.imported(context, now_ns=now_ns)
+        if not self.lifetimes.has_expired(context, now_ns=now_ns) and self.spoiled_keys.block(context):
+            self.replace_keys(context, now_ns)
+
+    def _heard(self, context: ClientContext, now_ns: int) -> None:
+        self.service_addresses.reachability.heard(context.ike_sa.local.address, now_ns)
+        self.service_addresses.prove(context.ike_sa.local.address)
+        self.lifetimes.heard(context, now_ns)
+        self.ended_sessions.heard(context.client, now_ns)
+        if context.is_put_off:
+            self.confirmations.hurry(context)
+        else:
+            self.quiet_clients.heard(context, now_ns)
+
+    def release_if_address_left(self, client: ClientId, now_ns: int) -> None:
+        """Release a client whose service address has moved: its new holder takes over from the copy."""
+        owned = self.replicator.get(client)
+        if owned is not None and self.service_addresses.places.has_left(
+            owned.record.state.ike_sa.local.address
+        ):
+            self.service_addresses.let_go(owned, now_ns=now_ns)
+            self.adoption.lost(client, owned.record.epoch)
+
+    def _may_arm(self, client: ClientId) -> bool:
+        return self.eligibility.is_checked(client) and not self.imports.was_refused(client)
+
+    def _told_to_reconnect(self, context: ClientContext) -> None:
+        """End a session that the IKE daemon lacks, and so cannot end itself."""
+        if self.imports.is_failing(context):
+            self.imports.removed(context.client)
+            self.ownership_changes.deleted(context.client)
+            self.own_clients.deleted(context.client, "charon could not import it; it was told to reconnect")
+
+    def _is_being_taken(self, client: ClientId) -> bool:
+        """Return True if this gateway has begun to take the client over."""
+        return self.coordinator.state_of(client) is not None
+
+    def _awaited(self) -> Iterator[tuple[IpAddress, tuple[GatewayInstance, ...], int]]:
+        return self.coordinator.awaited()

@@ -1,0 +1,1 @@
+"""Ends sessions on every gateway, and keeps an ended session from being taken over."""

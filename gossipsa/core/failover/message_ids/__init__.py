@@ -1,0 +1,1 @@
+"""Continues the IKE message IDs of a client across owners."""

@@ -1,0 +1,307 @@
+"""Keeps a former client's record until another gateway's IKE daemon has the client (rule R15).
+
+A **departure** begins when this gateway releases a client or completes its switchover. It has two stages:
+
+- No new owner is known. The record is in the store, and this gateway is the client's last standby
+  (`Takeovers.stand_by`). If that copy is dropped, the session has ended.
+- A **successor** owns the client. The store has the successor's copy or none, so the record is kept here. If
+  the successor is lost, the departure returns to the first stage.
+
+Nothing here sends to a client or chooses sequence numbers: an ordinary takeover brings the client back.
+"""
+
+from __future__ import annotations
+
+from collections import Counter, defaultdict
+from collections.abc import Callable, Iterable, Iterator
+from itertools import islice
+
+import msgspec
+from msgspec.structs import replace
+
+from gossipsa.core.failover.keys.lane_sharing import LaneSharing
+from gossipsa.core.failover.state.client_context import Rival
+from gossipsa.core.failover.state.part import FailoverComponent, FailoverDependencies
+from gossipsa.core.failover.state.states import State
+from gossipsa.core.failover.takeover.takeovers import Takeovers
+from gossipsa.core.model.failover_messages import AskImports, TellImports
+from gossipsa.core.model.members import is_running
+from gossipsa.core.model.record import ClientRecord
+from gossipsa.core.model.replication_messages import (
+    AcknowledgeRecords,
+    DropRecords,
+    PutRecords,
+    RecordCopy,
+    RecordVersion,
+    ReleaseRecords,
+    in_parts,
+)
+from gossipsa.core.replication.delivery import RECORDS_A_FRAME_MAX
+from gossipsa.identifiers import ClientId, GatewayInstance, GatewayName, IpAddress
+from gossipsa.ipsec.lanes import ROUND_PACKETS
+from gossipsa.ipsec.security_association import SaCounters
+from gossipsa.wire.capabilities import Capability
+
+_MS = 1_000_000
+_REVIEW_NS = 100 * _MS
+_BUSY_REVIEW_NS = 400 * _MS
+"""With many clients, answering would take time from the successor's imports."""
+_IDLE_REVIEW_NS = 1_000 * _MS
+_IDLE_NS = 5_000 * _MS
+"""Reviews slow down when no departure has made progress for this long."""
+_REVIEWED_AT_ONCE = 512
+_UNREPORTED_NS = 30_000 * _MS
+"""How long a record is kept for a successor that reports no imports. It defers them no longer than this."""
+_RECOVERY_NS = 3_000 * _MS
+"""The time for such a gateway to recover its own records after a restart."""
+
+
+class _Departure(msgspec.Struct, gc=False):
+    record: ClientRecord
+    """Its replicas are the instances that may still have the client."""
+    ends_ns: int
+    successor: GatewayInstance | None = None
+    unaware: tuple[GatewayInstance, ...] = ()
+    """The instances that have answered that they have no record of the client."""
+    resent_to: GatewayInstance | None = None
+    """The holder of the client's service address, until it acknowledges the record."""
+
+    @property
+    def address(self) -> IpAddress:
+        return self.record.state.ike_sa.local.address
+
+
+class Departures(FailoverComponent):
+    """The former clients that no other gateway's IKE daemon is known to have.
+
+    Args:
+        holder_of: returns the other live instance that advertises a service address, if any.
+    """
+
+    def __init__(
+        self,
+        shared: FailoverDependencies,
+        *,
+        takeovers: Takeovers,
+        lanes: LaneSharing,
+        holder_of: Callable[[IpAddress], GatewayInstance | None],
+    ) -> None:
+        super().__init__(shared)
+        self._takeovers = takeovers
+        self._lanes = lanes
+        self._holder_of = holder_of
+        self._departures: dict[ClientId, _Departure] = {}
+        self._at: Counter[IpAddress] = Counter()
+        self._holding_ns: dict[GatewayInstance, int] = {}
+        """When each instance was first seen to hold an address without having its clients' records."""
+        self._reviewed_ns = self._progress_ns = 0
+
+    # Queries
+
+    def __bool__(self) -> bool:
+        return bool(self._departures)
+
+    def has(self, client: ClientId) -> bool:
+        return client in self._departures
+
+    def has_any_at(self, address: IpAddress) -> bool:
+        return self._at[address] > 0
+
+    def is_unconfirmed(self, client: ClientId) -> bool:
+        """True if a drain must wait for the client. An older release confirms only that it owns a client."""
+        departure = self._departures.get(client)
+        if departure is None or client in self._replicator:
+            return False
+        return departure.successor is None or self._reports(departure.successor)
+
+    def has_unconfirmed(self) -> bool:
+        return any(map(self.is_unconfirmed, self._departures))
+
+    # Inputs
+
+    def begin(self, record: ClientRecord, now_ns: int) -> None:
+        """Keep the last record of a client that this gateway has owned."""
+        if not self._departures:
+            self._reviewed_ns = now_ns
+        elif (earlier := self._departures.get(record.client)) is not None:
+            self._at[earlier.address] -= 1
+        departure = self._departures[record.client] = _Departure(record, now_ns + self._settings.hold_ns)
+        self._at[departure.address] += 1
+        self._lanes.hold_back(record.client)
+        self._progress_ns = now_ns
+
+    def handed_over(self, record: ClientRecord, target: Rival, now_ns: int) -> None:
+        self.begin(record, now_ns)
+        self.succeeded(record.client, target)
+
+    def succeeded(self, client: ClientId, owner: Rival) -> None:
+        """Note a client's owner, as named in its own record or announcement."""
+        departure = self._departures.get(client)
+        if departure is not None and owner.epoch > departure.record.epoch:
+            departure.successor, departure.resent_to = owner.holder, None
+
+    def removed(self, client: ClientId, counters: tuple[SaCounters, ...]) -> None:
+        """Keep the kernel's last counters, so that its packets cannot be replayed if the client returns."""
+        if (departure := self._departures.get(client)) is not None:
+            departure.record = departure.record.with_counters(counters)
+
+    def end_all(self) -> None:
+        for client in tuple(self._departures):
+            self._end(client)
+
+    def hear_answer(self, sender: GatewayInstance, message: TellImports, *, now_ns: int) -> None:
+        for client, _ in self._named(message.imported):
+            self._progress_ns = now_ns
+            self._end(client)
+        for client, departure in self._named(message.unknown):
+            if sender == departure.successor:
+                self._end(client)
+            elif departure.successor is None and sender not in departure.unaware:
+                self._note_unaware(departure, sender, now_ns)
+                self._progress_ns = now_ns
+
+    def hear_drop(self, sender: GatewayInstance, message: DropRecords) -> None:
+        """An older release reports no imports. If it drops our copy, the session has ended or has others."""
+        for version in message.versions if not self._reports(sender) else ():
+            departure = self._departures.get(version.client)
+            if departure and departure.successor == sender and version.epoch > departure.record.epoch:
+                self._end(version.client)
+
+    def hear_acknowledgement(self, sender: GatewayInstance, message: AcknowledgeRecords) -> None:
+        """Release the clients whose records the holder of their address has now stored."""
+        released = []
+        for client, departure in self._named(message.versions if self._departures else ()):
+            if departure.resent_to == sender and (record := self._own_copy(client)) is not None:
+                departure.record, departure.resent_to, departure.unaware = record, None, ()
+                self._lanes.share_with(sender, client)
+                self._replicator.release(client, (sender.gateway,))
+                released.append(RecordVersion.of(record))
+        if released:
+            self._outbox.send(sender.gateway, ReleaseRecords(versions=tuple(released)))
+
+    def _named(self, versions: Iterable[RecordVersion]) -> Iterator[tuple[ClientId, _Departure]]:
+        for version in versions:
+            departure = self._departures.get(version.client)
+            if departure is not None and departure.record.epoch == version.epoch:
+                yield version.client, departure
+
+    def _note_unaware(self, departure: _Departure, sender: GatewayInstance, now_ns: int) -> None:
+        client, replicas = departure.record.client, departure.record.replicas
+        departure.unaware += (sender,)
+        if (record := self._own_copy(client)) is None:
+            return
+        if replicas and set(replicas) <= set(departure.unaware):
+            # No replica has restarted, so they have dropped the record because its session is over.
+            self._takeovers.drop_copy(client, record.epoch, now_ns=now_ns)
+        else:
+            self._store_with(record, (each for each in record.replicas if each.gateway != sender.gateway))
+            self._takeovers.hurry_if_last(client, now_ns=now_ns)
+
+    # Reviews
+
+    def next_deadline_ns(self) -> int | None:
+        if not self._departures:
+            return None
+        is_idle = self._reviewed_ns >= self._progress_ns + _IDLE_NS
+        review_ns = _REVIEW_NS if len(self._departures) <= _REVIEWED_AT_ONCE else _BUSY_REVIEW_NS
+        return self._reviewed_ns + (_IDLE_REVIEW_NS if is_idle else review_ns)
+
+    def tick(self, *, now_ns: int) -> None:
+        """Review a batch of departures, and ask about those that go on."""
+        if (due_ns := self.next_deadline_ns()) is None or now_ns < due_ns:
+            return
+        self._reviewed_ns = now_ns
+        questions: defaultdict[GatewayName, list[RecordVersion]] = defaultdict(list)
+        copies: defaultdict[GatewayName, list[RecordCopy]] = defaultdict(list)
+        for client in tuple(islice(self._departures, _REVIEWED_AT_ONCE)):
+            departure = self._departures[client] = self._departures.pop(client)
+            if self._is_over(departure, now_ns):
+                self._end(client)
+                continue
+            if departure.successor is not None:
+                asked = self._watch(departure, departure.successor, now_ns)
+            else:
+                asked = [each.gateway for each in departure.record.replicas]
+                if (holder := self._holder_of(departure.address)) is not None:
+                    asked.append(holder.gateway)
+                    if (copy := self._copy_for(holder, departure, now_ns)) is not None:
+                        copies[holder.gateway].append(copy)
+            for name in dict.fromkeys(asked):
+                questions[name].append(RecordVersion.of(departure.record))
+        for name, resent in copies.items():
+            for some in in_parts(resent, RECORDS_A_FRAME_MAX):
+                self._outbox.send(name, PutRecords(copies=some))
+        for name, versions in questions.items():
+            if self._peers.is_live(name) and self._peers.can(name, Capability.IMPORT_REPORTS):
+                for part in in_parts(versions):
+                    self._outbox.send(name, AskImports(versions=part))
+
+    def _is_over(self, departure: _Departure, now_ns: int) -> bool:
+        client = departure.record.client
+        if client in self._replicator:
+            # The client is back.
+            return True
+        if departure.successor is None and client not in self._store:
+            # The copy was dropped, so keeping the record could revive an ended session.
+            return True
+        return now_ns >= departure.ends_ns
+
+    def _watch(self, departure: _Departure, successor: GatewayInstance, now_ns: int) -> list[GatewayName]:
+        """Stand by again if the successor is lost. Return the gateways to ask about the client."""
+        record = departure.record
+        if is_running(self._peers, successor):
+            if not self._reports(successor):
+                departure.ends_ns = min(departure.ends_ns, now_ns + _UNREPORTED_NS)
+            return [successor.gateway]
+        context = self._contexts.get(record.client)
+        if context is not None and context.is_leaving:
+            return []
+        record = replace(record, replicas=tuple(dict.fromkeys((successor, *record.replicas))))
+        self.begin(record, now_ns)
+        if record.client not in self._store:
+            self._replicator.release(record.client)
+            self._takeovers.stand_by(record, now_ns=now_ns)
+            context = self._contexts.single_takeover(record.client)
+            if context is not None and context.state is State.WAITING:
+                if self._advertised_addresses.is_address_here(departure.address):
+                    self._takeovers.take_turn(context, now_ns)
+                elif not self._peers.is_live(successor.gateway):
+                    self._takeovers.hurry_if_last(record.client, now_ns=now_ns)
+        return []
+
+    def _copy_for(self, holder: GatewayInstance, departure: _Departure, now_ns: int) -> RecordCopy | None:
+        """Return the record if the address's holder lacks it. No other gateway can reach the client."""
+        if holder in departure.record.replicas:
+            return None
+        if self._reports(holder):
+            is_lacking = holder in departure.unaware
+        else:
+            is_lacking = now_ns >= self._holding_ns.setdefault(holder, now_ns) + _RECOVERY_NS
+        if not is_lacking or (record := self._own_copy(departure.record.client)) is None:
+            return None
+        if holder not in record.replicas:
+            # A lost instance may have sent in its lanes, and the client would drop lower numbers.
+            ceilings = {key.outbound_spi: key.ceiling + ROUND_PACKETS for key in record.keys}
+            replicas = (holder, *(each for each in record.replicas if is_running(self._peers, each)))
+            record = self._store_with(record.with_ceilings(ceilings), replicas)
+        departure.resent_to = holder
+        return RecordCopy(record=record)
+
+    def _own_copy(self, client: ClientId) -> ClientRecord | None:
+        kept = self._store.peek(client)
+        return self._store.get(client) if kept is not None and kept.epoch.boot == self._me.boot else None
+
+    def _store_with(self, record: ClientRecord, replicas: Iterable[GatewayInstance]) -> ClientRecord:
+        record = replace(record, replicas=tuple(replicas), sequence=record.sequence + 1)
+        self._store.put(RecordCopy(record=record))
+        return record
+
+    def _reports(self, instance: GatewayInstance) -> bool:
+        return self._peers.can(instance.gateway, Capability.IMPORT_REPORTS)
+
+    def _end(self, client: ClientId) -> None:
+        departure = self._departures.pop(client)
+        self._at[departure.address] -= 1
+        self._lanes.stop_holding_back(client, departure.successor)
+        if not self._departures:
+            self._holding_ns.clear()

@@ -1,0 +1,203 @@
+"""Tracks the owned clients that the IKE daemon lacks, and acts when their import keeps failing (rule R15).
+
+Such a client may have traffic, but nothing answers its IKE requests. The driver keeps trying. Meanwhile the
+client goes to a replica, alone or with its service address. If that is not possible, it is told to reconnect.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable
+from itertools import islice
+
+import msgspec
+
+from gossipsa.core.failover.recovery.adoption import Adoption
+from gossipsa.core.failover.state.client_context import ClientContext
+from gossipsa.core.failover.state.client_contexts import REMEMBERED_MAX
+from gossipsa.core.failover.state.part import FailoverComponent, FailoverDependencies
+from gossipsa.core.failover.state.states import State
+from gossipsa.core.failover.takeover.last_resort import LastResort
+from gossipsa.core.model.failover_messages import AskImports, TellImports
+from gossipsa.identifiers import ClientId, GatewayInstance, GatewayName, IpAddress
+
+_S = 1_000_000_000
+_RECONNECT_NS = 60 * _S
+"""How long a client with traffic is left alone after the driver has reported its failing import."""
+_REPLICA_NS = 3 * _S
+"""How long a client without SAs waits for a replica before this gateway takes it over again."""
+_REVIEWED_AT_ONCE = 256
+
+
+class _Failure(msgspec.Struct):
+    since_ns: int
+    reason: str
+    is_retried: bool
+
+
+class Imports(FailoverComponent):
+    """Knows which clients the IKE daemon lacks, and tells their former owners.
+
+    Args:
+        has_departed: True for a former client whose record is kept outside the store.
+        give_address_away: passes a service address to a gateway that may do better, once.
+        evacuate_address: passes it to a standby that can serve all its clients.
+    """
+
+    def __init__(
+        self,
+        shared: FailoverDependencies,
+        *,
+        adoption: Adoption,
+        last_resort: LastResort,
+        has_departed: Callable[[ClientId], bool],
+        members: Callable[[IpAddress], tuple[IpAddress, ...]],
+        give_address_away: Callable[[IpAddress, int], None],
+        evacuate_address: Callable[[IpAddress, int], None],
+    ) -> None:
+        super().__init__(shared)
+        self._adoption = adoption
+        self._last_resort = last_resort
+        self._has_departed = has_departed
+        self._members = members
+        self._give_address_away = give_address_away
+        self._evacuate_address = evacuate_address
+        self._kernel_only: set[ClientId] = set()
+        self._failures: dict[ClientId, _Failure] = {}
+        self._refused: dict[ClientId, None] = {}
+        self._empty_since_ns: int | None = None
+        """When the IKE daemon has restarted, until it has its first client."""
+
+    def is_lacking(self, client: ClientId) -> bool:
+        """True unless the client is owned, and the IKE daemon was last known to answer it."""
+        context = self._contexts.ours(client)
+        if context is None or context.state is State.ACTIVATING:
+            return True
+        return (
+            client in self._kernel_only or context.installed.is_lost or context.installed.passive is not None
+        )
+
+    def lacks_any(self, address: IpAddress, former: GatewayName) -> bool:
+        """True if a client of a service address is not imported, or not even taken over from `former`."""
+        copies = filter(None, map(self._store.peek, self._store.clients_of(former)))
+        owned = self._replicator.index.at(address)
+        return any(kept.address == address for kept in copies) or any(map(self.is_lacking, owned))
+
+    def was_refused(self, client: ClientId) -> bool:
+        """True if the client's last import here failed. Arming it would hide the failure again."""
+        return client in self._refused
+
+    # The driver's inputs
+
+    def awaited(self, clients: Iterable[ClientId]) -> None:
+        """Note clients that only the kernel carries."""
+        self._kernel_only.update(clients)
+
+    def ike_daemon_restarted(self, *, now_ns: int) -> None:
+        self.awaited(self._replicator.clients())
+        self._empty_since_ns = now_ns
+
+    def imported(self, client: ClientId) -> None:
+        self._empty_since_ns = None
+        self.removed(client)
+        self._refused.pop(client, None)
+
+    def removed(self, client: ClientId) -> None:
+        self._kernel_only.discard(client)
+        self._failures.pop(client, None)
+
+    def failed(self, context: ClientContext, reason: str, *, is_retried: bool, now_ns: int) -> None:
+        """Handle the failed import or restore of an owned client."""
+        self._failures[context.client] = _Failure(now_ns, reason, is_retried)
+        self._refused[context.client] = None
+        if len(self._refused) > REMEMBERED_MAX:
+            del self._refused[next(iter(self._refused))]
+        if not is_retried:
+            self._adoption.lost(context.client, context.record.epoch, is_here=True)
+
+    # Former owners
+
+    def hear_question(self, sender: GatewayInstance, message: AskImports) -> None:
+        if not self._adoption.has_settled or self._adoption.is_settling:
+            return
+        imported, unknown = [], []
+        for version in message.versions:
+            client = version.client
+            if (context := self._contexts.ours(client)) is None:
+                if client not in self._store and not self._has_departed(client):
+                    unknown.append(version)
+            elif self._ike_daemon.is_stopped:
+                self._return_if_stuck(context, sender)
+            elif context.record.epoch > version.epoch and not self.is_lacking(client):
+                imported.append(version)
+        if imported or unknown:
+            self._outbox.send(sender.gateway, TellImports(imported=tuple(imported), unknown=tuple(unknown)))
+
+    def _return_if_stuck(self, context: ClientContext, former: GatewayInstance) -> None:
+        """Release a client if this gateway's evacuation has no target, because the former owner drains."""
+        standbys = self._standbys(context)
+        if not self._peers.is_draining(self._me.gateway):
+            # The IKE daemon may only be restarting.
+            return
+        if former not in standbys:
+            # The client would lose its SAs here, and the former owner could not install them.
+            return
+        if any(self._peers.takes_clients(each.gateway) for each in standbys):
+            # A switchover to that standby keeps the client's traffic.
+            return
+        if self._advertised_addresses.is_service_address(context.ike_sa.local.address):
+            # The client can only return together with its address.
+            return
+        self._adoption.lost(context.client, context.record.epoch)
+
+    # Failing imports
+
+    def review(self, *, now_ns: int) -> None:
+        """Take the next step for a batch of failing imports. Call once a second."""
+        addresses = dict.fromkeys(self._last_resort.failing_addresses(now_ns=now_ns))
+        for address in filter(self._lacks_all, dict.fromkeys(self._unrestored_addresses(now_ns))):
+            self._evacuate_address(address, now_ns)
+        for client in tuple(islice(self._failures, _REVIEWED_AT_ONCE)):
+            failure = self._failures.pop(client)
+            if (context := self._contexts.ours(client)) is None:
+                continue
+            self._failures[client] = failure
+            address, waited_ns = context.ike_sa.local.address, now_ns - failure.since_ns
+            if not failure.is_retried:
+                if waited_ns >= _REPLICA_NS and not context.owned.copies and self._ike_daemon.is_running:
+                    self._adoption.release(context)
+            elif waited_ns >= _RECONNECT_NS and self._reconnect(context, failure, now_ns):
+                continue
+            elif self._advertised_addresses.is_address_here(address):
+                addresses[address] = None
+            elif self._standbys(context) or not self._replicator.keeps_copies:
+                self._adoption.lost(client, context.record.epoch, is_here=True)
+        for address in filter(self._lacks_all, addresses):
+            self._give_address_away(address, now_ns)
+
+    def _lacks_all(self, address: IpAddress) -> bool:
+        group = map(self._replicator.index.at, self._members(address))
+        return all(self.is_lacking(client) for clients in group for client in clients)
+
+    def _unrestored_addresses(self, now_ns: int) -> Iterable[IpAddress]:
+        """An IKE daemon that has restarted without its configuration serves no better than a dead one."""
+        if not self._kernel_only:
+            self._empty_since_ns = None
+        since_ns, limit_ns = self._empty_since_ns, self._settings.ike_daemon_absence_ns
+        if since_ns is None or not 0 < limit_ns <= now_ns - since_ns:
+            return ()
+        contexts = filter(
+            None, map(self._contexts.ours, islice(self._replicator.clients(), _REVIEWED_AT_ONCE))
+        )
+        return filter(
+            self._advertised_addresses.is_address_here, (it.ike_sa.local.address for it in contexts)
+        )
+
+    def is_failing(self, context: ClientContext) -> bool:
+        return context.is_ours and context.client in self._failures
+
+    def _reconnect(self, context: ClientContext, failure: _Failure, now_ns: int) -> bool:
+        why = f"the IKE daemon cannot import it: {failure.reason}"
+        return self._last_resort.reconnect(context, why, applies=self.is_failing, now_ns=now_ns)
+
+    def _standbys(self, context: ClientContext) -> list[GatewayInstance]:
+        return [each for each in context.owned.takers() if not context.owned.copies[each].is_unchecked]

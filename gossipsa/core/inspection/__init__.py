@@ -1,0 +1,1 @@
+"""Answers the queries of operators: status, searches, rehearsals and the history of takeovers."""

@@ -1,0 +1,66 @@
+"""The messages and inputs with which a planned move of an address needs no exchange with its clients."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import Annotated, ClassVar
+
+from msgspec import Meta
+
+from gossipsa.core.model.inputs import Input
+from gossipsa.core.model.lifetimes import Lifetime
+from gossipsa.core.model.replication_messages import ListLength
+from gossipsa.identifiers import U32, U64, Epoch, SentClient
+from gossipsa.ipsec.security_association import CHILDREN_MAX, MessageId, Name
+from gossipsa.wire.codec import Value
+
+
+class KeyAge(Value, frozen=True):
+    """The time since a CHILD_SA was negotiated."""
+
+    outbound_spi: U32
+    age_ms: U64
+
+
+class FinalState(Value, frozen=True):
+    """What the owner knows of a client that it releases with its service address."""
+
+    client: SentClient
+    epoch: Epoch
+    sequence: U64
+    """The first version of the record that has all that the client has negotiated."""
+    digest: Annotated[bytes, Meta(max_length=8)]
+    """Of that version, as in `Presumption`."""
+    message_id: MessageId
+    """The message ID that the client expects in the gateway's next request."""
+    doubt: Name
+    """Why the client's state may differ from that, for the log. Empty if the state is exact."""
+    ike_age_ms: U64
+    """The IKE_SA is at least this old."""
+    key_ages: Annotated[tuple[KeyAge, ...], Meta(max_length=CHILDREN_MAX)]
+    """The CHILD_SAs that are not listed have to be rekeyed."""
+
+
+class TellFinalStates(Value, frozen=True, tag=121):
+    """Owner to the gateway to which it has passed an address, ahead of the clients' `ReleaseRecords`."""
+
+    NEW_AT: ClassVar[int] = 2
+
+    states: Annotated[tuple[FinalState, ...], ListLength]
+
+
+class AskForReleases(Value, frozen=True, tag=122):
+    """New holder of an address to the former one: these clients await a response, so release them first."""
+
+    NEW_AT: ClassVar[int] = 2
+
+    clients: Annotated[tuple[SentClient, ...], ListLength]
+
+
+class RekeyTimesListed(Input, frozen=True):
+    """The IKE daemon's `rekey_time` settings. Without one, a CHILD_SA is rekeyed after every move."""
+
+    seconds: Mapping[tuple[str, str], int]
+    """By the names of connection and child, or "" for the IKE_SA. 0 means never."""
+    lifetimes: Mapping[tuple[str, str], Lifetime] = {}
+    """All timers, as far as they are known, by the same names. For the others, the defaults are assumed."""

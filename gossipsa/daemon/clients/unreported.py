@@ -1,0 +1,44 @@
+"""Counts the clients that have connected, but that the core does not know yet. They have no copy."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Set
+
+import trio
+
+from gossipsa.backends.ike_daemon import IkeDaemon
+from gossipsa.core.model.ike_daemon import Unreported
+from gossipsa.identifiers import ClientId
+
+
+class UnreportedClients:
+    """In a burst of connections, reports wait in the IKE daemon's socket, its adapter and the core's queue.
+
+    Args:
+        known: a live view of the clients for which the core has given this host any order.
+        waiting: returns the length of the core's queue.
+    """
+
+    def __init__(self, ike: IkeDaemon, *, known: Set[ClientId], waiting: Callable[[], int]) -> None:
+        # Only charon's adapter has one.
+        self._follower = getattr(ike, "follower", None)
+        self._known = known
+        self._waiting = waiting
+        self._since_s: float | None = None
+
+    def look(self) -> None:
+        """Note whether reports are waiting. Call this before passing further ones to the core."""
+        follower = self._follower
+        if follower is None or not (
+            follower.unread.is_behind or follower.outbox.is_behind or self._waiting()
+        ):
+            self._since_s = None
+        elif self._since_s is None:
+            self._since_s = trio.current_time()
+
+    def __call__(self) -> Unreported:
+        self.look()
+        if self._follower is None or self._since_s is None:
+            return Unreported()
+        queued = sum(client not in self._known for client in self._follower.table.clients())
+        return Unreported(queued + self._follower.unread.clients, trio.current_time() - self._since_s)

@@ -1,0 +1,37 @@
+"""Declares the admin requests for applications to the daemon."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from gossipsa.daemon.declarations import Operation
+from gossipsa.daemon.features.feature import Feature
+
+if TYPE_CHECKING:
+    from gossipsa.daemon.config import Configuration
+    from gossipsa.daemon.features.task import OpenTask
+
+_OPERATIONS = {
+    "watch": Operation(
+        "Streams the clients that this gateway serves: a [snapshot](#snapshot-line), then a line for each "
+        "change, until the connection is closed."
+    ),
+    "attach": Operation(
+        'Sets an attachment of a client. Returns `{"replicas": N}`, the number of replicas that have it.',
+        ("client", "name", "value"),
+    ),
+    "detach": Operation("Deletes an attachment, and answers like `attach`.", ("client", "name")),
+    "attachments": Operation(
+        'Returns `{"attachments": {...}}` with a client\'s values by name, as base64.', ("client",)
+    ),
+}
+
+
+class ApplicationsFeature(Feature):
+    title = "Applications"
+    operations = _OPERATIONS
+
+    def task(self, configuration: Configuration) -> OpenTask | None:
+        from gossipsa.daemon.features.applications.task import ApplicationsTask  # noqa: PLC0415
+
+        return ApplicationsTask

@@ -1,0 +1,138 @@
+"""Follows charon's pools and the held addresses, and keeps the pools' routes and guards in step."""
+
+from __future__ import annotations
+
+import socket
+from contextlib import closing
+
+import trio
+
+from gossipsa.backends.addresses.host import HostAddresses, is_floating
+from gossipsa.backends.addresses.route import DEVICE
+from gossipsa.backends.kernel.xfrm.kernel import XfrmKernel
+from gossipsa.backends.netlink import changes
+from gossipsa.backends.strongswan.files.charon_configuration import read_charon_configuration
+from gossipsa.core.addresses.route_ranks import AddressesProven, RoutesTracked
+from gossipsa.core.model.effects import Report
+from gossipsa.core.model.ikev1 import Ikev1Peer
+from gossipsa.daemon.clients.counters import Traffic
+from gossipsa.daemon.features.routed.pool_routes import Pools, pools_in, route_pools
+from gossipsa.daemon.features.task import Daemon, Task
+from gossipsa.errors import KernelError
+from gossipsa.identifiers import IpAddress
+
+_READ_S = 10.0
+"""How often charon's files are read."""
+_REPAIR_S = 1.0
+"""How often the routes are checked without a change of the host's addresses."""
+_SILENT_S = 5.0
+_KINDS = {"guard-refused": "pool guards", "route-refused": "pool routes"}
+
+
+class RoutedTask(Task):
+    def __init__(self, daemon: Daemon) -> None:
+        super().__init__()
+        self._daemon = daemon
+        self._pools: Pools = {}
+        self._problems: dict[str, str] = {}
+        self._guarded: Pools | None = None
+        self._heard_s = -_SILENT_S
+        self._tracked: RoutesTracked | None = None
+        self._proven: frozenset[IpAddress] = frozenset()
+        self._wait = trio.CancelScope()
+        """Cancelled when the routes must be checked at once."""
+        self.hears_traffic = self._hear_traffic
+        self.effects[AddressesProven] = self._note_proven
+
+    def _note_proven(self, effect: AddressesProven) -> None:
+        self._proven = effect.addresses
+        self._wait.cancel()
+
+    def _hear_traffic(self, traffic: list[Traffic]) -> None:
+        if any(received > 0 for _, received, _ in traffic):
+            self._heard_s = trio.current_time()
+
+    async def _follow_tracked_routes(self) -> None:
+        lacks_route = any(
+            each.state == "failed" and each.name.startswith("route ")
+            for each in self._daemon.inspection.tracked()
+        )
+        peers: tuple[Ikev1Peer, ...] = getattr(self._daemon.ike, "ikev1_peers", tuple)()
+        tracked = RoutesTracked(is_missing=lacks_route, with_ikev1=frozenset(each.local for each in peers))
+        if tracked != self._tracked:
+            self._tracked = tracked
+            await self._daemon.tell(tracked)
+
+    def _is_offline(self) -> bool:
+        """A site without its provider must not draw the replies for the clients that it has lost."""
+        lacks_route = self._tracked is not None and self._tracked.is_missing
+        return lacks_route and trio.current_time() - self._heard_s >= _SILENT_S
+
+    async def start(self, nursery: trio.Nursery) -> None:
+        nursery.start_soon(self._run)
+
+    async def _run(self) -> None:
+        await self._follow_pools()
+        async with trio.open_nursery() as nursery:
+            nursery.start_soon(self._follow_addresses)
+            while True:
+                await trio.sleep(_READ_S)
+                await self._follow_pools()
+
+    async def _follow_pools(self) -> None:
+        """Guard all pools: a gateway without a client's route would send its traffic out unencrypted."""
+        files = await trio.to_thread.run_sync(read_charon_configuration)
+        # A file that cannot be read just now may have the pools that are in use.
+        self._pools = {**(self._pools if files.unreadable else {}), **pools_in(files)}
+        kernel = self._daemon.kernel
+        if isinstance(kernel, XfrmKernel) and self._pools != self._guarded:
+            self._guarded = None
+            try:
+                await kernel.guard_pools(tuple(self._pools))
+                self._guarded = self._pools
+                self._note("guard-refused", "")
+            except KernelError as error:
+                self._note("guard-refused", str(error))
+
+    async def _follow_addresses(self) -> None:
+        while True:
+            try:
+                with closing(HostAddresses()) as host, changes.subscribe(changes.ADDRESSES) as notifications:
+                    while True:
+                        self._wait = trio.CancelScope()
+                        await self._route(host)
+                        self._note("route-refused", "")
+                        with self._wait, trio.move_on_after(_REPAIR_S):
+                            await changes.next_change(notifications)
+            except KernelError as error:
+                self._note("route-refused", str(error))
+                await trio.sleep(_REPAIR_S)
+
+    async def _route(self, host: HostAddresses) -> None:
+        await self._follow_tracked_routes()
+        configuration = self._daemon.configuration()
+        method, xfrm = configuration.address_means, configuration.xfrm
+        assert xfrm is not None
+        try:
+            device = socket.if_nametoindex(method.interface or DEVICE)
+        except OSError:
+            # The device comes with the first address.
+            return
+        held = [each for each in await host.listed() if each.interface == device and is_floating(each.metric)]
+        pools = self._pools if method.announce_pools and not self._is_offline() else {}
+        await route_pools(
+            host,
+            pools,
+            held,
+            proven=self._proven,
+            table=xfrm.routing_table,
+            protocol=xfrm.routing_protocol,
+            device=device,
+        )
+
+    def _note(self, event: str, problem: str) -> None:
+        if problem and problem != self._problems.get(event):
+            self._daemon.report(Report(event=event, detail=problem))
+        # A single refusal can be a race with an address that is leaving.
+        self._daemon.note_unrepaired(_KINDS[event], problem if self._problems.get(event) else "")
+        self._problems[event] = problem
