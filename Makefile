@@ -65,7 +65,7 @@ lab: $(STAMP)
 
 # Takeovers on Debian unstable, which changes daily and is therefore not part of CI. Needs root.
 lab-sid: $(STAMP)
-	GOSSIPSA_LAB=required GOSSIPSA_LAB_SYSTEMS=sid $(BIN)/pytest -m lab tests/lab/test_takeover.py
+	GOSSIPSA_LAB=required GOSSIPSA_LAB_SYSTEMS=sid $(BIN)/pytest -m lab tests/system/test_takeover.py
 
 # A random history on a mesh, compared with a plain strongSwan gateway. Needs root.
 # SEED, CLIENTS, FAULTS and MESH choose what is drawn, and LIFE draws so many minutes of ordinary life instead of faults.

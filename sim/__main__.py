@@ -20,26 +20,26 @@ import time
 from functools import partial
 
 from sim.addresses.campaign import draw_service_schedule, draw_sites_schedule
-from sim.campaign import Draw, campaign, shrink_seed
-from sim.few_faults import draw_few_faults
+from sim.campaigns.kept import draw_near_kept, kept_schedules, look_through
+from sim.campaigns.marks import MarkError
+from sim.campaigns.output_paths import output_directory, output_file
+from sim.campaigns.runner import Draw, campaign, shrink_seed
+from sim.campaigns.speed import measure
+from sim.campaigns.standard import draw_schedule
+from sim.engine.virtual_clock import SECOND_NS
+from sim.faults.few_faults import draw_few_faults
+from sim.faults.schedule import Schedule, ScheduleError, parse_schedule
 from sim.grid.runner import run_grid
 from sim.grid.schedules import CLIENTS, FAULTS, METHODS, ROWS
-from sim.kept import draw_near_kept, kept_schedules, look_through
+from sim.judge.play import judge
+from sim.judge.timeline import LEGEND, Timeline, draw_timeline
 from sim.life.campaign import draw_life_schedule
-from sim.marks import MarkError
 from sim.mutations.mutation import SEEDS_MAX
 from sim.mutations.table import print_table
-from sim.output_paths import output_directory, output_file
-from sim.play import judge
 from sim.scenarios import SCENARIOS, Scenario
 from sim.scenarios.scenario import Outcome, run
-from sim.schedule import Schedule, ScheduleError, parse_schedule
-from sim.speed import measure
-from sim.standard import draw_schedule
 from sim.tickets.campaign import draw_ticket_schedule
-from sim.timeline import LEGEND, Timeline, draw_timeline
 from sim.tracking.campaign import draw_tracking_schedule
-from sim.virtual_clock import SECOND_NS
 
 
 def main(arguments: list[str] | None = None) -> int:

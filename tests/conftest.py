@@ -25,9 +25,9 @@ _PARALLEL, _ALONE, _VIRTUAL_TIME = "", "alone", "virtual_time"
 _MARKERS = {
     # These run daemons or kernels, so they run one at a time.
     **dict.fromkeys(("backends/kernel", "backends/strongswan"), _ALONE),
-    **dict.fromkeys(("bench", "cli/demo", "daemon", "lab"), _ALONE),
+    **dict.fromkeys(("bench", "cli/demo", "daemon", "system"), _ALONE),
     **dict.fromkeys(("daemon/doctor", "daemon/health", "daemon/settings"), _PARALLEL),
-    **dict.fromkeys(("daemon/features/radius", "daemon/features/connections"), _PARALLEL),
+    **dict.fromkeys(("daemon/features/radius", "daemon/features/conntrack"), _PARALLEL),
     # These never wait for a real clock, so their result does not depend on the load.
     **dict.fromkeys(("backends/guards", "core", "hostile", "ikev2", "ipsec", "sim"), _VIRTUAL_TIME),
     **dict.fromkeys(("backends/reconciler", "daemon/features/guards", "vectors", "wire"), _VIRTUAL_TIME),
@@ -39,9 +39,9 @@ _IN_CI = (
     "tests/reference/",
     "tests/test_(run|missed_times).py",
     # Real kernels: a redirect, the pair, and two data centres.
-    "tests/lab/test_takeover.py::.*takeover_one",
-    r"tests/lab/test_acceptance.py::.*\[lan-",
-    r"tests/lab/test_fault_matrix.py::.*\[(working-day|two-data-centres)-",
+    "tests/system/test_takeover.py::.*takeover_one",
+    r"tests/system/test_acceptance.py::.*\[lan-",
+    r"tests/system/test_fault_matrix.py::.*\[(working-day|two-data-centres)-",
 )
 """Patterns for the IDs of the tests that CI runs besides the guards, unless they are marked `long`."""
 _GUARDS = tuple(start for each in guards.ALL for start in guards.id_starts(each))
@@ -51,9 +51,13 @@ _QUICK = (
 )
 """Paths that `make check` runs."""
 _FOR_RELEASES = (
-    *("tests/lab/test_fleet.py", "tests/lab/test_release_upgrade.py", "tests/lab/test_kubernetes.py"),
-    *("tests/lab/test_endurance.py", "tests/lab/test_interruptions.py::test_no_interruption_repeats"),
-    "tests/lab/test_flows.py::.*nftables",  # QEMU
+    *(
+        "tests/system/test_fleet.py",
+        "tests/system/test_release_upgrade.py",
+        "tests/system/test_kubernetes.py",
+    ),
+    *("tests/system/test_endurance.py", "tests/system/test_interruptions.py::test_no_interruption_repeats"),
+    "tests/system/test_flows.py::.*nftables",  # QEMU
 )
 """Patterns for the IDs of the tests that `make test-full` leaves to `make test-release`."""
 _LAB_PARTS = {

@@ -9,14 +9,14 @@ from tools.mutate.planted_bugs import PLANTED_BUGS
 _GRID = "tests/sim/test_grid.py::test_no_client_is_lost_avoidably"
 _SCENARIO = "tests/sim/test_scenarios.py::test_scenario_breaks_no_promise"
 _FOUND = "tests/sim/test_mutations.py::test_planted_bug_is_found"
-_LAN = "tests/lab/test_acceptance.py"
+_LAN = "tests/system/test_acceptance.py"
 
 GUARDS = {
     "Numbers": (
         "tests/ipsec/test_lanes.py",
         "tests/core/replication/test_lane_ledger.py",
-        "tests/core/failover/numbering/test_lane_sharing.py",
-        "tests/core/failover/numbering/test_used_message_ids.py",
+        "tests/core/failover/keys/test_lane_sharing.py",
+        "tests/core/failover/message_ids/test_used_message_ids.py",
         "tests/backends/reconciler/test_interruptions.py",
         "tests/sim/test_one_key.py",
         "tests/sim/test_host_clock.py",
@@ -59,7 +59,7 @@ GUARDS = {
         "tests/sim/test_grid.py::test_broken_client_that_no_checker_objects_to_fails_the_grid",
         "tests/sim/test_ended_sessions.py",
         "tests/sim/test_life.py::test_ordinary_life_does_no_harm",
-        "tests/lab/test_fault_matrix.py::test_no_client_fares_worse_than_its_twin[working-day-",
+        "tests/system/test_fault_matrix.py::test_no_client_fares_worse_than_its_twin[working-day-",
     ),
     "Reports": (
         "tests/daemon/health/test_summary.py::test_what_was_not_checked_is_not_healthy",

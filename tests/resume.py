@@ -12,7 +12,7 @@ from typing import NamedTuple
 
 import pytest
 
-from sim.results import Source
+from sim.campaigns.results import Source
 
 _LINE = re.compile(r"^(passed|failed|skipped|removed) ([\d.]+) (\S+) (.+)\n", re.MULTILINE)
 

@@ -1,4 +1,4 @@
-"""The Ansible example passes ansible-lint and enrols hosts. `tests/lab/test_fleet.py` runs it all."""
+"""The Ansible example passes ansible-lint and enrols hosts. `tests/system/test_fleet.py` runs it all."""
 
 import json
 import os

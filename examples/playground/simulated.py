@@ -13,11 +13,11 @@ import msgspec
 from gossipsa.core.inspection.inspection import Inspection
 from gossipsa.daemon.admin.admin_client import DaemonRefusedError, DaemonUnreachableError
 from gossipsa.errors import GossipsaError
-from sim.cluster import Cluster, ClusterSettings
-from sim.faults import Faults
-from sim.host import Host
-from sim.network import MESH_TRAFFIC, Cut, Traffic
-from sim.virtual_clock import SECOND_NS
+from sim.engine.virtual_clock import SECOND_NS
+from sim.faults.injector import Faults
+from sim.world.cluster import Cluster, ClusterSettings
+from sim.world.host import Host
+from sim.world.network import MESH_TRAFFIC, Cut, Traffic
 
 T = TypeVar("T")
 

@@ -5,11 +5,11 @@ from __future__ import annotations
 from collections.abc import Iterator
 from random import Random
 
-from sim.ends import with_end
-from sim.fault_kinds import draw_fault, draw_forwarding
-from sim.random_streams import RandomStreams
-from sim.schedule import Fault, Schedule
-from sim.standard import FAULTS_MS, draw_faults
+from sim.campaigns.standard import FAULTS_MS, draw_faults
+from sim.engine.random_streams import RandomStreams
+from sim.faults.ends import with_end
+from sim.faults.kinds import draw_fault, draw_forwarding
+from sim.faults.schedule import Fault, Schedule
 
 _KINDS = ("linger", "waver", "deny")
 _FAULTS_MAX = 3

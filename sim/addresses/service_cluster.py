@@ -23,14 +23,14 @@ from gossipsa.identifiers import Endpoint, IpAddress
 from gossipsa.ikev2.header import decode_header
 from gossipsa.ikev2.registry import ExchangeType
 from gossipsa.ipsec.security_association import IkeSpis
-from sim.client import Client
-from sim.cluster import IKE_PORT, Cluster
-from sim.host import Host
-from sim.ike_daemon import DaemonSession
-from sim.network import Traffic
-from sim.observations import ClientMoved
-from sim.process import Process
-from sim.virtual_clock import MILLISECOND_NS, SECOND_NS
+from sim.engine.observations import ClientMoved
+from sim.engine.virtual_clock import MILLISECOND_NS, SECOND_NS
+from sim.world.client import Client
+from sim.world.cluster import IKE_PORT, Cluster
+from sim.world.host import Host
+from sim.world.ike_daemon import DaemonSession
+from sim.world.network import Traffic
+from sim.world.process import Process
 
 SERVICE_NETWORK = IPv4Network("192.0.2.128/25")
 _FROM_OWN_TO_SERVICE = 128

@@ -15,11 +15,11 @@ from gossipsa.core.model.settings import AddressSettings
 from gossipsa.identifiers import IpAddress
 from sim.addresses.service_cluster import SERVICE_NETWORK, ServiceCluster, ServiceHost
 from sim.checkers.checker import Checker, Patience
-from sim.client import Client
-from sim.cluster import Cluster, ClusterSettings
-from sim.host import Host
-from sim.network import Traffic, Weather
-from sim.virtual_clock import MICROSECOND_NS, MILLISECOND_NS, SECOND_NS
+from sim.engine.virtual_clock import MICROSECOND_NS, MILLISECOND_NS, SECOND_NS
+from sim.world.client import Client
+from sim.world.cluster import Cluster, ClusterSettings
+from sim.world.host import Host
+from sim.world.network import Traffic, Weather
 
 _HOME = "g1"
 _LAN_NS, _WAN_NS = 200 * MICROSECOND_NS, 8 * MILLISECOND_NS

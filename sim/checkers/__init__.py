@@ -27,7 +27,7 @@ from sim.checkers.sequence_numbers import (
 from sim.checkers.service import NothingLeavesUnsealed, OutagesAreShort
 from sim.checkers.service_addresses import AddressesAreHeldOnce
 from sim.checkers.single_owner import SingleOwner
-from sim.cluster import Cluster
+from sim.world.cluster import Cluster
 
 __all__ = ["CHECKERS", "SAFETY_CHECKERS", "Checker", "Patience", "Violation", "watch"]
 

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
-from sim.cluster import Cluster
-from sim.observations import Observation
-from sim.virtual_clock import SECOND_NS
+from sim.engine.observations import Observation
+from sim.engine.virtual_clock import SECOND_NS
+from sim.world.cluster import Cluster
 
 
 class Violation(Exception):  # noqa: N818 - the usual term in model checking

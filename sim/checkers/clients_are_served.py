@@ -5,8 +5,8 @@ from __future__ import annotations
 from gossipsa.status import ClientStatus
 from sim.checkers.checker import Checker, Patience
 from sim.checkers.servability import able_gateways
-from sim.cluster import Cluster
-from sim.virtual_clock import SECOND_NS
+from sim.engine.virtual_clock import SECOND_NS
+from sim.world.cluster import Cluster
 
 
 class ClientsAreServed(Checker):

@@ -6,11 +6,11 @@ from collections.abc import Iterator
 
 from sim.checkers.checker import Checker, Patience
 from sim.checkers.servability import is_owned
-from sim.client import Client
-from sim.cluster import Cluster
-from sim.ike_daemon import DaemonSession
-from sim.ike_session import IkeSession
-from sim.observations import ClientMoved, Observation
+from sim.engine.observations import ClientMoved, Observation
+from sim.world.client import Client
+from sim.world.cluster import Cluster
+from sim.world.ike_daemon import DaemonSession
+from sim.world.ike_session import IkeSession
 
 _SENDINGS_MAX = 4
 """Transmissions allowed on a healthy network. Leaves gossipsa time to synchronise message IDs."""

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from gossipsa.status import ClientStatus
 from sim.checkers.checker import Checker, Patience
-from sim.cluster import Cluster
-from sim.virtual_clock import SECOND_NS
+from sim.engine.virtual_clock import SECOND_NS
+from sim.world.cluster import Cluster
 
 _IN_TRANSIT_NS = 3 * SECOND_NS
 """A replaced replica is told to drop its copy once its successor has acknowledged."""

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from sim.checkers.checker import Checker, Patience
 from sim.checkers.servability import is_owned
-from sim.cluster import Cluster
-from sim.habits import REFUSING_REKEYS
-from sim.observations import ClientConnected, ClientMoved, Observation
+from sim.engine.observations import ClientConnected, ClientMoved, Observation
+from sim.world.cluster import Cluster
+from sim.world.habits import REFUSING_REKEYS
 
 
 class KeysAreReplaced(Checker):

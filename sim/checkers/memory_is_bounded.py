@@ -13,10 +13,10 @@ import msgspec
 from gossipsa.core.inspection.history import EVENTS_MAX
 from gossipsa.core.model.shards import SHARD_COUNT
 from sim.checkers.checker import Checker, Patience
-from sim.cluster import Cluster
-from sim.host import BACKLOG_MAX as ARRIVALS_MAX
-from sim.process import BACKLOG_MAX as INPUTS_MAX
-from sim.virtual_clock import SECOND_NS
+from sim.engine.virtual_clock import SECOND_NS
+from sim.world.cluster import Cluster
+from sim.world.host import BACKLOG_MAX as ARRIVALS_MAX
+from sim.world.process import BACKLOG_MAX as INPUTS_MAX
 
 _SAMPLES_APART_NS = 5 * SECOND_NS
 _ITEMS_LOOKED_AT_MAX = 32

@@ -7,11 +7,11 @@ from itertools import permutations
 
 from sim.checkers.checker import Checker, Patience
 from sim.checkers.servability import has_another_ike_sa, is_ignored
-from sim.cluster import Cluster
-from sim.network import MESH_TRAFFIC, Traffic
-from sim.observations import ClientConnected, ClientDismissed, ClientMoved, FaultInjected, Observation
+from sim.engine.observations import ClientConnected, ClientDismissed, ClientMoved, FaultInjected, Observation
+from sim.engine.virtual_clock import MILLISECOND_NS, SECOND_NS
 from sim.tracking.checks import CHECKS
-from sim.virtual_clock import MILLISECOND_NS, SECOND_NS
+from sim.world.cluster import Cluster
+from sim.world.network import MESH_TRAFFIC, Traffic
 
 _AFTERMATH_NS = 20 * SECOND_NS
 """A justified takeover may finish this long after its cause has gone."""

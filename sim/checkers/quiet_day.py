@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from sim.checkers.checker import Checker, Patience
-from sim.cluster import Cluster
+from sim.world.cluster import Cluster
 
 
 class DayIsQuiet(Checker):

@@ -7,8 +7,7 @@ from dataclasses import dataclass
 from gossipsa.identifiers import BootId
 from gossipsa.status import ClientStatus
 from sim.checkers.checker import Checker, Patience
-from sim.cluster import Cluster
-from sim.observations import (
+from sim.engine.observations import (
     ClientConnected,
     ClientForgotten,
     EventReported,
@@ -16,7 +15,8 @@ from sim.observations import (
     GatewayEmptied,
     Observation,
 )
-from sim.virtual_clock import SECOND_NS
+from sim.engine.virtual_clock import SECOND_NS
+from sim.world.cluster import Cluster
 
 _LEAVING_NS = SECOND_NS
 """From a gateway's leave message to the end of its process."""

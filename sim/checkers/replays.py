@@ -6,11 +6,11 @@ import hashlib
 from collections import OrderedDict
 
 from sim.checkers.checker import Checker, Patience
-from sim.cluster import SAMPLE_INTERVAL_NS, Cluster
-from sim.host import COUNTER_INTERVAL_NS
-from sim.network import MESH_TRAFFIC
-from sim.observations import ClientMoved, EspAccepted, FaultInjected, Observation
-from sim.virtual_clock import MILLISECOND_NS, SECOND_NS
+from sim.engine.observations import ClientMoved, EspAccepted, FaultInjected, Observation
+from sim.engine.virtual_clock import MILLISECOND_NS, SECOND_NS
+from sim.world.cluster import SAMPLE_INTERVAL_NS, Cluster
+from sim.world.host import COUNTER_INTERVAL_NS
+from sim.world.network import MESH_TRAFFIC
 
 _COUNTED_NS = COUNTER_INTERVAL_NS + 200 * MILLISECOND_NS
 """Sequence numbers are read once per interval, and then travel to the replicas."""

@@ -5,8 +5,7 @@ from __future__ import annotations
 from bisect import bisect_right
 
 from sim.checkers.checker import Checker, Patience
-from sim.cluster import Cluster
-from sim.observations import (
+from sim.engine.observations import (
     ClientConnected,
     ClientMoved,
     CounterSetBack,
@@ -15,7 +14,8 @@ from sim.observations import (
     IkeSealed,
     Observation,
 )
-from sim.virtual_clock import SECOND_NS
+from sim.engine.virtual_clock import SECOND_NS
+from sim.world.cluster import Cluster
 
 _NOTICED_NS = 3 * SECOND_NS
 """Two readings of the counters show that one was set back, and a block follows."""

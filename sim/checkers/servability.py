@@ -3,10 +3,10 @@
 from __future__ import annotations
 
 from gossipsa.status import ClientStatus
-from sim.client import Client
-from sim.cluster import Cluster
-from sim.habits import REFUSING_REKEYS
-from sim.host import Host
+from sim.world.client import Client
+from sim.world.cluster import Cluster
+from sim.world.habits import REFUSING_REKEYS
+from sim.world.host import Host
 
 
 def able_gateways(cluster: Cluster, client: Client, holders: dict[str, ClientStatus]) -> list[str]:

@@ -5,11 +5,11 @@ from __future__ import annotations
 from gossipsa.status import ClientStatus
 from sim.checkers.checker import Checker, Patience
 from sim.checkers.servability import able_gateways
-from sim.client import Client
-from sim.cluster import Cluster
-from sim.network import Weather
-from sim.observations import Observation, SentUnsealed
-from sim.virtual_clock import SECOND_NS
+from sim.engine.observations import Observation, SentUnsealed
+from sim.engine.virtual_clock import SECOND_NS
+from sim.world.client import Client
+from sim.world.cluster import Cluster
+from sim.world.network import Weather
 
 _OUTAGE_MAX_NS = 3 * SECOND_NS
 _PASSED_NS = SECOND_NS // 5

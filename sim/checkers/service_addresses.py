@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from sim.checkers.checker import RestChecker
-from sim.virtual_clock import SECOND_NS
+from sim.engine.virtual_clock import SECOND_NS
 
 
 class AddressesAreHeldOnce(RestChecker):

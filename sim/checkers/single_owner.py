@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from gossipsa.status import ClientStatus
 from sim.checkers.checker import RestChecker
-from sim.client import Client
-from sim.host import Host
-from sim.virtual_clock import MILLISECOND_NS
+from sim.engine.virtual_clock import MILLISECOND_NS
+from sim.world.client import Client
+from sim.world.host import Host
 
 
 class SingleOwner(RestChecker):

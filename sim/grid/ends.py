@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from sim.ends import EVERYWHERE, ways_to_end
-from sim.schedule import Fault
+from sim.faults.ends import EVERYWHERE, ways_to_end
+from sim.faults.schedule import Fault
 
 _APART_MS = 4
 """Unless the grid is fine, events that follow each other this closely count as one."""

@@ -9,15 +9,15 @@ from concurrent.futures import ProcessPoolExecutor
 from dataclasses import dataclass, replace
 from functools import partial
 
-from sim.client import Client
-from sim.fates import Fate
-from sim.fault_kinds import Scene, inflict
+from sim.campaigns.standard import prepare_schedule
+from sim.engine.virtual_clock import MILLISECOND_NS, SECOND_NS
+from sim.faults.kinds import Scene, inflict
+from sim.faults.schedule import Fault, Schedule
 from sim.grid.schedules import CLIENT, REPAIRS, Row
-from sim.reach import Reach, newest_facts
+from sim.judge.fates import Fate
+from sim.judge.reach import Reach, newest_facts
 from sim.scenarios.scenario import WARM_UP_NS, Run, with_fates
-from sim.schedule import Fault, Schedule
-from sim.standard import prepare_schedule
-from sim.virtual_clock import MILLISECOND_NS, SECOND_NS
+from sim.world.client import Client
 
 _REST_S = 2
 """Shorter than in a campaign, because the test of the client's fate follows."""

@@ -7,8 +7,8 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from itertools import product
 
+from sim.faults.schedule import Fault, Schedule, parse_schedule
 from sim.grid.ends import ends_at
-from sim.schedule import Fault, Schedule, parse_schedule
 
 CLIENT = "c1"
 FAULT_MS = 500

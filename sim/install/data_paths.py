@@ -17,9 +17,9 @@ from gossipsa.backends.memory.sad import Operation
 from gossipsa.errors import KernelError
 from gossipsa.ikev2.nat_detection import is_encapsulated
 from gossipsa.ipsec.security_association import ClientState
-from sim.host import Host
 from sim.install.kernel_adapter import ask_kernel
 from sim.install.steps import Steps
+from sim.world.host import Host
 
 
 class SimulatedBuffer:

@@ -15,10 +15,10 @@ from gossipsa.core.model.inputs import ClientDeleted, Deletion
 from gossipsa.errors import ClientNotHeldError, IkeDaemonError, IkeDaemonUnavailableError
 from gossipsa.identifiers import BootId, ClientId, IpAddress
 from gossipsa.ipsec.security_association import ChildSa
-from sim.host import Host
-from sim.ike_daemon import DaemonSession, SimulatedIkeDaemon
 from sim.install.kernel_adapter import ask_kernel
 from sim.install.steps import Steps
+from sim.world.host import Host
+from sim.world.ike_daemon import DaemonSession, SimulatedIkeDaemon
 
 _DOWN = "the IKE daemon is down"
 _STALLED = "the IKE daemon does not read its requests"

@@ -23,9 +23,9 @@ from gossipsa.backends.memory.sad import Operation
 from gossipsa.errors import KernelError
 from gossipsa.identifiers import Endpoint
 from gossipsa.ipsec.traffic_selector import Network
-from sim.host import Host
 from sim.install.steps import Steps
 from sim.timers.timed_kernel import TimedKernel
+from sim.world.host import Host
 
 T = TypeVar("T")
 R = TypeVar("R")

@@ -11,8 +11,8 @@ from functools import partial
 
 import trio
 
-from sim.process import Process
-from sim.virtual_clock import MILLISECOND_NS, SECOND_NS, Action, Scheduled, VirtualClock
+from sim.engine.virtual_clock import MILLISECOND_NS, SECOND_NS, Action, Scheduled, VirtualClock
+from sim.world.process import Process
 
 _PAUSE_POLL_NS = 5 * MILLISECOND_NS
 

@@ -9,9 +9,9 @@ from random import Random
 from gossipsa.backends.reconciler.entry import Entry, Forwarding, KernelOnly, Passive, Step, Suspended
 from gossipsa.core.model.effects import ActivateClient
 from gossipsa.identifiers import ClientId
-from sim.host import Host
+from sim.engine.virtual_clock import MICROSECOND_NS, MILLISECOND_NS
 from sim.install.runtime import VirtualRuntime
-from sim.virtual_clock import MICROSECOND_NS, MILLISECOND_NS
+from sim.world.host import Host
 
 _DELAY_MIN_NS = 300 * MICROSECOND_NS
 _DELAY_MAX_NS = 8 * MILLISECOND_NS

@@ -14,12 +14,12 @@ from gossipsa.daemon.events.event_catalogue import ERRORS, WARNINGS
 from gossipsa.daemon.health.conditions import Condition
 from gossipsa.daemon.health.summary import assess
 from sim.checkers import Checker, Patience
-from sim.cluster import Cluster
-from sim.habits import Quirk
+from sim.engine.observations import EventReported, Observation
+from sim.engine.virtual_clock import MILLISECOND_NS, SECOND_NS
+from sim.faults.schedule import Fault
 from sim.life.device import Device
-from sim.observations import EventReported, Observation
-from sim.schedule import Fault
-from sim.virtual_clock import MILLISECOND_NS, SECOND_NS
+from sim.world.cluster import Cluster
+from sim.world.habits import Quirk
 
 _STARTED_NS = 10 * SECOND_NS
 _AFTERMATH_NS = 45 * SECOND_NS

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from gossipsa.ipsec.security_association import IkeSpis
 from sim.checkers import Checker, Patience
-from sim.cluster import Cluster
-from sim.observations import Milestone, MilestoneReached, Observation
+from sim.engine.observations import Milestone, MilestoneReached, Observation
+from sim.world.cluster import Cluster
 
 
 class Births(Checker):

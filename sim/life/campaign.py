@@ -5,10 +5,10 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from random import Random
 
-from sim.habits import REFUSING_REKEYS, Quirk
+from sim.engine.random_streams import RandomStreams
+from sim.faults.schedule import Fault, Schedule
 from sim.life.entries import GATEWAYS, OWN, STANDBYS
-from sim.random_streams import RandomStreams
-from sim.schedule import Fault, Schedule
+from sim.world.habits import REFUSING_REKEYS, Quirk
 
 _S = 1_000
 _IKE_REKEYS = 4

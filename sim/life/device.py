@@ -6,15 +6,15 @@ from dataclasses import replace
 from itertools import permutations
 
 from gossipsa.identifiers import IpAddress
-from sim.client import Client
-from sim.cluster import Cluster
-from sim.habits import Lull, Quirk
-from sim.host import Host
-from sim.network import CLIENT_TRAFFIC, Traffic
-from sim.observations import FaultInjected
+from sim.engine.observations import FaultInjected
+from sim.engine.virtual_clock import SECOND_NS
 from sim.timers.lifetimes import Lifetimes
 from sim.timers.timed_daemon import timed
-from sim.virtual_clock import SECOND_NS
+from sim.world.client import Client
+from sim.world.cluster import Cluster
+from sim.world.habits import Lull, Quirk
+from sim.world.host import Host
+from sim.world.network import CLIENT_TRAFFIC, Traffic
 
 _REAUTH_AHEAD_NS = 3 * SECOND_NS
 _IGNORING_DEADLINES = frozenset({Quirk.WINDOWS, Quirk.ANDROID})

@@ -5,12 +5,12 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping
 from functools import partial
 
-from sim.fault_kinds import Scene, inflict
-from sim.habits import Lull
+from sim.engine.virtual_clock import MILLISECOND_NS
+from sim.faults.kinds import Scene, inflict
+from sim.faults.schedule import Fault, Schedule, ScheduleError
 from sim.life.device import Device
-from sim.schedule import Fault, Schedule, ScheduleError
 from sim.timers.lifetimes import Lifetimes, parse_lifetimes
-from sim.virtual_clock import MILLISECOND_NS
+from sim.world.habits import Lull
 
 GATEWAYS, OWN = "lifetimes", "own-lifetimes"
 STANDBYS = "standbys"

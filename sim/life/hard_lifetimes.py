@@ -3,11 +3,11 @@
 from __future__ import annotations
 
 from sim.checkers import Checker, Patience
-from sim.cluster import Cluster
+from sim.engine.observations import EspAccepted, EspSent, EventReported, Observation
+from sim.engine.virtual_clock import SECOND_NS
 from sim.life.births import Births
-from sim.observations import EspAccepted, EspSent, EventReported, Observation
 from sim.timers.timed_daemon import timed
-from sim.virtual_clock import SECOND_NS
+from sim.world.cluster import Cluster
 
 _LATE_NS = 3 * SECOND_NS
 """charon and gossipsa count whole seconds."""

@@ -6,10 +6,10 @@ from collections import Counter
 from collections.abc import Iterator
 
 from sim.checkers import Checker, Patience
-from sim.cluster import Cluster
-from sim.host import Host
+from sim.engine.virtual_clock import SECOND_NS
 from sim.life.sessions import is_on_record
-from sim.virtual_clock import SECOND_NS
+from sim.world.cluster import Cluster
+from sim.world.host import Host
 
 CLEANUP_NS = 60 * SECOND_NS
 _APART_NS = 5 * SECOND_NS

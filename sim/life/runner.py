@@ -9,11 +9,13 @@ from typing import Any
 
 from sim.addresses.service_cluster import ServiceCluster
 from sim.addresses.sites import SitesCluster
+from sim.campaigns.standard import prepare_schedule
 from sim.checkers import SAFETY_CHECKERS, Checker
-from sim.cluster import Cluster, ClusterSettings
-from sim.fates import Fate
-from sim.fault_kinds import Scene, copies_beside_tickets, has_service_addresses, has_sites
-from sim.faults import Faults
+from sim.engine.virtual_clock import MILLISECOND_NS, SECOND_NS
+from sim.faults.injector import Faults
+from sim.faults.kinds import Scene, copies_beside_tickets, has_service_addresses, has_sites
+from sim.faults.schedule import Fault, Schedule, ScheduleError
+from sim.judge.fates import Fate
 from sim.life.alarms import AlarmsAreExplained
 from sim.life.births import Births
 from sim.life.device import Device
@@ -23,12 +25,10 @@ from sim.life.leftovers import CLEANUP_NS, NothingIsLeft
 from sim.life.sessions import SessionsAreKept, SessionsEnd, is_on_record
 from sim.life.shared_draws import SharedDraws
 from sim.scenarios.scenario import Outcome
-from sim.schedule import Fault, Schedule, ScheduleError
-from sim.standard import prepare_schedule
 from sim.timers.lifetimes import Lifetimes
 from sim.timers.plain import PlainCluster
 from sim.timers.reauthentication import enforce_deadlines
-from sim.virtual_clock import MILLISECOND_NS, SECOND_NS
+from sim.world.cluster import Cluster, ClusterSettings
 
 _PACKET_INTERVAL_NS = 500 * MILLISECOND_NS
 _PEER_CHECK_INTERVAL_NS = 30 * SECOND_NS

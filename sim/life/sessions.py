@@ -6,14 +6,14 @@ from collections.abc import Mapping
 
 from sim.addresses.service_cluster import ServiceCluster
 from sim.checkers import Checker, Patience
-from sim.cluster import Cluster
-from sim.habits import Lull
-from sim.ike_daemon import DaemonSession
-from sim.ike_session import CHARON_WAITS_NS
+from sim.engine.observations import EventReported, Observation
+from sim.engine.virtual_clock import SECOND_NS
 from sim.life.device import Device
-from sim.observations import EventReported, Observation
 from sim.timers.lifetimes import Lifetimes
-from sim.virtual_clock import SECOND_NS
+from sim.world.cluster import Cluster
+from sim.world.habits import Lull
+from sim.world.ike_daemon import DaemonSession
+from sim.world.ike_session import CHARON_WAITS_NS
 
 _PROVEN_NS = 5 * SECOND_NS
 """A twin that meets the same end as its client has met it within this time."""

@@ -19,14 +19,14 @@ from functools import partial
 
 from gossipsa.ipsec.security_association import IkeSpis
 from sim.checkers import Checker, Patience
-from sim.cluster import Cluster
-from sim.habits import Quirk
+from sim.engine.observations import ClientConnected, Milestone, MilestoneReached, Observation
+from sim.engine.virtual_clock import SECOND_NS
 from sim.life.births import Births
 from sim.life.device import Device
-from sim.observations import ClientConnected, Milestone, MilestoneReached, Observation
 from sim.timers.timed_daemon import timed
 from sim.timers.timed_session import TimedSession
-from sim.virtual_clock import SECOND_NS
+from sim.world.cluster import Cluster
+from sim.world.habits import Quirk
 
 _ROUNDING_NS = 2 * SECOND_NS
 """charon counts whole seconds, and exchanges take time."""

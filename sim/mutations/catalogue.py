@@ -31,10 +31,10 @@ from gossipsa.core.replication.store import RecordStore
 from gossipsa.identifiers import Epoch
 from gossipsa.ikev2.message import seal_message
 from gossipsa.ipsec.lanes import ALL_LANES, LaneBook
-from sim.host import Host
+from sim.engine.observations import EspAccepted
 from sim.mutations import drivers, of_addresses, of_arming, of_excuses
 from sim.mutations.mutation import Mutation, both, patched, planted
-from sim.observations import EspAccepted
+from sim.world.host import Host
 
 _REPLICAS = 2
 _CUT_OFF = "g3 c2; 0 cutoff g1 all +4000"

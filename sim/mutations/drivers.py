@@ -26,11 +26,11 @@ from gossipsa.core.model.effects import Effect
 from gossipsa.core.model.inputs import ClientActivated, Input
 from gossipsa.errors import KernelError
 from gossipsa.identifiers import IpAddress
-from sim.client import Client
-from sim.driver import Driver
-from sim.ike_daemon import DaemonSession
 from sim.install.ike_adapter import SimulatedIkeAdapter
 from sim.install.kernel_adapter import SimulatedKernelAdapter
+from sim.world.client import Client
+from sim.world.driver import Driver
+from sim.world.ike_daemon import DaemonSession
 
 _AsUsual = Callable[[], Awaitable[None]]
 

@@ -7,10 +7,10 @@ from contextlib import AbstractContextManager, contextmanager
 from dataclasses import dataclass, replace
 from typing import Any
 
+from sim.campaigns.standard import draw_schedule, run_schedule
+from sim.faults.schedule import parse_schedule
 from sim.scenarios import SCENARIOS
 from sim.scenarios.scenario import Outcome, run
-from sim.schedule import parse_schedule
-from sim.standard import draw_schedule, run_schedule
 
 STANDARD = "standard"
 """A value of `Mutation.where` that selects the standard campaign."""
@@ -35,7 +35,7 @@ class Mutation:
     plant: Planted
     """A context manager that plants the bug, and yields extra arguments for `run`."""
     judge: Callable[..., tuple[Outcome, object]] | None = None
-    """`sim.play.judge`, for a bug that only it finds. `where` is then a schedule, and runs as written."""
+    """`sim.judge.play.judge`, for a bug that only it finds. `where` is then a schedule, and runs as written."""
     first_seed: int = 0
     """The seed at which the test starts, to keep it short. The table always starts at 0."""
 

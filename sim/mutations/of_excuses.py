@@ -10,10 +10,10 @@ from gossipsa.core.clients.clients import Clients
 from gossipsa.core.replication.replicator import Replicator
 from gossipsa.identifiers import ClientId
 from gossipsa.ipsec.security_association import ClientState
+from sim.engine.virtual_clock import SECOND_NS
+from sim.judge.play import judge
 from sim.mutations import drivers
 from sim.mutations.mutation import Mutation, patched, planted
-from sim.play import judge
-from sim.virtual_clock import SECOND_NS
 
 _LATE_NS = 5 * SECOND_NS
 

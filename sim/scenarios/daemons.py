@@ -5,9 +5,9 @@ from __future__ import annotations
 from functools import partial
 
 from gossipsa.core.model.settings import TakeoverSettings
-from sim.cluster import ClusterSettings
+from sim.engine.virtual_clock import MILLISECOND_NS, SECOND_NS
 from sim.scenarios.scenario import Scenario, Stage
-from sim.virtual_clock import MILLISECOND_NS, SECOND_NS
+from sim.world.cluster import ClusterSettings
 
 
 def _gossipsa_killed(stage: Stage) -> None:

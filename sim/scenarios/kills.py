@@ -5,10 +5,10 @@ from __future__ import annotations
 from functools import partial
 
 from sim.checkers import Patience
-from sim.cluster import ClusterSettings
-from sim.network import Weather
+from sim.engine.virtual_clock import SECOND_NS
 from sim.scenarios.scenario import Scenario, Stage
-from sim.virtual_clock import SECOND_NS
+from sim.world.cluster import ClusterSettings
+from sim.world.network import Weather
 
 _BAD_WEATHER = Weather(loss=0.1, duplication=0.1, lateness=0.2)
 

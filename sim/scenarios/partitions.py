@@ -3,9 +3,9 @@
 from __future__ import annotations
 
 from sim.checkers import Patience
-from sim.cluster import ClusterSettings
+from sim.engine.virtual_clock import MILLISECOND_NS, SECOND_NS
 from sim.scenarios.scenario import Scenario, Stage
-from sim.virtual_clock import MILLISECOND_NS, SECOND_NS
+from sim.world.cluster import ClusterSettings
 
 
 def _partition_and_heal(stage: Stage) -> None:

@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from gossipsa.core.model.settings import TakeoverSettings
 from sim.checkers import Patience
-from sim.cluster import ClusterSettings
-from sim.network import CLIENT_TRAFFIC, Cut, Weather
+from sim.engine.virtual_clock import MILLISECOND_NS, SECOND_NS
 from sim.scenarios.scenario import Scenario, Stage
-from sim.virtual_clock import MILLISECOND_NS, SECOND_NS
+from sim.world.cluster import ClusterSettings
+from sim.world.network import CLIENT_TRAFFIC, Cut, Weather
 
 _MANY = ClusterSettings(clients=16)
 

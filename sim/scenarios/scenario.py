@@ -11,14 +11,14 @@ from typing import IO, Any
 
 from gossipsa.core.gateway import Gateway
 from sim.checkers import CHECKERS, Checker, Patience, Violation, watch
-from sim.client import Client
-from sim.cluster import Cluster, ClusterSettings, Watcher
-from sim.driver import Driver
-from sim.fates import Fate, find_fates
-from sim.faults import Faults
-from sim.process import Core
-from sim.shared_crypto import shared_crypto
-from sim.virtual_clock import SECOND_NS
+from sim.engine.virtual_clock import SECOND_NS
+from sim.faults.injector import Faults
+from sim.judge.fates import Fate, find_fates
+from sim.world.client import Client
+from sim.world.cluster import Cluster, ClusterSettings, Watcher
+from sim.world.driver import Driver
+from sim.world.process import Core
+from sim.world.shared_crypto import shared_crypto
 
 WARM_UP_NS = 4 * SECOND_NS
 """Until all gateways have joined, and all clients are connected and replicated."""

@@ -5,10 +5,10 @@ from __future__ import annotations
 from collections.abc import Callable
 
 from sim.checkers import Patience
-from sim.cluster import ClusterSettings
-from sim.network import MESH_TRAFFIC, Traffic, Weather
+from sim.engine.virtual_clock import MILLISECOND_NS, SECOND_NS
 from sim.scenarios.scenario import Scenario, Stage
-from sim.virtual_clock import MILLISECOND_NS, SECOND_NS
+from sim.world.cluster import ClusterSettings
+from sim.world.network import MESH_TRAFFIC, Traffic, Weather
 
 _STORM_S = 40.0
 

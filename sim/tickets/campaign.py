@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
-from sim.ends import with_end
-from sim.random_streams import RandomStreams
-from sim.schedule import Fault, Schedule
-from sim.standard import draw_faults
+from sim.campaigns.standard import draw_faults
+from sim.engine.random_streams import RandomStreams
+from sim.faults.ends import with_end
+from sim.faults.schedule import Fault, Schedule
 
 _COPIES = ("0", "0", "0", "1")
 

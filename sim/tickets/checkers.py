@@ -3,10 +3,10 @@
 from __future__ import annotations
 
 from sim.checkers import Checker, Patience
-from sim.client import Client
-from sim.cluster import Cluster
-from sim.observations import ClientMoved, EspSent, Observation
-from sim.virtual_clock import SECOND_NS
+from sim.engine.observations import ClientMoved, EspSent, Observation
+from sim.engine.virtual_clock import SECOND_NS
+from sim.world.client import Client
+from sim.world.cluster import Cluster
 
 _IN_TIME_NS = 10 * SECOND_NS
 

@@ -11,11 +11,11 @@ from gossipsa.core.model.pinhole_datagrams import PinholeKeepalive, decode_answe
 from gossipsa.core.model.ticket_datagrams import channel_key, peek_datagram
 from gossipsa.identifiers import Endpoint, IpAddress, Secret
 from gossipsa.ikev2.sa_keys import child_keys_of
-from sim.client import Client
-from sim.cluster import Cluster
-from sim.host import Host
-from sim.network import Traffic
-from sim.virtual_clock import SECOND_NS
+from sim.engine.virtual_clock import SECOND_NS
+from sim.world.client import Client
+from sim.world.cluster import Cluster
+from sim.world.host import Host
+from sim.world.network import Traffic
 
 _LOOK_INTERVAL_NS = SECOND_NS // 4
 

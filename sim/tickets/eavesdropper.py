@@ -6,10 +6,10 @@ from typing import Any
 
 from gossipsa.core.model.ticket_datagrams import ClearMessage, TicketDatagram, open_clear, peek_datagram
 from gossipsa.identifiers import Endpoint, IpAddress
-from sim.client import Client
-from sim.cluster import IKE_PORT
-from sim.host import Host
 from sim.tickets.cluster import TicketCluster
+from sim.world.client import Client
+from sim.world.cluster import IKE_PORT
+from sim.world.host import Host
 
 
 class OverheardCluster(TicketCluster):

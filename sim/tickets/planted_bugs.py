@@ -9,10 +9,10 @@ from gossipsa.core.model import effects
 from gossipsa.core.tickets.newcomers import Newcomers
 from gossipsa.core.tickets.resuming import BroughtTickets
 from sim.checkers import Patience
-from sim.cluster import Cluster, Watcher
 from sim.mutations.drivers import NoFence
 from sim.mutations.mutation import Mutation, both, patched, planted
 from sim.tickets.checkers import TicketsCarry
+from sim.world.cluster import Cluster, Watcher
 
 
 def _watch_tickets(cluster: Cluster) -> Watcher:

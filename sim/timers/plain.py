@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from sim.cluster import Cluster
-from sim.host import Host
+from sim.world.cluster import Cluster
+from sim.world.host import Host
 
 
 class _PlainHost(Host):

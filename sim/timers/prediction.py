@@ -4,13 +4,13 @@ from __future__ import annotations
 
 from gossipsa.backends.kernel.client_sas import client_sas
 from gossipsa.identifiers import BOOT_ID_BYTES, BootId
-from sim.cluster import ClusterSettings
-from sim.habits import Lull, Quirk
-from sim.host import Host
-from sim.observations import ClientForgotten, Milestone, MilestoneReached, Observation
+from sim.engine.observations import ClientForgotten, Milestone, MilestoneReached, Observation
+from sim.engine.virtual_clock import SECOND_NS
 from sim.timers.lifetimes import parse_lifetimes
 from sim.timers.plain import PlainCluster
-from sim.virtual_clock import SECOND_NS
+from sim.world.cluster import ClusterSettings
+from sim.world.habits import Lull, Quirk
+from sim.world.host import Host
 
 GONE = "gone"
 

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from collections.abc import Callable
 
-from sim.host import Host
+from sim.engine.virtual_clock import SECOND_NS
 from sim.timers.timed_daemon import timed
-from sim.virtual_clock import SECOND_NS
+from sim.world.host import Host
 
 _ROUNDING_NS = 2 * SECOND_NS
 

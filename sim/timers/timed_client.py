@@ -8,13 +8,13 @@ from typing import Any
 
 from gossipsa.backends.kernel.backend import KernelSa
 from gossipsa.ipsec.security_association import ChildSa, ClientState, IkeSpis
-from sim.client import Client
-from sim.ike_session import IkeSession
-from sim.observations import Milestone
+from sim.engine.observations import Milestone
+from sim.engine.virtual_clock import VirtualClock
 from sim.timers.lifetimes import Lifetimes
 from sim.timers.timed_kernel import TimedKernel
 from sim.timers.timed_session import Scheduler, TimedSession
-from sim.virtual_clock import VirtualClock
+from sim.world.client import Client
+from sim.world.ike_session import IkeSession
 
 
 class TimedClient(Client):

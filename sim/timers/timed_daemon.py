@@ -8,14 +8,14 @@ from typing import Any
 
 from gossipsa.identifiers import BootId, ClientId
 from gossipsa.ipsec.security_association import ChildSa, ClientState, IkeSpis
-from sim.ike_daemon import DaemonSession, SimulatedIkeDaemon
-from sim.ike_session import IkeSession
-from sim.negotiation import client_name
-from sim.observations import Milestone
+from sim.engine.observations import Milestone
+from sim.engine.virtual_clock import Action
 from sim.timers.lifetimes import Lifetimes
 from sim.timers.timed_kernel import TimedKernel
 from sim.timers.timed_session import Scheduler, TimedSession
-from sim.virtual_clock import Action
+from sim.world.ike_daemon import DaemonSession, SimulatedIkeDaemon
+from sim.world.ike_session import IkeSession
+from sim.world.negotiation import client_name
 
 
 def timed(session: IkeSession) -> TimedSession:

@@ -9,8 +9,8 @@ from typing import Any
 
 from gossipsa.backends.kernel.backend import NewSa, SaId
 from gossipsa.backends.memory.sad import InboundDrop, OpenedPacket, Sealed
-from sim.kernel import SimulatedKernel
-from sim.virtual_clock import SECOND_NS, VirtualClock
+from sim.engine.virtual_clock import SECOND_NS, VirtualClock
+from sim.world.kernel import SimulatedKernel
 
 
 @dataclass(slots=True, kw_only=True)

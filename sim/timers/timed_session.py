@@ -19,11 +19,11 @@ from gossipsa.ikev2.message import Message
 from gossipsa.ikev2.nat_detection import is_encapsulated
 from gossipsa.ikev2.registry import NotifyType
 from gossipsa.ipsec.security_association import ChildSa, ClientState, IkeSa, IkeSpis
-from sim.ike_session import RETRY_MAX_NS, RETRY_MIN_NS, IkeSession, has_notify
-from sim.observations import Milestone
+from sim.engine.observations import Milestone
+from sim.engine.virtual_clock import SECOND_NS, Action
 from sim.timers.lifetimes import Lifetimes
 from sim.timers.timed_kernel import TimedKernel
-from sim.virtual_clock import SECOND_NS, Action
+from sim.world.ike_session import RETRY_MAX_NS, RETRY_MIN_NS, IkeSession, has_notify
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

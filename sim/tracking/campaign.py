@@ -2,11 +2,11 @@
 
 from __future__ import annotations
 
-from sim.ends import with_end
-from sim.fault_kinds import draw_fault
-from sim.random_streams import RandomStreams
-from sim.schedule import Fault, Schedule
-from sim.standard import FAULTS_MS, draw_faults
+from sim.campaigns.standard import FAULTS_MS, draw_faults
+from sim.engine.random_streams import RandomStreams
+from sim.faults.ends import with_end
+from sim.faults.kinds import draw_fault
+from sim.faults.schedule import Fault, Schedule
 
 _KINDS = ("break", "break", "break", "flap", "drain", "return")
 _FAULTS_MAX = 5

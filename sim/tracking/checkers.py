@@ -7,13 +7,13 @@ from functools import partial
 from itertools import permutations
 
 from sim.checkers import Checker, Patience
-from sim.cluster import Cluster
-from sim.host import Host
-from sim.network import Weather
-from sim.observations import ClientMoved, Observation
-from sim.schedule import Schedule
+from sim.engine.observations import ClientMoved, Observation
+from sim.engine.virtual_clock import MILLISECOND_NS, SECOND_NS
+from sim.faults.schedule import Schedule
 from sim.tracking.checks import CHECKS
-from sim.virtual_clock import MILLISECOND_NS, SECOND_NS
+from sim.world.cluster import Cluster
+from sim.world.host import Host
+from sim.world.network import Weather
 
 _PLANNED_KINDS = frozenset({"break", "flap", "drain", "return", "service", "share", "defer", "arm", "timers"})
 """With no other faults, every move is planned, and must have a reason."""

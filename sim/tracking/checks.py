@@ -8,7 +8,7 @@ from random import Random
 from typing import NamedTuple
 
 from gossipsa.core.model.inputs import TrackResult, TrackResults
-from sim.virtual_clock import MILLISECOND_NS, VirtualClock
+from sim.engine.virtual_clock import MILLISECOND_NS, VirtualClock
 
 
 class Timing(NamedTuple):

@@ -3,10 +3,10 @@
 from __future__ import annotations
 
 from gossipsa.core.model.uplink import UplinkChecked
-from sim.cluster import Cluster
-from sim.host import Host
-from sim.network import Traffic
-from sim.virtual_clock import MILLISECOND_NS
+from sim.engine.virtual_clock import MILLISECOND_NS
+from sim.world.cluster import Cluster
+from sim.world.host import Host
+from sim.world.network import Traffic
 
 ROUTER = "router"
 """The node that answers the checks. Only the fault `unplug` cuts a gateway off from it."""

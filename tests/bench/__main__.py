@@ -42,12 +42,12 @@ import msgspec
 from rich.console import Console
 from rich.table import Table
 
+from sim.campaigns.output_paths import output_directory
+from sim.campaigns.speed import BENCH_SIZES as SPEED_SIZES
+from sim.campaigns.speed import FULL_SIZES as SPEED_SIZES_FULL
+from sim.campaigns.speed import speed_table
 from sim.mesh.experiment import SIZES
 from sim.mesh.tables import BENCH_SIZES, tables
-from sim.output_paths import output_directory
-from sim.speed import BENCH_SIZES as SPEED_SIZES
-from sim.speed import FULL_SIZES as SPEED_SIZES_FULL
-from sim.speed import speed_table
 from tests.bench import beside_charon, failover, mass, move_or_connect
 from tests.bench.compiled import compiled_table
 from tests.bench.connections import connections_table

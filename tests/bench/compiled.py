@@ -137,8 +137,8 @@ class _TimedCore:
 
 
 def _measure():
-    from sim.process import Process  # noqa: PLC0415 - whoever asks for structs needs no simulator
-    from sim.standard import draw_schedule, run_schedule  # noqa: PLC0415
+    from sim.campaigns.standard import draw_schedule, run_schedule  # noqa: PLC0415
+    from sim.world.process import Process  # noqa: PLC0415 - whoever asks for structs needs no simulator
 
     make = Process.__init__
 

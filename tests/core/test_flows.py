@@ -20,10 +20,10 @@ from gossipsa.core.model.inputs import ClientChanged, ClientDeleted, Input, Star
 from gossipsa.core.replication.client_networks import NetworkOwners, networks_behind
 from gossipsa.identifiers import BootId, ClientId, Epoch, GatewayInstance
 from gossipsa.ipsec.traffic_selector import TrafficSelector
-from sim.cluster import Cluster, ClusterSettings
-from sim.process import Core
-from sim.schedule import parse_schedule
-from sim.standard import run_schedule
+from sim.campaigns.standard import run_schedule
+from sim.faults.schedule import parse_schedule
+from sim.world.cluster import Cluster, ClusterSettings
+from sim.world.process import Core
 from tests.core.tickets.test_ticket import long_state
 from tests.flow_samples import flow
 from tests.releases.earlier_cores import CoreBefore, EarlierCore, FirstCore

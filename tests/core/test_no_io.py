@@ -7,8 +7,8 @@ import sys
 import time
 
 from gossipsa.core.gateway import Gateway
-from sim.schedule import parse_schedule
-from sim.standard import run_schedule
+from sim.campaigns.standard import run_schedule
+from sim.faults.schedule import parse_schedule
 
 SCHEDULE = "g2 c2; 0 service lan; 100 rekey c1 esp; 500 drain g1 +2000; 4000 crash g2 +3000"
 OUTSIDE = {

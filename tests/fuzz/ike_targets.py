@@ -28,8 +28,8 @@ from gossipsa.ipsec.traffic_selector import (
 )
 from gossipsa.ipsec.transforms import EncryptionTransform
 from tests.client_states import make_child
-from tests.core.failover.numbering.test_expected_requests import EXPECTED, Taker, request
-from tests.core.failover.numbering.test_used_message_ids import SPOKE_NS, Session
+from tests.core.failover.keys.test_expected_requests import EXPECTED, Taker, request
+from tests.core.failover.message_ids.test_used_message_ids import SPOKE_NS, Session
 from tests.core.failover.switchover.test_stray_clients import Keeper
 from tests.fuzz.target import Target, name_of
 from tests.vectors.strongswan_capture import captured_packets

@@ -14,8 +14,8 @@ from gossipsa.daemon.events.event_log import EventLog
 from gossipsa.daemon.events.line_writer import LineWriter
 from gossipsa.daemon.metrics.counts import Counts
 from gossipsa.identifiers import GatewayName
-from sim.cluster import Cluster, ClusterSettings
-from sim.virtual_clock import SECOND_NS
+from sim.engine.virtual_clock import SECOND_NS
+from sim.world.cluster import Cluster, ClusterSettings
 
 HOUR_NS = 3_600 * SECOND_NS
 GATEWAYS = 4

@@ -1,4 +1,4 @@
-"""The Kubernetes manifests, validated offline. tests/lab/test_kubernetes.py runs their pod."""
+"""The Kubernetes manifests, validated offline. tests/system/test_kubernetes.py runs their pod."""
 
 import shlex
 import shutil

@@ -13,12 +13,12 @@ from typing import Any
 
 from gossipsa.core.gateway import Gateway
 from sim.checkers import Violation
-from sim.cluster import Cluster, ClusterSettings
-from sim.observations import ClientMoved, Observation
-from sim.process import Core
+from sim.engine.observations import ClientMoved, Observation
+from sim.engine.virtual_clock import MILLISECOND_NS
 from sim.scenarios.scenario import Scenario, Stage, run
-from sim.shared_crypto import shared_crypto
-from sim.virtual_clock import MILLISECOND_NS
+from sim.world.cluster import Cluster, ClusterSettings
+from sim.world.process import Core
+from sim.world.shared_crypto import shared_crypto
 from tests.releases.earlier_cores import EarlierCore, FirstCore
 
 AWAY_MS = 1_000

@@ -9,12 +9,12 @@ from msgspec.structs import replace
 
 from gossipsa.core.gateway import Gateway
 from gossipsa.core.model.settings import GatewaySettings
+from sim.campaigns.standard import draw_schedule, run_schedule
 from sim.checkers import Checker, Patience
-from sim.fates import Fate
-from sim.play import play
-from sim.process import Core
-from sim.schedule import parse_schedule
-from sim.standard import draw_schedule, run_schedule
+from sim.faults.schedule import parse_schedule
+from sim.judge.fates import Fate
+from sim.judge.play import play
+from sim.world.process import Core
 from tests.releases.earlier_cores import (
     CoreBefore,
     EarlierCore,

@@ -10,7 +10,7 @@ from pathlib import Path
 import msgspec
 
 from gossipsa import __version__
-from sim.results import CampaignSummary, Summary
+from sim.campaigns.results import CampaignSummary, Summary
 from tests import resume
 from tests.lab.acceptance.chaos.summary import HistorySummary
 

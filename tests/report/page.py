@@ -6,7 +6,7 @@ from collections.abc import Iterable, Sequence
 from pathlib import Path
 
 from gossipsa import __version__
-from sim.results import CampaignSummary
+from sim.campaigns.results import CampaignSummary
 from tests.lab.acceptance.chaos.summary import HistorySummary
 from tests.report.ledger import Entry, SuiteSummary
 

@@ -6,7 +6,7 @@ import sys
 import pytest
 from msgspec.structs import replace
 
-from sim.results import Source
+from sim.campaigns.results import Source
 from tests.lab.acceptance.chaos.history import History
 from tests.lab.acceptance.chaos.summary import summarise
 from tests.report.ledger import LEDGER, SuiteSummary, check, keep_if_unfinished, merged, read

@@ -7,7 +7,7 @@ from dataclasses import replace
 
 import pytest
 
-from sim.cluster import Cluster, ClusterSettings
+from sim.world.cluster import Cluster, ClusterSettings
 
 
 @pytest.fixture(params=["armed", pytest.param("unarmed", marks=pytest.mark.long)])

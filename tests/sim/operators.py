@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from gossipsa.core.model.inputs import TrustListGiven
 from gossipsa.wire.codec import encode
-from sim.cluster import Cluster
-from sim.mesh_authority import Enrolment
+from sim.world.cluster import Cluster
+from sim.world.mesh_authority import Enrolment
 
 
 def hand_over(cluster: Cluster, name: str) -> None:

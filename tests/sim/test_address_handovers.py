@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import pytest
 
-from sim.cluster import Cluster
-from sim.schedule import parse_schedule
-from sim.standard import run_schedule
+from sim.campaigns.standard import run_schedule
+from sim.faults.schedule import parse_schedule
+from sim.world.cluster import Cluster
 
 pytestmark = pytest.mark.usefixtures("standby")
 

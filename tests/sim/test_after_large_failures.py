@@ -6,9 +6,9 @@ from gossipsa.core.failover.recovery.recovery_source import RecoverySource
 from gossipsa.core.model.settings import TakeoverSettings
 from gossipsa.core.replication.recovery_requester import RecoveryRequester
 from sim.addresses.service_cluster import ServiceCluster
-from sim.cluster import Cluster, ClusterSettings
-from sim.faults import Faults
-from sim.virtual_clock import MILLISECOND_NS, SECOND_NS
+from sim.engine.virtual_clock import MILLISECOND_NS, SECOND_NS
+from sim.faults.injector import Faults
+from sim.world.cluster import Cluster, ClusterSettings
 
 CLIENTS = 120
 

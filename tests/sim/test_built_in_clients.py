@@ -4,10 +4,10 @@ import pytest
 
 from gossipsa.core.model.settings import TakeoverSettings
 from sim.addresses.service_cluster import ServiceCluster
-from sim.cluster import ClusterSettings
-from sim.faults import Faults
-from sim.habits import Quirk
-from sim.virtual_clock import MILLISECOND_NS, SECOND_NS
+from sim.engine.virtual_clock import MILLISECOND_NS, SECOND_NS
+from sim.faults.injector import Faults
+from sim.world.cluster import ClusterSettings
+from sim.world.habits import Quirk
 
 pytestmark = pytest.mark.usefixtures("standby")
 

@@ -7,9 +7,9 @@ import pytest
 from gossipsa.core.gateway import Gateway
 from gossipsa.core.model.failover_messages import AnnounceOwnership
 from gossipsa.core.model.replication_messages import DropRecords, PutRecords
-from sim.cluster import Cluster, ClusterSettings
-from sim.faults import Faults
-from sim.virtual_clock import MILLISECOND_NS, SECOND_NS
+from sim.engine.virtual_clock import MILLISECOND_NS, SECOND_NS
+from sim.faults.injector import Faults
+from sim.world.cluster import Cluster, ClusterSettings
 
 pytestmark = pytest.mark.usefixtures("standby")
 

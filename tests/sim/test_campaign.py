@@ -8,10 +8,10 @@ import pytest
 
 from gossipsa.core.replication.store import RecordStore
 from sim.__main__ import main
-from sim.campaign import run_seed, run_seeds
-from sim.schedule import parse_schedule
-from sim.standard import draw_schedule, run_schedule
-from sim.virtual_clock import SECOND_NS
+from sim.campaigns.runner import run_seed, run_seeds
+from sim.campaigns.standard import draw_schedule, run_schedule
+from sim.engine.virtual_clock import SECOND_NS
+from sim.faults.schedule import parse_schedule
 
 SEEDS = range(16)
 

@@ -12,14 +12,14 @@ from gossipsa.core.failover.repair.unserved_clients import UnservedClients
 from gossipsa.core.failover.state import rekeying
 from gossipsa.core.replication.store import RecordStore
 from gossipsa.core.tickets.issuing import TicketOffice
-from sim.causes import Cause
-from sim.observations import SentUnsealed
-from sim.play import judge
-from sim.rates import BASELINE, compare
-from sim.repairs import repairs_in
-from sim.results import CampaignSummary, Source
-from sim.schedule import parse_schedule
-from sim.virtual_clock import SECOND_NS
+from sim.campaigns.rates import BASELINE, compare
+from sim.campaigns.results import CampaignSummary, Source
+from sim.engine.observations import SentUnsealed
+from sim.engine.virtual_clock import SECOND_NS
+from sim.faults.schedule import parse_schedule
+from sim.judge.causes import Cause
+from sim.judge.play import judge
+from sim.judge.repairs import repairs_in
 
 ALL_CRASH = "0 crash g1 +500; 0 crash g2 +500"
 ANDROID = "0 quirk c1 android"

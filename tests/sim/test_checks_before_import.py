@@ -8,11 +8,11 @@ import pytest
 from gossipsa.core.clients.input_router import InputRouter
 from gossipsa.core.failover.hot_standby import groups
 from gossipsa.ikev2.message import peek_header
-from sim.client import Client
-from sim.play import judge
-from sim.schedule import parse_schedule
-from sim.standard import prepare_schedule
-from sim.virtual_clock import MILLISECOND_NS
+from sim.campaigns.standard import prepare_schedule
+from sim.engine.virtual_clock import MILLISECOND_NS
+from sim.faults.schedule import parse_schedule
+from sim.judge.play import judge
+from sim.world.client import Client
 
 _START = "g3 c1; 0 service lan; 0 defer 3600000; 0 quirk c1 nat; 100 crash g1 +15000"
 _SEEDS = (2, 4, 6, 7, 8)

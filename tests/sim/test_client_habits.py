@@ -5,11 +5,11 @@ from __future__ import annotations
 import pytest
 
 from gossipsa.ikev2.nat_detection import is_encapsulated
-from sim.fates import Fate
-from sim.play import play
-from sim.schedule import parse_schedule
-from sim.standard import prepare_schedule
-from sim.virtual_clock import SECOND_NS
+from sim.campaigns.standard import prepare_schedule
+from sim.engine.virtual_clock import SECOND_NS
+from sim.faults.schedule import parse_schedule
+from sim.judge.fates import Fate
+from sim.judge.play import play
 
 
 def after(seconds, text):

@@ -10,16 +10,16 @@ from msgspec.structs import replace
 from gossipsa.core.failover.state.move import Rival
 from gossipsa.core.model.replication_messages import RecordVersion
 from gossipsa.identifiers import Epoch
+from sim.campaigns.marks import watched
+from sim.campaigns.standard import run_schedule
 from sim.checkers import Patience, watch
-from sim.cluster import Cluster, ClusterSettings
-from sim.fates import Fate
-from sim.faults import Faults
-from sim.habits import Lull
-from sim.marks import watched
-from sim.play import play
-from sim.schedule import parse_schedule
-from sim.standard import run_schedule
-from sim.virtual_clock import MILLISECOND_NS, SECOND_NS
+from sim.engine.virtual_clock import MILLISECOND_NS, SECOND_NS
+from sim.faults.injector import Faults
+from sim.faults.schedule import parse_schedule
+from sim.judge.fates import Fate
+from sim.judge.play import play
+from sim.world.cluster import Cluster, ClusterSettings
+from sim.world.habits import Lull
 
 pytestmark = pytest.mark.usefixtures("standby")
 

@@ -4,15 +4,15 @@ from dataclasses import replace
 
 import pytest
 
-from sim.ends import END_KINDS, with_end
-from sim.fates import Fate
+from sim.campaigns.standard import draw_faults, draw_schedule, prepare_schedule
+from sim.engine.virtual_clock import SECOND_NS as S
+from sim.faults.ends import END_KINDS, with_end
+from sim.faults.schedule import parse_schedule
 from sim.install.step_faults import Interruption
-from sim.play import judge
-from sim.reach import Reach
+from sim.judge.fates import Fate
+from sim.judge.play import judge
+from sim.judge.reach import Reach
 from sim.scenarios.scenario import with_fates
-from sim.schedule import parse_schedule
-from sim.standard import draw_faults, draw_schedule, prepare_schedule
-from sim.virtual_clock import SECOND_NS as S
 
 CLIENT = "g2 c1; 0 quirk c1 host; 0 quirk c1 no-dpd"
 LAN, ROUTE, TICKETS = (f"{CLIENT}; 0 {each}" for each in ("service lan", "service route", "tickets 0"))

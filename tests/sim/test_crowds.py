@@ -3,9 +3,9 @@
 import pytest
 
 from gossipsa.core.failover.hot_standby import groups
-from sim.kept import kept_schedules
-from sim.standard import run_schedule
-from sim.standby import with_standby
+from sim.campaigns.kept import kept_schedules
+from sim.campaigns.standard import run_schedule
+from sim.campaigns.standby import with_standby
 
 SCHEDULES = [each for each in kept_schedules() if " service " in str(each.schedule)]
 

@@ -4,10 +4,10 @@ import pytest
 
 from gossipsa.core.addresses.route_ranks import AddressesProven, RoutesTracked
 from gossipsa.core.model.inputs import AddressAction, AddressRequested
-from sim.driver import Driver
-from sim.schedule import parse_schedule
-from sim.standard import prepare_schedule
-from sim.virtual_clock import SECOND_NS
+from sim.campaigns.standard import prepare_schedule
+from sim.engine.virtual_clock import SECOND_NS
+from sim.faults.schedule import parse_schedule
+from sim.world.driver import Driver
 
 SITES = "g4 c1; 0 service sites; 0 quirk c1 nat"
 CUT_OFF = "500 divide g1,g2,c1|g3,g4 +{}"

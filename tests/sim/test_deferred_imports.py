@@ -6,7 +6,7 @@ from collections import Counter
 
 import pytest
 
-from sim.play import play
+from sim.judge.play import play
 
 _AN_HOUR = "0 defer 3600000"
 """No import happens in the background."""

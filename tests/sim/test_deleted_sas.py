@@ -4,10 +4,10 @@ import pytest
 
 from gossipsa.backends.reconciler.reconciler import Reconciler
 from gossipsa.core.failover.repair.repairs import Repairs
-from sim.fates import Fate
+from sim.campaigns.standard import run_schedule
+from sim.faults.schedule import parse_schedule
+from sim.judge.fates import Fate
 from sim.scenarios.scenario import Outcome, with_fates
-from sim.schedule import parse_schedule
-from sim.standard import run_schedule
 
 pytestmark = pytest.mark.usefixtures("standby")
 

@@ -8,7 +8,7 @@ import sys
 
 import pytest
 
-from sim.random_streams import RandomStreams
+from sim.engine.random_streams import RandomStreams
 from sim.scenarios import SCENARIOS
 from sim.scenarios.scenario import run
 

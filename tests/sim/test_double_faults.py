@@ -4,8 +4,8 @@ import pytest
 
 from gossipsa.core.failover.takeover.installing import Installs
 from gossipsa.core.model.effects import RemoveClient
-from sim.fates import Fate
-from sim.play import play
+from sim.judge.fates import Fate
+from sim.judge.play import play
 
 
 @pytest.mark.parametrize("fault", ["crash g1 +4000", "drain g1 +9000"])

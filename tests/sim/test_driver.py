@@ -7,9 +7,9 @@ from msgspec.structs import replace
 from gossipsa.core.model.effects import InstallClient, RemoveClient, RouteClient
 from gossipsa.identifiers import BootId, ClientId, Epoch
 from gossipsa.ipsec.security_association import IkeSpis
-from sim.cluster import Cluster, ClusterSettings
-from sim.driver import Driver
-from sim.virtual_clock import SECOND_NS
+from sim.engine.virtual_clock import SECOND_NS
+from sim.world.cluster import Cluster, ClusterSettings
+from sim.world.driver import Driver
 
 BEFORE, ANEW = ClientId(bytes(16)), ClientId(bytes([1]) * 16)
 """Two records of one client: of the connection that it gave up, and of the one it has."""

@@ -7,12 +7,12 @@ from contextlib import nullcontext
 import pytest
 
 from gossipsa.core.failover.state.attempt import TakeoverAttempt
+from sim.campaigns.marks import watched
+from sim.campaigns.standard import run_schedule
 from sim.checkers.sequence_numbers import NumbersAreUsedOnce
-from sim.marks import watched
+from sim.engine.observations import EspSent
+from sim.faults.schedule import parse_schedule
 from sim.mutations.mutation import patched
-from sim.observations import EspSent
-from sim.schedule import parse_schedule
-from sim.standard import run_schedule
 
 pytestmark = pytest.mark.long
 

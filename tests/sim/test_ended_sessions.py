@@ -3,8 +3,8 @@
 import pytest
 
 from gossipsa.core.gateway import Gateway
-from sim.fates import Fate
-from sim.play import play
+from sim.judge.fates import Fate
+from sim.judge.play import play
 from tests.releases.earlier_cores import FifthCore
 from tests.sim.test_quiet_clients import QUIET, after, receives
 

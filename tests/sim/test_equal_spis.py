@@ -2,11 +2,11 @@
 
 import pytest
 
-from sim import negotiation
 from sim.addresses.service_cluster import ServiceCluster
-from sim.cluster import Cluster, ClusterSettings
-from sim.faults import Faults
-from sim.virtual_clock import SECOND_NS
+from sim.engine.virtual_clock import SECOND_NS
+from sim.faults.injector import Faults
+from sim.world import negotiation
+from sim.world.cluster import Cluster, ClusterSettings
 
 SPI = 0xC0000001
 

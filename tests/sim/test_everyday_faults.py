@@ -9,10 +9,10 @@ from gossipsa.core.drain import StopDrainRequested
 from gossipsa.core.model.inputs import AddressAction, AddressRequested, DrainRequested
 from gossipsa.core.model.settings import TakeoverSettings
 from sim.addresses.service_cluster import ServiceCluster
-from sim.cluster import Cluster, ClusterSettings
-from sim.faults import Faults
+from sim.engine.virtual_clock import MILLISECOND_NS, SECOND_NS
+from sim.faults.injector import Faults
 from sim.tracking.uplink import ROUTER, check_uplink
-from sim.virtual_clock import MILLISECOND_NS, SECOND_NS
+from sim.world.cluster import Cluster, ClusterSettings
 
 pytestmark = pytest.mark.usefixtures("standby")
 

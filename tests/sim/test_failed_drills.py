@@ -3,9 +3,9 @@
 import pytest
 
 from gossipsa.core.model.inputs import DrillsFailed
-from sim.schedule import parse_schedule
-from sim.standard import prepare_schedule
-from sim.virtual_clock import SECOND_NS
+from sim.campaigns.standard import prepare_schedule
+from sim.engine.virtual_clock import SECOND_NS
+from sim.faults.schedule import parse_schedule
 
 pytestmark = pytest.mark.usefixtures("standby")
 

@@ -7,11 +7,11 @@ import pytest
 from gossipsa.backends.memory.sad import Operation
 from sim.addresses.service_cluster import ServiceCluster
 from sim.checkers import Checker, Patience
-from sim.cluster import ClusterSettings
-from sim.fates import Fate, find_fates
-from sim.faults import Faults
-from sim.play import play
-from sim.virtual_clock import SECOND_NS
+from sim.engine.virtual_clock import SECOND_NS
+from sim.faults.injector import Faults
+from sim.judge.fates import Fate, find_fates
+from sim.judge.play import play
+from sim.world.cluster import ClusterSettings
 
 LAN, ROUTE, REDIRECT = "0 service lan;", "0 service route;", ""
 

@@ -5,11 +5,11 @@ from __future__ import annotations
 import pytest
 
 from sim.__main__ import main
-from sim.campaign import campaign
-from sim.fates import Fate
+from sim.campaigns.runner import campaign
+from sim.campaigns.standard import run_schedule
+from sim.faults.schedule import parse_schedule
+from sim.judge.fates import Fate
 from sim.scenarios.scenario import with_fates
-from sim.schedule import parse_schedule
-from sim.standard import run_schedule
 
 _ALL_CRASH = "g2 c1; 0 crash g1 +500; 0 crash g2 +500"
 

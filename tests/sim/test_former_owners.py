@@ -4,14 +4,14 @@ from __future__ import annotations
 
 import pytest
 
+from sim.campaigns.standard import run_schedule
 from sim.checkers.servability import has_another_ike_sa
-from sim.client import Client
-from sim.cluster import Cluster, ClusterSettings
-from sim.faults import Faults
-from sim.play import play
-from sim.schedule import parse_schedule
-from sim.standard import run_schedule
-from sim.virtual_clock import SECOND_NS
+from sim.engine.virtual_clock import SECOND_NS
+from sim.faults.injector import Faults
+from sim.faults.schedule import parse_schedule
+from sim.judge.play import play
+from sim.world.client import Client
+from sim.world.cluster import Cluster, ClusterSettings
 
 pytestmark = pytest.mark.usefixtures("standby")
 

@@ -2,8 +2,8 @@
 
 import pytest
 
-from sim.fates import Fate
-from sim.play import play
+from sim.judge.fates import Fate
+from sim.judge.play import play
 from tests.sim.test_quiet_clients import after, receives
 
 START = "g2 c1; 0 service lan; 0 quirk c1 host; 0 quirk c1 no-dpd"

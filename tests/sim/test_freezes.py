@@ -10,9 +10,9 @@ from gossipsa.core.drain import StopDrainRequested
 from gossipsa.core.model.inputs import DrainRequested
 from gossipsa.core.model.settings import TakeoverSettings
 from sim.addresses.service_cluster import ServiceCluster
-from sim.cluster import Cluster, ClusterSettings
-from sim.fates import Fate, find_fates
-from sim.virtual_clock import MILLISECOND_NS, SECOND_NS
+from sim.engine.virtual_clock import MILLISECOND_NS, SECOND_NS
+from sim.judge.fates import Fate, find_fates
+from sim.world.cluster import Cluster, ClusterSettings
 
 pytestmark = pytest.mark.usefixtures("standby")
 

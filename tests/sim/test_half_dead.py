@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import pytest
 
-from sim.network import DATAGRAM_TRAFFIC, STREAM_TRAFFIC, Traffic
 from sim.scenarios.scenario import Outcome, Scenario, Stage, run
+from sim.world.network import DATAGRAM_TRAFFIC, STREAM_TRAFFIC, Traffic
 
 
 def filtered(traffic: frozenset[Traffic], duration_s: float) -> tuple[str, Outcome]:

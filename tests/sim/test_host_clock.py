@@ -5,8 +5,8 @@ from __future__ import annotations
 from hypothesis import given
 from hypothesis import strategies as st
 
-from sim.host_clock import HostClock
-from sim.virtual_clock import SECOND_NS, VirtualClock
+from sim.engine.virtual_clock import SECOND_NS, VirtualClock
+from sim.world.host_clock import HostClock
 
 _steps = st.one_of(
     st.tuples(st.just("pass"), st.integers(0, 100 * SECOND_NS)),

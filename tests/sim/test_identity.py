@@ -11,10 +11,10 @@ from gossipsa.identifiers import Endpoint
 from gossipsa.wire.authority import add_successor, retire, revoke
 from gossipsa.wire.codec import encode
 from gossipsa.wire.signing import SigningKey
-from sim.cluster import MESH_PORT, Cluster, ClusterSettings
-from sim.faults import Faults
-from sim.mesh_authority import START_S, MeshAuthority
-from sim.virtual_clock import SECOND_NS
+from sim.engine.virtual_clock import SECOND_NS
+from sim.faults.injector import Faults
+from sim.world.cluster import MESH_PORT, Cluster, ClusterSettings
+from sim.world.mesh_authority import START_S, MeshAuthority
 from tests.sim.operators import hand_over, restart
 
 SUCCESSOR = SigningKey.from_seed(b"successor" + bytes(23))

@@ -6,10 +6,10 @@ import pytest
 
 from sim.checkers import Patience
 from sim.checkers.replays import NoReplayBeyondBound
-from sim.cluster import Cluster, ClusterSettings
-from sim.faults import Faults
-from sim.network import STREAM_TRAFFIC
-from sim.virtual_clock import SECOND_NS
+from sim.engine.virtual_clock import SECOND_NS
+from sim.faults.injector import Faults
+from sim.world.cluster import Cluster, ClusterSettings
+from sim.world.network import STREAM_TRAFFIC
 
 pytestmark = pytest.mark.usefixtures("standby")
 

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import pytest
 
+from sim.campaigns.standard import run_schedule
+from sim.faults.schedule import parse_schedule
 from sim.install.step_faults import PROCEDURES
-from sim.schedule import parse_schedule
-from sim.standard import run_schedule
 
 _CAUSES = {
     "install": "0 defer off; 100 crash g1 +4000",

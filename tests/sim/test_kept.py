@@ -7,11 +7,11 @@ from pathlib import Path
 
 import pytest
 
-from sim.kept import Kept, draw_near_kept, kept_schedules, look_through, run_kept
-from sim.marks import MarkError, marked_lines, watched
-from sim.schedule import parse_schedule
-from sim.standard import run_schedule
-from sim.standby import is_armed, with_standby
+from sim.campaigns.kept import Kept, draw_near_kept, kept_schedules, look_through, run_kept
+from sim.campaigns.marks import MarkError, marked_lines, watched
+from sim.campaigns.standard import run_schedule
+from sim.campaigns.standby import is_armed, with_standby
+from sim.faults.schedule import parse_schedule
 from tests.sim.test_unnamed_ike_sa import RUNS
 
 SCHEDULES = kept_schedules()

@@ -1,7 +1,7 @@
 """Schedules of docs/internals/known-races.md. If one ends better than it says here, update that page."""
 
-from sim.fates import Fate
-from sim.play import play
+from sim.judge.fates import Fate
+from sim.judge.play import play
 
 
 def test_response_that_a_flapping_route_gives_to_the_other_holder_ends_the_session():

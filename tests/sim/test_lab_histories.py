@@ -6,11 +6,11 @@ import pytest
 
 from gossipsa.core.drain import StopDrainRequested
 from gossipsa.core.gateway import Gateway
-from sim.fates import Fate
-from sim.habits import Lull
-from sim.schedule import parse_schedule
-from sim.standard import prepare_schedule
-from sim.virtual_clock import SECOND_NS
+from sim.campaigns.standard import prepare_schedule
+from sim.engine.virtual_clock import SECOND_NS
+from sim.faults.schedule import parse_schedule
+from sim.judge.fates import Fate
+from sim.world.habits import Lull
 from tests.releases.earlier_cores import FourthCore
 from tests.sim.test_quiet_clients import QUIET, after, events_of, receives
 

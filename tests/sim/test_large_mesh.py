@@ -6,9 +6,9 @@ import pytest
 
 from gossipsa.core.failover.recovery import recovery_source as returns
 from gossipsa.core.replication.recovery_requester import ASKED_MAX
-from sim.cluster import Cluster, ClusterSettings
-from sim.faults import Faults
-from sim.virtual_clock import SECOND_NS
+from sim.engine.virtual_clock import SECOND_NS
+from sim.faults.injector import Faults
+from sim.world.cluster import Cluster, ClusterSettings
 
 GATEWAYS = ASKED_MAX + 4
 CLIENTS_EACH = 4

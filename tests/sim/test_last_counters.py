@@ -3,8 +3,8 @@
 import pytest
 
 from gossipsa.core.failover.keys.numbers import RaisedCeilings
-from sim.schedule import parse_schedule
-from sim.standard import run_schedule
+from sim.campaigns.standard import run_schedule
+from sim.faults.schedule import parse_schedule
 
 
 @pytest.mark.parametrize("by", ["lan", "route"])

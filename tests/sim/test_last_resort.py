@@ -8,11 +8,11 @@ from gossipsa.backends.memory.sad import Operation
 from gossipsa.core.model.inputs import DrainRequested
 from gossipsa.core.model.settings import TakeoverSettings
 from sim.addresses.service_cluster import ServiceCluster
-from sim.cluster import Cluster, ClusterSettings
-from sim.fates import Fate, find_fates
-from sim.faults import Faults
-from sim.habits import Quirk
-from sim.virtual_clock import MILLISECOND_NS, SECOND_NS
+from sim.engine.virtual_clock import MILLISECOND_NS, SECOND_NS
+from sim.faults.injector import Faults
+from sim.judge.fates import Fate, find_fates
+from sim.world.cluster import Cluster, ClusterSettings
+from sim.world.habits import Quirk
 
 pytestmark = pytest.mark.usefixtures("standby")
 

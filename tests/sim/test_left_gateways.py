@@ -6,10 +6,10 @@ import pytest
 
 from gossipsa.core.model import effects
 from gossipsa.core.model.settings import TakeoverSettings
-from sim.cluster import Cluster, ClusterSettings
-from sim.driver import Driver
-from sim.faults import Faults
-from sim.virtual_clock import MILLISECOND_NS, SECOND_NS
+from sim.engine.virtual_clock import MILLISECOND_NS, SECOND_NS
+from sim.faults.injector import Faults
+from sim.world.cluster import Cluster, ClusterSettings
+from sim.world.driver import Driver
 
 pytestmark = pytest.mark.usefixtures("standby")
 

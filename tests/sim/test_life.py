@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import pytest
 
+from sim.engine.virtual_clock import SECOND_NS
+from sim.judge.play import judge, play
 from sim.life.campaign import draw_life_schedule
-from sim.play import judge, play
-from sim.virtual_clock import SECOND_NS
 
 LAN = "g2 c1; 0 service lan"
 LONG_CHILD = "0 lifetimes c1 child.rekey_time=40 child.life_time=600 child.rand_time=0"

@@ -8,12 +8,12 @@ from gossipsa.core.model import effects, inputs
 from gossipsa.core.model.ends import TerminateClient
 from gossipsa.core.model.lifetimes import ExpireChild
 from gossipsa.core.model.outcomes import BlockClient
-from sim.driver import Driver
+from sim.engine.virtual_clock import SECOND_NS
+from sim.faults.schedule import ScheduleError
 from sim.install.ike_adapter import SimulatedIkeAdapter
 from sim.install.kernel_adapter import SimulatedKernelAdapter
-from sim.play import play
-from sim.schedule import ScheduleError
-from sim.virtual_clock import SECOND_NS
+from sim.judge.play import play
+from sim.world.driver import Driver
 
 PAIR = "g2 c1; 0 service lan; 0 quirk c1 host; 0 quirk c1 no-dpd"
 MOVED = f"{PAIR}; 0 lifetimes c1 rekey_time=20 over_time=5 rand_time=0; 10000 drain g1 +1000; 25000 end"

@@ -10,9 +10,9 @@ from gossipsa.core.model.outbox import Outbox
 from gossipsa.core.model.settings import TakeoverSettings
 from gossipsa.core.timers import BACKLOG_AT_ONCE
 from sim.addresses.service_cluster import ServiceCluster
-from sim.cluster import Cluster, ClusterSettings
-from sim.faults import Faults
-from sim.virtual_clock import SECOND_NS
+from sim.engine.virtual_clock import SECOND_NS
+from sim.faults.injector import Faults
+from sim.world.cluster import Cluster, ClusterSettings
 
 CLIENTS = 300
 SLOTS = 16

@@ -8,11 +8,11 @@ from gossipsa.core.model.settings import AddressSettings
 from sim.addresses.service_cluster import SERVICE_NETWORK, ServiceCluster
 from sim.checkers import Violation
 from sim.checkers.quiet_day import DayIsQuiet
-from sim.cluster import ClusterSettings
-from sim.faults import Faults
-from sim.network import Weather
-from sim.virtual_clock import MILLISECOND_NS as MS
-from sim.virtual_clock import SECOND_NS as S
+from sim.engine.virtual_clock import MILLISECOND_NS as MS
+from sim.engine.virtual_clock import SECOND_NS as S
+from sim.faults.injector import Faults
+from sim.world.cluster import ClusterSettings
+from sim.world.network import Weather
 
 
 class ManyAddresses(ServiceCluster):

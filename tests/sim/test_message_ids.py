@@ -10,13 +10,13 @@ from gossipsa.core.failover.message_ids import used_message_ids
 from gossipsa.core.failover.message_ids.used_message_ids import UsedMessageIds
 from gossipsa.core.failover.repair.repairs import Repairs
 from gossipsa.core.failover.state.client_context import MessageIds
+from sim.campaigns.standard import prepare_schedule
 from sim.checkers.ike_answers import QuestionsAreAnswered
-from sim.fates import Fate
+from sim.engine.virtual_clock import MILLISECOND_NS, SECOND_NS
+from sim.faults.schedule import parse_schedule
+from sim.judge.fates import Fate
 from sim.mutations.mutation import patched
 from sim.scenarios.scenario import with_fates
-from sim.schedule import parse_schedule
-from sim.standard import prepare_schedule
-from sim.virtual_clock import MILLISECOND_NS, SECOND_NS
 
 pytestmark = pytest.mark.usefixtures("standby")
 

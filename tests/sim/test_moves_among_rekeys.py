@@ -7,11 +7,11 @@ from dataclasses import replace
 import pytest
 
 from gossipsa.core.model.settings import TakeoverSettings
-from sim.client import Client
-from sim.cluster import Cluster, ClusterSettings
+from sim.engine.virtual_clock import MILLISECOND_NS, SECOND_NS
 from sim.scenarios import SCENARIOS
 from sim.scenarios.scenario import run
-from sim.virtual_clock import MILLISECOND_NS, SECOND_NS
+from sim.world.client import Client
+from sim.world.cluster import Cluster, ClusterSettings
 
 pytestmark = pytest.mark.usefixtures("standby")
 

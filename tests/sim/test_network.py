@@ -4,10 +4,10 @@ from __future__ import annotations
 
 import pytest
 
-from sim.network import DATAGRAM_TRAFFIC, MESH_TRAFFIC, STREAM_TRAFFIC, Network, Traffic, Weather
-from sim.random_streams import RandomStreams
-from sim.trace import Trace
-from sim.virtual_clock import SECOND_NS, VirtualClock
+from sim.engine.random_streams import RandomStreams
+from sim.engine.trace import Trace
+from sim.engine.virtual_clock import SECOND_NS, VirtualClock
+from sim.world.network import DATAGRAM_TRAFFIC, MESH_TRAFFIC, STREAM_TRAFFIC, Network, Traffic, Weather
 
 
 class Wire:

@@ -12,10 +12,10 @@ from sim.addresses.service_cluster import ServiceCluster
 from sim.checkers import Patience
 from sim.checkers.sequence_numbers import NumbersAreUsedOnce
 from sim.checkers.service import NothingLeavesUnsealed
-from sim.cluster import Cluster, ClusterSettings
-from sim.faults import Faults
-from sim.habits import Quirk
-from sim.virtual_clock import SECOND_NS
+from sim.engine.virtual_clock import SECOND_NS
+from sim.faults.injector import Faults
+from sim.world.cluster import Cluster, ClusterSettings
+from sim.world.habits import Quirk
 
 pytestmark = pytest.mark.usefixtures("standby")
 

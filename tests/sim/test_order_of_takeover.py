@@ -5,10 +5,10 @@ from __future__ import annotations
 import pytest
 
 from gossipsa.core.model.settings import TakeoverSettings
-from sim.client import Client
-from sim.cluster import Cluster, ClusterSettings
-from sim.faults import Faults
-from sim.virtual_clock import SECOND_NS
+from sim.engine.virtual_clock import SECOND_NS
+from sim.faults.injector import Faults
+from sim.world.client import Client
+from sim.world.cluster import Cluster, ClusterSettings
 
 pytestmark = pytest.mark.usefixtures("standby")
 

@@ -3,9 +3,9 @@
 from gossipsa.core.model.failover_messages import ClaimVerdict, ClientClaim
 from gossipsa.core.model.inputs import ClientChanged
 from gossipsa.identifiers import ClientId, Epoch, GatewayName
-from sim.cluster import Cluster, ClusterSettings
-from sim.faults import Faults
-from sim.virtual_clock import SECOND_NS
+from sim.engine.virtual_clock import SECOND_NS
+from sim.faults.injector import Faults
+from sim.world.cluster import Cluster, ClusterSettings
 
 
 def _parts(cluster, gateway):

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import pytest
 
-from sim.schedule import parse_schedule
-from sim.standard import run_schedule
+from sim.campaigns.standard import run_schedule
+from sim.faults.schedule import parse_schedule
 
 _SCHEDULE = (
     "g4 c12; 0 timers short; 0 share off; 0 defer off; 0 service lan; 0 weather loss=8 late_ms=80 "

@@ -7,11 +7,11 @@ from typing import Any
 import pytest
 
 from gossipsa.identifiers import IpAddress
-from sim.client import Client
-from sim.cluster import Cluster
+from sim.engine.virtual_clock import MILLISECOND_NS, SECOND_NS
 from sim.scenarios import SCENARIOS
 from sim.scenarios.scenario import WARM_UP_NS, run
-from sim.virtual_clock import MILLISECOND_NS, SECOND_NS
+from sim.world.client import Client
+from sim.world.cluster import Cluster
 
 pytestmark = pytest.mark.usefixtures("standby")
 

@@ -9,9 +9,9 @@ from gossipsa.core.model.effects import Effect
 from gossipsa.core.model.inputs import DatagramReceived, Input, TimerDue
 from gossipsa.identifiers import BootId, Endpoint
 from gossipsa.status import ClientStatus, GatewayStatus
-from sim.host_clock import HostClock
-from sim.process import BACKLOG_MAX, Process
-from sim.virtual_clock import MILLISECOND_NS, SECOND_NS, VirtualClock
+from sim.engine.virtual_clock import MILLISECOND_NS, SECOND_NS, VirtualClock
+from sim.world.host_clock import HostClock
+from sim.world.process import BACKLOG_MAX, Process
 
 
 class Recorder:

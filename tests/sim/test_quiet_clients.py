@@ -6,12 +6,12 @@ import pytest
 
 from gossipsa.core.gateway import Gateway
 from sim.addresses.service_cluster import SERVICE_NETWORK
-from sim.fates import Fate
-from sim.play import play
+from sim.campaigns.standard import prepare_schedule
+from sim.engine.virtual_clock import SECOND_NS
+from sim.faults.schedule import parse_schedule
+from sim.judge.fates import Fate
+from sim.judge.play import play
 from sim.scenarios.scenario import with_fates
-from sim.schedule import parse_schedule
-from sim.standard import prepare_schedule
-from sim.virtual_clock import SECOND_NS
 from tests.releases.earlier_cores import FourthCore
 
 QUIET = "0 quirk c1 host; 0 quirk c1 no-dpd"

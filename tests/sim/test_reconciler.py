@@ -4,10 +4,10 @@ from __future__ import annotations
 
 import pytest
 
-from sim.fates import Fate
+from sim.campaigns.standard import run_schedule
+from sim.faults.schedule import parse_schedule
+from sim.judge.fates import Fate
 from sim.scenarios.scenario import with_fates
-from sim.schedule import parse_schedule
-from sim.standard import run_schedule
 
 pytestmark = pytest.mark.usefixtures("standby")
 

@@ -5,8 +5,8 @@ from dataclasses import replace
 
 import pytest
 
-from sim.habits import draw_habits
-from sim.play import play
+from sim.judge.play import play
+from sim.world.habits import draw_habits
 
 
 def sessions_after(monkeypatch, faults, identity):
@@ -19,7 +19,7 @@ def sessions_after(monkeypatch, faults, identity):
             return draw_habits(random, number, **shares)
         return replace(draw_habits(random, number + 100, **shares), identity=identity)
 
-    monkeypatch.setattr("sim.cluster.draw_habits", with_next_address)
+    monkeypatch.setattr("sim.world.cluster.draw_habits", with_next_address)
     schedule = f"g4 c1; 0 service sites; 0 quirk c1 android; 0 quirk c1 nat; {faults}"
     outcome = play(schedule)
     assert not outcome.problem

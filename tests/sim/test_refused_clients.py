@@ -7,11 +7,11 @@ from collections.abc import Sequence
 from gossipsa.backends.ike_daemon import Answer, ImportClient
 from gossipsa.core.model.settings import TakeoverSettings
 from gossipsa.errors import IkeDaemonError
-from sim.cluster import Cluster, ClusterSettings
-from sim.driver import Driver
-from sim.faults import Faults
+from sim.engine.virtual_clock import SECOND_NS
+from sim.faults.injector import Faults
 from sim.install.ike_adapter import SimulatedIkeAdapter
-from sim.virtual_clock import SECOND_NS
+from sim.world.cluster import Cluster, ClusterSettings
+from sim.world.driver import Driver
 
 _RETRY_S = 10
 

@@ -12,11 +12,11 @@ from gossipsa.core.model.settings import ReplicationSettings
 from gossipsa.ikev2.nat_detection import NatCondition
 from gossipsa.ikev2.notify import Notify
 from gossipsa.ikev2.registry import NotifyType
-from sim import negotiation
-from sim.cluster import Cluster, ClusterSettings
-from sim.faults import Faults
+from sim.engine.virtual_clock import SECOND_NS
+from sim.faults.injector import Faults
 from sim.tickets.cluster import TicketCluster
-from sim.virtual_clock import SECOND_NS
+from sim.world import negotiation
+from sim.world.cluster import Cluster, ClusterSettings
 
 pytestmark = pytest.mark.usefixtures("standby")
 

@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 from sim.checkers.replays import Links
-from sim.cluster import SAMPLE_INTERVAL_NS
-from sim.virtual_clock import SECOND_NS
+from sim.engine.virtual_clock import SECOND_NS
+from sim.world.cluster import SAMPLE_INTERVAL_NS
 
 
 def _links(*stretches_s: tuple[float, float]) -> Links:

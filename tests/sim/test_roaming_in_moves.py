@@ -3,9 +3,9 @@
 import pytest
 
 from gossipsa.core.model.inputs import ClientChanged, IkeFrozen
-from sim.host import Host
-from sim.play import play
-from sim.virtual_clock import MILLISECOND_NS
+from sim.engine.virtual_clock import MILLISECOND_NS
+from sim.judge.play import play
+from sim.world.host import Host
 
 
 @pytest.mark.parametrize("service", ["sites", "lan"])

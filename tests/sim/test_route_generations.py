@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import pytest
 
-from sim.cluster import Cluster, ClusterSettings
-from sim.faults import Faults
-from sim.virtual_clock import SECOND_NS
+from sim.engine.virtual_clock import SECOND_NS
+from sim.faults.injector import Faults
+from sim.world.cluster import Cluster, ClusterSettings
 
 pytestmark = pytest.mark.usefixtures("standby")
 

@@ -9,9 +9,9 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from sim.fault_kinds import KINDS, draw_fault
-from sim.schedule import Fault, Schedule, ScheduleError, parse_schedule
-from sim.standard import draw_schedule, run_schedule
+from sim.campaigns.standard import draw_schedule, run_schedule
+from sim.faults.kinds import KINDS, draw_fault
+from sim.faults.schedule import Fault, Schedule, ScheduleError, parse_schedule
 
 GATEWAYS = ["g1", "g2", "g3"]
 CLIENTS = ["c1", "c2", "c3"]

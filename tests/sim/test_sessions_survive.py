@@ -4,12 +4,12 @@ from __future__ import annotations
 
 import pytest
 
-from sim.fates import Fate
+from sim.campaigns.standard import prepare_schedule, run_schedule
+from sim.engine.trace import Trace
+from sim.engine.virtual_clock import SECOND_NS
+from sim.faults.schedule import parse_schedule
+from sim.judge.fates import Fate
 from sim.scenarios.scenario import with_fates
-from sim.schedule import parse_schedule
-from sim.standard import prepare_schedule, run_schedule
-from sim.trace import Trace
-from sim.virtual_clock import SECOND_NS
 
 pytestmark = pytest.mark.usefixtures("standby")
 

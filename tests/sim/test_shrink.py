@@ -5,8 +5,8 @@ from __future__ import annotations
 from hypothesis import given
 from hypothesis import strategies as st
 
-from sim.schedule import Fault, Schedule
-from sim.shrink import shrink
+from sim.faults.schedule import Fault, Schedule
+from sim.faults.shrink import shrink
 
 
 def _schedule(*kinds: str) -> Schedule:

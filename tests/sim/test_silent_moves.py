@@ -7,15 +7,15 @@ from msgspec.structs import replace
 
 from gossipsa.core.gateway import Gateway
 from gossipsa.ikev2.header import decode_header
-from sim.client import Client
-from sim.cluster import Cluster
-from sim.fates import Fate
-from sim.observations import EspAccepted
-from sim.play import judge, play
+from sim.campaigns.standard import prepare_schedule
+from sim.engine.observations import EspAccepted
+from sim.engine.virtual_clock import SECOND_NS
+from sim.faults.schedule import parse_schedule
+from sim.judge.fates import Fate
+from sim.judge.play import judge, play
 from sim.scenarios.scenario import with_fates
-from sim.schedule import parse_schedule
-from sim.standard import prepare_schedule
-from sim.virtual_clock import SECOND_NS
+from sim.world.client import Client
+from sim.world.cluster import Cluster
 from tests.releases.earlier_cores import LatestCore, SixthCore
 
 PAIR = "g2 c1; 0 service lan; 0 quirk c1 host"

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import pytest
 
-from sim.schedule import parse_schedule
-from sim.standard import run_schedule
+from sim.campaigns.standard import run_schedule
+from sim.faults.schedule import parse_schedule
 
 pytestmark = pytest.mark.usefixtures("standby")
 

@@ -2,9 +2,9 @@
 
 import pytest
 
-from sim.fates import Fate
-from sim.play import play
-from sim.virtual_clock import MILLISECOND_NS, SECOND_NS
+from sim.engine.virtual_clock import MILLISECOND_NS, SECOND_NS
+from sim.judge.fates import Fate
+from sim.judge.play import play
 from tests.sim.test_tickets import SETTINGS, connected_to, goes_on, started
 
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from sim.speed import speed_table
+from sim.campaigns.speed import speed_table
 
 
 def test_each_size_has_its_speed(capsys: pytest.CaptureFixture[str]) -> None:

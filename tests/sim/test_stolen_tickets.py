@@ -22,9 +22,9 @@ from gossipsa.core.tickets.resuming import RESUMES_A_SECOND_MAX
 from gossipsa.identifiers import Endpoint
 from gossipsa.wire.signing import SigningKey
 from sim.checkers import Patience, watch
-from sim.host import Host
+from sim.engine.virtual_clock import MILLISECOND_NS, SECOND_NS
 from sim.tickets.eavesdropper import OverheardCluster
-from sim.virtual_clock import MILLISECOND_NS, SECOND_NS
+from sim.world.host import Host
 from tests.sim.test_tickets import SETTINGS
 
 THIEF = Endpoint(IPv4Address("203.0.113.66"), 4500)

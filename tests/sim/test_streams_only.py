@@ -5,9 +5,9 @@ from __future__ import annotations
 from ipaddress import IPv4Address
 
 from gossipsa.identifiers import Endpoint
-from sim.cluster import MESH_PORT, Cluster, ClusterSettings
-from sim.network import DATAGRAM_TRAFFIC
-from sim.virtual_clock import SECOND_NS
+from sim.engine.virtual_clock import SECOND_NS
+from sim.world.cluster import MESH_PORT, Cluster, ClusterSettings
+from sim.world.network import DATAGRAM_TRAFFIC
 
 
 def filtered(cluster: Cluster, name: str) -> None:

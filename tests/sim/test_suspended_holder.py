@@ -4,8 +4,8 @@ import pytest
 
 from gossipsa.core.clients.clients import Clients
 from sim.checkers.moves import NoDismissal
-from sim.fates import Fate
-from sim.play import play
+from sim.judge.fates import Fate
+from sim.judge.play import play
 
 
 @pytest.mark.parametrize(

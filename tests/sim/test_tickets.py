@@ -7,16 +7,16 @@ import dataclasses
 import pytest
 
 from gossipsa.core.model.settings import ReplicationSettings
+from sim.campaigns.standard import run_schedule
 from sim.checkers import Patience, watch
 from sim.checkers.ike_answers import QuestionsAreAnswered
-from sim.cluster import ClusterSettings
-from sim.faults import Faults
+from sim.engine.virtual_clock import MILLISECOND_NS, SECOND_NS
+from sim.faults.injector import Faults
 from sim.mutations.mutation import Mutation, search
-from sim.standard import run_schedule
 from sim.tickets.campaign import draw_ticket_schedule
 from sim.tickets.cluster import TicketCluster
 from sim.tickets.planted_bugs import PLANTED_BUGS
-from sim.virtual_clock import MILLISECOND_NS, SECOND_NS
+from sim.world.cluster import ClusterSettings
 
 SETTINGS = ClusterSettings(gateways=3, clients=3, replication=ReplicationSettings(replicas=0))
 

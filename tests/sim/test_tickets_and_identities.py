@@ -7,11 +7,11 @@ import pytest
 from gossipsa.core.model.settings import ReplicationSettings
 from gossipsa.wire.authority import revoke
 from sim.checkers import Patience, watch
-from sim.cluster import ClusterSettings
-from sim.faults import Faults
-from sim.mesh_authority import START_S
+from sim.engine.virtual_clock import SECOND_NS
+from sim.faults.injector import Faults
 from sim.tickets.cluster import TicketCluster
-from sim.virtual_clock import SECOND_NS
+from sim.world.cluster import ClusterSettings
+from sim.world.mesh_authority import START_S
 from tests.sim.operators import hand_over, restart
 
 _RENEWED_WITHIN_NS = 3 * SECOND_NS

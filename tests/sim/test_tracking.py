@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import pytest
 
+from sim.campaigns.standard import run_schedule
+from sim.faults.schedule import parse_schedule
 from sim.mutations.mutation import Mutation, search
-from sim.schedule import parse_schedule
-from sim.standard import run_schedule
 from sim.tracking.campaign import draw_tracking_schedule
 from sim.tracking.planted_bugs import PLANTED_BUGS
 

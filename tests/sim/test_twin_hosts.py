@@ -5,8 +5,8 @@ from __future__ import annotations
 import pytest
 
 from gossipsa.core.gateway import Gateway
-from sim.cluster import Cluster, ClusterSettings
-from sim.virtual_clock import SECOND_NS
+from sim.engine.virtual_clock import SECOND_NS
+from sim.world.cluster import Cluster, ClusterSettings
 from tests.hostile.memory import containers_of
 
 _OLDER, _NEWER = "g4", "g5"

@@ -12,13 +12,13 @@ from gossipsa.daemon.features.history.recorder import Recorder
 from sim.addresses.campaign import draw_sites_schedule
 from sim.addresses.service_cluster import SERVICE_NETWORK
 from sim.addresses.sites import SitesCluster
+from sim.campaigns.standard import prepare_schedule
 from sim.checkers.checker import Checker, Patience
-from sim.driver import Driver
-from sim.fates import Fate
-from sim.play import play
-from sim.schedule import Fault, Schedule, parse_schedule
-from sim.standard import prepare_schedule
-from sim.virtual_clock import SECOND_NS
+from sim.engine.virtual_clock import SECOND_NS
+from sim.faults.schedule import Fault, Schedule, parse_schedule
+from sim.judge.fates import Fate
+from sim.judge.play import play
+from sim.world.driver import Driver
 
 SITES = "0 service sites"
 SPLIT = "2000 divide g1,g2|g3,g4 +20000"
@@ -238,7 +238,7 @@ def test_drain_in_a_partition_leaves_the_other_sites_clients_alone(seed):
 
 
 def test_treating_a_routed_address_as_one_on_a_lan_breaks_the_clients_that_stayed(monkeypatch):
-    monkeypatch.setattr("sim.standard.forwards_early", lambda _: True)
+    monkeypatch.setattr("sim.campaigns.standard.forwards_early", lambda _: True)
     outcome = play(f"g4 c4; {SITES}; 0 quirk c1 nat; {phone('c3')}; {SPLIT}", 1)
     assert outcome.violation.checker == "RepliesArrive"
 

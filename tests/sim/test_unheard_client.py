@@ -4,11 +4,11 @@ from __future__ import annotations
 
 import pytest
 
-from sim.client import Client
-from sim.cluster import Cluster
-from sim.host import Host
-from sim.schedule import parse_schedule
-from sim.standard import run_schedule
+from sim.campaigns.standard import run_schedule
+from sim.faults.schedule import parse_schedule
+from sim.world.client import Client
+from sim.world.cluster import Cluster
+from sim.world.host import Host
 
 pytestmark = pytest.mark.usefixtures("standby")
 

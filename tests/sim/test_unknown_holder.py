@@ -2,9 +2,9 @@
 
 from gossipsa.core.addresses.places import AddressPlaces
 from gossipsa.core.failover.takeover.priority import TakeoverPriority
-from sim.fates import Fate
-from sim.marks import watched
-from sim.play import play
+from sim.campaigns.marks import watched
+from sim.judge.fates import Fate
+from sim.judge.play import play
 
 MARK = "released-before-its-address-came"
 

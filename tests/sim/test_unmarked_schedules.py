@@ -4,11 +4,11 @@ from __future__ import annotations
 
 import pytest
 
-from sim.play import play
-from sim.schedule import parse_schedule
-from sim.sequential_ivs import SequentialIvs
-from sim.standard import run_schedule
-from sim.standby import is_armed, with_standby
+from sim.campaigns.standard import run_schedule
+from sim.campaigns.standby import is_armed, with_standby
+from sim.faults.schedule import parse_schedule
+from sim.judge.play import play
+from sim.world.sequential_ivs import SequentialIvs
 
 RUNS = {
     "drained gateway has a lane left after sharing with the rebooted owner": (

@@ -6,9 +6,9 @@ import pytest
 from msgspec.structs import replace
 
 from gossipsa.core.model.failover_messages import Ownership
-from sim.marks import watched
-from sim.schedule import parse_schedule
-from sim.standard import run_schedule
+from sim.campaigns.marks import watched
+from sim.campaigns.standard import run_schedule
+from sim.faults.schedule import parse_schedule
 
 RUNS = {
     "found-client-claimed": (

@@ -6,14 +6,14 @@ import pytest
 
 from gossipsa.core.failover.repair.repairs import Repairs
 from gossipsa.daemon.health.summary import assess
-from sim.corruption import CORRUPTIONS
-from sim.fates import Fate
-from sim.play import play
-from sim.repairs import repairs_in
+from sim.campaigns.standard import prepare_schedule
+from sim.engine.virtual_clock import SECOND_NS
+from sim.faults.corruption import CORRUPTIONS
+from sim.faults.schedule import parse_schedule
+from sim.judge.fates import Fate
+from sim.judge.play import play
+from sim.judge.repairs import repairs_in
 from sim.scenarios.scenario import with_fates
-from sim.schedule import parse_schedule
-from sim.standard import prepare_schedule
-from sim.virtual_clock import SECOND_NS
 
 PAIR, SITES = "g2 c1; 0 service lan; 0 quirk c1 host", "g2 c2; 0 service sites"
 LONG = "90000 nofilter g1"

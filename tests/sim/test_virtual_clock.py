@@ -7,7 +7,7 @@ from functools import partial
 from hypothesis import given
 from hypothesis import strategies as st
 
-from sim.virtual_clock import VirtualClock
+from sim.engine.virtual_clock import VirtualClock
 
 
 @given(delays_ns=st.lists(st.integers(0, 5), max_size=30))

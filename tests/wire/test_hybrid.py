@@ -11,8 +11,8 @@ from gossipsa.core.gateway import Gateway
 from gossipsa.daemon.doctor.mesh_checks import check_key_exchange
 from gossipsa.wire import hybrid as _hybrid
 from gossipsa.wire.sessions import Channel, SealError, Sessions
-from sim.schedule import parse_schedule
-from sim.standard import draw_schedule, run_schedule
+from sim.campaigns.standard import draw_schedule, run_schedule
+from sim.faults.schedule import parse_schedule
 from tests.hostile.rig import Rig
 from tests.releases.earlier_cores import CoreBefore, FirstCore, FourthCore
 from tests.releases.earlier_release import NoHistoryError

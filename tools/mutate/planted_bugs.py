@@ -42,7 +42,7 @@ PLANTED_BUGS = {
         "core/failover/keys/lane_sharing.py",
         "message.number <= self._last",
         "message.number < self._last",
-        "tests/core/failover/numbering/test_lane_sharing.py"
+        "tests/core/failover/keys/test_lane_sharing.py"
         "::test_lane_that_was_passed_on_returns_only_with_a_newer_share",
     ),
     "share_floor_forgets_own_range": PlantedBug(
@@ -144,7 +144,7 @@ PLANTED_BUGS = {
         "core/failover/repair/dropped_packets.py",
         " or not _is_authentic_traffic(record.state, child, sample.packet, sequence)",
         "",
-        "tests/core/failover/outcome/test_dropped_packets.py::test_other_packets_are_no_evidence",
+        "tests/core/failover/repair/test_dropped_packets.py::test_other_packets_are_no_evidence",
     ),
     "unknown_keys_reinstalled": PlantedBug(
         "core/failover/takeover/reinstallations.py",
@@ -157,7 +157,7 @@ PLANTED_BUGS = {
         "core/addresses/places.py",
         " and self._known[address].since_ns <= at_ns",
         "",
-        "tests/core/failover/outcome/test_unserved_clients.py"
+        "tests/core/failover/repair/test_unserved_clients.py"
         "::test_refusal_counts_only_if_the_host_had_the_address_during_the_whole_reading",
     ),
 }

@@ -14,8 +14,8 @@ import pytest
 
 from tests.backends.kernel.rigs import UNDER_TEST, WITH_ESP, WITHOUT_ESP
 from tests.lab import systems
-from tests.lab.conftest import SYSTEMS
 from tests.lab.kernel import KernelUnavailableError, prepare, run_job
+from tests.system.conftest import SYSTEMS
 
 REPOSITORY = Path(__file__).resolve().parents[3]
 _HERE = Path(__file__).parent

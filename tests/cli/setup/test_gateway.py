@@ -33,7 +33,7 @@ from gossipsa.status import MemberStatus
 from gossipsa.wire.levels import OLDEST_LEVEL
 from tests.backends.strongswan.real_charon import needs_charon
 from tests.cli.gateway_host import PLUGINS
-from tests.cli.host_setup.test_restart import SITE
+from tests.cli.setup.plan.test_restart import SITE
 
 pytestmark = needs_charon
 

@@ -3,11 +3,11 @@
 import pytest
 
 from sim.addresses.service_cluster import SERVICE_NETWORK, ServiceCluster
-from sim.cluster import ClusterSettings
-from sim.faults import Faults
-from sim.schedule import parse_schedule
-from sim.standard import run_schedule
-from sim.virtual_clock import SECOND_NS
+from sim.campaigns.standard import run_schedule
+from sim.engine.virtual_clock import SECOND_NS
+from sim.faults.injector import Faults
+from sim.faults.schedule import parse_schedule
+from sim.world.cluster import ClusterSettings
 
 
 def served_by(schedule, seed):

@@ -4,9 +4,9 @@ import pytest
 
 from gossipsa.core.model.inputs import ClientChanged
 from sim.addresses.service_cluster import ServiceCluster
-from sim.cluster import ClusterSettings
-from sim.faults import Faults
-from sim.virtual_clock import SECOND_NS
+from sim.engine.virtual_clock import SECOND_NS
+from sim.faults.injector import Faults
+from sim.world.cluster import ClusterSettings
 
 
 @pytest.fixture

@@ -10,7 +10,7 @@ from gossipsa.core.inspection.client_search import names_of
 from gossipsa.daemon.admin.session_search import search_texts, sessions_among
 from gossipsa.ipsec.security_association import Identity
 from gossipsa.plain_text import plain
-from tests.core.test_client_search import DN, client, is_found
+from tests.core.inspection.test_client_search import DN, client, is_found
 
 
 def sessions(typed, identity):

@@ -2,7 +2,7 @@
 
     python -m tests.lab.acceptance.drill DEPLOYMENT --image DIRECTORY --package FILE --results DIRECTORY
 
-It only observes. `tests/lab/test_acceptance.py` judges the findings.
+It only observes. `tests/system/test_acceptance.py` judges the findings.
 """
 
 import argparse

@@ -1,6 +1,6 @@
 """From keepalived to gossipsa and back, judged by clients. Runs inside the lab's kernel, like `drill`.
 
-Each check has a name, and `tests/lab/test_migration.py` requires all to pass.
+Each check has a name, and `tests/system/test_migration.py` requires all to pass.
 """
 
 import argparse

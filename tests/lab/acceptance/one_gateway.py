@@ -1,6 +1,6 @@
 """From one gateway to a pair, by an operator who has only SSH. Runs inside the lab's kernel, like `drill`.
 
-Each check has a name, and `tests/lab/test_one_gateway.py` requires all to pass.
+Each check has a name, and `tests/system/test_one_gateway.py` requires all to pass.
 """
 
 import argparse

@@ -1,6 +1,6 @@
 """Stops of strongSwan that the fault matrix does not cover. Runs inside the lab's kernel, like `drill`.
 
-It only observes. `tests/lab/test_stops.py` judges the findings.
+It only observes. `tests/system/test_stops.py` judges the findings.
 """
 
 import argparse

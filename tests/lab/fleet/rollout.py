@@ -1,6 +1,6 @@
 """Builds, reconfigures and upgrades a mesh with Ansible, then boots a fourth gateway that cloud-init enrols.
 
-Runs inside the lab's kernel, and only observes. `tests/lab/test_fleet.py` judges the findings.
+Runs inside the lab's kernel, and only observes. `tests/system/test_fleet.py` judges the findings.
 """
 
 import argparse

@@ -6,9 +6,9 @@ import pytest
 from gossipsa.core.failover.state.redirect import with_endpoints
 from gossipsa.core.model.inputs import ClientChanged
 from gossipsa.ikev2.nat_detection import NatCondition
-from sim.cluster import Cluster, ClusterSettings
-from sim.faults import Faults
-from sim.virtual_clock import SECOND_NS
+from sim.engine.virtual_clock import SECOND_NS
+from sim.faults.injector import Faults
+from sim.world.cluster import Cluster, ClusterSettings
 
 
 def pair():

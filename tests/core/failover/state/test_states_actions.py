@@ -1,8 +1,8 @@
 """A running gateway has an action for every state in which it must act."""
 
 from gossipsa.core.failover.state.states import TRANSITIONS, State
-from sim.schedule import parse_schedule
-from sim.standard import run_schedule
+from sim.campaigns.standard import run_schedule
+from sim.faults.schedule import parse_schedule
 
 
 def test_every_state_is_bound() -> None:

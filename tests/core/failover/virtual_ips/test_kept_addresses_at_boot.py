@@ -6,8 +6,8 @@ import pytest
 
 from gossipsa.core.failover.virtual_ips.kept_addresses import KeptAddresses
 from gossipsa.identifiers import IpAddress
-from sim.schedule import parse_schedule
-from sim.standard import run_schedule
+from sim.campaigns.standard import run_schedule
+from sim.faults.schedule import parse_schedule
 
 _SEED = 2
 """With this seed the client has a virtual IP."""

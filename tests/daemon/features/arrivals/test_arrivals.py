@@ -1,4 +1,4 @@
-"""The logic of the neighbour proxy and of updown calls. tests/lab/test_arrivals.py runs them for real."""
+"""The logic of the neighbour proxy and of updown calls. tests/system/test_arrivals.py runs them for real."""
 
 from __future__ import annotations
 

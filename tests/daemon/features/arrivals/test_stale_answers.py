@@ -1,4 +1,4 @@
-"""The filter of farp's answers on this machine's kernel. tests/lab/test_arrivals.py adds charon."""
+"""The filter of farp's answers on this machine's kernel. tests/system/test_arrivals.py adds charon."""
 
 import os
 import shutil

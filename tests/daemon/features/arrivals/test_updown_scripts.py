@@ -1,4 +1,4 @@
-"""When gossipsa runs an updown script. tests/lab/test_arrivals.py compares the variables with charon's."""
+"""When gossipsa runs an updown script. tests/system/test_arrivals.py compares the variables with charon's."""
 
 from __future__ import annotations
 

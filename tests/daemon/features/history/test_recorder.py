@@ -4,9 +4,9 @@ import pytest
 
 from gossipsa.core.model.effects import Report
 from gossipsa.daemon.features.history.recorder import Recorder
-from sim.schedule import parse_schedule
-from sim.standard import prepare_schedule
-from sim.virtual_clock import SECOND_NS
+from sim.campaigns.standard import prepare_schedule
+from sim.engine.virtual_clock import SECOND_NS
+from sim.faults.schedule import parse_schedule
 
 
 @pytest.mark.parametrize(

@@ -1,4 +1,4 @@
-"""Real daemons drain before a stop of strongSwan. tests/lab/test_stops.py adds systemd and addresses."""
+"""Real daemons drain before a stop of strongSwan. tests/system/test_stops.py adds systemd and addresses."""
 
 import trio
 

@@ -2,7 +2,7 @@
 
     python -m tests.lab.acceptance.changes.run [HEADING ...] --image DIR --package FILE --results DIR
 
-`tests/lab/test_routine_changes.py` judges the findings.
+`tests/system/test_routine_changes.py` judges the findings.
 """
 
 import argparse

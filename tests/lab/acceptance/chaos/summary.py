@@ -2,7 +2,7 @@
 
 import time
 
-from sim.results import Source, Summary
+from sim.campaigns.results import Source, Summary
 from tests.lab.acceptance.chaos.history import History
 from tests.lab.acceptance.chaos.judge import exceptions, violations
 from tests.lab.acceptance.chaos.record import Record

@@ -1,0 +1,1 @@
+"""Runs many seeds, or the kept schedules, and summarises the results."""

@@ -1,1 +1,0 @@
-"""Clients behind NAT, with or without the client agent's pinholes. See `masquerade`."""

@@ -1,0 +1,1 @@
+"""What makes a run deterministic and observable: the clock, random streams and the trace."""

@@ -1,0 +1,1 @@
+"""Plays a schedule, and decides what became of each client and why."""

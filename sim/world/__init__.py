@@ -1,0 +1,1 @@
+"""What is simulated: hosts, kernels, IKE daemons, the network and clients."""
