@@ -3,7 +3,7 @@
 There are eight packages. Each imports only packages further down this list.
 
 - `cli`: the `gossipsa` command, including the web page and the demo.
-- `client`: the client agent, which keeps NAT pinholes open and stores a ticket.
+- `agent`: the client agent, which keeps NAT pinholes open and stores a ticket.
 - `daemon`: runs the core with real sockets and a real clock; configuration, admin socket, metrics, `doctor`.
 - `backends`: adapters to charon, the kernel and the network.
 - `core`: all decisions, without IO: membership, replication, failover, service addresses and tickets.
@@ -14,7 +14,7 @@ There are eight packages. Each imports only packages further down this list.
 Beside them:
 
 - What programs see: `api`, and the schemas `status`, `examination` and `client_events`.
-- What operators supply: `_input` (settings), `key_files` and `file_kinds`.
+- What operators supply: `config_files` (settings), `key_files` and `file_kinds`.
 - What all packages share: `identifiers`, `errors` and `plain_text`.
 
 Start with docs/internals/architecture.md, then read `core.gateway`.

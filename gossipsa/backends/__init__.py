@@ -9,6 +9,6 @@ interfaces, `ike_daemon` and `kernel.backend`, and then `install`, which combine
 - `addresses`: adds, announces and removes service addresses.
 - `guards`: keeps traffic for moved clients from leaving unencrypted.
 - `ha_guard`: keeps local users away from the HA link, which carries keys.
-- `_netlink`, `_packets`: what all of these use to talk to the kernel, and to build and filter packets.
+- `netlink`, `packets`: what all of these use to talk to the kernel, and to build and filter packets.
 - `services`, `batches`: helpers for systemd and for batching in trio.
 """

@@ -3,7 +3,7 @@
 docs/internals/protocol.md specifies the formats. Start with `sessions` for the transport, or with `keyring`
 for the trust model.
 
-- Encoding: `codec`, `levels` (compatibility with older releases), `text_form`, `_relayed`.
+- Encoding: `codec`, `levels` (compatibility with older releases), `text_form`, `relayed`.
 - Trust: `identity`, `trust`, `authority`, `enrolment`, `enrolment_key`, `keyring`, `calendar`.
 - Keys: `gateway_keys`, `key_pair`, `signing`.
 - First contact and handshakes: `introduction`, `handshake`, `greetings`, `noise`, `noise_handshake`,

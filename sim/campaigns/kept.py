@@ -1,7 +1,7 @@
 """Regression schedules: each once found a bug, and lists the places in the core that it must reach.
 
-A file has a line `SEED: SCHEDULE`, then one mark per line (`sim/campaigns/marks.py`). If a change to the core makes a
-schedule miss its marks, `aim` finds another seed that reaches them.
+A file has a line `SEED: SCHEDULE`, then one mark per line (`sim/campaigns/marks.py`). If a change to the
+core makes a schedule miss its marks, `aim` finds another seed that reaches them.
 """
 
 from __future__ import annotations

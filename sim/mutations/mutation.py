@@ -35,7 +35,7 @@ class Mutation:
     plant: Planted
     """A context manager that plants the bug, and yields extra arguments for `run`."""
     judge: Callable[..., tuple[Outcome, object]] | None = None
-    """`sim.judge.play.judge`, for a bug that only it finds. `where` is then a schedule, and runs as written."""
+    """`sim.judge.play.judge`, for a bug that only it finds. `where` is then a schedule, run as written."""
     first_seed: int = 0
     """The seed at which the test starts, to keep it short. The table always starts at 0."""
 

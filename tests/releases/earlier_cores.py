@@ -8,10 +8,10 @@ from __future__ import annotations
 
 import importlib
 import inspect
-import os
 import re
 import sys
 from collections.abc import Callable, Iterable
+from difflib import SequenceMatcher
 from enum import Enum
 from functools import cache, partial
 from pathlib import Path
@@ -169,8 +169,9 @@ def _counterpart(kind: type, to: str) -> type | None:
         for name, module in list(sys.modules.items())
         if name.partition(".")[0] == to and isinstance(other := vars(module).get(kind.__name__), type)
     }
-    path = kind.__module__[::-1]
-    return max(found, key=lambda it: len(os.path.commonprefix([it.__module__[::-1], path])), default=None)
+    return max(
+        found, key=lambda it: SequenceMatcher(a=it.__module__, b=kind.__module__).ratio(), default=None
+    )
 
 
 @cache

@@ -5,7 +5,7 @@ and IKEv2 messages with them over UDP. Start with `run`, which kills one gateway
 observe. `playground` keeps the mesh running behind the web page, where the user causes the failures.
 
 - The command: `command`, `arguments`, `interruption`, and `playground_page` for --web.
-- Service address and reboot: `_service_address`, `_pair`.
+- Service address and reboot: `service_address`, `pair`.
 - Gateways: `mesh_files`, `mesh_authority`, `gateway_processes`, `own_network`, `happenings` (their events).
 - Clients: `client`, `client_states`, `traffic`, `inner_packet`.
 - Results: `observation`, `analysis`, `timeline`, `report`, `picture`, `drawing`.

@@ -5,5 +5,5 @@
 - `events`, with `event_stream` to poll the mesh.
 - One module each: `checking`, `clients`, `doctor`, `members`, `metrics`, `rehearse`.
 
-The web page uses some of these modules too. Only rehearse --for-real changes anything: see `_operate`.
+The web page uses some of these modules too. Only rehearse --for-real changes anything: see `operate`.
 """

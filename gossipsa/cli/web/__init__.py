@@ -2,7 +2,7 @@
 
 Start with `server`, which answers HTTP requests with data from `watch`. That module queries the daemon and
 caches the results: `outlook` (the current state), `history` (graphs) and `films` (takeover timelines).
-`_client_total` counts clients, `_moves` sums up switchovers, and `_routine` selects the events to hide.
+`client_total` counts clients, `moves` sums up switchovers, and `routine` selects the events to hide.
 
-`_command` is `gossipsa page`, and `assets` has the files that the browser loads.
+`command` is `gossipsa page`, and `assets` has the files that the browser loads.
 """

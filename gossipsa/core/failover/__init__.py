@@ -4,9 +4,9 @@ docs/internals/failover.md explains the design and defines the rule labels (R0 t
 cite. This package does no IO. Its components receive inputs and the current time, and put effects, mesh
 messages and events into the `Outbox`. `core/clients/parts.py` constructs them.
 
-Start with `_takeover/serving.py`, which decides whether this gateway may serve a client now.
+Start with `takeover/serving.py`, which decides whether this gateway may serve a client now.
 
-Then read `_state/states.py`. Each client has a state machine, whose data is a `ClientContext`. A component
+Then read `state/states.py`. Each client has a state machine, whose data is a `ClientContext`. A component
 calls `ClientContexts.fire(context, event)`. `states.TRANSITIONS` gives the next state, and the method that a
 component has bound to that state with `when_entered` runs next.
 

@@ -1,10 +1,10 @@
 """The checks of `gossipsa doctor`. Facts are gathered first, and then evaluated without IO.
 
 Start with `examine`, which checks one gateway. `mesh_diagnosis` combines the results of all gateways.
-`_examiner` repeats `examine` in the daemon, so its findings also reach the health summary.
+`examiner` repeats `examine` in the daemon, so its findings also reach the health summary.
 
 - Facts: `host_facts`, `charon_facts`, `interfaces`, `firewall_rules`, `keepalived`, `processes`.
-- Checks: the `*_checks` modules, `_forecast_check`, `frr`, `comparison` (between gateways), and each
+- Checks: the `*_checks` modules, `forecast_check`, `frr`, `comparison` (between gateways), and each
   feature's `checks`. They share the wording in `remedies`.
 - Checks that could not run: `charon_coverage`.
 

@@ -1,4 +1,4 @@
-"""`gossipsa init` on a bare host. host_setup/test_planner.py covers existing gateways."""
+"""`gossipsa init` on a bare host. The tests of `setup.plan` cover existing gateways."""
 
 from __future__ import annotations
 

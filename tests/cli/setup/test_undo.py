@@ -1,4 +1,4 @@
-"""What `gossipsa setup --undo` does to files. `tests/system/test_migration.py` has the services and clients."""
+"""What `gossipsa setup --undo` does to files. `tests/system/test_migration.py` has services and clients."""
 
 import shutil
 

@@ -1,10 +1,10 @@
 """Surveys a host and plans the changes to its files, for the commands setup, init, enrol and join.
 
-Start with `planner`, which turns a `survey` and the operator's `options` into a `plan`. `_plan_view` prints
+Start with `planner`, which turns a `survey` and the operator's `options` into a `plan`. `plan_view` prints
 the result.
 
-- Parts of the plan: `configuration_plan` (gossipsa.toml, starting from `_new_configuration`), `charon_plan`,
-  `pool_plan`, `_policy_hashing`, `track_plan`, `vrrp_plan`.
+- Parts of the plan: `configuration_plan` (gossipsa.toml, starting from `new_configuration`), `charon_plan`,
+  `pool_plan`, `policy_hashing`, `track_plan`, `vrrp_plan`.
 - Questions about charon: `plugins`, `restart`, `ha_cluster`.
-- Editing one setting: `toml_edit` with `_toml_layout` for gossipsa.toml, `settings_edit` for strongSwan.
+- Editing one setting: `toml_edit` with `toml_layout` for gossipsa.toml, `settings_edit` for strongSwan.
 """

@@ -1,8 +1,8 @@
 """Runs the state machine of `states.py` for every client, and tracks their deadlines and changes.
 
 A component that learns something about a client fires an event. `ClientContexts` makes the transition and
-calls the actions that components have bound. At the end of the run, `core/clients/joint_rules.py` examines every
-context that changed.
+calls the actions that components have bound. At the end of the run, `core/clients/joint_rules.py` examines
+every context that changed.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""The base class of the failover components, and the objects they share. `core/clients/parts.py` builds them."""
+"""The base class of the failover components, and what they share. `core/clients/parts.py` builds them."""
 
 from __future__ import annotations
 

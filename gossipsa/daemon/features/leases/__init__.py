@@ -1,5 +1,5 @@
 """Pools of virtual IPs: their use, and the leases that keep gateways with one pool apart.
 
-docs/internals/leases.md describes the design. `ledger`, `_allotment` and `plan` decide without IO, `keeper`
+docs/internals/leases.md describes the design. `ledger`, `allotment` and `plan` decide without IO, `keeper`
 acts on charon, `exchange` asks the other gateways, and `task` connects them to the daemon.
 """

@@ -8,6 +8,6 @@ and `health` reports it.
 - `link_watch` runs a `link_check`, with a `RouterProbe`, on each of the `service_links`. It needs no
   settings.
 
-To add a kind of check, give it a field in `settings`, and a line in `_probes` in `track_watch`. Delays,
+To add a kind of check, give it a field in `settings`, and a line in `probes` in `track_watch`. Delays,
 drain, status, events and metrics then apply to it.
 """
