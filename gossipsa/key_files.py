@@ -15,6 +15,7 @@ from typing import BinaryIO, TypeVar
 from gossipsa.config_files.input_files import path_exists
 from gossipsa.errors import ConfigurationError, PeerError
 from gossipsa.file_kinds import KINDS, recognise, wrong_kind
+from gossipsa.plain_text import saved_text
 from gossipsa.wire.enrolment_key import EnrolmentKey, decode_enrolment_key
 from gossipsa.wire.gateway_keys import SEED_BYTES, GatewayKeys
 from gossipsa.wire.identity import MeshIdentity, decode_identity
@@ -25,7 +26,6 @@ from gossipsa.wire.text_form import (
     from_bare_text,
     from_text,
     kind_of,
-    saved_text,
     split_texts,
     to_text,
 )

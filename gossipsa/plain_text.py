@@ -1,8 +1,19 @@
-"""Text for people: escaping of untrusted names for terminals and logs, and plurals."""
+"""Text from and for people: decoding their files, escaping untrusted names, and plurals."""
 
 from __future__ import annotations
 
+import json
 from typing import Any
+
+
+def saved_text(data: bytes, errors: str = "replace") -> str:
+    """Decode a file as an editor saved it. The json module's detection knows every Unicode encoding."""
+    return data.decode(json.detect_encoding(data), errors)
+
+
+def unix_lines(text: str) -> str:
+    """The text with LF as its only line end."""
+    return text.replace("\r\n", "\n").replace("\r", "\n")
 
 
 def plain(text: str) -> str:

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import codecs
 import dataclasses
 import difflib
 import ipaddress
@@ -23,6 +22,7 @@ from gossipsa.config_files.setting_checks import key_of_field as key_of_field  #
 from gossipsa.config_files.spellings import host_address, network_or_address
 from gossipsa.errors import CallerError, ConfigurationError
 from gossipsa.identifiers import Endpoint, IpAddress, IpNetwork
+from gossipsa.plain_text import saved_text, unix_lines
 
 _LOOKALIKES = {
     "\N{NO-BREAK SPACE}": "a no-break space",
@@ -73,8 +73,7 @@ def read_toml(file: Path) -> dict[str, Any]:
 def toml_values(data: bytes, *, file: Path) -> dict[str, Any]:
     """Like `read_toml`, for content that has been read already."""
     try:
-        is_wide = data.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE))
-        text = data.decode("utf-16" if is_wide else "utf-8-sig").replace("\r\n", "\n").replace("\r", "\n")
+        text = unix_lines(saved_text(data, "strict"))
     except UnicodeDecodeError as error:
         line = data.count(b"\n", 0, error.start) + 1
         raise ConfigurationError(f"{file}: line {line}: is not valid UTF-8; save the file as UTF-8") from None

@@ -14,7 +14,6 @@ from __future__ import annotations
 
 import base64
 import binascii
-import codecs
 import re
 from enum import Enum
 
@@ -132,12 +131,6 @@ def refuse_later_format(text: str) -> None:
             f"is {word[1].lower()} of format {word[2]}, but this version of gossipsa reads format {FORMAT}: "
             f"install the version that wrote it, or restore a copy in format {FORMAT}"
         )
-
-
-def saved_text(data: bytes) -> str:
-    """Decodes a file's content as UTF-8, or as UTF-16 if it has that byte-order mark."""
-    is_wide = data.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE))
-    return data.decode("utf-16" if is_wide else "utf-8-sig", errors="replace")
 
 
 def _normalise_lines(text: str) -> str:

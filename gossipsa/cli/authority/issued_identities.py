@@ -13,10 +13,11 @@ from pathlib import Path
 from gossipsa.config_files.input_files import RECORDS_BYTES_MAX, file_bytes, path_exists
 from gossipsa.errors import ConfigurationError, PeerError
 from gossipsa.key_files import append_to_file, read_text
+from gossipsa.plain_text import saved_text
 from gossipsa.wire.codec import encode
 from gossipsa.wire.enrolment_key import EnrolmentGrant, decode_grant, is_granted
 from gossipsa.wire.identity import MeshIdentity, decode_identity
-from gossipsa.wire.text_form import TextKind, from_text, saved_text, to_text
+from gossipsa.wire.text_form import TextKind, from_text, to_text
 from gossipsa.wire.trust import TrustList
 
 _GRANTS_BYTES_MAX = 8 << 20

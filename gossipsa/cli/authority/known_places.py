@@ -12,7 +12,7 @@ from gossipsa.config_files.config_table import parse_endpoint
 from gossipsa.config_files.input_files import file_bytes
 from gossipsa.identifiers import Endpoint
 from gossipsa.key_files import append_to_file
-from gossipsa.wire.text_form import saved_text
+from gossipsa.plain_text import saved_text
 
 logger = logging.getLogger(__name__)
 

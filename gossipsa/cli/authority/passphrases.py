@@ -16,8 +16,8 @@ from gossipsa.cli.authority.authority_key_file import is_sealed, read_authority_
 from gossipsa.config_files.input_files import path_exists
 from gossipsa.errors import ConfigurationError
 from gossipsa.key_files import open_input
+from gossipsa.plain_text import saved_text
 from gossipsa.wire.signing import SigningKey
-from gossipsa.wire.text_form import saved_text
 
 _PASSPHRASE_BYTES_MAX = 4096
 

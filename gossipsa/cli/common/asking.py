@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import argparse
-import re
 import sys
 from collections.abc import Iterator
 from contextlib import contextmanager
@@ -23,8 +22,6 @@ ADMIN_SOCKET = Path("/run/gossipsa/admin.sock")
 _EXAMINATION_S = 45.0
 """The daemon's checks wait up to 5 s each for charon, the kernel and FRR, and the host may be overloaded."""
 _PRINTS_JSON = ContextVar("prints_json", default=False)
-_TABLE = re.compile(r"^\s*\[([^\]]*)\]")
-_SOCKET = re.compile(r"""^\s*socket\s*=\s*(["'])([^"'\\]+)\1\s*(#.*)?$""")
 
 
 def add_config(parser: argparse.ArgumentParser) -> None:
@@ -95,7 +92,7 @@ def admin_socket(config: Path) -> Path:
     """The path of the admin socket. An error elsewhere in the file must not cut the operator off.
 
     Raises:
-        ConfigurationError: the file is missing or unreadable.
+        ConfigurationError: the file is missing or unreadable, or is not the default one and is not TOML.
     """
     try:
         data = file_bytes(config, CONFIGURATION_BYTES_MAX)
@@ -118,24 +115,14 @@ def admin_socket(config: Path) -> Path:
         table = ConfigTable(toml_values(data, file=config), file=config).take_table("admin")
         return table.take_path("socket", ADMIN_SOCKET)
     except ConfigurationError as error:
-        named = _socket_line(data.decode("utf-8-sig", errors="replace").splitlines())
-        socket = ADMIN_SOCKET if named is None else config.parent / named
-        _warn_once(f"{error}. Trying the {'' if named else 'default '}admin socket, {socket}")
-        return socket
+        if config != CONFIG_FILE:
+            # The default socket could belong to another daemon than this file's.
+            raise
+        _warn_once(f"{error}. Trying the default admin socket, {ADMIN_SOCKET}")
+        return ADMIN_SOCKET
 
 
 @cache
 def _warn_once(text: str) -> None:
     """Some commands send a request every second."""
     print(f"gossipsa: warning: {plain(text)}", file=sys.stderr)
-
-
-def _socket_line(lines: list[str]) -> str | None:
-    """The value of a plain `socket = ...` line in the `[admin]` table, if there is one."""
-    table = ""
-    for line in lines:
-        if begun := _TABLE.match(line):
-            table = begun[1].strip()
-        elif table == "admin" and (found := _SOCKET.match(line)):
-            return found[2]
-    return None

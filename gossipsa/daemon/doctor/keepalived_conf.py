@@ -10,7 +10,7 @@ from dataclasses import dataclass, field
 from pathlib import Path
 
 from gossipsa.config_files.input_files import FILE_BYTES_MAX, file_bytes, is_file
-from gossipsa.wire.text_form import saved_text
+from gossipsa.plain_text import saved_text
 
 _DEPTH_MAX = 10
 _FILES_MAX = 2_000

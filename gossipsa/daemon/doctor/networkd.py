@@ -13,6 +13,7 @@ from typing import NamedTuple
 
 from gossipsa.config_files.input_files import file_bytes, is_directory, is_file, path_exists
 from gossipsa.daemon.doctor.processes import is_running
+from gossipsa.plain_text import saved_text
 
 _PROCESS = "systemd-network"
 """The kernel keeps 15 characters of a program's name."""
@@ -106,4 +107,4 @@ def _last(settings: Iterable[_Assignment], *keys: str, words: Mapping[str, str] 
 
 
 def _text(file: Path) -> str:
-    return file_bytes(file).decode("utf-8-sig", errors="replace")
+    return saved_text(file_bytes(file))

@@ -34,10 +34,11 @@ from gossipsa.key_files import (
     replace_file,
     trust_list_text,
 )
+from gossipsa.plain_text import saved_text
 from gossipsa.wire.codec import encode
 from gossipsa.wire.identity import IdentityError, MeshIdentity, decode_identity
 from gossipsa.wire.keyring import PEERS_MAX
-from gossipsa.wire.text_form import LaterFormatError, TextKind, refuse_later_format, saved_text
+from gossipsa.wire.text_form import LaterFormatError, TextKind, refuse_later_format
 from gossipsa.wire.trust import TrustList
 
 Item = TypeVar("Item")

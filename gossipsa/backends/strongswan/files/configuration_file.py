@@ -12,7 +12,7 @@ from pathlib import Path
 from typing import NamedTuple
 
 from gossipsa.config_files.input_files import file_bytes
-from gossipsa.wire.text_form import saved_text
+from gossipsa.plain_text import saved_text
 
 STRONGSWAN_CONF = Path("/etc/strongswan.conf")
 STRONGSWAN_CONF_PLACES = (

@@ -14,6 +14,7 @@ from typing import NamedTuple
 from gossipsa.config_files.input_files import file_bytes, path_exists
 from gossipsa.errors import ConfigurationError
 from gossipsa.key_files import make_directory, sync_directory
+from gossipsa.plain_text import saved_text, unix_lines
 
 _NEW_FILE_MODE = 0o644
 """charon may run as its own user, and must read its settings whatever the operator's umask is."""
@@ -101,9 +102,7 @@ class Plan:
 def read_if_present(file: Path) -> str | None:
     """The text of a file, or None if it does not exist. Raises ConfigurationError."""
     try:
-        data = file_bytes(file)
-        is_wide = data.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE))
-        return data.decode("utf-16" if is_wide else "utf-8-sig").replace("\r\n", "\n").replace("\r", "\n")
+        return unix_lines(saved_text(file_bytes(file), "strict"))
     except FileNotFoundError:
         return None
     except OSError as error:
@@ -117,8 +116,7 @@ def read_if_present(file: Path) -> str | None:
 def _saved_like(original: bytes, text: str) -> bytes:
     """Encode a text like the original. Unchanged lines keep their ends, and the others get the usual one."""
     mark = next(each for each in _ENCODINGS if original.startswith(each))
-    saved = original.removeprefix(mark).decode(_ENCODINGS[mark], errors="replace")
-    parts = re.split(r"(\r\n|\r|\n)", saved)
+    parts = re.split(r"(\r\n|\r|\n)", saved_text(original))
     old_lines, old_ends = parts[:-1:2], parts[1::2]
     *lines, last = text.split("\n")
     ends = [max(("\n", "\r\n", "\r"), key=old_ends.count)] * len(lines)
