@@ -45,7 +45,6 @@ from gossipsa.daemon.service import Service, open_service
 from gossipsa.errors import AddressAbsentError, ConfigurationError
 from gossipsa.identifiers import Endpoint, IpAddress
 from gossipsa.wire.keyring import Keyring
-from gossipsa.wire.levels import OLDEST_LEVEL
 
 logger = logging.getLogger(__name__)
 
@@ -113,9 +112,7 @@ async def _run(
     sockets: Mapping[str, socket.socket],
 ) -> None:
     stop = trio.Event()
-    successor = Successor(
-        configuration.file, inherited, refuses_first=lambda: keyring.trust.has_ended(OLDEST_LEVEL)
-    )
+    successor = Successor(configuration.file, inherited)
     async with AsyncExitStack() as stack:
         kernel = await stack.enter_async_context(open_kernel(configuration))
         ike = open_ike_daemon(configuration, kernel, sockets)

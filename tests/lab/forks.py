@@ -37,7 +37,6 @@ _PROT_READ, _PROT_WRITE, _PROT_EXEC = 1, 2, 4
 _RIGHTS = {"r": _PROT_READ, "w": _PROT_WRITE, "x": _PROT_EXEC}
 _MADV_POPULATE_READ, _MADV_POPULATE_WRITE = 22, 23
 _FIRST_PASSED = 3
-_DESCRIPTORS_MAX = 1 << 20
 
 
 class Fork:
@@ -187,7 +186,8 @@ def _redirect(output: Path | None, errors: Path | None, passed: int | None) -> N
     if passed is not None:
         os.dup2(passed, first)
         first += 1
-    os.closerange(first, _DESCRIPTORS_MAX)
+    # A Python that was built without close_range(2) makes one system call for each number.
+    os.closerange(first, max(map(int, os.listdir("/proc/self/fd"))) + 1)
     for number in (signal.SIGTERM, signal.SIGHUP, signal.SIGCHLD):
         signal.signal(number, signal.SIG_DFL)
 

@@ -27,6 +27,12 @@ if __name__ == "__main__":
     sys.exit(main())
 """
 """As pip writes it, which needs no such path."""
+_PIDFD_CALLS = """
+from ctypes import CDLL as _CDLL
+os.pidfd_open = lambda pid: _CDLL(None).syscall(434, pid, 0)
+signal.pidfd_send_signal = lambda pidfd, number: _CDLL(None).syscall(424, pidfd, number, None, 0)
+"""
+"""Releases up to 0.8.0 ran on Debian's Python. To restart, they need two functions of it that ours lacks."""
 
 
 class NoHistoryError(Exception):
@@ -45,7 +51,7 @@ class Release:
     @property
     def directory(self) -> Path:
         """Where `source` puts it."""
-        return ROOT / "out" / "releases" / self.commit
+        return ROOT / "out" / "released" / self.commit
 
     @property
     def program(self) -> Path:
@@ -72,6 +78,8 @@ class Release:
 
     def _extract(self, directory: Path) -> None:
         self.unpack(directory, "gossipsa")
+        for module in directory.rglob("graceful_restart.py"):
+            module.write_text(module.read_text() + _PIDFD_CALLS)
         named = ("-s", directory, "-p", self.directory)
         subprocess.run([sys.executable, "-m", "compileall", "-q", *named, directory], check=True)
 

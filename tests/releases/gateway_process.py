@@ -19,6 +19,7 @@ from gossipsa.cli.demo.client_states import invent_client
 from gossipsa.cli.demo.mesh_files import GatewayFiles
 from gossipsa.daemon.admin.admin_client import DaemonUnreachableError, ask_daemon
 from gossipsa.daemon.process.graceful_restart import listening_process
+from gossipsa.daemon.process.pidfd import end_process, open_process
 from gossipsa.identifiers import ClientId, Endpoint
 from gossipsa.ipsec.security_association import ClientState
 from gossipsa.wire.levels import encode_at
@@ -48,7 +49,7 @@ class Gateway:
 
     async def replace(self, source: Path) -> None:
         """The same, in the place of the one that runs, which goes on until the new one has loaded all."""
-        before = self._running()
+        before = open_process(self._running())
         self._run(source, "--replace")
         await trio.to_thread.run_sync(_wait_for_end, before)
         await until(self._answers, within_s=WITHIN_S)
@@ -68,10 +69,10 @@ class Gateway:
             )
 
     def _running(self) -> int:
-        """A descriptor of the process that serves now, whoever started it."""
+        """The process that serves now, whoever started it."""
         pid = listening_process(self.files.admin_socket)
         assert pid is not None, f"{self.files.name} does not run"
-        return os.pidfd_open(pid)
+        return pid
 
     async def _answers(self) -> bool:
         try:
@@ -81,16 +82,12 @@ class Gateway:
         return True
 
     async def stop(self) -> None:
-        running = self._running()
-        signal.pidfd_send_signal(running, signal.SIGTERM)
-        await trio.to_thread.run_sync(_wait_for_end, running)
+        await trio.to_thread.run_sync(end_process, self._running(), signal.SIGTERM)
 
     def kill(self) -> None:
         """Whatever runs of it."""
         if listening_process(self.files.admin_socket) is not None:
-            running = self._running()
-            signal.pidfd_send_signal(running, signal.SIGKILL)
-            _wait_for_end(running)
+            end_process(self._running(), signal.SIGKILL)
         for child in self._children:
             child.kill()
             child.wait()

@@ -8,7 +8,6 @@ import pytest
 from gossipsa.cli.demo.mesh_authority import MeshAuthority
 from tests.lab import kernel, systems
 from tests.lab.scenario_job import REPOSITORY, compile_sources
-from tests.releases.earlier_release import FIRST
 
 # Without an IKE daemon it starts sooner; systemd hands over the HA socket all the same.
 CONFIGURATION = """
@@ -55,7 +54,6 @@ def under_systemd(check: str, configuration: str, name: str, tmp_path: Path) -> 
 @pytest.mark.long
 @pytest.mark.parametrize("name", systems.chosen(on_both=True))
 def test_units_do_what_operators_expect(name: str, tmp_path: Path) -> None:
-    FIRST.source()
     findings = under_systemd("check.sh", CONFIGURATION, name, tmp_path)
 
     assert findings == {
@@ -69,9 +67,6 @@ def test_units_do_what_operators_expect(name: str, tmp_path: Path) -> None:
         "restart": "active",
         "socket-after-restart": "socket",
         "after-watchdog": "active",
-        "first-release": "active",
-        "socket-of-first-release": "socket",
-        "reload-of-first-release": "active",
         "after-leave": "inactive",
         "bad-configuration": "78 failed",
         "port-after-bad-configuration": "yes",

@@ -14,7 +14,6 @@ from gossipsa.cli.inspect.status_view import gateway_rows, remarks_of
 from gossipsa.daemon.health.conditions import Severity
 from gossipsa.daemon.health.summary import Health
 from gossipsa.daemon.health.terminal_view import render_health
-from gossipsa.daemon.process.version import actual_release
 from gossipsa.examination import named
 from gossipsa.plain_text import plain, plural
 from gossipsa.status import GatewayStatus
@@ -73,7 +72,7 @@ def _facts(status: GatewayStatus) -> dict[str, str]:
     members = sorted(status.members, key=lambda each: (each.state == "alive", each.name))
     drills = Counter(each.verdict for each in status.drills)
     facts = {
-        "This gateway": f"{status.name}, version {actual_release(status.version) or 'not reported'}",
+        "This gateway": f"{status.name}, version {status.version or 'not reported'}",
         "Others": named(f"{it.name} ({', '.join([it.state, *remarks_of(it)])})" for it in members) or "none",
         "Addresses": _by_holder((each.holder, each.address) for each in status.addresses),
         "Pools": named(f"{each.name} ({each.leases} of {each.size} in use)" for each in status.pools),

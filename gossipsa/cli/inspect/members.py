@@ -13,7 +13,6 @@ from gossipsa.cli.common.asking import add_config, add_json, ask, print_json
 from gossipsa.cli.common.mesh_answers import MeshAnswers
 from gossipsa.cli.common.text_table import print_table
 from gossipsa.cli.inspect.status_view import milliseconds, state_of
-from gossipsa.daemon.process.version import actual_release
 from gossipsa.status import GatewayStatus, MemberStatus
 from gossipsa.wire.levels import OLDEST_LEVEL
 
@@ -89,7 +88,7 @@ def _own_line(own: GatewayStatus, answers: MeshAnswers) -> dict[str, Any]:
         ],
         "address": own.address or next(seen_at, None),
         "round_trip_ms": None,
-        "version": actual_release(own.version),
+        "version": own.version,
         "clients": own.served,
         "site": own.identity.site,
         "zone": own.identity.zone,
@@ -108,7 +107,7 @@ def _line(member: MemberStatus, answers: MeshAnswers) -> dict[str, Any]:
         "remarks": remarks,
         "address": member.address,
         "round_trip_ms": member.round_trip_ms if member.round_trip_ms is not None else member.estimate_ms,
-        "version": actual_release(other.version) if other is not None else unreported,
+        "version": other.version if other is not None else unreported,
         "clients": other.served if other is not None else None,
         "site": member.site,
         "zone": member.zone,

@@ -12,7 +12,6 @@ from gossipsa.cli.operate.verify import drill_table
 from gossipsa.core.swim.outputs import Way
 from gossipsa.daemon.health.summary import Health, assess
 from gossipsa.daemon.health.terminal_view import render_health
-from gossipsa.daemon.process.version import actual_release
 from gossipsa.plain_text import plain, plural
 from gossipsa.status import ClientStatus, GatewayStatus, MemberStatus
 from gossipsa.wire.levels import LEVEL
@@ -74,7 +73,7 @@ def gateway_rows(status: GatewayStatus) -> dict[str, str]:
     expires = "expires" if identity.ends_in_s > 0 else "expired"
     rows = {
         "Name": f"{status.name} ({where})",
-        "Version": f"{actual_release(status.version) or 'not reported'}, instance {status.boot[:8]}",
+        "Version": f"{status.version or 'not reported'}, instance {status.boot[:8]}",
         "Mesh identity": f"{expires} on {date(identity.ends_s)}; trust list version {identity.trust_version}",
         "Local clients": _local_clients(status),
         "Standby for": f"{plural(status.roles.get('replica', 0), 'client')} of other gateways",

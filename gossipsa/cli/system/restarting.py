@@ -8,7 +8,6 @@ from pathlib import Path
 
 from gossipsa.cli.command_parser import describe
 from gossipsa.cli.common.asking import add_config, admin_socket, ask_summary
-from gossipsa.daemon.process.version import actual_release
 from gossipsa.errors import GossipsaError
 
 _WITHIN_S = 90.0
@@ -34,11 +33,7 @@ def add_restart(parser: argparse.ArgumentParser) -> None:
 
 def _restart(options: argparse.Namespace) -> None:
     """On success the old daemon exits without answering, so a closed connection is the good case."""
-    from gossipsa.daemon.admin.admin_client import (  # noqa: PLC0415
-        DaemonRefusedError,
-        DaemonUnreachableError,
-        ask_daemon,
-    )
+    from gossipsa.daemon.admin.admin_client import DaemonUnreachableError, ask_daemon  # noqa: PLC0415
 
     before = _version(options.config)
     request = {"op": "restart"}
@@ -47,13 +42,6 @@ def _restart(options: argparse.Namespace) -> None:
     end_s = time.monotonic() + _WITHIN_S
     try:
         ask_daemon(admin_socket(options.config), request, within_s=_WITHIN_S)
-    except DaemonRefusedError as error:
-        if "no such op" in str(error):
-            raise GossipsaError(
-                f"the running daemon (version {before}) cannot restart in place. Run `systemctl "
-                "restart gossipsa`"
-            ) from None
-        raise
     except DaemonUnreachableError:
         if time.monotonic() >= end_s:
             raise GossipsaError(
@@ -66,9 +54,7 @@ def _restart(options: argparse.Namespace) -> None:
 
 
 def _version(config: Path) -> str:
-    """The running daemon's version. Only 0.1.0 reports none."""
-    reported = ask_summary(config).get("version")
-    return actual_release(reported) if reported else "0.1.0"
+    return str(ask_summary(config)["version"])
 
 
 def _version_of_next(config: Path) -> str:

@@ -16,7 +16,6 @@ from gossipsa.daemon.health.client_reasons import count_protected
 from gossipsa.daemon.health.conditions import Condition, Reason, Severity
 from gossipsa.daemon.health.gateway_reasons import reachable_peers
 from gossipsa.daemon.health.summary import Health, State, assess, not_checked_reason
-from gossipsa.daemon.process.version import actual_release
 from gossipsa.examination import named
 from gossipsa.plain_text import plain, plural
 from gossipsa.status import AddressStatus, DrillResult, GatewayStatus, MemberStatus, Unserved, UnservedClient
@@ -222,7 +221,7 @@ def _gateways(statuses: Sequence[GatewayStatus], health: Health) -> Iterator[Gat
             state=member.state if member is not None else "alive",
             remarks=tuple(remarks),
             address=address,
-            version=actual_release(status.version) if status is not None else "",
+            version=status.version if status is not None else "",
             clients=status.served if status is not None else None,
             copies=status.copies if status is not None else {},
             kept=status.roles.get("replica", 0) if status is not None else None,

@@ -10,7 +10,6 @@ from gossipsa.core.inspection.outages import MOVING, SILENT
 from gossipsa.core.model.ineligible_reasons import IneligibleReason
 from gossipsa.daemon.health.conditions import Condition, Reason, reason
 from gossipsa.daemon.health.gateway_reasons import peers, reachable_peers
-from gossipsa.daemon.process.version import actual_release
 from gossipsa.examination import Check, named
 from gossipsa.plain_text import form_for, plural
 from gossipsa.status import GatewayStatus, Unserved
@@ -18,8 +17,6 @@ from gossipsa.status import GatewayStatus, Unserved
 REPLICATION_S = 10.0
 """How long a client may wait for its replicas before that is reported. It normally takes one round trip."""
 
-_WITH_OLD_FLAG = ("0.2.0", "0.3.0")
-"""The releases in which `clients --unprotected` has only its former name."""
 _NO_ANSWER = (
     "gossipsa keeps trying. A client that is offline, or behind a NAT that drops the redirect, "
     "has to reconnect"
@@ -52,8 +49,9 @@ def protection_reasons(status: GatewayStatus) -> Iterator[Reason]:
     if obstacles := _obstacles(status):
         parts = [f"{count} {IneligibleReason.of(word).summary}" for word, count in obstacles.most_common()]
         cause = f"{plural(obstacles.total(), 'client is', 'clients are')} unprotected: {'; '.join(parts)}"
-        flag = "--cannot-be-moved" if actual_release(status.version) in _WITH_OLD_FLAG else "--unprotected"
-        remedy = f"`gossipsa clients {flag}` there lists them; docs/troubleshooting.md explains each reason"
+        remedy = (
+            "`gossipsa clients --unprotected` there lists them; docs/troubleshooting.md explains each reason"
+        )
         yield about(Condition.CLIENTS_UNPROTECTED, cause, remedy)
     standbys = reachable_peers(status)
     # Without any standby, the cause has been reported already.

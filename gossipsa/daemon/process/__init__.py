@@ -2,7 +2,7 @@
 
 - Start: `hardening` protects the keys in memory, `collector` tunes garbage collection, and `supervisor`
   speaks to systemd.
-- Restart in place: `graceful_restart` and `main_pid`, with `waiting_start` for the first release, and
-  `shared_ha_socket` where there is no systemd.
+- Restart in place: `graceful_restart`, `pidfd` and `main_pid`, and `shared_ha_socket` where there is no
+  systemd.
 - `version` names the release.
 """

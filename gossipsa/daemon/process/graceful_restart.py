@@ -1,29 +1,28 @@
 """Restarts the daemon in place, with the shortest possible gap in service.
 
 The new process (the successor) loads everything while the old one still runs, and only then terminates it. A
-release that cannot start, or an invalid configuration, therefore never replaces a working daemon. A release
-without `--replace` is started through `waiting_start.py`.
+release that cannot start, or an invalid configuration, therefore never replaces a working daemon.
 """
 
 from __future__ import annotations
 
 import os
-import select
+import shutil
 import signal
 import socket
 import struct
 import subprocess
 import sys
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Mapping
 from pathlib import Path
 
 import trio
 
+from gossipsa.daemon.process.pidfd import end_process
 from gossipsa.errors import GossipsaError
 
 REPLACE = "--replace"
 """The option of `gossipsa run` that makes a process a successor."""
-_WAITING_START = Path(__file__).with_name("waiting_start.py")
 _CREDENTIALS = struct.Struct("3i")
 """struct ucred: pid, uid, gid."""
 
@@ -38,26 +37,14 @@ class Successor:
     Args:
         configuration: the configuration file to pass to another release's program.
         inherited: the supervisor's sockets by name, which are passed on to the successor.
-        refuses_first: returns whether the mesh no longer admits the first release (0.1.0).
     """
 
-    def __init__(
-        self,
-        configuration: Path,
-        inherited: Mapping[str, socket.socket],
-        *,
-        refuses_first: Callable[[], bool],
-    ) -> None:
+    def __init__(self, configuration: Path, inherited: Mapping[str, socket.socket]) -> None:
         self._configuration = configuration
-        self._refuses_first = refuses_first
         # Record the descriptors now, before they are closed. They are numbered as in sd_listen_fds(3).
         self._sockets = {held.fileno(): name for name, held in inherited.items()}
         self._process: trio.Process | None = None
         self._is_stopping = self._is_expected = False
-        self._waits = False
-        """True if the successor runs through `waiting_start.py`, so neither stops us nor feeds the
-        watchdog.
-        """
 
     @property
     def pid(self) -> int | None:
@@ -82,9 +69,7 @@ class Successor:
 
     def farewell(self) -> str:
         """The sd_notify(3) message to send when this process exits."""
-        if self.pid is None:
-            return "STOPPING=1"
-        return f"MAINPID={self.pid}" + ("\nWATCHDOG_USEC=0" if self._waits else "")
+        return "STOPPING=1" if self.pid is None else f"MAINPID={self.pid}"
 
     async def start(self, program: Path | None = None) -> None:
         """Start the successor. On success this does not return: this process is terminated once it is ready.
@@ -104,38 +89,24 @@ class Successor:
             raise GracefulRestartError(f"a restart is already in progress (new process {self.pid})")
         if self._is_stopping:
             raise GracefulRestartError("the daemon is stopping. Start it again when it has exited")
-        self._waits = False
         if program is None:
-            await self._run(_own_command())
-        elif await _can_replace(program):
-            await self._run([str(program), "run", "--config", str(self._configuration), REPLACE])
-        elif self._refuses_first():
-            raise GracefulRestartError(
-                "cannot downgrade to version 0.1.0: the mesh refuses that version since `gossipsa "
-                "authority end-upgrade`"
-            )
+            command = _own_command()
         else:
-            await self._run_waiting(program)
+            command = [str(program), "run", "--config", str(self._configuration), REPLACE]
+        try:
+            self._process = await trio.lowlevel.open_process(
+                command, env=self._environment(), stdin=subprocess.DEVNULL, pass_fds=tuple(self._sockets)
+            )
+        except OSError as error:
+            raise GracefulRestartError(
+                f"cannot start {command[0]}: {error.strerror}. The old process is still running"
+            ) from None
+        status = await self._process.wait()
         self.check()
         raise GracefulRestartError(
-            f"the new process exited with status {self._process and self._process.returncode}; see the log "
-            "for the reason. The old process is still running"
+            f"the new process exited with status {status}; see the log for the reason. The old process is "
+            "still running"
         )
-
-    async def _run(self, command: Sequence[str], *, stdin: int = subprocess.DEVNULL) -> None:
-        self._process = await trio.lowlevel.open_process(
-            command, env=self._environment(), stdin=stdin, pass_fds=tuple(self._sockets)
-        )
-        await self._process.wait()
-
-    async def _run_waiting(self, program: Path) -> None:
-        waiting = [*_interpreter(program), str(_WAITING_START), str(program), str(self._configuration)]
-        ours, theirs = socket.socketpair()
-        self._waits = True
-        async with trio.open_nursery() as nursery:
-            nursery.start_soon(_end_when_ready, ours)
-            with theirs:
-                await self._run(waiting, stdin=theirs.fileno())
 
     def _environment(self) -> dict[str, str]:
         # Without WATCHDOG_PID, the watchdog applies to whichever process is the main one.
@@ -149,41 +120,11 @@ class Successor:
         return environment
 
 
-async def _end_when_ready(successor: socket.socket) -> None:
-    """Terminate this process once the successor reports that it is ready."""
-    if not await trio.socket.from_stdlib_socket(successor).recv(1):
-        return
-    # Leak a descriptor, so that the successor sees EOF only when this process has exited.
-    os.dup(successor.fileno())
-    signal.raise_signal(signal.SIGTERM)
-
-
 def _own_command() -> list[str]:
-    command = [sys.executable, *sys.orig_argv[1:]]
+    # A script's first line names the interpreter of the installed version, which need not be the running one.
+    is_script = shutil.which(sys.argv[0]) is not None
+    command = sys.argv if is_script else [sys.executable, *sys.orig_argv[1:]]
     return command if REPLACE in command else [*command, REPLACE]
-
-
-async def _can_replace(program: Path) -> bool:
-    """Whether the program supports `--replace`. Raises GracefulRestartError if it does not run."""
-    try:
-        told = await trio.run_process(
-            [program, "run", "--help"], capture_stdout=True, stderr=subprocess.DEVNULL, check=False
-        )
-    except OSError as error:
-        raise GracefulRestartError(f"{program}: {error.strerror}") from None
-    if told.returncode != 0:
-        raise GracefulRestartError(f"{program} is not a working gossipsa: `run --help` failed")
-    return REPLACE.encode() in told.stdout
-
-
-def _interpreter(program: Path) -> list[str]:
-    """The interpreter command from a Python program's `#!` line."""
-    with program.open("rb") as file:
-        first = file.readline()
-    words = [os.fsdecode(word) for word in first.removeprefix(b"#!").split()]
-    if not first.startswith(b"#!") or not any("python" in word for word in words):
-        raise GracefulRestartError(f"{program}: the first line (#!) does not name a Python interpreter")
-    return words
 
 
 def _exit_ends_service() -> bool:
@@ -214,20 +155,13 @@ def end_running(admin_socket: Path) -> None:
     if pid is None:
         return
     try:
-        running = os.pidfd_open(pid)
-    except ProcessLookupError:
-        return
-    try:
-        signal.pidfd_send_signal(running, signal.SIGTERM)
-        select.select([running], [], [])
+        end_process(pid, signal.SIGTERM)
     except ProcessLookupError:
         pass
     except PermissionError:
         raise GracefulRestartError(
             f"cannot stop the running gossipsa (process {pid}): it belongs to another user. Use sudo"
         ) from None
-    finally:
-        os.close(running)
 
 
 def listening_process(path: Path) -> int | None:

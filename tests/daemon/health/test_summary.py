@@ -199,10 +199,6 @@ def test_undrain_is_advised_only_for_the_operators_drain() -> None:
         )
 
 
-@pytest.mark.parametrize(
-    ("version", "flag"),
-    [("0.1.0", "--cannot-be-moved"), ("0.3.0", "--cannot-be-moved"), ("0.4.0", "--unprotected")],
-)
-def test_remedy_names_a_flag_that_the_other_gateway_has(version: str, flag: str) -> None:
-    other = replace(CASES["refused"][0], name="b", version=version)
-    assert f"`gossipsa clients {flag}` there" in assess(WELL, others=[other]).reasons[0].remedy
+def test_remedy_names_the_command_that_lists_unprotected_clients() -> None:
+    other = replace(CASES["refused"][0], name="b")
+    assert "`gossipsa clients --unprotected` there" in assess(WELL, others=[other]).reasons[0].remedy

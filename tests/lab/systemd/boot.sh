@@ -28,20 +28,7 @@ cat > /usr/local/bin/gossipsa <<END
 #!/bin/sh
 PYTHONPATH=/usr/local/bin/lab exec $PYTHON -m gossipsa "\$@"
 END
-first=$repository/out/releases/2b13500/gossipsa
-mkdir /usr/local/bin/first && if [ -d "$first" ]; then cp -r "$first" /usr/local/bin/first/; fi
-cat > /usr/local/bin/gossipsa-first <<END
-#!$PYTHON
-import sys
-
-sys.path.insert(0, "/usr/local/bin/first")
-
-from gossipsa.cli import main
-
-if __name__ == "__main__":
-    sys.exit(main())
-END
-chmod +x /usr/local/bin/gossipsa /usr/local/bin/gossipsa-first
+chmod +x /usr/local/bin/gossipsa
 mkdir -p $units /etc/gossipsa && cp "$repository"/examples/*.service "$repository"/examples/*.socket $units
 cp "$gateway"/*.toml "$gateway"/trust "$gateway"/*.key "$gateway"/*.identity /etc/gossipsa/
 : > /etc/machine-id

@@ -41,18 +41,6 @@ find_out socket-after-restart "$(readlink "/proc/$next/fd/3" | cut -d: -f1)"
 sleep 6
 [ "$(state gossipsa MainPID)" = "$next" ] && find_out after-watchdog "$(state gossipsa ActiveState)"
 
-# The first release feeds no watchdog, and cannot take anybody's place by itself.
-gossipsa restart --program /usr/local/bin/gossipsa-first
-first=$(state gossipsa MainPID)
-sleep 6
-[ "$(state gossipsa MainPID)" = "$first" ] && tr '\0' ' ' < "/proc/$first/cmdline" | grep -q gossipsa-first &&
-    find_out first-release "$(state gossipsa ActiveState)"
-find_out socket-of-first-release "$(readlink "/proc/$first/fd/3" | cut -d: -f1)"
-systemctl reload gossipsa
-until_is gossipsa SubState auto-restart
-until_is gossipsa ActiveState active
-find_out reload-of-first-release "$(state gossipsa ActiveState)"
-
 gossipsa leave
 until_is gossipsa ActiveState inactive
 sleep 1.5
