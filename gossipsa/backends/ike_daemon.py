@@ -12,14 +12,15 @@ import msgspec
 import trio
 
 from gossipsa.core.model.effects import ExpectRequest
-from gossipsa.core.model.ike_daemon import DeleteWasBegun, TerminationsFound
 from gossipsa.core.model.inputs import (
     CapabilitiesChanged,
     ClientChanged,
     ClientDeleted,
+    DeleteWasBegun,
     IkeDaemonStarted,
     IkeDaemonStopped,
     IkeFrozen,
+    TerminationsFound,
 )
 from gossipsa.errors import IkeDaemonError
 from gossipsa.identifiers import ClientId, IpAddress

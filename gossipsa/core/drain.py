@@ -8,16 +8,6 @@ from __future__ import annotations
 
 from enum import Enum
 
-from gossipsa.core.model.inputs import Input
-
-
-class StopDrainRequested(Input, frozen=True):
-    """The IKE daemon is about to be stopped. With `draining` false, that drain has ended."""
-
-    draining: bool
-    is_final: bool = False
-    """The stop cannot wait for further switchovers."""
-
 
 class DrainReason(Enum):
     """Why a gateway is drained."""

@@ -13,7 +13,7 @@ from random import Random
 
 from gossipsa.core.clients.clients import Clients
 from gossipsa.core.clients.scheduler import Entry, Scheduler, Step
-from gossipsa.core.drain import Drain, StopDrainRequested
+from gossipsa.core.drain import Drain
 from gossipsa.core.first_contact import FirstContact, is_unsealed
 from gossipsa.core.inspection.inspection import Inspection
 from gossipsa.core.membership_changes import MembershipChanges
@@ -22,16 +22,22 @@ from gossipsa.core.mesh.introductions import Introductions
 from gossipsa.core.mesh.mesh_message import Gossip, MeshMessage, OfferTrust, PassTrust
 from gossipsa.core.mesh.mesh_port import MeshPort
 from gossipsa.core.mesh.mesh_view import MeshView
-from gossipsa.core.mesh.own_metadata import FaultsFound, OwnMetadata
-from gossipsa.core.mesh.questions import HeardFromGateway, Question, SayToGateway
-from gossipsa.core.mesh.renewed_identities import IdentitiesGiven, PassIdentities, RenewedIdentities
+from gossipsa.core.mesh.own_metadata import OwnMetadata
+from gossipsa.core.mesh.renewed_identities import PassIdentities, RenewedIdentities
 from gossipsa.core.mesh.trust_keeper import TrustKeeper
 from gossipsa.core.model import inputs
 from gossipsa.core.model.batches import batched
-from gossipsa.core.model.effects import OPTIONAL_EFFECTS, Effect, Report, SendDatagram
+from gossipsa.core.model.effects import OPTIONAL_EFFECTS, Effect, HeardFromGateway, Report, SendDatagram
+from gossipsa.core.model.inputs import (
+    FaultsFound,
+    IdentitiesGiven,
+    SayToGateway,
+    StopDrainRequested,
+    UplinkChecked,
+)
 from gossipsa.core.model.outbox import Outbox
+from gossipsa.core.model.questions import Question
 from gossipsa.core.model.settings import GatewaySettings
-from gossipsa.core.model.uplink import UplinkChecked
 from gossipsa.core.model.wiring import require_wired
 from gossipsa.core.replica_set import ReplicaSet
 from gossipsa.core.replication.lane_ledger import LaneLedger

@@ -5,8 +5,6 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping, Sequence
 
 from gossipsa.backends.reconciler.reconciler import HostEffect, Reconciler
-from gossipsa.core.mesh.questions import HeardFromGateway
-from gossipsa.core.mesh.renewed_identities import RememberIdentities
 from gossipsa.core.model.effects import (
     ActivateClient,
     AddressEffect,
@@ -15,10 +13,12 @@ from gossipsa.core.model.effects import (
     CloseStream,
     Effect,
     FreezeIke,
+    HeardFromGateway,
     OpenStream,
     OwnedClientChanged,
     ProbeIke,
     RememberCalledOwners,
+    RememberIdentities,
     RememberMembers,
     RememberPins,
     RememberTrust,

@@ -13,10 +13,9 @@ from ipaddress import IPv4Network
 from typing import Any
 
 from gossipsa.backends.addresses.lan import LanBackend
-from gossipsa.core.addresses.listening import ClientHeard, ListenForClients
 from gossipsa.core.addresses.probes import is_address_probe
-from gossipsa.core.model.effects import AddressEffect, FreezeIke, ProveAddress, TakeAddress
-from gossipsa.core.model.inputs import AddressesThere, AddressFailed, AddressLeft, AddressTaken
+from gossipsa.core.model.effects import AddressEffect, FreezeIke, ListenForClients, ProveAddress, TakeAddress
+from gossipsa.core.model.inputs import AddressesThere, AddressFailed, AddressLeft, AddressTaken, ClientHeard
 from gossipsa.core.model.settings import AddressSettings
 from gossipsa.errors import PeerError
 from gossipsa.identifiers import Endpoint, IpAddress

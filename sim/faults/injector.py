@@ -9,7 +9,7 @@ from functools import partial
 
 from gossipsa.backends.memory.sad import Operation
 from gossipsa.core.model import inputs
-from gossipsa.core.model.ends import EndsOrdered
+from gossipsa.core.model.inputs import EndsOrdered
 from gossipsa.identifiers import ClientId
 from gossipsa.ipsec.security_association import ClientState
 from sim.engine.observations import FaultInjected

@@ -10,8 +10,8 @@ from gossipsa.backends.decoys import with_decoy_keys
 from gossipsa.backends.ike_daemon import ActivateIkeSa, Answer, ExpectRequest, ImportClient
 from gossipsa.backends.kernel.client_sas import client_sas
 from gossipsa.backends.memory.sad import Operation
-from gossipsa.core.model.ike_daemon import UNINTERRUPTIBLE, TerminationsFound
-from gossipsa.core.model.inputs import ClientDeleted, Deletion
+from gossipsa.core.model.ike_daemon import UNINTERRUPTIBLE
+from gossipsa.core.model.inputs import ClientDeleted, Deletion, TerminationsFound
 from gossipsa.errors import ClientNotHeldError, IkeDaemonError, IkeDaemonUnavailableError
 from gossipsa.identifiers import BootId, ClientId, IpAddress
 from gossipsa.ipsec.security_association import ChildSa

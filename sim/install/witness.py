@@ -11,7 +11,7 @@ from gossipsa.backends.kernel.inbound_watch import InboundWatch
 from gossipsa.backends.kernel.outbound_watch import OutboundWatch
 from gossipsa.backends.reconciler.client_parts import sa_pairs
 from gossipsa.core.model.effects import OwnedClientChanged
-from gossipsa.core.model.outcomes import EspObserved, EspSample
+from gossipsa.core.model.inputs import EspObserved, EspSample
 from gossipsa.identifiers import ClientId
 from gossipsa.ipsec.security_association import ClientState
 

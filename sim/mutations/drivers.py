@@ -20,9 +20,8 @@ from gossipsa.backends.kernel.sa_keys import SaKey
 from gossipsa.backends.reconciler.calls import Batch
 from gossipsa.backends.reconciler.client_parts import block_of, outbound_blocks
 from gossipsa.backends.reconciler.entry import Step
-from gossipsa.core.addresses.listening import ListenForClients
 from gossipsa.core.model import effects
-from gossipsa.core.model.effects import Effect
+from gossipsa.core.model.effects import Effect, ListenForClients
 from gossipsa.core.model.inputs import ClientActivated, Input
 from gossipsa.errors import KernelError
 from gossipsa.identifiers import IpAddress

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from gossipsa.core.model.uplink import UplinkChecked
+from gossipsa.core.model.inputs import UplinkChecked
 from sim.engine.virtual_clock import MILLISECOND_NS
 from sim.world.cluster import Cluster
 from sim.world.host import Host

@@ -16,8 +16,7 @@ from gossipsa.backends.reconciler.entry import Step
 from gossipsa.backends.reconciler.loop import Loop
 from gossipsa.backends.reconciler.reconciler import SWEEP_S, Chore, HostEffect, Reconciler
 from gossipsa.core.model import effects
-from gossipsa.core.model.effects import Effect
-from gossipsa.core.model.ends import RememberEnds, TerminateClient
+from gossipsa.core.model.effects import Effect, RememberEnds, TerminateClient
 from gossipsa.core.model.inputs import Input
 from gossipsa.identifiers import ClientId, Endpoint
 from gossipsa.ikev2.liveness import KEY_EXCHANGE_BYTES, NONCE_BYTES_MIN, encode_liveness_probe

@@ -15,17 +15,21 @@ from typing import Protocol
 from gossipsa.backends.kernel.backend import IkeDatagram, SaId
 from gossipsa.backends.memory.sad import InboundDrop, OpenedPacket, Operation
 from gossipsa.backends.reconciler.packet_limits import creator_limit, needs_fence
-from gossipsa.core.addresses.probes import AddressProbeReceived, is_address_probe
-from gossipsa.core.failover.takeover.pinholes import PinholeKeepaliveReceived
+from gossipsa.core.addresses.probes import is_address_probe
 from gossipsa.core.model import inputs
 from gossipsa.core.model.effects import AddressEffect, FreezeIke, Report
-from gossipsa.core.model.ends import EndsRestored, SessionEnd
-from gossipsa.core.model.final_states import RekeyTimesListed
-from gossipsa.core.model.ike_daemon import DeleteWasBegun
-from gossipsa.core.model.outcomes import EspSample
+from gossipsa.core.model.ends import SessionEnd
+from gossipsa.core.model.inputs import (
+    AddressProbeReceived,
+    DeleteWasBegun,
+    EndsRestored,
+    EspSample,
+    HeardOfTicket,
+    PinholeKeepaliveReceived,
+    RekeyTimesListed,
+)
 from gossipsa.core.model.pinhole_datagrams import decode_answer, decode_knock
 from gossipsa.core.model.ticket_datagrams import peek_datagram
-from gossipsa.core.tickets.resuming import HeardOfTicket
 from gossipsa.errors import PeerError
 from gossipsa.identifiers import BOOT_ID_BYTES, BootId, Endpoint, GatewayInstance, GatewayName, IpAddress
 from gossipsa.ikev2.header import HEADER_BYTES, decode_header

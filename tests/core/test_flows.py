@@ -14,9 +14,17 @@ from gossipsa.core.conntrack.delivery import FlowDelivery
 from gossipsa.core.conntrack.scope import FlowScope
 from gossipsa.core.gateway import Gateway
 from gossipsa.core.model.effects import ActivateClient, DeleteFlows, Effect, TakeAddress, WriteFlows
-from gossipsa.core.model.flow_inputs import FlowListingBegan, FlowListingEnded, FlowsChanged, FlowsEnabled
 from gossipsa.core.model.flows import FLOWS_A_MESSAGE_MAX, Flow, FlowUpdate, UpdateFlows
-from gossipsa.core.model.inputs import ClientChanged, ClientDeleted, Input, Started
+from gossipsa.core.model.inputs import (
+    ClientChanged,
+    ClientDeleted,
+    FlowListingBegan,
+    FlowListingEnded,
+    FlowsChanged,
+    FlowsEnabled,
+    Input,
+    Started,
+)
 from gossipsa.core.replication.client_networks import NetworkOwners, networks_behind
 from gossipsa.identifiers import BootId, ClientId, Epoch, GatewayInstance
 from gossipsa.ipsec.traffic_selector import TrafficSelector

@@ -2,8 +2,8 @@
 
 import pytest
 
-from gossipsa.core.addresses.route_ranks import AddressesProven, RoutesTracked
-from gossipsa.core.model.inputs import AddressAction, AddressRequested
+from gossipsa.core.model.effects import AddressesProven
+from gossipsa.core.model.inputs import AddressAction, AddressRequested, RoutesTracked
 from sim.campaigns.standard import prepare_schedule
 from sim.engine.virtual_clock import SECOND_NS
 from sim.faults.schedule import parse_schedule

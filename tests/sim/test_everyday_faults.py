@@ -5,8 +5,7 @@ import errno
 import pytest
 
 from gossipsa.backends.memory.sad import Operation
-from gossipsa.core.drain import StopDrainRequested
-from gossipsa.core.model.inputs import AddressAction, AddressRequested, DrainRequested
+from gossipsa.core.model.inputs import AddressAction, AddressRequested, DrainRequested, StopDrainRequested
 from gossipsa.core.model.settings import TakeoverSettings
 from sim.addresses.service_cluster import ServiceCluster
 from sim.engine.virtual_clock import MILLISECOND_NS, SECOND_NS

@@ -6,8 +6,7 @@ from functools import partial
 
 import pytest
 
-from gossipsa.core.drain import StopDrainRequested
-from gossipsa.core.model.inputs import DrainRequested
+from gossipsa.core.model.inputs import DrainRequested, StopDrainRequested
 from gossipsa.core.model.settings import TakeoverSettings
 from sim.addresses.service_cluster import ServiceCluster
 from sim.engine.virtual_clock import MILLISECOND_NS, SECOND_NS

@@ -4,8 +4,8 @@ import struct
 
 import pytest
 
-from gossipsa.core.drain import StopDrainRequested
 from gossipsa.core.gateway import Gateway
+from gossipsa.core.model.inputs import StopDrainRequested
 from sim.campaigns.standard import prepare_schedule
 from sim.engine.virtual_clock import SECOND_NS
 from sim.faults.schedule import parse_schedule

@@ -5,9 +5,7 @@ from __future__ import annotations
 import pytest
 
 from gossipsa.core.model import effects, inputs
-from gossipsa.core.model.ends import TerminateClient
-from gossipsa.core.model.lifetimes import ExpireChild
-from gossipsa.core.model.outcomes import BlockClient
+from gossipsa.core.model.effects import BlockClient, ExpireChild, TerminateClient
 from sim.engine.virtual_clock import SECOND_NS
 from sim.faults.schedule import ScheduleError
 from sim.install.ike_adapter import SimulatedIkeAdapter

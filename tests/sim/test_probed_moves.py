@@ -5,10 +5,10 @@ from ipaddress import ip_address
 import pytest
 from msgspec.structs import replace
 
-from gossipsa.core.addresses.probes import Leg, ProbesHindered, encode_probe, is_address_probe
+from gossipsa.core.addresses.probes import Leg, encode_probe, is_address_probe
 from gossipsa.core.addresses.reachability import Reachability
 from gossipsa.core.gateway import Gateway
-from gossipsa.core.model.inputs import DrillsFailed
+from gossipsa.core.model.inputs import DrillsFailed, ProbesHindered
 from gossipsa.daemon.health.summary import assess
 from gossipsa.identifiers import Endpoint
 from sim.addresses.service_cluster import ServiceHost

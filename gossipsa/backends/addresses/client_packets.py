@@ -19,8 +19,8 @@ from gossipsa.backends.kernel.xfrm.codec.uapi import family_of, unpack_address
 from gossipsa.backends.kernel.xfrm.ike_sockets import open_raw_socket
 from gossipsa.backends.packets import bpf
 from gossipsa.backends.packets.bpf import Instruction
-from gossipsa.core.addresses.listening import ClientHeard, ListenForClients
-from gossipsa.core.model.inputs import Input
+from gossipsa.core.model.effects import ListenForClients
+from gossipsa.core.model.inputs import ClientHeard, Input
 from gossipsa.errors import KernelError
 from gossipsa.identifiers import Endpoint, IpAddress
 

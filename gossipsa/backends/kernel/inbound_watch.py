@@ -8,7 +8,7 @@ from typing import NamedTuple
 from msgspec.structs import replace
 
 from gossipsa.backends.kernel.backend import KernelSa, SaId
-from gossipsa.core.model.outcomes import EspObserved, EspSample
+from gossipsa.core.model.inputs import EspObserved, EspSample
 from gossipsa.identifiers import IpAddress
 
 _LOST_MAX = 64

@@ -17,8 +17,7 @@ from gossipsa.backends.reconciler.host import Host
 from gossipsa.backends.reconciler.packet_limits import creator_limit, lane_limit, needs_fence
 from gossipsa.backends.reconciler.repair import note_usable
 from gossipsa.backends.reconciler.requests import effect_of
-from gossipsa.core.model.effects import CloseWindow, Effect, Report
-from gossipsa.core.model.lifetimes import DiscardKey
+from gossipsa.core.model.effects import CloseWindow, DiscardKey, Effect, Report
 from gossipsa.errors import KernelError
 from gossipsa.identifiers import ClientId
 from gossipsa.ipsec.security_association import ClientState

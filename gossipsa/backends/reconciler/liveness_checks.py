@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from gossipsa.backends.reconciler.entry import Entry, KernelOnly, Serving, Step
 from gossipsa.backends.reconciler.host import Host
-from gossipsa.core.model.ike_daemon import CheckAnswered
+from gossipsa.core.model.inputs import CheckAnswered
 from gossipsa.ikev2.header import decode_header
 from gossipsa.ikev2.liveness_checks import response_to_check
 from gossipsa.ipsec.security_association import MESSAGE_ID_MAX

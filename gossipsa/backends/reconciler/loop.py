@@ -42,8 +42,7 @@ from gossipsa.backends.reconciler.entry import (
 from gossipsa.backends.reconciler.host import Host
 from gossipsa.backends.reconciler.runtime import Nursery, Signal
 from gossipsa.core.model.effects import ActivateClient, InstallClient
-from gossipsa.core.model.ike_daemon import ImportsRunning
-from gossipsa.core.model.inputs import Input
+from gossipsa.core.model.inputs import ImportsRunning, Input
 from gossipsa.ipsec.security_association import ClientState
 
 BATCH_MAX = dict.fromkeys(Step, 256) | {

@@ -28,10 +28,8 @@ from gossipsa.backends.reconciler.host import Host
 from gossipsa.backends.reconciler.lingering import set_state
 from gossipsa.backends.reconciler.repair import note_rekeys
 from gossipsa.core.model import effects, inputs
-from gossipsa.core.model.effects import Effect
+from gossipsa.core.model.effects import BlockClient, DiscardKey, Effect, ExpireChild
 from gossipsa.core.model.ike_daemon import NOT_INSTALLED
-from gossipsa.core.model.lifetimes import DiscardKey, ExpireChild
-from gossipsa.core.model.outcomes import BlockClient
 from gossipsa.identifiers import ClientId
 from gossipsa.ipsec.security_association import ChildSa, ClientState
 

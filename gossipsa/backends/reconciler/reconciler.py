@@ -31,11 +31,11 @@ from gossipsa.backends.reconciler.sa_table import SaTable
 from gossipsa.backends.reconciler.sending import Sending
 from gossipsa.core.model import effects
 from gossipsa.core.model.effects import AdoptClients, CheckClients, DeleteUnusedRoutes, KeepAddresses, Report
-from gossipsa.core.model.ike_daemon import HostWasEmpty
 from gossipsa.core.model.inputs import (
     CapabilitiesChanged,
     ClientFailed,
     ClientsChecked,
+    HostWasEmpty,
     IkeDaemonStarted,
     Input,
 )

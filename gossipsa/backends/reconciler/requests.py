@@ -14,8 +14,14 @@ from gossipsa.backends.reconciler.calls import TIMEOUT_S, Batch
 from gossipsa.backends.reconciler.client_parts import inbound_id, sa_pairs
 from gossipsa.backends.reconciler.entry import Active, Entry
 from gossipsa.backends.reconciler.host import Host
-from gossipsa.core.model.effects import ActivateClient, Effect, ExpectRequest, RekeyChild, RekeyIkeSa
-from gossipsa.core.model.lifetimes import ExpireChild
+from gossipsa.core.model.effects import (
+    ActivateClient,
+    Effect,
+    ExpectRequest,
+    ExpireChild,
+    RekeyChild,
+    RekeyIkeSa,
+)
 from gossipsa.errors import GossipsaError, IkeDaemonUnavailableError, KernelError
 from gossipsa.ikev2.header import decode_header
 from gossipsa.ipsec.security_association import ChildSa

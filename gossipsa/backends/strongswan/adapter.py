@@ -66,11 +66,10 @@ from gossipsa.backends.strongswan.vici.sa_listing import (
     ListedIkeSa,
     rekey_times,
 )
-from gossipsa.core.model.final_states import RekeyTimesListed
-from gossipsa.core.model.ike_daemon import UNINTERRUPTIBLE, TerminationsFound
+from gossipsa.core.model.ike_daemon import UNINTERRUPTIBLE
 from gossipsa.core.model.ikev1 import Ikev1Peer
 from gossipsa.core.model.ineligible_reasons import IneligibleReason
-from gossipsa.core.model.inputs import Deletion
+from gossipsa.core.model.inputs import Deletion, RekeyTimesListed, TerminationsFound
 from gossipsa.core.model.wiring import require_wired
 from gossipsa.errors import CallerError, ClientNotHeldError, IkeDaemonError
 from gossipsa.identifiers import ClientId, IpAddress

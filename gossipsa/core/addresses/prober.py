@@ -7,10 +7,11 @@ from collections import Counter
 
 from gossipsa.core.addresses.address import ServiceAddress
 from gossipsa.core.addresses.part import AddressComponent, AddressDependencies
-from gossipsa.core.addresses.probes import RECEIPT_PORT, AddressProbeReceived, Leg, encode_probe
+from gossipsa.core.addresses.probes import RECEIPT_PORT, Leg, encode_probe
 from gossipsa.core.addresses.states import OURS
 from gossipsa.core.model.address_messages import AddressClaim, Reach, ReportProbes
 from gossipsa.core.model.effects import SendIke
+from gossipsa.core.model.inputs import AddressProbeReceived
 from gossipsa.identifiers import Endpoint, Epoch, GatewayName, IpAddress
 from gossipsa.wire.capabilities import Capability
 

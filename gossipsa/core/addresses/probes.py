@@ -16,8 +16,7 @@ from __future__ import annotations
 import hashlib
 from enum import IntEnum
 
-from gossipsa.core.model.inputs import AddressInput
-from gossipsa.identifiers import Endpoint, Epoch, GatewayName
+from gossipsa.identifiers import Epoch, GatewayName
 
 RECEIPT_PORT = 500
 
@@ -28,18 +27,6 @@ class Leg(IntEnum):
     RECEIPT = 0xA3
     THANKS = 0xA4
     TEST = 0xA5
-
-
-class AddressProbeReceived(AddressInput, frozen=True):
-    """A datagram for which `is_address_probe` holds."""
-
-    source: Endpoint
-    destination: Endpoint
-    data: bytes
-
-
-class ProbesHindered(AddressInput, frozen=True):
-    """This host has dropped some probes itself, so their absence says nothing about an address."""
 
 
 def is_address_probe(data: bytes) -> bool:

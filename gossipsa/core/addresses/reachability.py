@@ -17,10 +17,11 @@ from typing import NamedTuple
 from gossipsa.core.addresses.address import ServiceAddress
 from gossipsa.core.addresses.part import AddressComponent, AddressDependencies
 from gossipsa.core.addresses.prober import PROBE_REVIEWS, TEST_REVIEWS, Prober
-from gossipsa.core.addresses.probes import RECEIPT_PORT, AddressProbeReceived, Leg, encode_probe
+from gossipsa.core.addresses.probes import RECEIPT_PORT, Leg, encode_probe
 from gossipsa.core.addresses.states import AddressState
 from gossipsa.core.model.address_messages import AddressClaim, ProbedMove, Probing, Reach, ReportProbes
 from gossipsa.core.model.effects import SendIke
+from gossipsa.core.model.inputs import AddressProbeReceived
 from gossipsa.core.model.members import drops_traffic, is_current
 from gossipsa.identifiers import GatewayInstance, GatewayName, IpAddress
 from gossipsa.wire.capabilities import Capability

@@ -16,27 +16,12 @@ from gossipsa.core.addresses.address import ServiceAddress
 from gossipsa.core.addresses.part import AddressComponent, AddressDependencies
 from gossipsa.core.addresses.places import AddressPlaces
 from gossipsa.core.model.address_messages import HoldReason
-from gossipsa.core.model.effects import Effect, TakeAddress
-from gossipsa.core.model.inputs import AddressInput
+from gossipsa.core.model.effects import AddressesProven, TakeAddress
+from gossipsa.core.model.inputs import RoutesTracked
 from gossipsa.identifiers import Epoch, IpAddress
 
 _ARRIVING_NS = 5_000_000_000
 """How long the clients have to arrive although a tracked route is missing. The check may be wrong."""
-
-
-class RoutesTracked(AddressInput, frozen=True):
-    """What only the driver knows of the paths to this host. Sent at the start, and when it changes."""
-
-    is_missing: bool
-    """True if a route of `[track] routes` is missing."""
-    with_ikev1: frozenset[IpAddress] = frozenset()
-    """The addresses that IKEv1 peers have reached."""
-
-
-class AddressesProven(Effect, frozen=True):
-    """All proven addresses on this host. Only a driver that has sent `RoutesTracked` gets this."""
-
-    addresses: frozenset[IpAddress]
 
 
 class RouteRanks(AddressComponent):

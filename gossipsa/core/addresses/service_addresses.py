@@ -22,15 +22,13 @@ from gossipsa.core.addresses.advertisements import Advertisements
 from gossipsa.core.addresses.election import Election
 from gossipsa.core.addresses.failed_moves import FailedMoves
 from gossipsa.core.addresses.inspection import AddressInspection
-from gossipsa.core.addresses.listening import ClientHeard, ListenForClients
 from gossipsa.core.addresses.part import AddressComponent, AddressDependencies
 from gossipsa.core.addresses.pending_releases import PendingReleases
 from gossipsa.core.addresses.places import AddressPlaces
 from gossipsa.core.addresses.planned import PlannedPasses
 from gossipsa.core.addresses.priority import AddressPriority
-from gossipsa.core.addresses.probes import AddressProbeReceived, ProbesHindered
 from gossipsa.core.addresses.reachability import Reachability
-from gossipsa.core.addresses.route_ranks import RouteRanks, RoutesTracked
+from gossipsa.core.addresses.route_ranks import RouteRanks
 from gossipsa.core.addresses.served_clients import AddressClients, Awaited, Copies
 from gossipsa.core.addresses.standbys import Standbys
 from gossipsa.core.addresses.states import OURS, TRANSITIONS, AddressEvent, AddressState
@@ -38,7 +36,6 @@ from gossipsa.core.addresses.table import AddressTable
 from gossipsa.core.addresses.vacancies import Vacancies
 from gossipsa.core.failover.switchover.freezes import POLL_NS, Freezes
 from gossipsa.core.failover.virtual_ips.unused_routes import SETTLING_NS
-from gossipsa.core.model.address_evidence import GroupsChecked, RoutesExported, TrapsConfigured
 from gossipsa.core.model.address_messages import (
     AddressClaim,
     AddressMessage,
@@ -52,7 +49,13 @@ from gossipsa.core.model.address_messages import (
     ReportProbes,
     TellAddresses,
 )
-from gossipsa.core.model.effects import LeaveAddress, ProveAddress, RememberPins, TakeAddress
+from gossipsa.core.model.effects import (
+    LeaveAddress,
+    ListenForClients,
+    ProveAddress,
+    RememberPins,
+    TakeAddress,
+)
 from gossipsa.core.model.ike_daemon import IkeDaemon
 from gossipsa.core.model.inputs import (
     AddressAction,
@@ -60,8 +63,15 @@ from gossipsa.core.model.inputs import (
     AddressFailed,
     AddressInput,
     AddressLeft,
+    AddressProbeReceived,
     AddressRequested,
     AddressTaken,
+    ClientHeard,
+    GroupsChecked,
+    ProbesHindered,
+    RoutesExported,
+    RoutesTracked,
+    TrapsConfigured,
 )
 from gossipsa.core.model.members import Members
 from gossipsa.core.model.outbox import Outbox

@@ -2,30 +2,31 @@
 
 from __future__ import annotations
 
-from gossipsa.core.addresses.listening import ClientHeard
 from gossipsa.core.clients.parts import Parts
 from gossipsa.core.failover.ends.ended_sessions import ORDERED
 from gossipsa.core.failover.keys.numbers import ceilings_after_takeover
 from gossipsa.core.failover.ownership.conflict import note_rekey
 from gossipsa.core.failover.state.states import State
-from gossipsa.core.failover.switchover.planned_moves import MoveClient
-from gossipsa.core.failover.takeover.pinholes import PinholeKeepaliveReceived
 from gossipsa.core.model import inputs
 from gossipsa.core.model.effects import SendIke
-from gossipsa.core.model.ends import EndsOrdered, EndsRestored
-from gossipsa.core.model.final_states import RekeyTimesListed
-from gossipsa.core.model.flow_inputs import FlowInput
-from gossipsa.core.model.ike_daemon import (
-    UNINTERRUPTIBLE,
+from gossipsa.core.model.ike_daemon import UNINTERRUPTIBLE
+from gossipsa.core.model.ineligible_reasons import IneligibleReason
+from gossipsa.core.model.inputs import (
     CheckAnswered,
+    ClientHeard,
     DeleteWasBegun,
+    EndsOrdered,
+    EndsRestored,
+    EspObserved,
+    FlowInput,
+    HeardOfTicket,
     HostWasEmpty,
     ImportsRunning,
+    MoveClient,
+    PinholeKeepaliveReceived,
+    RekeyTimesListed,
     TerminationsFound,
 )
-from gossipsa.core.model.ineligible_reasons import IneligibleReason
-from gossipsa.core.model.outcomes import EspObserved
-from gossipsa.core.tickets.resuming import HeardOfTicket
 from gossipsa.identifiers import ClientId
 from gossipsa.ikev2.authenticity import is_authentic
 from gossipsa.ikev2.errors import IkeMessageError

@@ -10,8 +10,13 @@ from functools import partial
 
 from gossipsa.core.clients.parts import Parts
 from gossipsa.core.clients.scheduler import ChangedMember, Entry, Membership, Priority, Scheduler, Step
-from gossipsa.core.model.effects import RekeyChild, RekeyIkeSa, RekeyUnknownChildren, RestoreClient
-from gossipsa.core.model.lifetimes import ExpireChild
+from gossipsa.core.model.effects import (
+    ExpireChild,
+    RekeyChild,
+    RekeyIkeSa,
+    RekeyUnknownChildren,
+    RestoreClient,
+)
 from gossipsa.identifiers import ClientId, GatewayInstance
 
 _REKEYS = (RekeyChild, RekeyIkeSa, RekeyUnknownChildren, ExpireChild)

@@ -14,14 +14,14 @@ from gossipsa.core.conntrack.installing import FlowInstalls
 from gossipsa.core.conntrack.losses import Loss, Losses
 from gossipsa.core.conntrack.scope import FlowScope
 from gossipsa.core.conntrack.table import ClientFlows, FlowTable
-from gossipsa.core.model.flow_inputs import (
+from gossipsa.core.model.flows import AcknowledgeFlows, Flow, FlowUpdate, UpdateFlows, source_of
+from gossipsa.core.model.inputs import (
     FlowInput,
     FlowListingBegan,
     FlowListingEnded,
     FlowsChanged,
     FlowsEnabled,
 )
-from gossipsa.core.model.flows import AcknowledgeFlows, Flow, FlowUpdate, UpdateFlows, source_of
 from gossipsa.core.model.members import Members
 from gossipsa.core.model.outbox import Outbox
 from gossipsa.core.model.settings import AddressSettings

@@ -18,13 +18,13 @@ from gossipsa.core.inspection.outages import TakeoverHistory, find_unserved
 from gossipsa.core.inspection.stop_plan import ARRIVING, NO_COPY, StopPlan, targets
 from gossipsa.core.mesh.mesh_port import MeshPort
 from gossipsa.core.mesh.mesh_view import MeshView
-from gossipsa.core.mesh.questions import AskGateway
 from gossipsa.core.model.address_messages import HoldReason
 from gossipsa.core.model.effects import Report
 from gossipsa.core.model.ike_daemon import Unreported
 from gossipsa.core.model.ikev1 import Ikev1Peer
 from gossipsa.core.model.ineligible_reasons import IneligibleReason
 from gossipsa.core.model.members import is_running
+from gossipsa.core.model.questions import AskGateway
 from gossipsa.core.model.record import ClientRecord, Version
 from gossipsa.core.model.wiring import Unwired
 from gossipsa.core.replication.packed_record import PackedRecord

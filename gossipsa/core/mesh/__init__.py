@@ -2,7 +2,7 @@
 
 Start with `mesh_port`, which sends and receives every message over the sessions of `gossipsa.wire`.
 
-- Messages: `mesh_message`, `message_codec`, `questions` (relayed for drivers), `rare_report`.
+- Messages: `mesh_message`, `message_codec`, `rare_report`.
 - Finding gateways: `introductions`, `contacts`.
 - Membership data: `mesh_view`, `own_metadata`.
 - Trust: `trust_keeper`, `renewed_identities`.

@@ -6,9 +6,9 @@ from typing import Annotated, ClassVar
 
 from msgspec import Meta
 
-from gossipsa.core.mesh.questions import Question
 from gossipsa.core.mesh.renewed_identities import PassIdentities
 from gossipsa.core.model.outbox import StateMessage
+from gossipsa.core.model.questions import Question
 from gossipsa.core.swim.messages import SwimPacket
 from gossipsa.identifiers import IpAddress
 from gossipsa.wire.codec import Decoder, Value

@@ -3,21 +3,13 @@
 from __future__ import annotations
 
 from gossipsa.core.mesh.mesh_message import PROTOCOL_VERSION, GatewayMetadata
-from gossipsa.core.model.inputs import Input
+from gossipsa.core.model.inputs import FaultsFound
 from gossipsa.core.model.settings import GatewaySettings
 from gossipsa.identifiers import IpAddress
 from gossipsa.wire.levels import LEVEL, OLDEST_LEVEL, encode_at
 
 _RECORDS_UNTOLD_MAX = 64
 _RECORDS_UNTOLD_A_GATEWAY = 4
-
-
-class FaultsFound(Input, frozen=True):
-    """Faults of this gateway that the other gateways should show in their status."""
-
-    ike_daemon_down: bool = False
-    has_unserved: bool = False
-    uplink_down: bool = False
 
 
 class OwnMetadata:

@@ -18,8 +18,7 @@ from typing import Annotated, ClassVar
 
 from msgspec import Meta
 
-from gossipsa.core.model.effects import Effect
-from gossipsa.core.model.inputs import Input
+from gossipsa.core.model.effects import RememberIdentities
 from gossipsa.core.model.outbox import Outbox
 from gossipsa.core.swim.member import MemberView
 from gossipsa.core.swim.token_bucket import SenderTokenBuckets
@@ -48,18 +47,6 @@ class PassIdentities(Value, frozen=True, tag=42):
         tuple[Annotated[bytes, Meta(max_length=IDENTITY_BYTES_MAX)], ...], Meta(max_length=IDENTITIES_MAX)
     ]
     """Each element is an encoded `MeshIdentity`."""
-
-
-class IdentitiesGiven(Input, frozen=True):
-    """Renewed mesh identities, from the operator or saved by an earlier instance."""
-
-    identities: tuple[bytes, ...]
-
-
-class RememberIdentities(Effect, frozen=True):
-    """Persist these renewed mesh identities, replacing the stored ones."""
-
-    identities: tuple[bytes, ...]
 
 
 class RenewedIdentities:

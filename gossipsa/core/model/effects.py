@@ -9,10 +9,12 @@ from enum import Enum
 
 import msgspec
 
+from gossipsa.core.model.ends import SessionEnd
 from gossipsa.core.model.flows import Flow
+from gossipsa.core.model.questions import Question
 from gossipsa.core.model.record import ClientRecord
 from gossipsa.identifiers import ClientId, Endpoint, Epoch, GatewayInstance, GatewayName, IpAddress, IpNetwork
-from gossipsa.ipsec.security_association import ClientState, IkeSpis, SaCounters
+from gossipsa.ipsec.security_association import ChildSa, ClientState, IkeSpis, SaCounters
 
 
 class Effect(msgspec.Struct, frozen=True, kw_only=True):
@@ -48,10 +50,23 @@ class CloseStream(Effect, frozen=True):
     to: GatewayName
 
 
+class HeardFromGateway(Effect, frozen=True):
+    """A query or an answer has arrived from another gateway. The core expects no result."""
+
+    sender: GatewayName
+    message: Question
+
+
 class RememberTrust(Effect, frozen=True):
     """Persist the trust list, replacing the stored one."""
 
     trust_list: bytes
+
+
+class RememberIdentities(Effect, frozen=True):
+    """Persist these renewed mesh identities, replacing the stored ones."""
+
+    identities: tuple[bytes, ...]
 
 
 class RememberMembers(Effect, frozen=True):
@@ -70,6 +85,13 @@ class RememberPins(Effect, frozen=True):
     """Persist the service addresses that the operator has pinned here, replacing the stored ones."""
 
     addresses: tuple[IpAddress, ...]
+
+
+class RememberEnds(Effect, frozen=True):
+    """Persist these ends after the stored ones, or instead of them. Nothing may wait for the disk."""
+
+    ends: tuple[SessionEnd, ...]
+    replaces: bool = False
 
 
 class ProbeIke(Effect, frozen=True):
@@ -210,6 +232,13 @@ class ActivateClient(Effect, frozen=True):
     """An IKE request of the client, to give to the IKE daemon once that answers."""
 
 
+class BlockClient(Effect, frozen=True):
+    """Block a served client's outbound traffic until `UnblockClient`. Only follows `EspObserved.set_back`."""
+
+    client: ClientId
+    state: ClientState
+
+
 class UnblockClient(Effect, frozen=True):
     """Unblock outbound traffic to an activated client, or to a new one that an earlier instance may have left
     blocked."""
@@ -228,6 +257,12 @@ class RemoveClient(Effect, frozen=True):
     client: ClientId
     epoch: Epoch
     state: ClientState
+
+
+class TerminateClient(Effect, frozen=True):
+    """Have the IKE daemon end a session at once, as its operator would. Success shows as `ClientDeleted`."""
+
+    client: ClientId
 
 
 class RestoreClient(Effect, frozen=True):
@@ -429,6 +464,24 @@ class LeaveAddress(AddressEffect, frozen=True):
     `AddressFailed`."""
 
 
+class ListenForClients(AddressEffect, frozen=True):
+    """Report any packet from these sources to a service address, such as ESP or NAT keepalives.
+
+    The driver answers with `ClientHeard`, on a best-effort basis. This replaces the previous request for the
+    address, and an empty `sources` stops listening.
+    """
+
+    sources: tuple[IpAddress, ...]
+    spis: tuple[int, ...] = ()
+    """Also report ESP with these SPIs from any other source, because those clients may have roamed."""
+
+
+class AddressesProven(Effect, frozen=True):
+    """All proven addresses on this host. Only a driver that has sent `RoutesTracked` gets this."""
+
+    addresses: frozenset[IpAddress]
+
+
 class RekeyChild(Effect, frozen=True):
     """Ask the IKE daemon to rekey a CHILD_SA. Best effort; success shows as `ClientChanged`."""
 
@@ -450,6 +503,25 @@ class RekeyIkeSa(Effect, frozen=True):
 
     client: ClientId
     state: ClientState
+
+
+class ExpireChild(Effect, frozen=True):
+    """Do to a CHILD_SA what the end of its hard lifetime does. Only follows `RekeyTimesListed.lifetimes`."""
+
+    client: ClientId
+    state: ClientState
+    outbound_spi: int
+
+
+class DiscardKey(Effect, frozen=True):
+    """Stop using an expired key before the IKE daemon can end its CHILD_SA. Only follows `lifetimes`, too.
+
+    The client is blocked until `UnblockClient`, and the inbound SA gets the random key of `decoy`.
+    """
+
+    client: ClientId
+    state: ClientState
+    decoy: ChildSa
 
 
 class ExpectRequest(Effect, frozen=True):

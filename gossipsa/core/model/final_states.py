@@ -1,14 +1,11 @@
-"""The messages and inputs with which a planned move of an address needs no exchange with its clients."""
+"""The messages with which a planned move of an address needs no exchange with its clients."""
 
 from __future__ import annotations
 
-from collections.abc import Mapping
 from typing import Annotated, ClassVar
 
 from msgspec import Meta
 
-from gossipsa.core.model.inputs import Input
-from gossipsa.core.model.lifetimes import Lifetime
 from gossipsa.core.model.replication_messages import ListLength
 from gossipsa.identifiers import U32, U64, Epoch, SentClient
 from gossipsa.ipsec.security_association import CHILDREN_MAX, MessageId, Name
@@ -55,12 +52,3 @@ class AskForReleases(Value, frozen=True, tag=122):
     NEW_AT: ClassVar[int] = 2
 
     clients: Annotated[tuple[SentClient, ...], ListLength]
-
-
-class RekeyTimesListed(Input, frozen=True):
-    """The IKE daemon's `rekey_time` settings. Without one, a CHILD_SA is rekeyed after every move."""
-
-    seconds: Mapping[tuple[str, str], int]
-    """By the names of connection and child, or "" for the IKE_SA. 0 means never."""
-    lifetimes: Mapping[tuple[str, str], Lifetime] = {}
-    """All timers, as far as they are known, by the same names. For the others, the defaults are assumed."""

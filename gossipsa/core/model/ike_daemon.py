@@ -6,9 +6,7 @@ from collections.abc import Iterable
 from enum import Enum, auto
 from typing import NamedTuple
 
-from gossipsa.core.model.inputs import Input
 from gossipsa.core.model.record import ClientRecord
-from gossipsa.identifiers import ClientId
 from gossipsa.ipsec.security_association import IkeSpis
 
 UNINTERRUPTIBLE = "the IKE daemon is replacing the IKE_SA, and could not resume that"
@@ -17,36 +15,6 @@ NOT_INSTALLED = "the client is no longer installed on this gateway"
 """The reason with which it reports that neither the IKE daemon nor the kernel has a client."""
 _BACKLOG_NS = 5_000_000_000
 _TERMINATED_KEPT_S = 60
-
-
-class ImportsRunning(Input, frozen=True):
-    """The driver begins or ends a round of a large import. Work for clients that have traffic waits."""
-
-    is_running: bool
-
-
-class CheckAnswered(Input, frozen=True):
-    """The driver has taken a liveness check in the IKE daemon's place, and expects the next message ID."""
-
-    client: ClientId
-    response: bytes
-    """For the core to send."""
-
-
-class HostWasEmpty(Input, frozen=True):
-    """This instance has found no client in the kernel or the IKE daemon, as after a reboot."""
-
-
-class TerminationsFound(Input, frozen=True):
-    """The IKE daemon has deleted these IKE_SAs by force before this instance began, which has no record."""
-
-    ike_sas: tuple[IkeSpis, ...]
-
-
-class DeleteWasBegun(Input, frozen=True):
-    """The IKE daemon had sent or queued a DELETE of this IKE_SA. It may follow `ClientDeleted`."""
-
-    ike_sa: IkeSpis
 
 
 class IkeDaemonState(Enum):

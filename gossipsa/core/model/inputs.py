@@ -2,13 +2,21 @@
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from enum import Enum
 
 import msgspec
 
+from gossipsa.core.model.address_messages import GroupObstacle
 from gossipsa.core.model.effects import Report
+from gossipsa.core.model.ends import SessionEnd
+from gossipsa.core.model.flows import Flow
+from gossipsa.core.model.lifetimes import Lifetime
+from gossipsa.core.model.pinhole_datagrams import PinholeKeepalive
+from gossipsa.core.model.questions import Question
+from gossipsa.core.model.ticket_datagrams import TicketDatagram
 from gossipsa.identifiers import ClientId, Endpoint, Epoch, GatewayName, IpAddress
-from gossipsa.ipsec.security_association import ClientState, SaCounters
+from gossipsa.ipsec.security_association import ClientState, IkeSpis, SaCounters
 
 
 class Input(msgspec.Struct, frozen=True, kw_only=True):
@@ -89,6 +97,18 @@ class AttachmentGiven(Input, frozen=True):
     """If set, the effect `AttachmentChanged` with this number reports the outcome."""
 
 
+class EndsRestored(Input, frozen=True):
+    """What `RememberEnds` has stored. A driver sends this once, at the start."""
+
+    ends: tuple[SessionEnd, ...]
+
+
+class EndsOrdered(Input, frozen=True):
+    """The operator ends these sessions, on all gateways."""
+
+    clients: tuple[ClientId, ...]
+
+
 class IkeDaemonStarted(Input, frozen=True):
     """The IKE daemon is running: it was seen for the first time, or is back."""
 
@@ -106,10 +126,89 @@ class IkeDaemonStopped(Input, frozen=True):
     """True if it left a request unanswered, so that it may resume with the state that it had."""
 
 
+class ImportsRunning(Input, frozen=True):
+    """The driver begins or ends a round of a large import. Work for clients that have traffic waits."""
+
+    is_running: bool
+
+
+class CheckAnswered(Input, frozen=True):
+    """The driver has taken a liveness check in the IKE daemon's place, and expects the next message ID."""
+
+    client: ClientId
+    response: bytes
+    """For the core to send."""
+
+
+class HostWasEmpty(Input, frozen=True):
+    """This instance has found no client in the kernel or the IKE daemon, as after a reboot."""
+
+
+class TerminationsFound(Input, frozen=True):
+    """The IKE daemon has deleted these IKE_SAs by force before this instance began, which has no record."""
+
+    ike_sas: tuple[IkeSpis, ...]
+
+
+class DeleteWasBegun(Input, frozen=True):
+    """The IKE daemon had sent or queued a DELETE of this IKE_SA. It may follow `ClientDeleted`."""
+
+    ike_sa: IkeSpis
+
+
+class RekeyTimesListed(Input, frozen=True):
+    """The IKE daemon's `rekey_time` settings. Without one, a CHILD_SA is rekeyed after every move."""
+
+    seconds: Mapping[tuple[str, str], int]
+    """By the names of connection and child, or "" for the IKE_SA. 0 means never."""
+    lifetimes: Mapping[tuple[str, str], Lifetime] = {}
+    """All timers, as far as they are known, by the same names. For the others, the defaults are assumed."""
+
+
 class CountersRead(Input, frozen=True):
     """The kernel's current sequence numbers for the CHILD_SAs that the core knows."""
 
     counters: tuple[SaCounters, ...]
+
+
+class EspSample(msgspec.Struct, frozen=True, kw_only=True, gc=False):
+    """An incoming ESP packet. It has not been authenticated."""
+
+    source: Endpoint
+    destination: Endpoint
+    is_in_udp: bool
+    """If not, the ports mean nothing."""
+    packet: bytes
+    is_from_link: bool = False
+    """True if it was seen on the link, before the firewall."""
+    has_sa: bool = False
+    accepted: int = 0
+    """The kernel may have accepted any sequence number up to this one."""
+    doubtful: int = 0
+    """Numbers below this one count too: no reading has shown the SA's window at work, so it may be wrong."""
+
+    @property
+    def spi(self) -> int:
+        return int.from_bytes(self.packet[:4])
+
+
+class EspObserved(Input, frozen=True):
+    """Follows each reading of the counters, even if none has changed."""
+
+    accepted: frozenset[int]
+    """The inbound SPIs under which the kernel has accepted packets since the reading before."""
+    dropped: tuple[EspSample, ...] = ()
+    """One packet for each of some other SPIs. All had arrived before the reading began."""
+    damaged: frozenset[ClientId] = frozenset()
+    """The owned clients whose SAs the driver has failed to restore, or no policy can use."""
+    refused: frozenset[ClientId] = frozenset()
+    """The owned clients that have just sent, and to which the host refuses to send."""
+    set_back: frozenset[tuple[ClientId, int]] = frozenset()
+    """The owned clients' outbound SPIs whose counter is far below a number that an earlier reading showed."""
+    used_addresses: frozenset[IpAddress] = frozenset()
+    """The local addresses of the SAs in `accepted`, which include those of unprotected tunnels."""
+    has_ike_overflow: bool = False
+    """True if the IKE daemon's socket has dropped requests since the reading before, because it was full."""
 
 
 class PacketLimitReached(Input, frozen=True):
@@ -354,6 +453,81 @@ class AddressRequested(AddressInput, frozen=True):
     """The target of a move; empty for the first standby."""
 
 
+class RoutesExported(AddressInput, frozen=True):
+    """Whether a routing daemon may announce this host's client routes. Sent when an address is taken."""
+
+    are_exported: bool
+
+
+class TrapsConfigured(AddressInput, frozen=True):
+    """The service addresses with trap policies. A successor adds one only once it has the clients' SAs."""
+
+    addresses: frozenset[IpAddress]
+
+
+class GroupsChecked(AddressInput, frozen=True):
+    """The address groups that this host could not place wholly, by their first address."""
+
+    obstacles: Mapping[IpAddress, GroupObstacle]
+
+
+class RoutesTracked(AddressInput, frozen=True):
+    """What only the driver knows of the paths to this host. Sent at the start, and when it changes."""
+
+    is_missing: bool
+    """True if a route of `[track] routes` is missing."""
+    with_ikev1: frozenset[IpAddress] = frozenset()
+    """The addresses that IKEv1 peers have reached."""
+
+
+class AddressProbeReceived(AddressInput, frozen=True):
+    """A datagram for which `is_address_probe` holds."""
+
+    source: Endpoint
+    destination: Endpoint
+    data: bytes
+
+
+class ProbesHindered(AddressInput, frozen=True):
+    """This host has dropped some probes itself, so their absence says nothing about an address."""
+
+
+class ClientHeard(AddressInput, frozen=True):
+    """A client's packet arrived at a service address. For ESP without UDP, the endpoints have IKE's ports."""
+
+    source: Endpoint
+    destination: Endpoint
+    spi: int = 0
+    """Of ESP; otherwise 0."""
+
+
+class FlowInput(Input, frozen=True):
+    """Base of the inputs about flows."""
+
+
+class FlowsEnabled(FlowInput, frozen=True):
+    """Start replicating flows. Until this input, the core sends none and stores none."""
+
+    per_client_max: int
+    nat_addresses: Mapping[IpAddress, tuple[IpAddress, ...]]
+    """For each service address, the addresses that move with it."""
+
+
+class FlowsChanged(FlowInput, frozen=True):
+    """The kernel has reported entries, of clients or not. No original tuple occurs twice."""
+
+    flows: tuple[Flow, ...]
+    ended: tuple[Flow, ...] = ()
+
+
+class FlowListingBegan(FlowInput, frozen=True):
+    """All entries of the kernel follow as `FlowsChanged`, and then `FlowListingEnded`."""
+
+
+class FlowListingEnded(FlowInput, frozen=True):
+    """The listing is complete. An entry that it did not contain has ended."""
+
+
 class IkeReceived(Input, frozen=True):
     """A copy of an IKE message that reached the gateway's IKE port, without the non-ESP marker."""
 
@@ -380,10 +554,32 @@ class IkeProbeAnswered(Input, frozen=True):
     """The probed address. A service address may have moved to another gateway by now."""
 
 
+class PinholeKeepaliveReceived(Input, frozen=True):
+    """A client agent keeps a pinhole open to this standby, or asks this owner for its standbys."""
+
+    source: Endpoint
+    destination: Endpoint
+    knock: PinholeKeepalive
+
+
+class HeardOfTicket(Input, frozen=True):
+    """A ticket datagram arrived from a client agent."""
+
+    source: Endpoint
+    destination: Endpoint
+    datagram: TicketDatagram
+
+
 class TrustListGiven(Input, frozen=True):
     """The operator supplies a trust list."""
 
     trust_list: bytes
+
+
+class IdentitiesGiven(Input, frozen=True):
+    """Renewed mesh identities, from the operator or saved by an earlier instance."""
+
+    identities: tuple[bytes, ...]
 
 
 class SeedsChanged(Input, frozen=True):
@@ -395,12 +591,35 @@ class SeedsChanged(Input, frozen=True):
     """The addresses of the seeds that are configured as DNS names."""
 
 
+class SayToGateway(Input, frozen=True):
+    """The driver sends a query or an answer to another gateway."""
+
+    to: GatewayName
+    message: Question
+
+
+class MoveClient(Input, frozen=True):
+    """A request to move one of our clients to another gateway."""
+
+    client: ClientId
+    to: GatewayName | None = None
+    """None selects the client's first standby."""
+
+
 class DrainRequested(Input, frozen=True):
     """The operator drains this gateway, or puts it back in service if `draining` is false."""
 
     draining: bool
     reconnect: bool = False
     """Until the drain ends, tell the clients that it cannot move to reconnect to another gateway."""
+
+
+class StopDrainRequested(Input, frozen=True):
+    """The IKE daemon is about to be stopped. With `draining` false, that drain has ended."""
+
+    draining: bool
+    is_final: bool = False
+    """The stop cannot wait for further switchovers."""
 
 
 class TrackResult(msgspec.Struct, frozen=True, kw_only=True):
@@ -422,6 +641,22 @@ class TrackResults(Input, frozen=True):
     """
 
     results: tuple[TrackResult, ...]
+
+
+class UplinkChecked(Input, frozen=True):
+    """The result of one check of the uplink. A driver sends this several times a second, or never."""
+
+    works: bool
+    has_bounced: bool = False
+    """The carrier has changed since the last check. Even the shortest loss empties the kernel's ARP cache."""
+
+
+class FaultsFound(Input, frozen=True):
+    """Faults of this gateway that the other gateways should show in their status."""
+
+    ike_daemon_down: bool = False
+    has_unserved: bool = False
+    uplink_down: bool = False
 
 
 class DrillsFailed(Input, frozen=True):

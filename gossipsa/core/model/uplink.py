@@ -6,20 +6,10 @@ period in which the driver has shown the uplink to work, and the gateway takes n
 
 from __future__ import annotations
 
-from gossipsa.core.model.inputs import Input
-
 FAILURES_FOR_DOWN = 2
 """A link is down after this many failed checks in a row."""
 _SETTLING_NS = 1_500_000_000
 """After a link returns, the kernel may hold packets for a second until it repeats its ARP requests."""
-
-
-class UplinkChecked(Input, frozen=True):
-    """The result of one check of the uplink. A driver sends this several times a second, or never."""
-
-    works: bool
-    has_bounced: bool = False
-    """The carrier has changed since the last check. Even the shortest loss empties the kernel's ARP cache."""
 
 
 class Uplink:

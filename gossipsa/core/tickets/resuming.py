@@ -22,7 +22,7 @@ from collections.abc import Callable
 from gossipsa.core.failover.coordinator import Coordinator
 from gossipsa.core.mesh.rare_report import RareReport
 from gossipsa.core.model.effects import SendIke
-from gossipsa.core.model.inputs import Input
+from gossipsa.core.model.inputs import HeardOfTicket
 from gossipsa.core.model.members import Members, is_responsive
 from gossipsa.core.model.outbox import Outbox
 from gossipsa.core.model.pinhole_datagrams import PinholeKeepalive
@@ -37,7 +37,6 @@ from gossipsa.core.model.ticket_datagrams import (
     Result,
     Resume,
     StandBy,
-    TicketDatagram,
     encode_clear,
     is_signed_resume,
     mark_of,
@@ -66,14 +65,6 @@ _UNDECIDED_NS = 60 * _S
 """How long a record made from a ticket waits for the result of the liveness probes."""
 _RETURNED_NS = 5 * _S
 """How long such a record waits for a restarted owner to report whether it has the client."""
-
-
-class HeardOfTicket(Input, frozen=True):
-    """A ticket datagram arrived from a client agent."""
-
-    source: Endpoint
-    destination: Endpoint
-    datagram: TicketDatagram
 
 
 class BroughtTickets:

@@ -6,6 +6,7 @@ from collections.abc import Callable
 
 from gossipsa.core.failover.coordinator import Coordinator
 from gossipsa.core.failover.state.client_contexts import ClientContexts
+from gossipsa.core.model.inputs import HeardOfTicket
 from gossipsa.core.model.members import Members
 from gossipsa.core.model.outbox import Outbox
 from gossipsa.core.model.ticket_datagrams import FetchTicket, Resume, StandBy, open_clear
@@ -14,7 +15,7 @@ from gossipsa.core.replication.replicator import Replicator
 from gossipsa.core.replication.store import RecordStore
 from gossipsa.core.tickets.given_keys import KEY_LIFE_NS, GivenKeys
 from gossipsa.core.tickets.issuing import TicketOffice
-from gossipsa.core.tickets.resuming import BroughtTickets, HeardOfTicket
+from gossipsa.core.tickets.resuming import BroughtTickets
 from gossipsa.core.tickets.standing_by import StandingBy
 from gossipsa.core.timers import earliest
 from gossipsa.identifiers import ClientId, Endpoint, GatewayInstance, GatewayName

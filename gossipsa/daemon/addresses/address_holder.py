@@ -10,10 +10,15 @@ from typing import TYPE_CHECKING
 import trio
 
 from gossipsa.backends.kernel.repair import Repair, Repaired
-from gossipsa.core.addresses.listening import ListenForClients
-from gossipsa.core.model.address_evidence import RoutesExported
-from gossipsa.core.model.effects import AddressEffect, ProveAddress, TakeAddress
-from gossipsa.core.model.inputs import AddressesThere, AddressFailed, AddressLeft, AddressTaken, Input
+from gossipsa.core.model.effects import AddressEffect, ListenForClients, ProveAddress, TakeAddress
+from gossipsa.core.model.inputs import (
+    AddressesThere,
+    AddressFailed,
+    AddressLeft,
+    AddressTaken,
+    Input,
+    RoutesExported,
+)
 from gossipsa.core.model.settings import AddressSettings
 from gossipsa.daemon.features.guards.move_guards import MoveGuards
 from gossipsa.daemon.metrics.counts import Count, Counts

@@ -1,6 +1,6 @@
 """Answers operators' queries, on this gateway and by asking the other gateways.
 
-Queries to other gateways pass through the core as encrypted messages; see `core/mesh/questions.py`.
+Queries to other gateways pass through the core as encrypted messages; see `core/model/questions.py`.
 """
 
 from __future__ import annotations
@@ -13,17 +13,10 @@ from typing import Any, TypeVar
 import msgspec
 import trio
 
-from gossipsa.core.failover.switchover.planned_moves import MoveClient
 from gossipsa.core.inspection.inspection import Inspection
-from gossipsa.core.mesh.questions import (
-    ANSWER_BYTES_MAX,
-    AnswerGateway,
-    AskGateway,
-    HeardFromGateway,
-    SayToGateway,
-)
-from gossipsa.core.model.effects import Report
-from gossipsa.core.model.inputs import Input
+from gossipsa.core.model.effects import HeardFromGateway, Report
+from gossipsa.core.model.inputs import Input, MoveClient, SayToGateway
+from gossipsa.core.model.questions import ANSWER_BYTES_MAX, AnswerGateway, AskGateway
 from gossipsa.core.model.wiring import Unwired
 from gossipsa.core.swim.token_bucket import SenderTokenBuckets
 from gossipsa.daemon.admin.admin_client import DaemonRefusedError, DaemonUnreachableError, decode_answer

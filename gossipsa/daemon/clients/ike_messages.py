@@ -12,15 +12,21 @@ import trio
 
 from gossipsa.backends.batches import batches
 from gossipsa.backends.kernel.backend import IkeDatagram, Kernel
-from gossipsa.core.addresses.probes import AddressProbeReceived, Leg, ProbesHindered, is_address_probe
+from gossipsa.core.addresses.probes import Leg, is_address_probe
 from gossipsa.core.failover.state.redirect import SendRedirect
-from gossipsa.core.failover.takeover.pinholes import PinholeKeepaliveReceived
 from gossipsa.core.model.effects import Report, SendIke
-from gossipsa.core.model.inputs import IkeReceived, Input, Observed
+from gossipsa.core.model.inputs import (
+    AddressProbeReceived,
+    HeardOfTicket,
+    IkeReceived,
+    Input,
+    Observed,
+    PinholeKeepaliveReceived,
+    ProbesHindered,
+)
 from gossipsa.core.model.pinhole_datagrams import decode_knock
 from gossipsa.core.model.ticket_datagrams import peek_datagram
 from gossipsa.core.model.wiring import Unwired
-from gossipsa.core.tickets.resuming import HeardOfTicket
 from gossipsa.daemon.clock import NS_PER_S, monotonic_ns
 from gossipsa.daemon.gathered_inputs import gather
 from gossipsa.daemon.metrics.counts import Count, Counts

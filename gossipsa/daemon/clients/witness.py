@@ -15,7 +15,7 @@ from gossipsa.backends.kernel.outbound_watch import OutboundWatch
 from gossipsa.backends.kernel.xfrm.upkeep.esp_samples import EspSampler, read_drop_counts, read_udp_drops
 from gossipsa.backends.kernel.xfrm.upkeep.policy_check import PolicyCheck
 from gossipsa.backends.reconciler.client_parts import sa_ids, sa_pairs
-from gossipsa.core.model.outcomes import EspObserved, EspSample
+from gossipsa.core.model.inputs import EspObserved, EspSample
 from gossipsa.daemon.clients.refused_replies import RefusedReplies
 from gossipsa.errors import KernelError
 from gossipsa.identifiers import ClientId, IpAddress

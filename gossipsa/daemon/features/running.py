@@ -8,13 +8,12 @@ import trio
 
 from gossipsa.backends.ike_daemon import IkeDaemonEvent
 from gossipsa.backends.kernel.backend import IkeDatagram
-from gossipsa.core.mesh.own_metadata import FaultsFound
-from gossipsa.core.mesh.questions import HeardFromGateway
 from gossipsa.core.model.effects import (
     Effect,
+    HeardFromGateway,
     Report,
 )
-from gossipsa.core.model.inputs import Input
+from gossipsa.core.model.inputs import FaultsFound, Input
 from gossipsa.daemon.clients.counters import Traffic
 from gossipsa.daemon.features.guards.task import GuardsTask
 from gossipsa.daemon.features.registry import FEATURES

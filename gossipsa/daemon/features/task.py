@@ -12,13 +12,13 @@ import trio
 from gossipsa.backends.ike_daemon import IkeDaemon, IkeDaemonEvent
 from gossipsa.backends.kernel.backend import IkeDatagram, Kernel
 from gossipsa.core.inspection.inspection import Inspection
-from gossipsa.core.mesh.own_metadata import FaultsFound
-from gossipsa.core.mesh.questions import AnswerGateway, AskGateway, HeardFromGateway, Question
 from gossipsa.core.model.effects import (
     Effect,
+    HeardFromGateway,
     Report,
 )
-from gossipsa.core.model.inputs import Input
+from gossipsa.core.model.inputs import FaultsFound, Input
+from gossipsa.core.model.questions import AnswerGateway, AskGateway, Question
 from gossipsa.daemon.admin.mesh_questions import MeshAnswer
 from gossipsa.daemon.admin.request import RequestHandler, StreamHandler
 from gossipsa.daemon.clients.counters import Traffic

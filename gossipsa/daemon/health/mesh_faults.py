@@ -16,9 +16,9 @@ import trio
 from msgspec.structs import replace
 
 from gossipsa.core.inspection.inspection import Inspection
-from gossipsa.core.mesh.questions import AskGateway, HeardFromGateway, SayToGateway
-from gossipsa.core.model.effects import Report
-from gossipsa.core.model.inputs import Input
+from gossipsa.core.model.effects import HeardFromGateway, Report
+from gossipsa.core.model.inputs import Input, SayToGateway
+from gossipsa.core.model.questions import AskGateway
 from gossipsa.daemon.health.faults import compared_faults, own_faults
 from gossipsa.daemon.request_boundary import RequestBoundary
 from gossipsa.examination import Check, Examination, GatewayDigest

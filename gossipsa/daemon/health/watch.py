@@ -10,8 +10,7 @@ from msgspec.structs import replace
 
 from gossipsa.core.drain import DrainReason
 from gossipsa.core.inspection.inspection import Inspection
-from gossipsa.core.mesh.own_metadata import FaultsFound
-from gossipsa.core.model.inputs import IkeProbeAnswered, Input
+from gossipsa.core.model.inputs import FaultsFound, IkeProbeAnswered, Input
 from gossipsa.core.model.wiring import Unwired
 from gossipsa.daemon.clients.ike_probe import IkeProber
 from gossipsa.daemon.clock import monotonic_ns

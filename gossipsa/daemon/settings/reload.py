@@ -10,9 +10,8 @@ from collections.abc import Awaitable, Callable
 import msgspec
 import trio
 
-from gossipsa.core.mesh.renewed_identities import IdentitiesGiven
 from gossipsa.core.model.effects import Report
-from gossipsa.core.model.inputs import AddressesFound, Input, TrustListGiven
+from gossipsa.core.model.inputs import AddressesFound, IdentitiesGiven, Input, TrustListGiven
 from gossipsa.core.model.settings import GatewaySettings
 from gossipsa.daemon.config import Configuration, load_configuration
 from gossipsa.daemon.events.appended_file import AppendedFile

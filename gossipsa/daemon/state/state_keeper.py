@@ -8,9 +8,9 @@ from pathlib import Path
 
 import trio
 
-from gossipsa.core.mesh.renewed_identities import RememberIdentities
 from gossipsa.core.model.effects import (
     RememberCalledOwners,
+    RememberIdentities,
     RememberMembers,
     RememberPins,
     RememberTrust,

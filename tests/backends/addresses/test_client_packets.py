@@ -14,7 +14,8 @@ import trio.testing
 
 from gossipsa.backends.addresses import client_packets
 from gossipsa.backends.addresses.client_packets import ClientPackets
-from gossipsa.core.addresses.listening import ClientHeard, ListenForClients
+from gossipsa.core.model.effects import ListenForClients
+from gossipsa.core.model.inputs import ClientHeard
 from gossipsa.errors import KernelError
 from gossipsa.identifiers import Endpoint
 

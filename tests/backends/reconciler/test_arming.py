@@ -18,13 +18,14 @@ from gossipsa.core.model.effects import (
     ForwardArmed,
     PatchWindows,
 )
-from gossipsa.core.model.ike_daemon import CheckAnswered, HostWasEmpty
 from gossipsa.core.model.inputs import (
     ArmedForwarded,
     ArmingPossible,
+    CheckAnswered,
     ClientImported,
     ClientRemoved,
     ClientsArmed,
+    HostWasEmpty,
     IkeDaemonStarted,
 )
 from gossipsa.errors import KernelError

@@ -1,7 +1,7 @@
 """Which blocks the periodic check lifts: only those that drop a served client's traffic without a reason."""
 
 from gossipsa.backends.reconciler.client_parts import outbound_blocks
-from gossipsa.core.model.outcomes import BlockClient
+from gossipsa.core.model.effects import BlockClient
 from tests.backends.reconciler.bench import Bench
 
 

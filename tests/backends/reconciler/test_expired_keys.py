@@ -5,8 +5,8 @@ from msgspec.structs import replace
 
 from gossipsa.backends.kernel.sa_keys import sa_keys
 from gossipsa.backends.reconciler.client_parts import inbound_id
+from gossipsa.core.model.effects import DiscardKey
 from gossipsa.core.model.inputs import ClientImported
-from gossipsa.core.model.lifetimes import DiscardKey
 from tests.backends.reconciler.bench import Bench, restore_of
 from tests.backends.reconciler.test_arming import arm_of, forward_of
 from tests.daemon.recorders import activate_of, install_of, numbers_of

@@ -7,8 +7,7 @@ import trio
 from msgspec.structs import replace
 
 from gossipsa.backends.kernel.backend import IkeDatagram
-from gossipsa.core.model.ike_daemon import CheckAnswered
-from gossipsa.core.model.inputs import ClientImported
+from gossipsa.core.model.inputs import CheckAnswered, ClientImported
 from gossipsa.identifiers import Endpoint
 from gossipsa.ikev2.liveness_checks import response_to_check
 from gossipsa.ikev2.message import Message, open_message, seal_message

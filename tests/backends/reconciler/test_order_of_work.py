@@ -6,8 +6,7 @@ import trio
 from gossipsa.backends.reconciler.hand_over import BATCH_MAX, GROUP_MAX, ROUND_S
 from gossipsa.backends.reconciler.loop import PRECEDENCE_MAX_S
 from gossipsa.core.model.effects import ExpectRequest
-from gossipsa.core.model.ike_daemon import ImportsRunning
-from gossipsa.core.model.inputs import ClientImported
+from gossipsa.core.model.inputs import ClientImported, ImportsRunning
 from gossipsa.daemon.clients.counters import POSTPONED_MAX_S
 from tests.backends.reconciler.test_counters import _reader
 from tests.backends.reconciler.test_hand_over import _carried, _request

@@ -4,8 +4,8 @@ from ipaddress import ip_address, ip_network
 
 import pytest
 
-from gossipsa.core.model.address_evidence import GroupsChecked
 from gossipsa.core.model.address_messages import GroupObstacle
+from gossipsa.core.model.inputs import GroupsChecked
 from gossipsa.core.model.settings import AddressSettings, TakeoverSettings
 from sim.addresses.lan import Lan, S
 

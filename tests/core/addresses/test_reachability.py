@@ -2,9 +2,10 @@
 
 import pytest
 
-from gossipsa.core.addresses.probes import RECEIPT_PORT, AddressProbeReceived, Leg, encode_probe
+from gossipsa.core.addresses.probes import RECEIPT_PORT, Leg, encode_probe
 from gossipsa.core.model.address_messages import Reach, ReportProbes
 from gossipsa.core.model.effects import SendIke
+from gossipsa.core.model.inputs import AddressProbeReceived
 from gossipsa.identifiers import Endpoint, Epoch
 from tests.core.failover.one_gateway import ADDRESS, ELSEWHERE, ME, NOW, REPLICA, OneGateway, S
 

@@ -7,9 +7,9 @@ from ipaddress import IPv4Address, ip_network
 from random import Random
 
 from gossipsa.cli.demo.client_states import invent_client
-from gossipsa.core.addresses.listening import ClientHeard
 from gossipsa.core.model import effects as do
 from gossipsa.core.model import inputs
+from gossipsa.core.model.inputs import ClientHeard
 from gossipsa.core.model.settings import AddressSettings
 from gossipsa.identifiers import Endpoint
 from gossipsa.ikev2.message import Message, open_message, peek_header, seal_message

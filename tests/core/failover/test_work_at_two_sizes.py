@@ -4,10 +4,14 @@ from collections import Counter
 
 import pytest
 
-from gossipsa.core.drain import StopDrainRequested
 from gossipsa.core.model.effects import ActivateClient, RemoveClient, SendFrame, SendIke
-from gossipsa.core.model.ike_daemon import ImportsRunning
-from gossipsa.core.model.inputs import ClientDeleted, Deletion, DrainRequested
+from gossipsa.core.model.inputs import (
+    ClientDeleted,
+    Deletion,
+    DrainRequested,
+    ImportsRunning,
+    StopDrainRequested,
+)
 from tests.call_counts import counted_calls
 from tests.core.failover.armed_mesh import OWNER, SECOND, STANDBYS, ArmedMesh
 

@@ -6,7 +6,8 @@ import random
 
 import pytest
 
-from gossipsa.core.mesh.renewed_identities import RememberIdentities, RenewedIdentities
+from gossipsa.core.mesh.renewed_identities import RenewedIdentities
+from gossipsa.core.model.effects import RememberIdentities
 from gossipsa.core.model.outbox import Outbox
 from gossipsa.identifiers import GatewayName
 from gossipsa.wire.authority import revoke

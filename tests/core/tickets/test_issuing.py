@@ -7,7 +7,7 @@ from ipaddress import IPv4Address, IPv6Address
 import pytest
 
 from gossipsa.core.model.effects import SendIke
-from gossipsa.core.model.inputs import ClientChanged
+from gossipsa.core.model.inputs import ClientChanged, HeardOfTicket
 from gossipsa.core.model.pinhole_datagrams import PinholeKeepalive
 from gossipsa.core.model.ticket_datagrams import (
     FetchTicket,
@@ -18,7 +18,6 @@ from gossipsa.core.model.ticket_datagrams import (
     peek_datagram,
     seal,
 )
-from gossipsa.core.tickets.resuming import HeardOfTicket
 from gossipsa.identifiers import ClientId, Endpoint, Secret
 from gossipsa.ikev2.sa_keys import child_keys_of
 from gossipsa.ipsec.security_association import ClientState, IkeSpis

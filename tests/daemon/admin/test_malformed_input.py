@@ -27,7 +27,7 @@ from hypothesis import strategies as st
 from gossipsa.cli import main
 from gossipsa.cli.common.asking import ask
 from gossipsa.cli.web.watch import MeshWatch
-from gossipsa.core.mesh.questions import AskGateway
+from gossipsa.core.model.questions import AskGateway
 from gossipsa.daemon.admin.admin_client import ask_daemon
 from gossipsa.daemon.admin.mesh_questions import MeshQuestions
 from gossipsa.wire.codec import encode

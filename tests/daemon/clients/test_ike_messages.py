@@ -7,10 +7,8 @@ import trio
 from trio.testing import wait_all_tasks_blocked
 
 from gossipsa.backends.kernel.backend import IkeDatagram
-from gossipsa.core.addresses.probes import ProbesHindered
-from gossipsa.core.failover.takeover.pinholes import PinholeKeepaliveReceived
 from gossipsa.core.model.effects import SendIke
-from gossipsa.core.model.inputs import IkeReceived
+from gossipsa.core.model.inputs import IkeReceived, PinholeKeepaliveReceived, ProbesHindered
 from gossipsa.core.model.pinhole_datagrams import PinholeKeepalive, encode_knock
 from gossipsa.daemon.clients.ike_messages import KNOCKS_A_SECOND_MAX, IkeMessages, is_of_interest
 from gossipsa.daemon.clock import NS_PER_S

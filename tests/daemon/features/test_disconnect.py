@@ -8,14 +8,9 @@ import trio.testing
 from msgspec.structs import replace
 
 from gossipsa.backends.strongswan.adapter import Charon
-from gossipsa.core.model.ends import (
-    EndKind,
-    EndsOrdered,
-    EndsRestored,
-    RememberEnds,
-    SessionEnd,
-    TerminateClient,
-)
+from gossipsa.core.model.effects import RememberEnds, TerminateClient
+from gossipsa.core.model.ends import EndKind, SessionEnd
+from gossipsa.core.model.inputs import EndsOrdered, EndsRestored
 from gossipsa.daemon.admin.request import RequestError
 from gossipsa.daemon.admin.sessions import Disconnection, FoundSessions, Session
 from gossipsa.daemon.features.ends.end_file import EndFile

@@ -11,7 +11,9 @@ from msgspec.structs import replace
 
 from gossipsa.cli.commands import main
 from gossipsa.cli.demo.client_states import invent_client
-from gossipsa.core.model.ends import ENDS_MAX, EndKind, EndTable, RememberEnds, SessionEnd
+from gossipsa.core.model.effects import RememberEnds
+from gossipsa.core.model.end_table import ENDS_MAX, EndTable
+from gossipsa.core.model.ends import EndKind, SessionEnd
 from gossipsa.daemon.admin.sessions import FoundSessions, Session
 from gossipsa.daemon.features.ends.disconnect import follow_up
 from gossipsa.daemon.features.ends.end_file import EndFile

@@ -7,7 +7,7 @@ from importlib import import_module
 
 import pytest
 
-from gossipsa.core.mesh.questions import AnswerGateway, AskGateway
+from gossipsa.core.model.questions import AnswerGateway, AskGateway
 from gossipsa.daemon import features as _features
 from gossipsa.daemon.features.registry import FEATURES
 from gossipsa.wire.relayed import ReportSessions, SeekSessions

@@ -17,7 +17,7 @@ from gossipsa.backends.addresses.host import METRIC_FIRST, HostAddresses
 from gossipsa.backends.kernel.xfrm.kernel import XfrmKernel
 from gossipsa.backends.netlink.routes import TableRoute
 from gossipsa.backends.strongswan.files.charon_configuration import read_charon_configuration
-from gossipsa.core.addresses.route_ranks import AddressesProven
+from gossipsa.core.model.effects import AddressesProven
 from gossipsa.daemon.clients.upkeep import Upkeep
 from gossipsa.daemon.config import load_configuration
 from gossipsa.daemon.features.routed.checks import check_routing

@@ -5,7 +5,8 @@ import trio
 import trio.testing
 from msgspec.structs import replace
 
-from gossipsa.core.mesh.questions import AnswerGateway, AskGateway, HeardFromGateway
+from gossipsa.core.model.effects import HeardFromGateway
+from gossipsa.core.model.questions import AnswerGateway, AskGateway
 from gossipsa.daemon.health.conditions import Condition
 from gossipsa.daemon.health.mesh_faults import MeshFaults
 from gossipsa.daemon.health.summary import assess

@@ -84,7 +84,7 @@ from gossipsa.backends.strongswan.vici.sa_listing import (
 )
 from gossipsa.backends.strongswan.vici.vici import ViciCommands, ViciConnection
 from gossipsa.backends.strongswan.vici.vici_codec import ViciMessage, text
-from gossipsa.core.model.ike_daemon import DeleteWasBegun
+from gossipsa.core.model.inputs import DeleteWasBegun
 from gossipsa.core.model.wiring import Unwired
 from gossipsa.errors import IkeDaemonError
 from gossipsa.identifiers import ClientId, Endpoint, IpAddress

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from gossipsa.backends.strongswan.files.lifetime_settings import ConfiguredLifetimes
 from gossipsa.backends.strongswan.vici.sa_listing import Connections, rekey_times
-from gossipsa.core.model.final_states import RekeyTimesListed
+from gossipsa.core.model.inputs import RekeyTimesListed
 
 
 def listed_lifetimes(connections: Connections, configured: ConfiguredLifetimes) -> RekeyTimesListed:

@@ -9,7 +9,8 @@ from __future__ import annotations
 
 import msgspec
 
-from gossipsa.core.model.ends import ENDS_MAX, EndKind
+from gossipsa.core.model.end_table import ENDS_MAX
+from gossipsa.core.model.ends import EndKind
 from gossipsa.core.replication.peer_index import peer_keys
 from gossipsa.ipsec.security_association import ClientState, IkeSpis
 

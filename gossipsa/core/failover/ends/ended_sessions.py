@@ -20,16 +20,9 @@ from gossipsa.core.failover.state.client_context import ClientContext, Rival
 from gossipsa.core.failover.state.part import FailoverComponent, FailoverDependencies
 from gossipsa.core.failover.state.states import AT_TARGET, State
 from gossipsa.core.failover.takeover.takeovers import Takeovers
-from gossipsa.core.model.effects import RemoveClient
-from gossipsa.core.model.ends import (
-    ENDS_MAX,
-    DatedEnd,
-    EndKind,
-    EndSessions,
-    HandOverEnd,
-    SessionEnd,
-    TerminateClient,
-)
+from gossipsa.core.model.effects import RemoveClient, TerminateClient
+from gossipsa.core.model.end_table import ENDS_MAX
+from gossipsa.core.model.ends import DatedEnd, EndKind, EndSessions, HandOverEnd, SessionEnd
 from gossipsa.core.model.failover_messages import AcknowledgeOwnership, AnnounceOwnership, Ownership
 from gossipsa.core.model.inputs import Deletion
 from gossipsa.core.model.record import ClientRecord

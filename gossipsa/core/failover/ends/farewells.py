@@ -12,7 +12,8 @@ from msgspec.structs import replace
 from gossipsa.core.failover.state.part import FailoverComponent, FailoverDependencies
 from gossipsa.core.failover.state.redirect import with_endpoints
 from gossipsa.core.model.effects import SendIke
-from gossipsa.core.model.ends import ENDS_MAX, HandOverEnd
+from gossipsa.core.model.end_table import ENDS_MAX
+from gossipsa.core.model.ends import HandOverEnd
 from gossipsa.core.model.record import ClientRecord
 from gossipsa.core.timers import Timers
 from gossipsa.errors import CallerError

@@ -22,7 +22,8 @@ from collections.abc import Callable, Iterable
 import msgspec
 
 from gossipsa.core.failover.state.isolation import REJOINING_NS
-from gossipsa.core.model.ends import ENDS_MAX, DatedEnd
+from gossipsa.core.model.end_table import ENDS_MAX
+from gossipsa.core.model.ends import DatedEnd
 from gossipsa.core.model.failover_messages import Ownership
 from gossipsa.identifiers import ClientId
 

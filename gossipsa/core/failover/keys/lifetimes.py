@@ -25,9 +25,9 @@ from gossipsa.core.failover.state.client_contexts import Due
 from gossipsa.core.failover.state.part import FailoverComponent, FailoverDependencies
 from gossipsa.core.failover.state.rekeying import Need, Rekeying
 from gossipsa.core.model.dates import MS, spi_of
-from gossipsa.core.model.ends import TerminateClient
-from gossipsa.core.model.final_states import RekeyTimesListed
-from gossipsa.core.model.lifetimes import DiscardKey, ExpireChild, Lifetime
+from gossipsa.core.model.effects import DiscardKey, ExpireChild, TerminateClient
+from gossipsa.core.model.inputs import RekeyTimesListed
+from gossipsa.core.model.lifetimes import Lifetime
 from gossipsa.core.model.record import ClientRecord
 from gossipsa.core.model.wiring import Unwired
 from gossipsa.core.timers import BACKLOG_AT_ONCE, Timers, earliest

@@ -13,7 +13,8 @@ from gossipsa.core.failover.state.client_context import ClientContext
 from gossipsa.core.failover.state.client_contexts import Action
 from gossipsa.core.failover.state.part import FailoverComponent, FailoverDependencies
 from gossipsa.core.failover.state.states import State
-from gossipsa.core.model.outcomes import BlockClient, EspObserved
+from gossipsa.core.model.effects import BlockClient
+from gossipsa.core.model.inputs import EspObserved
 from gossipsa.identifiers import ClientId
 
 

@@ -21,7 +21,7 @@ from gossipsa.core.failover.state.part import FailoverComponent, FailoverDepende
 from gossipsa.core.failover.state.states import State
 from gossipsa.core.failover.takeover.reinstallations import Reinstallations
 from gossipsa.core.model.effects import Report
-from gossipsa.core.model.outcomes import EspSample
+from gossipsa.core.model.inputs import EspSample
 from gossipsa.core.model.record import ClientRecord
 from gossipsa.core.model.wiring import Unwired
 from gossipsa.identifiers import ClientId, Endpoint

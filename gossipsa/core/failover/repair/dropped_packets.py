@@ -16,7 +16,7 @@ import msgspec
 from gossipsa.core.failover.repair.symptoms import Evidence, Symptom
 from gossipsa.core.failover.state.client_context import ClientContext
 from gossipsa.core.failover.state.part import FailoverComponent, FailoverDependencies
-from gossipsa.core.model.outcomes import EspObserved, EspSample
+from gossipsa.core.model.inputs import EspObserved, EspSample
 from gossipsa.core.model.record import ClientRecord
 from gossipsa.errors import CallerError, PeerError
 from gossipsa.identifiers import ClientId

@@ -16,7 +16,7 @@ from gossipsa.core.failover.state.part import FailoverComponent, FailoverDepende
 from gossipsa.core.failover.state.rekeying import Need, Rekeying
 from gossipsa.core.failover.takeover.late_rekeys import NAT_CONDITIONS
 from gossipsa.core.failover.takeover.reinstallations import Reinstallations
-from gossipsa.core.model.outcomes import EspSample
+from gossipsa.core.model.inputs import EspSample
 from gossipsa.identifiers import Endpoint
 from gossipsa.ikev2.nat_detection import NatCondition, is_encapsulated
 from gossipsa.ikev2.rekey_support import refuses_child_rekeys

@@ -6,7 +6,7 @@ from enum import StrEnum
 
 import msgspec
 
-from gossipsa.core.model.outcomes import EspSample
+from gossipsa.core.model.inputs import EspSample
 from gossipsa.ipsec.security_association import ChildSa
 
 

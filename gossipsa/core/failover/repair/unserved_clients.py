@@ -23,7 +23,7 @@ from gossipsa.core.failover.state.part import FailoverComponent, FailoverDepende
 from gossipsa.core.failover.state.states import State
 from gossipsa.core.failover.switchover.freezes import Freezes
 from gossipsa.core.model.ineligible_reasons import IneligibleReason
-from gossipsa.core.model.outcomes import EspObserved
+from gossipsa.core.model.inputs import EspObserved
 from gossipsa.core.model.record import ClientRecord
 from gossipsa.identifiers import ClientId, IpAddress
 from gossipsa.ikev2.empty_messages import is_empty

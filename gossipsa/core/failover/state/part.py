@@ -12,7 +12,7 @@ from gossipsa.core.failover.state.client_context import ClientContext
 from gossipsa.core.failover.state.client_contexts import ClientContexts
 from gossipsa.core.failover.state.isolation import Isolation
 from gossipsa.core.failover.state.notices import Notices
-from gossipsa.core.model.ends import EndTable
+from gossipsa.core.model.end_table import EndTable
 from gossipsa.core.model.final_states import FinalState
 from gossipsa.core.model.ike_daemon import IkeDaemon
 from gossipsa.core.model.members import Members

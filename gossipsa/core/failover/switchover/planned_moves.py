@@ -17,7 +17,7 @@ from gossipsa.core.failover.state.states import State
 from gossipsa.core.failover.switchover.handovers import Handovers
 from gossipsa.core.failover.switchover.targets import is_target
 from gossipsa.core.failover.takeover.last_resort import LastResort
-from gossipsa.core.model.inputs import Input
+from gossipsa.core.model.inputs import MoveClient
 from gossipsa.core.model.members import drops_traffic
 from gossipsa.core.model.record import ClientRecord
 from gossipsa.core.model.release_reasons import SILENT_AT_STOP
@@ -44,14 +44,6 @@ _REQUEST_INTERVAL_NS = 200 * _MS
 _REQUEST_TIMEOUT_NS = 20_000 * _MS
 """How long a requested move is retried, which gives the target time to get a copy."""
 _REQUESTS_MAX = 64
-
-
-class MoveClient(Input, frozen=True):
-    """A request to move one of our clients to another gateway."""
-
-    client: ClientId
-    to: GatewayName | None = None
-    """None selects the client's first standby."""
 
 
 class PlannedMoves(FailoverComponent):

@@ -15,9 +15,9 @@ from collections import OrderedDict
 from collections.abc import Callable, Iterable
 
 from gossipsa.core.model.effects import SendIke
-from gossipsa.core.model.inputs import Input
+from gossipsa.core.model.inputs import PinholeKeepaliveReceived
 from gossipsa.core.model.outbox import Outbox
-from gossipsa.core.model.pinhole_datagrams import PinholeKeepalive, encode_answer
+from gossipsa.core.model.pinhole_datagrams import encode_answer
 from gossipsa.core.replication.owned_record import OwnedRecord
 from gossipsa.core.replication.replicator import Replicator
 from gossipsa.core.replication.store import RecordStore
@@ -30,14 +30,6 @@ OPEN_NS = 65_000_000_000
 
 _AGENT_TIMEOUT_NS = 200_000_000_000
 """How long an agent counts as running after it asked for the standbys, which it does every minute."""
-
-
-class PinholeKeepaliveReceived(Input, frozen=True):
-    """A client agent keeps a pinhole open to this standby, or asks this owner for its standbys."""
-
-    source: Endpoint
-    destination: Endpoint
-    knock: PinholeKeepalive
 
 
 class NatPinholes:

@@ -7,9 +7,9 @@ from ipaddress import ip_address
 
 import trio
 
-from gossipsa.core.mesh.questions import AskGateway, HeardFromGateway, SayToGateway
-from gossipsa.core.model.effects import Report
-from gossipsa.core.model.inputs import AddressAction, AddressRequested
+from gossipsa.core.model.effects import HeardFromGateway, Report
+from gossipsa.core.model.inputs import AddressAction, AddressRequested, SayToGateway
+from gossipsa.core.model.questions import AskGateway
 from gossipsa.daemon.admin.request import Request, RequestError
 from gossipsa.daemon.features.task import Daemon, Task, Topic
 from gossipsa.identifiers import GatewayName

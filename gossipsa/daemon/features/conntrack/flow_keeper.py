@@ -13,8 +13,7 @@ from trio.lowlevel import ParkingLot
 
 from gossipsa.backends.kernel.backend import ClientRoute, Kernel
 from gossipsa.core.model.effects import DeleteFlows, OwnedClientChanged, OwnershipCause, Report, WriteFlows
-from gossipsa.core.model.flow_inputs import FlowListingBegan, FlowListingEnded, FlowsChanged, FlowsEnabled
-from gossipsa.core.model.inputs import Input
+from gossipsa.core.model.inputs import FlowListingBegan, FlowListingEnded, FlowsChanged, FlowsEnabled, Input
 from gossipsa.daemon.config import Configuration
 from gossipsa.daemon.features.conntrack.feature import replicates_connections
 from gossipsa.daemon.features.conntrack.sysctls import is_tracking_loaded

@@ -10,7 +10,6 @@ import trio
 
 from gossipsa.backends.netlink.framing import HEADER, NetlinkRefusal
 from gossipsa.backends.netlink.sockets import RequestSocket
-from gossipsa.core.model.flow_inputs import FlowsChanged
 from gossipsa.core.model.flows import (
     ICMP,
     ICMPV6,
@@ -21,6 +20,7 @@ from gossipsa.core.model.flows import (
     UDP,
     Flow,
 )
+from gossipsa.core.model.inputs import FlowsChanged
 from gossipsa.daemon.features.conntrack.event_socket import EventSocket
 from gossipsa.daemon.features.conntrack.messages import (
     CT_DELETE,

@@ -15,13 +15,9 @@ import msgspec
 import trio
 from msgspec.structs import replace
 
-from gossipsa.core.mesh.questions import (
-    ANSWER_BYTES_MAX,
-    AnswerGateway,
-    AskGateway,
-    HeardFromGateway,
-    SayToGateway,
-)
+from gossipsa.core.model.effects import HeardFromGateway
+from gossipsa.core.model.inputs import SayToGateway
+from gossipsa.core.model.questions import ANSWER_BYTES_MAX, AnswerGateway, AskGateway
 from gossipsa.daemon.features.drift.comparison import differences, gaps, uncompared
 from gossipsa.daemon.features.drift.files import take_inventory
 from gossipsa.daemon.features.drift.inventory import Inventory, pack, unpack

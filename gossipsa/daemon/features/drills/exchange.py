@@ -7,9 +7,9 @@ from collections.abc import Awaitable, Callable
 
 import trio
 
-from gossipsa.core.mesh.questions import AnswerGateway, AskGateway, HeardFromGateway, SayToGateway
-from gossipsa.core.model.effects import Report
-from gossipsa.core.model.inputs import Input
+from gossipsa.core.model.effects import HeardFromGateway, Report
+from gossipsa.core.model.inputs import Input, SayToGateway
+from gossipsa.core.model.questions import AnswerGateway, AskGateway
 from gossipsa.core.model.wiring import Unwired
 from gossipsa.daemon.features.drills.messages import (
     ANSWER_DECODER,

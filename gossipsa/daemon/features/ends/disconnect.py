@@ -6,7 +6,7 @@ import logging
 
 import trio
 
-from gossipsa.core.model.ends import EndsOrdered
+from gossipsa.core.model.inputs import EndsOrdered
 from gossipsa.daemon.admin.mesh_questions import MeshAnswer
 from gossipsa.daemon.admin.request import Request, RequestError
 from gossipsa.daemon.admin.sessions import Disconnection, FoundSessions, Session

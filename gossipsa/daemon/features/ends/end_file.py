@@ -10,8 +10,8 @@ from pathlib import Path
 
 import trio
 
-from gossipsa.core.model.effects import Report
-from gossipsa.core.model.ends import RememberEnds, SessionEnd
+from gossipsa.core.model.effects import RememberEnds, Report
+from gossipsa.core.model.ends import SessionEnd
 from gossipsa.daemon.state.state_files import ENDED_FILE
 from gossipsa.key_files import replace_file
 from gossipsa.wire.codec import Decoder, MessageDecodeError, encode

@@ -8,7 +8,8 @@ import math
 import trio
 
 from gossipsa.backends.strongswan.adapter import Charon
-from gossipsa.core.model.ends import EndsRestored, RememberEnds, TerminateClient
+from gossipsa.core.model.effects import RememberEnds, TerminateClient
+from gossipsa.core.model.inputs import EndsRestored
 from gossipsa.daemon.admin.request import Request
 from gossipsa.daemon.admin.session_search import search_texts
 from gossipsa.daemon.admin.sessions import Disconnection

@@ -17,7 +17,7 @@ from gossipsa.backends.netlink.framing import NETLINK_ROUTE
 from gossipsa.backends.netlink.routes import MAIN_TABLE
 from gossipsa.backends.netlink.sockets import RequestSocket
 from gossipsa.backends.packets import bpf
-from gossipsa.core.model.address_evidence import GroupsChecked
+from gossipsa.core.model.inputs import GroupsChecked
 from gossipsa.daemon.features.groups.conflicts import find_claimants
 from gossipsa.daemon.features.task import Daemon, Task
 from gossipsa.errors import KernelError

@@ -21,9 +21,9 @@ from gossipsa.backends.kernel.backend import Kernel
 from gossipsa.backends.kernel.prefix import Prefix, host_prefix, prefix_of
 from gossipsa.backends.reconciler.client_parts import client_networks
 from gossipsa.config_files.input_files import RECORDS_BYTES_MAX, file_bytes
-from gossipsa.core.mesh.questions import AnswerGateway, AskGateway, HeardFromGateway, Question, SayToGateway
-from gossipsa.core.model.effects import NoteClientNetworks, Report
-from gossipsa.core.model.inputs import Input
+from gossipsa.core.model.effects import HeardFromGateway, NoteClientNetworks, Report
+from gossipsa.core.model.inputs import Input, SayToGateway
+from gossipsa.core.model.questions import AnswerGateway, AskGateway, Question
 from gossipsa.daemon.features.guards.exchange import Exchange
 from gossipsa.daemon.features.guards.formats import decode_answer, decode_saved, encode_answer, encode_saved
 from gossipsa.daemon.features.task import Topic

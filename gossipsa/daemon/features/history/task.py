@@ -9,7 +9,9 @@ import time
 import trio
 from msgspec.structs import replace
 
-from gossipsa.core.mesh.questions import AskGateway, HeardFromGateway, SayToGateway
+from gossipsa.core.model.effects import HeardFromGateway
+from gossipsa.core.model.inputs import SayToGateway
+from gossipsa.core.model.questions import AskGateway
 from gossipsa.daemon.admin.request import Request
 from gossipsa.daemon.features.history import ledger
 from gossipsa.daemon.features.history.entries import FailoverHistory

@@ -23,8 +23,7 @@ from gossipsa.backends.strongswan.vici.sa_listing import ListedIkeSa
 from gossipsa.backends.strongswan.vici.vici import ViciCommands
 from gossipsa.core.failover.state.states import State
 from gossipsa.core.inspection.inspection import Inspection
-from gossipsa.core.model.address_evidence import TrapsConfigured
-from gossipsa.core.model.inputs import CapabilitiesChanged, IkeDaemonStarted
+from gossipsa.core.model.inputs import CapabilitiesChanged, IkeDaemonStarted, TrapsConfigured
 from gossipsa.core.model.record import ClientRecord
 from gossipsa.core.model.settings import AddressSettings
 from gossipsa.daemon.features.initiation.plan import is_unanswered, plan_for

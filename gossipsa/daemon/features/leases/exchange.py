@@ -11,8 +11,9 @@ from typing import Annotated
 import msgspec
 import trio
 
-from gossipsa.core.mesh.questions import AnswerGateway, AskGateway, HeardFromGateway, SayToGateway
-from gossipsa.core.model.inputs import Input
+from gossipsa.core.model.effects import HeardFromGateway
+from gossipsa.core.model.inputs import Input, SayToGateway
+from gossipsa.core.model.questions import AnswerGateway, AskGateway
 from gossipsa.daemon.features.leases.ledger import WINDOW, Bits, Range, below
 from gossipsa.daemon.features.leases.share import Share, Tenant
 from gossipsa.daemon.features.task import Topic

@@ -18,10 +18,9 @@ from gossipsa.backends.kernel.xfrm.sad.traffic import TrafficLedger, TrafficMete
 from gossipsa.backends.strongswan.settings import CharonSettings
 from gossipsa.backends.strongswan.vici.charon_run import charon_run
 from gossipsa.core.inspection.inspection import Inspection
-from gossipsa.core.mesh.questions import HeardFromGateway, SayToGateway
 from gossipsa.core.model.attachments import AttachmentError
-from gossipsa.core.model.effects import OwnedClientChanged, OwnershipCause, Report
-from gossipsa.core.model.inputs import Input
+from gossipsa.core.model.effects import HeardFromGateway, OwnedClientChanged, OwnershipCause, Report
+from gossipsa.core.model.inputs import Input, SayToGateway
 from gossipsa.core.replication.packed_record import PackedRecord
 from gossipsa.daemon.clients.owned_clients import OwnedClients
 from gossipsa.daemon.features.radius.accountant import Accountant

@@ -12,9 +12,9 @@ from gossipsa.backends.addresses.route import DEVICE
 from gossipsa.backends.kernel.xfrm.kernel import XfrmKernel
 from gossipsa.backends.netlink import changes
 from gossipsa.backends.strongswan.files.charon_configuration import read_charon_configuration
-from gossipsa.core.addresses.route_ranks import AddressesProven, RoutesTracked
-from gossipsa.core.model.effects import Report
+from gossipsa.core.model.effects import AddressesProven, Report
 from gossipsa.core.model.ikev1 import Ikev1Peer
+from gossipsa.core.model.inputs import RoutesTracked
 from gossipsa.daemon.clients.counters import Traffic
 from gossipsa.daemon.features.routed.pool_routes import Pools, pools_in, route_pools
 from gossipsa.daemon.features.task import Daemon, Task

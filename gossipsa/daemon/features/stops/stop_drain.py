@@ -14,7 +14,6 @@ from ipaddress import ip_address
 import msgspec
 import trio
 
-from gossipsa.core.drain import StopDrainRequested
 from gossipsa.core.failover.switchover.targets import address_target
 from gossipsa.core.inspection.inspection import Inspection
 from gossipsa.core.model.effects import Report
@@ -25,6 +24,7 @@ from gossipsa.core.model.inputs import (
     IkeDaemonStarted,
     IkeDaemonStopped,
     Input,
+    StopDrainRequested,
 )
 from gossipsa.core.model.wiring import Unwired
 from gossipsa.daemon.features.stops.drain_progress import (

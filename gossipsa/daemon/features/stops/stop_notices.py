@@ -13,8 +13,9 @@ from enum import StrEnum
 import trio
 
 from gossipsa.core.inspection.inspection import Inspection
-from gossipsa.core.mesh.questions import AskGateway, HeardFromGateway, SayToGateway
-from gossipsa.core.model.inputs import Input
+from gossipsa.core.model.effects import HeardFromGateway
+from gossipsa.core.model.inputs import Input, SayToGateway
+from gossipsa.core.model.questions import AskGateway
 from gossipsa.daemon.features.task import Topic
 
 _TOPIC = "stopping"

@@ -11,8 +11,8 @@ import trio
 from gossipsa.backends.addresses.devices import HostDevices, has_device
 from gossipsa.backends.netlink.framing import NETLINK_ROUTE
 from gossipsa.backends.netlink.sockets import RequestSocket
-from gossipsa.core.model.inputs import Input
-from gossipsa.core.model.uplink import FAILURES_FOR_DOWN, UplinkChecked
+from gossipsa.core.model.inputs import Input, UplinkChecked
+from gossipsa.core.model.uplink import FAILURES_FOR_DOWN
 from gossipsa.daemon.config import Configuration
 from gossipsa.daemon.features.tracking.link_check import INTERVAL_S, LinkCheck
 from gossipsa.daemon.features.tracking.service_links import HostLinks

@@ -8,10 +8,10 @@ from typing import TYPE_CHECKING
 import trio
 from msgspec.structs import replace
 
-from gossipsa.core.mesh.own_metadata import FaultsFound
 from gossipsa.core.model.effects import (
     RecheckLinks,
 )
+from gossipsa.core.model.inputs import FaultsFound
 from gossipsa.daemon.features.task import Daemon, Task
 from gossipsa.daemon.features.tracking.track_watch import TrackWatch
 from gossipsa.status import GatewayStatus

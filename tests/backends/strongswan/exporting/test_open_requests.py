@@ -13,8 +13,8 @@ import trio
 from gossipsa.backends.ike_daemon import ActivateIkeSa, ExpectRequest, ImportClient
 from gossipsa.backends.strongswan.exporting import unseen_deletions
 from gossipsa.backends.strongswan.exporting.sweep import Sweep
-from gossipsa.core.model.ike_daemon import UNINTERRUPTIBLE, DeleteWasBegun, TerminationsFound
-from gossipsa.core.model.inputs import Deletion
+from gossipsa.core.model.ike_daemon import UNINTERRUPTIBLE
+from gossipsa.core.model.inputs import DeleteWasBegun, Deletion, TerminationsFound
 from gossipsa.ikev2.header import decode_header
 from tests.backends.strongswan.exporting.test_agreement import QUIET
 from tests.backends.strongswan.real_charon import connect, needs_charon

@@ -5,15 +5,8 @@ from msgspec.structs import replace
 
 from gossipsa.core.failover.state.client_context import Rival
 from gossipsa.core.failover.state.states import State
-from gossipsa.core.model.effects import RemoveClient, Report
-from gossipsa.core.model.ends import (
-    DatedEnd,
-    EndKind,
-    EndSessions,
-    RememberEnds,
-    SessionEnd,
-    TerminateClient,
-)
+from gossipsa.core.model.effects import RememberEnds, RemoveClient, Report, TerminateClient
+from gossipsa.core.model.ends import DatedEnd, EndKind, EndSessions, SessionEnd
 from gossipsa.core.model.failover_messages import Ownership
 from gossipsa.core.model.inputs import Deletion
 from gossipsa.core.model.sent_request import SentRequest

@@ -6,10 +6,10 @@ import pytest
 from msgspec.structs import replace
 
 from gossipsa.core.failover.state.redirect import SendRedirect
-from gossipsa.core.failover.switchover.planned_moves import MoveClient
 from gossipsa.core.mesh.mesh_view import MeshView
 from gossipsa.core.model import inputs
 from gossipsa.core.model.effects import ArmClients, CheckClients, ForwardArmed, PatchWindows
+from gossipsa.core.model.inputs import MoveClient
 from gossipsa.core.model.record import BROUGHT
 from gossipsa.core.model.replication_messages import RecordCopy
 from gossipsa.core.replication.store import key_ids

@@ -7,7 +7,6 @@ from collections import Counter
 import pytest
 
 from gossipsa.core import timers
-from gossipsa.core.addresses.listening import ClientHeard
 from gossipsa.core.failover.hot_standby import group_claims as _group_claims
 from gossipsa.core.failover.hot_standby import groups as _groups
 from gossipsa.core.failover.hot_standby.arming import Arming
@@ -15,7 +14,6 @@ from gossipsa.core.failover.state.redirect import SendRedirect
 from gossipsa.core.failover.takeover.claims import Claims
 from gossipsa.core.failover.takeover.priority import TakeoverPriority
 from gossipsa.core.model import inputs
-from gossipsa.core.model.address_evidence import RoutesExported
 from gossipsa.core.model.effects import (
     ActivateClient,
     ForwardArmed,
@@ -26,6 +24,7 @@ from gossipsa.core.model.effects import (
     TakeAddress,
 )
 from gossipsa.core.model.failover_messages import AnswerClaims
+from gossipsa.core.model.inputs import ClientHeard, RoutesExported
 from gossipsa.core.replication.store import key_ids
 from gossipsa.ipsec.lanes import LANE_COUNT
 from gossipsa.ipsec.security_association import SaCounters

@@ -3,9 +3,9 @@
 import pytest
 
 from gossipsa.core.failover.state.redirect import SendRedirect
-from gossipsa.core.failover.switchover.planned_moves import MoveClient
 from gossipsa.core.model import inputs
 from gossipsa.core.model.effects import ActivateClient, SendIke
+from gossipsa.core.model.inputs import MoveClient
 from gossipsa.ikev2.message import peek_header
 from tests.core.failover.armed_mesh import OWNER, ArmedMesh
 

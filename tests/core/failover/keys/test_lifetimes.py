@@ -11,10 +11,16 @@ from gossipsa.core.failover.keys.lifetimes import Lifetimes
 from gossipsa.core.failover.keys.sa_ages import SaAges
 from gossipsa.core.failover.message_ids.used_message_ids import UsedMessageIds
 from gossipsa.core.model.dates import spi_of
-from gossipsa.core.model.effects import ActivateClient, RekeyChild, RekeyIkeSa
-from gossipsa.core.model.ends import TerminateClient
-from gossipsa.core.model.final_states import RekeyTimesListed
-from gossipsa.core.model.lifetimes import DiscardKey, ExpireChild, Lifetime
+from gossipsa.core.model.effects import (
+    ActivateClient,
+    DiscardKey,
+    ExpireChild,
+    RekeyChild,
+    RekeyIkeSa,
+    TerminateClient,
+)
+from gossipsa.core.model.inputs import RekeyTimesListed
+from gossipsa.core.model.lifetimes import Lifetime
 from gossipsa.core.model.record import BROUGHT
 from gossipsa.identifiers import GatewayInstance
 from gossipsa.ipsec.security_association import SaCounters

@@ -5,7 +5,8 @@ from random import Random
 import pytest
 
 from gossipsa.core.failover.keys.spoiled_keys import SpoiledKeys
-from gossipsa.core.model.outcomes import BlockClient, EspObserved
+from gossipsa.core.model.effects import BlockClient
+from gossipsa.core.model.inputs import EspObserved
 from gossipsa.identifiers import GatewayInstance
 from tests.client_states import make_client_state
 from tests.core.failover.ownership.test_conflict import AllLive

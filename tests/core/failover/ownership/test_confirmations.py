@@ -6,8 +6,7 @@ import pytest
 
 from gossipsa.core.failover.hot_standby import groups
 from gossipsa.core.model.effects import ActivateClient, ForwardArmed, InstallClient, RekeyChild, SendIke
-from gossipsa.core.model.ike_daemon import ImportsRunning
-from gossipsa.core.model.inputs import ClientChanged, DrainRequested, IkeReceived
+from gossipsa.core.model.inputs import ClientChanged, DrainRequested, IkeReceived, ImportsRunning
 from gossipsa.ikev2.message import peek_header
 from gossipsa.ikev2.registry import ExchangeType
 from tests.core.failover.armed_mesh import OWNER, SECOND, ArmedMesh

@@ -1,8 +1,7 @@
 """What the core puts off during a round of imports, and what it does not."""
 
 from gossipsa.core.model.effects import ActivateClient, ForwardArmed, RekeyChild, SendIke, TakeAddress
-from gossipsa.core.model.ike_daemon import ImportsRunning
-from gossipsa.core.model.inputs import DrainRequested, IkeReceived
+from gossipsa.core.model.inputs import DrainRequested, IkeReceived, ImportsRunning
 from gossipsa.ikev2.message import Message, peek_header, seal_message
 from gossipsa.ikev2.registry import ExchangeType
 from gossipsa.ikev2.sa_keys import ike_keys_of

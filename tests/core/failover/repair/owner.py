@@ -3,7 +3,7 @@
 from msgspec.structs import replace
 
 from gossipsa.core.model.effects import Report
-from gossipsa.core.model.outcomes import EspObserved, EspSample
+from gossipsa.core.model.inputs import EspObserved, EspSample
 from gossipsa.ikev2.sa_keys import child_keys_of
 from gossipsa.ipsec.esp import seal_esp
 from tests.core.failover.one_gateway import ME, NOW, REPLICA, STATE, OneGateway, S, record_of

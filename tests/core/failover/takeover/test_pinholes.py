@@ -8,9 +8,9 @@ from random import Random
 import msgspec
 import pytest
 
-from gossipsa.core.failover.takeover.pinholes import DOORS_MAX, OPEN_NS, PinholeKeepaliveReceived
+from gossipsa.core.failover.takeover.pinholes import DOORS_MAX, OPEN_NS
 from gossipsa.core.model.effects import ActivateClient, Effect, SendIke
-from gossipsa.core.model.inputs import ClientChanged
+from gossipsa.core.model.inputs import ClientChanged, PinholeKeepaliveReceived
 from gossipsa.core.model.pinhole_datagrams import PinholeKeepalive, decode_answer
 from gossipsa.identifiers import ClientId, Endpoint, GatewayName
 from gossipsa.ikev2.nat_detection import NatCondition

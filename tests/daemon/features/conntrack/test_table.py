@@ -19,8 +19,8 @@ from gossipsa.backends.addresses.settings import AddressBackendSettings
 from gossipsa.backends.kernel.xfrm.kernel import XfrmSettings, open_xfrm_kernel
 from gossipsa.backends.netlink.framing import HEADER
 from gossipsa.core.model.effects import OwnedClientChanged, OwnershipCause, WriteFlows
-from gossipsa.core.model.flow_inputs import FlowListingBegan, FlowListingEnded, FlowsChanged
 from gossipsa.core.model.flows import ICMP, ICMPV6, TCP, TCP_ESTABLISHED, UDP
+from gossipsa.core.model.inputs import FlowListingBegan, FlowListingEnded, FlowsChanged
 from gossipsa.core.model.settings import AddressSettings
 from gossipsa.daemon.features.conntrack import flow_keeper
 from gossipsa.daemon.features.conntrack.event_socket import EventSocket

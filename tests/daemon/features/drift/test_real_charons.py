@@ -11,7 +11,8 @@ from cryptography import x509
 from cryptography.hazmat.primitives import hashes, serialization
 
 from gossipsa.backends.strongswan.settings import CharonSettings
-from gossipsa.core.mesh.questions import AnswerGateway, HeardFromGateway
+from gossipsa.core.model.effects import HeardFromGateway
+from gossipsa.core.model.questions import AnswerGateway
 from gossipsa.core.model.settings import AddressSettings
 from gossipsa.daemon.features.drift.comparison import differences, gaps
 from gossipsa.daemon.features.drift.files import take_inventory

@@ -14,8 +14,9 @@ import trio
 import trio.testing
 
 from gossipsa.backends.kernel.prefix import prefix_of
-from gossipsa.core.mesh.questions import AnswerGateway, HeardFromGateway, SayToGateway
-from gossipsa.core.model.effects import NoteClientNetworks, Report
+from gossipsa.core.model.effects import HeardFromGateway, NoteClientNetworks, Report
+from gossipsa.core.model.inputs import SayToGateway
+from gossipsa.core.model.questions import AnswerGateway
 from gossipsa.daemon.features.guards.formats import encode_answer
 from gossipsa.daemon.features.guards.network_guards import QUESTION_NUMBER, STATE_FILE, NetworkGuards
 from gossipsa.errors import KernelError

@@ -5,7 +5,8 @@ import trio
 from gossipsa.backends.memory.kernel import MemoryKernel
 from gossipsa.cli.commands import EXIT_FAILED, main
 from gossipsa.core.drain import DrainReason
-from gossipsa.core.mesh.questions import AskGateway, HeardFromGateway
+from gossipsa.core.model.effects import HeardFromGateway
+from gossipsa.core.model.questions import AskGateway
 from gossipsa.daemon.features.stops.stop_notices import Phase, StopNotices
 from tests.daemon.test_three_gateways import CLIENTS, running_mesh, until
 

@@ -23,7 +23,7 @@ from gossipsa.backends.kernel.xfrm.ike_sockets import open_raw_socket
 from gossipsa.backends.packets import bpf, ip
 from gossipsa.backends.packets.bpf import Instruction
 from gossipsa.backends.packets.link import open_packet_socket
-from gossipsa.core.model.outcomes import EspSample
+from gossipsa.core.model.inputs import EspSample
 from gossipsa.errors import KernelError
 from gossipsa.identifiers import Endpoint, IpAddress
 

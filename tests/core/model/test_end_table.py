@@ -1,6 +1,8 @@
 """The table of ended sessions keeps the strongest end, and has each change stored."""
 
-from gossipsa.core.model.ends import EndKind, EndTable, RememberEnds, SessionEnd
+from gossipsa.core.model.effects import RememberEnds
+from gossipsa.core.model.end_table import EndTable
+from gossipsa.core.model.ends import EndKind, SessionEnd
 from gossipsa.core.model.failover_messages import Ownership
 from tests.core.failover.one_gateway import CLIENT, OTHER, record_of
 
@@ -27,7 +29,7 @@ def test_stronger_end_replaces_a_weaker_one_and_never_the_reverse():
 
 
 def test_closed_sessions_displace_no_order_and_the_file_stays_small(monkeypatch):
-    monkeypatch.setattr("gossipsa.core.model.ends.ENDS_MAX", 1)
+    monkeypatch.setattr("gossipsa.core.model.end_table.ENDS_MAX", 1)
     table, order = EndTable(), end_of(EndKind.ORDERED)
     table.restore((order,))
     for number in range(4):

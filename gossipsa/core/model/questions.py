@@ -9,9 +9,7 @@ from typing import Annotated, ClassVar
 
 from msgspec import Meta
 
-from gossipsa.core.model.effects import Effect
-from gossipsa.core.model.inputs import Input
-from gossipsa.identifiers import U64, GatewayName, Secret
+from gossipsa.identifiers import U64, Secret
 from gossipsa.wire.codec import Value
 from gossipsa.wire.relayed import TaggedMessage
 
@@ -63,17 +61,3 @@ class AnswerGateway(Value, frozen=True, tag=81):
 
 
 Question = AskGateway | AnswerGateway | TaggedMessage
-
-
-class SayToGateway(Input, frozen=True):
-    """The driver sends a query or an answer to another gateway."""
-
-    to: GatewayName
-    message: Question
-
-
-class HeardFromGateway(Effect, frozen=True):
-    """A query or an answer has arrived from another gateway. The core expects no result."""
-
-    sender: GatewayName
-    message: Question
