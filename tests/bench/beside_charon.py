@@ -27,7 +27,6 @@ from gossipsa.backends.reconciler.entry import Step
 from gossipsa.backends.reconciler.loop import BATCH_MAX
 from gossipsa.backends.strongswan.adapter import Charon
 from gossipsa.backends.strongswan.settings import CharonSettings
-from gossipsa.daemon import batch_size
 from gossipsa.identifiers import Endpoint
 from gossipsa.ipsec.security_association import ClientState, Identity
 from tests.backends.strongswan import real_charon
@@ -155,7 +154,7 @@ async def _timed(
 
 async def _take_over(charon: Charon, clients: Sequence[ImportClient]) -> None:
     async for activated in in_turns(clients, BATCH_MAX[Step.ACTIVATE]):
-        async for imported in in_turns(activated, batch_size.MOST):
+        async for imported in in_turns(activated, BATCH_MAX[Step.INSTALL]):
             _demand_done(await charon.import_clients(imported))
         activations = [ActivateIkeSa(client=each.client, message_id_initiator=1) for each in activated]
         _demand_done(await charon.activate_clients(activations))

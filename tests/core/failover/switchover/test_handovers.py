@@ -9,7 +9,9 @@ import msgspec
 import pytest
 
 from gossipsa.core.failover.ownership.conflict import PATIENCE_NS
-from gossipsa.core.failover.state.client_context import Attempt, ClientContext, Rival
+from gossipsa.core.failover.state.attempt import TakeoverAttempt
+from gossipsa.core.failover.state.client_context import ClientContext
+from gossipsa.core.failover.state.move import Rival
 from gossipsa.core.failover.state.redirect import Redirect
 from gossipsa.core.failover.state.states import Event, State
 from gossipsa.core.failover.switchover.handovers import Handovers
@@ -541,7 +543,7 @@ def test_a_client_that_has_just_answered_is_neither_moved_nor_called_back_before
     """Our IKE daemon is yet to hear of the message IDs by which it came."""
     move = Move()
     move.hear(OfferOutcome.REFUSED)
-    cases, attempt = move.owner.cases, Attempt.of(move.case.record)
+    cases, attempt = move.owner.cases, TakeoverAttempt.of(move.case.record)
     cases.begin_takeover(CLIENT, attempt, now_ns=move.now_ns)
     for event in (Event.OWNER_CONSENTED, Event.SLOT_FREE, Event.INSTALLED, Event.ANSWERED):
         cases.fire(move.case, event, now_ns=move.now_ns)
