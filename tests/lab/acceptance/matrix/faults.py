@@ -4,7 +4,7 @@ import dataclasses
 from collections.abc import Sequence
 
 from tests.lab.acceptance.gateway import Gateway
-from tests.lab.acceptance.matrix import between_sites, damage, switches
+from tests.lab.acceptance.matrix import between_sites, damage, logins, switches
 from tests.lab.acceptance.matrix import injections as inject
 from tests.lab.acceptance.matrix.injections import CHARON, INNER, OUTER, UPGRADE, Injection, typed
 from tests.lab.acceptance.matrix.mesh import Mesh
@@ -89,6 +89,7 @@ def _without_session(name: str, protocol: str) -> Fault:
 FAULTS = (
     Fault("power-cut", inject.power_cut, LOST_S, predicted_as=FAILURE, is_lasting=True, layouts=_EVERYWHERE),
     Fault("cut-and-roam", damage.roam_in_power_cut, BOOT_S, roles=[OWNER], layouts=["sites"]),
+    _of_pair("cut-during-logins", logins.power_cut_during_logins, LOST_S, OWNER, is_lasting=True),
     Fault("poweroff", inject.poweroff, PLANNED_S, predicted_as=STOP, is_lasting=True),
     Fault("reboot", inject.reboot, PLANNED_S, predicted_as=STOP, lasts_s=0),
     Fault("rolling-reboot", inject.rolling_reboot, PLANNED_S, lasts_s=0, roles=[OWNER]),
