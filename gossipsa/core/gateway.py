@@ -53,7 +53,6 @@ from gossipsa.core.tracking import Tracker
 from gossipsa.identifiers import BootId, ClientId, Endpoint, GatewayInstance, GatewayName
 from gossipsa.status import ClientStatus, GatewayStatus
 from gossipsa.wire.keyring import Keyring
-from gossipsa.wire.levels import OLDEST_LEVEL
 from gossipsa.wire.sessions import Channel, Sessions
 
 _PLACEMENT_INTERVAL_NS = 1_000_000_000
@@ -258,7 +257,6 @@ class Gateway:
                     self._tracker,
                     {
                         Step.TIMER: self._tick_tracker,
-                        # A gateway's protocol level becomes known without a membership event.
                         Step.EVERY_SECOND: self._tick_tracker,
                         Step.PREPARE: self._apply_tracking,
                     },
@@ -431,8 +429,7 @@ class Gateway:
             case inputs.MeshAddressFound(address=address):
                 self._port.move_to(Endpoint(address, self._settings.mesh_endpoint.port), now_ns=now_ns)
             case FaultsFound():
-                oldest = min(map(self._mesh.level, self._mesh.live()), default=OLDEST_LEVEL)
-                if self._own_metadata.report(event, oldest_level=oldest):
+                if self._own_metadata.report(event):
                     self._swim.set_metadata(self._own_metadata.encoded(), now_ns=now_ns)
             case SayToGateway(to=to, message=message):
                 self._port.seal(to, message, Channel.STREAM, now_ns=now_ns)
@@ -539,11 +536,9 @@ class Gateway:
         failed, failing = tracker.failed, tracker.failing
         others = [name for name in self._mesh.live() if name != self._swim.name]
         tracker.note_others(sum(map(self._mesh.faults, others)))
-        # A gateway at level 1 would reject our whole metadata if it had the counts.
-        can_compare = all(self._mesh.level(name) > OLDEST_LEVEL for name in others)
-        if self._own_metadata.track(failed=failed * can_compare, failing=failing * can_compare):
+        if self._own_metadata.track(failed=failed, failing=failing):
             self._swim.set_metadata(self._own_metadata.encoded(), now_ns=now_ns)
-        tracker.decide(filter(None, map(self._mesh.metadata, others)), can_compare=can_compare)
+        tracker.decide(filter(None, map(self._mesh.metadata, others)))
         self._mesh.drains_for_faults = failed if tracker.must_drain else 0
         if tracker.must_drain != was_draining:
             self._is_about_clients = True

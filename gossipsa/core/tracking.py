@@ -107,22 +107,18 @@ class Tracker:
             self._outbox.do(RecheckLinks())
         self._faults_of_others = faults
 
-    def decide(self, others: Iterable[GatewayMetadata], *, can_compare: bool) -> None:
+    def decide(self, others: Iterable[GatewayMetadata]) -> None:
         """Set `must_drain`.
 
         Whether the others are draining plays no part, so gateways cannot make each other oscillate.
 
         Args:
             others: the metadata of the other live gateways.
-            can_compare: False if gateways cannot publish their counts. Every gateway with a failed check then
-                drains, and none of them accepts the clients of another.
         """
         failed = self.failed
         confirmed = sum(check.is_confirmed for check in self._checks.values())
         standbys = [each for each in others if each.capacity > 0] if failed else []
-        if not can_compare:
-            self.must_drain = failed > 0
-        elif self.must_drain:
+        if self.must_drain:
             self.must_drain = any(each.failed_checks < failed for each in standbys)
         else:
             self.must_drain = any(each.faults < confirmed for each in standbys)

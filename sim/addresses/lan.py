@@ -111,12 +111,6 @@ class Host:
     def ike_addresses(self, name: GatewayName) -> tuple[IpAddress, ...]:
         return (self.lan.hosts[name].fixed,)
 
-    def level(self, name: GatewayName) -> int:
-        return 2
-
-    def can(self, name: GatewayName, capability: object) -> bool:
-        return True
-
     def holder(self, name: GatewayName) -> GatewayInstance | None:
         return GatewayInstance(name, self.lan.hosts[name].boot) if name in self.seen else None
 

@@ -1,23 +1,18 @@
 """A membership whose state a test sets directly."""
 
-from collections import defaultdict
-
 from gossipsa.core.model.members import Members
 from gossipsa.core.swim.member import MemberState
 from gossipsa.identifiers import BootId, GatewayInstance, GatewayName, IpAddress
-from gossipsa.wire.capabilities import Capability
-from gossipsa.wire.levels import LEVEL
 
 
 class KnownMembers(Members):
-    """At first, all gateways are alive, healthy and of the current version."""
+    """At first, all gateways are alive and healthy."""
 
     def __init__(self, *instances: GatewayInstance, own: GatewayInstance | None = None) -> None:
         self._own = own
         self.instances = {each.gateway: each for each in instances}
         self.states = dict.fromkeys(self.instances, MemberState.ALIVE)
         self.draining: set[GatewayName] = set()
-        self.lacking: dict[GatewayName, set[Capability]] = defaultdict(set)
 
     def fail(self, instance: GatewayInstance) -> None:
         self.states[instance.gateway] = MemberState.FAILED
@@ -50,9 +45,6 @@ class KnownMembers(Members):
     def takes_clients(self, name: GatewayName) -> bool:
         return self.is_alive(name) and name not in self.draining
 
-    def can(self, name: GatewayName, capability: Capability) -> bool:
-        return capability not in self.lacking[name]
-
     def faults(self, name: GatewayName) -> int:
         return 0
 
@@ -67,6 +59,3 @@ class KnownMembers(Members):
 
     def ike_addresses(self, name: GatewayName) -> tuple[IpAddress, ...]:
         return ()
-
-    def level(self, name: GatewayName) -> int:
-        return LEVEL

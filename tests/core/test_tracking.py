@@ -57,7 +57,7 @@ def test_a_fault_without_a_healthier_gateway_is_reported_once_and_drains_nothing
     for at_s in range(10):
         report(tracker, "down" if at_s < 5 else "", at_s)
         tracker.tick(now_ns=at_s * S)
-        tracker.decide([], can_compare=True)
+        tracker.decide([])
         assert not tracker.must_drain
     events = [each.event for each in outbox.effects if isinstance(each, Report)]
     assert events == ["track-failed", "track-held-back", "track-recovered"]

@@ -108,7 +108,7 @@ class Advertisements(AddressComponent):
             return
         message = self._advertisement(now_ns)
         for name in names:
-            if name != self._me.gateway and self._peers.level(name) >= TellAddresses.NEW_AT:
+            if name != self._me.gateway:
                 self._outbox.send(name, message)
 
     def _rivals_awaiting_answers(self) -> Iterator[GatewayName]:

@@ -80,7 +80,7 @@ class PlannedPasses(AddressComponent):
         """For a group that is incomplete here: a standby that could place all of it."""
         groups, before = self._standbys.groups, self._better.pop(known.address, None)
         to = self.heir(known, now_ns) if known.address in groups.own else None
-        # An earlier release reports no groups, and may have the same obstacle.
+        # A standby that reports no such group may have the same obstacle.
         if to is None or not groups.has_group(to, known.address) or groups.obstacle(to, known.address):
             return None
         since_ns = max(before[1], known.since_ns) if before and before[0] == to else now_ns

@@ -13,7 +13,6 @@ from gossipsa.core.model.address_messages import AddressClaim, Reach, ReportProb
 from gossipsa.core.model.effects import SendIke
 from gossipsa.core.model.inputs import AddressProbeReceived
 from gossipsa.identifiers import Endpoint, Epoch, GatewayName, IpAddress
-from gossipsa.wire.capabilities import Capability
 
 PROBE_REVIEWS = 2
 """A review takes place once a second."""
@@ -89,7 +88,7 @@ class Prober(AddressComponent):
         self, name: GatewayName, address: IpAddress, epoch: Epoch, *, but: frozenset[int] = frozenset()
     ) -> None:
         """Send a datagram to each IKE port of a standby's own address. It reports them to the holder."""
-        if name == self._me.gateway or not self._peers.can(name, Capability.PROBE_REPORTS):
+        if name == self._me.gateway:
             return
         to = next((each for each in self._peers.ike_addresses(name) if each.version == address.version), None)
         for port in sorted({RECEIPT_PORT, self._nat_port} - but) if to else ():
@@ -119,7 +118,7 @@ class Prober(AddressComponent):
         is_hindered: bool = False,
         tested_port: int = 0,
     ) -> None:
-        if known.holder is not None and self._peers.can(known.holder, Capability.PROBE_REPORTS):
+        if known.holder is not None:
             epoch = known.claims[known.holder].epoch
             self._outbox.send(
                 known.holder, ReportProbes(known.address, epoch, has_echo, is_hindered, tested_port)

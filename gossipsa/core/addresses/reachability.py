@@ -24,7 +24,6 @@ from gossipsa.core.model.effects import SendIke
 from gossipsa.core.model.inputs import AddressProbeReceived
 from gossipsa.core.model.members import drops_traffic, is_current
 from gossipsa.identifiers import GatewayInstance, GatewayName, IpAddress
-from gossipsa.wire.capabilities import Capability
 
 _S = 1_000_000_000
 _PROBERS_MAX, _WATCHED_MAX = 3, 256
@@ -165,8 +164,7 @@ class Reachability(AddressComponent):
         watch.guesses += not names
         for name in names:
             data = encode_probe(Leg.ECHO if leg is Leg.PROBE else Leg.THANKS, name, known.epoch)
-            if leg is Leg.PROBE or self._reports(name):
-                self._outbox.do(SendIke(source=event.destination, destination=event.source, data=data))
+            self._outbox.do(SendIke(source=event.destination, destination=event.source, data=data))
             watch.probed_ns = now_ns
             self._note(watch, name, leg, now_ns)
         return self._judge(known, watch, now_ns)
@@ -196,7 +194,7 @@ class Reachability(AddressComponent):
     def _note(self, watch: _Watch, name: GatewayName, leg: Leg, now_ns: int) -> None:
         """A stranger who could make a witness could also make it fail. So the mesh has to confirm one."""
         if name not in watch.witnesses:
-            legs = watch.legs.setdefault(name, set() if self._reports(name) else {Leg.ECHO})
+            legs = watch.legs.setdefault(name, set())
             legs.add(leg)
             if watch.guesses > _GUESSES_MAX or not legs >= {Leg.PROBE, Leg.ECHO, Leg.RECEIPT}:
                 return
@@ -208,9 +206,6 @@ class Reachability(AddressComponent):
         watch.missed[name], watch.receipt_ns = 0, now_ns
         watch.proven.add(name)
         watch.witnesses.add(name)
-
-    def _reports(self, name: GatewayName) -> bool:
-        return self._peers.can(name, Capability.PROBE_REPORTS)
 
     def review(self, now_ns: int) -> bool:
         """Send the probes that are due, and return True if one of our claims has changed."""
@@ -319,7 +314,7 @@ class Reachability(AddressComponent):
         """The first standbys, then drained gateways. One that a fault has drained may have no path itself."""
         peers, standbys = self._peers, self._standbys
         names = dict.fromkeys((*standbys.last_told(known.address), *standbys.able(known.address)))
-        able = (it for it in names if peers.is_alive(it) and peers.can(it, Capability.FINAL_STATES))
+        able = filter(peers.is_alive, names)
         return [name for name in able if not (peers.faults(name) and peers.is_draining(name))][:_PROBERS_MAX]
 
     def _judge(self, known: ServiceAddress, watch: _Watch, now_ns: int) -> bool:

@@ -81,7 +81,6 @@ def route_message(
             parts.lane_sharing.hear(sender, message, now_ns=now_ns)
         case replication.DropRecords():
             parts.kept_records.hear_drop(sender, message, now_ns=now_ns)
-            parts.departures.hear_drop(sender, message)
         case (
             replication.AuditShards()
             | replication.ShardDifference()
@@ -94,8 +93,7 @@ def route_message(
             parts.own_clients.hear_claim(sender, message, now_ns=now_ns)
             parts.coordinator.claims.hear_claim(sender, message, now_ns=now_ns)
         case takeover.AnswerClaims():
-            others = parts.groups.hear_single_answers(sender, message, now_ns=now_ns)
-            parts.coordinator.claims.hear_answers(sender, others, now_ns=now_ns)
+            parts.coordinator.claims.hear_answers(sender, message, now_ns=now_ns)
         case takeover.ClaimGroup():
             parts.coordinator.hear_group_claim(sender, message, now_ns=now_ns)
         case takeover.AnswerGroupClaim():

@@ -14,7 +14,6 @@ from gossipsa.identifiers import ClientId, Epoch
 
 _FIRST_TIMEOUT_NS = 2_000_000_000
 _LONGEST_TIMEOUT_NS = 64_000_000_000
-"""Version 0.2.0 skips the messages, and so gets one about every minute."""
 
 Current = Callable[[ClientId], tuple[Epoch, Mapping[bytes, Flow]] | None]
 """Returns the epoch and flows of a client; None if the replica should no longer get them."""

@@ -202,7 +202,7 @@ class FlowReplication:
     def _delivery_to(self, replica: GatewayInstance) -> FlowDelivery | None:
         """Return the queue for a replica; None if it is gone, or its release must not be sent flows."""
         delivery, name = self._deliveries.get(replica), replica.gateway
-        if delivery is None and self._peers.is_live(name) and self._peers.level(name) >= UpdateFlows.NEW_AT:
+        if delivery is None and self._peers.is_live(name):
             delivery = self._deliveries[replica] = FlowDelivery(changes_max=2 * self.table.per_client_max)
         return delivery
 

@@ -57,7 +57,6 @@ class MeshPort:
         self._outbox = outbox
         self._is_silent = False
         mesh.learn_levels(sessions.level)
-        mesh.learn_capabilities(sessions.capabilities)
         self._skipped = RareReport("messages-skipped", outbox)
         self._withheld = RareReport("message-withheld", outbox)
 

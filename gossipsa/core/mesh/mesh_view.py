@@ -11,7 +11,6 @@ from gossipsa.core.swim.messages import MemberState
 from gossipsa.core.swim.outputs import Way
 from gossipsa.core.swim.swim import Swim
 from gossipsa.identifiers import GatewayInstance, GatewayName, IpAddress
-from gossipsa.wire.capabilities import Capability
 from gossipsa.wire.codec import MessageDecodeError
 from gossipsa.wire.keyring import Keyring
 from gossipsa.wire.levels import LEVEL
@@ -30,7 +29,6 @@ class MeshView:
         self._keyring = keyring
         self._metadata: dict[GatewayName, tuple[bytes, GatewayMetadata | None]] = {}
         self._level_of: Callable[[GatewayName], int] = Unwired("MeshView.level_of", LEVEL)
-        self._capabilities_of: Callable[[GatewayName], int] = Unwired("MeshView.capabilities_of", 0)
         self.drains_for_faults = 0
         """While failed checks drain this gateway, their number; otherwise 0."""
         self.failed_drills: frozenset[GatewayName] = frozenset()
@@ -38,13 +36,6 @@ class MeshView:
     def learn_levels(self, level_of: Callable[[GatewayName], int]) -> None:
         """Set the source of gateways' protocol levels, which are learned in handshakes."""
         self._level_of = level_of
-
-    def learn_capabilities(self, capabilities_of: Callable[[GatewayName], int]) -> None:
-        """Set the source of gateways' capabilities, which are learned in handshakes."""
-        self._capabilities_of = capabilities_of
-
-    def can(self, name: GatewayName, capability: Capability) -> bool:
-        return name == self._swim.name or bool(self._capabilities_of(name) & capability.value)
 
     def level(self, name: GatewayName) -> int:
         """Return a gateway's protocol level (see `wire.levels`). Before a handshake, assume our own."""

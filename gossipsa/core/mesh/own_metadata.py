@@ -54,9 +54,9 @@ class OwnMetadata:
         self._checks = (failed, failing)
         return is_news
 
-    def report(self, faults: FaultsFound, *, oldest_level: int) -> bool:
-        """Set the faults, unless a live gateway's level is too low to read them. Returns True on a change."""
-        before, self._faults = self._faults, faults if oldest_level > OLDEST_LEVEL else FaultsFound()
+    def report(self, faults: FaultsFound) -> bool:
+        """Set the faults. Returns True if they changed."""
+        before, self._faults = self._faults, faults
         return before != self._faults
 
     def serve_at(self, addresses: tuple[IpAddress, ...]) -> bool:

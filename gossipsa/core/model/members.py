@@ -5,7 +5,6 @@ from __future__ import annotations
 from typing import Protocol
 
 from gossipsa.identifiers import GatewayInstance, GatewayName, IpAddress
-from gossipsa.wire.capabilities import Capability
 
 
 class Members(Protocol):
@@ -47,13 +46,6 @@ class Members(Protocol):
 
     def ike_addresses(self, name: GatewayName) -> tuple[IpAddress, ...]:
         """Return the IKE addresses that a gateway last published."""
-
-    def level(self, name: GatewayName) -> int:
-        """Return the protocol level of a gateway's current instance: see `wire.levels`."""
-
-    def can(self, name: GatewayName, capability: Capability) -> bool:
-        """True if a gateway, dead or alive, announced a capability in its last handshake."""
-        return False
 
     def separation(self, name: GatewayName) -> int:
         """Return 0 for a gateway at this site, whatever its zone. Otherwise 2 for another zone, or else 1."""

@@ -256,9 +256,7 @@ class TicketOffice:
         able = [
             name
             for name in self._peers.live()
-            if name != self._me.gateway
-            and self._peers.takes_clients(name)
-            and self._peers.level(name) >= AskForTicketKey.NEW_AT
+            if name != self._me.gateway and self._peers.takes_clients(name)
         ]
         distances_ns = {name: path_delay_ns(self._peers, name) for name in able}
         able.sort(key=lambda name: (distances_ns[name], name))

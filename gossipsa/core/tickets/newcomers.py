@@ -138,9 +138,7 @@ class Newcomers(FailoverComponent):
             if not self._peers.is_live(name):
                 # The gateway is sent everything again when it rejoins.
                 clients.clear()
-            # A gateway's protocol level is known only shortly after it joins.
-            told = self._describe(clients) if self._peers.level(name) >= TellOfFound.NEW_AT else ()
-            if told:
+            if told := self._describe(clients):
                 self._outbox.send(name, TellOfFound(clients=told))
             if not clients:
                 del self._unacknowledged[name]

@@ -31,7 +31,6 @@ from gossipsa.core.timers import BACKLOG_AT_ONCE, Timers
 from gossipsa.identifiers import ClientId, Epoch, GatewayName
 from gossipsa.ikev2.header import Header
 from gossipsa.ipsec.security_association import IkeSpis
-from gossipsa.wire.capabilities import Capability
 
 ORDERED = "ended by gossipsa disconnect, or terminated on a former owner"
 _S = 1_000_000_000
@@ -404,12 +403,12 @@ class EndedSessions(FailoverComponent):
             self._untold.setdefault(name, []).append(end)
 
     def _send(self, name: GatewayName, ends: list[SessionEnd]) -> None:
-        if ends and name != self._me.gateway and self._peers.can(name, Capability.SESSION_ENDS):
+        if ends and name != self._me.gateway:
             for some in in_parts(ends):
                 self._outbox.send(name, EndSessions(ends=tuple(each.as_sent() for each in some)))
 
     def _owe_dated(self, name: GatewayName, clients: Iterable[ClientId]) -> None:
-        for client in clients if self._peers.can(name, Capability.SESSION_ENDS) else ():
+        for client in clients:
             self._dated_untold.setdefault(name, []).append(client)
 
     # Records here

@@ -22,7 +22,6 @@ from gossipsa.ikev2.authenticity import is_authentic
 from gossipsa.ikev2.header import Header
 from gossipsa.ikev2.reconnect import delete_requests
 from gossipsa.ipsec.security_association import MESSAGE_ID_MAX, IkeSa, IkeSpis
-from gossipsa.wire.capabilities import Capability
 
 _MS = 1_000_000
 _FIRST_NS = 300 * _MS
@@ -130,7 +129,7 @@ class Farewells(FailoverComponent):
         record, ike_sa = farewell.record, farewell.ike_sa
         holder = self._advertised_addresses.other_holder(ike_sa.local.address)
         end = self._ended.get(record.client)
-        if end is not None and holder and self._peers.can(holder.gateway, Capability.SESSION_ENDS):
+        if end is not None and holder:
             farewell.is_sending = False
             state = with_endpoints(record.state, local=ike_sa.local, remote=ike_sa.remote)
             self._outbox.send(

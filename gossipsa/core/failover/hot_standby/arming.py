@@ -24,7 +24,6 @@ from gossipsa.errors import CallerError
 from gossipsa.identifiers import ClientId, Epoch, GatewayInstance, GatewayName, IpAddress
 from gossipsa.ipsec.lanes import NumberRange
 from gossipsa.ipsec.security_association import ClientState, SaCounters
-from gossipsa.wire.capabilities import Capability
 
 _REVIEWED_AT_ONCE = 32
 """About 5 ms of work."""
@@ -266,18 +265,13 @@ class Arming(FailoverComponent):
     # Decisions
 
     def method_for(self, record: ClientRecord) -> Method | None:
-        """Choose the address, and the evidence that the client's traffic waits for.
-
-        A record without a virtual IP may be stale although it has no rival. So it needs its own answer,
-        unless it would be presumed without one.
-        """
+        """Choose the address, and the evidence that the client's traffic waits for."""
         addresses = self._advertised_addresses
         if (local := addresses.could_serve(record)) is None:
             return None
         is_shared = addresses.is_in_one_place and addresses.is_service_address(local)
         stays = is_shared and addresses.is_unmoved(record, local)
-        is_trusted = record.virtual_addresses or self._peers.can(record.owner, Capability.PRESUMPTION)
-        return Method(local, needs_answer=not (stays and is_trusted))
+        return Method(local, needs_answer=not stays)
 
     def _prepare(self, client: ClientId) -> Armed | None:
         kept = self._store.peek(client)

@@ -11,7 +11,7 @@ from itertools import islice
 
 import msgspec
 
-from gossipsa.core.failover.hot_standby.arming import Armed, Cohort
+from gossipsa.core.failover.hot_standby.arming import Cohort
 from gossipsa.core.failover.state.part import FailoverComponent, FailoverDependencies
 from gossipsa.core.failover.state.states import Event, State
 from gossipsa.core.failover.takeover.claims import Claims
@@ -20,7 +20,6 @@ from gossipsa.core.model.failover_messages import (
     GROUP_CLIENTS_MAX,
     AnswerGroupClaim,
     CeilingClaim,
-    Claim,
     ClaimGroup,
     ClaimVerdict,
     ClientClaim,
@@ -28,7 +27,6 @@ from gossipsa.core.model.failover_messages import (
 from gossipsa.core.model.record import KeyNumbers
 from gossipsa.core.model.replication_messages import in_parts
 from gossipsa.identifiers import ClientId, Epoch, GatewayInstance, GatewayName, IpAddress
-from gossipsa.wire.capabilities import Capability
 
 _ROUND_TRIP_MAX_NS = 500_000_000
 _BUSY_NS = 1_000_000_000
@@ -60,7 +58,7 @@ class GroupClaim(FailoverComponent):
         self,
         shared: FailoverDependencies,
         cohort: Cohort,
-        clients: Mapping[ClientId, Armed],
+        clients: Iterable[ClientId],
         *,
         asked: Iterable[GatewayName],
         is_released: bool,
@@ -68,7 +66,7 @@ class GroupClaim(FailoverComponent):
         now_ns: int,
     ) -> None:
         super().__init__(shared)
-        self._cohort, self._clients = cohort, clients
+        self._cohort = cohort
         self.epoch = Epoch.above(cohort.base.counter, self._me.boot)
         self.asked = [name for name in asked if name != self._me.gateway and self._peers.is_live(name)]
         self.is_won = False
@@ -76,9 +74,8 @@ class GroupClaim(FailoverComponent):
             number: ClaimGroup(number, cohort.owner, cohort.base, cohort.ceiling, is_released, part)
             for part, number in zip(in_parts(list(clients), GROUP_CLIENTS_MAX), numbers, strict=False)
         }
-        self._awaited: dict[GatewayName, set[int] | set[ClientId]] = {}
-        """The unanswered messages, or the unanswered clients of a replica that needs single claims."""
-        self._unsent: dict[GatewayName, Iterator[tuple[ClientId, ...]]] = {}
+        self._awaited: dict[GatewayName, set[int]] = {}
+        """The numbers of the messages that each replica has yet to answer."""
         self._objecting: dict[GatewayName, None] = {}
         self._repeats = 0
         has_many = self._store.count_of(cohort.owner) > SHARED_MIN
@@ -100,18 +97,8 @@ class GroupClaim(FailoverComponent):
             self._objecting[name] = None
             self.due_ns = now_ns + self._settings.claim_retry_ns
         else:
-            self._answered(name, {answer.number}, now_ns)
+            self._answered(name, answer.number, now_ns)
         return True
-
-    def hear_single(self, name: GatewayName, clients: set[ClientId], now_ns: int) -> None:
-        """Handle an older release's answers. It gets one message at a time, so that it is not overrun."""
-        if name not in self._awaited:
-            return
-        if not clients and name not in self._unsent:
-            self._unsent[name] = iter(in_parts(list(self._clients)))
-            self._ask_singly(name, now_ns)
-        elif not clients.isdisjoint(self._awaited[name]):
-            self._answered(name, clients, now_ns)
 
     def advance(self, now_ns: int) -> None:
         self._awaited = {name: rest for name, rest in self._awaited.items() if self._peers.is_live(name)}
@@ -126,35 +113,17 @@ class GroupClaim(FailoverComponent):
         self.is_won = not (self._awaited or self._objecting)
 
     def _ask(self, name: GatewayName, now_ns: int) -> None:
-        if self._peers.level(name) >= ClaimGroup.NEW_AT:
-            for part in self._parts.values():
-                self._outbox.send(name, part)
-        if not self._peers.can(name, Capability.GROUP_CLAIMS):
-            # Releases up to 0.4.0 announce nothing. Only those that skip group claims answer an empty claim.
-            self._outbox.send(name, Claim(owner=self._cohort.owner, claims=()))
+        for part in self._parts.values():
+            self._outbox.send(name, part)
         self._awaited[name] = set(self._parts)
         self._wait_for(name, now_ns)
 
-    def _ask_singly(self, name: GatewayName, now_ns: int) -> None:
-        del self._awaited[name]
-        for part in self._unsent.get(name, ()):
-            claims = tuple(
-                _claim_of(client, armed.record.keys, self.epoch, self._cohort.ceiling)
-                for client in part
-                if (armed := self._clients.get(client)) is not None
-            )
-            if claims:
-                self._outbox.send(name, Claim(owner=self._cohort.owner, claims=claims))
-                self._awaited[name] = {claim.client for claim in claims}
-                self._wait_for(name, now_ns + _ROUND_TRIP_MAX_NS)
-                return
-
-    def _answered(self, name: GatewayName, answered: set[int] | set[ClientId], now_ns: int) -> None:
-        self._awaited[name].difference_update(answered)
+    def _answered(self, name: GatewayName, number: int, now_ns: int) -> None:
+        self._awaited[name].discard(number)
         if self._awaited[name]:
             self._wait_for(name, now_ns)
         else:
-            self._ask_singly(name, now_ns)
+            del self._awaited[name]
 
     def _wait_for(self, name: GatewayName, now_ns: int) -> None:
         round_trip_ns = min(self._peers.round_trip_ns(name), _ROUND_TRIP_MAX_NS)

@@ -36,10 +36,8 @@ from gossipsa.core.failover.takeover.serving_facts import GroupFacts, Step
 from gossipsa.core.failover.takeover.takeovers import Takeovers
 from gossipsa.core.model.effects import ForwardArmed, SendIke
 from gossipsa.core.model.failover_messages import (
-    AnswerClaims,
     AnswerGroupClaim,
     ClaimGroup,
-    ClaimVerdict,
     OfferOutcome,
 )
 from gossipsa.core.model.final_states import AskForReleases
@@ -49,7 +47,6 @@ from gossipsa.core.timers import earliest
 from gossipsa.identifiers import ClientId, Endpoint, Epoch, GatewayInstance, GatewayName, IpAddress
 from gossipsa.ikev2.header import Header
 from gossipsa.ipsec.security_association import IkeSpis
-from gossipsa.wire.capabilities import Capability
 
 _MS = 1_000_000
 _FORWARDED_AT_ONCE = 2_048
@@ -298,17 +295,6 @@ class GroupTakeovers(FailoverComponent):
             if group.claim.hear(sender.gateway, answer, now_ns):
                 self._exclude(group, answer.exceptions)
 
-    def hear_single_answers(
-        self, sender: GatewayInstance, message: AnswerClaims, *, now_ns: int
-    ) -> AnswerClaims:
-        """Handle the answers of an older release, and return those that concern no group."""
-        for group in self._groups:
-            answers = [each for each in message.answers if each.claimed == group.claim.epoch]
-            if not group.claim.is_won and (answers or not message.answers):
-                group.claim.hear_single(sender.gateway, {each.client for each in answers}, now_ns)
-                self._exclude(group, [a.client for a in answers if a.verdict is not ClaimVerdict.GRANTED])
-        return AnswerClaims(tuple(each for each in message.answers if each.client not in self._group_of))
-
     def ike_received(self, header: Header, data: bytes, source: Endpoint, *, now_ns: int) -> bool:
         """Return True if the message is dealt with. A request detaches its client, which then goes first."""
         for client in self._store.with_responder_spi(header.spi_r):
@@ -334,7 +320,7 @@ class GroupTakeovers(FailoverComponent):
         owner = group.cohort.owner
         if client not in group.unreleased or group.clients[client].stage not in _SENT:
             return False
-        if not self._peers.is_alive(owner) or not self._peers.can(owner, Capability.FINAL_STATES):
+        if not self._peers.is_alive(owner):
             return False
         if client not in group.spoke:
             group.spoke.add(client)
@@ -409,7 +395,6 @@ class GroupTakeovers(FailoverComponent):
             step=Step.FORWARD,
             now_ns=self._now_ns,
             owner=group.cohort.owner,
-            replicas=group.cohort.replicas,
             is_released=group.cause is not Cause.DIED,
             address=group.address,
             has_owner_returned=group.is_owner_back,

@@ -23,7 +23,6 @@ from gossipsa.core.model.final_states import FinalState, KeyAge
 from gossipsa.core.model.members import is_running
 from gossipsa.core.model.record import ClientRecord
 from gossipsa.ipsec.lanes import SHARED_END, SHARED_FIRST
-from gossipsa.wire.capabilities import Capability
 
 _S = 1_000_000_000
 _HALF_SPENT, _LANES_MIN = (SHARED_FIRST + SHARED_END) // 2, 4
@@ -34,7 +33,7 @@ _COUNTERS_NS = 60 * _S
 
 
 class KeptKeys(FailoverComponent):
-    """Reads and writes the keys' ages in a `FinalState`, from which version 0.7.0 knows them."""
+    """Lists in a `FinalState` the keys that need no rekey, and applies that list at the new owner."""
 
     def __init__(self, shared: FailoverDependencies) -> None:
         super().__init__(shared)
@@ -66,9 +65,6 @@ class KeptKeys(FailoverComponent):
                     stated_ns,
                     frozenset(ages),
                 )
-            if state.epoch.counter == 1 and state.ike_age_ms and context.record.dates is None:
-                # Version 0.7.0 counts from the last takeover, and there has been none.
-                ages[spi_of(context.ike_sa)] = state.ike_age_ms
         self.dates.imported(
             context, {spi: stated_ns // MS - min(ms, _AGE_MAX_MS) for spi, ms in ages.items()}
         )
@@ -92,10 +88,7 @@ class KeptKeys(FailoverComponent):
                 return "its keys are due for replacement, as after a failover or a restart of gossipsa"
             if (context.ike_sa.connection, child.name) not in self.rekey_times:
                 return "its keys have a limit in bytes or packets, or an unknown lifetime"
-        can_share = (self._peers.can(each.gateway, Capability.SHARED_LANES) for each in record.replicas)
-        if not self._ledger.keeps_spares or not all(can_share):
-            return "a replica runs a version that cannot share sequence numbers"
-        if not self.has_numbers_to_spare(record):
+        if not self._ledger.keeps_spares or not self.has_numbers_to_spare(record):
             return "its keys have too few sequence numbers left for further moves"
         return ""
 

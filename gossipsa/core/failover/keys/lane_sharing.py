@@ -30,11 +30,9 @@ from gossipsa.core.replication.replicator import CREATOR_CEILING
 from gossipsa.identifiers import ClientId, GatewayInstance, GatewayName
 from gossipsa.ikev2.rekey_support import refuses_child_rekeys
 from gossipsa.ipsec.lanes import LaneBook
-from gossipsa.wire.capabilities import Capability
 
 _RETRY_NS = 1_000_000_000
 _RETRY_MAX_NS = 60_000_000_000
-"""An older release never answers."""
 _LEFTOVER_NS = 3_000_000_000
 """How long lanes stay after their record has left. A former owner usually becomes a replica by then."""
 _HELD_BACK_MAX = 4
@@ -204,9 +202,8 @@ class LaneSharing(FailoverComponent):
             if is_repeated:
                 count = 0
             elif reported is None:
-                # A move may begin before the answer. An older release may ignore it, so it gets one lane.
-                is_able = self._peers.can(replica.gateway, Capability.SHARED_LANES)
-                count = max(1, ours // 4 * is_able) if copy.lacks_numbers(each) else 0
+                # A move may begin before the answer.
+                count = max(1, ours // 4) if copy.lacks_numbers(each) else 0
             elif abs(surplus := ours - reported.lanes.bit_count()) > 1:
                 count = surplus // 2
             elif ours and not reported.lanes:
@@ -233,8 +230,7 @@ class LaneSharing(FailoverComponent):
         return replica in self._questions and client in self._questions[replica].clients
 
     def _may_get(self, name: GatewayName) -> bool:
-        peers = self._peers
-        return name != self._me.gateway and peers.is_live(name) and peers.level(name) >= ShareLanes.NEW_AT
+        return name != self._me.gateway and self._peers.is_live(name)
 
     def _hand_on(self, key: KeyId, heirs: Iterable[GatewayName], *, keep: int = 0) -> None:
         # A gateway may get the client before the end of its drain is known here.

@@ -13,7 +13,6 @@ from gossipsa.core.model.record import ClientRecord
 from gossipsa.core.model.replication_messages import PutRecords, ReturnRecords
 from gossipsa.identifiers import BootId, GatewayName
 from gossipsa.ipsec.security_association import ClientState
-from gossipsa.wire.capabilities import Capability
 
 _FOUND_MS = 10_000
 """The reports on a client show within this time whether it predates them."""
@@ -60,14 +59,14 @@ class SaAges(FailoverComponent):
         """Note that the IKE daemon's timers start again for all SAs.
 
         Args:
-            stated_ms: dates from a former owner whose records have none.
+            stated_ms: dates from the former owner's `FinalState`, for SAs that the record does not date.
         """
         known = {spi: each.at_ms for spi, each in self.of(context).items()}
         dates = {**(stated_ms or {}), **{spi: at_ms for spi, at_ms in known.items() if at_ms is not None}}
         self._store_dates(context, (SaDate(spi, dates.get(spi), True) for spi in _spis(context.record.state)))
 
     def adopted(self, context: ClientContext) -> None:
-        """Take over the previous instance's dates. An older release, or its copy, has none."""
+        """Take over the previous instance's dates. A moved client without any was imported."""
         if context.record.dates is None and context.record.former_owners:
             self.imported(context)
         else:
@@ -87,7 +86,7 @@ class SaAges(FailoverComponent):
                     wanted.setdefault(name, {})[record.dates.clock] = None
         for name, clocks in wanted.items():
             readings = tuple(filter(None, (self.clocks.reading(each, now_ns=now_ns) for each in clocks)))
-            if readings and self._peers.can(name, Capability.DATES):
+            if readings:
                 self._outbox.messages.insert(0, (name, TellClocks(readings[:CLOCKS_MAX])))
                 self._told.update((name, each.clock) for each in readings[:CLOCKS_MAX])
 

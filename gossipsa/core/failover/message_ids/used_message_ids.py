@@ -139,7 +139,7 @@ class UsedMessageIds(FailoverComponent):
         """Watch an adopted client, and reclaim it if the previous instance died during a move or a repair."""
         ids, first = case.watch_message_ids(), case.record.first_untaken
         if first is not None and first.spis == ids.spis and first.message_id < ids.reported:
-            # Older releases raise the record before the IKE daemon, so skip again once it has reported.
+            # The record may be ahead of the IKE daemon, so skip again once that has reported.
             # mark: untaken-requests-resent
             ids.position = ids.passed = first.message_id
             ids.want(ids.reported)

@@ -42,7 +42,6 @@ from gossipsa.identifiers import ClientId, Epoch, GatewayName
 from gossipsa.ikev2.authenticity import is_recent_request
 from gossipsa.ikev2.header import Header
 from gossipsa.ikev2.registry import ExchangeType
-from gossipsa.wire.capabilities import Capability
 
 _MS = 1_000_000
 FRESH_NS = 1_200 * _MS
@@ -169,9 +168,7 @@ class Conflicts(FailoverComponent):
     def leave_undecided(self, case: ClientContext, rival: Rival) -> None:
         """Keep a silent client in spite of an unproven rival, and have that rival check its connection."""
         case.whereabouts.undecided = rival
-        # A rival of 0.6.0 or older would yield on silence.
-        if self._peers.can(rival.gateway, Capability.FINAL_STATES):
-            self._announce_under_rival_id(case, rival, is_unproven=True)
+        self._announce_under_rival_id(case, rival, is_unproven=True)
 
     def end_undecided(self, case: ClientContext, *, now_ns: int) -> None:
         """Keep a client that has woken up here, if a rival still has its other connection."""

@@ -25,7 +25,6 @@ from gossipsa.core.model.record import Version
 from gossipsa.core.model.replication_messages import RecordCopy
 from gossipsa.core.replication.packed_record import PackedRecord
 from gossipsa.identifiers import ClientId, GatewayInstance, IpAddress
-from gossipsa.wire.capabilities import Capability
 
 _S = 1_000_000_000
 _SILENT_NS = 2 * _S
@@ -75,8 +74,8 @@ class Custody(FailoverComponent):
             return
         for twin in self._store.predecessors(record):
             owner = GatewayInstance(twin.owner, twin.epoch.boot)
-            is_able = is_current(self._peers, owner) and self._peers.can(twin.owner, Capability.CUSTODY)
-            if is_able and twin.state.shares_ike_sa(record.state) and sender == record.replicas[0]:
+            is_twin = is_current(self._peers, owner) and twin.state.shares_ike_sa(record.state)
+            if is_twin and sender == record.replicas[0]:
                 # That gateway has the IKE_SA under another client ID, and will end the takeovers.
                 self._outbox.send(twin.owner, message)
         # mark: record-entrusted
@@ -144,7 +143,7 @@ class Custody(FailoverComponent):
             self._without_lanes.append((added, context.client))
         holder = self._holder_of(kept.address)
         is_unclaimed = context.state is State.WAITING and attempt.promised == kept.epoch
-        if holder and is_unclaimed and peers.can(holder.gateway, Capability.CUSTODY):
+        if holder and is_unclaimed:
             # A listed replica may never have got its copy. One that has it claims the client by then.
             attempt.entrusted.setdefault(holder, now_ns + _UNCLAIMED_NS)
         for keeper in [each for each in keepers if attempt.entrusted.get(each, now_ns + 1) <= now_ns]:
@@ -163,8 +162,7 @@ class Custody(FailoverComponent):
             candidates += map(
                 peers.holder, sorted(filter(peers.takes_clients, peers.live()), key=peers.round_trip_ns)
             )
-        others = (each for each in candidates if each and each != self._me and each not in keepers)
-        return next((each for each in others if peers.can(each.gateway, Capability.CUSTODY)), None)
+        return next((each for each in candidates if each and each != self._me and each not in keepers), None)
 
 
 def _is_silent(context: ClientContext, now_ns: int) -> bool:

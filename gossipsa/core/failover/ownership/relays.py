@@ -113,7 +113,7 @@ class Relays(FailoverComponent):
             return
         self._relayed += 1
         for name in (replica.gateway for replica in known.replicas if replica.gateway != self._me.gateway):
-            if self._peers.is_live(name) and self._peers.level(name) >= RelayRequest.NEW_AT:
+            if self._peers.is_live(name):
                 self._outbox.send(name, RelayRequest(source=source, data=data))
 
     def entrusted(self, spis: IkeSpis, *, now_ns: int) -> None:

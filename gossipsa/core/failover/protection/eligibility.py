@@ -143,7 +143,7 @@ class Eligibility(FailoverComponent):
             else:
                 self._delivery(kept.owner).add(client)
         for owner, delivery in self._deliveries.items():
-            if self._accepts_verdicts(owner):
+            if self._peers.is_live(owner):
                 self._tell(owner, delivery, now_ns)
 
     def next_deadline_ns(self) -> int | None:
@@ -154,13 +154,9 @@ class Eligibility(FailoverComponent):
             *[
                 delivery.next_deadline_ns()
                 for owner, delivery in self._deliveries.items()
-                if self._accepts_verdicts(owner)
+                if self._peers.is_live(owner)
             ],
         )
-
-    def _accepts_verdicts(self, owner: GatewayName) -> bool:
-        """True if the owner is live and understands verdicts. Otherwise they stay queued for its return."""
-        return self._peers.is_live(owner) and self._peers.level(owner) >= TellVerdicts.NEW_AT
 
     def _can_check(self) -> bool:
         has_work = self._arrived or (self._to_recheck and self._settled_ns is None)

@@ -29,7 +29,6 @@ from gossipsa.core.model.members import is_running
 from gossipsa.core.model.record import ClientRecord
 from gossipsa.core.model.replication_messages import (
     AcknowledgeRecords,
-    DropRecords,
     PutRecords,
     RecordCopy,
     RecordVersion,
@@ -40,7 +39,6 @@ from gossipsa.core.replication.delivery import RECORDS_A_FRAME_MAX
 from gossipsa.identifiers import ClientId, GatewayInstance, GatewayName, IpAddress
 from gossipsa.ipsec.lanes import ROUND_PACKETS
 from gossipsa.ipsec.security_association import SaCounters
-from gossipsa.wire.capabilities import Capability
 
 _MS = 1_000_000
 _REVIEW_NS = 100 * _MS
@@ -50,10 +48,6 @@ _IDLE_REVIEW_NS = 1_000 * _MS
 _IDLE_NS = 5_000 * _MS
 """Reviews slow down when no departure has made progress for this long."""
 _REVIEWED_AT_ONCE = 512
-_UNREPORTED_NS = 30_000 * _MS
-"""How long a record is kept for a successor that reports no imports. It defers them no longer than this."""
-_RECOVERY_NS = 3_000 * _MS
-"""The time for such a gateway to recover its own records after a restart."""
 
 
 class _Departure(msgspec.Struct, gc=False):
@@ -92,8 +86,6 @@ class Departures(FailoverComponent):
         self._holder_of = holder_of
         self._departures: dict[ClientId, _Departure] = {}
         self._at: Counter[IpAddress] = Counter()
-        self._holding_ns: dict[GatewayInstance, int] = {}
-        """When each instance was first seen to hold an address without having its clients' records."""
         self._reviewed_ns = self._progress_ns = 0
 
     # Queries
@@ -108,11 +100,8 @@ class Departures(FailoverComponent):
         return self._at[address] > 0
 
     def is_unconfirmed(self, client: ClientId) -> bool:
-        """True if a drain must wait for the client. An older release confirms only that it owns a client."""
-        departure = self._departures.get(client)
-        if departure is None or client in self._replicator:
-            return False
-        return departure.successor is None or self._reports(departure.successor)
+        """True if a drain must wait for the client."""
+        return client in self._departures and client not in self._replicator
 
     def has_unconfirmed(self) -> bool:
         return any(map(self.is_unconfirmed, self._departures))
@@ -159,13 +148,6 @@ class Departures(FailoverComponent):
             elif departure.successor is None and sender not in departure.unaware:
                 self._note_unaware(departure, sender, now_ns)
                 self._progress_ns = now_ns
-
-    def hear_drop(self, sender: GatewayInstance, message: DropRecords) -> None:
-        """An older release reports no imports. If it drops our copy, the session has ended or has others."""
-        for version in message.versions if not self._reports(sender) else ():
-            departure = self._departures.get(version.client)
-            if departure and departure.successor == sender and version.epoch > departure.record.epoch:
-                self._end(version.client)
 
     def hear_acknowledgement(self, sender: GatewayInstance, message: AcknowledgeRecords) -> None:
         """Release the clients whose records the holder of their address has now stored."""
@@ -224,7 +206,7 @@ class Departures(FailoverComponent):
                 asked = [each.gateway for each in departure.record.replicas]
                 if (holder := self._holder_of(departure.address)) is not None:
                     asked.append(holder.gateway)
-                    if (copy := self._copy_for(holder, departure, now_ns)) is not None:
+                    if (copy := self._copy_for(holder, departure)) is not None:
                         copies[holder.gateway].append(copy)
             for name in dict.fromkeys(asked):
                 questions[name].append(RecordVersion.of(departure.record))
@@ -232,7 +214,7 @@ class Departures(FailoverComponent):
             for some in in_parts(resent, RECORDS_A_FRAME_MAX):
                 self._outbox.send(name, PutRecords(copies=some))
         for name, versions in questions.items():
-            if self._peers.is_live(name) and self._peers.can(name, Capability.IMPORT_REPORTS):
+            if self._peers.is_live(name):
                 for part in in_parts(versions):
                     self._outbox.send(name, AskImports(versions=part))
 
@@ -250,8 +232,6 @@ class Departures(FailoverComponent):
         """Stand by again if the successor is lost. Return the gateways to ask about the client."""
         record = departure.record
         if is_running(self._peers, successor):
-            if not self._reports(successor):
-                departure.ends_ns = min(departure.ends_ns, now_ns + _UNREPORTED_NS)
             return [successor.gateway]
         context = self._contexts.get(record.client)
         if context is not None and context.is_leaving:
@@ -269,15 +249,11 @@ class Departures(FailoverComponent):
                     self._takeovers.hurry_if_last(record.client, now_ns=now_ns)
         return []
 
-    def _copy_for(self, holder: GatewayInstance, departure: _Departure, now_ns: int) -> RecordCopy | None:
+    def _copy_for(self, holder: GatewayInstance, departure: _Departure) -> RecordCopy | None:
         """Return the record if the address's holder lacks it. No other gateway can reach the client."""
-        if holder in departure.record.replicas:
+        if holder in departure.record.replicas or holder not in departure.unaware:
             return None
-        if self._reports(holder):
-            is_lacking = holder in departure.unaware
-        else:
-            is_lacking = now_ns >= self._holding_ns.setdefault(holder, now_ns) + _RECOVERY_NS
-        if not is_lacking or (record := self._own_copy(departure.record.client)) is None:
+        if (record := self._own_copy(departure.record.client)) is None:
             return None
         if holder not in record.replicas:
             # A lost instance may have sent in its lanes, and the client would drop lower numbers.
@@ -296,12 +272,7 @@ class Departures(FailoverComponent):
         self._store.put(RecordCopy(record=record))
         return record
 
-    def _reports(self, instance: GatewayInstance) -> bool:
-        return self._peers.can(instance.gateway, Capability.IMPORT_REPORTS)
-
     def _end(self, client: ClientId) -> None:
         departure = self._departures.pop(client)
         self._at[departure.address] -= 1
         self._lanes.stop_holding_back(client, departure.successor)
-        if not self._departures:
-            self._holding_ns.clear()

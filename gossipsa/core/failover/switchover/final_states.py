@@ -19,9 +19,8 @@ from gossipsa.core.model.final_states import FinalState, TellFinalStates
 from gossipsa.core.model.presumption import digest_of
 from gossipsa.core.model.replication_messages import in_parts
 from gossipsa.identifiers import GatewayInstance, GatewayName
-from gossipsa.wire.capabilities import Capability
 
-_NOT_STATED = "its former owner has not stated its final state, which versions before 0.7.0 never do"
+_NOT_STATED = "its former owner has not stated its final state"
 _DROPPED_NS = 60_000_000_000
 
 
@@ -44,20 +43,19 @@ class FinalStates(FailoverComponent):
         stop = self._stops.get(context.ike_sa.local.address)
         if stop is None or stop.target is None or not stop.has_left:
             return
-        if self._peers.can(stop.target.gateway, Capability.FINAL_STATES):
-            record = stop.records.get(context.client, context.record)
-            ike_age_ms, key_ages = self._keys.ages(context, self._now_ns)
-            state = FinalState(
-                client=record.client,
-                epoch=record.epoch,
-                sequence=record.sequence,
-                digest=digest_of(record.state),
-                message_id=record.state.ike_sa.message_id_initiator,
-                doubt=_doubt(context, stop) or _symptom(context, self._now_ns),
-                ike_age_ms=ike_age_ms,
-                key_ages=key_ages,
-            )
-            self._unsent.setdefault(stop.target.gateway, []).append(state)
+        record = stop.records.get(context.client, context.record)
+        ike_age_ms, key_ages = self._keys.ages(context, self._now_ns)
+        state = FinalState(
+            client=record.client,
+            epoch=record.epoch,
+            sequence=record.sequence,
+            digest=digest_of(record.state),
+            message_id=record.state.ike_sa.message_id_initiator,
+            doubt=_doubt(context, stop) or _symptom(context, self._now_ns),
+            ike_age_ms=ike_age_ms,
+            key_ages=key_ages,
+        )
+        self._unsent.setdefault(stop.target.gateway, []).append(state)
 
     def gateway_restarted(self, name: GatewayName) -> None:
         """Raise the ceilings of the clients whose address has left for that gateway.

@@ -43,8 +43,6 @@ _MS = 1_000_000
 _OFFER_REPEAT_NS = 1_000 * _MS
 _RECORD_NS = 50 * _MS
 """The time in which a record update usually reaches the target."""
-_RESERVING_LEVEL = 2
-"""A target at protocol level 1 redirects with the message IDs that our IKE daemon is about to use."""
 _TARGET_TIMEOUT_NS = 60_000 * _MS
 """How long to wait for the target without a freeze: longer than any redirect takes by default."""
 _UNOFFERED_NS = 5_000 * _MS
@@ -201,21 +199,19 @@ class Handovers(FailoverComponent):
 
     def _prepare(self, context: ClientContext, now_ns: int) -> None:
         """Freeze the client, or else reserve message IDs for the target, and go on to the offer."""
-        target, phase = context.handover.target, context.handover.switchover
+        phase = context.handover.switchover
         readiness = self._freezes.client(context, now_ns=now_ns) if self._freezes else Readiness.UNFROZEN
         if readiness is Readiness.NOT_YET:
             self._contexts.wait(context, until_ns=now_ns + POLL_NS)
             return
         phase.began_ns, phase.is_prepared = now_ns, True
-        if readiness is Readiness.UNFROZEN and self._peers.level(target.gateway) >= _RESERVING_LEVEL:
+        if readiness is Readiness.UNFROZEN:
             self._used_message_ids.reserve(context)
         self._offer(context, now_ns)
 
     def _offer(self, context: ClientContext, now_ns: int) -> None:
         handover, record = context.handover, context.record
-        if self._peers.level(handover.target.gateway) >= _RESERVING_LEVEL and (
-            context.is_skipping or handover.target not in context.owned.acknowledged_by()
-        ):
+        if context.is_skipping or handover.target not in context.owned.acknowledged_by():
             # The target lacks the final record.
             self._contexts.wait(context, until_ns=now_ns + _RECORD_NS)
             return

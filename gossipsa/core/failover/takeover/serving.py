@@ -44,7 +44,6 @@ class Reason(Enum):
 
     ADDRESS_CONTESTED = "it is not yet the only holder of the client's service address"
     ADDRESS_UNPROVEN = "the client's packets may still be going to another gateway"
-    OLDER_RELEASE = "the owner or a replica runs an older version, so the client has to answer first"
     AWAITING_ANSWER = "the client has not answered yet"
     FROM_TICKET = "the record comes from a ticket, so the client has to answer first"
     MAY_HAVE_ENDED = "the session may have ended, so the client has to answer first"
@@ -65,7 +64,6 @@ _LACK_OF_EVIDENCE = (
     Reason.OWNER_MAY_RELEASE,
     Reason.ADDRESS_CONTESTED,
     Reason.ADDRESS_UNPROVEN,
-    Reason.OLDER_RELEASE,
     Reason.AWAITING_ANSWER,
     Reason.FROM_TICKET,
     Reason.MAY_HAVE_ENDED,
@@ -222,9 +220,6 @@ def _may_be_served_elsewhere(facts: Facts) -> Reason | None:
     if not facts.may_serve_unheard:
         # The owner may be alive at another site, or this gateway may be the one that is cut off.
         return Reason.ADDRESS_UNPROVEN
-    if facts.has_older_release:
-        # If that gateway has newer keys, it would give them up for this gateway's higher epoch.
-        return Reason.OLDER_RELEASE
     return None
 
 

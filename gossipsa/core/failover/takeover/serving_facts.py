@@ -15,7 +15,6 @@ from gossipsa.core.failover.state.states import State
 from gossipsa.core.model.members import is_responsive, is_running
 from gossipsa.core.replication.peer_index import may_be_one
 from gossipsa.identifiers import GatewayInstance, GatewayName, IpAddress
-from gossipsa.wire.capabilities import Capability
 
 
 class Step(Enum):
@@ -51,7 +50,6 @@ class Facts:
     step: Step
     now_ns: int
     owner: GatewayName
-    replicas: tuple[GatewayInstance, ...]
     is_released: bool
     address: IpAddress | None
     """The service address with which this gateway has claimed the clients."""
@@ -79,12 +77,6 @@ class Facts:
     @property
     def may_serve_unheard(self) -> bool:
         return self.address is not None and self.shared.told_addresses.may_serve_unheard(self.address)
-
-    @property
-    def has_older_release(self) -> bool:
-        """True if the owner or a replica does not know presumed ownership."""
-        names = (self.owner, *(each.gateway for each in self.replicas))
-        return not all(self.shared.peers.can(name, Capability.PRESUMPTION) for name in names)
 
 
 @dataclass(kw_only=True)
@@ -120,7 +112,6 @@ class ClientFacts(Facts):
             step=step,
             now_ns=now_ns,
             owner=attempt.owner,
-            replicas=attempt.record.replicas if attempt.record else (),
             is_released=attempt.released,
             address=attempt.with_address,
         )

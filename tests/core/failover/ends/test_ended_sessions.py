@@ -11,7 +11,6 @@ from gossipsa.core.model.failover_messages import Ownership
 from gossipsa.core.model.inputs import Deletion
 from gossipsa.core.model.sent_request import SentRequest
 from gossipsa.identifiers import Epoch
-from gossipsa.wire.capabilities import Capability
 from tests.core.failover.one_gateway import (
     CLIENT,
     ME,
@@ -274,9 +273,7 @@ def test_activation_finishes_before_the_session_ends(gateway):
 @pytest.mark.parametrize("kind", EndKind)
 def test_end_is_repeated_to_gateways_that_have_missed_it(gateway, kind):
     hear(gateway, end_of(kind))
-    gateway.peers.lacking[SPARE.gateway].add(Capability.SESSION_ENDS)
-    for each in (OWNER, SPARE):
-        gateway.ended_sessions.mentioned(each.gateway, [CLIENT, OTHER])
+    gateway.ended_sessions.mentioned(OWNER.gateway, [CLIENT, OTHER])
     assert list(gateway.sent(EndSessions)) == [OWNER] * (kind >= CLOSED)
     gateway.ended_sessions.gateway_returned(OWNER.gateway)
     assert list(gateway.sent(EndSessions)) == [OWNER] * (kind >= TERMINATED)

@@ -6,7 +6,6 @@ import pytest
 from msgspec.structs import replace
 
 from gossipsa.core.failover.state.redirect import SendRedirect
-from gossipsa.core.mesh.mesh_view import MeshView
 from gossipsa.core.model import inputs
 from gossipsa.core.model.effects import ArmClients, CheckClients, ForwardArmed, PatchWindows
 from gossipsa.core.model.inputs import MoveClient
@@ -16,7 +15,6 @@ from gossipsa.core.replication.store import key_ids
 from gossipsa.identifiers import Epoch
 from gossipsa.ipsec.lanes import LANE_COUNT
 from gossipsa.ipsec.security_association import SaCounters
-from gossipsa.wire.capabilities import Capability
 from tests.client_states import after_a_rekey
 from tests.core.failover.armed_mesh import ADDRESS, OWNER, SECOND, ArmedMesh
 
@@ -138,23 +136,10 @@ def test_armed_replay_window_follows_the_owners(is_being_armed):
 
 
 @pytest.mark.parametrize(
-    ("method", "is_site", "can_presume", "is_evidence"),
-    [
-        ("route", False, True, False),
-        ("route", True, True, False),
-        ("lan", False, False, True),
-        ("lan", True, True, True),
-        ("lan", True, False, False),
-    ],
+    ("method", "is_site", "is_evidence"),
+    [("route", False, False), ("route", True, False), ("lan", False, True), ("lan", True, True)],
 )
-def test_when_another_clients_packet_is_evidence(monkeypatch, method, is_site, can_presume, is_evidence):
-    if not can_presume:
-        can = MeshView.can
-        monkeypatch.setattr(
-            MeshView,
-            "can",
-            lambda view, name, what: what is not Capability.PRESUMPTION and can(view, name, what),
-        )
+def test_when_another_clients_packet_is_evidence(method, is_site, is_evidence):
     mesh = ArmedMesh(method, 2)
     (silent, state), (other, _) = mesh.states.items()
     if is_site:

@@ -16,11 +16,8 @@ from gossipsa.core.model.effects import (
     TakeAddress,
 )
 from gossipsa.core.model.failover_messages import (
-    AnswerClaims,
     AnswerGroupClaim,
-    ClaimAnswer,
     ClaimGroup,
-    ClaimVerdict,
 )
 from gossipsa.core.model.replication_messages import RecordCopy
 from gossipsa.core.replication.store import key_ids
@@ -77,19 +74,6 @@ def test_group_leaves_out_the_clients_that_a_replica_excepts(method):
     mesh.answer(excepted, bytes(16))
     assert mesh.forwarded() == [granted]
     assert excepted not in mesh.named_in(SendRedirect)
-
-
-def test_group_leaves_out_the_clients_that_an_older_release_refuses():
-    mesh = Claiming("redirect", 2)
-    epoch = mesh.parts.groups.outbids(mesh.client, mesh.record.epoch)
-    verdicts = dict(zip(mesh.states, (ClaimVerdict.OUTBID, ClaimVerdict.GRANTED), strict=True))
-    outdated = [ClaimAnswer(client, mesh.record.epoch, ClaimVerdict.GRANTED, epoch) for client in verdicts]
-    current = [ClaimAnswer(client, epoch, verdict, epoch) for client, verdict in verdicts.items()]
-    for answers in ([], outdated, current[1:], current[:1]):
-        assert not mesh.forwarded()
-        mesh.parts.groups.hear_single_answers(mesh.replica, AnswerClaims(tuple(answers)), now_ns=mesh.now_ns)
-        notice(mesh, mesh.taker)
-    assert mesh.forwarded() == list(verdicts)[1:]
 
 
 def test_group_waits_for_the_answer_to_each_of_its_own_messages(monkeypatch):
@@ -187,18 +171,13 @@ def test_group_waits_for_its_address_and_ends_if_the_host_refuses_it(method):
     assert not parts_of(mesh, taker).groups
 
 
-@pytest.mark.parametrize("is_allowed", [False, True])
-def test_silent_clients_get_traffic_only_after_path_tests_and_if_no_older_release_has_them(
-    is_allowed, monkeypatch
-):
-    if not is_allowed:
-        monkeypatch.setattr("gossipsa.wire.greetings.OWN_CAPABILITIES", 0)
+def test_silent_clients_get_traffic_only_after_path_tests():
     mesh = Claiming("lan")
     mesh.silent.add(mesh.client)
     mesh.answer()
     assert not mesh.forwarded()
     mesh.wait(2)
-    assert bool(mesh.forwarded()) == is_allowed
+    assert mesh.forwarded()
 
 
 @pytest.mark.parametrize("flaw", ["damaged", "from another port"])

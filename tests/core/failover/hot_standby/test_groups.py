@@ -11,7 +11,6 @@ from gossipsa.core.failover.hot_standby import group_claims as _group_claims
 from gossipsa.core.failover.hot_standby import groups as _groups
 from gossipsa.core.failover.hot_standby.arming import Arming
 from gossipsa.core.failover.state.redirect import SendRedirect
-from gossipsa.core.failover.takeover.claims import Claims
 from gossipsa.core.failover.takeover.priority import TakeoverPriority
 from gossipsa.core.model import inputs
 from gossipsa.core.model.effects import (
@@ -23,7 +22,6 @@ from gossipsa.core.model.effects import (
     Report,
     TakeAddress,
 )
-from gossipsa.core.model.failover_messages import AnswerClaims
 from gossipsa.core.model.inputs import ClientHeard, RoutesExported
 from gossipsa.core.replication.store import key_ids
 from gossipsa.ipsec.lanes import LANE_COUNT
@@ -245,25 +243,6 @@ def test_next_holder_continues_above_a_group_claim(has_bug, monkeypatch):
     (*_, spent), (*_, first, _) = mesh.ranges
     assert (first < spent) == has_bug
     assert mesh.events()["client-moved"] == 1
-
-
-def test_replica_that_skips_group_claims_gets_single_ones(monkeypatch):
-    hear_claim, claimed = Claims.hear_claim, []
-
-    def answer_every_claim(claims, sender, message, *, now_ns):
-        claimed.extend(claim.client for claim in message.claims)
-        hear_claim(claims, sender, message, now_ns=now_ns)
-        if not message.claims:
-            claims._outbox.send(sender.gateway, AnswerClaims(()))
-
-    monkeypatch.setattr(_group_claims.GroupGrants, "hear", lambda *_, **__: None)
-    monkeypatch.setattr("gossipsa.wire.greetings.OWN_CAPABILITIES", 0)
-    monkeypatch.setattr(Claims, "hear_claim", answer_every_claim)
-    mesh = ArmedMesh("lan", 300)
-    mesh.kill(OWNER)
-    mesh.wait_for(ForwardArmed)
-    assert sorted(claimed) == sorted(mesh.named_in(ForwardArmed)) == sorted(mesh.states)
-    assert not mesh.events()["claim-unanswered"]
 
 
 def test_a_returned_record_does_not_remove_the_sas_of_a_group():

@@ -5,7 +5,6 @@ from msgspec.structs import replace
 
 from gossipsa.core.model.final_states import FinalState, KeyAge
 from gossipsa.ipsec.lanes import SHARED_END
-from gossipsa.wire.capabilities import Capability
 from tests.core.failover.one_gateway import CLIENT, ME, NOW, REPLICA, SPARE, STATE, OneGateway, S, record_of
 
 SPI = STATE.children[0].outbound_spi
@@ -40,12 +39,6 @@ def test_key_without_a_known_rekey_time_is_replaced():
     _, keys, context = moved()
     keys.rekey_times = {}
     assert "limit in bytes or packets" in keys.why_rekey(context)
-
-
-def test_key_is_replaced_if_a_replica_cannot_share_its_numbers():
-    gateway, keys, context = moved()
-    gateway.peers.lacking[REPLICA.gateway].add(Capability.SHARED_LANES)
-    assert "cannot share" in keys.why_rekey(context)
 
 
 def test_key_whose_numbers_run_out_is_replaced():

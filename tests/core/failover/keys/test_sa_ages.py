@@ -37,13 +37,8 @@ CARRIERS = [
 ]
 
 
-class Capable(AllLive):
-    def can(self, *_):
-        return True
-
-
 def gateway(name):
-    shared = make_shared(GatewayInstance(name, name.encode() * 16), peers=Capable())
+    shared = make_shared(GatewayInstance(name, name.encode() * 16), peers=AllLive())
     return shared, SaAges(shared)
 
 

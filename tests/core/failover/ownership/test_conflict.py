@@ -74,9 +74,6 @@ class AllLive:
     def ike_addresses(self, name: GatewayName) -> tuple[IpAddress, ...]:
         return ()
 
-    def level(self, name: GatewayName) -> int:
-        return 1
-
     def holder(self, name: GatewayName) -> GatewayInstance | None:
         return None
 

@@ -8,7 +8,6 @@ from gossipsa.core.model.failover_messages import AnnounceOwnership, EntrustReco
 from gossipsa.core.model.replication_messages import ReturnRecords
 from gossipsa.core.replication.store import RecordStore
 from gossipsa.ipsec.security_association import Identity
-from gossipsa.wire.capabilities import Capability
 from tests.core.failover.one_gateway import (
     CLIENT,
     ME,
@@ -67,13 +66,9 @@ def test_keys_are_spread_only_if_replication_is_on(replicas):
     assert len(review(last_replica(replicas=replicas)[0])) == replicas
 
 
-@pytest.mark.parametrize("change", ["draining", "older"])
-def test_unsuitable_gateway_gets_no_copy(change):
+def test_draining_gateway_gets_no_copy():
     gateway, _ = last_replica()
-    if change == "draining":
-        gateway.peers.draining.add(SPARE.gateway)
-    else:
-        gateway.peers.lacking[SPARE.gateway].add(Capability.CUSTODY)
+    gateway.peers.draining.add(SPARE.gateway)
     assert not review(gateway)
 
 
@@ -176,7 +171,7 @@ def test_owner_answers_with_its_ownership():
     assert list(gateway.sent(AnnounceOwnership)) == [REPLICA]
 
 
-@pytest.mark.parametrize("obstacle", ["", "restarted", "older", "forwarded", "other IKE_SA"])
+@pytest.mark.parametrize("obstacle", ["", "restarted", "forwarded", "other IKE_SA"])
 def test_record_is_forwarded_once_to_the_owner_of_its_twin(obstacle):
     gateway = OneGateway()
     user = {"remote_identity": Identity(2, b"alice"), "virtual_addresses": STATE.ike_sa.virtual_addresses}
@@ -185,8 +180,6 @@ def test_record_is_forwarded_once_to_the_owner_of_its_twin(obstacle):
     )
     if obstacle == "restarted":
         gateway.peers.restart(SPARE)
-    elif obstacle == "older":
-        gateway.peers.lacking[SPARE.gateway].add(Capability.CUSTODY)
     record = record_of(state=state_of(**user), replicas=(REPLICA, ME))
     assert entrust(gateway, record, sender=OWNER if obstacle == "forwarded" else REPLICA)
     assert list(gateway.sent(EntrustRecord)) == ([] if obstacle else [SPARE])

@@ -40,9 +40,6 @@ class Peers:
     def is_live(self, name):
         return self.is_there and name == OWNER.gateway
 
-    def level(self, name):
-        return 2
-
 
 class Replica:
     def __init__(self):

@@ -8,7 +8,6 @@ from gossipsa.core.failover.state.states import State
 from gossipsa.core.model.failover_messages import AnnounceOwnership, AskImports, Ownership, TellImports
 from gossipsa.core.model.replication_messages import (
     AcknowledgeRecords,
-    DropRecords,
     PutRecords,
     RecordVersion,
     ReleaseRecords,
@@ -17,7 +16,6 @@ from gossipsa.core.swim.messages import MemberState
 from gossipsa.identifiers import Epoch
 from gossipsa.ipsec.lanes import LANE_COUNT, ROUND_PACKETS
 from gossipsa.ipsec.security_association import SaCounters
-from gossipsa.wire.capabilities import Capability
 from tests.core.failover.one_gateway import (
     ADDRESS,
     CLIENT,
@@ -109,33 +107,14 @@ def test_earlier_owner_is_no_successor():
     assert gateway.departures.has_unconfirmed()
 
 
-@pytest.mark.parametrize(("is_older", "kept_s"), [(False, 3_600), (True, 31)])
-def test_record_is_kept_for_a_limited_time(is_older, kept_s):
+def test_record_is_kept_for_a_limited_time():
     gateway = handed_over()
-    if is_older:
-        gateway.peers.lacking[REPLICA.gateway].add(Capability.IMPORT_REPORTS)
-    assert bool(review(gateway)) == gateway.departures.has_unconfirmed() != is_older
-    review(gateway, kept_s - 1)
+    assert review(gateway)
+    assert gateway.departures.has_unconfirmed()
+    review(gateway, 3_599)
     assert gateway.departures
-    review(gateway, kept_s)
+    review(gateway, 3_600)
     assert not gateway.departures
-
-
-@pytest.mark.parametrize(
-    ("sender", "versions", "is_older", "stays"),
-    [
-        (REPLICA, LATER * 2, True, False),
-        (REPLICA, LATER, False, True),
-        (REPLICA, ASKED, True, True),
-        (OWNER, LATER, True, True),
-    ],
-)
-def test_drop_ends_a_departure_only_if_the_successor_reports_no_imports(sender, versions, is_older, stays):
-    gateway = handed_over()
-    if is_older:
-        gateway.peers.lacking[sender.gateway].add(Capability.IMPORT_REPORTS)
-    gateway.departures.hear_drop(sender, DropRecords(versions=versions))
-    assert gateway.departures.has(CLIENT) == stays
 
 
 def test_departure_ends_when_the_client_is_back():
@@ -260,17 +239,6 @@ def test_holder_without_a_record_gets_it_with_higher_numbers_and_then_the_releas
     assert not gateway.sent(PutRecords)
 
 
-def test_older_holder_first_gets_time_to_recover_its_own_records():
-    gateway = released("lan")
-    gateway.peers.lacking[SPARE.gateway].add(Capability.IMPORT_REPORTS)
-    for after_s in (1, 3, 4):
-        review(gateway, after_s)
-        assert bool(gateway.sent(PutRecords)) == (after_s == 4)
-    gateway.store.take(CLIENT)
-    gateway.departures.hear_acknowledgement(SPARE, AcknowledgeRecords(versions=ASKED))
-    assert not gateway.sent(ReleaseRecords)
-
-
 def test_every_departure_gets_its_turn(monkeypatch):
     monkeypatch.setattr("gossipsa.core.failover.recovery.departures._REVIEWED_AT_ONCE", 1)
     gateway = handed_over()
@@ -278,13 +246,3 @@ def test_every_departure_gets_its_turn(monkeypatch):
         replace(OURS, client=OTHER), Rival(SPARE.gateway, Epoch(3, SPARE.boot)), NOW
     )
     assert [list(review(gateway, after_s)) for after_s in (0.1, 1, 6, 6.5)] == [[], [REPLICA], [SPARE], []]
-
-
-def test_older_holder_gets_its_time_again_in_the_next_move():
-    gateway = released("lan")
-    gateway.peers.lacking[SPARE.gateway].add(Capability.IMPORT_REPORTS)
-    review(gateway)
-    gateway.departures.end_all()
-    gateway.departures.begin(OURS, NOW + 9 * S)
-    review(gateway, 10)
-    assert not gateway.sent(PutRecords)

@@ -5,7 +5,6 @@ from msgspec.structs import replace
 
 from gossipsa.core.model.final_states import TellFinalStates
 from gossipsa.core.model.presumption import digest_of
-from gossipsa.wire.capabilities import Capability
 from tests.client_states import after_a_rekey, after_a_request
 from tests.core.failover.one_gateway import (
     ADDRESS,
@@ -83,12 +82,6 @@ def test_dropped_packets_are_a_doubt():
     owner = stopped()
     owner.context.whereabouts.dropped_ns = NOW
     assert "dropped" in statement(owner).doubt
-
-
-def test_earlier_release_gets_no_statement():
-    owner = stopped()
-    owner.peers.lacking[REPLICA.gateway].add(Capability.FINAL_STATES)
-    assert statement(owner) is None
 
 
 @pytest.mark.parametrize(

@@ -14,6 +14,7 @@ from gossipsa.core.failover.state.client_context import ClientContext
 from gossipsa.core.failover.state.move import Rival
 from gossipsa.core.failover.state.redirect import Redirect
 from gossipsa.core.failover.state.states import Event, State
+from gossipsa.core.failover.switchover.freezes import Readiness
 from gossipsa.core.failover.switchover.handovers import Handovers
 from gossipsa.core.failover.switchover.reclaim import Reclaim
 from gossipsa.core.failover.takeover.installing import message_ids_for
@@ -43,8 +44,20 @@ SETTINGS = TakeoverSettings()
 SECOND = 10**9
 
 
+class Frozen:
+    """In place of `Freezes`: the client is frozen at once, so no message IDs are reserved."""
+
+    def client(self, context: ClientContext, *, now_ns: int) -> Readiness:
+        return Readiness.FROZEN
+
+    def ends_ns(self, context: ClientContext) -> None:
+        return None
+
+
 class Move:
-    """One client on its way to TARGET, seen from its owner."""
+    """One client on its way to TARGET, which has its record, seen from its owner."""
+
+    freezes: Frozen | None = Frozen()
 
     def __init__(self, peers: AllLive | None = None) -> None:
         self.owner = Owner()
@@ -55,12 +68,23 @@ class Move:
         shared = msgspec.structs.replace(self.owner.shared, peers=peers or AllLive())
         parts = {"conflicts": self.owner.conflicts, "used_message_ids": self.owner.used_message_ids}
         self.calls_back = Reclaim(shared, ceilings=self, **parts)
-        self.handovers = Handovers(shared, removals=self.owner.removals, calls_back=self.calls_back, **parts)
+        self.handovers = Handovers(
+            shared, removals=self.owner.removals, calls_back=self.calls_back, freezes=self.freezes, **parts
+        )
+        self.replicator = self.owner.replicator
+        self.replicator.place(((TARGET,),) * SHARD_COUNT, alive=(TARGET,))
+        self.acknowledge()
         self.activations = 0
         self.handovers.begin(CLIENT, TARGET, now_ns=self.now_ns)
         self.handovers.finish(now_ns=self.now_ns)
         self.began = tuple(self.outbox.effects)
         self.outbox.effects.clear()
+
+    def acknowledge(self) -> None:
+        self.replicator.tick()
+        self.replicator.flush(now_ns=self.now_ns)
+        version = RecordVersion.of(self.owner.owned().record)
+        self.replicator.hear_acknowledgement(TARGET, AcknowledgeRecords(versions=(version,)), now_ns=0)
 
     def go_above_target(self, case: ClientContext, *, now_ns: int) -> None:
         """In place of `RaisedCeilings`."""
@@ -144,7 +168,7 @@ def move() -> Move:
 
 
 def test_an_offer_is_repeated_until_it_is_answered(move: Move) -> None:
-    offer = OfferClients(offers=(Offer(client=CLIENT, epoch=Epoch(1, ME.boot), sequence=1),))
+    offer = OfferClients(offers=(Offer(client=CLIENT, epoch=Epoch(1, ME.boot), sequence=2),))
     assert move.sent() == [offer]
     move.pass_time()
     assert move.sent() == [offer]
@@ -326,6 +350,7 @@ def test_a_client_that_was_called_back_in_vain_is_called_again_as_before(move: M
     while move.is_moving:
         move.pass_time()
     unheard = move.redirects()
+    move.acknowledge()
     move.handovers.begin(CLIENT, TARGET, now_ns=move.now_ns)
     move.handovers.finish(now_ns=move.now_ns)
     move.hear(OfferOutcome.GAVE_UP)
@@ -558,26 +583,10 @@ def test_a_client_that_has_just_answered_is_neither_moved_nor_called_back_before
     assert move.now_ns - served_ns < SECOND // 10
 
 
-class NewerPeers(AllLive):
-    """They know which message IDs are left to them."""
-
-    def level(self, name: GatewayName) -> int:
-        return 2
-
-
 class ReservingMove(Move):
-    """The client's next request of our IKE daemon has message ID 3; the target keeps a copy."""
+    """The client is not frozen. The next request of our IKE daemon has message ID 3."""
 
-    def __init__(self) -> None:
-        super().__init__(NewerPeers())
-        self.replicator = self.owner.replicator
-        self.replicator.place(((TARGET,),) * SHARD_COUNT, alive=(TARGET,))
-
-    def acknowledge(self) -> None:
-        self.replicator.tick()
-        self.replicator.flush(now_ns=self.now_ns)
-        version = RecordVersion.of(self.owner.owned().record)
-        self.replicator.hear_acknowledgement(TARGET, AcknowledgeRecords(versions=(version,)), now_ns=0)
+    freezes = None
 
     def offers(self) -> list[object]:
         self.now_ns = self.next_deadline_ns() or self.now_ns

@@ -11,7 +11,6 @@ from gossipsa.core.failover.takeover.serving_facts import ClientFacts, Step
 from gossipsa.core.model.effects import ForwardArmed
 from gossipsa.core.swim.messages import MemberState
 from gossipsa.ipsec.security_association import Identity
-from gossipsa.wire.capabilities import Capability
 from tests.client_states import GATEWAY
 from tests.core.failover import armed_mesh
 from tests.core.failover.one_gateway import (
@@ -21,7 +20,6 @@ from tests.core.failover.one_gateway import (
     NOW,
     OTHER,
     OWNER,
-    REPLICA,
     SPARE,
     STATE,
     OneGateway,
@@ -101,13 +99,6 @@ def test_restarted_owner_has_no_newer_keys():
     context = gateway.redirect()
     gateway.peers.restart(OWNER)
     assert is_due(gateway, context)
-
-
-@pytest.mark.parametrize("older", [OWNER, REPLICA])
-def test_older_release_would_give_up_newer_keys(older):
-    gateway = OneGateway()
-    gateway.peers.lacking[older.gateway].add(Capability.PRESUMPTION)
-    assert not is_due(gateway, gateway.redirect())
 
 
 @pytest.mark.parametrize("is_released", [False, True])
