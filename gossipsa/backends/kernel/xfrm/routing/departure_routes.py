@@ -9,7 +9,7 @@ from __future__ import annotations
 
 import contextlib
 import time
-from collections.abc import Iterable, Sequence
+from collections.abc import Collection, Iterable, Sequence
 from ipaddress import IPv4Network
 
 import trio
@@ -37,23 +37,34 @@ _UNBOUND = IPv4Network("0.0.0.0/32")
 _LOOK_S = 10.0
 
 
-async def guard_forwarded(
-    tables: GuardTables, *, lasting: Iterable[Network], expiring: Iterable[Network]
+async def guard_former_clients(
+    tables: GuardTables, *, lasting: Collection[Network], expiring: Collection[Network]
 ) -> None:
-    """Guard all forwarded traffic to these networks. `DepartureRoutes.adopt` takes the guards over.
+    """Guard networks after a boot. `DepartureRoutes.adopt` takes the guards over.
 
-    The host's own packets pass: an operator may be logged in through another gateway and the default route.
+    Args:
+        lasting: all traffic to these is guarded, as to a virtual IP after its client has moved away.
+        expiring: only forwarded traffic is guarded. The default route may be the host's own path to these.
 
     Raises:
         KernelError: a guard was refused.
     """
-    metrics = dict.fromkeys(expiring, _EXPIRING_METRIC) | dict.fromkeys(lasting, _LASTING_METRIC)
-    for version in sorted({each.version for each in metrics}):
-        table = table_for(f"forwarded {version}", DEPARTURE_TABLES)
-        await tables.add_routes(
-            [TableRoute(table, each, metric=metrics[each]) for each in metrics if each.version == version]
-        )
-        await tables.set_rules(table, version, [forwarded_rule(table, version)])
+    for version in (4, 6):
+        for_all = _table_for([any_source(version)], is_reached_locally=False)
+        for_forwarded = table_for(f"forwarded {version}", DEPARTURE_TABLES)
+        for rule, networks, metric in (
+            (Rule(RULE_PRIORITY, for_all, any_source(version)), lasting, _LASTING_METRIC),
+            (forwarded_rule(for_forwarded, version), expiring, _EXPIRING_METRIC),
+        ):
+            if routes := [
+                TableRoute(rule.table, it, metric=metric) for it in networks if it.version == version
+            ]:
+                await tables.add_routes(routes)
+                await tables.set_rules(rule.table, version, [rule])
+
+
+def _table_for(sources: Sequence[Network], *, is_reached_locally: bool) -> int:
+    return table_for(f"{' '.join(map(str, sources))} {is_reached_locally}", DEPARTURE_TABLES)
 
 
 class DepartureRoutes:
@@ -111,7 +122,7 @@ class DepartureRoutes:
         metric: int,
     ) -> None:
         version = sources[0].version
-        table = table_for(f"{' '.join(map(str, sources))} {is_reached_locally}", DEPARTURE_TABLES)
+        table = _table_for(sources, is_reached_locally=is_reached_locally)
         rules = [Rule(RULE_PRIORITY, table, each) for each in sources]
         if is_reached_locally and all(each.prefixlen for each in sources):
             # The IKE daemon's route gave local programs their inner source address. Without it they would
