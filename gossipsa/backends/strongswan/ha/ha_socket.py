@@ -127,8 +127,18 @@ class HaSocket:
         return error != 0
 
     def _enlarge_receive_buffer(self, size: int) -> None:
-        try:
-            # Beyond net.core.rmem_max; needs CAP_NET_ADMIN.
-            self._socket.setsockopt(socket.SOL_SOCKET, _SO_RCVBUFFORCE, size)
-        except PermissionError:
-            self._socket.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, size)
+        """A supervisor may have set a larger buffer. A spare socket shows what the kernel would grant."""
+        with socket.socket(self._socket.family, socket.SOCK_DGRAM) as spare:
+            granted = _set_receive_buffer(spare, size)
+        if granted > self._socket.getsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF):
+            _set_receive_buffer(self._socket, size)
+
+
+def _set_receive_buffer(udp: socket.socket, size: int) -> int:
+    """Return the resulting size, which the kernel doubles."""
+    try:
+        # Beyond net.core.rmem_max; needs CAP_NET_ADMIN.
+        udp.setsockopt(socket.SOL_SOCKET, _SO_RCVBUFFORCE, size)
+    except PermissionError:
+        udp.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, size)
+    return udp.getsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF)

@@ -101,11 +101,21 @@ async def test_a_refusal_does_not_end_reception(link: Link) -> None:
     reborn.close()
 
 
+@pytest.mark.parametrize(("inherited", "configured"), [(100_000, 70_000), (70_000, 100_000)])
+def test_an_inherited_buffer_is_only_ever_enlarged(inherited: int, configured: int) -> None:
+    with socket.socket(type=socket.SOCK_DGRAM) as held:
+        held.connect(("127.0.0.1", 9))
+        held.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, inherited)
+        HaSocket(held, receive_buffer_bytes=configured)
+        assert held.getsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF) == 2 * 100_000
+
+
 def test_what_our_buffer_had_no_room_for_is_counted() -> None:
     link = Link()
     ours = HaSocket.open(
-        local=Endpoint(address=LOOPBACK, port=0), remote=link.remote, receive_buffer_bytes=16 << 10
+        local=Endpoint(address=LOOPBACK, port=0), remote=link.remote, receive_buffer_bytes=BUFFER_BYTES
     )
+    ours._socket.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, 16 << 10)
     link.charon.connect(("127.0.0.1", ours._socket.getsockname()[1]))
     for _ in range(200):
         link.charon.send(bytes(500))
