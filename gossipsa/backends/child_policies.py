@@ -16,6 +16,8 @@ class ChildPolicy(NamedTuple):
     has_script: bool = False
     """True if an updown script may create or raise the interface."""
     has_trap: bool = False
+    forces_encapsulation: bool = False
+    """True if the connection sends ESP in UDP even without a NAT."""
     settings: ChildSettings | None = None
     """None if only the IKE daemon can install the child."""
 

@@ -1,4 +1,4 @@
-"""NAT detection payloads (RFC 7296 section 2.23) for the request that redirects a client.
+"""NAT detection payloads (RFC 7296 section 2.23) for redirects, and for responses to liveness checks.
 
 Each side sends hashes of a message's addresses. The receiver compares them with the addresses that it sees,
 and encapsulates ESP in UDP if they differ. A client repeats this test on every address update (RFC 4555
@@ -47,6 +47,15 @@ def nat_detection(ike_sa: IkeSa, *, source: Endpoint, destination: Endpoint) -> 
     if ike_sa.conditions & NatCondition.CLIENT_BEHIND_NAT:
         destination = _mismatching(destination)
     return nat_detection_between(ike_sa.spis, source=source, destination=destination)
+
+
+def nat_detection_response(
+    ike_sa: IkeSa, *, peer: Endpoint, forces_encapsulation: bool
+) -> tuple[Notify, Notify]:
+    """Build both payloads of a response, as charon does. A client learns from them if its mapping changes."""
+    is_forced = forces_encapsulation or ike_sa.conditions & NatCondition.ENCAPSULATION_FORCED
+    source = _mismatching(ike_sa.local) if is_forced else ike_sa.local
+    return nat_detection_between(ike_sa.spis, source=source, destination=peer)
 
 
 def nat_detection_between(spis: IkeSpis, *, source: Endpoint, destination: Endpoint) -> tuple[Notify, Notify]:

@@ -8,11 +8,13 @@ import pytest
 from gossipsa.core.clients.input_router import InputRouter
 from gossipsa.core.failover.hot_standby import groups
 from gossipsa.ikev2.message import peek_header
+from gossipsa.ikev2.registry import ExchangeType
 from sim.campaigns.standard import prepare_schedule
 from sim.engine.virtual_clock import MILLISECOND_NS
 from sim.faults.schedule import parse_schedule
 from sim.judge.play import judge
 from sim.world.client import Client
+from sim.world.ike_session import IkeSession, _Request
 
 _START = "g3 c1; 0 service lan; 0 defer 3600000; 0 quirk c1 nat; 100 crash g1 +15000"
 _SEEDS = (2, 4, 6, 7, 8)
@@ -75,8 +77,17 @@ def test_the_ike_daemon_continues_with_the_next_message_id(answers):
     assert not events["client-ahead"] + events["answer-lost"]
 
 
+@pytest.mark.parametrize("has_new_port", [False, True], ids=["same port", "new port"])
 @pytest.mark.parametrize("is_imported", [False, True], ids=["before the import", "after it"])
-def test_a_retransmission_gets_the_identical_response(answers, monkeypatch, is_imported):
+def test_a_retransmission_gets_the_identical_response(answers, monkeypatch, is_imported, has_new_port):
+    def check_with_nat_detection(session):
+        payloads = session._nat_detection(session.state.ike_sa.remote)
+        if session._in_flight is None:
+            exchange = ExchangeType.INFORMATIONAL
+            session._ask(_Request(exchange=exchange, build=lambda: payloads, complete=lambda _: None))
+
+    if has_new_port:
+        monkeypatch.setattr(IkeSession, "check_peer", check_with_nat_detection)
     start = _START.replace("3600000", "4000") if is_imported else _START
     _, first = _first_answer(answers, 1, start)
     responses, receive = [], Client.receive_ike
@@ -87,6 +98,8 @@ def test_a_retransmission_gets_the_identical_response(answers, monkeypatch, is_i
             responses.append((data, bool(client._world.trace.counts["client-imported"])))
         if not is_wanted or len(responses) > 1:
             receive(client, data, source)
+        elif has_new_port:
+            client.rebind()
 
     monkeypatch.setattr(Client, "receive_ike", lose_first)
     _run(start, 1)

@@ -30,7 +30,8 @@ def answer_kept_check(host: Host, entry: Entry) -> None:
         # A higher ID shows that the record has missed a request, which may have been a rekey.
         if decode_header(request.data).message_id != expected or expected >= MESSAGE_ID_MAX:
             continue
-        if response := response_to_check(request.data, ike_sa):
+        is_forced = any(each and each.forces_encapsulation for each in host.scopes.policies_of(entry.state))
+        if response := response_to_check(request.data, ike_sa, forces_encapsulation=is_forced):
             hand_over.answered = expected
             hand_over.requests[:] = (each for each in hand_over.requests if each.data != request.data)
             entry.state = entry.state.with_message_ids(

@@ -127,6 +127,7 @@ class InputRouter:
             case RekeyTimesListed():
                 parts.rekeys.keys.rekey_times = event.seconds
                 parts.lifetimes.listed(event, now_ns=now_ns)
+                parts.takeovers.late_rekeys.encapsulating = event.encapsulating
             case TerminationsFound():
                 parts.ike_daemon.found_terminations(event.ike_sas)
             case ImportsRunning():
@@ -293,7 +294,7 @@ class InputRouter:
             responder=max(ike_sa.message_id_responder, header.message_id + 1),
         )
         self._changed(inputs.ClientChanged(client=event.client, state=state), now_ns)
-        parts.message_id_sync.check_answered(ours, header.message_id)
+        parts.message_id_sync.check_answered(ours, header.message_id, event.response)
 
     def _deleted(self, event: inputs.ClientDeleted, now_ns: int) -> None:
         parts, client = self._parts, event.client

@@ -163,6 +163,8 @@ class RekeyTimesListed(Input, frozen=True):
     """By the names of connection and child, or "" for the IKE_SA. 0 means never."""
     lifetimes: Mapping[tuple[str, str], Lifetime] = {}
     """All timers, as far as they are known, by the same names. For the others, the defaults are assumed."""
+    encapsulating: frozenset[str] = frozenset()
+    """The connections that force UDP encapsulation. They are read together with the timers."""
 
 
 class CountersRead(Input, frozen=True):

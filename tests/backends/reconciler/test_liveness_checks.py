@@ -6,6 +6,7 @@ import pytest
 import trio
 from msgspec.structs import replace
 
+from gossipsa.backends.child_policies import ChildPolicy
 from gossipsa.backends.kernel.backend import IkeDatagram
 from gossipsa.core.model.inputs import CheckAnswered, ClientImported
 from gossipsa.identifiers import Endpoint
@@ -56,11 +57,26 @@ async def test_checks_do_not_hasten_the_import_which_gets_the_next_id(bench, aut
 
     responses = [open_message(each.response, ike_keys_of(ike_sa)) for each in told(bench, CheckAnswered)]
     assert [each.message_id - ike_sa.message_id_responder for each in responses] == [0, 1]
-    assert all(each.is_response and not each.payloads for each in responses)
+    assert all(each.is_response for each in responses)
+    assert [len(each.payloads) for each in responses] == [0, 2]
     assert not imported
     await bench.wait(IMPORTED_S)
     assert [each.state.ike_sa.message_id_responder for each in imported] == [ike_sa.message_id_responder + 2]
     assert not bench.paths.redelivered
+
+
+@pytest.mark.parametrize("is_forced", [False, True])
+async def test_own_hash_is_false_if_the_connection_forces_encapsulation(bench, autojump_clock, is_forced):
+    _, state = await _carried(bench)
+    ike_sa = state.ike_sa
+    names = (ike_sa.connection, state.children[0].name)
+    bench.host.scopes.policies = {names: ChildPolicy(forces_encapsulation=is_forced)}
+    real = nat_detection_between(ike_sa.spis, source=ike_sa.local, destination=ike_sa.remote)
+    bench.reconciler.hear(check_of(state, *real))
+    await bench.wait(SOON_S)
+    (answer,) = told(bench, CheckAnswered)
+    own, peers = open_message(answer.response, ike_keys_of(ike_sa)).payloads
+    assert (own != real[0], peers) == (is_forced, real[1])
 
 
 def _changed(check, **changes):

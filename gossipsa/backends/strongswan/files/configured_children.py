@@ -32,12 +32,14 @@ class ConfiguredChildren:
 
     Attributes:
         inheriting: the complete settings of each child that has its if_id from the connection.
+        encapsulating: the connections that force UDP encapsulation.
     """
 
     def __init__(self) -> None:
         self.policies: ChildPolicies = {}
         self.inheriting: Mapping[tuple[str, str], Mapping[str, str]] = {}
         self.lifetimes: ConfiguredLifetimes = {}
+        self.encapsulating: frozenset[str] = frozenset()
         self._versions: dict[Path, int] = {}
         self._read_s = -math.inf
         self._reading = trio.Lock()
@@ -65,6 +67,7 @@ class ConfiguredChildren:
             # charon may list a `conn` as a child of another one.
             if (conn := connection.conn) is not None:
                 children["", name] = child_of_conn(conn.settings, connection.children[name].updown)
+        self.encapsulating = _encapsulating(configuration)
         policies, inheriting = {}, {}
         for names, own in children.items():
             # charon does not load a connection with an invalid number either.
@@ -75,7 +78,9 @@ class ConfiguredChildren:
                     if number(value := values.get(("connections", names[0], key), ""))
                     and not number(own.get(key, ""))
                 }
-                policies[names] = _policy(own | inherited, configuration.settings)
+                policies[names] = _policy(own | inherited, configuration.settings)._replace(
+                    forces_encapsulation=(names[0] or names[1]) in self.encapsulating
+                )
                 if inherited:
                     inheriting[names] = own | inherited
         self.policies, self.inheriting = policies, inheriting
@@ -95,6 +100,18 @@ def _policy(settings: Mapping[str, str], charon: Mapping[str, str]) -> ChildPoli
         has_script=bool(settings.get("updown")),
         has_trap=any(word in settings.get("start_action", "").lower() for word in ("trap", "route")),
         settings=child_settings(settings, charon),
+    )
+
+
+def _encapsulating(configuration: CharonConfiguration) -> frozenset[str]:
+    values = configuration.swanctl.values
+    return frozenset(
+        name
+        for name, it in configuration.connections.items()
+        if is_enabled(
+            it.conn.settings.get("forceencaps") if it.conn else values.get(("connections", name, "encap")),
+            default=False,
+        )
     )
 
 

@@ -25,7 +25,7 @@ from gossipsa.core.model.record import ClientRecord
 from gossipsa.identifiers import Endpoint
 from gossipsa.ikev2.authenticity import is_authentic, is_recent_request
 from gossipsa.ikev2.header import Header
-from gossipsa.ikev2.liveness_checks import response_to_check
+from gossipsa.ikev2.liveness_checks import is_check
 from gossipsa.ikev2.rekey_requests import rekey_nonces
 from gossipsa.ipsec.security_association import IkeSa
 from gossipsa.ipsec.transforms import EncryptionTransform
@@ -110,10 +110,11 @@ class MessageIdSync(FailoverComponent):
             case.ike_window = ids
             self._repair.review(case, now_ns=now_ns)
 
-    def check_answered(self, case: ClientContext, message_id: int) -> None:
+    def check_answered(self, case: ClientContext, message_id: int, response: bytes = b"") -> None:
         """Note a liveness check for which only gossipsa can repeat the response."""
         ids = case.watch_message_ids()
         ids.uncached = ids.answered = message_id
+        ids.response = response or ids.response
 
     # Messages from the client
 
@@ -216,7 +217,7 @@ def _repeats_inherited_check(context: ClientContext, header: Header, data: bytes
     if ids is None or context.installed.found_ns is None or not context.record.former_owners:
         return False
     is_repeated = header.message_id == ids.heard == ike_sa.message_id_responder - 1
-    return is_repeated and response_to_check(data, ike_sa) is not None
+    return is_repeated and is_check(data, ike_sa)
 
 
 def _is_ignored(context: ClientContext, message_id: int) -> bool:

@@ -340,6 +340,8 @@ class MessageIds(msgspec.Struct, gc=False):
     """True if the repair was begun because an awake client leaves the IKE daemon's request unanswered."""
     answered: int | None = None
     """The last liveness check that gossipsa has answered while the client waited for its import."""
+    response: bytes = b""
+    """gossipsa's last response to a liveness check. A retransmission gets it, even from another port."""
     repeated_ns: int = 0
     """By then the IKE daemon has repeated the request that the client has slept through."""
     searches: int = 0

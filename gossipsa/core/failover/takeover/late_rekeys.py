@@ -87,6 +87,8 @@ class LateRekeys(FailoverComponent):
     def __init__(self, shared: FailoverDependencies, *, numbers: TakerNumbers) -> None:
         super().__init__(shared)
         self.reinstallations = Reinstallations(shared, numbers=numbers, before=self._end_any)
+        self.encapsulating: frozenset[str] = frozenset()
+        """As in `RekeyTimesListed`."""
         self._rekeying = Rekeying(shared)
         self._probes: dict[ClientId, _Probe] = {}
         self._clients: dict[IkeSpis, ClientId] = {}
@@ -288,13 +290,18 @@ class LateRekeys(FailoverComponent):
         self.reinstallations.take_again(context, record, attempt, now_ns, cause=cause)
 
     def _answer_again(self, context: ClientContext, now_ns: int) -> None:
-        """Replace a response that the IKE daemon has lost. Only an empty one needs no reinstallation."""
+        """Replace a response that the IKE daemon has lost. Only a check needs no reinstallation."""
         if context.state is not State.OURS or context.is_contested or (ids := context.window) is None:
             return
         if ids.ignored is None or ids.ignored != context.ike_sa.message_id_responder - 1:
             return
-        if response := response_to_check(ids.request, context.ike_sa):
-            ids.ignored, ids.request = None, b""
+        is_forced = context.ike_sa.connection in self.encapsulating
+        if response := response_to_check(
+            ids.request, context.ike_sa, source=context.remote, forces_encapsulation=is_forced
+        ):
+            if ids.response and peek_header(ids.response).message_id == ids.ignored:
+                response = ids.response
+            ids.ignored, ids.request, ids.response = None, b"", response
             self._outbox.report("answer-lost", client=context.client)
             self._outbox.do(SendIke(source=context.ike_sa.local, destination=context.remote, data=response))
             return

@@ -40,6 +40,7 @@ def configure(tmp_path: Path, monkeypatch: pytest.MonkeyPatch):
         ("if_id_out = 010", "if_id_out = 0", ChildPolicy(Scope(interface_id=8))),
         ("if_id_out = 7", "if_id_out = 9\npriority = 50", ChildPolicy(Scope(interface_id=9), 50)),
         ("", "mark_out = red", None),
+        ("encap = yes", "", ChildPolicy(forces_encapsulation=True)),
     ],
 )
 async def test_child_is_read_as_charon_reads_it(configure, of_connection, of_child, policy) -> None:
@@ -65,6 +66,15 @@ async def test_settings_include_those_of_the_daemon(configure, tmp_path: Path) -
     configure("", "hw_offload = no\nstart_action = trap|start")
     expected = ChildPolicy(has_trap=True, settings=ChildSettings(window_packets=128))
     assert (await ConfiguredChildren().read())[NAMES] == expected
+
+
+async def test_forced_encapsulation_is_found_in_both_kinds_of_files(configure, tmp_path: Path) -> None:
+    configure("encap = yes", "")
+    (tmp_path / "ipsec.conf").write_text("conn on\n  forceencaps=yes\n  auto=add\nconn off\n  auto=add\n")
+    children = ConfiguredChildren()
+    policies = await children.read()
+    assert children.encapsulating == {NAMES[0], "on"}
+    assert {names for names, each in policies.items() if each.forces_encapsulation} == {NAMES, ("", "on")}
 
 
 async def test_files_are_read_again_only_after_a_change(configure, tmp_path: Path) -> None:
