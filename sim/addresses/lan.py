@@ -38,6 +38,22 @@ _ROUND_TRIP_NS = 2 * _TRAVEL_MAX_NS
 _STEP_MAX_NS = 20 * MS
 
 
+class NoMoves:
+    """Clients are not simulated one by one, so none is ever between two owners."""
+
+    def awaited(self) -> tuple[()]:
+        return ()
+
+    def sought_spis(self, spis: object) -> tuple[()]:
+        return ()
+
+    def lacks_any(self, address: IpAddress, former: GatewayName) -> bool:
+        return False
+
+    def has_departures(self, address: IpAddress) -> bool:
+        return False
+
+
 class Host:
     """One gateway. It also stands in for the membership and replication that `ServiceAddresses` uses.
 
@@ -150,7 +166,7 @@ class Host:
             ),
             peers=self,
             copies=self,
-            awaited=tuple,
+            moves=NoMoves(),
             ike_daemon=charon,
             outbox=self.outbox,
             entropy=self.lan.random.randbytes,

@@ -2,35 +2,23 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
-
 from gossipsa.core.addresses.part import AddressComponent, AddressDependencies
 from gossipsa.core.model.members import is_current, is_responsive
-from gossipsa.core.model.wiring import Unwired
 from gossipsa.identifiers import GatewayInstance, GatewayName, IpAddress
 
 
 class FailedMoves(AddressComponent):
-    """Chooses where such an address goes, and keeps it from going back and forth.
-
-    Attributes:
-        has_departures: True if former clients of an address are not known to be in another IKE daemon.
-        is_unfinished: True if our IKE daemon lacks a client of an address that came from a gateway.
-    """
+    """Chooses where such an address goes, and keeps it from going back and forth."""
 
     def __init__(self, shared: AddressDependencies) -> None:
         super().__init__(shared)
-        self.has_departures: Callable[[IpAddress], bool] = Unwired("FailedMoves.has_departures", False)
-        self.is_unfinished: Callable[[IpAddress, GatewayName], bool] = Unwired(
-            "FailedMoves.is_unfinished", False
-        )
         self._senders: dict[IpAddress, GatewayInstance] = {}
         self._kept_until_ns: dict[IpAddress, int] = {}
         self._avoided: dict[IpAddress, tuple[GatewayInstance, int]] = {}
         """The instance that has returned each address, and until when our drain does not try it again."""
 
     def has_group_departures(self, address: IpAddress) -> bool:
-        return any(map(self.has_departures, self._settings.members(address)))
+        return any(map(self._moves.has_departures, self._settings.members(address)))
 
     def passed(self, address: IpAddress, sender: GatewayInstance, *, now_ns: int) -> None:
         """Note that an address is passed to us."""
@@ -57,7 +45,9 @@ class FailedMoves(AddressComponent):
         if self._clients.has_unchecked(address, name):
             return None
         return (
-            name if any(self.is_unfinished(each, name) for each in self._settings.members(address)) else None
+            name
+            if any(self._moves.lacks_any(each, name) for each in self._settings.members(address))
+            else None
         )
 
     def choose_target(

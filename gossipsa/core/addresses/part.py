@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import msgspec
 
+from gossipsa.core.addresses.moving_clients import Moves
 from gossipsa.core.addresses.served_clients import AddressClients
 from gossipsa.core.addresses.standbys import Standbys
 from gossipsa.core.addresses.table import AddressTable
@@ -25,6 +26,7 @@ class AddressDependencies(msgspec.Struct, frozen=True, kw_only=True):
     takers: Standbys
     """Which addresses the other gateways can hold."""
     clients: AddressClients
+    moves: Moves
     outbox: Outbox
     """Collects effects, messages and events."""
     uplink: Uplink = msgspec.field(default_factory=Uplink)
@@ -41,5 +43,6 @@ class AddressComponent:
         self._peers = shared.peers
         self._standbys = shared.takers
         self._clients = shared.clients
+        self._moves = shared.moves
         self._outbox = shared.outbox
         self._uplink = shared.uplink

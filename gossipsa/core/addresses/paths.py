@@ -13,9 +13,9 @@ gateways that could hold the address are reachable.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable
+from collections.abc import Callable
 
-from gossipsa.core.model.wiring import Unwired
+from gossipsa.core.addresses.moving_clients import Moves
 from gossipsa.identifiers import IKE_SPI_BYTES, Endpoint, IpAddress
 from gossipsa.ikev2.header import Header
 from gossipsa.ikev2.liveness import (
@@ -78,13 +78,13 @@ class PathProbes:
         *,
         is_here: Callable[[IpAddress], bool],
         is_nowhere_else: Callable[[IpAddress], bool],
+        moves: Moves,
         entropy: Callable[[int], bytes],
     ) -> None:
         self._is_here = is_here
         self._is_nowhere_else = is_nowhere_else
         self._entropy = entropy
-        self.inbound_spis: Callable[[IkeSpis], Iterable[int]] = Unwired("PathProbes.inbound_spis", ())
-        """Returns the inbound SPIs of an IKE_SA's client, if it may have roamed unnoticed."""
+        self._moves = moves
         self._sought: dict[IpAddress, list[int]] = {}
         self._tests: dict[Way, _Test] = {}
         self._opened_ns: dict[Way, int] = {}
@@ -221,7 +221,7 @@ class PathProbes:
                 silent += ((local.address, each) for each in test.waiting)
         before, self._sought = self._sought, {}
         for address, spis in silent[:_SOUGHT_MAX]:
-            self._sought.setdefault(address, []).extend(self.inbound_spis(spis))
+            self._sought.setdefault(address, []).extend(self._moves.sought_spis(spis))
         for address in before | self._sought:
             if before.get(address, []) != self._sought.get(address, []):
                 self._listen_changed[address] = None

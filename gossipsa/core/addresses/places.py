@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Container
 
 from gossipsa.core.addresses.address import ServiceAddress
 from gossipsa.core.addresses.part import AddressComponent, AddressDependencies
@@ -32,7 +32,7 @@ class AddressPlaces(AddressComponent):
         is_in_one_place: as the driver reported in `AddressesThere`.
         has_predecessor: the IKE daemon was serving before this instance started.
         are_routes_exported: as the driver reported in `RoutesExported`.
-        has_traps: tests an address against the driver's `TrapsConfigured`.
+        trapped: as the driver reported in `TrapsConfigured`.
     """
 
     def __init__(
@@ -52,9 +52,12 @@ class AddressPlaces(AddressComponent):
         self.has_predecessor = False
         self.route_generations = 0
         self.are_routes_exported = False
-        self.has_traps: Callable[[IpAddress], bool] = lambda _: False
+        self.trapped: Container[IpAddress] = ()
         self.paths = PathProbes(
-            is_here=self.is_held_alone, is_nowhere_else=self._are_all_reachable, entropy=entropy
+            is_here=self.is_held_alone,
+            is_nowhere_else=self._are_all_reachable,
+            moves=shared.moves,
+            entropy=entropy,
         )
 
     def advance(self, now_ns: int) -> None:
@@ -80,7 +83,7 @@ class AddressPlaces(AddressComponent):
         if known is None:
             return True
         is_passed = known.state is AddressState.YIELDED and known.passed_to and not known.is_cut_off
-        if is_passed and any(map(self.has_traps, self._settings.members(address))):
+        if is_passed and any(each in self.trapped for each in self._settings.members(address)):
             # The successor waits for the release before it adds the address.
             return True
         return known.state not in OURS and any(map(self._peers.is_live, known.claims))

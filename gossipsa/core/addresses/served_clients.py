@@ -3,11 +3,12 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
+from collections.abc import Collection, Iterator, Mapping
 from typing import Protocol
 
 import msgspec
 
+from gossipsa.core.addresses.moving_clients import Moves
 from gossipsa.core.model.members import Members, is_current
 from gossipsa.core.model.settings import AddressSettings
 from gossipsa.core.replication.owned_record import OwnedRecord
@@ -32,10 +33,6 @@ class Copies(Protocol):
         """True for a client that we released to its replicas and that has no known new owner."""
 
 
-Awaited = Callable[[], Iterable[tuple[IpAddress, tuple[GatewayInstance, ...], int]]]
-"""Returns the pending takeovers in groups: the clients' gateway address, their replicas, and their number."""
-
-
 class AddressClientCount(msgspec.Struct):
     """The client counts of one service address."""
 
@@ -50,12 +47,10 @@ class AddressClientCount(msgspec.Struct):
 class AddressClients:
     """Answers questions about the clients of an address's whole group from our records."""
 
-    def __init__(
-        self, copies: Copies, *, awaited: Awaited, peers: Members, settings: AddressSettings | None = None
-    ) -> None:
-        self._members = (settings or AddressSettings()).members
+    def __init__(self, copies: Copies, *, moves: Moves, peers: Members, settings: AddressSettings) -> None:
+        self._members = settings.members
         self._copies = copies
-        self._awaited = awaited
+        self._moves = moves
         self._peers = peers
         self.with_ikev1: frozenset[IpAddress] = frozenset()
         """The routed addresses that have IKEv1 peers, of which there are no records."""
@@ -100,7 +95,9 @@ class AddressClients:
         No further copies of those can be made until they have an owner.
         """
         holder = self._peers.holder(name)
-        return all(holder in replicas for at, replicas, _ in self._awaited() if at in self._members(address))
+        return all(
+            holder in replicas for at, replicas, _ in self._moves.awaited() if at in self._members(address)
+        )
 
     def is_released(self, client: ClientId) -> bool:
         """True for a client that we released and that has no known new owner."""
@@ -112,7 +109,7 @@ class AddressClients:
         if not is_recent or sum(each.clients for each in self._counted.values()) <= _COUNTED_AT_ONCE:
             self._counted_ns = now_ns
             self._counted = {address: self._count_served(address) for address in addresses}
-            for address, replicas, clients in self._awaited() if addresses else ():
+            for address, replicas, clients in self._moves.awaited() if addresses else ():
                 if (count := self._counted.get(self._members(address)[0])) is not None:
                     count.clients += clients
                     count.waiting += clients

@@ -22,6 +22,7 @@ from gossipsa.core.addresses.advertisements import Advertisements
 from gossipsa.core.addresses.election import Election
 from gossipsa.core.addresses.failed_moves import FailedMoves
 from gossipsa.core.addresses.inspection import AddressInspection
+from gossipsa.core.addresses.moving_clients import Moves
 from gossipsa.core.addresses.part import AddressComponent, AddressDependencies
 from gossipsa.core.addresses.pending_releases import PendingReleases
 from gossipsa.core.addresses.places import AddressPlaces
@@ -29,7 +30,7 @@ from gossipsa.core.addresses.planned import PlannedPasses
 from gossipsa.core.addresses.priority import AddressPriority
 from gossipsa.core.addresses.reachability import Reachability
 from gossipsa.core.addresses.route_ranks import RouteRanks
-from gossipsa.core.addresses.served_clients import AddressClients, Awaited, Copies
+from gossipsa.core.addresses.served_clients import AddressClients, Copies
 from gossipsa.core.addresses.standbys import Standbys
 from gossipsa.core.addresses.states import OURS, TRANSITIONS, AddressEvent, AddressState
 from gossipsa.core.addresses.table import AddressTable
@@ -113,7 +114,7 @@ class ServiceAddresses(AddressComponent):
         settings: GatewaySettings,
         peers: Members,
         copies: Copies,
-        awaited: Awaited,
+        moves: Moves,
         outbox: Outbox,
         entropy: Callable[[int], bytes],
         uplink: Uplink | None = None,
@@ -126,7 +127,8 @@ class ServiceAddresses(AddressComponent):
             known=AddressTable(settings.addresses),
             peers=peers,
             takers=Standbys(peers=peers, settings=settings.replication, addresses=settings.addresses),
-            clients=AddressClients(copies, awaited=awaited, peers=peers, settings=settings.addresses),
+            clients=AddressClients(copies, moves=moves, peers=peers, settings=settings.addresses),
+            moves=moves,
             outbox=outbox,
             uplink=uplink or Uplink(),
         )
@@ -314,7 +316,7 @@ class ServiceAddresses(AddressComponent):
                 self._standbys.groups.own = obstacles
                 self._news.changed()
             case TrapsConfigured(addresses=trapped):
-                self.places.has_traps = trapped.__contains__
+                self.places.trapped = trapped
             case ClientHeard(source=source, destination=destination):
                 self.paths.hear_packet(source=source, destination=destination)
 

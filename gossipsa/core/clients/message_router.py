@@ -91,7 +91,7 @@ def route_message(
             parts.anti_entropy.hear(sender, message)
         case takeover.Claim():
             parts.own_clients.hear_claim(sender, message, now_ns=now_ns)
-            parts.coordinator.claims.hear_claim(sender, message, now_ns=now_ns)
+            parts.coordinator.hear_claim(sender, message, now_ns=now_ns)
         case takeover.AnswerClaims():
             parts.coordinator.claims.hear_answers(sender, message, now_ns=now_ns)
         case takeover.ClaimGroup():

@@ -282,7 +282,7 @@ def _follow_addresses(p: Parts, *, now_ns: int) -> None:
         if (ours := p.cases.ours(index.with_ike_sa(spis))) is not None:
             p.used_message_ids.send(ours, now_ns)
             if addresses.places.is_reached(ours.ike_sa.local.address):
-                p.quiet_clients.ask(ours, now_ns)
+                p.used_message_ids.confirm_presumed(ours, now_ns=now_ns)
     for address in addresses.take_came():
         # mark: address-arrival-starts-takeovers
         p.coordinator.address_came(address, now_ns=now_ns)

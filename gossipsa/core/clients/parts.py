@@ -5,10 +5,11 @@ A new part is created here and gets one entry in `part_table.py`.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator
+from collections.abc import Callable
 from functools import partial
 from random import Random
 
+from gossipsa.core.addresses.moving_clients import MovingClients
 from gossipsa.core.addresses.service_addresses import ServiceAddresses
 from gossipsa.core.clients.attaching import Attaching
 from gossipsa.core.clients.joint_rules import JointRules
@@ -41,16 +42,16 @@ from gossipsa.core.failover.recovery.adoption import Adoption
 from gossipsa.core.failover.recovery.departures import Departures
 from gossipsa.core.failover.recovery.imports import Imports
 from gossipsa.core.failover.recovery.recovery_source import RecoverySource
-from gossipsa.core.failover.recovery.redirected_owners import RedirectedOwners
 from gossipsa.core.failover.repair.repairs import Repairs
 from gossipsa.core.failover.repair.unserved_clients import UnservedClients
 from gossipsa.core.failover.state.advertised_addresses import AdvertisedAddresses
-from gossipsa.core.failover.state.client_context import ClientContext, Rival
+from gossipsa.core.failover.state.client_context import ClientContext
 from gossipsa.core.failover.state.client_contexts import ClientContexts
+from gossipsa.core.failover.state.departure_table import DepartureTable
 from gossipsa.core.failover.state.isolation import Isolation
 from gossipsa.core.failover.state.notices import Notices
 from gossipsa.core.failover.state.part import FailoverDependencies
-from gossipsa.core.failover.state.rekeying import Need, Rekeying
+from gossipsa.core.failover.state.rekeying import Rekeying
 from gossipsa.core.failover.switchover.final_states import FinalStates
 from gossipsa.core.failover.switchover.freezes import Freezes
 from gossipsa.core.failover.switchover.handovers import Handovers
@@ -59,10 +60,11 @@ from gossipsa.core.failover.switchover.reclaim import Reclaim
 from gossipsa.core.failover.switchover.stray_clients import StrayClients
 from gossipsa.core.failover.takeover.activation_retries import ActivationRetries
 from gossipsa.core.failover.takeover.announcer import Announcer
-from gossipsa.core.failover.takeover.dead_gateways import LeftGateways
 from gossipsa.core.failover.takeover.installing import Removals
 from gossipsa.core.failover.takeover.last_resort import LastResort
 from gossipsa.core.failover.takeover.pinholes import NatPinholes
+from gossipsa.core.failover.takeover.redirected_owners import RedirectedOwners
+from gossipsa.core.failover.takeover.standing_by import StandingBy
 from gossipsa.core.failover.virtual_ips.address_book import AddressBook
 from gossipsa.core.failover.virtual_ips.kept_addresses import KeptAddresses
 from gossipsa.core.failover.virtual_ips.unused_routes import UnusedRoutes
@@ -80,10 +82,9 @@ from gossipsa.core.replication.store import RecordStore
 from gossipsa.core.tickets.awaited_keys import AwaitedKeys
 from gossipsa.core.tickets.given_keys import GivenKeys
 from gossipsa.core.tickets.newcomers import Newcomers
-from gossipsa.core.tickets.standing_by import StandingBy
 from gossipsa.core.tickets.tickets import Tickets
 from gossipsa.core.timers import Backlog
-from gossipsa.identifiers import ClientId, GatewayInstance, IpAddress
+from gossipsa.identifiers import ClientId, GatewayInstance
 from gossipsa.wire.keyring import Keyring
 
 
@@ -129,12 +130,16 @@ class Parts:
         )
         self.redirected_owners = RedirectedOwners(outbox=outbox, earlier=called_owners)
         self.freezes = Freezes(replicator, outbox, self.ike_daemon)
+        departures = DepartureTable()
+        self.moving_clients = MovingClients(
+            contexts=self.cases, store=store, replicator=replicator, departures=departures
+        )
         self.service_addresses = ServiceAddresses(
             me=me,
             settings=settings,
             peers=peers,
             copies=replicator,
-            awaited=self._awaited,
+            moves=self.moving_clients,
             freezes=self.freezes,
             uplink=self.uplink,
             ike_daemon=self.ike_daemon,
@@ -148,7 +153,7 @@ class Parts:
             peers=peers,
             places=self.service_addresses.places,
         )
-        shared = FailoverDependencies(
+        shared = self.shared = FailoverDependencies(
             me=me,
             settings=settings,
             peers=peers,
@@ -159,6 +164,9 @@ class Parts:
             told_addresses=told_addresses,
             notices=Notices(peers=peers, outbox=outbox),
             backlog=self.backlog,
+            exchanges=self.freezes.exchanges,
+            address_stops=self.freezes.stops,
+            departures=departures,
             isolation=Isolation(self.uplink),
             uplink=self.uplink,
             ike_daemon=self.ike_daemon,
@@ -168,50 +176,48 @@ class Parts:
         )
         self.isolation = shared.isolation
         self.pinholes = NatPinholes(
-            store=store, replicator=replicator, takers=told_addresses.of_takers, outbox=outbox
+            store=store, replicator=replicator, addresses=told_addresses, outbox=outbox
         )
         self.protection = OwnerChecks(
             addresses=told_addresses,
             doors=self.pinholes,
-            first_standby=self.service_addresses.places.first_standby,
-            standbys=self.replicator.standbys,
+            replicator=replicator,
         )
         self.announcer = Announcer(shared)
         standing_by = StandingBy()
         self.eligibility = Eligibility(shared)
+        used = self.used_message_ids = UsedMessageIds(shared)
+        self.rekeys = PacedRekeys(shared, ids=used)
+        self.ages = self.rekeys.keys.dates
+        self.lifetimes = Lifetimes(shared, ages=self.ages, ids=used)
         self.coordinator = Coordinator(
             shared,
             announcer=self.announcer,
-            calls_client_of=self.redirected_owners.add,
+            redirected_owners=self.redirected_owners,
             open_doors=self.pinholes,
-            awaits_clients_of=lambda name: standing_by.has_any_of(name) or bool(self.departures),
-            is_checked=self._may_arm,
+            standing_by=standing_by,
+            lifetimes=self.lifetimes,
+            eligibility=self.eligibility,
         )
         self.arming = self.coordinator.arming
         self.groups = self.coordinator.groups
         self.grants = self.coordinator.grants
         self._connect_arming(ledger)
         takeovers = self.takeovers = self.coordinator.takeovers
-        self.left_gateways = LeftGateways(shared, is_being_taken=self._is_being_taken)
-        self.rekeys = PacedRekeys(shared)
-        self.ages = self.rekeys.keys.dates
-        takeovers.reinstallations.is_stopping = lambda address: self.freezes.stops.get(address) is not None
+        self.left_gateways = self.coordinator.left_gateways
         self.ceilings = RaisedCeilings(shared)
         self.lane_sharing = LaneSharing(shared, rekeys=self.rekeys)
-        self.departures: Departures = Departures(
+        self.departures = Departures(
             shared,
             takeovers=takeovers,
             lanes=self.lane_sharing,
-            holder_of=self.service_addresses.places.other_holder,
         )
         takeovers.on_stand_by = self._released
-        takeovers.is_departing = lambda client: self.departures.has(client) or self.custody.has(client)
         removals = self.removals = Removals(shared)
         conflicts = self.conflicts = Conflicts(
             shared, announcer=self.announcer, rekeys=self.rekeys, removals=removals
         )
         connections = self.connections = Connections(shared, takeovers=takeovers, conflicts=conflicts)
-        connections.route_generations.floor_at = self.service_addresses.places.route_floor
         self.address_book = AddressBook(shared)
         self.kept_addresses = KeptAddresses(outbox)
         self.own_clients = OwnClients(
@@ -219,7 +225,7 @@ class Parts:
             coordinator=self.coordinator,
             conflicts=conflicts,
             connections=connections,
-            leased=self.address_book.check,
+            address_book=self.address_book,
         )
         self.kept_records = KeptRecords(
             shared,
@@ -228,19 +234,31 @@ class Parts:
             conflicts=conflicts,
             removals=removals,
             connections=connections,
-            succeeded=self.departures.succeeded,
         )
 
         self.activation_retries = ActivationRetries(shared)
-        used = self.used_message_ids = UsedMessageIds(shared)
         takeovers.on_late_commit = self.committed
         self.quiet_clients = QuietClients(
-            shared, reinstallations=takeovers.reinstallations, repair=used, rekeys=self.rekeys
+            shared,
+            reinstallations=takeovers.reinstallations,
+            repair=used,
+            rekeys=self.rekeys,
+            lifetimes=self.lifetimes,
         )
         self.confirmations = Confirmations(shared, repair=used, rekeys=self.rekeys)
-        self.rekeys.ask_presumed = self.quiet_clients.ask
         conflicts.on_heard = self._heard
         self.message_id_sync = MessageIdSync(shared, used_message_ids=used)
+
+        self.ended = shared.ended
+        self.farewells = Farewells(shared)
+        self.ended_sessions = EndedSessions(
+            shared,
+            takeovers=takeovers,
+            conflicts=conflicts,
+            farewells=self.farewells,
+            removed=self.ownership_changes.deleted,
+        )
+        self.reconnections = Reconnections(shared, takeovers=takeovers, ends=self.ended_sessions)
 
         self.reclaim = Reclaim(shared, conflicts=conflicts, used_message_ids=used, ceilings=self.ceilings)
         self.handovers = Handovers(
@@ -250,20 +268,18 @@ class Parts:
             used_message_ids=used,
             calls_back=self.reclaim,
             freezes=self.freezes,
-            handed_over=self._handed_over,
+            departures=self.departures,
+            ended_sessions=self.ended_sessions,
         )
         self.last_resort = LastResort(shared, takeovers=takeovers, answered=self._told_to_reconnect)
         self.planned_moves = PlannedMoves(
             shared,
             handovers=self.handovers,
             last_resort=self.last_resort,
-            has_unconfirmed=self.departures.has_unconfirmed,
+            departures=self.departures,
         )
         self.relays = Relays(shared, coordinator=self.coordinator)
-        self.service_addresses.paths.inbound_spis = self.relays.sought_spis
-        self.stray_clients = StrayClients(
-            shared, is_being_taken=self._is_being_taken, claim_if_served=connections.claim_if_served
-        )
+        self.stray_clients = StrayClients(shared, coordinator=self.coordinator, connections=connections)
 
         self.tickets = Tickets(
             me=me,
@@ -271,16 +287,13 @@ class Parts:
             peers=peers,
             given_keys=given_keys,
             standing_by=standing_by,
+            rekeying=Rekeying(shared),
             store=store,
             cases=self.cases,
             replicator=replicator,
             coordinator=self.coordinator,
             outbox=outbox,
             entropy=entropy,
-        )
-        rekeying = Rekeying(shared)
-        self.tickets.office.rekey_ike_sa = lambda context, now_ns: (
-            not rekeying.ike_sa(context, Need.REVOKED, now_ns=now_ns)
         )
         self.awaited_keys = AwaitedKeys(shared, last_resort=self.last_resort)
         self.newcomers = Newcomers(
@@ -310,7 +323,8 @@ class Parts:
             connections=connections,
             used_message_ids=used,
             rekeys=self.rekeys,
-            released=self.relays.released,
+            relays=self.relays,
+            ended_sessions=self.ended_sessions,
         )
         self.final_states = FinalStates(shared, stops=self.freezes.stops, keys=self.rekeys.keys)
         self.adoption.before_release = self.final_states.releasing
@@ -318,44 +332,18 @@ class Parts:
             shared,
             adoption=self.adoption,
             last_resort=self.last_resort,
-            has_departed=self.departures.has,
-            members=self.service_addresses.members,
             give_address_away=self.service_addresses.give_away,
             evacuate_address=self.service_addresses.pass_to_heir,
         )
-        self.service_addresses.failed_moves.has_departures = self.departures.has_any_at
-        self.service_addresses.failed_moves.is_unfinished = self.imports.lacks_any
         self.custody = Custody(
             shared,
             takeovers=takeovers,
             announcer=self.announcer,
             lanes=self.lane_sharing,
-            holder_of=self.service_addresses.places.other_holder,
         )
-        self.ended = shared.ended
-        self.farewells = Farewells(shared)
-        self.ended_sessions: EndedSessions = EndedSessions(
-            shared,
-            takeovers=takeovers,
-            conflicts=conflicts,
-            farewells=self.farewells,
-            is_lacking=self.imports.is_lacking,
-            removed=self.ownership_changes.deleted,
-        )
-        self.reconnections = Reconnections(shared, takeovers=takeovers, ends=self.ended_sessions)
-        self.quiet_clients.asked_ns = self.freezes.exchanges.asked_ns
-        self.quiet_clients.is_lacking = self.imports.is_lacking
-        self.lifetimes = Lifetimes(shared, ages=self.ages, ids=used, is_lacking=self.imports.is_lacking)
-        takeovers.installs.key_ends = self.lifetimes.key_ends
         self.lifetimes.on_listed = self.arming.review_all
-        takeovers.retries.abandoned_ns = self.lifetimes.abandoned_ns
-        self.quiet_clients.is_timing_out = self.lifetimes.is_waiting_for
-        self.quiet_clients.is_due = self.lifetimes.is_due
-        self.spoiled_keys = SpoiledKeys(
-            shared, is_lacking=self.imports.is_lacking, replace_keys=self.replace_keys
-        )
+        self.spoiled_keys = SpoiledKeys(shared, replace_keys=self.replace_keys)
         self.adoption.on_adopted = self._adopted
-        self.adoption.end_returned = self.ended_sessions.end_returned
         self.stalled_deletions = StalledDeletions()
         self.unserved_clients = UnservedClients(
             shared,
@@ -365,9 +353,7 @@ class Parts:
             quiet=self.quiet_clients,
             spoiled=self.spoiled_keys,
             lifetimes=self.lifetimes,
-            freezes=self.freezes,
             arrived=partial(self.service_addresses.reachability.heard, is_accepted=False),
-            is_lacking=self.imports.is_lacking,
         )
         self.rules = JointRules(
             shared,
@@ -390,7 +376,6 @@ class Parts:
         self.store.on_change = self.cases.on_begin = self._record_changed
         self.store.on_amendment = self.eligibility.on_checked = arming.review
         self.store.on_counters = arming.note_counters
-        self.cases.armed_with_inbound_spi = arming.by_inbound_spi.get
 
     def _record_changed(self, client: ClientId) -> None:
         self.arming.disarm(client)
@@ -401,10 +386,6 @@ class Parts:
         stop = self.freezes.stops.get(record.state.ike_sa.local.address)
         is_planned = stop is not None and stop.target is not None
         self.ended_sessions.departed(record, now_ns, is_switchover=is_planned)
-
-    def _handed_over(self, record: ClientRecord, target: Rival, now_ns: int) -> None:
-        self.departures.handed_over(record, target, now_ns)
-        self.ended_sessions.departed(record, now_ns, is_switchover=True)
 
     def committed(self, context: ClientContext, now_ns: int) -> None:
         """Watch the message IDs of a client that has just been taken over."""
@@ -456,19 +437,9 @@ class Parts:
             self.service_addresses.let_go(owned, now_ns=now_ns)
             self.adoption.lost(client, owned.record.epoch)
 
-    def _may_arm(self, client: ClientId) -> bool:
-        return self.eligibility.is_checked(client) and not self.imports.was_refused(client)
-
     def _told_to_reconnect(self, context: ClientContext) -> None:
         """End a session that the IKE daemon lacks, and so cannot end itself."""
         if self.imports.is_failing(context):
             self.imports.removed(context.client)
             self.ownership_changes.deleted(context.client)
             self.own_clients.deleted(context.client, "charon could not import it; it was told to reconnect")
-
-    def _is_being_taken(self, client: ClientId) -> bool:
-        """Return True if this gateway has begun to take the client over."""
-        return self.coordinator.state_of(client) is not None
-
-    def _awaited(self) -> Iterator[tuple[IpAddress, tuple[GatewayInstance, ...], int]]:
-        return self.coordinator.awaited()

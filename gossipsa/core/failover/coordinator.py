@@ -7,13 +7,15 @@ messages. takeovers.py has the actions that the events trigger.
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Iterator, Mapping
 from functools import partial
 
 from gossipsa.core.failover.hot_standby.arming import Arming
-from gossipsa.core.failover.hot_standby.group_claims import GroupGrants
+from gossipsa.core.failover.hot_standby.group_grants import GroupGrants
 from gossipsa.core.failover.hot_standby.groups import Cause, GroupTakeovers
+from gossipsa.core.failover.keys.lifetimes import Lifetimes
 from gossipsa.core.failover.keys.numbers import TakerNumbers
+from gossipsa.core.failover.protection.eligibility import Eligibility
 from gossipsa.core.failover.state.attempt import Exposure
 from gossipsa.core.failover.state.client_context import ClientContext
 from gossipsa.core.failover.state.part import FailoverComponent, FailoverDependencies
@@ -21,19 +23,27 @@ from gossipsa.core.failover.state.redirect import is_address_update
 from gossipsa.core.failover.state.states import AWAITING_CLIENT, Event, State
 from gossipsa.core.failover.takeover.announcer import Announcer
 from gossipsa.core.failover.takeover.claims import Claims
-from gossipsa.core.failover.takeover.dead_gateways import DeadGateways
+from gossipsa.core.failover.takeover.dead_gateways import DeadGateways, LeftGateways
 from gossipsa.core.failover.takeover.pinholes import NatPinholes
 from gossipsa.core.failover.takeover.priority import TakeoverPriority
+from gossipsa.core.failover.takeover.redirected_owners import RedirectedOwners
 from gossipsa.core.failover.takeover.serving import Reason, why_not_serve, why_wait_is_normal
 from gossipsa.core.failover.takeover.serving_facts import ClientFacts, Step
 from gossipsa.core.failover.takeover.sleepers import Sleepers
+from gossipsa.core.failover.takeover.standing_by import StandingBy
 from gossipsa.core.failover.takeover.takeovers import Takeovers
-from gossipsa.core.model.failover_messages import ClaimGroup, EndClaims, Offer, OfferClients, OfferOutcome
+from gossipsa.core.model.failover_messages import (
+    Claim,
+    ClaimGroup,
+    EndClaims,
+    Offer,
+    OfferClients,
+    OfferOutcome,
+)
 from gossipsa.core.model.ike_daemon import NOT_INSTALLED
 from gossipsa.core.model.record import ClientRecord
 from gossipsa.core.model.replication_messages import CounterUpdate, RecordVersion
 from gossipsa.core.model.sent_request import SentRequest
-from gossipsa.core.model.wiring import Unwired
 from gossipsa.core.timers import earliest
 from gossipsa.identifiers import ClientId, Endpoint, Epoch, GatewayInstance, GatewayName, IpAddress
 from gossipsa.ikev2.authenticity import is_recent_request
@@ -46,23 +56,18 @@ go through the backlog."""
 
 
 class Coordinator(FailoverComponent):
-    """Drives this gateway's takeovers, and its part in the takeovers of other replicas.
-
-    Args:
-        calls_client_of: called with an owner that is believed dead, before one of its clients is redirected.
-        awaits_clients_of: returns True for a gateway whose clients may arrive with tickets.
-        is_checked: returns True for a copy whose eligibility is known.
-    """
+    """Drives this gateway's takeovers, and its part in the takeovers of other replicas."""
 
     def __init__(
         self,
         shared: FailoverDependencies,
         *,
         announcer: Announcer,
-        calls_client_of: Callable[[GatewayInstance], None],
+        redirected_owners: RedirectedOwners,
         open_doors: NatPinholes,
-        awaits_clients_of: Callable[[GatewayName], bool] = Unwired("Coordinator.awaits_clients_of", False),
-        is_checked: Callable[[ClientId], bool] = Unwired("Coordinator.is_checked", True),
+        standing_by: StandingBy,
+        lifetimes: Lifetimes,
+        eligibility: Eligibility,
     ) -> None:
         super().__init__(shared)
         self._announcer = announcer
@@ -71,27 +76,30 @@ class Coordinator(FailoverComponent):
         turns, numbers = TakeoverPriority(shared), TakerNumbers(shared)
         self._numbers = numbers
         self._priority = turns
-        self._dead_gateways = DeadGateways(shared, turns=turns, awaits_clients_of=awaits_clients_of)
+        self._dead_gateways = DeadGateways(shared, turns=turns, standing_by=standing_by)
         self.claims = Claims(shared, numbers=numbers, dead_gateways=self._dead_gateways)
         self.takeovers = Takeovers(
             shared,
             turns=turns,
             numbers=numbers,
-            calls_client_of=calls_client_of,
+            lifetimes=lifetimes,
+            redirected_owners=redirected_owners,
             open_doors=open_doors,
-            is_vetoed=self._dead_gateways.is_vetoed,
+            dead_gateways=self._dead_gateways,
         )
-        self.arming = Arming(shared, installs=self.takeovers.installs, is_checked=is_checked)
+        self.arming = Arming(
+            shared, installs=self.takeovers.installs, lifetimes=lifetimes, eligibility=eligibility
+        )
         self.groups = GroupTakeovers(
             shared,
             arming=self.arming,
             takeovers=self.takeovers,
             numbers=numbers,
             pinholes=open_doors,
-            before_sending=calls_client_of,
+            redirected_owners=redirected_owners,
         )
-        self.grants = GroupGrants(shared, claims=self.claims, turns=turns, contest=self.groups.contest)
-        self.claims.group_outbids = self.groups.outbids
+        self.grants = GroupGrants(shared, claims=self.claims, turns=turns, groups=self.groups)
+        self.left_gateways = LeftGateways(shared, dead_gateways=self._dead_gateways)
 
     # Queries
 
@@ -140,25 +148,6 @@ class Coordinator(FailoverComponent):
             copies = ((client, state, self._store.peek(client)) for client, state in self.states())
             found |= {client: state for client, state, kept in copies if kept and kept.address in answering}
         return found
-
-    def awaited(self) -> Iterator[tuple[IpAddress, tuple[GatewayInstance, ...], int]]:
-        """Yield the clients that await a takeover, in groups: gateway address, replicas, number of clients.
-
-        Clients that have been held are left out, because their takeover has already failed once.
-        """
-        begun = {
-            context.client: context.attempt.held_until_ns is None for context in self._contexts.takeovers()
-        }
-        begun |= dict.fromkeys(self._contexts.deferred, True)
-        clients = [client for client, is_untried in begun.items() if is_untried]
-        copies = [kept for kept in map(self._store.peek, clients) if kept is not None]
-        copies += self._dead_gateways.unbegun_copies(but=begun)
-        # Records share these two objects. Comparing them by value would dominate the run time.
-        keys = [(id(kept.address), id(kept.replicas)) for kept in copies]
-        alike = dict(zip(keys, copies, strict=True))
-        for key, count in Counter(keys).items():
-            # mark: address-waits-for-copies
-            yield alike[key].address, alike[key].replicas, count
 
     def count_states(self) -> Counter[State]:
         """Count the takeovers of stored copies by state, without visiting those that have not begun."""
@@ -283,6 +272,11 @@ class Coordinator(FailoverComponent):
         """Stop waiting for a gateway's takeovers, and for its answers to claims."""
         self.claims.rival_lost(name, now_ns=now_ns)
         self.claims.holder_lost(name, now_ns=now_ns)
+
+    def hear_claim(self, sender: GatewayInstance, message: Claim, *, now_ns: int) -> None:
+        """Answer another replica's claims for single clients, which may be in a group here."""
+        outbid_by = [self.groups.outbids(claim.client, claim.epoch) for claim in message.claims]
+        self.claims.hear_claim(sender, message, outbid_by=outbid_by, now_ns=now_ns)
 
     def hear_group_claim(self, sender: GatewayInstance, claim: ClaimGroup, *, now_ns: int) -> None:
         """Answer the claim. The granted clients no longer wait for this gateway's turn."""

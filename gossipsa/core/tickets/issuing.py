@@ -12,8 +12,8 @@ from collections.abc import Callable, Mapping
 
 import msgspec
 
-from gossipsa.core.failover.state.client_context import ClientContext
 from gossipsa.core.failover.state.client_contexts import ClientContexts
+from gossipsa.core.failover.state.rekeying import Need, Rekeying
 from gossipsa.core.model.effects import SendIke
 from gossipsa.core.model.members import Members, path_delay_ns
 from gossipsa.core.model.outbox import Outbox
@@ -39,7 +39,6 @@ from gossipsa.core.model.ticket_datagrams import (
     seal,
 )
 from gossipsa.core.model.ticket_messages import AskForTicketKey, GiveTicketKey
-from gossipsa.core.model.wiring import Unwired
 from gossipsa.core.replication.owned_record import OwnedRecord
 from gossipsa.core.replication.replicator import Replicator
 from gossipsa.core.tickets.given_keys import KEY_RENEWAL_NS
@@ -95,6 +94,7 @@ class TicketOffice:
         keyring: Keyring,
         cases: ClientContexts,
         replicator: Replicator,
+        rekeying: Rekeying,
         outbox: Outbox,
         entropy: Callable[[int], bytes],
     ) -> None:
@@ -122,8 +122,7 @@ class TicketOffice:
         self._givers: dict[GatewayName, bytes] = {}
         """Every gateway that has given us a key, with the public key of its mesh identity."""
         self._holders = TicketHolders(replicator)
-        self.rekey_ike_sa: Callable[[ClientContext, int], bool] = Unwired("TicketOffice.rekey_ike_sa", False)
-        """Returns False if the rekey has to wait, which it then does until the next fetch."""
+        self._rekeying = rekeying
 
     def hear(self, datagram: TicketDatagram, source: Endpoint, destination: Endpoint, *, now_ns: int) -> None:
         """Answer a datagram if it is an authentic `FetchTicket` from the agent of one of our clients."""
@@ -143,7 +142,8 @@ class TicketOffice:
         self._outbox.do(SendIke(source=destination, destination=source, data=answer))
         self._holders.fetched(client, about, source=source, destination=destination, keys=keys)
         is_due = self._holders.is_rekey_due(client, now_ns=now_ns)
-        if is_due and self.rekey_ike_sa(context, now_ns):
+        # A rekey that has to wait is requested again at the next fetch.
+        if is_due and not self._rekeying.ike_sa(context, Need.REVOKED, now_ns=now_ns):
             self._holders.take_rekey(client, now_ns=now_ns)
 
     def holders(self) -> tuple[ClientId, ...]:

@@ -20,6 +20,7 @@ from collections import deque
 from collections.abc import Callable
 
 from gossipsa.core.failover.coordinator import Coordinator
+from gossipsa.core.failover.takeover.standing_by import Standing, StandingBy, Where
 from gossipsa.core.mesh.rare_report import RareReport
 from gossipsa.core.model.effects import SendIke
 from gossipsa.core.model.inputs import HeardOfTicket
@@ -44,7 +45,6 @@ from gossipsa.core.model.ticket_datagrams import (
 from gossipsa.core.replication.replicator import Replicator
 from gossipsa.core.replication.store import RecordStore
 from gossipsa.core.tickets.given_keys import GivenKeys
-from gossipsa.core.tickets.standing_by import Standing, StandingBy, Where
 from gossipsa.core.timers import Timers
 from gossipsa.identifiers import BootId, ClientId, Endpoint, GatewayInstance, GatewayName
 

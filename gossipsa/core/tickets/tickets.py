@@ -6,6 +6,8 @@ from collections.abc import Callable
 
 from gossipsa.core.failover.coordinator import Coordinator
 from gossipsa.core.failover.state.client_contexts import ClientContexts
+from gossipsa.core.failover.state.rekeying import Rekeying
+from gossipsa.core.failover.takeover.standing_by import StandingBy
 from gossipsa.core.model.inputs import HeardOfTicket
 from gossipsa.core.model.members import Members
 from gossipsa.core.model.outbox import Outbox
@@ -16,7 +18,6 @@ from gossipsa.core.replication.store import RecordStore
 from gossipsa.core.tickets.given_keys import KEY_LIFE_NS, GivenKeys
 from gossipsa.core.tickets.issuing import TicketOffice
 from gossipsa.core.tickets.resuming import BroughtTickets
-from gossipsa.core.tickets.standing_by import StandingBy
 from gossipsa.core.timers import earliest
 from gossipsa.identifiers import ClientId, Endpoint, GatewayInstance, GatewayName
 from gossipsa.ipsec.security_association import IkeSpis
@@ -46,6 +47,7 @@ class Tickets:
         cases: ClientContexts,
         replicator: Replicator,
         coordinator: Coordinator,
+        rekeying: Rekeying,
         outbox: Outbox,
         entropy: Callable[[int], bytes],
     ) -> None:
@@ -58,6 +60,7 @@ class Tickets:
             peers=peers,
             keyring=keyring,
             cases=cases,
+            rekeying=rekeying,
             replicator=replicator,
             outbox=outbox,
             entropy=entropy,

@@ -22,7 +22,7 @@ from gossipsa.backends.kernel.backend import Destination
 from gossipsa.backends.reconciler.routes import MOVED_SITES_MAX
 from gossipsa.config_files.config_table import parse_endpoint
 from gossipsa.config_files.input_files import file_bytes, path_exists
-from gossipsa.core.failover.recovery.redirected_owners import CALLED_OWNERS_MAX
+from gossipsa.core.failover.takeover.redirected_owners import CALLED_OWNERS_MAX
 from gossipsa.core.mesh.introductions import REMEMBERED_MAX
 from gossipsa.errors import ConfigurationError
 from gossipsa.identifiers import BOOT_ID_BYTES, BootId, Endpoint, GatewayInstance, GatewayName, IpAddress

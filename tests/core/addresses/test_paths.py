@@ -10,6 +10,7 @@ from gossipsa.core.failover.state.redirect import Redirect
 from gossipsa.core.model.settings import TakeoverSettings
 from gossipsa.identifiers import Endpoint
 from gossipsa.ikev2.message import peek_header
+from sim.addresses.lan import NoMoves
 from tests.client_states import make_client_state
 
 SERVICE = Endpoint(ip_address("198.51.100.1"), 4500)
@@ -25,6 +26,7 @@ class Taker:
         self.paths = PathProbes(
             is_here=lambda _: self.has_address,
             is_nowhere_else=lambda _: self.sees_all,
+            moves=NoMoves(),
             entropy=Random(1).randbytes,
         )
         state = make_client_state(Random(2), message_id_initiator=3)

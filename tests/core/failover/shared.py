@@ -4,13 +4,19 @@ from __future__ import annotations
 
 from random import Random
 
+from gossipsa.core.failover.state.address_stops import AddressStops
 from gossipsa.core.failover.state.advertised_addresses import AdvertisedAddresses
 from gossipsa.core.failover.state.client_contexts import ClientContexts
+from gossipsa.core.failover.state.departure_table import DepartureTable
+from gossipsa.core.failover.state.exchanges import Exchanges
+from gossipsa.core.failover.state.isolation import Isolation
 from gossipsa.core.failover.state.notices import Notices
 from gossipsa.core.failover.state.part import FailoverDependencies
+from gossipsa.core.model.ike_daemon import IkeDaemon
 from gossipsa.core.model.members import Members
 from gossipsa.core.model.outbox import Outbox
 from gossipsa.core.model.settings import GatewaySettings, ReplicationSettings
+from gossipsa.core.model.uplink import Uplink
 from gossipsa.core.replication.lane_ledger import LaneLedger
 from gossipsa.core.replication.replicator import Replicator
 from gossipsa.core.replication.store import RecordStore
@@ -34,6 +40,7 @@ def make_shared(
     if replicator is None:
         replicator = Replicator(me=me, settings=ReplicationSettings(), ledger=ledger)
     outbox = Outbox() if outbox is None else outbox
+    uplink, exchanges = Uplink(), Exchanges()
     return FailoverDependencies(
         me=me,
         settings=settings,
@@ -43,6 +50,12 @@ def make_shared(
         ledger=ledger,
         told_addresses=AdvertisedAddresses(me=me.gateway, own=own, peers=peers),
         cases=ClientContexts(replicator),
+        uplink=uplink,
+        isolation=Isolation(uplink),
+        ike_daemon=IkeDaemon(),
+        exchanges=exchanges,
+        address_stops=AddressStops(replicator, exchanges),
+        departures=DepartureTable(),
         backlog=Backlog(),
         notices=Notices(peers=peers, outbox=outbox),
         outbox=outbox,

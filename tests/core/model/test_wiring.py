@@ -8,15 +8,10 @@ import pytest
 
 import gossipsa
 from gossipsa.core.clients.parts import Parts
-from gossipsa.core.failover.switchover.planned_moves import PlannedMoves
 from tests.hostile.rig import Rig
 
 _PRODUCT = Path(gossipsa.__file__).parent
 _OPTIONAL = {
-    # A driver may supply these.
-    "self.has_traps",
-    # An ignored parameter of a released constructor.
-    "paused_until_ns",
     # SWIM is a layer below `Unwired`. Without this callback, gossip only takes longer.
     "stream_only",
 }
@@ -25,15 +20,6 @@ _OPTIONAL = {
 def test_gateway_does_not_start_without_an_assignment(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(Parts, "_connect_arming", lambda *_: None)
     with pytest.raises(TypeError, match=r"LaneLedger\.before_loss, RecordStore\.on_amendment"):
-        Rig()
-
-
-def test_gateway_does_not_start_without_an_argument(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(
-        "gossipsa.core.clients.parts.PlannedMoves",
-        lambda shared, has_unconfirmed, **others: PlannedMoves(shared, **others),
-    )
-    with pytest.raises(TypeError, match=r"callbacks: PlannedMoves\.has_unconfirmed$"):
         Rig()
 
 

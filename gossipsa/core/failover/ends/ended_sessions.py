@@ -52,7 +52,6 @@ class EndedSessions(FailoverComponent):
     """Records, distributes and applies `SessionEnd`s.
 
     Args:
-        is_lacking: True for an owned client that the IKE daemon does not have.
         removed: called with an owned client that is ended without the IKE daemon.
     """
 
@@ -63,13 +62,12 @@ class EndedSessions(FailoverComponent):
         takeovers: Takeovers,
         conflicts: Conflicts,
         farewells: Farewells,
-        is_lacking: Callable[[ClientId], bool],
         removed: Callable[[ClientId], None],
     ) -> None:
         super().__init__(shared)
         self._ends = shared.ended
         self._takeovers, self._conflicts, self._farewells = takeovers, conflicts, farewells
-        self._is_lacking, self._removed = is_lacking, removed
+        self._removed = removed
         self._has_effects = False
         self._unchecked: dict[ClientId, None] = {}
         self._terminating: Timers[ClientId] = Timers()
@@ -472,7 +470,7 @@ class EndedSessions(FailoverComponent):
 
     def _terminate(self, context: ClientContext, *, is_overdue: bool, now_ns: int) -> None:
         client = context.client
-        can_ask = self._has_effects and self._ike_daemon.is_running and not self._is_lacking(client)
+        can_ask = self._has_effects and self._ike_daemon.is_running and not self._contexts.is_lacking(client)
         if context.state is State.ACTIVATING or (can_ask and not is_overdue):
             self._terminating.set(client, now_ns + _TERMINATION_NS)
             if can_ask:

@@ -8,12 +8,14 @@ client is disarmed before its copy or its lanes change, and armed again afterwar
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Callable, Iterable, Set
+from collections.abc import Iterable, Set
 from enum import IntEnum, auto
 from itertools import islice
 
 import msgspec
 
+from gossipsa.core.failover.keys.lifetimes import Lifetimes
+from gossipsa.core.failover.protection.eligibility import Eligibility
 from gossipsa.core.failover.state.part import FailoverComponent, FailoverDependencies
 from gossipsa.core.failover.state.redirect import Redirect, SendRedirect, local_endpoint, with_endpoints
 from gossipsa.core.failover.takeover.installing import Installs, outbound_numbers
@@ -96,17 +98,23 @@ class Arming(FailoverComponent):
     """
 
     def __init__(
-        self, shared: FailoverDependencies, *, installs: Installs, is_checked: Callable[[ClientId], bool]
+        self,
+        shared: FailoverDependencies,
+        *,
+        installs: Installs,
+        lifetimes: Lifetimes,
+        eligibility: Eligibility,
     ) -> None:
         super().__init__(shared)
         self._ledger = shared.ledger
         self._ike_port = shared.settings.ike_port
         self._installs = installs
-        self._is_checked = is_checked
+        self._lifetimes = lifetimes
+        self._eligibility = eligibility
         self._is_possible = False
         self.cohorts: dict[Cohort, dict[ClientId, Armed]] = {}
         self.disturbed: dict[ClientId, None] = {}
-        self.by_inbound_spi: dict[int, ClientId] = {}
+        self._by_inbound_spi = shared.armed_by_inbound_spi
         self._armed: dict[ClientId, Armed] = {}
         self._to_review: dict[ClientId, None] = {}
         self._excluded: dict[ClientId, None] = {}
@@ -244,7 +252,7 @@ class Arming(FailoverComponent):
         self._refused.pop(client, None)
         self._forget(client)
         armed = self._prepare(client)
-        end_ns = earliest(*self._installs.key_ends(armed.record).values()) if armed else None
+        end_ns = earliest(*self._lifetimes.key_ends(armed.record).values()) if armed else None
         if armed is None or (end_ns is not None and end_ns <= now_ns):
             if before is not None:
                 self._discarded.append(client)
@@ -254,7 +262,7 @@ class Arming(FailoverComponent):
         self._armed[client] = armed
         if end_ns is not None:
             self._expiries.set(client, end_ns)
-        self.by_inbound_spi |= {child.inbound_spi: client for child in armed.state.children}
+        self._by_inbound_spi |= {child.inbound_spi: client for child in armed.state.children}
         if before is None or before.messages() != armed.messages():
             self._ordered[client] = armed
             return
@@ -277,7 +285,10 @@ class Arming(FailoverComponent):
         kept = self._store.peek(client)
         if kept is None or kept.obstacle or kept.is_brought or kept.owner == self._me.gateway:
             return None
-        if self._contexts.busy_among((client,)) or not self._is_checked(client):
+        if self._contexts.busy_among((client,)) or not self._eligibility.is_checked(client):
+            return None
+        if client in self._contexts.refused_imports:
+            # Arming it would hide the failure again.
             return None
         record = self._store.get(client)
         assert record is not None
@@ -306,7 +317,7 @@ class Arming(FailoverComponent):
         return (
             not self._store.is_unrivalled(record.client)
             or bool(owned.of_peer(record.state) or owned.with_any_address(record.virtual_addresses))
-            or any(child.inbound_spi in self.by_inbound_spi for child in record.state.children)
+            or any(child.inbound_spi in self._by_inbound_spi for child in record.state.children)
         )
 
     def _free_ranges(self, record: ClientRecord) -> dict[int, NumberRange]:
@@ -335,7 +346,7 @@ class Arming(FailoverComponent):
             self._delist(armed)
             self._expiries.cancel(client)
             for child in armed.state.children:
-                self.by_inbound_spi.pop(child.inbound_spi, None)
+                self._by_inbound_spi.pop(child.inbound_spi, None)
 
 
 def _for_driver(armed: Armed) -> ArmedClient:

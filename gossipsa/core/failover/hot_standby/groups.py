@@ -14,7 +14,7 @@ A group has no error handling of its own: whatever does not succeed at once is l
 from __future__ import annotations
 
 from collections import OrderedDict
-from collections.abc import Callable, Container, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Container, Iterable, Iterator, Mapping, Sequence
 from enum import Enum, auto
 from itertools import count, islice
 
@@ -31,6 +31,7 @@ from gossipsa.core.failover.state.redirect import is_initiated_here
 from gossipsa.core.failover.state.states import Event, State
 from gossipsa.core.failover.takeover.late_rekeys import spis_in_use
 from gossipsa.core.failover.takeover.pinholes import NatPinholes
+from gossipsa.core.failover.takeover.redirected_owners import RedirectedOwners
 from gossipsa.core.failover.takeover.serving import Reason, why_not_serve
 from gossipsa.core.failover.takeover.serving_facts import GroupFacts, Step
 from gossipsa.core.failover.takeover.takeovers import Takeovers
@@ -105,11 +106,7 @@ class _Group(msgspec.Struct, eq=False):
 
 
 class GroupTakeovers(FailoverComponent):
-    """Takes the armed clients whose turn has come.
-
-    Args:
-        before_sending: called with an owner that is believed dead, before anything is sent to its clients.
-    """
+    """Takes the armed clients whose turn has come."""
 
     def __init__(
         self,
@@ -119,13 +116,13 @@ class GroupTakeovers(FailoverComponent):
         takeovers: Takeovers,
         numbers: TakerNumbers,
         pinholes: NatPinholes,
-        before_sending: Callable[[GatewayInstance], None],
+        redirected_owners: RedirectedOwners,
     ) -> None:
         super().__init__(shared)
         self._arming = arming
         self._takeovers = takeovers
         self._numbers = numbers
-        self._before_sending = before_sending
+        self._redirected_owners = redirected_owners
         self._burst = Burst(shared, pinholes=pinholes)
         self._claim_numbers = count()
         self._groups: list[_Group] = []
@@ -430,7 +427,7 @@ class GroupTakeovers(FailoverComponent):
         if not group.claim.is_won:
             return
         if group.cause is Cause.DIED or group.address is None:
-            self._before_sending(GatewayInstance(cohort.owner, cohort.base.boot))
+            self._redirected_owners.add(GatewayInstance(cohort.owner, cohort.base.boot))
         if group.needs_answer:
             self._burst.add(waiting.unsent)
             waiting.unsent.clear()

@@ -54,8 +54,6 @@ _LACKING_NS = 10 * _S
 WATCHED_NS = 60 * _S
 """The longest deadline for the keys of a takeover, which may end without cancelling it."""
 
-KeyEnds = Callable[[ClientRecord], Mapping[int, int]]
-
 
 class _Sa(NamedTuple):
     spi: int
@@ -129,11 +127,7 @@ class _Progress(msgspec.Struct):
 
 
 class Lifetimes(FailoverComponent):
-    """Has one deadline for each owned client.
-
-    Args:
-        is_lacking: True for an owned client that the IKE daemon does not have yet.
-    """
+    """Has one deadline for each owned client."""
 
     def __init__(
         self,
@@ -141,10 +135,9 @@ class Lifetimes(FailoverComponent):
         *,
         ages: SaAges,
         ids: UsedMessageIds,
-        is_lacking: Callable[[ClientId], bool],
     ) -> None:
         super().__init__(shared)
-        self._ages, self._ids, self._is_lacking = ages, ids, is_lacking
+        self._ages, self._ids = ages, ids
         self._rekeying = Rekeying(shared)
         self._lifetimes: Mapping[tuple[str, str], Lifetime] = {}
         self._timers: Timers[ClientId] = Timers()
@@ -168,7 +161,7 @@ class Lifetimes(FailoverComponent):
         self._progress[client] = {sa.spi: _Progress(now_ns) for sa in sas}
         self._deadlines.cancel(Due.EXPIRY, context)
         # Until then, a takeover has more urgent work.
-        due_ns = now_ns + (_S if self._is_lacking(client) else 0)
+        due_ns = now_ns + (_S if self._contexts.is_lacking(client) else 0)
         self._timers.set(client, min([due_ns, *(max(now_ns, sa.end_ns or due_ns) for sa in sas)]))
 
     def changed(self, context: ClientContext, before: ClientRecord | None, now_ns: int) -> None:
@@ -284,7 +277,7 @@ class Lifetimes(FailoverComponent):
 
     def _run(self, context: ClientContext, sa: _Sa, progress: _Progress, now_ns: int) -> int | None:
         """Do what is due for one SA, and return when to look at it again."""
-        progress.is_lacking = self._is_lacking(context.client)
+        progress.is_lacking = self._contexts.is_lacking(context.client)
         if progress.is_lacking:
             return now_ns + _LACKING_NS
         if progress.endings:

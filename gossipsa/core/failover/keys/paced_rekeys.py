@@ -14,13 +14,12 @@ from __future__ import annotations
 from collections import deque
 
 from gossipsa.core.failover.keys.kept_keys import KeptKeys
+from gossipsa.core.failover.message_ids.used_message_ids import UsedMessageIds
 from gossipsa.core.failover.state.client_context import ClientContext
-from gossipsa.core.failover.state.client_contexts import Action
 from gossipsa.core.failover.state.contact import WAKING_NS
 from gossipsa.core.failover.state.part import FailoverComponent, FailoverDependencies
 from gossipsa.core.failover.state.rekeying import Need, Obstacle, Rekeying, Wait
 from gossipsa.core.model.settings import TakeoverSettings
-from gossipsa.core.model.wiring import Unwired
 from gossipsa.core.timers import Timers, earliest
 from gossipsa.identifiers import ClientId
 from gossipsa.ikev2.rekey_support import refuses_child_rekeys
@@ -41,8 +40,9 @@ _BEHIND_NS = 1_000_000_000
 class PacedRekeys(FailoverComponent):
     """Requests rekeys in the order in which the clients were scheduled."""
 
-    def __init__(self, shared: FailoverDependencies) -> None:
+    def __init__(self, shared: FailoverDependencies, *, ids: UsedMessageIds) -> None:
         super().__init__(shared)
+        self._ids = ids
         self.keys = KeptKeys(shared)
         self._waiting: Timers[ClientId] = Timers()
         self._rekeying = Rekeying(shared)
@@ -53,8 +53,6 @@ class PacedRekeys(FailoverComponent):
         """Each key's first request, oldest first: when it is overdue, the client, and the outbound SPI."""
         self._hurried: Timers[ClientId] = Timers()
         """Like `_waiting`, for the clients that go first."""
-        self.ask_presumed: Action = Unwired("PacedRekeys.ask_presumed", None)
-        """Called instead of a rekey that cannot wait until a presumed client sends."""
 
     @property
     def _may_speed_up(self) -> bool:
@@ -89,7 +87,7 @@ class PacedRekeys(FailoverComponent):
         if context.installed.unusable or any(
             map(context.owned.lacks_numbers, context.owned.acknowledged_by())
         ):
-            self.ask_presumed(context, now_ns)
+            self._ids.confirm_presumed(context, now_ns=now_ns)
 
     def hurry(self, client: ClientId, *, now_ns: int) -> None:
         """Let a scheduled client that has just woken up go first."""
@@ -175,7 +173,7 @@ class PacedRekeys(FailoverComponent):
         self._outbox.report("move-not-silent", client=client, detail=why)
         # The client may be asleep, so the rekey follows its confirmation.
         self._replicator.presume(client, is_presumed=True)
-        self.ask_presumed(context, now_ns)
+        self._ids.confirm_presumed(context, now_ns=now_ns)
         return True
 
     def next_deadline_ns(self) -> int | None:

@@ -7,7 +7,7 @@ so that a move or a restart does not forget it.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator
 
 from gossipsa.core.failover.state.client_context import ClientContext
 from gossipsa.core.failover.state.client_contexts import Action
@@ -22,15 +22,12 @@ class SpoiledKeys(FailoverComponent):
     """Maintains `ClientRecord.spoiled`.
 
     Args:
-        is_lacking: True for an owned client that the IKE daemon does not have yet.
         replace_keys: requests the rekey of a blocked client.
     """
 
-    def __init__(
-        self, shared: FailoverDependencies, *, is_lacking: Callable[[ClientId], bool], replace_keys: Action
-    ) -> None:
+    def __init__(self, shared: FailoverDependencies, *, replace_keys: Action) -> None:
         super().__init__(shared)
-        self._is_lacking, self._replace_keys = is_lacking, replace_keys
+        self._replace_keys = replace_keys
         self._suspects: set[tuple[ClientId, int]] = set()
         self._blocked: dict[ClientId, None] = {}
 
@@ -43,7 +40,7 @@ class SpoiledKeys(FailoverComponent):
         before, self._suspects = self._suspects, set()
         for client, spi in sorted(event.set_back):
             context = self._contexts.ours(client)
-            if context is None or context.state is not State.OURS or self._is_lacking(client):
+            if context is None or context.state is not State.OURS or self._contexts.is_lacking(client):
                 continue
             self._suspects.add((client, spi))
             if (client, spi) in before and spi not in context.record.spoiled:

@@ -91,6 +91,11 @@ class UsedMessageIds(FailoverComponent):
         elif ids.is_put_off:
             self.take_up(case, now_ns=now_ns)
 
+    def confirm_presumed(self, context: ClientContext, *, now_ns: int) -> None:
+        """Have a presumed client confirm this gateway. Its packets alone could be replays."""
+        if context.record.presumed is not None and context.state is State.OURS:
+            self.confirm(context, now_ns=now_ns)
+
     def take_up(self, case: ClientContext, *, now_ns: int) -> None:
         """Start a repair that was put off."""
         case.watch_message_ids().is_put_off = False

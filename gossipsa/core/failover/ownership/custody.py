@@ -8,8 +8,6 @@ client. The receiver starts an ordinary takeover, so nothing here sends to a cli
 
 from __future__ import annotations
 
-from collections.abc import Callable
-
 import msgspec
 
 from gossipsa.core.failover.keys.lane_sharing import LaneSharing
@@ -21,10 +19,9 @@ from gossipsa.core.failover.takeover.sleepers import Sleepers
 from gossipsa.core.failover.takeover.takeovers import Takeovers
 from gossipsa.core.model.failover_messages import EntrustRecord
 from gossipsa.core.model.members import is_current, is_running
-from gossipsa.core.model.record import Version
 from gossipsa.core.model.replication_messages import RecordCopy
 from gossipsa.core.replication.packed_record import PackedRecord
-from gossipsa.identifiers import ClientId, GatewayInstance, IpAddress
+from gossipsa.identifiers import ClientId, GatewayInstance
 
 _S = 1_000_000_000
 _SILENT_NS = 2 * _S
@@ -34,11 +31,7 @@ _REVIEWED_AT_ONCE = 256
 
 
 class Custody(FailoverComponent):
-    """Sends and stores `EntrustRecord`.
-
-    Args:
-        holder_of: returns the other live instance that advertises a service address, if any.
-    """
+    """Sends and stores `EntrustRecord`."""
 
     def __init__(
         self,
@@ -47,19 +40,16 @@ class Custody(FailoverComponent):
         takeovers: Takeovers,
         announcer: Announcer,
         lanes: LaneSharing,
-        holder_of: Callable[[IpAddress], GatewayInstance | None],
     ) -> None:
         super().__init__(shared)
         self._takeovers = takeovers
         self._announcer = announcer
         self._lanes = lanes
         self._sleepers = Sleepers(shared)
-        self._holder_of = holder_of
         self._other_copies = max(1, shared.settings.replication.replicas - 1)
         self._round: list[ClientId] = []
         self._without_lanes: list[tuple[GatewayInstance, ClientId]] = []
-        self._received: dict[ClientId, tuple[Version, int]] = {}
-        """The entrusted copies, and when each expires. A restart of its owner begins a new takeover."""
+        self._received = shared.entrusted
 
     def has(self, client: ClientId) -> bool:
         """True for a copy that was entrusted to this gateway."""
@@ -137,11 +127,15 @@ class Custody(FailoverComponent):
         keepers = [each for each in known if each != self._me and is_running(peers, each)]
         # A client that roams may accept only its former gateway (relays.py).
         wanted = peers.holder(kept.owner) if attempt.is_client_busy and peers.is_live(kept.owner) else None
-        if (added := self._next_keeper(keepers, self._holder_of(kept.address) or wanted)) is not None:
+        if (
+            added := self._next_keeper(
+                keepers, self._advertised_addresses.other_holder(kept.address) or wanted
+            )
+        ) is not None:
             keepers.append(added)
             attempt.entrusted[added] = now_ns
             self._without_lanes.append((added, context.client))
-        holder = self._holder_of(kept.address)
+        holder = self._advertised_addresses.other_holder(kept.address)
         is_unclaimed = context.state is State.WAITING and attempt.promised == kept.epoch
         if holder and is_unclaimed:
             # A listed replica may never have got its copy. One that has it claims the client by then.

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
+from collections.abc import Sequence
 
 from gossipsa.core.failover.ownership.conflict import Conflicts
 from gossipsa.core.failover.ownership.connections import Connections
@@ -26,7 +26,6 @@ from gossipsa.core.model.replication_messages import (
     UpdateCounters,
 )
 from gossipsa.core.model.sent_request import obeyed_later
-from gossipsa.core.model.wiring import Unwired
 from gossipsa.core.replication.packed_record import PackedRecord
 from gossipsa.identifiers import ClientId, GatewayInstance, GatewayName
 
@@ -43,7 +42,6 @@ class KeptRecords(FailoverComponent):
         conflicts: Conflicts,
         removals: Removals,
         connections: Connections,
-        succeeded: Callable[[ClientId, Rival], None] = Unwired("KeptRecords.succeeded", None),
     ) -> None:
         super().__init__(shared)
         self._takeovers = takeovers
@@ -51,7 +49,6 @@ class KeptRecords(FailoverComponent):
         self._conflicts = conflicts
         self._removals = removals
         self._connections = connections
-        self._note_successor = succeeded
         self.stale_copies = StaleCopies(shared, takeovers=takeovers, conflicts=conflicts)
 
     def hear_put(self, sender: GatewayInstance, message: PutRecords, *, now_ns: int) -> None:
@@ -258,4 +255,4 @@ class KeptRecords(FailoverComponent):
             # After an earlier owner's delayed announcement, the next audit would drop the last copies.
             self._replicator.succeeded(client, owner.gateway)
         self._removals.succeeded(client, owner)
-        self._note_successor(client, owner)
+        self._shared.departures.succeeded(client, owner)

@@ -2,17 +2,15 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
-
 from gossipsa.core.failover.coordinator import Coordinator
 from gossipsa.core.failover.ownership.conflict import Conflicts
 from gossipsa.core.failover.ownership.connections import Connections, has_spoken
 from gossipsa.core.failover.state.client_context import ClientContext, Rival
 from gossipsa.core.failover.state.part import FailoverComponent, FailoverDependencies
+from gossipsa.core.failover.virtual_ips.address_book import AddressBook
 from gossipsa.core.failover.virtual_ips.route_generations import route_of
 from gossipsa.core.model.effects import CloseWindow, RestoreClient, RouteClient, UnblockClient
 from gossipsa.core.model.failover_messages import Claim, CloseWindows
-from gossipsa.core.model.record import ClientRecord
 from gossipsa.identifiers import ClientId, GatewayInstance, GatewayName
 from gossipsa.ipsec.security_association import ClientState, SaCounters
 
@@ -21,11 +19,7 @@ _ADOPTION_GRACE_NS = 2_000_000_000
 
 
 class OwnClients(FailoverComponent):
-    """Creates, updates and deletes the records of the clients that this gateway serves.
-
-    Args:
-        leased: called with the record of a new client, and again when its virtual IPs change.
-    """
+    """Creates, updates and deletes the records of the clients that this gateway serves."""
 
     def __init__(
         self,
@@ -34,13 +28,13 @@ class OwnClients(FailoverComponent):
         coordinator: Coordinator,
         conflicts: Conflicts,
         connections: Connections,
-        leased: Callable[[ClientRecord], None],
+        address_book: AddressBook,
     ) -> None:
         super().__init__(shared)
         self._coordinator = coordinator
         self._conflicts = conflicts
         self._connections = connections
-        self._leased = leased
+        self._address_book = address_book
         self.has_seen_ike_daemon = False
         """True once an IKE daemon has been up during this instance. A later one lacks the clients."""
 
@@ -105,7 +99,7 @@ class OwnClients(FailoverComponent):
             self._outbox.report("client-rekeyed", client=client)
         if before.virtual_addresses != context.record.virtual_addresses:
             # charon reports the virtual IPs after the IKE_SA.
-            self._leased(context.record)
+            self._address_book.check(context.record)
         if _routed_networks(before.state) != _routed_networks(state):
             self._outbox.do(route_of(context.record))
             # mark: stale-block-removed
@@ -206,7 +200,7 @@ class OwnClients(FailoverComponent):
             # A client without known CHILD_SAs may predate this instance, and need not have sent anything.
             self._conflicts.hear(context, now_ns=now_ns)
         self._outbox.report("client-connected", client=client)
-        self._leased(context.record)
+        self._address_book.check(context.record)
         # Add the route before the client's former connection, which has the same address, is removed.
         self._outbox.do(RouteClient(client=client, state=state, present=True))
         self._outbox.do(UnblockClient(client=client, state=state))

@@ -9,8 +9,7 @@ such a timer is due, because a plain gateway would give the client up too.
 
 from __future__ import annotations
 
-from collections.abc import Callable
-
+from gossipsa.core.failover.keys.lifetimes import Lifetimes
 from gossipsa.core.failover.keys.paced_rekeys import PacedRekeys
 from gossipsa.core.failover.message_ids.used_message_ids import UsedMessageIds
 from gossipsa.core.failover.state.client_context import ClientContext
@@ -23,11 +22,9 @@ from gossipsa.core.failover.takeover.reinstallations import Reinstallations
 from gossipsa.core.model.effects import Report
 from gossipsa.core.model.inputs import EspSample
 from gossipsa.core.model.record import ClientRecord
-from gossipsa.core.model.wiring import Unwired
-from gossipsa.identifiers import ClientId, Endpoint
+from gossipsa.identifiers import Endpoint
 from gossipsa.ikev2.authenticity import is_recent_request
 from gossipsa.ikev2.header import Header
-from gossipsa.ipsec.security_association import IkeSpis
 
 _UNANSWERED_NS = 12_000_000_000
 """By default charon has then sent its request three times, and gives up after 165 s."""
@@ -54,18 +51,14 @@ class QuietClients(FailoverComponent):
         repair: UsedMessageIds,
         rekeys: PacedRekeys,
         reinstallations: Reinstallations,
+        lifetimes: Lifetimes,
     ) -> None:
         super().__init__(shared)
         self._repair = repair
         self._rekeys = rekeys
         self._reinstallations = reinstallations
+        self._lifetimes = lifetimes
         self._alone_ns: int | None = None
-        self.is_lacking: Callable[[ClientId], bool] = Unwired("QuietClients.is_lacking", False)
-        self.is_timing_out: Callable[[ClientContext], bool] = Unwired("QuietClients.is_timing_out", False)
-        """True while the IKE daemon has a request that a plain gateway would have sent too."""
-        self.is_due: Callable[[ClientContext, bool, int], bool] = Unwired("QuietClients.is_due", False)
-        self.asked_ns: Callable[[IkeSpis], int | None] = Unwired("QuietClients.asked_ns", None)
-        """Returns when the IKE daemon began an unanswered request."""
         self._deadlines.on(Due.ROAMED, self._follow)
         self._deadlines.on(Due.OWN_REKEY, self._suspend_rekey)
         self._deadlines.on(Due.UNKNOWN_KEYS, self._ask_for_keys)
@@ -74,17 +67,14 @@ class QuietClients(FailoverComponent):
         """Continue what has waited for a client's authentic packet."""
         ids, before_ns = context.window, context.whereabouts.heard_before_ns
         if ids is not None and now_ns - before_ns > RECENT_NS:
-            if (asked_ns := self.asked_ns(ids.spis)) is not None and before_ns < asked_ns + RECENT_NS:
+            if (
+                asked_ns := self._shared.exchanges.asked_ns(ids.spis)
+            ) is not None and before_ns < asked_ns + RECENT_NS:
                 pause_ns = _FIRST_WAIT_NS + now_ns - asked_ns
                 ids.repeated_ns = min(now_ns + pause_ns, asked_ns + _LAST_SENT_NS)
             if ids.is_waiting:
                 self._repair.begin_again(context, now_ns=now_ns)
-        self.ask(context, now_ns)
-
-    def ask(self, context: ClientContext, now_ns: int) -> None:
-        """Have a presumed client confirm this gateway. Its packets alone could be replays."""
-        if context.record.presumed is not None and context.state is State.OURS:
-            self._repair.confirm(context, now_ns=now_ns)
+        self._repair.confirm_presumed(context, now_ns=now_ns)
 
     def hear_request(self, context: ClientContext, header: Header, data: bytes) -> None:
         """Let a new request confirm a presumed client that has no message ID to catch up on.
@@ -102,7 +92,7 @@ class QuietClients(FailoverComponent):
         """Act once on a sign that a presumed client has rekeyed with its former owner, and so is ahead."""
         ids = context.watch_message_ids()
         if not ids.has_unknown_spi and context.state is State.OURS:
-            self.ask(context, now_ns)
+            self._repair.confirm_presumed(context, now_ns=now_ns)
             ids.has_unknown_spi = True
             self._repair.begin_again(context, now_ns=now_ns)
 
@@ -113,7 +103,7 @@ class QuietClients(FailoverComponent):
         )
         if source != context.remote or not self._deadlines.has(Due.UNTAKEN, context):
             context.note_heard_at(source)
-            self.ask(context, now_ns)
+            self._repair.confirm_presumed(context, now_ns=now_ns)
             self._repair.begin_again(context, now_ns=now_ns)
 
     def confirmed(self, context: ClientContext, now_ns: int) -> None:
@@ -145,7 +135,7 @@ class QuietClients(FailoverComponent):
 
     def _awaits_answer(self, context: ClientContext) -> bool:
         """The IKE daemon follows a roaming client by itself, once it can answer it."""
-        is_kept = context.whereabouts.asked_ns is not None and self.is_lacking(context.client)
+        is_kept = context.whereabouts.asked_ns is not None and self._contexts.is_lacking(context.client)
         return context.has_question or is_kept
 
     def abort_ike_rekey(self, context: ClientContext, now_ns: int) -> None:
@@ -206,13 +196,13 @@ class QuietClients(FailoverComponent):
             self._repair.confirm(context, now_ns=now_ns)
 
     def _suspend_rekey(self, context: ClientContext, now_ns: int) -> None:
-        if not context.is_ours or (ids := context.window) is None or self.is_timing_out(context):
+        if not context.is_ours or (ids := context.window) is None or self._lifetimes.is_waiting_for(context):
             return
         is_overdue = now_ns - ids.since_ns >= _UNANSWERED_NS // 2
         is_silent = is_overdue and not context.whereabouts.is_heard_since(now_ns - RECENT_NS)
         # If the rekey is queued behind another request, the IKE daemon's draw may have been an early one.
         is_queued = ids.before_rekey == ids.reported
-        if context.is_asked and is_silent and not self.is_due(context, is_queued, now_ns):
+        if context.is_asked and is_silent and not self._lifetimes.is_due(context, is_queued, now_ns):
             # mark: rekey-suspended
             self._repair.suspend(context, now_ns=now_ns)
         elif context.is_asked:

@@ -146,15 +146,6 @@ class Relays(FailoverComponent):
             attempt.redirect.begin_again()
             self._coordinator.takeovers.call_now(spis, now_ns=now_ns)
 
-    def sought_spis(self, spis: IkeSpis) -> tuple[int, ...]:
-        """Return the inbound SPIs of an IKE_SA's client, if it has yet to answer this gateway."""
-        ours = self._contexts.ours(self._replicator.index.with_ike_sa(spis))
-        if ours is None:
-            return tuple(
-                spi for each in self._contexts.listening_on(spis) for spi in each.attempt.inbound_spis
-            )
-        return tuple(each.inbound_spi for each in ours.record.state.children if ours.owned.is_presumed)
-
     def esp_seen(self, spi: int, source: Endpoint, destination: Endpoint, *, now_ns: int) -> None:
         """Send such a client the pending request at the other address from which its SPI has come."""
         ours = self._contexts.ours(self._replicator.index.with_inbound_spi(spi))

@@ -6,14 +6,13 @@ NAT may let the redirect in after all.
 
 from __future__ import annotations
 
-from collections.abc import Callable
-
 from gossipsa.core.failover.state.advertised_addresses import AdvertisedAddresses
 from gossipsa.core.failover.takeover.pinholes import NatPinholes
 from gossipsa.core.model.ineligible_reasons import IneligibleReason
 from gossipsa.core.model.record import ClientRecord
 from gossipsa.core.model.replication_messages import EligibilityVerdict
 from gossipsa.core.replication.owned_record import OwnedRecord
+from gossipsa.core.replication.replicator import Replicator
 from gossipsa.identifiers import GatewayInstance, GatewayName, IpAddress
 from gossipsa.ikev2.nat_detection import NatCondition
 
@@ -44,11 +43,9 @@ class OwnerChecks:
         *,
         addresses: AdvertisedAddresses,
         doors: NatPinholes,
-        first_standby: Callable[[IpAddress], GatewayName | None],
-        standbys: Callable[[OwnedRecord], tuple[GatewayInstance, ...]] = OwnedRecord.takers,
+        replicator: Replicator,
     ) -> None:
-        self._standbys = standbys
-        self._first_standby = first_standby
+        self._replicator = replicator
         self._addresses = addresses
         self._pinholes = doors
         self.ike_daemon_obstacle = ""
@@ -66,7 +63,7 @@ class OwnerChecks:
     def is_redirect_unproven(self, owned: OwnedRecord) -> bool:
         """True if a local client's failover needs a redirect that the client is not known to follow."""
         record, ike_sa = owned.record, owned.record.state.ike_sa
-        standby = self._first_standby(ike_sa.local.address)
+        standby = self._addresses.first_standby(ike_sa.local.address)
         if self._addresses.moves_with_address(record) and standby in (None, *self._able(owned)):
             return False
         # Every client answers at the address that it uses. Libreswan follows only until it rekeys its IKE_SA.
@@ -110,13 +107,15 @@ class OwnerChecks:
 
     def unable_next_holder(self, owned: OwnedRecord) -> GatewayName | None:
         """The gateway that would get a client's address, if only other standbys have a usable copy."""
-        standby = self._first_standby(owned.record.state.ike_sa.local.address)
+        standby = self._addresses.first_standby(owned.record.state.ike_sa.local.address)
         able = self._able(owned) if standby else []
         return standby if able and standby not in able else None
 
     def stays_here(self, address: IpAddress) -> bool:
         """True for a service address of this gateway that no standby would take."""
-        return bool(self._addresses.is_address_here(address)) and self._first_standby(address) is None
+        return (
+            bool(self._addresses.is_address_here(address)) and self._addresses.first_standby(address) is None
+        )
 
     def binds_clients(self, address: IpAddress) -> bool:
         """True for a service address that this gateway could hold. It redirects none of its clients."""
@@ -139,7 +138,11 @@ class OwnerChecks:
 
     def _able(self, owned: OwnedRecord) -> list[GatewayName]:
         """The standbys that have checked their copy and accept the client."""
-        return [holder.gateway for holder in self._standbys(owned) if not owned.copies[holder].is_unchecked]
+        return [
+            holder.gateway
+            for holder in self._replicator.standbys(owned)
+            if not owned.copies[holder].is_unchecked
+        ]
 
 
 def _is_behind_nat(record: ClientRecord) -> bool:

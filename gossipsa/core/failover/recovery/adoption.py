@@ -18,11 +18,13 @@ from itertools import islice
 import msgspec
 
 from gossipsa.core.failover.coordinator import Coordinator
+from gossipsa.core.failover.ends.ended_sessions import EndedSessions
 from gossipsa.core.failover.keys.numbers import ceilings_after_takeover
 from gossipsa.core.failover.keys.paced_rekeys import PacedRekeys
 from gossipsa.core.failover.message_ids.used_message_ids import UsedMessageIds
 from gossipsa.core.failover.ownership.connections import Connections
 from gossipsa.core.failover.ownership.own_clients import OwnClients
+from gossipsa.core.failover.ownership.relays import Relays
 from gossipsa.core.failover.state.client_context import ClientContext
 from gossipsa.core.failover.state.client_contexts import REMEMBERED_MAX, Action
 from gossipsa.core.failover.state.part import FailoverComponent, FailoverDependencies
@@ -85,12 +87,12 @@ class Adoption(FailoverComponent):
         connections: Connections,
         used_message_ids: UsedMessageIds,
         rekeys: PacedRekeys,
-        released: Callable[[ClientRecord], None] = Unwired("Adoption.released", None),
+        relays: Relays,
+        ended_sessions: EndedSessions,
     ) -> None:
         super().__init__(shared)
         self.before_release: Callable[[ClientContext], None] = Unwired("Adoption.before_release", None)
         self.on_adopted: Action = Unwired("Adoption.on_adopted", None)
-        self.end_returned: Callable[[ClientRecord, int], bool] = Unwired("Adoption.end_returned", False)
         self.was_host_empty = False
         self._keyring = keyring
         self._coordinator = coordinator
@@ -100,7 +102,8 @@ class Adoption(FailoverComponent):
         self._connections = connections
         self._used_message_ids = used_message_ids
         self._rekeys = rekeys
-        self._note_released = released
+        self._relays = relays
+        self._ended_sessions = ended_sessions
         self._recall: RecoveryRequester | None = None
         self._returned: deque[ClientRecord] = deque()
         """Returned records that have not been examined yet."""
@@ -235,7 +238,7 @@ class Adoption(FailoverComponent):
                 self._own(record, now_ns)
                 spis = (child.inbound_spi for child in record.state.children)
                 counters += [self._counters.pop(spi) for spi in spis if spi in self._counters]
-            elif not is_present and self.end_returned(record, now_ns):
+            elif not is_present and self._ended_sessions.end_returned(record, now_ns):
                 # mark: record-of-ended-session-dropped
                 self._drop_everywhere(record)
                 if not self._is_accounted_for(client):
@@ -521,7 +524,7 @@ class Adoption(FailoverComponent):
             if record.epoch.counter:
                 # Epoch 0 marks a record returned by the client's new owner, which already serves it.
                 self._replicator.release(record.client, holders)
-                self._note_released(record)
+                self._relays.released(record)
                 self._released_at[record.state.ike_sa.local.address] = record.replicas
             for name in holders:
                 released.setdefault(name, []).append(RecordVersion.of(record))

@@ -12,15 +12,15 @@ Nothing here sends to a client or chooses sequence numbers: an ordinary takeover
 
 from __future__ import annotations
 
-from collections import Counter, defaultdict
-from collections.abc import Callable, Iterable, Iterator
+from collections import defaultdict
+from collections.abc import Iterable, Iterator
 from itertools import islice
 
-import msgspec
 from msgspec.structs import replace
 
 from gossipsa.core.failover.keys.lane_sharing import LaneSharing
 from gossipsa.core.failover.state.client_context import Rival
+from gossipsa.core.failover.state.departure_table import Departure
 from gossipsa.core.failover.state.part import FailoverComponent, FailoverDependencies
 from gossipsa.core.failover.state.states import State
 from gossipsa.core.failover.takeover.takeovers import Takeovers
@@ -36,7 +36,7 @@ from gossipsa.core.model.replication_messages import (
     in_parts,
 )
 from gossipsa.core.replication.delivery import RECORDS_A_FRAME_MAX
-from gossipsa.identifiers import ClientId, GatewayInstance, GatewayName, IpAddress
+from gossipsa.identifiers import ClientId, GatewayInstance, GatewayName
 from gossipsa.ipsec.lanes import ROUND_PACKETS
 from gossipsa.ipsec.security_association import SaCounters
 
@@ -50,27 +50,8 @@ _IDLE_NS = 5_000 * _MS
 _REVIEWED_AT_ONCE = 512
 
 
-class _Departure(msgspec.Struct, gc=False):
-    record: ClientRecord
-    """Its replicas are the instances that may still have the client."""
-    ends_ns: int
-    successor: GatewayInstance | None = None
-    unaware: tuple[GatewayInstance, ...] = ()
-    """The instances that have answered that they have no record of the client."""
-    resent_to: GatewayInstance | None = None
-    """The holder of the client's service address, until it acknowledges the record."""
-
-    @property
-    def address(self) -> IpAddress:
-        return self.record.state.ike_sa.local.address
-
-
 class Departures(FailoverComponent):
-    """The former clients that no other gateway's IKE daemon is known to have.
-
-    Args:
-        holder_of: returns the other live instance that advertises a service address, if any.
-    """
+    """Follows the former clients that no other gateway's IKE daemon is known to have."""
 
     def __init__(
         self,
@@ -78,26 +59,14 @@ class Departures(FailoverComponent):
         *,
         takeovers: Takeovers,
         lanes: LaneSharing,
-        holder_of: Callable[[IpAddress], GatewayInstance | None],
     ) -> None:
         super().__init__(shared)
         self._takeovers = takeovers
         self._lanes = lanes
-        self._holder_of = holder_of
-        self._departures: dict[ClientId, _Departure] = {}
-        self._at: Counter[IpAddress] = Counter()
+        self._departures = shared.departures
         self._reviewed_ns = self._progress_ns = 0
 
     # Queries
-
-    def __bool__(self) -> bool:
-        return bool(self._departures)
-
-    def has(self, client: ClientId) -> bool:
-        return client in self._departures
-
-    def has_any_at(self, address: IpAddress) -> bool:
-        return self._at[address] > 0
 
     def is_unconfirmed(self, client: ClientId) -> bool:
         """True if a drain must wait for the client."""
@@ -112,22 +81,13 @@ class Departures(FailoverComponent):
         """Keep the last record of a client that this gateway has owned."""
         if not self._departures:
             self._reviewed_ns = now_ns
-        elif (earlier := self._departures.get(record.client)) is not None:
-            self._at[earlier.address] -= 1
-        departure = self._departures[record.client] = _Departure(record, now_ns + self._settings.hold_ns)
-        self._at[departure.address] += 1
+        self._departures.add(Departure(record, now_ns + self._settings.hold_ns))
         self._lanes.hold_back(record.client)
         self._progress_ns = now_ns
 
     def handed_over(self, record: ClientRecord, target: Rival, now_ns: int) -> None:
         self.begin(record, now_ns)
-        self.succeeded(record.client, target)
-
-    def succeeded(self, client: ClientId, owner: Rival) -> None:
-        """Note a client's owner, as named in its own record or announcement."""
-        departure = self._departures.get(client)
-        if departure is not None and owner.epoch > departure.record.epoch:
-            departure.successor, departure.resent_to = owner.holder, None
+        self._departures.succeeded(record.client, target)
 
     def removed(self, client: ClientId, counters: tuple[SaCounters, ...]) -> None:
         """Keep the kernel's last counters, so that its packets cannot be replayed if the client returns."""
@@ -161,13 +121,13 @@ class Departures(FailoverComponent):
         if released:
             self._outbox.send(sender.gateway, ReleaseRecords(versions=tuple(released)))
 
-    def _named(self, versions: Iterable[RecordVersion]) -> Iterator[tuple[ClientId, _Departure]]:
+    def _named(self, versions: Iterable[RecordVersion]) -> Iterator[tuple[ClientId, Departure]]:
         for version in versions:
             departure = self._departures.get(version.client)
             if departure is not None and departure.record.epoch == version.epoch:
                 yield version.client, departure
 
-    def _note_unaware(self, departure: _Departure, sender: GatewayInstance, now_ns: int) -> None:
+    def _note_unaware(self, departure: Departure, sender: GatewayInstance, now_ns: int) -> None:
         client, replicas = departure.record.client, departure.record.replicas
         departure.unaware += (sender,)
         if (record := self._own_copy(client)) is None:
@@ -196,7 +156,7 @@ class Departures(FailoverComponent):
         questions: defaultdict[GatewayName, list[RecordVersion]] = defaultdict(list)
         copies: defaultdict[GatewayName, list[RecordCopy]] = defaultdict(list)
         for client in tuple(islice(self._departures, _REVIEWED_AT_ONCE)):
-            departure = self._departures[client] = self._departures.pop(client)
+            departure = self._departures.move_to_end(client)
             if self._is_over(departure, now_ns):
                 self._end(client)
                 continue
@@ -204,7 +164,7 @@ class Departures(FailoverComponent):
                 asked = self._watch(departure, departure.successor, now_ns)
             else:
                 asked = [each.gateway for each in departure.record.replicas]
-                if (holder := self._holder_of(departure.address)) is not None:
+                if (holder := self._advertised_addresses.other_holder(departure.address)) is not None:
                     asked.append(holder.gateway)
                     if (copy := self._copy_for(holder, departure)) is not None:
                         copies[holder.gateway].append(copy)
@@ -218,7 +178,7 @@ class Departures(FailoverComponent):
                 for part in in_parts(versions):
                     self._outbox.send(name, AskImports(versions=part))
 
-    def _is_over(self, departure: _Departure, now_ns: int) -> bool:
+    def _is_over(self, departure: Departure, now_ns: int) -> bool:
         client = departure.record.client
         if client in self._replicator:
             # The client is back.
@@ -228,7 +188,7 @@ class Departures(FailoverComponent):
             return True
         return now_ns >= departure.ends_ns
 
-    def _watch(self, departure: _Departure, successor: GatewayInstance, now_ns: int) -> list[GatewayName]:
+    def _watch(self, departure: Departure, successor: GatewayInstance, now_ns: int) -> list[GatewayName]:
         """Stand by again if the successor is lost. Return the gateways to ask about the client."""
         record = departure.record
         if is_running(self._peers, successor):
@@ -249,7 +209,7 @@ class Departures(FailoverComponent):
                     self._takeovers.hurry_if_last(record.client, now_ns=now_ns)
         return []
 
-    def _copy_for(self, holder: GatewayInstance, departure: _Departure) -> RecordCopy | None:
+    def _copy_for(self, holder: GatewayInstance, departure: Departure) -> RecordCopy | None:
         """Return the record if the address's holder lacks it. No other gateway can reach the client."""
         if holder in departure.record.replicas or holder not in departure.unaware:
             return None
@@ -273,6 +233,5 @@ class Departures(FailoverComponent):
         return record
 
     def _end(self, client: ClientId) -> None:
-        departure = self._departures.pop(client)
-        self._at[departure.address] -= 1
+        departure = self._departures.remove(client)
         self._lanes.stop_holding_back(client, departure.successor)

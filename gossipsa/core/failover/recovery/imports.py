@@ -15,10 +15,9 @@ from gossipsa.core.failover.recovery.adoption import Adoption
 from gossipsa.core.failover.state.client_context import ClientContext
 from gossipsa.core.failover.state.client_contexts import REMEMBERED_MAX
 from gossipsa.core.failover.state.part import FailoverComponent, FailoverDependencies
-from gossipsa.core.failover.state.states import State
 from gossipsa.core.failover.takeover.last_resort import LastResort
 from gossipsa.core.model.failover_messages import AskImports, TellImports
-from gossipsa.identifiers import ClientId, GatewayInstance, GatewayName, IpAddress
+from gossipsa.identifiers import ClientId, GatewayInstance, IpAddress
 
 _S = 1_000_000_000
 _RECONNECT_NS = 60 * _S
@@ -38,7 +37,6 @@ class Imports(FailoverComponent):
     """Knows which clients the IKE daemon lacks, and tells their former owners.
 
     Args:
-        has_departed: True for a former client whose record is kept outside the store.
         give_address_away: passes a service address to a gateway that may do better, once.
         evacuate_address: passes it to a standby that can serve all its clients.
     """
@@ -49,48 +47,23 @@ class Imports(FailoverComponent):
         *,
         adoption: Adoption,
         last_resort: LastResort,
-        has_departed: Callable[[ClientId], bool],
-        members: Callable[[IpAddress], tuple[IpAddress, ...]],
         give_address_away: Callable[[IpAddress, int], None],
         evacuate_address: Callable[[IpAddress, int], None],
     ) -> None:
         super().__init__(shared)
         self._adoption = adoption
         self._last_resort = last_resort
-        self._has_departed = has_departed
-        self._members = members
         self._give_address_away = give_address_away
         self._evacuate_address = evacuate_address
-        self._kernel_only: set[ClientId] = set()
         self._failures: dict[ClientId, _Failure] = {}
-        self._refused: dict[ClientId, None] = {}
         self._empty_since_ns: int | None = None
         """When the IKE daemon has restarted, until it has its first client."""
-
-    def is_lacking(self, client: ClientId) -> bool:
-        """True unless the client is owned, and the IKE daemon was last known to answer it."""
-        context = self._contexts.ours(client)
-        if context is None or context.state is State.ACTIVATING:
-            return True
-        return (
-            client in self._kernel_only or context.installed.is_lost or context.installed.passive is not None
-        )
-
-    def lacks_any(self, address: IpAddress, former: GatewayName) -> bool:
-        """True if a client of a service address is not imported, or not even taken over from `former`."""
-        copies = filter(None, map(self._store.peek, self._store.clients_of(former)))
-        owned = self._replicator.index.at(address)
-        return any(kept.address == address for kept in copies) or any(map(self.is_lacking, owned))
-
-    def was_refused(self, client: ClientId) -> bool:
-        """True if the client's last import here failed. Arming it would hide the failure again."""
-        return client in self._refused
 
     # The driver's inputs
 
     def awaited(self, clients: Iterable[ClientId]) -> None:
         """Note clients that only the kernel carries."""
-        self._kernel_only.update(clients)
+        self._contexts.kernel_only.update(clients)
 
     def ike_daemon_restarted(self, *, now_ns: int) -> None:
         self.awaited(self._replicator.clients())
@@ -99,18 +72,19 @@ class Imports(FailoverComponent):
     def imported(self, client: ClientId) -> None:
         self._empty_since_ns = None
         self.removed(client)
-        self._refused.pop(client, None)
+        self._contexts.refused_imports.pop(client, None)
 
     def removed(self, client: ClientId) -> None:
-        self._kernel_only.discard(client)
+        self._contexts.kernel_only.discard(client)
         self._failures.pop(client, None)
 
     def failed(self, context: ClientContext, reason: str, *, is_retried: bool, now_ns: int) -> None:
         """Handle the failed import or restore of an owned client."""
         self._failures[context.client] = _Failure(now_ns, reason, is_retried)
-        self._refused[context.client] = None
-        if len(self._refused) > REMEMBERED_MAX:
-            del self._refused[next(iter(self._refused))]
+        refused = self._contexts.refused_imports
+        refused[context.client] = None
+        if len(refused) > REMEMBERED_MAX:
+            del refused[next(iter(refused))]
         if not is_retried:
             self._adoption.lost(context.client, context.record.epoch, is_here=True)
 
@@ -123,11 +97,11 @@ class Imports(FailoverComponent):
         for version in message.versions:
             client = version.client
             if (context := self._contexts.ours(client)) is None:
-                if client not in self._store and not self._has_departed(client):
+                if client not in self._store and client not in self._shared.departures:
                     unknown.append(version)
             elif self._ike_daemon.is_stopped:
                 self._return_if_stuck(context, sender)
-            elif context.record.epoch > version.epoch and not self.is_lacking(client):
+            elif context.record.epoch > version.epoch and not self._contexts.is_lacking(client):
                 imported.append(version)
         if imported or unknown:
             self._outbox.send(sender.gateway, TellImports(imported=tuple(imported), unknown=tuple(unknown)))
@@ -175,12 +149,12 @@ class Imports(FailoverComponent):
             self._give_address_away(address, now_ns)
 
     def _lacks_all(self, address: IpAddress) -> bool:
-        group = map(self._replicator.index.at, self._members(address))
-        return all(self.is_lacking(client) for clients in group for client in clients)
+        group = map(self._replicator.index.at, self._shared.settings.addresses.members(address))
+        return all(self._contexts.is_lacking(client) for clients in group for client in clients)
 
     def _unrestored_addresses(self, now_ns: int) -> Iterable[IpAddress]:
         """An IKE daemon that has restarted without its configuration serves no better than a dead one."""
-        if not self._kernel_only:
+        if not self._contexts.kernel_only:
             self._empty_since_ns = None
         since_ns, limit_ns = self._empty_since_ns, self._settings.ike_daemon_absence_ns
         if since_ns is None or not 0 < limit_ns <= now_ns - since_ns:

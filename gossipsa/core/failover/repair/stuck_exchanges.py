@@ -7,8 +7,8 @@ from typing import NamedTuple
 
 from gossipsa.core.failover.repair.symptoms import Evidence, Symptom
 from gossipsa.core.failover.state.client_context import ClientContext
+from gossipsa.core.failover.state.exchanges import Exchanges
 from gossipsa.core.failover.state.part import FailoverComponent, FailoverDependencies
-from gossipsa.core.failover.switchover.exchanges import Exchanges
 from gossipsa.identifiers import ClientId
 from gossipsa.ikev2.authenticity import is_authentic
 from gossipsa.ikev2.header import Header

@@ -21,7 +21,6 @@ from gossipsa.core.failover.repair.symptoms import Evidence, Symptom
 from gossipsa.core.failover.state.client_context import ClientContext
 from gossipsa.core.failover.state.part import FailoverComponent, FailoverDependencies
 from gossipsa.core.failover.state.states import State
-from gossipsa.core.failover.switchover.freezes import Freezes
 from gossipsa.core.model.ineligible_reasons import IneligibleReason
 from gossipsa.core.model.inputs import EspObserved
 from gossipsa.core.model.record import ClientRecord
@@ -56,7 +55,6 @@ class UnservedClients(FailoverComponent):
 
     Args:
         arrived: is given the local address of each authentic packet that was dropped.
-        is_lacking: True for a client whose import into the IKE daemon is pending, or has failed.
     """
 
     def __init__(
@@ -67,16 +65,14 @@ class UnservedClients(FailoverComponent):
         quiet: QuietClients,
         spoiled: SpoiledKeys,
         lifetimes: Lifetimes,
-        freezes: Freezes,
         arrived: Callable[[IpAddress, int], None],
-        is_lacking: Callable[[ClientId], bool],
     ) -> None:
         super().__init__(shared)
-        self._repairs, self._quiet, self._freezes = repairs, quiet, freezes
-        self._arrived, self._is_lacking = arrived, is_lacking
+        self._repairs, self._quiet = repairs, quiet
+        self._arrived = arrived
         self._spoiled, self._lifetimes = spoiled, lifetimes
         self._packets = DroppedPackets(shared)
-        self.exchanges = StuckExchanges(shared, freezes.exchanges)
+        self.exchanges = StuckExchanges(shared, shared.exchanges)
         self._differing: dict[ClientId, int] = {}
         self._damaged: dict[ClientId, int] = {}
         """Since when the driver has reported each difference, and each damage."""
@@ -99,7 +95,7 @@ class UnservedClients(FailoverComponent):
             self._differing.setdefault(context.client, now_ns)
         if before is not None and len(state.children) < len(before.state.children):
             has_asked = now_ns < context.whereabouts.may_delete_until_ns
-            in_exchange = has_asked or self._freezes.exchanges.was_asked(state.ike_sa.spis)
+            in_exchange = has_asked or self._shared.exchanges.was_asked(state.ike_sa.spis)
             self._packets.children_ended(before, state, in_exchange=in_exchange, now_ns=now_ns)
 
     def hear_request(self, context: ClientContext, header: Header, data: bytes, now_ns: int) -> None:
@@ -166,7 +162,9 @@ class UnservedClients(FailoverComponent):
                 yield context, Evidence(Symptom.NO_IKE_SA if is_whole else Symptom.DIFFERS)
         if self._ike_daemon.is_importing or not self._ike_daemon.is_running or event.has_ike_overflow:
             self.exchanges.forget()
-        yield from (each for each in self.exchanges.review(now_ns) if not self._is_lacking(each[0].client))
+        yield from (
+            each for each in self.exchanges.review(now_ns) if not self._contexts.is_lacking(each[0].client)
+        )
         for context, expected in self.exchanges.unanswered(now_ns):
             # The client's line may be the cause, and its traffic flows. So there is no alarm.
             if self._is_watched(context) and not self._is_busy(context):
@@ -243,7 +241,9 @@ class UnservedClients(FailoverComponent):
         address, addresses = context.ike_sa.local.address, self._advertised_addresses
         if addresses.is_service_address(address) and not addresses.is_held_alone(address):
             return True
-        return self._is_lacking(context.client) or self._freezes.stops.get(address) is not None
+        return (
+            self._contexts.is_lacking(context.client) or self._shared.address_stops.get(address) is not None
+        )
 
 
 def _is_protected(context: ClientContext) -> bool:

@@ -92,6 +92,12 @@ class Places(Protocol):
     def moves_with_clients(self, address: IpAddress) -> bool:
         """True if this gateway holds the address and a standby can take it over, or is passing it on."""
 
+    def route_floor(self, address: IpAddress) -> int:
+        """The generation with which a new client's routes beat those of the address's earlier holders."""
+
+    def first_standby(self, address: IpAddress) -> GatewayName | None:
+        """The gateway that would get a service address if this one died; None if it would not move."""
+
     def could_be_here(self, address: IpAddress) -> bool:
         """True if this gateway would take over the address and its clients."""
 
@@ -255,6 +261,14 @@ class AdvertisedAddresses:
     def other_holder(self, address: IpAddress) -> GatewayInstance | None:
         """See `Places`."""
         return self._places.other_holder(address) if self._places is not None else None
+
+    def route_floor(self, address: IpAddress) -> int:
+        """See `Places`."""
+        return self._places.route_floor(address) if self._places is not None else 0
+
+    def first_standby(self, address: IpAddress) -> GatewayName | None:
+        """See `Places`."""
+        return self._places.first_standby(address) if self._places is not None else None
 
     def has_other_holder(self, address: IpAddress) -> bool:
         """True if another live gateway advertises a service address that we do not hold."""

@@ -7,7 +7,7 @@ every context that changed.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Callable, Collection, Iterable, Iterator
 from enum import IntEnum, auto
 
 from gossipsa.core.failover.state.attempt import TakeoverAttempt
@@ -139,9 +139,12 @@ class ClientContexts:
         self.deferred: dict[ClientId, Callable[[ClientId], None]] = {}
         """Clients that are being taken over in a group, here or elsewhere. They have no takeover context
         until `detach` calls their function."""
-        self.armed_with_inbound_spi: Callable[[int], ClientId | None] = Unwired(
-            "ClientContexts.armed_with_inbound_spi", None
-        )
+        self.unbegun: dict[GatewayName, Collection[ClientId]] = {}
+        """By dead gateway, the clients whose turn has not come. They have no takeover context either."""
+        self.kernel_only: set[ClientId] = set()
+        """The clients that the kernel carries, and that the IKE daemon has yet to import."""
+        self.refused_imports: dict[ClientId, None] = {}
+        """The clients whose last import into the IKE daemon failed, oldest first."""
         self.on_begin: Callable[[ClientId], None] = Unwired("ClientContexts.on_begin", None)
         """Observes the clients whose takeover or ownership begins."""
 
@@ -233,6 +236,15 @@ class ClientContexts:
         """True for a former client, also a released one, about which the IKE daemon's reports are stale."""
         context = self._contexts.get(client)
         return context is not None and (context.is_leaving or context.installed.released is not None)
+
+    def is_lacking(self, client: ClientId) -> bool:
+        """True unless the client is owned, and the IKE daemon was last known to answer it."""
+        context = self.ours(client)
+        if context is None or context.state is State.ACTIVATING:
+            return True
+        return (
+            client in self.kernel_only or context.installed.is_lost or context.installed.passive is not None
+        )
 
     def listen(self, case: ClientContext, *spis: IkeSpis) -> None:
         """Set the IKE_SAs whose incoming messages are passed to this takeover, replacing the earlier ones."""

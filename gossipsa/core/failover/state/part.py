@@ -7,9 +7,12 @@ from random import Random
 
 import msgspec
 
+from gossipsa.core.failover.state.address_stops import AddressStops
 from gossipsa.core.failover.state.advertised_addresses import AdvertisedAddresses
 from gossipsa.core.failover.state.client_context import ClientContext
 from gossipsa.core.failover.state.client_contexts import ClientContexts
+from gossipsa.core.failover.state.departure_table import DepartureTable
+from gossipsa.core.failover.state.exchanges import Exchanges
 from gossipsa.core.failover.state.isolation import Isolation
 from gossipsa.core.failover.state.notices import Notices
 from gossipsa.core.model.end_table import EndTable
@@ -17,6 +20,7 @@ from gossipsa.core.model.final_states import FinalState
 from gossipsa.core.model.ike_daemon import IkeDaemon
 from gossipsa.core.model.members import Members
 from gossipsa.core.model.outbox import Outbox
+from gossipsa.core.model.record import Version
 from gossipsa.core.model.settings import GatewaySettings
 from gossipsa.core.model.uplink import Uplink
 from gossipsa.core.replication.lane_ledger import LaneLedger
@@ -51,12 +55,21 @@ class FailoverDependencies(msgspec.Struct, frozen=True, kw_only=True):
     random: Random
     entropy: Callable[[int], bytes]
     """Returns the given number of fresh random bytes."""
-    uplink: Uplink = msgspec.field(default_factory=Uplink)
-    isolation: Isolation = msgspec.field(default_factory=Isolation)
-    ike_daemon: IkeDaemon = msgspec.field(default_factory=IkeDaemon)
+    uplink: Uplink
+    isolation: Isolation
+    ike_daemon: IkeDaemon
+    exchanges: Exchanges
+    """The owned clients' IKE exchanges that are in flight."""
+    address_stops: AddressStops
+    """The service addresses that are leaving this gateway."""
+    departures: DepartureTable
     ended: EndTable = msgspec.field(default_factory=EndTable)
     final_states: dict[ClientId, tuple[FinalState, int]] = {}
     """The former owners' statements on clients that are being taken over, and when each arrived."""
+    entrusted: dict[ClientId, tuple[Version, int]] = {}
+    """The copies that were entrusted to this gateway (custody.py), and when each expires."""
+    armed_by_inbound_spi: dict[int, ClientId] = {}
+    """The inbound SPIs that armed clients would use (arming.py)."""
 
 
 class FailoverComponent:

@@ -10,10 +10,10 @@ from __future__ import annotations
 
 from gossipsa.core.failover.keys.kept_keys import KeptKeys
 from gossipsa.core.failover.keys.numbers import ceilings_after_takeover
+from gossipsa.core.failover.state.address_stops import AddressStops, Stop
 from gossipsa.core.failover.state.client_context import ClientContext
 from gossipsa.core.failover.state.part import FailoverComponent, FailoverDependencies
 from gossipsa.core.failover.state.states import State
-from gossipsa.core.failover.switchover.address_stops import AddressStops, Stop
 from gossipsa.core.model.dates import spi_of
 from gossipsa.core.model.final_states import FinalState, TellFinalStates
 from gossipsa.core.model.presumption import digest_of

@@ -17,10 +17,10 @@ from enum import Enum, auto
 
 import msgspec
 
+from gossipsa.core.failover.state.address_stops import AddressStops
 from gossipsa.core.failover.state.client_context import ClientContext
+from gossipsa.core.failover.state.exchanges import Exchanges
 from gossipsa.core.failover.state.states import AT_TARGET
-from gossipsa.core.failover.switchover.address_stops import AddressStops
-from gossipsa.core.failover.switchover.exchanges import Exchanges
 from gossipsa.core.model.effects import FreezeIke
 from gossipsa.core.model.ike_daemon import IkeDaemon
 from gossipsa.core.model.inputs import IkeFrozen

@@ -21,11 +21,11 @@ and charon deletes an IKE_SA if it receives a response with the message ID of it
 
 from __future__ import annotations
 
-from collections.abc import Callable
-
+from gossipsa.core.failover.ends.ended_sessions import EndedSessions
 from gossipsa.core.failover.message_ids.used_message_ids import UsedMessageIds
 from gossipsa.core.failover.ownership.conflict import Conflicts
-from gossipsa.core.failover.state.client_context import ClientContext, Rival
+from gossipsa.core.failover.recovery.departures import Departures
+from gossipsa.core.failover.state.client_context import ClientContext
 from gossipsa.core.failover.state.client_label import client_label
 from gossipsa.core.failover.state.move import Move
 from gossipsa.core.failover.state.part import FailoverComponent, FailoverDependencies
@@ -34,9 +34,7 @@ from gossipsa.core.failover.switchover.freezes import POLL_NS, Freezes, Readines
 from gossipsa.core.failover.switchover.reclaim import Reclaim
 from gossipsa.core.failover.takeover.installing import Removals
 from gossipsa.core.model.failover_messages import AnswerOffers, Offer, OfferAnswer, OfferClients, OfferOutcome
-from gossipsa.core.model.record import ClientRecord
 from gossipsa.core.model.replication_messages import in_parts
-from gossipsa.core.model.wiring import Unwired
 from gossipsa.identifiers import ClientId, GatewayInstance, GatewayName
 
 _MS = 1_000_000
@@ -65,7 +63,8 @@ class Handovers(FailoverComponent):
         used_message_ids: UsedMessageIds,
         calls_back: Reclaim,
         freezes: Freezes | None = None,
-        handed_over: Callable[[ClientRecord, Rival, int], None] = Unwired("Handovers.handed_over", None),
+        departures: Departures,
+        ended_sessions: EndedSessions,
     ) -> None:
         super().__init__(shared)
         self._conflicts = conflicts
@@ -73,7 +72,8 @@ class Handovers(FailoverComponent):
         self._used_message_ids = used_message_ids
         self._reclaim = calls_back
         self._freezes = freezes
-        self._handed_over = handed_over
+        self._departures = departures
+        self._ended_sessions = ended_sessions
         self.declined: set[ClientId] = set()
         """The clients of this drain that a target has refused, or that did not follow it."""
         self._chosen: dict[ClientId, ClientContext] = {}
@@ -249,7 +249,8 @@ class Handovers(FailoverComponent):
         assert phase.left is not None
         self._contexts.wait(context, until_ns=now_ns + _LEAVING_NS)
         record = self._conflicts.disown(context, phase.left[1], now_ns=now_ns)
-        self._handed_over(record, phase.left[1], now_ns)
+        self._departures.handed_over(record, phase.left[1], now_ns)
+        self._ended_sessions.departed(record, now_ns, is_switchover=True)
         if phase.copy is not None:
             self._store.put(phase.copy)
         if phase.serves:

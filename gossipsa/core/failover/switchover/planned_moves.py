@@ -10,6 +10,7 @@ from collections import deque
 from collections.abc import Callable
 from itertools import islice
 
+from gossipsa.core.failover.recovery.departures import Departures
 from gossipsa.core.failover.state.client_context import ClientContext
 from gossipsa.core.failover.state.contact import RECENT_NS
 from gossipsa.core.failover.state.part import FailoverComponent, FailoverDependencies
@@ -21,7 +22,6 @@ from gossipsa.core.model.inputs import MoveClient
 from gossipsa.core.model.members import drops_traffic
 from gossipsa.core.model.record import ClientRecord
 from gossipsa.core.model.release_reasons import SILENT_AT_STOP
-from gossipsa.core.model.wiring import Unwired
 from gossipsa.core.replication.owned_record import OwnedRecord
 from gossipsa.core.timers import earliest
 from gossipsa.identifiers import ClientId, GatewayInstance, GatewayName
@@ -55,12 +55,12 @@ class PlannedMoves(FailoverComponent):
         *,
         handovers: Handovers,
         last_resort: LastResort | None = None,
-        has_unconfirmed: Callable[[], bool] = Unwired("PlannedMoves.has_unconfirmed", False),
+        departures: Departures,
     ) -> None:
         super().__init__(shared)
         self._handovers = handovers
         self._last_resort = last_resort
-        self._has_unconfirmed = has_unconfirmed
+        self._departures = departures
         self.reconnects = False
         """Whether the drain tells the clients that it cannot move to reconnect."""
         self._is_draining = False
@@ -156,7 +156,7 @@ class PlannedMoves(FailoverComponent):
 
     def _drain(self, now_ns: int) -> None:
         self._due_ns = now_ns + _DRAIN_INTERVAL_NS
-        if not len(self._replicator) and not len(self._handovers) and not self._has_unconfirmed():
+        if not len(self._replicator) and not len(self._handovers) and not self._departures.has_unconfirmed():
             if not self._is_empty:
                 self._outbox.report("drained")
             self._is_empty = True

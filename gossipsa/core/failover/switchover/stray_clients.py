@@ -8,8 +8,8 @@ then authenticate a client's next request and notify the owner, which reclaims t
 
 from __future__ import annotations
 
-from collections.abc import Callable
-
+from gossipsa.core.failover.coordinator import Coordinator
+from gossipsa.core.failover.ownership.connections import Connections
 from gossipsa.core.failover.state.part import FailoverComponent, FailoverDependencies
 from gossipsa.core.model.failover_messages import AnswerOffers, OfferAnswer, OfferOutcome
 from gossipsa.core.model.record import ClientRecord
@@ -26,24 +26,18 @@ _PROBERS_MAX = 1_024
 
 
 class StrayClients(FailoverComponent):
-    """Reports stray clients to their owners.
-
-    Args:
-        is_being_taken: True for a client that we have started to take over.
-        claim_if_served: if we serve a record's client under another ID, tells the record's owner so and
-            returns True.
-    """
+    """Reports stray clients to their owners."""
 
     def __init__(
         self,
         shared: FailoverDependencies,
         *,
-        is_being_taken: Callable[[ClientId], bool],
-        claim_if_served: Callable[[ClientRecord], bool],
+        coordinator: Coordinator,
+        connections: Connections,
     ) -> None:
         super().__init__(shared)
-        self._is_being_taken = is_being_taken
-        self._claim_if_served = claim_if_served
+        self._coordinator = coordinator
+        self._connections = connections
         self._probes: dict[ClientId, tuple[int, int]] = {}
         """The message ID of each roaming client's last path probe, and how often that has arrived."""
 
@@ -55,10 +49,10 @@ class StrayClients(FailoverComponent):
         if (
             record is None
             or not self._peers.is_live(record.owner)
-            or self._is_being_taken(record.client)
+            or self._coordinator.state_of(record.client) is not None
             or self._awaits_release(record)
             or not is_recent_request(header, data, record.state.ike_sa)
-            or self._claim_if_served(record)
+            or self._connections.claim_if_served(record)
             or self._may_be_answered(record, data, source)
         ):
             return

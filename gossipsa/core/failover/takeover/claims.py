@@ -15,7 +15,7 @@ that daemon deletes the IKE_SA if it gets the response to such a request.
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Sequence
 
 from gossipsa.core.failover.keys.numbers import TakerNumbers
 from gossipsa.core.failover.state.attempt import Claiming, TakeoverAttempt
@@ -35,9 +35,8 @@ from gossipsa.core.model.failover_messages import (
 )
 from gossipsa.core.model.record import ClientRecord
 from gossipsa.core.model.replication_messages import RecordVersion, ReleaseRecords
-from gossipsa.core.model.wiring import Unwired
 from gossipsa.core.replication.packed_record import PackedRecord
-from gossipsa.identifiers import ClientId, Epoch, GatewayInstance, GatewayName
+from gossipsa.identifiers import Epoch, GatewayInstance, GatewayName
 
 _ANSWER_MAX_NS = 500_000_000
 """Cap on a replica's recorded answer time. A slower replica is unreachable, or will soon be declared dead."""
@@ -62,8 +61,6 @@ class Claims(FailoverComponent):
         """Each replica's last answer time. It lengthens the next wait, so a slow replica is not skipped."""
         self._busy_until_ns: dict[GatewayName, int] = {}
         """Until when each replica with many takeovers counts as busy."""
-        self.group_outbids: Callable[[ClientId, Epoch], Epoch | None] = Unwired("Claims.group_outbids", None)
-        """See `GroupTakeovers.outbids`."""
         self._contexts.when_entered(State.CLAIMING, self._claim)
         self._contexts.when_waited(State.CLAIMING, self._claim_timed_out)
 
@@ -156,15 +153,17 @@ class Claims(FailoverComponent):
 
     # Other replicas' claims
 
-    def hear_claim(self, sender: GatewayInstance, message: Claim, *, now_ns: int) -> None:
-        """Answer each of another replica's claims with a verdict."""
+    def hear_claim(
+        self, sender: GatewayInstance, message: Claim, *, outbid_by: Sequence[Epoch | None], now_ns: int
+    ) -> None:
+        """Answer each of another replica's claims with a verdict. `outbid_by` has one entry for each."""
         self._note_busy(sender.gateway, now_ns, has_many=self._store.count_of(message.owner) > SHARED_MIN)
         if not message.claims:
             # It follows a group claim. An answer would ask for single claims instead.
             return
         answers = []
-        for claim in message.claims:
-            verdict, known = self.judge(sender, claim, message.owner, now_ns)
+        for claim, ours in zip(message.claims, outbid_by, strict=True):
+            verdict, known = self.judge(sender, claim, message.owner, now_ns, outbid_by=ours)
             answers.append(
                 ClaimAnswer(client=claim.client, claimed=claim.epoch, verdict=verdict, known=known)
             )
@@ -212,13 +211,20 @@ class Claims(FailoverComponent):
                 self._outbox.send(name, ReleaseRecords(versions=released))
 
     def judge(
-        self, sender: GatewayInstance, claim: ClientClaim, owner: GatewayName, now_ns: int
+        self,
+        sender: GatewayInstance,
+        claim: ClientClaim,
+        owner: GatewayName,
+        now_ns: int,
+        *,
+        outbid_by: Epoch | None,
     ) -> tuple[ClaimVerdict, Epoch]:
         """Return the verdict on one claim and the highest known epoch. If it is granted, yield to the
         claimant.
 
         Args:
             owner: the gateway that the claimant believes to be the client's dead owner.
+            outbid_by: the epoch of this gateway's group claim for the client, if that prevails.
         """
         owned = self._replicator.get(claim.client)
         if owned is not None:
@@ -236,8 +242,8 @@ class Claims(FailoverComponent):
             return ClaimVerdict.GRANTED, claim.epoch
         if record.epoch >= claim.epoch:
             return ClaimVerdict.OUTBID, record.epoch
-        if (ours := self.group_outbids(claim.client, claim.epoch)) is not None:
-            return ClaimVerdict.OUTBID, ours
+        if outbid_by is not None:
+            return ClaimVerdict.OUTBID, outbid_by
         context = self._contexts.detach(claim.client)
         if record.owner != sender.gateway and not (context is not None and context.attempt.released):
             if self._peers.is_alive(record.owner):

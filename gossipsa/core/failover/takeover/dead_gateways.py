@@ -14,17 +14,16 @@ Until then they serve a failover, or a restarted gossipsa that adopts its client
 from __future__ import annotations
 
 from collections import Counter, deque
-from collections.abc import Callable, Container, Iterator
+from collections.abc import Iterator
 from enum import Enum
 
 from gossipsa.core.failover.state.part import FailoverComponent, FailoverDependencies
 from gossipsa.core.failover.takeover.priority import PendingTakeovers, Sift, TakeoverPriority
+from gossipsa.core.failover.takeover.standing_by import StandingBy
 from gossipsa.core.model.effects import ProbeIke
 from gossipsa.core.model.ineligible_reasons import IneligibleReason, summarise
 from gossipsa.core.model.settings import TakeoverSettings
 from gossipsa.core.model.uplink import Uplink
-from gossipsa.core.model.wiring import Unwired
-from gossipsa.core.replication.packed_record import PackedRecord
 from gossipsa.core.timers import Timers, earliest
 from gossipsa.identifiers import ClientId, Epoch, GatewayName, IpAddress
 
@@ -61,12 +60,12 @@ class DeadGateways(FailoverComponent):
         shared: FailoverDependencies,
         *,
         turns: TakeoverPriority,
-        awaits_clients_of: Callable[[GatewayName], bool] = Unwired("DeadGateways.awaits_clients_of", False),
+        standing_by: StandingBy,
     ) -> None:
         super().__init__(shared)
         self._priority = turns
         self._uplink = shared.uplink
-        self._awaits_clients_of = awaits_clients_of
+        self._standing_by = standing_by
         self._gateways: dict[GatewayName, _DeadGateway] = {}
 
     def has_backlog(self, *, now_ns: int) -> bool:
@@ -83,16 +82,6 @@ class DeadGateways(FailoverComponent):
     def __iter__(self) -> Iterator[ClientId]:
         """Iterate over the dead gateways' clients whose takeovers have not begun."""
         return (client for dead in self._gateways.values() for client in dead.unbegun if client in self)
-
-    def unbegun_copies(self, *, but: Container[ClientId]) -> list[PackedRecord]:
-        """Return the copies whose takeovers have not begun, except those of the clients in `but`."""
-        peek = self._store.peek
-        return [
-            kept
-            for name, dead in self._gateways.items()
-            for client in dead.unbegun
-            if client not in but and (kept := peek(client)) is not None and kept.owner == name
-        ]
 
     def count_unbegun(self, begun: Counter[GatewayName]) -> int:
         """Count the takeovers that have not begun. `begun` has the number of running ones for each owner."""
@@ -151,11 +140,13 @@ class DeadGateways(FailoverComponent):
     def forget(self, name: GatewayName) -> None:
         """Stop tracking a gateway that is alive again, has restarted or has left."""
         self._gateways.pop(name, None)
+        self._contexts.unbegun.pop(name, None)
         self._isolation.forget(name)
 
     def forget_all(self) -> None:
         """Stop tracking all gateways."""
         self._gateways.clear()
+        self._contexts.unbegun.clear()
 
     def ike_answered(self, name: GatewayName, address: IpAddress, *, now_ns: int) -> bool:
         """Record an answer to a liveness probe. Return False if the gateway is not being tracked."""
@@ -209,7 +200,8 @@ class DeadGateways(FailoverComponent):
         Any gateway may also have taken over a client that this one has released.
         """
         has_any_of = self._store.has_any_of
-        return has_any_of(name) or self._awaits_clients_of(name) or has_any_of(self._me.gateway)
+        has_released = bool(self._shared.departures) or has_any_of(self._me.gateway)
+        return has_any_of(name) or self._standing_by.has_any_of(name) or has_released
 
     def _watch(self, name: GatewayName) -> None:
         addresses = self._peers.ike_addresses(name) or self._addresses_in_records(name)
@@ -217,6 +209,7 @@ class DeadGateways(FailoverComponent):
             IkeLiveness(name, addresses, settings=self._settings, uplink=self._uplink),
             PendingTakeovers(name, store=self._store, turns=self._priority),
         )
+        self._contexts.unbegun[name] = self._gateways[name].unbegun
 
     def _addresses_in_records(self, name: GatewayName) -> tuple[IpAddress, ...]:
         """Return a gateway's IKE addresses from its clients' records, for use if it has announced none."""
@@ -266,9 +259,9 @@ _DROPPED_AT_ONCE = 512
 class LeftGateways(FailoverComponent):
     """Drops the copies of a gateway that has left the mesh and does not return within `hold_ns`."""
 
-    def __init__(self, shared: FailoverDependencies, *, is_being_taken: Callable[[ClientId], bool]) -> None:
+    def __init__(self, shared: FailoverDependencies, *, dead_gateways: DeadGateways) -> None:
         super().__init__(shared)
-        self._is_being_taken = is_being_taken
+        self._dead_gateways = dead_gateways
         self._timers: Timers[GatewayName] = Timers()
         self._expired: deque[tuple[ClientId, Epoch]] = deque()
         """Expired copies that have not been dropped yet."""
@@ -296,7 +289,7 @@ class LeftGateways(FailoverComponent):
                 self._expired.append((client, kept.epoch))
         for _ in range(min(_DROPPED_AT_ONCE, len(self._expired))):
             client, epoch = self._expired.popleft()
-            if not self._is_being_taken(client):
+            if not self._contexts.is_being_taken(client) and client not in self._dead_gateways:
                 self._store.drop(client, epoch)
 
 

@@ -11,7 +11,7 @@ from collections.abc import Container, Mapping
 
 import msgspec
 
-from gossipsa.core.failover.keys.lifetimes import WATCHED_NS, KeyEnds
+from gossipsa.core.failover.keys.lifetimes import WATCHED_NS, Lifetimes
 from gossipsa.core.failover.keys.numbers import TakerNumbers
 from gossipsa.core.failover.state.attempt import Exposure, TakeoverAttempt
 from gossipsa.core.failover.state.client_context import ClientContext, Rival
@@ -32,7 +32,6 @@ from gossipsa.core.model.presumption import digest_of
 from gossipsa.core.model.record import ClientRecord
 from gossipsa.core.model.replication_messages import CounterUpdate
 from gossipsa.core.model.sent_request import SentRequest
-from gossipsa.core.model.wiring import Unwired
 from gossipsa.errors import CallerError
 from gossipsa.identifiers import ClientId, Endpoint, GatewayInstance
 from gossipsa.ipsec.lanes import NumberRange
@@ -47,23 +46,19 @@ sends above a request that may have been lost, and gossipsa fills that gap only 
 
 
 class Installs(FailoverComponent):
-    """Builds the effects that install and activate a client, and prepares its redirect.
-
-    Args:
-        forwarding: unused: a parameter of the released constructor.
-    """
+    """Builds the effects that install and activate a client, and prepares its redirect."""
 
     def __init__(
         self,
         shared: FailoverDependencies,
         *,
         numbers: TakerNumbers,
-        forwarding: object = None,
+        lifetimes: Lifetimes,
     ) -> None:
         super().__init__(shared)
         self._numbers = numbers
         self._ike_port = shared.settings.ike_port
-        self.key_ends: KeyEnds = Unwired("Installs.key_ends", {})
+        self._lifetimes = lifetimes
 
     def install(
         self,
@@ -186,7 +181,7 @@ class Installs(FailoverComponent):
                 SAs is rekeyed.
         """
         for child in state.children:
-            if (armed := self._contexts.armed_with_inbound_spi(child.inbound_spi)) is not None:
+            if (armed := self._shared.armed_by_inbound_spi.get(child.inbound_spi)) is not None:
                 self._contexts.detach(armed)
             for client, other in self._contexts.states_with_inbound_spi(child.inbound_spi):
                 if client != context.client and other.ike_sa.local.address == state.ike_sa.local.address:
@@ -309,7 +304,7 @@ class Installs(FailoverComponent):
     ) -> None:
         """Remember which SAs the driver is given for a takeover."""
         context.installed.install(state)
-        if ends := self.key_ends(record):
+        if ends := self._lifetimes.key_ends(record):
             self._deadlines.set(Due.EXPIRY, context, min(now_ns + WATCHED_NS, *ends.values()))
         self._contexts.note_inbound_spis(context, *(child.inbound_spi for child in state.children))
         context.attempt.record = record
@@ -320,7 +315,7 @@ class Installs(FailoverComponent):
         """Emit `InstallClient`. `state` is the record's state with the endpoints to use on this gateway."""
         attempt = context.attempt
         self.note_installed(context, record, state, now_ns)
-        ends = self.key_ends(record)
+        ends = self._lifetimes.key_ends(record)
         expired = context.installed.expired = frozenset(spi for spi in ends if ends[spi] <= now_ns)
         self._outbox.do(
             InstallClient(

@@ -12,16 +12,15 @@ The owner answers a keepalive with the addresses of the standbys.
 from __future__ import annotations
 
 from collections import OrderedDict
-from collections.abc import Callable, Iterable
 
+from gossipsa.core.failover.state.advertised_addresses import AdvertisedAddresses
 from gossipsa.core.model.effects import SendIke
 from gossipsa.core.model.inputs import PinholeKeepaliveReceived
 from gossipsa.core.model.outbox import Outbox
 from gossipsa.core.model.pinhole_datagrams import encode_answer
-from gossipsa.core.replication.owned_record import OwnedRecord
 from gossipsa.core.replication.replicator import Replicator
 from gossipsa.core.replication.store import RecordStore
-from gossipsa.identifiers import ClientId, Endpoint, IpAddress
+from gossipsa.identifiers import ClientId, Endpoint
 
 DOORS_MAX = 4
 """Pinholes per client."""
@@ -33,23 +32,19 @@ _AGENT_TIMEOUT_NS = 200_000_000_000
 
 
 class NatPinholes:
-    """The pinholes of all clients whose copies are on this gateway.
-
-    Args:
-        takers: returns the addresses from which standbys would redirect one of our own clients.
-    """
+    """The pinholes of all clients whose copies are on this gateway."""
 
     def __init__(
         self,
         *,
         store: RecordStore,
         replicator: Replicator,
-        takers: Callable[[OwnedRecord], Iterable[IpAddress]],
+        addresses: AdvertisedAddresses,
         outbox: Outbox,
     ) -> None:
         self._store = store
         self._replicator = replicator
-        self._standby_addresses = takers
+        self._addresses = addresses
         self._outbox = outbox
         self._pinholes: OrderedDict[ClientId, dict[Endpoint, int]] = OrderedDict()
         """The time of each pinhole's last keepalive. Clients are ordered by their latest, oldest first."""
@@ -119,6 +114,6 @@ class NatPinholes:
         self._own[client] = now_ns
         self._own.move_to_end(client)
         version = event.source.address.version
-        addresses = [address for address in self._standby_addresses(owned) if address.version == version]
+        addresses = [address for address in self._addresses.of_takers(owned) if address.version == version]
         answer = encode_answer(event.knock, addresses)
         self._outbox.do(SendIke(source=event.destination, destination=event.source, data=answer))

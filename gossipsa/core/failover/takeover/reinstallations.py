@@ -18,8 +18,6 @@ from gossipsa.core.failover.state.states import Event, State
 from gossipsa.core.model.effects import RemoveClient, Report
 from gossipsa.core.model.record import ClientRecord
 from gossipsa.core.model.replication_messages import RecordCopy
-from gossipsa.core.model.wiring import Unwired
-from gossipsa.identifiers import IpAddress
 from gossipsa.ipsec.security_association import ChildSa, ClientState
 
 
@@ -35,12 +33,10 @@ class Reinstallations(FailoverComponent):
     ) -> None:
         super().__init__(shared)
         self._numbers, self._before = numbers, before
-        self.is_stopping: Callable[[IpAddress], bool] = Unwired("Reinstallations.is_stopping", False)
-        """True for a service address whose planned move has begun."""
 
     def why_not_reinstall(self, context: ClientContext) -> str:
         """Return why an owned client may not be reinstalled now, or ""."""
-        if context.state is not State.OURS or self.is_stopping(context.ike_sa.local.address):
+        if context.state is not State.OURS or self._shared.address_stops.get(context.ike_sa.local.address):
             return "it is being moved"
         if context.is_contested or context.open_call or context.ended_call:
             return "another gateway may be serving it"

@@ -6,8 +6,7 @@ An unanswered takeover runs `_remove`, then `_hold`, then `retry_or_give_up`. Th
 
 from __future__ import annotations
 
-from collections.abc import Callable
-
+from gossipsa.core.failover.keys.lifetimes import Lifetimes
 from gossipsa.core.failover.state.attempt import TakeoverAttempt
 from gossipsa.core.failover.state.client_context import ClientContext
 from gossipsa.core.failover.state.part import FailoverComponent, FailoverDependencies
@@ -20,7 +19,6 @@ from gossipsa.core.failover.takeover.sleepers import Sleepers
 from gossipsa.core.model.failover_messages import OfferOutcome
 from gossipsa.core.model.record import ClientRecord
 from gossipsa.core.model.replication_messages import DropRecords, RecordVersion
-from gossipsa.core.model.wiring import Unwired
 
 _REFUSED_NS = 500_000_000
 """Delay before the first retry for a client of a service address whose installation failed, and
@@ -31,16 +29,18 @@ class TakeoverRetries(FailoverComponent):
     """The actions of the states `yielded`, `removing` and `held`."""
 
     def __init__(
-        self, shared: FailoverDependencies, *, priority: TakeoverPriority, installs: Installs
+        self,
+        shared: FailoverDependencies,
+        *,
+        priority: TakeoverPriority,
+        installs: Installs,
+        lifetimes: Lifetimes,
     ) -> None:
         super().__init__(shared)
         self._priority = priority
         self._installs = installs
         self._sleepers = Sleepers(shared)
-        self.abandoned_ns: Callable[[ClientRecord], int | None] = Unwired(
-            "TakeoverRetries.abandoned_ns", None
-        )
-        """Returns when the lifetimes of a silent client's SAs end its hold."""
+        self._lifetimes = lifetimes
 
         self._contexts.when_entered(State.YIELDED, self._yield)
         self._contexts.when_waited(State.YIELDED, self._yield_timed_out)
@@ -182,7 +182,7 @@ class TakeoverRetries(FailoverComponent):
     def _is_abandoned(self, context: ClientContext, now_ns: int) -> bool:
         """True for a silent client whose keys are long overdue."""
         record = self._store.get(context.client)
-        if record is None or (due_ns := self.abandoned_ns(record)) is None:
+        if record is None or (due_ns := self._lifetimes.abandoned_ns(record)) is None:
             return False
         return now_ns >= due_ns and self._why_not_retry(context, now_ns) is not Reason.OWNER_ALIVE
 

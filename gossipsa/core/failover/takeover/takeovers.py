@@ -13,6 +13,7 @@ from __future__ import annotations
 
 from collections.abc import Callable
 
+from gossipsa.core.failover.keys.lifetimes import Lifetimes
 from gossipsa.core.failover.keys.numbers import TakerNumbers
 from gossipsa.core.failover.state.attempt import TakeoverAttempt
 from gossipsa.core.failover.state.client_context import ClientContext
@@ -21,10 +22,12 @@ from gossipsa.core.failover.state.contact import may_contact
 from gossipsa.core.failover.state.part import FailoverComponent, FailoverDependencies
 from gossipsa.core.failover.state.redirect import SendRedirect, with_endpoints
 from gossipsa.core.failover.state.states import AWAITING_CLIENT, IN_TAKEOVER, INSTALLED, Event, State
+from gossipsa.core.failover.takeover.dead_gateways import DeadGateways
 from gossipsa.core.failover.takeover.installing import Installs
 from gossipsa.core.failover.takeover.late_rekeys import LateRekeys, spis_in_use
 from gossipsa.core.failover.takeover.pinholes import NatPinholes
 from gossipsa.core.failover.takeover.priority import FORMER_OWNER_WAIT_NS, TakeoverPriority
+from gossipsa.core.failover.takeover.redirected_owners import RedirectedOwners
 from gossipsa.core.failover.takeover.retries import TakeoverRetries
 from gossipsa.core.failover.takeover.serving import Reason, why_not_serve
 from gossipsa.core.failover.takeover.serving_facts import ClientFacts, Step
@@ -48,11 +51,7 @@ _FOLLOWED_NS = 1_500_000_000
 
 
 class Takeovers(FailoverComponent):
-    """Takes clients from a stored copy to service, a limited number at a time.
-
-    Args:
-        paused_until_ns: unused: a parameter of the released constructor.
-    """
+    """Takes clients from a stored copy to service, a limited number at a time."""
 
     def __init__(
         self,
@@ -60,27 +59,25 @@ class Takeovers(FailoverComponent):
         *,
         turns: TakeoverPriority,
         numbers: TakerNumbers,
-        calls_client_of: Callable[[GatewayInstance], None],
+        lifetimes: Lifetimes,
+        redirected_owners: RedirectedOwners,
         open_doors: NatPinholes,
-        is_vetoed: Callable[[GatewayName], bool] = Unwired("Takeovers.is_vetoed", False),
-        paused_until_ns: Callable[[GatewayName], int] = lambda _: 0,  # Released; `Isolation` replaces it.
+        dead_gateways: DeadGateways,
     ) -> None:
         super().__init__(shared)
         self._priority = turns
         self._numbers = numbers
-        self._before_redirect = calls_client_of
+        self._redirected_owners = redirected_owners
         self._pinholes = open_doors
-        self._is_vetoed = is_vetoed
-        self.installs = self._installs = Installs(shared, numbers=numbers)
+        self._dead_gateways = dead_gateways
+        self.installs = self._installs = Installs(shared, numbers=numbers, lifetimes=lifetimes)
         self._slots = TakeoverSlots(shared)
-        self.retries = TakeoverRetries(shared, priority=turns, installs=self._installs)
+        self.retries = TakeoverRetries(shared, priority=turns, installs=self._installs, lifetimes=lifetimes)
         self.late_rekeys = LateRekeys(shared, numbers=numbers)
         self.reinstallations = self.late_rekeys.reinstallations
         self.on_late_commit: Action = Unwired("Takeovers.on_late_commit", None)
         """Called after the commit of a client that had answered in a burst, or is presumed."""
         self.on_stand_by: Callable[[ClientRecord, int], None] = Unwired("Takeovers.on_stand_by", None)
-        self.is_departing: Callable[[ClientId], bool] = Unwired("Takeovers.is_departing", False)
-        """True while a copy made by `stand_by` must be kept."""
         self._deferred: dict[ClientId, ClientContext] = {}
         """Takeovers whose installation is deferred: see `call_quietly`."""
 
@@ -300,7 +297,7 @@ class Takeovers(FailoverComponent):
         """
         kept, until_ns = self._store.peek(context.client), 0
         if kept is not None and self._priority.is_left_to_replicas(kept):
-            if not self.is_departing(context.client):
+            if context.client not in self._shared.departures and context.client not in self._shared.entrusted:
                 self.drop_copy(context.client, kept.epoch, now_ns=now_ns)
                 return
             until_ns = now_ns + FORMER_OWNER_WAIT_NS
@@ -316,7 +313,7 @@ class Takeovers(FailoverComponent):
     def _may_be_served(self, kept: PackedRecord) -> bool:
         if self._advertised_addresses.is_address_here(kept.address):
             return False
-        return any(self._is_vetoed(holder.gateway) for holder in kept.replicas)
+        return any(self._dead_gateways.is_vetoed(holder.gateway) for holder in kept.replicas)
 
     def _install(self, context: ClientContext, now_ns: int) -> None:
         """Enter `installing`: check for clashes with other clients, and install the SAs or defer that."""
@@ -444,7 +441,7 @@ class Takeovers(FailoverComponent):
         attempt.redirect_began(now_ns)
         self._slots.redirected(context, now_ns)
         if not attempt.is_owner_aware and attempt.owner != self._me.gateway:
-            self._before_redirect(GatewayInstance(attempt.owner, attempt.base.boot))
+            self._redirected_owners.add(GatewayInstance(attempt.owner, attempt.base.boot))
         self._outbox.report("redirect-sent", client=context.client, gateway=attempt.owner)
         self._send_redirect(context, now_ns)
 

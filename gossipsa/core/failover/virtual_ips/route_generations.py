@@ -11,15 +11,13 @@ to other users. So a new client also starts above all earlier holders of its ser
 from __future__ import annotations
 
 from collections import OrderedDict
-from collections.abc import Callable, Iterable
+from collections.abc import Iterable
 
 from gossipsa.core.failover.state.client_context import ClientContext
 from gossipsa.core.failover.state.part import FailoverComponent, FailoverDependencies
 from gossipsa.core.model.effects import RouteClient
 from gossipsa.core.model.record import ClientRecord
-from gossipsa.core.model.wiring import Unwired
 from gossipsa.core.replication.peer_index import peer_keys
-from gossipsa.identifiers import IpAddress
 
 REMEMBERED_NS = 600_000_000_000
 """How long after a move a former owner's route may still exist. BGP hold times are 90 to 240 s."""
@@ -38,7 +36,6 @@ class RouteGenerations(FailoverComponent):
 
     def __init__(self, shared: FailoverDependencies) -> None:
         super().__init__(shared)
-        self.floor_at: Callable[[IpAddress], int] = Unwired("RouteGenerations.floor_at", 0)
         self._recent: OrderedDict[bytes, tuple[int, int]] = OrderedDict()
         """Generation and time of recent moves by peer key, oldest first. They outlive the records."""
 
@@ -69,7 +66,7 @@ class RouteGenerations(FailoverComponent):
         ]
         generations += [other.route_generation + 1 for other in others]
         if case.record.epoch.counter == 1:
-            generations.append(self.floor_at(case.ike_sa.local.address))
+            generations.append(self._advertised_addresses.route_floor(case.ike_sa.local.address))
         self.raise_to(case, max(generations, default=0))
         self.note(case.record, now_ns=now_ns)
 

@@ -38,10 +38,8 @@ class Owner:
 
     def __init__(self, *, ike=NEVER, child=NEVER, at_s=10, is_dated=True, seed=1, clients=1, **taken):
         self.shared = shared = make_shared(ME, peers=AllLive())
-        self.ages, self.is_lacking, self.now_s = SaAges(shared), False, at_s
-        self.lifetimes = Lifetimes(
-            shared, ages=self.ages, ids=UsedMessageIds(shared), is_lacking=lambda _: self.is_lacking
-        )
+        self.ages, self.now_s = SaAges(shared), at_s
+        self.lifetimes = Lifetimes(shared, ages=self.ages, ids=UsedMessageIds(shared))
         self.contexts, self.effects = [], []
         for number in range(clients):
             state = make_client_state(Random(seed + number))
@@ -120,9 +118,9 @@ def test_overdue_rekey_gets_its_chance_before_the_hard_lifetime_applies():
 
 def test_timers_wait_for_the_import_and_for_a_hung_ike_daemon():
     owner = Owner(child=Lifetime(100, 0, 110))
-    owner.is_lacking = True
+    owner.shared.cases.kernel_only.update(owner.shared.replicator.clients())
     assert owner.run(200) == [(DiscardKey, 110)]
-    owner.is_lacking = False
+    owner.shared.cases.kernel_only.clear()
     owner.shared.ike_daemon.stopped(is_hung=True)
     assert not owner.run(300)
     owner.shared.ike_daemon.started()

@@ -10,6 +10,7 @@ from gossipsa.core.failover.keys import lane_sharing as _lane_sharing
 from gossipsa.core.failover.keys.lane_sharing import LaneSharing
 from gossipsa.core.failover.keys.numbers import RaisedCeilings, TakerNumbers
 from gossipsa.core.failover.keys.paced_rekeys import REKEY_OVERDUE_NS, REKEY_REQUESTS_MAX, PacedRekeys
+from gossipsa.core.failover.message_ids.used_message_ids import UsedMessageIds
 from gossipsa.core.model.effects import ActivateClient, MoveNumbers, RekeyChild
 from gossipsa.core.model.inputs import ClientChanged, NumbersSpent, PacketLimitReached
 from gossipsa.core.model.presumption import Presumption
@@ -42,7 +43,7 @@ def owner():
 def sharing_of(owner):
     """Return the owner's `LaneSharing`, after it has given all lanes away."""
     owner.ledger.share(KEY, LANE_COUNT)
-    return LaneSharing(owner, rekeys=PacedRekeys(owner))
+    return LaneSharing(owner, rekeys=PacedRekeys(owner, ids=UsedMessageIds(owner)))
 
 
 @pytest.mark.parametrize(
@@ -228,7 +229,7 @@ def test_rekey_of_a_sleeping_client_is_put_off_but_not_forgotten(is_asleep):
 @pytest.mark.parametrize("is_scheduled", [False, True])
 def test_presumed_client_gets_no_rekey_and_is_asked_only_if_numbers_are_short(is_scheduled, lacks_numbers):
     (rekeys, context), asked = rekeys_after_takeover(), []
-    rekeys.ask_presumed = lambda each, _: asked.append(each)
+    rekeys._ids.confirm_presumed = lambda each, **_: asked.append(each)
     owned, spi = context.owned, context.record.keys[0].outbound_spi
     owned.record = replace(owned.record, presumed=Presumption(OWNER, owned.record.epoch, 1, b""))
     if lacks_numbers == "owner":

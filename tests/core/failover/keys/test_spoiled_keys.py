@@ -19,11 +19,10 @@ SPI = STATE.children[0].outbound_spi
 def after(readings):
     """Each reading is normal (-), shows the counter behind (b), or does so during an import (i)."""
     shared, rekeyed, blocked = make_shared(GatewayInstance("a", b"a" * 16), peers=AllLive()), [], []
-    context, reading = shared.cases.create(CLIENT, STATE), "-"
-    keys = SpoiledKeys(
-        shared, is_lacking=lambda _: reading == "i", replace_keys=lambda c, _: rekeyed.append(c)
-    )
+    context = shared.cases.create(CLIENT, STATE)
+    keys = SpoiledKeys(shared, replace_keys=lambda c, _: rekeyed.append(c))
     for reading in readings:
+        shared.cases.kernel_only = {CLIENT} if reading == "i" else set()
         set_back = frozenset(() if reading == "-" else {(CLIENT, SPI)})
         blocked = list(keys.observed(EspObserved(accepted=frozenset(), set_back=set_back), 0))
     return shared, context, keys, rekeyed, blocked

@@ -87,9 +87,9 @@ class Owner:
         self.outbox, self.replicator = shared.outbox, shared.replicator
         self.cases, self.deadlines = shared.cases, shared.cases.deadlines
         self.announcer = Announcer(shared)
-        self.rekeys = PacedRekeys(shared)
-        self.removals = Removals(shared)
         self.used_message_ids = UsedMessageIds(shared)
+        self.rekeys = PacedRekeys(shared, ids=self.used_message_ids)
+        self.removals = Removals(shared)
         self.ike_windows = MessageIdSync(shared, used_message_ids=self.used_message_ids)
         self.spis = state.ike_sa.spis
         self.conflicts = Conflicts(

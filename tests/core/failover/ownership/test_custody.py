@@ -114,7 +114,7 @@ def test_takeover_that_has_not_tried_the_client_entrusts_nothing():
 def test_entrusted_copy_is_taken_over_until_its_time_is_up(remaining_s, kept_s):
     gateway = OneGateway()
     assert entrust(gateway, remaining_s=remaining_s)
-    assert gateway.takeovers.is_departing(CLIENT)
+    assert CLIENT in gateway.shared.entrusted
     review(gateway, kept_s - 1)
     assert gateway.cases.single_takeover(CLIENT).attempt.released
     review(gateway, kept_s)

@@ -74,7 +74,7 @@ def test_drain_waits_until_the_successor_has_imported_the_client():
     assert CLIENT in gateway.lane_sharing._held_back
     answer(gateway, REPLICA, imported=ASKED * 2)
     assert not gateway.departures.is_unconfirmed(CLIENT)
-    assert not gateway.departures.has_any_at(ADDRESS)
+    assert not gateway.shared.departures.has_any_at(ADDRESS)
     assert CLIENT not in gateway.lane_sharing._held_back
     assert not review(gateway)
     assert gateway.departures.next_deadline_ns() is None
@@ -82,13 +82,13 @@ def test_drain_waits_until_the_successor_has_imported_the_client():
 
 def test_only_the_successor_itself_can_say_that_the_session_is_over():
     gateway = released()
-    gateway.departures.succeeded(CLIENT, Rival(SPARE.gateway, Epoch(3, SPARE.boot)))
+    gateway.shared.departures.succeeded(CLIENT, Rival(SPARE.gateway, Epoch(3, SPARE.boot)))
     for other in (REPLICA, OWNER, gateway.peers.restart(SPARE)):
         answer(gateway, other, unknown=ASKED)
-    assert gateway.departures.has(CLIENT)
+    assert CLIENT in gateway.shared.departures
     assert CLIENT in gateway.store
     answer(gateway, SPARE, unknown=ASKED)
-    assert not gateway.departures
+    assert not gateway.shared.departures
 
 
 @pytest.mark.parametrize(("counter", "is_released"), [(1, True), (3, False)])
@@ -102,7 +102,7 @@ def test_only_a_later_owners_announcement_ends_a_release(counter, is_released):
 def test_earlier_owner_is_no_successor():
     gateway = released()
     for client in (CLIENT, OTHER):
-        gateway.departures.succeeded(client, Rival(SPARE.gateway, Epoch(1, SPARE.boot)))
+        gateway.shared.departures.succeeded(client, Rival(SPARE.gateway, Epoch(1, SPARE.boot)))
     assert set(review(gateway)) == {REPLICA, OWNER}
     assert gateway.departures.has_unconfirmed()
 
@@ -112,9 +112,9 @@ def test_record_is_kept_for_a_limited_time():
     assert review(gateway)
     assert gateway.departures.has_unconfirmed()
     review(gateway, 3_599)
-    assert gateway.departures
+    assert gateway.shared.departures
     review(gateway, 3_600)
-    assert not gateway.departures
+    assert not gateway.shared.departures
 
 
 def test_departure_ends_when_the_client_is_back():
@@ -122,7 +122,7 @@ def test_departure_ends_when_the_client_is_back():
     gateway.own()
     assert not gateway.departures.has_unconfirmed()
     review(gateway)
-    assert not gateway.departures
+    assert not gateway.shared.departures
 
 
 @pytest.mark.parametrize("lose", [KnownMembers.fail, KnownMembers.restart])
@@ -136,7 +136,7 @@ def test_record_of_a_lost_successor_returns_with_the_last_counters(lose):
     assert gateway.store.get(CLIENT) == OURS.with_counters(counters)
     assert gateway.coordinator.state_of(CLIENT) is State.WAITING
     gateway.departures.end_all()
-    assert not gateway.departures.has_any_at(ADDRESS)
+    assert not gateway.shared.departures.has_any_at(ADDRESS)
 
 
 def test_suspected_successor_keeps_the_client():
@@ -200,7 +200,7 @@ def test_last_copy_is_dropped_once_all_replicas_have_dropped_theirs():
         answer(gateway, each, unknown=ASKED)
     assert CLIENT not in gateway.store
     review(gateway)
-    assert not gateway.departures
+    assert not gateway.shared.departures
 
 
 @pytest.mark.parametrize("replicas", [(), (REPLICA,)])

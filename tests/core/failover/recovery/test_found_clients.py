@@ -8,10 +8,15 @@ import msgspec
 import pytest
 
 from gossipsa.core.failover.coordinator import Coordinator
+from gossipsa.core.failover.keys.lifetimes import Lifetimes
 from gossipsa.core.failover.ownership.conflict import FRESH_NS, PATIENCE_NS
 from gossipsa.core.failover.ownership.connections import Connections
 from gossipsa.core.failover.ownership.own_clients import OwnClients
+from gossipsa.core.failover.protection.eligibility import Eligibility
 from gossipsa.core.failover.takeover.pinholes import NatPinholes
+from gossipsa.core.failover.takeover.redirected_owners import RedirectedOwners
+from gossipsa.core.failover.takeover.standing_by import StandingBy
+from gossipsa.core.failover.virtual_ips.address_book import AddressBook
 from gossipsa.core.model.failover_messages import Ownership
 from gossipsa.core.model.replication_messages import RecordVersion
 from gossipsa.identifiers import ClientId
@@ -38,11 +43,14 @@ def test_client_is_heard_by_child_sas_that_it_made_and_not_by_those_it_was_asked
     coordinator = Coordinator(
         shared,
         announcer=owner.announcer,
-        calls_client_of=lambda _: None,
+        redirected_owners=RedirectedOwners(outbox=owner.outbox, earlier=()),
+        standing_by=StandingBy(),
+        lifetimes=Lifetimes(shared, ages=owner.rekeys.keys.dates, ids=owner.used_message_ids),
+        eligibility=Eligibility(shared),
         open_doors=NatPinholes(
             store=shared.store,
             replicator=owner.replicator,
-            takers=shared.told_addresses.of_takers,
+            addresses=shared.told_addresses,
             outbox=owner.outbox,
         ),
     )
@@ -51,7 +59,7 @@ def test_client_is_heard_by_child_sas_that_it_made_and_not_by_those_it_was_asked
         coordinator=coordinator,
         conflicts=conflicts,
         connections=Connections(shared, takeovers=coordinator.takeovers, conflicts=conflicts),
-        leased=lambda _: None,
+        address_book=AddressBook(shared),
     )
     client, state = ClientId(bytes([2]) * 16), make_client_state(Random(2), message_id_initiator=asked)
     own.changed(client, msgspec.structs.replace(state, children=()), now_ns=SPOKE_NS)

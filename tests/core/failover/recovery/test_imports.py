@@ -1,6 +1,7 @@
 """A new owner reports only what its charon has, and passes on what charon refuses (rule R15)."""
 
 import pytest
+from msgspec.structs import replace
 
 from gossipsa.core.failover.state.states import State
 from gossipsa.core.model.failover_messages import AskImports, TellImports
@@ -48,10 +49,10 @@ def test_client_in_the_kernel_is_reported_only_after_its_import():
     gateway.own()
     gateway.imports.awaited([CLIENT])
     assert ask(gateway) is None
-    assert gateway.imports.lacks_any(ADDRESS, OWNER.gateway)
+    assert gateway.moving_clients.lacks_any(ADDRESS, OWNER.gateway)
     gateway.imports.imported(CLIENT)
     assert ask(gateway) == TellImports(imported=ASKED, unknown=())
-    assert not gateway.imports.lacks_any(ADDRESS, OWNER.gateway)
+    assert not gateway.moving_clients.lacks_any(ADDRESS, OWNER.gateway)
     assert ask(gateway, (RecordVersion.of(record_of(counter=3)),)) is None
 
 
@@ -92,8 +93,8 @@ def test_client_is_unknown_only_if_no_record_can_turn_up(change):
 def test_move_of_an_address_is_unfinished_while_a_copy_waits():
     gateway = settled()
     gateway.keep(record_of())
-    assert gateway.imports.is_lacking(CLIENT)
-    assert [gateway.imports.lacks_any(each, OWNER.gateway) for each in (ADDRESS, ADDRESS + 1)] == [
+    assert gateway.cases.is_lacking(CLIENT)
+    assert [gateway.moving_clients.lacks_any(each, OWNER.gateway) for each in (ADDRESS, ADDRESS + 1)] == [
         True,
         False,
     ]
@@ -147,10 +148,10 @@ def test_refusal_is_remembered_until_an_import_succeeds():
     context = gateway.own()
     fail(gateway, context)
     gateway.imports.removed(CLIENT)
-    assert gateway.imports.was_refused(CLIENT)
+    assert CLIENT in gateway.cases.refused_imports
     assert not gateway.imports.is_failing(context)
     gateway.imports.imported(CLIENT)
-    assert not gateway.imports.was_refused(CLIENT)
+    assert CLIENT not in gateway.cases.refused_imports
 
 
 @pytest.mark.parametrize("obstacle", ["", "too early", "copy in flight", "no charon"])
@@ -178,7 +179,11 @@ def test_client_is_told_to_reconnect_only_after_a_minute():
 @pytest.mark.parametrize("served_at", [None, ADDRESS, ADDRESS + 1])
 def test_address_moves_on_only_if_charon_has_no_client_of_its_group(served_at):
     gateway, given = settled("lan"), []
-    gateway.imports._members = AddressSettings(groups=((ADDRESS, ADDRESS + 1),)).members
+    settings = replace(
+        gateway.settings,
+        addresses=AddressSettings(own=(ADDRESS,), groups=((ADDRESS, ADDRESS + 1),)),
+    )
+    gateway.imports._shared = replace(gateway.shared, settings=settings)
     gateway.imports._give_address_away = lambda address, _: given.append(address)
     context = gateway.own(copies=(REPLICA,))
     fail(gateway, context)
@@ -228,4 +233,4 @@ def test_oldest_refusal_is_forgotten_first(monkeypatch):
     gateway = settled()
     for record in (record_of(ME), record_of(ME, client=OTHER, state=state_of(2))):
         fail(gateway, gateway.own(record))
-    assert [gateway.imports.was_refused(each) for each in (CLIENT, OTHER)] == [False, True]
+    assert [each in gateway.cases.refused_imports for each in (CLIENT, OTHER)] == [False, True]

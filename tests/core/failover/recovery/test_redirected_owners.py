@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from gossipsa.core.failover.recovery.redirected_owners import RedirectedOwners
+from gossipsa.core.failover.takeover.redirected_owners import RedirectedOwners
 from gossipsa.core.model.effects import RememberCalledOwners
 from gossipsa.core.model.failover_messages import TellOfCalls
 from gossipsa.core.model.outbox import Outbox

@@ -8,7 +8,11 @@ from random import Random
 import msgspec
 import pytest
 
+from gossipsa.core.failover.ends.ended_sessions import EndedSessions
+from gossipsa.core.failover.ends.farewells import Farewells
+from gossipsa.core.failover.keys.lane_sharing import LaneSharing
 from gossipsa.core.failover.ownership.conflict import PATIENCE_NS
+from gossipsa.core.failover.recovery.departures import Departures
 from gossipsa.core.failover.state.attempt import TakeoverAttempt
 from gossipsa.core.failover.state.client_context import ClientContext
 from gossipsa.core.failover.state.move import Rival
@@ -68,8 +72,18 @@ class Move:
         shared = msgspec.structs.replace(self.owner.shared, peers=peers or AllLive())
         parts = {"conflicts": self.owner.conflicts, "used_message_ids": self.owner.used_message_ids}
         self.calls_back = Reclaim(shared, ceilings=self, **parts)
+        departures = Departures(shared, takeovers=None, lanes=LaneSharing(shared, rekeys=self.owner.rekeys))
+        ends = EndedSessions(
+            shared, takeovers=None, conflicts=self.owner.conflicts, farewells=Farewells(shared), removed=None
+        )
         self.handovers = Handovers(
-            shared, removals=self.owner.removals, calls_back=self.calls_back, freezes=self.freezes, **parts
+            shared,
+            removals=self.owner.removals,
+            calls_back=self.calls_back,
+            freezes=self.freezes,
+            departures=departures,
+            ended_sessions=ends,
+            **parts,
         )
         self.replicator = self.owner.replicator
         self.replicator.place(((TARGET,),) * SHARD_COUNT, alive=(TARGET,))

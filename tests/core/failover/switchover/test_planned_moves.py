@@ -38,7 +38,7 @@ class OnlyLast:
 def test_clients_that_can_be_moved_are_found_behind_many_that_cannot() -> None:
     handovers, peers = OnlyLast(), Present()
     shared = make_shared(OWNER, peers=peers, replicator=settled(*range(CLIENTS)).owner)
-    moves = PlannedMoves(shared, handovers=handovers)
+    moves = PlannedMoves(shared, handovers=handovers, last_resort=None, departures=None)
     moves.drain(draining=True, now_ns=0)
     for _ in range(3):
         asked = handovers.asked

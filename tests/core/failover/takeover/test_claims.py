@@ -8,6 +8,7 @@ from gossipsa.core.failover.state.states import Event, State
 from gossipsa.core.failover.takeover import claims as module
 from gossipsa.core.failover.takeover.dead_gateways import DeadGateways
 from gossipsa.core.failover.takeover.priority import TakeoverPriority
+from gossipsa.core.failover.takeover.standing_by import StandingBy
 from gossipsa.core.model.failover_messages import AnswerClaims, Claim, ClaimAnswer, ClaimVerdict
 from gossipsa.identifiers import BootId, GatewayInstance, GatewayName
 from tests.core.failover.ownership.test_conflict import CLIENT, ME, OTHER, RIVAL, AllLive
@@ -27,9 +28,9 @@ def test_silent_holder_is_awaited_no_longer_than_one_that_is_at_work(monkeypatch
     )
     cases.fire(case, Event.TURN_CAME, now_ns=0)
     cases.wait(case, until_ns=SECOND)
-    dead_gateways = DeadGateways(shared, turns=TakeoverPriority(shared))
+    dead_gateways = DeadGateways(shared, turns=TakeoverPriority(shared), standing_by=StandingBy())
     claims = module.Claims(shared, numbers=TakerNumbers(shared), dead_gateways=dead_gateways)
-    claims.hear_claim(BUSY, Claim(owner=OTHER, claims=()), now_ns=0)
+    claims.hear_claim(BUSY, Claim(owner=OTHER, claims=()), outbid_by=(), now_ns=0)
     cases.deadlines.tick(now_ns=SECOND)
     assert case.state is State.CLAIMING
     granted = ClaimAnswer(client=CLIENT, claimed=epoch, verdict=ClaimVerdict.GRANTED, known=epoch)
@@ -47,7 +48,7 @@ def test_silent_replica_is_awaited_longer_once_the_standbys_take_turns(held_unti
     case = cases.begin_takeover(CLIENT, attempt, now_ns=0)
     cases.fire(case, Event.TURN_CAME, now_ns=0)
     cases.wait(case, until_ns=SECOND)
-    dead_gateways = DeadGateways(shared, turns=TakeoverPriority(shared))
+    dead_gateways = DeadGateways(shared, turns=TakeoverPriority(shared), standing_by=StandingBy())
     module.Claims(shared, numbers=TakerNumbers(shared), dead_gateways=dead_gateways)
     for now_s in range(1, waits_s + 1):
         assert case.state is State.CLAIMING

@@ -9,6 +9,7 @@ import pytest
 
 from gossipsa.core.failover.takeover.dead_gateways import DeadGateways
 from gossipsa.core.failover.takeover.priority import TakeoverPriority
+from gossipsa.core.failover.takeover.standing_by import StandingBy
 from gossipsa.core.model.effects import ProbeIke, Report
 from gossipsa.core.model.ineligible_reasons import IneligibleReason
 from gossipsa.core.model.record import ClientRecord
@@ -47,7 +48,7 @@ class Taker:
                 replicas=(ME,),
             )
             self.store.put(RecordCopy(record=record))
-        self.dead = DeadGateways(shared, turns=TakeoverPriority(shared))
+        self.dead = DeadGateways(shared, turns=TakeoverPriority(shared), standing_by=StandingBy())
         self.dead.failed(OWNER.gateway)
 
     def begun(self, *, answers: bool, at: IpAddress = GATEWAY.address) -> int:

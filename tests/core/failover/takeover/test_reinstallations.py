@@ -34,7 +34,9 @@ OBSTACLES = {
     "ended": lambda shared, *_: shared.ended.add(SessionEnd(CLIENT, EndKind.ORDERED)),
     "unknown keys": lambda shared, *_: shared.replicator.change(CLIENT, UNKNOWN_KEYS),
     "no IKE daemon": lambda shared, *_: shared.ike_daemon.stopped(),
-    "planned move": lambda _, part, __: setattr(part, "is_stopping", lambda _: True),
+    "planned move": lambda shared, _, context: shared.address_stops.advance(
+        context.ike_sa.local.address, OTHER, now_ns=0
+    ),
     "contest": lambda _, __, context: context.whereabouts.contest_with(Rival("b", context.record.epoch), 0),
     "redirected": lambda _, __, context: setattr(context, "open_call", ForeignRedirect(OTHER, 0)),
 }
@@ -45,7 +47,6 @@ OBSTACLES = {
 def test_obstacle_leaves_the_client_as_it_is(obstacle, way):
     shared = make_shared(GatewayInstance("a", b"a" * 16), peers=AllLive())
     part = Reinstallations(shared, numbers=TakerNumbers(shared), before=lambda _: None)
-    part.is_stopping = lambda _: False
     context, is_free = shared.cases.create(CLIENT, STATE), obstacle == "none"
     OBSTACLES[obstacle](shared, part, context)
     assert WAYS[way](part, context) == is_free

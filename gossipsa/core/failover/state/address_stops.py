@@ -17,7 +17,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from dataclasses import dataclass, field
 
-from gossipsa.core.failover.switchover.exchanges import Exchanges
+from gossipsa.core.failover.state.exchanges import Exchanges
 from gossipsa.core.model.inputs import IkeFrozen
 from gossipsa.core.model.record import ClientRecord
 from gossipsa.core.model.sent_request import SentRequest
