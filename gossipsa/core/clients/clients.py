@@ -1,8 +1,8 @@
 """The entry point for all that a gateway does for clients: replication, takeovers and planned moves.
 
 The work is done by the parts that `parts.py` constructs. They get timers, end-of-run work and membership
-changes through `part_table.py`, inputs through `input_router.py`, and other gateways' messages through
-`message_router.py`.
+changes through `part_table.py`, inputs through `input_router.py`, other gateways' messages through
+`message_router.py`, and the notifications of lower layers through `notification_router.py`.
 """
 
 from __future__ import annotations

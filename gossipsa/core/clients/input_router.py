@@ -27,7 +27,6 @@ from gossipsa.core.model.inputs import (
     RekeyTimesListed,
     TerminationsFound,
 )
-from gossipsa.identifiers import ClientId
 from gossipsa.ikev2.authenticity import is_authentic
 from gossipsa.ikev2.errors import IkeMessageError
 from gossipsa.ikev2.message import peek_header
@@ -43,8 +42,6 @@ class InputRouter:
 
     def __init__(self, parts: Parts) -> None:
         self._parts = parts
-        parts.activation_retries.on_active = self._imported_from_record
-        parts.stalled_deletions.settle = self._deleted_after_stall
 
     def handle(self, event: inputs.Input, *, now_ns: int) -> None:
         """Pass one input to the parts that it concerns."""
@@ -118,7 +115,7 @@ class InputRouter:
                 parts.coordinator.activated(client, epoch, now_ns=now_ns)
                 if (ours := parts.cases.ours(client)) is not None:
                     parts.used_message_ids.skipped(ours, is_applied=True, now_ns=now_ns)
-                self._imported_from_record(client, now_ns)
+                parts.notifications.client_activated(client, now_ns)
                 if event.is_kernel_only:
                     parts.imports.awaited((client,))
                 else:
@@ -126,7 +123,8 @@ class InputRouter:
                     parts.lifetimes.activated(client, now_ns)
             case RekeyTimesListed():
                 parts.rekeys.keys.rekey_times = event.seconds
-                parts.lifetimes.listed(event, now_ns=now_ns)
+                if parts.lifetimes.listed(event, now_ns=now_ns):
+                    parts.arming.review_all()
                 parts.takeovers.late_rekeys.encapsulating = event.encapsulating
             case TerminationsFound():
                 parts.ike_daemon.found_terminations(event.ike_sas)
@@ -165,7 +163,7 @@ class InputRouter:
                 parts.imports.imported(client)
                 if (ours := parts.cases.ours(client)) is not None:
                     parts.imported(ours, now_ns)
-                self._imported_from_record(client, now_ns)
+                parts.notifications.client_activated(client, now_ns)
             case inputs.ClientLost(client=client, epoch=epoch, reason=reason):
                 parts.outbox.report("client-lost", client=client, detail=reason)
                 if (ours := parts.cases.ours(client)) is not None and ours.record.epoch == epoch:
@@ -319,27 +317,21 @@ class InputRouter:
         parts.own_clients.deleted(client, _STOPPED if is_stopping else why)
         parts.imports.removed(client)
 
-    def _deleted_after_stall(self, event: inputs.ClientDeleted, is_alive: bool, now_ns: int) -> None:
-        if is_alive and (ours := self._parts.cases.ours(event.client)) is not None:
-            self._parts.replicator.note_sent_by_others(ours.client, ceilings_after_takeover(ours.record))
-            self._parts.adoption.release(ours)
-        else:
-            self._deleted(event, now_ns)
+    def settle_stalled_deletions(self, *, now_ns: int) -> None:
+        """Handle the deletions that were held back after a stall. A client that is alive is released."""
+        parts = self._parts
+        for event, is_alive in parts.stalled_deletions.take_due(now_ns=now_ns):
+            if is_alive and (ours := parts.cases.ours(event.client)) is not None:
+                parts.replicator.note_sent_by_others(ours.client, ceilings_after_takeover(ours.record))
+                parts.adoption.release(ours)
+            else:
+                self._deleted(event, now_ns)
 
     def _keepalive_received(self, event: PinholeKeepaliveReceived, now_ns: int) -> None:
         parts = self._parts
         client = parts.pinholes.hear(event, now_ns=now_ns)
         if client is not None:
             parts.takeovers.door_opened(client, event.source, now_ns=now_ns)
-
-    def _imported_from_record(self, client: ClientId, now_ns: int) -> None:
-        """Track message IDs and rekey, now that the IKE daemon has imported a client from its record."""
-        parts = self._parts
-        case = parts.cases.ours(client)
-        if case is not None:
-            case.installed.activated()
-            parts.message_id_sync.has(case, now_ns=now_ns)
-            parts.replace_keys(case, now_ns)
 
     def _ike_received(self, event: inputs.IkeReceived, now_ns: int) -> None:
         """Pass on an IKE message. It matters only if its client is being moved, or should be."""
@@ -354,7 +346,7 @@ class InputRouter:
         parts.service_addresses.paths.hear(header, data, source=source, destination=event.destination)
         to = event.destination.address
         for answered in parts.coordinator.ike_received(header, data, source, to=to, now_ns=now_ns):
-            parts.committed(answered, now_ns)
+            parts.notifications.client_committed(answered, now_ns)
         if not header.is_response and parts.cases.has_takeovers:
             # The request may just have started the test of its own path, which not every client answers.
             parts.service_addresses.paths.hear_packet(source=source, destination=event.destination)

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from functools import partial
 
+from gossipsa.core.clients.input_router import InputRouter
 from gossipsa.core.clients.parts import Parts
 from gossipsa.core.clients.scheduler import ChangedMember, Entry, Membership, Priority, Scheduler, Step
 from gossipsa.core.model.effects import (
@@ -121,7 +122,7 @@ def schedule_parts(p: Parts) -> Scheduler:
         Entry(p.confirmations, {Step.TIMER: p.confirmations.tick}, priority=Priority.AFTER_IMPORTS),
         Entry(p.rekeys, {Step.TIMER: p.rekeys.tick}, priority=Priority.AFTER_IMPORTS),
         Entry(p.lifetimes, {Step.TIMER: p.lifetimes.tick}, priority=Priority.AFTER_TRAFFIC),
-        Entry(p.stalled_deletions, {Step.TIMER: p.stalled_deletions.tick}),
+        Entry(p.stalled_deletions, {Step.TIMER: InputRouter(p).settle_stalled_deletions}),
         Entry(p.custody, {Step.EVERY_SECOND: p.custody.review}),
         Entry(p.connections, {Step.TIMER: p.connections.tick}),
         Entry(p.reconnections, {Step.TIMER: p.reconnections.tick}),

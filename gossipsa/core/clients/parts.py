@@ -1,18 +1,19 @@
-"""Constructs the parts of the core that deal with clients, and connects them to each other.
+"""Constructs the parts of the core that deal with clients.
 
-A new part is created here and gets one entry in `part_table.py`.
+A part gets the parts that it calls as arguments, so each is constructed after those. A new part is created
+here and gets one entry in `part_table.py`.
 """
 
 from __future__ import annotations
 
 from collections.abc import Callable
-from functools import partial
 from random import Random
 
 from gossipsa.core.addresses.moving_clients import MovingClients
 from gossipsa.core.addresses.service_addresses import ServiceAddresses
 from gossipsa.core.clients.attaching import Attaching
 from gossipsa.core.clients.joint_rules import JointRules
+from gossipsa.core.clients.notification_router import NotificationRouter
 from gossipsa.core.clients.ownership_changes import OwnershipChanges
 from gossipsa.core.conntrack.replication import FlowReplication
 from gossipsa.core.failover.coordinator import Coordinator
@@ -71,7 +72,6 @@ from gossipsa.core.failover.virtual_ips.unused_routes import UnusedRoutes
 from gossipsa.core.model.ike_daemon import IkeDaemon
 from gossipsa.core.model.members import Members
 from gossipsa.core.model.outbox import Outbox
-from gossipsa.core.model.record import ClientRecord
 from gossipsa.core.model.settings import GatewaySettings
 from gossipsa.core.model.uplink import Uplink
 from gossipsa.core.replication.anti_entropy import RecordAntiEntropy
@@ -108,6 +108,10 @@ class Parts:
         called_owners: tuple[GatewayInstance, ...],
     ) -> None:
         self.members = peers
+        notifications = self.notifications = NotificationRouter(self)
+        ledger.before_loss = notifications.losing_lanes
+        store.on_change, store.on_amendment = notifications.copy_changed, notifications.copy_amended
+        store.on_counters = notifications.counters_changed
         self.store = store
         self.replicator = replicator
         self.outbox = outbox
@@ -116,7 +120,7 @@ class Parts:
         self.backlog = Backlog()
         self.uplink = Uplink()
         self.ike_daemon = IkeDaemon()
-        self.cases = ClientContexts(replicator)
+        self.cases = ClientContexts(replicator, notifications)
         self.attaching = Attaching(replicator, outbox)
         self.ownership_changes = OwnershipChanges(replicator, self.cases, outbox)
         self.anti_entropy = RecordAntiEntropy(
@@ -163,6 +167,7 @@ class Parts:
             ledger=ledger,
             told_addresses=told_addresses,
             notices=Notices(peers=peers, outbox=outbox),
+            notifications=notifications,
             backlog=self.backlog,
             exchanges=self.freezes.exchanges,
             address_stops=self.freezes.stops,
@@ -202,7 +207,6 @@ class Parts:
         self.arming = self.coordinator.arming
         self.groups = self.coordinator.groups
         self.grants = self.coordinator.grants
-        self._connect_arming(ledger)
         takeovers = self.takeovers = self.coordinator.takeovers
         self.left_gateways = self.coordinator.left_gateways
         self.ceilings = RaisedCeilings(shared)
@@ -212,7 +216,6 @@ class Parts:
             takeovers=takeovers,
             lanes=self.lane_sharing,
         )
-        takeovers.on_stand_by = self._released
         removals = self.removals = Removals(shared)
         conflicts = self.conflicts = Conflicts(
             shared, announcer=self.announcer, rekeys=self.rekeys, removals=removals
@@ -237,7 +240,6 @@ class Parts:
         )
 
         self.activation_retries = ActivationRetries(shared)
-        takeovers.on_late_commit = self.committed
         self.quiet_clients = QuietClients(
             shared,
             reinstallations=takeovers.reinstallations,
@@ -246,7 +248,6 @@ class Parts:
             lifetimes=self.lifetimes,
         )
         self.confirmations = Confirmations(shared, repair=used, rekeys=self.rekeys)
-        conflicts.on_heard = self._heard
         self.message_id_sync = MessageIdSync(shared, used_message_ids=used)
 
         self.ended = shared.ended
@@ -256,7 +257,6 @@ class Parts:
             takeovers=takeovers,
             conflicts=conflicts,
             farewells=self.farewells,
-            removed=self.ownership_changes.deleted,
         )
         self.reconnections = Reconnections(shared, takeovers=takeovers, ends=self.ended_sessions)
 
@@ -271,7 +271,7 @@ class Parts:
             departures=self.departures,
             ended_sessions=self.ended_sessions,
         )
-        self.last_resort = LastResort(shared, takeovers=takeovers, answered=self._told_to_reconnect)
+        self.last_resort = LastResort(shared, takeovers=takeovers)
         self.planned_moves = PlannedMoves(
             shared,
             handovers=self.handovers,
@@ -327,13 +327,10 @@ class Parts:
             ended_sessions=self.ended_sessions,
         )
         self.final_states = FinalStates(shared, stops=self.freezes.stops, keys=self.rekeys.keys)
-        self.adoption.before_release = self.final_states.releasing
         self.imports = Imports(
             shared,
             adoption=self.adoption,
             last_resort=self.last_resort,
-            give_address_away=self.service_addresses.give_away,
-            evacuate_address=self.service_addresses.pass_to_heir,
         )
         self.custody = Custody(
             shared,
@@ -341,9 +338,7 @@ class Parts:
             announcer=self.announcer,
             lanes=self.lane_sharing,
         )
-        self.lifetimes.on_listed = self.arming.review_all
-        self.spoiled_keys = SpoiledKeys(shared, replace_keys=self.replace_keys)
-        self.adoption.on_adopted = self._adopted
+        self.spoiled_keys = SpoiledKeys(shared)
         self.stalled_deletions = StalledDeletions()
         self.unserved_clients = UnservedClients(
             shared,
@@ -353,7 +348,6 @@ class Parts:
             quiet=self.quiet_clients,
             spoiled=self.spoiled_keys,
             lifetimes=self.lifetimes,
-            arrived=partial(self.service_addresses.reachability.heard, is_accepted=False),
         )
         self.rules = JointRules(
             shared,
@@ -366,42 +360,6 @@ class Parts:
             rekeys=self.rekeys,
         )
 
-    def _connect_arming(self, ledger: LaneLedger) -> None:
-        """Report every change of a copy, its lanes or its ownership to `Arming` (rule R12).
-
-        Without this, prepared SAs could be sent with sequence numbers that this gateway no longer holds.
-        """
-        arming = self.arming
-        ledger.before_loss = arming.disarm
-        self.store.on_change = self.cases.on_begin = self._record_changed
-        self.store.on_amendment = self.eligibility.on_checked = arming.review
-        self.store.on_counters = arming.note_counters
-
-    def _record_changed(self, client: ClientId) -> None:
-        self.arming.disarm(client)
-        self.ended_sessions.check(client)
-
-    def _released(self, record: ClientRecord, now_ns: int) -> None:
-        self.departures.begin(record, now_ns)
-        stop = self.freezes.stops.get(record.state.ike_sa.local.address)
-        is_planned = stop is not None and stop.target is not None
-        self.ended_sessions.departed(record, now_ns, is_switchover=is_planned)
-
-    def committed(self, context: ClientContext, now_ns: int) -> None:
-        """Watch the message IDs of a client that has just been taken over."""
-        assert context.attempt.redirect is not None
-        self.final_states.committed(context)
-        self.lifetimes.imported(context, now_ns=now_ns)
-        self.lifetimes.spoil_overdue(context, now_ns=now_ns)
-        self.spoiled_keys.block(context)
-        if context.attempt.is_brought:
-            ike_sa = context.ike_sa
-            context.whereabouts.awaits_response_ns = self.tickets.waking_until_ns(ike_sa.remote, ike_sa.spis)
-        self.freezes.exchanges.forget(context.ike_sa.spis)
-        self.used_message_ids.taken_over(context, context.attempt.redirect, now_ns=now_ns)
-        if context.is_put_off:
-            self.confirmations.add(context, now_ns)
-
     def imported(self, context: ClientContext, now_ns: int) -> None:
         """Time the SAs of a client that the IKE daemon has imported apart from its commit."""
         self.ages.imported(context)
@@ -412,22 +370,6 @@ class Parts:
         self.rekeys.replace_keys(context, now_ns=now_ns)
         self.awaited_keys.asked(context, now_ns=now_ns)
 
-    def _adopted(self, context: ClientContext, now_ns: int) -> None:
-        self.ages.adopted(context)
-        self.lifetimes.imported(context, now_ns=now_ns)
-        if not self.lifetimes.has_expired(context, now_ns=now_ns) and self.spoiled_keys.block(context):
-            self.replace_keys(context, now_ns)
-
-    def _heard(self, context: ClientContext, now_ns: int) -> None:
-        self.service_addresses.reachability.heard(context.ike_sa.local.address, now_ns)
-        self.service_addresses.prove(context.ike_sa.local.address)
-        self.lifetimes.heard(context, now_ns)
-        self.ended_sessions.heard(context.client, now_ns)
-        if context.is_put_off:
-            self.confirmations.hurry(context)
-        else:
-            self.quiet_clients.heard(context, now_ns)
-
     def release_if_address_left(self, client: ClientId, now_ns: int) -> None:
         """Release a client whose service address has moved: its new holder takes over from the copy."""
         owned = self.replicator.get(client)
@@ -436,10 +378,3 @@ class Parts:
         ):
             self.service_addresses.let_go(owned, now_ns=now_ns)
             self.adoption.lost(client, owned.record.epoch)
-
-    def _told_to_reconnect(self, context: ClientContext) -> None:
-        """End a session that the IKE daemon lacks, and so cannot end itself."""
-        if self.imports.is_failing(context):
-            self.imports.removed(context.client)
-            self.ownership_changes.deleted(context.client)
-            self.own_clients.deleted(context.client, "charon could not import it; it was told to reconnect")

@@ -24,6 +24,7 @@ from gossipsa.core.swim.settings import LAN
 from gossipsa.core.timers import Backlog
 from gossipsa.identifiers import GatewayInstance, IpAddress
 from tests.client_states import GATEWAY
+from tests.core.unobserved import UNOBSERVED
 
 
 def make_shared(
@@ -49,7 +50,8 @@ def make_shared(
         store=RecordStore(ledger),
         ledger=ledger,
         told_addresses=AdvertisedAddresses(me=me.gateway, own=own, peers=peers),
-        cases=ClientContexts(replicator),
+        cases=ClientContexts(replicator, UNOBSERVED),
+        notifications=UNOBSERVED,
         uplink=uplink,
         isolation=Isolation(uplink),
         ike_daemon=IkeDaemon(),

@@ -4,23 +4,13 @@ import ast
 from collections.abc import Iterator
 from pathlib import Path
 
-import pytest
-
 import gossipsa
-from gossipsa.core.clients.parts import Parts
-from tests.hostile.rig import Rig
 
 _PRODUCT = Path(gossipsa.__file__).parent
 _OPTIONAL = {
     # SWIM is a layer below `Unwired`. Without this callback, gossip only takes longer.
     "stream_only",
 }
-
-
-def test_gateway_does_not_start_without_an_assignment(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(Parts, "_connect_arming", lambda *_: None)
-    with pytest.raises(TypeError, match=r"LaneLedger\.before_loss, RecordStore\.on_amendment"):
-        Rig()
 
 
 def _defaults(tree: ast.AST) -> Iterator[tuple[str, ast.expr | None]]:

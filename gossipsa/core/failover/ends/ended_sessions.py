@@ -6,7 +6,7 @@ before the same run installs anything. So tickets, recovery and custody need no 
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection, Iterable
+from collections.abc import Collection, Iterable
 from itertools import islice
 
 from msgspec.structs import replace
@@ -49,11 +49,7 @@ _ANNOUNCEMENTS_MAX = 30
 
 
 class EndedSessions(FailoverComponent):
-    """Records, distributes and applies `SessionEnd`s.
-
-    Args:
-        removed: called with an owned client that is ended without the IKE daemon.
-    """
+    """Records, distributes and applies `SessionEnd`s."""
 
     def __init__(
         self,
@@ -62,12 +58,10 @@ class EndedSessions(FailoverComponent):
         takeovers: Takeovers,
         conflicts: Conflicts,
         farewells: Farewells,
-        removed: Callable[[ClientId], None],
     ) -> None:
         super().__init__(shared)
         self._ends = shared.ended
         self._takeovers, self._conflicts, self._farewells = takeovers, conflicts, farewells
-        self._removed = removed
         self._has_effects = False
         self._unchecked: dict[ClientId, None] = {}
         self._terminating: Timers[ClientId] = Timers()
@@ -476,7 +470,7 @@ class EndedSessions(FailoverComponent):
             if can_ask:
                 self._outbox.do(TerminateClient(client=client))
             return
-        self._removed(client)
+        self._notifications.client_ended(client)
         record = self._contexts.disown(context)
         self._outbox.report("client-gone", client=client, detail=ORDERED)
         self._outbox.do(RemoveClient(client=client, epoch=record.epoch, state=record.state))

@@ -8,12 +8,11 @@ that response. If charon had just sent a request under that ID, the deletion may
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Iterator
 from contextlib import suppress
 
 from gossipsa.core.failover.state.client_context import ClientContext
 from gossipsa.core.model.inputs import ClientDeleted, Deletion
-from gossipsa.core.model.wiring import Unwired
 from gossipsa.core.timers import Timers
 from gossipsa.errors import CallerError, PeerError
 from gossipsa.identifiers import ClientId
@@ -29,14 +28,9 @@ _READ_NS = 100_000_000
 
 
 class StalledDeletions:
-    """Holds deletions back briefly just after a stall.
-
-    Attributes:
-        settle: called with each of them, and with True if the client is to be released instead.
-    """
+    """Holds deletions back briefly just after a stall."""
 
     def __init__(self) -> None:
-        self.settle: Callable[[ClientDeleted, bool, int], None] = Unwired("StalledDeletions.settle", None)
         self._until_ns = 0
         self._confused: dict[ClientId, bool] = {}
         self._held: Timers[ClientId] = Timers()
@@ -62,7 +56,7 @@ class StalledDeletions:
             self._confused[client] = False
 
     def hold(self, event: ClientDeleted, now_ns: int) -> bool:
-        """Return True if `settle` will get this deletion of an owned client."""
+        """Return True if `take_due` will yield this deletion of an owned client."""
         may_be_confused = event.how in (Deletion.CLOSED, Deletion.FORCED) or event.is_premature
         if now_ns >= self._until_ns or not may_be_confused:
             return False
@@ -73,6 +67,7 @@ class StalledDeletions:
     def next_deadline_ns(self) -> int | None:
         return self._held.next_deadline_ns()
 
-    def tick(self, *, now_ns: int) -> None:
+    def take_due(self, *, now_ns: int) -> Iterator[tuple[ClientDeleted, bool]]:
+        """Yield the deletions whose wait is over, each with True if its client is to be released instead."""
         for client in self._held.pop_due(now_ns):
-            self.settle(self._events.pop(client), self._confused.get(client, False), now_ns)
+            yield self._events.pop(client), self._confused.get(client, False)

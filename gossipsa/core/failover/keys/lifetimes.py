@@ -13,7 +13,7 @@ An IKE_SA of unknown age gets an extra rekey instead. kept_keys.py does that for
 from __future__ import annotations
 
 import zlib
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Iterator, Mapping
 from typing import NamedTuple
 
 import msgspec
@@ -29,7 +29,6 @@ from gossipsa.core.model.effects import DiscardKey, ExpireChild, TerminateClient
 from gossipsa.core.model.inputs import RekeyTimesListed
 from gossipsa.core.model.lifetimes import Lifetime
 from gossipsa.core.model.record import ClientRecord
-from gossipsa.core.model.wiring import Unwired
 from gossipsa.core.timers import BACKLOG_AT_ONCE, Timers, earliest
 from gossipsa.identifiers import ClientId
 from gossipsa.ipsec.security_association import ClientState
@@ -143,16 +142,17 @@ class Lifetimes(FailoverComponent):
         self._timers: Timers[ClientId] = Timers()
         self._progress: dict[ClientId, dict[int, _Progress]] = {}
         self._next_turn_ns = 0
-        self.on_listed: Callable[[], None] = Unwired("Lifetimes.on_listed", None)
         self._deadlines.on(Due.EXPIRY, self._watch_takeover)
 
-    def listed(self, event: RekeyTimesListed, *, now_ns: int) -> None:
+    def listed(self, event: RekeyTimesListed, *, now_ns: int) -> bool:
+        """Take the lifetimes that the IKE daemon has loaded. Return True if they have changed."""
         usual = {names: Lifetime(seconds, seconds // 10) for names, seconds in event.seconds.items()}
-        if (lifetimes := usual | dict(event.lifetimes)) != self._lifetimes:
-            self._lifetimes = lifetimes
-            self.on_listed()
-            for client in self._progress:
-                self._timers.set(client, now_ns)
+        if (lifetimes := usual | dict(event.lifetimes)) == self._lifetimes:
+            return False
+        self._lifetimes = lifetimes
+        for client in self._progress:
+            self._timers.set(client, now_ns)
+        return True
 
     def imported(self, context: ClientContext, *, now_ns: int) -> None:
         """Start the timers of a client that the IKE daemon has imported, for this instance or another."""

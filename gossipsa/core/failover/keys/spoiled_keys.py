@@ -10,7 +10,6 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from gossipsa.core.failover.state.client_context import ClientContext
-from gossipsa.core.failover.state.client_contexts import Action
 from gossipsa.core.failover.state.part import FailoverComponent, FailoverDependencies
 from gossipsa.core.failover.state.states import State
 from gossipsa.core.model.effects import BlockClient
@@ -19,15 +18,10 @@ from gossipsa.identifiers import ClientId
 
 
 class SpoiledKeys(FailoverComponent):
-    """Maintains `ClientRecord.spoiled`.
+    """Maintains `ClientRecord.spoiled`."""
 
-    Args:
-        replace_keys: requests the rekey of a blocked client.
-    """
-
-    def __init__(self, shared: FailoverDependencies, *, replace_keys: Action) -> None:
+    def __init__(self, shared: FailoverDependencies) -> None:
         super().__init__(shared)
-        self._replace_keys = replace_keys
         self._suspects: set[tuple[ClientId, int]] = set()
         self._blocked: dict[ClientId, None] = {}
 
@@ -46,7 +40,7 @@ class SpoiledKeys(FailoverComponent):
             if (client, spi) in before and spi not in context.record.spoiled:
                 self._replicator.spoil(client, spi)
                 if self.block(context):
-                    self._replace_keys(context, now_ns)
+                    self._notifications.client_blocked(context, now_ns)
         for client in tuple(self._blocked):
             if (context := self._contexts.ours(client)) is not None and is_blocked(context):
                 yield context

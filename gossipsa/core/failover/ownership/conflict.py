@@ -25,7 +25,7 @@ import msgspec
 
 from gossipsa.core.failover.keys.paced_rekeys import PacedRekeys
 from gossipsa.core.failover.state.client_context import ClientContext, Rival
-from gossipsa.core.failover.state.client_contexts import Action, Due
+from gossipsa.core.failover.state.client_contexts import Due
 from gossipsa.core.failover.state.contact import RECENT_NS
 from gossipsa.core.failover.state.part import FailoverComponent, FailoverDependencies
 from gossipsa.core.failover.state.states import AT_TARGET, Event, State
@@ -37,7 +37,6 @@ from gossipsa.core.model.presumption import digest_of
 from gossipsa.core.model.record import ClientRecord
 from gossipsa.core.model.replication_messages import PutRecords, RecordCopy
 from gossipsa.core.model.sent_request import SentRequest, obeyed_later
-from gossipsa.core.model.wiring import Unwired
 from gossipsa.identifiers import ClientId, Epoch, GatewayName
 from gossipsa.ikev2.authenticity import is_recent_request
 from gossipsa.ikev2.header import Header
@@ -105,8 +104,6 @@ class Conflicts(FailoverComponent):
         self._announcer = announcer
         self._rekeys = rekeys
         self._removals = removals
-        self.on_heard: Action = Unwired("Conflicts.on_heard", None)
-        """Observes the authentic packets of owned clients."""
         self._deadlines.on(Due.CONTEST, self._yield_silent)
 
     def meet(self, case: ClientContext, rival: Rival, *, now_ns: int) -> bool:
@@ -159,7 +156,7 @@ class Conflicts(FailoverComponent):
         """Record authentic ESP or IKE from an owned client. Traffic sent during a contest wins it."""
         case.whereabouts.hear(now_ns)
         self._isolation.client_heard(now_ns=now_ns)
-        self.on_heard(case, now_ns)
+        self._notifications.client_heard(case, now_ns)
         contest = case.whereabouts.contest
         if contest is not None and now_ns - contest.since_ns >= FRESH_NS:
             self.overtake(case, contest.rival, now_ns=now_ns)

@@ -94,7 +94,7 @@ class Connections(FailoverComponent):
         others = self._store.predecessors(case.record)
         sharing = (each for at in case.record.virtual_addresses for each in self._store.of_address(at))
         for rival in (*others, *sharing):
-            self._store.on_change(rival.client)
+            self._notifications.copy_changed(rival.client)
         self.route_generations.supersede(case, () if case.owned.is_presumed else others, now_ns=now_ns)
         if not others:
             return

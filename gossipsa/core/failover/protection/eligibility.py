@@ -11,7 +11,7 @@ still tried with it.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable
+from collections.abc import Iterable
 from itertools import islice
 
 from gossipsa.core.failover.protection.unchecked_copies import UncheckedCopies
@@ -22,7 +22,6 @@ from gossipsa.core.model.ineligible_reasons import IneligibleReason
 from gossipsa.core.model.inputs import ClientsChecked
 from gossipsa.core.model.record import ClientRecord
 from gossipsa.core.model.replication_messages import EligibilityVerdict, TellVerdicts, in_parts
-from gossipsa.core.model.wiring import Unwired
 from gossipsa.core.replication.counter_delivery import CounterDelivery
 from gossipsa.core.replication.demands import demands_of
 from gossipsa.core.timers import earliest
@@ -68,7 +67,6 @@ class Eligibility(FailoverComponent):
         self._newly_eligible: dict[ClientId, None] = {}
         """Clients of dead owners that became eligible since the last call of `take_able`."""
         self._now_ns = 0
-        self.on_checked: Callable[[ClientId], None] = Unwired("Eligibility.on_checked", None)
 
     def take_able(self) -> tuple[ClientId, ...]:
         """Clients of dead gateways that have become eligible for takeover since the last call."""
@@ -179,7 +177,7 @@ class Eligibility(FailoverComponent):
             # The hash omits the gateway address, so that a client's move causes no recheck on its replicas.
             demands = hash((self._capability_changes, state if isinstance(state, str) else demands_of(state)))
             if kept.demands == demands:
-                self.on_checked(client)
+                self._notifications.copy_checked(client)
                 if self._unchecked.remove(client) or kept.obstacle:
                     # Resend the verdict: the owner may now be another gateway or another instance.
                     self._delivery(kept.owner).add(client)
@@ -240,7 +238,7 @@ class Eligibility(FailoverComponent):
             reason = IneligibleReason.OTHER.because(reason.removeprefix(f"{IneligibleReason.OTHER}: "))
         if kept.obstacle and not reason and not self._peers.is_live(kept.owner):
             self._newly_eligible[client] = None
-        self.on_checked(client)
+        self._notifications.copy_checked(client)
         # A newer record may wait for its own check.
         was_overdue = client not in self._arrived and self._unchecked.remove(client)
         if kept.obstacle or reason or was_overdue:

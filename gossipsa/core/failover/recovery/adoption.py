@@ -12,7 +12,7 @@ client is always settled before any input that names it is handled, so the batch
 from __future__ import annotations
 
 from collections import deque
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Iterable, Iterator
 from itertools import islice
 
 import msgspec
@@ -26,7 +26,7 @@ from gossipsa.core.failover.ownership.connections import Connections
 from gossipsa.core.failover.ownership.own_clients import OwnClients
 from gossipsa.core.failover.ownership.relays import Relays
 from gossipsa.core.failover.state.client_context import ClientContext
-from gossipsa.core.failover.state.client_contexts import REMEMBERED_MAX, Action
+from gossipsa.core.failover.state.client_contexts import REMEMBERED_MAX
 from gossipsa.core.failover.state.part import FailoverComponent, FailoverDependencies
 from gossipsa.core.failover.state.redirect import with_endpoints
 from gossipsa.core.failover.state.states import INSTALLED
@@ -57,7 +57,6 @@ from gossipsa.core.model.replication_messages import (
     in_parts,
 )
 from gossipsa.core.model.sent_request import obeyed_later
-from gossipsa.core.model.wiring import Unwired
 from gossipsa.core.replication.recovery_requester import RecoveryRequester
 from gossipsa.core.replication.replicator import CREATOR_CEILING
 from gossipsa.identifiers import ClientId, Endpoint, Epoch, GatewayInstance, GatewayName, IpAddress
@@ -91,8 +90,6 @@ class Adoption(FailoverComponent):
         ended_sessions: EndedSessions,
     ) -> None:
         super().__init__(shared)
-        self.before_release: Callable[[ClientContext], None] = Unwired("Adoption.before_release", None)
-        self.on_adopted: Action = Unwired("Adoption.on_adopted", None)
         self.was_host_empty = False
         self._keyring = keyring
         self._coordinator = coordinator
@@ -328,7 +325,7 @@ class Adoption(FailoverComponent):
         addresses, address = self._advertised_addresses, case.ike_sa.local.address
         has_moved = addresses.is_service_address(address) and not addresses.is_address_here(address)
         why = why or (ADDRESS_MOVED if has_moved else NOT_IN_CHARON)
-        self.before_release(case)
+        self._notifications.client_releasing(case)
         self._release([self._contexts.disown(case, is_released=True)], why)
 
     def take_released_at(self) -> dict[IpAddress, tuple[GatewayInstance, ...]]:
@@ -446,7 +443,7 @@ class Adoption(FailoverComponent):
             # The client was taken over, and the previous instance may have died before rekeying it. Or the
             # record was made from a ticket, and has no CHILD_SA keys.
             self._rekeys.schedule(record.client, now_ns=now_ns)
-        self.on_adopted(context, now_ns)
+        self._notifications.client_adopted(context, now_ns)
 
     def _merge_duplicate(self, record: ClientRecord) -> ClientRecord:
         """Merge in a duplicate that the IKE daemon reported under a new ID while the search was in progress.

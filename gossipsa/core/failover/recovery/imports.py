@@ -6,7 +6,7 @@ client goes to a replica, alone or with its service address. If that is not poss
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable
+from collections.abc import Iterable
 from itertools import islice
 
 import msgspec
@@ -34,12 +34,7 @@ class _Failure(msgspec.Struct):
 
 
 class Imports(FailoverComponent):
-    """Knows which clients the IKE daemon lacks, and tells their former owners.
-
-    Args:
-        give_address_away: passes a service address to a gateway that may do better, once.
-        evacuate_address: passes it to a standby that can serve all its clients.
-    """
+    """Knows which clients the IKE daemon lacks, and tells their former owners."""
 
     def __init__(
         self,
@@ -47,14 +42,10 @@ class Imports(FailoverComponent):
         *,
         adoption: Adoption,
         last_resort: LastResort,
-        give_address_away: Callable[[IpAddress, int], None],
-        evacuate_address: Callable[[IpAddress, int], None],
     ) -> None:
         super().__init__(shared)
         self._adoption = adoption
         self._last_resort = last_resort
-        self._give_address_away = give_address_away
-        self._evacuate_address = evacuate_address
         self._failures: dict[ClientId, _Failure] = {}
         self._empty_since_ns: int | None = None
         """When the IKE daemon has restarted, until it has its first client."""
@@ -129,7 +120,7 @@ class Imports(FailoverComponent):
         """Take the next step for a batch of failing imports. Call once a second."""
         addresses = dict.fromkeys(self._last_resort.failing_addresses(now_ns=now_ns))
         for address in filter(self._lacks_all, dict.fromkeys(self._unrestored_addresses(now_ns))):
-            self._evacuate_address(address, now_ns)
+            self._notifications.restores_overdue(address, now_ns)
         for client in tuple(islice(self._failures, _REVIEWED_AT_ONCE)):
             failure = self._failures.pop(client)
             if (context := self._contexts.ours(client)) is None:
@@ -146,7 +137,7 @@ class Imports(FailoverComponent):
             elif self._standbys(context) or not self._replicator.keeps_copies:
                 self._adoption.lost(client, context.record.epoch, is_here=True)
         for address in filter(self._lacks_all, addresses):
-            self._give_address_away(address, now_ns)
+            self._notifications.imports_failing(address, now_ns)
 
     def _lacks_all(self, address: IpAddress) -> bool:
         group = map(self._replicator.index.at, self._shared.settings.addresses.members(address))

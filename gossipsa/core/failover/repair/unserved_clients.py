@@ -6,7 +6,7 @@ or to another program that has changed the client's state.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator
 from itertools import chain
 
 import msgspec
@@ -24,7 +24,7 @@ from gossipsa.core.failover.state.states import State
 from gossipsa.core.model.ineligible_reasons import IneligibleReason
 from gossipsa.core.model.inputs import EspObserved
 from gossipsa.core.model.record import ClientRecord
-from gossipsa.identifiers import ClientId, IpAddress
+from gossipsa.identifiers import ClientId
 from gossipsa.ikev2.empty_messages import is_empty
 from gossipsa.ikev2.header import Header
 from gossipsa.ikev2.rekey_support import refuses_child_rekeys
@@ -51,11 +51,7 @@ class _Case(msgspec.Struct):
 
 
 class UnservedClients(FailoverComponent):
-    """Runs with each reading of the counters.
-
-    Args:
-        arrived: is given the local address of each authentic packet that was dropped.
-    """
+    """Runs with each reading of the counters."""
 
     def __init__(
         self,
@@ -65,11 +61,9 @@ class UnservedClients(FailoverComponent):
         quiet: QuietClients,
         spoiled: SpoiledKeys,
         lifetimes: Lifetimes,
-        arrived: Callable[[IpAddress, int], None],
     ) -> None:
         super().__init__(shared)
         self._repairs, self._quiet = repairs, quiet
-        self._arrived = arrived
         self._spoiled, self._lifetimes = spoiled, lifetimes
         self._packets = DroppedPackets(shared)
         self.exchanges = StuckExchanges(shared, shared.exchanges)
@@ -175,7 +169,7 @@ class UnservedClients(FailoverComponent):
             if context.whereabouts.is_heard_since(max(self._damaged[context.client] - _S, now_ns - AWAKE_NS)):
                 yield context, Evidence(Symptom.NO_SA)
         for context, evidence in self._packets.take(event, now_ns):
-            self._arrived(context.ike_sa.local.address, now_ns)
+            self._notifications.packet_dropped(context, now_ns)
             context.whereabouts.dropped_ns = now_ns
             if evidence is not None:
                 yield context, evidence

@@ -13,10 +13,10 @@ from enum import IntEnum, auto
 from gossipsa.core.failover.state.attempt import TakeoverAttempt
 from gossipsa.core.failover.state.client_context import ClientContext
 from gossipsa.core.failover.state.move import Move
+from gossipsa.core.failover.state.notifications import Notifications
 from gossipsa.core.failover.state.redirect import with_endpoints
 from gossipsa.core.failover.state.states import IN_MOVE, IN_TAKEOVER, INSTALLED, TRANSITIONS, Event, State
 from gossipsa.core.model.record import ClientRecord
-from gossipsa.core.model.wiring import Unwired
 from gossipsa.core.replication.client_index import ClientIndex
 from gossipsa.core.replication.owned_record import OwnedRecord
 from gossipsa.core.replication.replicator import Replicator
@@ -119,8 +119,9 @@ class Deadlines:
 class ClientContexts:
     """The contexts of all owned clients, and of other clients with pending work or remembered facts."""
 
-    def __init__(self, replicator: Replicator) -> None:
+    def __init__(self, replicator: Replicator, notifications: Notifications) -> None:
         self._replicator = replicator
+        self._notifications = notifications
         self.deadlines = Deadlines()
         self.deadlines.on(Due.STATE, lambda context, now_ns: self._waited[context.state](context, now_ns))
         self._contexts: dict[ClientId, ClientContext] = {}
@@ -145,8 +146,6 @@ class ClientContexts:
         """The clients that the kernel carries, and that the IKE daemon has yet to import."""
         self.refused_imports: dict[ClientId, None] = {}
         """The clients whose last import into the IKE daemon failed, oldest first."""
-        self.on_begin: Callable[[ClientId], None] = Unwired("ClientContexts.on_begin", None)
-        """Observes the clients whose takeover or ownership begins."""
 
     def __iter__(self) -> Iterator[ClientContext]:
         return iter(self._contexts.values())
@@ -324,7 +323,7 @@ class ClientContexts:
         context = self.open(client)
         self.fire(context, Event.INTERRUPTED, now_ns=now_ns)
         context.in_takeover = attempt
-        self.on_begin(client)
+        self._notifications.client_arriving(client)
         self.fire(context, Event.BEGUN, now_ns=now_ns)
         return context
 
@@ -384,7 +383,7 @@ class ClientContexts:
     def _note_owned(self, owned: OwnedRecord) -> ClientContext:
         context = self.open(owned.record.client)
         context.in_ownership = owned
-        self.on_begin(context.client)
+        self._notifications.client_arriving(context.client)
         self._follow_ownership(context)
         return context
 

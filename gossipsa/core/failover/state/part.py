@@ -15,6 +15,7 @@ from gossipsa.core.failover.state.departure_table import DepartureTable
 from gossipsa.core.failover.state.exchanges import Exchanges
 from gossipsa.core.failover.state.isolation import Isolation
 from gossipsa.core.failover.state.notices import Notices
+from gossipsa.core.failover.state.notifications import Notifications
 from gossipsa.core.model.end_table import EndTable
 from gossipsa.core.model.final_states import FinalState
 from gossipsa.core.model.ike_daemon import IkeDaemon
@@ -48,6 +49,8 @@ class FailoverDependencies(msgspec.Struct, frozen=True, kw_only=True):
     told_addresses: AdvertisedAddresses
     """Chooses the gateway address at which each client is served."""
     notices: Notices
+    notifications: Notifications
+    """The calls to higher layers."""
     backlog: Backlog
     """Runs jobs over many clients in slices, so that other work is not delayed."""
     outbox: Outbox
@@ -88,6 +91,7 @@ class FailoverComponent:
         self._contexts = shared.cases
         self._deadlines = shared.cases.deadlines
         self._notices = shared.notices
+        self._notifications = shared.notifications
         self._backlog = shared.backlog
         self._outbox = shared.outbox
         self._entropy = shared.entropy

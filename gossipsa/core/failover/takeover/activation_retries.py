@@ -6,13 +6,10 @@ when its next IKE request times out.
 
 from __future__ import annotations
 
-from collections.abc import Callable
-
 from gossipsa.core.failover.state.client_context import ClientContext
 from gossipsa.core.failover.state.client_contexts import Due
 from gossipsa.core.failover.state.part import FailoverComponent, FailoverDependencies
 from gossipsa.core.model.effects import ActivateClient
-from gossipsa.core.model.wiring import Unwired
 from gossipsa.identifiers import ClientId
 from gossipsa.ipsec.security_association import IkeSa
 
@@ -26,8 +23,6 @@ class ActivationRetries(FailoverComponent):
     def __init__(self, shared: FailoverDependencies) -> None:
         super().__init__(shared)
         self._deadlines.on(Due.ACTIVATION, self._retry)
-        self.on_active: Callable[[ClientId, int], None] = Unwired("ActivationRetries.on_active", None)
-        """Called for a client whose activation has timed out, and succeeded later."""
         self._postponed: dict[ClientId, None] = {}
         """While the IKE daemon is down or hangs, the clients that wait for it."""
 
@@ -51,7 +46,7 @@ class ActivationRetries(FailoverComponent):
             return
         if not _is_passive(installed.passive, context.ike_sa):
             # mark: late-activation-noticed
-            self.on_active(context.client, now_ns)
+            self._notifications.client_activated(context.client, now_ns)
         # A skip activates too, and this would set the IKE daemon's message ID back after it.
         elif not context.is_skipping:
             record = context.record

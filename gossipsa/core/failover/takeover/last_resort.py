@@ -65,18 +65,11 @@ class _Order(msgspec.Struct):
 
 
 class LastResort(FailoverComponent):
-    """Sends the REDIRECTs, one client at a time.
+    """Sends the REDIRECTs, one client at a time."""
 
-    Args:
-        answered: called with an owned client that has responded.
-    """
-
-    def __init__(
-        self, shared: FailoverDependencies, *, takeovers: Takeovers, answered: Callable[[ClientContext], None]
-    ) -> None:
+    def __init__(self, shared: FailoverDependencies, *, takeovers: Takeovers) -> None:
         super().__init__(shared)
         self._takeovers = takeovers
-        self._answered = answered
         self._failures: dict[ClientId, tuple[int, str]] = {}
         """When to give each failing takeover up, and why."""
         self._failing: Timers[ClientId] = Timers()
@@ -164,7 +157,7 @@ class LastResort(FailoverComponent):
             if context.state in _IDLE:
                 self._takeovers.drop_copy(record.client, record.epoch, now_ns=now_ns)
             elif context.is_ours:
-                self._answered(context)
+                self._notifications.client_reconnecting(context)
             return False
         if order.sendings == _SENDINGS or not order.applies(context):
             return False

@@ -11,13 +11,10 @@ The holder of a `lan` or `command` address also commits the clients that stay si
 
 from __future__ import annotations
 
-from collections.abc import Callable
-
 from gossipsa.core.failover.keys.lifetimes import Lifetimes
 from gossipsa.core.failover.keys.numbers import TakerNumbers
 from gossipsa.core.failover.state.attempt import TakeoverAttempt
 from gossipsa.core.failover.state.client_context import ClientContext
-from gossipsa.core.failover.state.client_contexts import Action
 from gossipsa.core.failover.state.contact import may_contact
 from gossipsa.core.failover.state.part import FailoverComponent, FailoverDependencies
 from gossipsa.core.failover.state.redirect import SendRedirect, with_endpoints
@@ -38,7 +35,6 @@ from gossipsa.core.model.final_states import FinalState
 from gossipsa.core.model.presumption import digest_of
 from gossipsa.core.model.record import ClientRecord
 from gossipsa.core.model.replication_messages import RecordCopy, RecordVersion
-from gossipsa.core.model.wiring import Unwired
 from gossipsa.core.replication.packed_record import PackedRecord
 from gossipsa.identifiers import ClientId, Endpoint, Epoch, GatewayInstance, GatewayName, IpAddress
 from gossipsa.ikev2.nat_detection import is_encapsulated
@@ -75,9 +71,6 @@ class Takeovers(FailoverComponent):
         self.retries = TakeoverRetries(shared, priority=turns, installs=self._installs, lifetimes=lifetimes)
         self.late_rekeys = LateRekeys(shared, numbers=numbers)
         self.reinstallations = self.late_rekeys.reinstallations
-        self.on_late_commit: Action = Unwired("Takeovers.on_late_commit", None)
-        """Called after the commit of a client that had answered in a burst, or is presumed."""
-        self.on_stand_by: Callable[[ClientRecord, int], None] = Unwired("Takeovers.on_stand_by", None)
         self._deferred: dict[ClientId, ClientContext] = {}
         """Takeovers whose installation is deferred: see `call_quietly`."""
 
@@ -145,7 +138,7 @@ class Takeovers(FailoverComponent):
         if is_known or not self._replicator.is_released(record.client) or not self._store.has_room(record):
             return
         self._store.put(RecordCopy(record=record))
-        self.on_stand_by(record, now_ns)
+        self._notifications.client_released(record, now_ns)
         if self.is_stranded(record) or not record.replicas:
             context = self.begin(record, now_ns=now_ns)
         else:
@@ -384,7 +377,7 @@ class Takeovers(FailoverComponent):
         if attempt.redirect is not None and attempt.redirect.answered is not None:
             self._report_burst(context)
             self._contexts.fire(context, Event.ANSWERED, now_ns=now_ns)
-            self.on_late_commit(context, now_ns)
+            self._notifications.client_committed(context, now_ns)
         elif attempt.redirect is None and not self._installs.prepare_redirect(context):
             self._contexts.fire(context, Event.FAILED, now_ns=now_ns)
         else:
@@ -406,7 +399,7 @@ class Takeovers(FailoverComponent):
             # The IKE daemon gets the request of a client that roams, and moves its SAs by itself.
             attempt.redirect.remote = newest.state.ike_sa.remote
         self._contexts.fire(context, Event.PRESUMED, now_ns=now_ns)
-        self.on_late_commit(context, now_ns)
+        self._notifications.client_committed(context, now_ns)
         return True
 
     def _final_state(self, context: ClientContext) -> FinalState | None:
@@ -455,7 +448,7 @@ class Takeovers(FailoverComponent):
             return
         if reason is None:
             self._contexts.fire(context, Event.PRESUMED, now_ns=now_ns)
-            self.on_late_commit(context, now_ns)
+            self._notifications.client_committed(context, now_ns)
             return
         sending = redirect.next_sending() if reason.awaits_client else None
         if reason is Reason.RECORD_OUTDATED:

@@ -160,7 +160,7 @@ def test_pending_delete_follows_a_client_that_has_just_left(gateway, kind):
     if kind is ORDERED:
         gateway._handed_over(MOVED, Rival(SPARE.gateway, Epoch(4, SPARE.boot)), NOW)
     else:
-        gateway.takeovers.on_stand_by(MOVED, NOW)
+        gateway.notifications.client_released(MOVED, NOW)
     gateway.ended_sessions.every_second(now_ns=NOW + 60 * S)
     assert delete(gateway, Deletion.FORCED) is None
     assert delete(gateway, Deletion.PENDING) == end_of(kind, MOVED)

@@ -170,15 +170,13 @@ def test_cached_response_ends_the_session_only_if_the_request_was_a_delete():
 
 @pytest.mark.parametrize("was_delete", [False, True])
 def test_response_to_a_standby_after_a_stall_ends_the_session_only_after_a_delete(was_delete):
-    stalled, settled = StalledDeletions(), []
-    stalled.settle = lambda event, is_alive, _: settled.append((event, is_alive))
+    stalled = StalledDeletions()
     stalled.resume(NOW)
     data = message(ASKED, COOKIE, is_response=True)
     stalled.hear_response(OneGateway().own(), peek_header(data), data, NOW)
     event = ClientDeleted(CLIENT, Deletion.FORCED)
     assert stalled.hold(event, NOW)
-    stalled.tick(now_ns=NOW)
+    assert not list(stalled.take_due(now_ns=NOW))
     if was_delete:
         stalled.delete_was_begun(CLIENT)
-    stalled.tick(now_ns=NOW + 100 * MS)
-    assert settled == [(event, not was_delete)]
+    assert list(stalled.take_due(now_ns=NOW + 100 * MS)) == [(event, not was_delete)]

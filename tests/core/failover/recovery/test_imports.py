@@ -184,7 +184,7 @@ def test_address_moves_on_only_if_charon_has_no_client_of_its_group(served_at):
         addresses=AddressSettings(own=(ADDRESS,), groups=((ADDRESS, ADDRESS + 1),)),
     )
     gateway.imports._shared = replace(gateway.shared, settings=settings)
-    gateway.imports._give_address_away = lambda address, _: given.append(address)
+    gateway.service_addresses.give_away = lambda address, _: given.append(address)
     context = gateway.own(copies=(REPLICA,))
     fail(gateway, context)
     if served_at:
@@ -199,7 +199,7 @@ def test_address_moves_on_only_if_charon_has_no_client_of_its_group(served_at):
 )
 def test_address_leaves_a_restarted_charon_that_accepts_no_client(after_s, has_one, moves):
     gateway, given = settled("lan"), []
-    gateway.imports._evacuate_address = lambda address, _: given.append(address)
+    gateway.service_addresses.pass_to_heir = lambda address, _: given.append(address)
     gateway.own(copies=(REPLICA,))
     gateway.own(record_of(ME, client=OTHER, state=state_of(2)))
     gateway.imports.ike_daemon_restarted(now_ns=NOW)
@@ -211,7 +211,7 @@ def test_address_leaves_a_restarted_charon_that_accepts_no_client(after_s, has_o
 
 def test_address_stays_with_a_restarted_charon_that_serves_a_new_client():
     gateway, given = settled("lan"), []
-    gateway.imports._evacuate_address = lambda address, _: given.append(address)
+    gateway.service_addresses.pass_to_heir = lambda address, _: given.append(address)
     gateway.own(copies=(REPLICA,))
     gateway.imports.ike_daemon_restarted(now_ns=NOW)
     gateway.own(record_of(ME, client=OTHER, state=state_of(2, local=Endpoint(ADDRESS, 4500))))

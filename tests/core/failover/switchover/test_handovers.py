@@ -74,7 +74,7 @@ class Move:
         self.calls_back = Reclaim(shared, ceilings=self, **parts)
         departures = Departures(shared, takeovers=None, lanes=LaneSharing(shared, rekeys=self.owner.rekeys))
         ends = EndedSessions(
-            shared, takeovers=None, conflicts=self.owner.conflicts, farewells=Farewells(shared), removed=None
+            shared, takeovers=None, conflicts=self.owner.conflicts, farewells=Farewells(shared)
         )
         self.handovers = Handovers(
             shared,
