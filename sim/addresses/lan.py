@@ -25,6 +25,7 @@ from gossipsa.core.model.ike_daemon import IkeDaemon
 from gossipsa.core.model.inputs import AddressesThere, AddressFailed, AddressInput, AddressLeft, AddressTaken
 from gossipsa.core.model.outbox import Outbox
 from gossipsa.core.model.settings import AddressSettings, GatewaySettings, TakeoverSettings
+from gossipsa.core.model.uplink import Uplink
 from gossipsa.core.replication.owned_record import OwnedRecord
 from gossipsa.core.swim.settings import LAN
 from gossipsa.identifiers import BOOT_ID_BYTES, BootId, Endpoint, GatewayInstance, GatewayName, IpAddress
@@ -140,7 +141,9 @@ class Host:
     def owned_at(self, address: IpAddress) -> Iterator[OwnedRecord]:
         """Yield a placeholder record if the host has a client at the address."""
         if self.serves == address:
-            yield cast(OwnedRecord, SimpleNamespace(could_be_taken_by=lambda _: False, copies=()))
+            yield cast(
+                OwnedRecord, SimpleNamespace(could_be_taken_by=lambda _: False, copies=(), is_presumed=False)
+            )
 
     # Power and running the core.
 
@@ -168,6 +171,7 @@ class Host:
             copies=self,
             moves=NoMoves(),
             ike_daemon=charon,
+            uplink=Uplink(),
             outbox=self.outbox,
             entropy=self.lan.random.randbytes,
         )

@@ -35,12 +35,12 @@ class Advertisements(AddressComponent):
         shared: AddressDependencies,
         *,
         copies: Copies,
-        paths: PathProbes | None = None,
-        reachability: Reachability | None = None,
+        paths: PathProbes,
+        reachability: Reachability,
     ) -> None:
         super().__init__(shared)
         self._copies = copies
-        self._reachability = reachability or Reachability(shared)
+        self._reachability = reachability
         self._paths = paths
         self._postponed_ns: dict[GatewayName, int] = {}
         """By gateway, until when its message waits for a client's answer."""
@@ -119,7 +119,7 @@ class Advertisements(AddressComponent):
         No further redirect is sent meanwhile: paths are closed while two live gateways hold an address.
         """
         for known in self._known.held():
-            is_redirecting = self._paths and any(
+            is_redirecting = any(
                 self._paths.was_open(each, within_ns=_ANSWER_NS)
                 for each in self._settings.members(known.address)
             )

@@ -20,9 +20,9 @@ _S = 1_000_000_000
 class AddressInspection(AddressComponent):
     """A read-only view of the address table."""
 
-    def __init__(self, shared: AddressDependencies, reachability: Reachability | None = None) -> None:
+    def __init__(self, shared: AddressDependencies, reachability: Reachability) -> None:
         super().__init__(shared)
-        self._reachability = reachability or Reachability(shared)
+        self._reachability = reachability
 
     def statuses(self, *, now_ns: int) -> tuple[AddressStatus, ...]:
         """The status of every known address, sorted by address."""

@@ -113,4 +113,4 @@ class RouteRanks(AddressComponent):
 
     def _reaches_another_site(self) -> bool:
         peers = self._peers
-        return any(peers.is_alive(name) and self._standbys.separation(name) for name in peers.live())
+        return any(peers.is_alive(name) and self._peers.separation(name) for name in peers.live())

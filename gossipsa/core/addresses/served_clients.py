@@ -69,7 +69,7 @@ class AddressClients:
         """True if a client that we serve at the address has confirmed this gateway."""
         if not self.with_ikev1.isdisjoint(self._members(address)):
             return True
-        return any(not getattr(owned, "is_presumed", False) for owned in self._owned_at(address))
+        return any(not owned.is_presumed for owned in self._owned_at(address))
 
     def has_copies(self, address: IpAddress, name: GatewayName) -> bool:
         """True if a gateway could take all clients of an address now."""

@@ -117,9 +117,9 @@ class ServiceAddresses(AddressComponent):
         moves: Moves,
         outbox: Outbox,
         entropy: Callable[[int], bytes],
-        uplink: Uplink | None = None,
+        uplink: Uplink,
         freezes: Freezes | None = None,
-        ike_daemon: IkeDaemon | None = None,
+        ike_daemon: IkeDaemon,
     ) -> None:
         shared = AddressDependencies(
             me=me,
@@ -130,7 +130,7 @@ class ServiceAddresses(AddressComponent):
             clients=AddressClients(copies, moves=moves, peers=peers, settings=settings.addresses),
             moves=moves,
             outbox=outbox,
-            uplink=uplink or Uplink(),
+            uplink=uplink,
         )
         super().__init__(shared)
         self._priority = AddressPriority(shared)
@@ -162,7 +162,7 @@ class ServiceAddresses(AddressComponent):
         self._regained: dict[IpAddress, GatewayInstance] = {}
         self.has_host_addresses = False
         """True once the driver has reported which addresses the host has."""
-        self._ike_daemon = ike_daemon or IkeDaemon()
+        self._ike_daemon = ike_daemon
         self._settled_ns = 0
         """Until then, the IKE daemon may have clients that we do not know of."""
         self._is_draining = False

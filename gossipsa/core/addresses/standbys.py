@@ -13,7 +13,7 @@ the others: a gateway without copies would lose the sessions.
 from __future__ import annotations
 
 import hashlib
-from collections.abc import Callable, Iterable
+from collections.abc import Iterable
 from functools import partial
 from ipaddress import ip_network
 
@@ -28,15 +28,12 @@ from gossipsa.identifiers import GatewayName, IpAddress, IpNetwork
 class Standbys:
     """Tracks which addresses the other gateways can hold, from their advertisements."""
 
-    def __init__(
-        self, *, peers: Members, settings: ReplicationSettings, addresses: AddressSettings | None = None
-    ) -> None:
-        self._addresses = addresses or AddressSettings()
+    def __init__(self, *, peers: Members, settings: ReplicationSettings, addresses: AddressSettings) -> None:
+        self._addresses = addresses
         self.groups = GroupReports(self._addresses)
         self._peers = peers
         self._copies = min(settings.replicas, TAKERS_MAX)
         # The membership of a released driver has no labels.
-        self.separation: Callable[[GatewayName], int] = getattr(peers, "separation", lambda _: 0)
         self._distances = Distances(hysteresis_percent=settings.hysteresis_percent)
         self._distances_ns: dict[GatewayName, int] = {}
         """Each standby's distance when it was last ready."""
@@ -87,7 +84,7 @@ class Standbys:
             )
         )
         if 0 < self._copies < len(able):
-            farthest = max(able, key=self.separation)
+            farthest = max(able, key=self._peers.separation)
             if able.index(farthest) >= self._copies:
                 # mark: copy-outside-site
                 able.remove(farthest)

@@ -16,8 +16,8 @@ _KNOWN_MAX = 16_384
 class AddressTable:
     """Maps each known service address to its state. All addresses of a group share one state."""
 
-    def __init__(self, settings: AddressSettings | None = None) -> None:
-        self._first = {each: group[0] for group in (settings.groups if settings else ()) for each in group}
+    def __init__(self, settings: AddressSettings) -> None:
+        self._first = {each: group[0] for group in settings.groups for each in group}
         self._known: dict[IpAddress, ServiceAddress] = {}
 
     def __iter__(self) -> Iterator[ServiceAddress]:

@@ -40,7 +40,7 @@ _RETRIED = frozenset(
 class AwaitedKeys(FailoverComponent):
     """Repeats the request three times with pauses that double, and gives up after 45 s."""
 
-    def __init__(self, shared: FailoverDependencies, *, last_resort: LastResort | None = None) -> None:
+    def __init__(self, shared: FailoverDependencies, *, last_resort: LastResort) -> None:
         super().__init__(shared)
         self._last_resort = last_resort
         self._rekeying = Rekeying(shared)
@@ -89,11 +89,7 @@ class AwaitedKeys(FailoverComponent):
         why = "it has no sequence numbers left, and was not rekeyed. charon's log shows why the rekey failed"
         if not has_unusable:
             why = "its CHILD_SAs could not be moved, and it has created no new one"
-        if (
-            is_last
-            and self._last_resort
-            and self._last_resort.reconnect(context, why, applies=_is_blocked, now_ns=now_ns)
-        ):
+        if is_last and self._last_resort.reconnect(context, why, applies=_is_blocked, now_ns=now_ns):
             if installed.rekey_wait_ns <= 2 * _LONGEST_NS:
                 self._outbox.report("rekey-overdue", client=context.client, detail=why)
             # A client that misses the request gets another one.

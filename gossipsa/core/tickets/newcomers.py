@@ -22,7 +22,8 @@ from itertools import islice
 from gossipsa.core.failover.ownership.conflict import Conflicts
 from gossipsa.core.failover.ownership.connections import Connections
 from gossipsa.core.failover.recovery.adoption import FOUND_WITHIN_NS
-from gossipsa.core.failover.state.client_context import ClientContext, Rival
+from gossipsa.core.failover.state.client_context import ClientContext
+from gossipsa.core.failover.state.move import Rival
 from gossipsa.core.failover.state.part import FailoverComponent, FailoverDependencies
 from gossipsa.core.failover.switchover.reclaim import Reclaim
 from gossipsa.core.failover.takeover.announcer import Announcer

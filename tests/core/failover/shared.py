@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from random import Random
 
+from gossipsa.core.addresses.service_addresses import ServiceAddresses
 from gossipsa.core.failover.state.address_stops import AddressStops
 from gossipsa.core.failover.state.advertised_addresses import AdvertisedAddresses
 from gossipsa.core.failover.state.client_contexts import ClientContexts
@@ -25,6 +26,21 @@ from gossipsa.core.timers import Backlog
 from gossipsa.identifiers import GatewayInstance, IpAddress
 from tests.client_states import GATEWAY
 from tests.core.unobserved import UNOBSERVED
+
+
+def no_service_addresses(peers):
+    """Return the `Places` of a mesh without any."""
+    return ServiceAddresses(
+        me=GatewayInstance("a", b"a" * 16),
+        settings=GatewaySettings(ike_addresses=(GATEWAY.address,), mesh_endpoint=GATEWAY, swim=LAN),
+        peers=peers,
+        copies=None,
+        moves=None,
+        outbox=Outbox(),
+        entropy=Random(3).randbytes,
+        uplink=Uplink(),
+        ike_daemon=IkeDaemon(),
+    ).places
 
 
 def make_shared(
@@ -49,7 +65,9 @@ def make_shared(
         replicator=replicator,
         store=RecordStore(ledger),
         ledger=ledger,
-        told_addresses=AdvertisedAddresses(me=me.gateway, own=own, peers=peers),
+        told_addresses=AdvertisedAddresses(
+            me=me.gateway, own=own, peers=peers, places=no_service_addresses(peers)
+        ),
         cases=ClientContexts(replicator, UNOBSERVED),
         notifications=UNOBSERVED,
         uplink=uplink,

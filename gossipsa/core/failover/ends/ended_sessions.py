@@ -16,7 +16,8 @@ from gossipsa.core.failover.ends.farewells import Farewells
 from gossipsa.core.failover.ends.last_messages import LastMessages
 from gossipsa.core.failover.ends.terminations import Termination, Terminations, was_stale
 from gossipsa.core.failover.ownership.conflict import Conflicts
-from gossipsa.core.failover.state.client_context import ClientContext, Rival
+from gossipsa.core.failover.state.client_context import ClientContext
+from gossipsa.core.failover.state.move import Rival
 from gossipsa.core.failover.state.part import FailoverComponent, FailoverDependencies
 from gossipsa.core.failover.state.states import AT_TARGET, State
 from gossipsa.core.failover.takeover.takeovers import Takeovers

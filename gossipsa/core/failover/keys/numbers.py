@@ -14,9 +14,6 @@ raises the ceiling in the record, and updates the kernel when the replicas have 
 
 from __future__ import annotations
 
-from gossipsa.core.failover.keys.paced_rekeys import (
-    PacedRekeys,  # noqa: F401 - for the simulator of 0.6.0
-)
 from gossipsa.core.failover.state.attempt import TakeoverAttempt
 from gossipsa.core.failover.state.client_context import ClientContext, OthersClaims
 from gossipsa.core.failover.state.client_contexts import Due

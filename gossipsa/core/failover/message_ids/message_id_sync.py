@@ -63,7 +63,7 @@ class MessageIdSync(FailoverComponent):
             if not case.record.state.lacks_keys:
                 self.asks(case, now_ns=now_ns)
 
-    def has(self, case: ClientContext, *, now_ns: int = 0) -> None:
+    def has(self, case: ClientContext, *, now_ns: int) -> None:
         """Note that the IKE daemon was given message IDs, and therefore has no cached response."""
         ids, expected = case.watch_message_ids(), case.ike_sa.message_id_responder
         ids.uncached, ids.is_erased = expected - 1, expected > ids.first_answered

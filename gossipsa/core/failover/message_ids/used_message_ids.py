@@ -348,9 +348,7 @@ class UsedMessageIds(FailoverComponent):
             ids.has_leapt = True
             self._skip(case, ids)
 
-    def repeat_rekeys(
-        self, case: ClientContext, outbound_spis: Iterable[int], *, now_ns: int = 0
-    ) -> int | None:
+    def repeat_rekeys(self, case: ClientContext, outbound_spis: Iterable[int], *, now_ns: int) -> int | None:
         """Wake the IKE daemon. Given a message ID, it postpones its requests until it gets another one.
 
         Returns when to try again, if the rekeys have to wait.

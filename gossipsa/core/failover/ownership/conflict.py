@@ -24,9 +24,10 @@ from enum import Enum
 import msgspec
 
 from gossipsa.core.failover.keys.paced_rekeys import PacedRekeys
-from gossipsa.core.failover.state.client_context import ClientContext, Rival
+from gossipsa.core.failover.state.client_context import ClientContext
 from gossipsa.core.failover.state.client_contexts import Due
 from gossipsa.core.failover.state.contact import RECENT_NS
+from gossipsa.core.failover.state.move import Rival
 from gossipsa.core.failover.state.part import FailoverComponent, FailoverDependencies
 from gossipsa.core.failover.state.states import AT_TARGET, Event, State
 from gossipsa.core.failover.takeover.announcer import Announcer

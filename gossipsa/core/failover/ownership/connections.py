@@ -23,7 +23,8 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from gossipsa.core.failover.ownership.conflict import FRESH_NS, Conflicts
-from gossipsa.core.failover.state.client_context import ClientContext, Rival
+from gossipsa.core.failover.state.client_context import ClientContext
+from gossipsa.core.failover.state.move import Rival
 from gossipsa.core.failover.state.part import FailoverComponent, FailoverDependencies
 from gossipsa.core.failover.takeover.takeovers import Takeovers
 from gossipsa.core.failover.virtual_ips.route_generations import RouteGenerations

@@ -7,7 +7,8 @@ from collections.abc import Sequence
 from gossipsa.core.failover.ownership.conflict import Conflicts
 from gossipsa.core.failover.ownership.connections import Connections
 from gossipsa.core.failover.ownership.stale_copies import StaleCopies
-from gossipsa.core.failover.state.client_context import ClientContext, Rival
+from gossipsa.core.failover.state.client_context import ClientContext
+from gossipsa.core.failover.state.move import Rival
 from gossipsa.core.failover.state.part import FailoverComponent, FailoverDependencies
 from gossipsa.core.failover.state.states import AT_TARGET
 from gossipsa.core.failover.takeover.announcer import Announcer

@@ -5,7 +5,8 @@ from __future__ import annotations
 from gossipsa.core.failover.coordinator import Coordinator
 from gossipsa.core.failover.ownership.conflict import Conflicts
 from gossipsa.core.failover.ownership.connections import Connections, has_spoken
-from gossipsa.core.failover.state.client_context import ClientContext, Rival
+from gossipsa.core.failover.state.client_context import ClientContext
+from gossipsa.core.failover.state.move import Rival
 from gossipsa.core.failover.state.part import FailoverComponent, FailoverDependencies
 from gossipsa.core.failover.virtual_ips.address_book import AddressBook
 from gossipsa.core.failover.virtual_ips.route_generations import route_of

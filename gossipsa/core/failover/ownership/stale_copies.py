@@ -15,7 +15,8 @@ import msgspec
 
 from gossipsa.core.failover.ownership.conflict import Conflicts
 from gossipsa.core.failover.state.attempt import TakeoverAttempt
-from gossipsa.core.failover.state.client_context import ClientContext, Rival
+from gossipsa.core.failover.state.client_context import ClientContext
+from gossipsa.core.failover.state.move import Rival
 from gossipsa.core.failover.state.part import FailoverComponent, FailoverDependencies
 from gossipsa.core.failover.takeover.takeovers import Takeovers
 from gossipsa.core.model.effects import Report

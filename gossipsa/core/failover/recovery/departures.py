@@ -19,8 +19,8 @@ from itertools import islice
 from msgspec.structs import replace
 
 from gossipsa.core.failover.keys.lane_sharing import LaneSharing
-from gossipsa.core.failover.state.client_context import Rival
 from gossipsa.core.failover.state.departure_table import Departure
+from gossipsa.core.failover.state.move import Rival
 from gossipsa.core.failover.state.part import FailoverComponent, FailoverDependencies
 from gossipsa.core.failover.state.states import State
 from gossipsa.core.failover.takeover.takeovers import Takeovers

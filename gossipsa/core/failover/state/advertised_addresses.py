@@ -46,39 +46,30 @@ class Places(Protocol):
 
     def was_here_at(self, address: IpAddress, at_ns: int) -> bool:
         """True if the address has been on this host ever since that time."""
-        return self.is_held_alone(address)
 
     def is_proven(self, address: IpAddress) -> bool:
         """True if this gateway holds the address, and knows that clients' packets for it arrive here."""
-        return False
 
     def may_serve_unheard(self, address: IpAddress) -> bool:
         """True if the address's clients may be served before any of them has sent a packet."""
-        return False
 
     def is_used(self, address: IpAddress) -> bool:
         """True if a client of the address has connected to this gateway, or has confirmed it."""
-        return False
 
     def group_of(self, address: IpAddress) -> tuple[IpAddress, ...]:
         """The service addresses that move together with this one."""
-        return (address,)
 
     def answering(self) -> set[IpAddress]:
         """The addresses whose holder is out of the mesh's reach, but answers liveness probes."""
-        return set()
 
     def has_missing_standby(self, address: IpAddress) -> bool:
         """True if a gateway that can hold the address is suspected or dead."""
-        return True
 
     def other_holder(self, address: IpAddress) -> GatewayInstance | None:
         """The live instance that advertises an address which this gateway does not hold."""
-        return None
 
     def has_left(self, address: IpAddress) -> bool:
         """True if this gateway's clients of the address are to be released."""
-        return True
 
     def is_service_address(self, address: IpAddress) -> bool:
         """True for a service address of any gateway."""
@@ -108,7 +99,6 @@ class AdvertisedAddresses:
     Args:
         own: our public IKE addresses, used until our membership entry has some.
         translated: the local address of each family that is behind a 1:1 NAT.
-        places: None if there are no service addresses.
     """
 
     def __init__(
@@ -117,7 +107,7 @@ class AdvertisedAddresses:
         me: GatewayName,
         own: tuple[IpAddress, ...],
         peers: Members,
-        places: Places | None = None,
+        places: Places,
         translated: tuple[IpAddress, ...] = (),
     ) -> None:
         self._me = me
@@ -191,48 +181,47 @@ class AdvertisedAddresses:
     def serving(self, record: ClientRecord, remote: Endpoint) -> IpAddress | None:
         """The local address on which to serve a client at `remote`; None if we have none of its family."""
         known = record.state.ike_sa.local.address
-        if self._places is not None and self._places.is_served_here(known):
+        if self._places.is_served_here(known):
             return known
         return self._own_for(remote)
 
     def is_service_address(self, address: IpAddress) -> bool:
         """True for a service address of any gateway."""
-        return self._places is not None and self._places.is_service_address(address)
+        return self._places.is_service_address(address)
 
     @property
     def is_in_one_place(self) -> bool:
         """See `Places`."""
-        return self._places is not None and self._places.is_in_one_place
+        return self._places.is_in_one_place
 
     def is_reached(self, address: IpAddress) -> bool:
         """See `Places`."""
-        return self._places is not None and self._places.is_reached(address)
+        return self._places.is_reached(address)
 
     def is_held_alone(self, address: IpAddress) -> bool:
         """See `Places`."""
-        return self._places is not None and self._places.is_held_alone(address)
+        return self._places.is_held_alone(address)
 
     def was_here_at(self, address: IpAddress, at_ns: int) -> bool:
         """See `Places`. True for every address that is not a service address."""
         places = self._places
-        return places is None or not places.is_service_address(address) or places.was_here_at(address, at_ns)
+        return not places.is_service_address(address) or places.was_here_at(address, at_ns)
 
     def is_proven(self, address: IpAddress) -> bool:
         """See `Places`."""
-        return self._places is not None and self._places.is_proven(address)
+        return self._places.is_proven(address)
 
     def may_serve_unheard(self, address: IpAddress) -> bool:
         """See `Places`."""
-        return self._places is not None and self._places.may_serve_unheard(address)
+        return self._places.may_serve_unheard(address)
 
     def has_left(self, address: IpAddress) -> bool:
         """True if another gateway serves a service address, so that our clients there are to be released."""
-        places = self._places
-        return places is not None and self.is_address_here(address) is False and places.has_left(address)
+        return self.is_address_here(address) is False and self._places.has_left(address)
 
     def binds_clients(self, address: IpAddress) -> bool:
         """True for a service address that we can hold. Only its holder serves its clients."""
-        return self._places is not None and self._places.could_be_here(address)
+        return self._places.could_be_here(address)
 
     def is_routed(self, address: IpAddress) -> bool:
         """True for such an address if, in a partition, each of two holders may get some of its clients."""
@@ -241,12 +230,11 @@ class AdvertisedAddresses:
     def answering(self) -> set[IpAddress]:
         """Return the routed addresses that another gateway still serves, as when only the WAN has failed."""
         places = self._places
-        return set() if places is None or places.is_in_one_place else places.answering()
+        return set() if places.is_in_one_place else places.answering()
 
     def has_one_side(self, address: IpAddress) -> bool:
         """True for a routed address if no gateway beyond a partition can have taken any of its clients."""
-        places = self._places
-        return places is not None and self.is_routed(address) and not places.has_missing_standby(address)
+        return self.is_routed(address) and not self._places.has_missing_standby(address)
 
     def may_serve_released(self, address: IpAddress) -> bool:
         """True if silent clients that their owner has released may be served at the address."""
@@ -256,19 +244,19 @@ class AdvertisedAddresses:
 
     def is_used(self, address: IpAddress) -> bool:
         """See `Places`."""
-        return self._places is not None and self._places.is_used(address)
+        return self._places.is_used(address)
 
     def other_holder(self, address: IpAddress) -> GatewayInstance | None:
         """See `Places`."""
-        return self._places.other_holder(address) if self._places is not None else None
+        return self._places.other_holder(address)
 
     def route_floor(self, address: IpAddress) -> int:
         """See `Places`."""
-        return self._places.route_floor(address) if self._places is not None else 0
+        return self._places.route_floor(address)
 
     def first_standby(self, address: IpAddress) -> GatewayName | None:
         """See `Places`."""
-        return self._places.first_standby(address) if self._places is not None else None
+        return self._places.first_standby(address)
 
     def has_other_holder(self, address: IpAddress) -> bool:
         """True if another live gateway advertises a service address that we do not hold."""
@@ -281,8 +269,6 @@ class AdvertisedAddresses:
 
     def is_copied_to_holder(self, owned: OwnedRecord) -> bool:
         """True if another gateway holds a client's service address, and has the client's current record."""
-        if self._places is None:
-            return False
         holder = self._places.other_holder(owned.record.state.ike_sa.local.address)
         return holder is not None and owned.could_be_taken_by(holder)
 
@@ -291,7 +277,7 @@ class AdvertisedAddresses:
 
         None if no live gateway will hold it, or it is not a service address.
         """
-        if self._places is None or not self._places.is_service_address(address):
+        if not self._places.is_service_address(address):
             return None
         if self._places.is_served_here(address):
             return True
@@ -300,18 +286,18 @@ class AdvertisedAddresses:
     def could_serve(self, record: ClientRecord) -> IpAddress | None:
         """The local address on which we would serve a client if its current owner failed."""
         ike_sa = record.state.ike_sa
-        if self._places is not None and self._places.could_be_here(ike_sa.local.address):
+        if self._places.could_be_here(ike_sa.local.address):
             return ike_sa.local.address
         return self._own_for(ike_sa.remote)
 
     def moves_with_address(self, record: ClientRecord) -> bool:
         """True if one of our clients moves with its service address, and needs no switchover of its own."""
         address = record.state.ike_sa.local.address
-        return self._places is not None and self._places.moves_with_clients(address)
+        return self._places.moves_with_clients(address)
 
     def paths_from(self, address: IpAddress) -> PathProber | None:
         """The prober to use before redirecting a client from a service address; None for other addresses."""
-        if self._places is None or not self._places.is_service_address(address):
+        if not self._places.is_service_address(address):
             return None
         return self._places.paths
 
@@ -335,7 +321,7 @@ class AdvertisedAddresses:
         For a service address, only its group's addresses of the other family: a client that switched to a
         gateway's own address would no longer move with the group.
         """
-        if self._places is not None and self.is_service_address(address):
+        if self.is_service_address(address):
             group = self._places.group_of(address)
             return tuple(each for each in group if each.version != address.version)[:_ADDRESSES_MAX]
         found = dict.fromkeys(self.own)

@@ -18,8 +18,7 @@ from __future__ import annotations
 import msgspec
 
 from gossipsa.core.failover.state.attempt import TakeoverAttempt
-from gossipsa.core.failover.state.move import Move
-from gossipsa.core.failover.state.move import Rival as Rival  # noqa: PLC0414
+from gossipsa.core.failover.state.move import Move, Rival
 from gossipsa.core.failover.state.redirect import Redirect
 from gossipsa.core.failover.state.states import IN_MOVE, IN_TAKEOVER, Event, State
 from gossipsa.core.model.record import ClientRecord
@@ -191,9 +190,6 @@ class Installed(msgspec.Struct, gc=False):
     # While this gateway owns the client.
     found_ns: int | None = None
     """When the client was adopted from the previous instance. None if it was not."""
-    found_expecting: SentRequest | None = None
-    found_asking: SentRequest | None = None
-    """Unused, like `found_expecting`: parameters of the released constructor."""
     is_lost: bool = False
     """True if neither the IKE daemon nor the kernel serves the client any more (rule J1)."""
     unusable: frozenset[int] = frozenset()
@@ -403,8 +399,6 @@ class ClientContext(msgspec.Struct, eq=False, gc=False):
 
     ike_window: MessageIds | None = None
     """None unless the message IDs of the client and the IKE daemon may be out of step."""
-    behind: object = None
-    """Unused: a parameter of the released constructor."""
 
     @property
     def attempt(self) -> TakeoverAttempt:

@@ -45,14 +45,10 @@ class Due(IntEnum):
     """reclaim.py: reclaim a client that has been silent since another gateway gave it up."""
     UNTAKEN = auto()
     """used_message_ids.py: run the next round of the repair."""
-    UNANSWERED = auto()
-    """Unused: a released name."""
     IGNORED = auto()
     """message_id_sync.py: make the IKE daemon accept a request of the client that it ignores."""
     CEILING = auto()
     """numbers.py: stop waiting for replicas to acknowledge a raised ceiling."""
-    NEW_IKE_SA = auto()
-    """Unused: a released name."""
     NEW_KEYS = auto()
     """core/tickets/awaited_keys.py: ask the IKE daemon again for the rekey that unblocks the client."""
     LATE_REKEY = auto()

@@ -22,8 +22,8 @@ _SILENCE_NS = 3_000_000_000
 class Isolation:
     """Isolation is presumed if half of the mesh or more is lost at once, and no client is heard either."""
 
-    def __init__(self, uplink: Uplink | None = None) -> None:
-        self._uplink = uplink or Uplink()
+    def __init__(self, uplink: Uplink) -> None:
+        self._uplink = uplink
         self._unwitnessed: dict[GatewayName, int] = {}
         """The dead gateways that no other gateway could vouch for, each with the end of its pause, or 0."""
         self._failed_ns: dict[GatewayName, int] = {}

@@ -62,7 +62,7 @@ class Handovers(FailoverComponent):
         removals: Removals,
         used_message_ids: UsedMessageIds,
         calls_back: Reclaim,
-        freezes: Freezes | None = None,
+        freezes: Freezes,
         departures: Departures,
         ended_sessions: EndedSessions,
     ) -> None:
@@ -200,7 +200,7 @@ class Handovers(FailoverComponent):
     def _prepare(self, context: ClientContext, now_ns: int) -> None:
         """Freeze the client, or else reserve message IDs for the target, and go on to the offer."""
         phase = context.handover.switchover
-        readiness = self._freezes.client(context, now_ns=now_ns) if self._freezes else Readiness.UNFROZEN
+        readiness = self._freezes.client(context, now_ns=now_ns)
         if readiness is Readiness.NOT_YET:
             self._contexts.wait(context, until_ns=now_ns + POLL_NS)
             return
@@ -236,7 +236,7 @@ class Handovers(FailoverComponent):
         self._contexts.wait(context, until_ns=self._deadline_ns(context))
 
     def _deadline_ns(self, context: ClientContext) -> int:
-        thaws_ns = self._freezes.ends_ns(context) if self._freezes else None
+        thaws_ns = self._freezes.ends_ns(context)
         return thaws_ns or context.handover.switchover.began_ns + _TARGET_TIMEOUT_NS
 
     def _lose_target(self, context: ClientContext, now_ns: int) -> None:

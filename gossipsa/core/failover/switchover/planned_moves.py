@@ -54,7 +54,7 @@ class PlannedMoves(FailoverComponent):
         shared: FailoverDependencies,
         *,
         handovers: Handovers,
-        last_resort: LastResort | None = None,
+        last_resort: LastResort,
         departures: Departures,
     ) -> None:
         super().__init__(shared)
@@ -194,7 +194,7 @@ class PlannedMoves(FailoverComponent):
     def _reconnect(self, client: ClientId, now_ns: int) -> bool:
         """Tell a client to reconnect if it cannot be moved. Return True if that is in progress."""
         context, why = self._contexts.ours(client), "the drain cannot move it"
-        if context is None or self._last_resort is None or not self._must_reconnect(context):
+        if context is None or not self._must_reconnect(context):
             return False
         return self._last_resort.reconnect(context, why, applies=self._must_reconnect, now_ns=now_ns)
 

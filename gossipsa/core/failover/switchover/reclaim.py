@@ -22,9 +22,9 @@ import msgspec
 from gossipsa.core.failover.keys.numbers import RaisedCeilings
 from gossipsa.core.failover.message_ids.used_message_ids import RESERVED, UsedMessageIds
 from gossipsa.core.failover.ownership.conflict import FRESH_NS, PATIENCE_NS, Conflicts
-from gossipsa.core.failover.state.client_context import ClientContext, ForeignRedirect, Rival
+from gossipsa.core.failover.state.client_context import ClientContext, ForeignRedirect
 from gossipsa.core.failover.state.client_contexts import Due
-from gossipsa.core.failover.state.move import Move, Reclaiming
+from gossipsa.core.failover.state.move import Move, Reclaiming, Rival
 from gossipsa.core.failover.state.part import FailoverComponent, FailoverDependencies
 from gossipsa.core.failover.state.states import IN_MOVE, Event, State
 from gossipsa.core.model.failover_messages import (

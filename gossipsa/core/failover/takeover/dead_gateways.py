@@ -120,10 +120,6 @@ class DeadGateways(FailoverComponent):
                 dead.unbegun.add(client for client, kept in copies if kept and kept.address == address)
         self.order_anew()
 
-    def paused_until_ns(self, name: GatewayName) -> int:
-        """See `Isolation`."""
-        return self._isolation.paused_until_ns(name)
-
     def is_begun(self, name: GatewayName) -> bool:
         """True once the gateway is declared dead and its IKE daemon is silent too."""
         return name in self._gateways and self._gateways[name].begun
@@ -320,9 +316,9 @@ class IkeLiveness:
         addresses: tuple[IpAddress, ...],
         *,
         settings: TakeoverSettings,
-        uplink: Uplink | None = None,
+        uplink: Uplink,
     ) -> None:
-        self._uplink = uplink or Uplink()
+        self._uplink = uplink
         self._gateway = gateway
         self._addresses = addresses
         self._settings = settings

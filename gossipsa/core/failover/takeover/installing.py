@@ -14,9 +14,10 @@ import msgspec
 from gossipsa.core.failover.keys.lifetimes import WATCHED_NS, Lifetimes
 from gossipsa.core.failover.keys.numbers import TakerNumbers
 from gossipsa.core.failover.state.attempt import Exposure, TakeoverAttempt
-from gossipsa.core.failover.state.client_context import ClientContext, Rival
+from gossipsa.core.failover.state.client_context import ClientContext
 from gossipsa.core.failover.state.client_contexts import Due
 from gossipsa.core.failover.state.client_label import client_label
+from gossipsa.core.failover.state.move import Rival
 from gossipsa.core.failover.state.part import FailoverComponent, FailoverDependencies
 from gossipsa.core.failover.state.redirect import Redirect, local_endpoint, with_endpoints
 from gossipsa.core.model.effects import (
@@ -67,7 +68,7 @@ class Installs(FailoverComponent):
         *,
         remote: Endpoint,
         is_ahead: bool = False,
-        now_ns: int = 0,
+        now_ns: int,
     ) -> bool:
         """Prepare the redirect and install the SAs, unless the attempt defers the installation.
 
@@ -300,7 +301,7 @@ class Installs(FailoverComponent):
         return newest
 
     def note_installed(
-        self, context: ClientContext, record: ClientRecord, state: ClientState, now_ns: int = 0
+        self, context: ClientContext, record: ClientRecord, state: ClientState, now_ns: int
     ) -> None:
         """Remember which SAs the driver is given for a takeover."""
         context.installed.install(state)

@@ -30,13 +30,9 @@ _ANSWERED_WITHIN_NS = 500_000_000
 
 
 class TakeoverSlots(FailoverComponent):
-    """Fires TURN_CAME and SLOT_FREE for the clients that are next.
+    """Fires TURN_CAME and SLOT_FREE for the clients that are next."""
 
-    Args:
-        forwarding: unused: a parameter of the released constructor.
-    """
-
-    def __init__(self, shared: FailoverDependencies, *, forwarding: object = None) -> None:
+    def __init__(self, shared: FailoverDependencies) -> None:
         super().__init__(shared)
         self._unclaimed = InstallQueue()
         """Clients whose turn has come, but for whose claims there is no room yet."""

@@ -3,7 +3,7 @@
 import pytest
 from msgspec.structs import replace
 
-from gossipsa.core.failover.state.client_context import Rival
+from gossipsa.core.failover.state.move import Rival
 from gossipsa.core.failover.state.states import State
 from gossipsa.core.model.effects import RememberEnds, RemoveClient, Report, TerminateClient
 from gossipsa.core.model.ends import DatedEnd, EndKind, EndSessions, SessionEnd
@@ -158,7 +158,7 @@ def test_shutdown_behind_a_partition_terminates_no_session(gateway, how, situati
 @pytest.mark.parametrize("kind", [TERMINATED, ORDERED])
 def test_pending_delete_follows_a_client_that_has_just_left(gateway, kind):
     if kind is ORDERED:
-        gateway._handed_over(MOVED, Rival(SPARE.gateway, Epoch(4, SPARE.boot)), NOW)
+        gateway.ended_sessions.departed(MOVED, NOW, is_switchover=True)
     else:
         gateway.notifications.client_released(MOVED, NOW)
     gateway.ended_sessions.every_second(now_ns=NOW + 60 * S)
@@ -245,7 +245,7 @@ def test_stored_ends_apply_to_the_records_that_came_first():
 @pytest.mark.parametrize("obstacle", ["no answer", "no charon", "not imported", "released driver"])
 def test_session_ends_without_charon_if_need_be(obstacle):
     gateway, removed = OneGateway(), []
-    gateway.ended_sessions._removed = removed.append
+    gateway.ownership_changes.deleted = removed.append
     context = gateway.own()
     if obstacle != "released driver":
         gateway.ended_sessions.restore(())

@@ -11,7 +11,7 @@ from gossipsa.core.failover.keys.paced_rekeys import PacedRekeys
 from gossipsa.core.failover.message_ids.message_id_sync import MessageIdSync
 from gossipsa.core.failover.message_ids.used_message_ids import UsedMessageIds
 from gossipsa.core.failover.ownership.conflict import FRESH_NS, PATIENCE_NS, RECENT_NS, Conflicts
-from gossipsa.core.failover.state.client_context import Rival
+from gossipsa.core.failover.state.move import Rival
 from gossipsa.core.failover.takeover.announcer import Announcer
 from gossipsa.core.failover.takeover.installing import Removals
 from gossipsa.core.model.effects import RemoveClient, Report

@@ -3,8 +3,8 @@
 import pytest
 from msgspec.structs import replace
 
-from gossipsa.core.failover.state.client_context import Rival
 from gossipsa.core.failover.state.client_contexts import Due
+from gossipsa.core.failover.state.move import Rival
 from gossipsa.core.failover.state.states import State
 from gossipsa.core.model.effects import ActivateClient, RekeyChild, RemoveClient, Report, SendIke
 from gossipsa.ikev2.message import open_message

@@ -3,7 +3,7 @@
 import pytest
 from msgspec.structs import replace
 
-from gossipsa.core.failover.state.client_context import Rival
+from gossipsa.core.failover.state.move import Rival
 from gossipsa.core.failover.state.states import State
 from gossipsa.core.model.failover_messages import AnnounceOwnership, AskImports, Ownership, TellImports
 from gossipsa.core.model.replication_messages import (

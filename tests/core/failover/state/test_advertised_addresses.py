@@ -9,6 +9,7 @@ import msgspec
 from gossipsa.core.failover.state.advertised_addresses import AdvertisedAddresses
 from gossipsa.identifiers import BootId, GatewayInstance, GatewayName, IpAddress
 from tests.core.failover.ownership.test_conflict import ME, AllLive, Owner
+from tests.core.failover.shared import no_service_addresses
 
 OWN = (IPv4Address("10.0.3.2"), IPv6Address("fd00:3::2"))
 
@@ -28,7 +29,9 @@ def told(*replicas: str, peers: AllLive) -> tuple[str, ...]:
     record = Owner().owned().record
     holders = tuple(GatewayInstance(GatewayName(name), BootId(bytes(16))) for name in replicas)
     record = msgspec.structs.replace(record, replicas=holders)
-    addresses = AdvertisedAddresses(me=ME.gateway, own=OWN, peers=peers).besides(OWN[0], record)
+    addresses = AdvertisedAddresses(
+        me=ME.gateway, places=no_service_addresses(None), own=OWN, peers=peers
+    ).besides(OWN[0], record)
     return tuple(map(str, addresses))
 
 

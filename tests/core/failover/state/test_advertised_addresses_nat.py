@@ -15,6 +15,7 @@ from gossipsa.core.model.record import ClientRecord
 from gossipsa.identifiers import BootId, Epoch, GatewayInstance
 from gossipsa.ikev2.nat_detection import NatCondition
 from tests.core.failover.protection.test_protection import ANN, OWNER, PRIVATE, STANDBY, Pair
+from tests.core.failover.shared import no_service_addresses
 
 PUBLIC = {OWNER: IPv4Address("198.51.100.10"), STANDBY: IPv4Address("198.51.100.20")}
 
@@ -74,7 +75,9 @@ def test_clients_are_told_public_addresses_only(pair):
         keys=(),
         replicas=(GatewayInstance(STANDBY, boot), GatewayInstance(OWNER, boot)),
     )
-    addresses = AdvertisedAddresses(me=STANDBY, own=(), translated=(PRIVATE,), peers=Peers())
+    addresses = AdvertisedAddresses(
+        me=STANDBY, places=no_service_addresses(None), own=(), translated=(PRIVATE,), peers=Peers()
+    )
     assert addresses.besides(PRIVATE, record) == (PUBLIC[OWNER],)
     assert not addresses.is_unmoved(record, PRIVATE), "the same private address is another place"
     assert addresses.is_unmoved(msgspec.structs.replace(record, owner=STANDBY), PRIVATE)

@@ -3,12 +3,13 @@
 import pytest
 
 from gossipsa.core.failover.state.isolation import Isolation
+from gossipsa.core.model.uplink import Uplink
 
 S = 10**9
 
 
 def after(failures, *, live=()):
-    isolation, remaining = Isolation(), {*failures, *live}
+    isolation, remaining = Isolation(Uplink()), {*failures, *live}
     for name, at_s in failures.items():
         remaining.remove(name)
         isolation.gateway_failed(name, live=remaining, now_ns=at_s * S)

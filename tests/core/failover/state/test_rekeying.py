@@ -5,7 +5,7 @@ from random import Random
 import pytest
 from msgspec.structs import replace
 
-from gossipsa.core.failover.state.client_context import Rival
+from gossipsa.core.failover.state.move import Rival
 from gossipsa.core.failover.state.rekeying import Need, Obstacle, Rekeying
 from gossipsa.core.model.ends import EndKind, SessionEnd
 from gossipsa.identifiers import GatewayInstance

@@ -58,10 +58,17 @@ class Frozen:
         return None
 
 
+class Unfrozen(Frozen):
+    """The host cannot freeze the client."""
+
+    def client(self, context: ClientContext, *, now_ns: int) -> Readiness:
+        return Readiness.UNFROZEN
+
+
 class Move:
     """One client on its way to TARGET, which has its record, seen from its owner."""
 
-    freezes: Frozen | None = Frozen()
+    freezes: Frozen = Frozen()
 
     def __init__(self, peers: AllLive | None = None) -> None:
         self.owner = Owner()
@@ -600,7 +607,7 @@ def test_a_client_that_has_just_answered_is_neither_moved_nor_called_back_before
 class ReservingMove(Move):
     """The client is not frozen. The next request of our IKE daemon has message ID 3."""
 
-    freezes = None
+    freezes = Unfrozen()
 
     def offers(self) -> list[object]:
         self.now_ns = self.next_deadline_ns() or self.now_ns

@@ -6,6 +6,7 @@ from ipaddress import IPv4Address
 
 from gossipsa.core.failover.takeover.dead_gateways import IkeLiveness, IkeVerdict
 from gossipsa.core.model.settings import TakeoverSettings
+from gossipsa.core.model.uplink import Uplink
 from gossipsa.identifiers import GatewayName
 
 MS = 1_000_000
@@ -15,7 +16,7 @@ HERE = IPv4Address("10.0.2.2")
 
 
 def make_liveness() -> IkeLiveness:
-    return IkeLiveness(GatewayName("a"), (HERE,), settings=SETTINGS)
+    return IkeLiveness(GatewayName("a"), (HERE,), settings=SETTINGS, uplink=Uplink())
 
 
 def verdict(liveness: IkeLiveness, now_ns: int) -> IkeVerdict:
@@ -56,7 +57,7 @@ def test_a_daemon_that_goes_on_answering_vetoes_for_ever() -> None:
 
 
 def test_who_was_never_asked_is_not_silent() -> None:
-    liveness = IkeLiveness(GatewayName("a"), (), settings=SETTINGS)
+    liveness = IkeLiveness(GatewayName("a"), (), settings=SETTINGS, uplink=Uplink())
     assert not liveness.tick(now_ns=0)
     assert verdict(liveness, 3600 * 10**9) is IkeVerdict.UNDECIDED
 

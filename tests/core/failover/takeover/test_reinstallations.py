@@ -6,7 +6,8 @@ import pytest
 from msgspec.structs import replace
 
 from gossipsa.core.failover.keys.numbers import TakerNumbers
-from gossipsa.core.failover.state.client_context import ForeignRedirect, Rival
+from gossipsa.core.failover.state.client_context import ForeignRedirect
+from gossipsa.core.failover.state.move import Rival
 from gossipsa.core.failover.takeover.reinstallations import Reinstallations
 from gossipsa.core.model.effects import RemoveClient, Report
 from gossipsa.core.model.ends import EndKind, SessionEnd
