@@ -5,13 +5,15 @@ Batch methods return one answer per client, in order: None for success, or an Ik
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from typing import Protocol
 
 import msgspec
 import trio
 
+from gossipsa.backends.kernel.backend import KernelSa, SaId
 from gossipsa.core.model.effects import ExpectRequest
+from gossipsa.core.model.ikev1 import Ikev1Peer
 from gossipsa.core.model.inputs import (
     CapabilitiesChanged,
     ClientChanged,
@@ -20,26 +22,12 @@ from gossipsa.core.model.inputs import (
     IkeDaemonStarted,
     IkeDaemonStopped,
     IkeFrozen,
+    RekeyTimesListed,
     TerminationsFound,
 )
 from gossipsa.errors import IkeDaemonError
 from gossipsa.identifiers import ClientId, IpAddress
 from gossipsa.ipsec.security_association import ChildSa, ClientState, IkeSpis
-
-__all__ = [
-    "ActivateIkeSa",
-    "Answer",
-    "CapabilitiesChanged",
-    "ClientChanged",
-    "ClientDeleted",
-    "ExpectRequest",
-    "IkeDaemon",
-    "IkeDaemonEvent",
-    "IkeDaemonStarted",
-    "IkeDaemonStopped",
-    "ImportClient",
-]
-
 
 IkeDaemonEvent = (
     ClientChanged
@@ -88,7 +76,10 @@ Answer = IkeDaemonError | None
 
 
 class IkeDaemon(Protocol):
-    """An IKE daemon that can export and import the state of its clients."""
+    """An IKE daemon that can export and import the state of its clients.
+
+    The methods with a body describe a daemon that has nothing to tell. A subclass may inherit them.
+    """
 
     @property
     def heeds_expiry(self) -> bool:
@@ -169,3 +160,43 @@ class IkeDaemon(Protocol):
 
     async def rekey_ike_sa(self, client: ClientId) -> None:
         """Request a rekey of the client's IKE_SA. Raises IkeDaemonError."""
+
+    async def deleting_children(self, clients: Sequence[ClientId]) -> set[ClientId]:
+        """Return the clients of which the daemon is deleting a CHILD_SA. Raises IkeDaemonError."""
+        return set()
+
+    async def networks_behind(self, clients: Sequence[ClientId]) -> dict[ClientId, list[IpAddress]]:
+        """Return the first address of each remote traffic selector. Raises IkeDaemonError."""
+        return {}
+
+    async def lifetimes(self) -> RekeyTimesListed:
+        """Return the timers of the loaded connections."""
+        return RekeyTimesListed(seconds={})
+
+    async def compare_with_kernel(self, sas: Mapping[SaId, KernelSa]) -> None:
+        """Take a dump of the kernel's SAs, which shows outdated records and the clients that are awake."""
+        return
+
+    def state_of(self, client: ClientId) -> ClientState | None:
+        """Return what the daemon has last reported of a client. The core's record may be older."""
+        return None
+
+    def knows_all_clients(self) -> bool:
+        """False while the daemon has clients that it has yet to report."""
+        return True
+
+    def is_imported_last(self, state: ClientState) -> bool:
+        """True if activations would be slower once this client is imported."""
+        return False
+
+    def borrowed_addresses(self) -> frozenset[IpAddress]:
+        """Return the remote addresses that IKE_SAs have for a moment during their activation."""
+        return frozenset()
+
+    def local_addresses(self) -> tuple[IpAddress, ...]:
+        """Return the local addresses that the daemon's connections name."""
+        return ()
+
+    def ikev1_peers(self) -> tuple[Ikev1Peer, ...]:
+        """Return the IKEv1 peers, for which there are no client events."""
+        return ()

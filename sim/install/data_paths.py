@@ -56,6 +56,10 @@ class SimulatedDataPaths:
     async def send(self, buffers: Sequence[SimulatedBuffer]) -> tuple[Answer, ...]:
         return tuple([await self._add(each) or await self._route(each.routes) for each in buffers])
 
+    async def delete_policies(self, buffers: Sequence[SimulatedBuffer]) -> tuple[Answer, ...]:
+        """Always fail, so that the caller deletes them by their traffic."""
+        return (KernelError("a simulated buffer names no policy", errno=errno.EOPNOTSUPP),) * len(buffers)
+
     async def own_traffic(self) -> tuple[OwnPolicy, ...]:
         own = self._host.kernel.own_policies.items()
         return tuple(OwnPolicy(prefix_of(remote), prefix_of(local), reqid) for remote, (local, reqid) in own)

@@ -7,9 +7,10 @@ from functools import partial
 from typing import NoReturn
 
 from gossipsa.backends.decoys import with_decoy_keys
-from gossipsa.backends.ike_daemon import ActivateIkeSa, Answer, ExpectRequest, ImportClient
+from gossipsa.backends.ike_daemon import ActivateIkeSa, Answer, IkeDaemon, ImportClient
 from gossipsa.backends.kernel.client_sas import client_sas
 from gossipsa.backends.memory.sad import Operation
+from gossipsa.core.model.effects import ExpectRequest
 from gossipsa.core.model.ike_daemon import UNINTERRUPTIBLE
 from gossipsa.core.model.inputs import ClientDeleted, Deletion, TerminationsFound
 from gossipsa.errors import ClientNotHeldError, IkeDaemonError, IkeDaemonUnavailableError
@@ -25,8 +26,8 @@ _STALLED = "the IKE daemon does not read its requests"
 _NOT_HELD = "the IKE daemon does not have the client"
 
 
-class SimulatedIkeAdapter:
-    """Implements `gossipsa.backends.ike_daemon.IkeDaemon`. Each request that changes something is a step."""
+class SimulatedIkeAdapter(IkeDaemon):
+    """The adapter of a simulated IKE daemon. Each request that changes something is a step."""
 
     def __init__(self, host: Host, steps: Steps) -> None:
         self._host = host

@@ -57,7 +57,7 @@ class Task:
 
 
 class VirtualRuntime:
-    """Implements the reconciler's `TaskRuntime`.
+    """Implements the reconciler's `Runtime`.
 
     Tasks wait while their process is paused. When it dies they are never resumed, so they cannot clean up.
 

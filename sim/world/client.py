@@ -12,8 +12,8 @@ from typing import Protocol
 import msgspec
 
 from gossipsa.backends.kernel.backend import KernelSa, NewSa
+from gossipsa.backends.kernel.client_sas import child_sas
 from gossipsa.backends.kernel.covering_network import covering_network, destination_of
-from gossipsa.backends.memory.ike_daemon import child_sas
 from gossipsa.backends.memory.sad import OpenedPacket
 from gossipsa.identifiers import Endpoint, IpAddress
 from gossipsa.ikev2.errors import IkeMessageError

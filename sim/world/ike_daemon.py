@@ -10,8 +10,8 @@ from typing import Any, Protocol
 import msgspec
 
 from gossipsa.backends.kernel.backend import NewSa
+from gossipsa.backends.kernel.client_sas import child_sas
 from gossipsa.backends.kernel.covering_network import covering_network
-from gossipsa.backends.memory.ike_daemon import child_sas
 from gossipsa.backends.strongswan.exporting.client_table import client_id_of
 from gossipsa.backends.strongswan.exporting.comparison import UNKNOWN_KEYS
 from gossipsa.backends.strongswan.exporting.open_requests import OVERDUE_S, PATIENCE_S

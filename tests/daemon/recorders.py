@@ -13,7 +13,7 @@ import trio
 
 from gossipsa.backends.ike_daemon import ActivateIkeSa as IkeActivation
 from gossipsa.backends.ike_daemon import Answer as IkeAnswer
-from gossipsa.backends.ike_daemon import ExpectRequest, ImportClient
+from gossipsa.backends.ike_daemon import ImportClient
 from gossipsa.backends.kernel.backend import (
     Answer,
     BlockedTraffic,
@@ -31,7 +31,13 @@ from gossipsa.backends.kernel.backend import (
 from gossipsa.backends.kernel.sa_keys import KeyedSa, SaKey
 from gossipsa.backends.memory.ike_daemon import DirectInstall
 from gossipsa.backends.memory.sad import MemorySad
-from gossipsa.core.model.effects import ActivateClient, InstallClient, OutboundNumbers, RemoveClient
+from gossipsa.core.model.effects import (
+    ActivateClient,
+    ExpectRequest,
+    InstallClient,
+    OutboundNumbers,
+    RemoveClient,
+)
 from gossipsa.errors import ClientNotHeldError, IkeDaemonError, KernelError
 from gossipsa.identifiers import CLIENT_ID_BYTES, BootId, ClientId, Endpoint, Epoch, IpAddress
 from gossipsa.ipsec.security_association import ClientState
@@ -163,6 +169,9 @@ class RecordingKernel:
         self.expired += [each for each in ids if each in present]
         gone = KernelError("no such SA", errno=errno.ESRCH)
         return tuple(None if each in present else gone for each in ids)
+
+    async def expire(self, ids: Sequence[SaId]) -> tuple[Answer, ...]:
+        return self.sad.delete_sas(ids)
 
     async def block_outbound(self, blocks: Sequence[OutboundBlock]) -> tuple[Answer, ...]:
         return await self._record("block", self.sad.block_outbound, blocks)  # type: ignore[no-any-return]

@@ -222,6 +222,9 @@ class Kernel(Protocol):
     async def expire_softly(self, ids: Sequence[SaId]) -> tuple[Answer, ...]:
         """Signal the soft expiry of SAs, which makes the IKE daemon rekey them."""
 
+    async def expire(self, ids: Sequence[SaId]) -> tuple[Answer, ...]:
+        """End SAs as their hard lifetime would, which makes the IKE daemon delete their CHILD_SA."""
+
     async def block_outbound(self, blocks: Sequence[OutboundBlock]) -> tuple[Answer, ...]:
         """Add block policies that override the IKE daemon's. An existing block counts as added."""
 

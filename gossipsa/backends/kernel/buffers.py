@@ -77,6 +77,9 @@ class Buffers(Protocol[B]):
         `UndoneError`, the caller must remove the client.
         """
 
+    async def delete_policies(self, buffers: Sequence[B]) -> tuple[Answer, ...]:
+        """Delete the policies that `send` has added, which takes no listing of all policies."""
+
     async def own_traffic(self) -> tuple[OwnPolicy, ...]:
         """Return the inbound policies that gossipsa added. Raises KernelError."""
 

@@ -12,31 +12,22 @@ from collections.abc import Sequence
 import trio
 
 from gossipsa.backends.decoys import with_decoy_keys
-from gossipsa.backends.ike_daemon import (
-    ActivateIkeSa,
-    Answer,
-    ClientChanged,
-    ClientDeleted,
-    ExpectRequest,
-    IkeDaemonEvent,
-    IkeDaemonStarted,
-    ImportClient,
-)
+from gossipsa.backends.ike_daemon import ActivateIkeSa, Answer, IkeDaemon, IkeDaemonEvent, ImportClient
 from gossipsa.backends.kernel.backend import Kernel, NewSa, SaId
-from gossipsa.backends.kernel.client_sas import child_sas, client_sas
+from gossipsa.backends.kernel.client_sas import client_sas
+from gossipsa.core.model.effects import ExpectRequest
+from gossipsa.core.model.inputs import ClientChanged, ClientDeleted, IkeDaemonStarted
 from gossipsa.errors import GossipsaError, IkeDaemonError
 from gossipsa.identifiers import ClientId, IpAddress
 from gossipsa.ipsec.security_association import ChildSa, ClientState, ends_of
-
-__all__ = ["DirectInstall", "child_sas", "client_sas"]
 
 _EVENTS_MAX = 4096
 _AT_ONCE = 16
 """How many clients' keys to derive before yielding to other tasks: about 2 ms of work."""
 
 
-class DirectInstall:
-    """Implements `gossipsa.backends.ike_daemon.IkeDaemon` using only a kernel.
+class DirectInstall(IkeDaemon):
+    """Stands in for an IKE daemon, using only a kernel.
 
     Attributes:
         active: clients that this gateway serves.

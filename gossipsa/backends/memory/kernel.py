@@ -145,6 +145,10 @@ class MemoryKernel:
             KernelError("cannot expire the SA: there is no IKE daemon to rekey it", errno=errno.EOPNOTSUPP),
         ) * len(ids)
 
+    async def expire(self, ids: Sequence[SaId]) -> tuple[Answer, ...]:
+        """Always fail, like `expire_softly`."""
+        return await self.expire_softly(ids)
+
     async def block_outbound(self, blocks: Sequence[OutboundBlock]) -> tuple[Answer, ...]:
         return await self._done(self.sad.block_outbound(blocks))
 

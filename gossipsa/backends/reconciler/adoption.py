@@ -156,7 +156,7 @@ async def delete_unclaimed(host: Host) -> None:
         answers: list[Answer] = []
         # A stale route does less harm than a missing one.
         with suppress(IkeDaemonError):
-            answers = await host.routes.delete_unused(getattr(host.ike, "networks_behind", None))
+            answers = await host.routes.delete_unused(host.ike.networks_behind)
         if host.paths is not None:
             policies = await calls.in_time(host.paths.own_traffic())
             await _delete_leftovers(host)

@@ -13,7 +13,7 @@ from gossipsa.backends.kernel.prefix import Prefix
 from gossipsa.backends.kernel.scope import Scope
 from gossipsa.backends.reconciler.calls import Batch, Calls
 from gossipsa.backends.reconciler.entry import Entry
-from gossipsa.backends.reconciler.runtime import TaskRuntime
+from gossipsa.backends.reconciler.runtime import Runtime
 from gossipsa.backends.reconciler.scopes import Scopes
 from gossipsa.backends.reconciler.served import ServedTraffic
 from gossipsa.backends.reconciler.shared_use import SharedUse
@@ -41,7 +41,7 @@ class Blocks:
     def __init__(
         self,
         kernel: Kernel,
-        runtime: TaskRuntime,
+        runtime: Runtime,
         scopes: Scopes,
         served: ServedTraffic,
         entries: Mapping[ClientId, Entry],

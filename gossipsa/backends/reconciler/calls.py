@@ -14,7 +14,7 @@ from gossipsa.backends.kernel.backend import Answer, Kernel, KernelSa, SaId
 from gossipsa.backends.kernel.sa_keys import SaKey, sa_keys
 from gossipsa.backends.reconciler.client_parts import sa_ids
 from gossipsa.backends.reconciler.entry import Entry
-from gossipsa.backends.reconciler.runtime import TaskRuntime
+from gossipsa.backends.reconciler.runtime import Runtime
 from gossipsa.errors import CallerError, GossipsaError, IkeDaemonUnavailableError, KernelError
 from gossipsa.identifiers import ClientId
 from gossipsa.ipsec.security_association import ClientState
@@ -67,7 +67,7 @@ class Batch:
 
 
 class Calls:
-    def __init__(self, kernel: Kernel, runtime: TaskRuntime) -> None:
+    def __init__(self, kernel: Kernel, runtime: Runtime) -> None:
         self._kernel = kernel
         self._runtime = runtime
 

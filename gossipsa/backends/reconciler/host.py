@@ -14,12 +14,11 @@ from gossipsa.backends.kernel.sa_keys import KeyedSa, SaKey, keyed_sas
 from gossipsa.backends.reconciler.blocks import Blocks
 from gossipsa.backends.reconciler.calls import Batch, Calls, known_keys
 from gossipsa.backends.reconciler.client_parts import Sas, counters_in, sa_ids
-from gossipsa.backends.reconciler.earlier_backends import completed
 from gossipsa.backends.reconciler.entry import Absent, Entry, KernelOnly, Phase, Step
 from gossipsa.backends.reconciler.leftovers import Leftovers
 from gossipsa.backends.reconciler.lingering import still_lingering
 from gossipsa.backends.reconciler.routes import Routes
-from gossipsa.backends.reconciler.runtime import TaskRuntime
+from gossipsa.backends.reconciler.runtime import Runtime
 from gossipsa.backends.reconciler.scopes import Scopes, scope_sources
 from gossipsa.backends.reconciler.served import ServedTraffic
 from gossipsa.backends.reconciler.table import Table
@@ -73,14 +72,13 @@ class Host:
         *,
         paths: Buffers[Any] | None,
         safeguards: Safeguards,
-        runtime: TaskRuntime,
+        runtime: Runtime,
         announces_own: bool,
         report: Callable[[Report], None],
         is_service_address: Callable[[IpAddress], bool] = Unwired(
             "Host.is_service_address", False, by_driver=True
         ),
     ) -> None:
-        kernel, ike = completed(kernel, ike)
         self.kernel, self.ike, self.paths = kernel, ike, paths
         self.safeguards, self.runtime, self.report = safeguards, runtime, report
         self.calls = Calls(kernel, runtime)

@@ -43,7 +43,6 @@ from gossipsa.backends.reconciler.host import Host
 from gossipsa.backends.reconciler.runtime import Nursery, Signal
 from gossipsa.core.model.effects import ActivateClient, InstallClient
 from gossipsa.core.model.inputs import ImportsRunning, Input
-from gossipsa.ipsec.security_association import ClientState
 
 BATCH_MAX = dict.fromkeys(Step, 256) | {
     Step.INSTALL: 64,
@@ -127,9 +126,6 @@ class Loop:
         self._has_started = False
         self._install_size = _FIRST_INSTALLS
         self._arrived_s = self._round_began_s = self._round_ended_s = -math.inf
-        self._goes_last: Callable[[ClientState], bool] = getattr(
-            host.ike, "is_imported_last", lambda _: False
-        )
         self._unsent = 0
         self._has_precedence = self._is_askers_round = False
 
@@ -342,7 +338,9 @@ class Loop:
         self._is_askers_round = not self._others_are_due and bool(self.host.table.unconfirmed)
         if self._is_askers_round:
             return entries
-        for entry in [each for each in islice(others.entries, 2 * size) if self._goes_last(each.state)]:
+        for entry in [
+            each for each in islice(others.entries, 2 * size) if self.host.ike.is_imported_last(each.state)
+        ]:
             others.entries.move_to_end(entry)
         return entries + others.take(size - len(entries))
 

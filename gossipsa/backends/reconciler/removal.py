@@ -71,7 +71,7 @@ async def clear(host: Host, batch: Batch) -> None:
 
 async def _delete_own_policies(host: Host, batch: Batch) -> Batch:
     """Delete the policies that only gossipsa has had. Return the clients that need a listing of all."""
-    if (delete := getattr(host.paths, "delete_policies", None)) is None:
+    if host.paths is None:
         return batch
     known = Batch(
         entry
@@ -79,7 +79,7 @@ async def _delete_own_policies(host: Host, batch: Batch) -> Batch:
         if entry.sent is not None and not entry.history.has_unconfirmed_import
         if len(_unshared_traffic(host, entry)) == len(host.scopes.traffic(entry.state))
     )
-    await host.calls.kernel(known, delete, lambda entry: [entry.sent])
+    await host.calls.kernel(known, host.paths.delete_policies, lambda entry: [entry.sent])
     done = set(known)
     return batch.where(lambda entry: entry not in done)
 

@@ -20,7 +20,7 @@ from gossipsa.backends.reconciler.plan import REKEYS_MAX
 from gossipsa.backends.reconciler.requests import ask_each
 from gossipsa.core.model.effects import Report
 from gossipsa.errors import IkeDaemonError, KernelError
-from gossipsa.identifiers import ClientId, IpAddress
+from gossipsa.identifiers import ClientId
 from gossipsa.ikev2.rekey_support import refuses_child_rekeys
 from gossipsa.ipsec.security_association import ChildSa, ClientState
 
@@ -68,7 +68,7 @@ def misaddressed(host: Host, sas: Iterable[KernelSa]) -> list[SaId]:
 
     Their CHILD_SAs send to that address, where there is no client.
     """
-    borrowed: Container[IpAddress] = getattr(host.ike, "borrowed_addresses", frozenset)()
+    borrowed = host.ike.borrowed_addresses()
     found = ((sa, host.table.by_sa.get(sa.id)) for sa in sas if not sa.sent and sa.source in borrowed)
     return [
         sa.id
@@ -82,10 +82,9 @@ async def _expired(host: Host, batch: Batch) -> Container[ClientId]:
 
     That lasts until a silent client has timed out. The next sweep looks at the others' SAs again.
     """
-    ask = getattr(host.ike, "deleting_children", None)
-    if ask is not None and batch:
+    if batch:
         with suppress(IkeDaemonError, trio.TooSlowError), host.runtime.fail_after(TIMEOUT_S):
-            return set(await ask([entry.client for entry in batch]))
+            return await host.ike.deleting_children([entry.client for entry in batch])
     return ()
 
 
@@ -148,7 +147,7 @@ def _postpone_outdated(host: Host, batch: Batch) -> None:
 def _is_outdated(host: Host, entry: Entry) -> bool:
     if entry.failures(Step.INSPECT) >= _POSTPONEMENTS_MAX:
         return False
-    state = getattr(host.ike, "state_of", lambda _: None)(entry.client)
+    state = host.ike.state_of(entry.client)
     return state is not None and sa_ids(state) != sa_ids(entry.state)
 
 

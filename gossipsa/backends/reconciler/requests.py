@@ -101,7 +101,7 @@ async def redeliver(host: Host, requests: Iterable[IkeDatagram]) -> None:
 
 async def rekey(host: Host, batch: Batch) -> None:
     """Rekey or end CHILD_SAs by an expiry in the kernel, which is cheap. Ask the IKE daemon for the rest."""
-    ike, expire = host.ike, getattr(host.kernel, "expire", None)
+    ike = host.ike
 
     def ending(entry: Entry) -> list[SaId]:
         effect = effect_of(entry, Effect)
@@ -131,10 +131,9 @@ async def rekey(host: Host, batch: Batch) -> None:
     expired = Batch(filter(expiring, _held(batch)))
     await host.calls.kernel(expired, host.kernel.expire_softly, expiring)
     done = set(expired)
-    if expire is not None:
-        ended = Batch(filter(ending, batch))
-        await host.calls.kernel(ended, expire, ending)
-        done.update(ended)
+    ended = Batch(filter(ending, batch))
+    await host.calls.kernel(ended, host.kernel.expire, ending)
+    done.update(ended)
     await ask_each(host, batch.where(lambda entry: entry not in done), ask)
     host.report_failures("rekey-refused", batch)
 

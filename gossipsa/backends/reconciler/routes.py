@@ -128,10 +128,10 @@ class Routes:
         """Delete the clients' routes, unless another client has their addresses now."""
         await self._calls.kernel(batch, self._kernel.delete_routes, self._release, retry=True)
 
-    async def delete_unused(self, behind: NetworksBehind | None) -> list[Answer]:
+    async def delete_unused(self, behind: NetworksBehind) -> list[Answer]:
         """Delete the routes that no client needs. Raises KernelError, and the errors of `behind`."""
         unused = self._unused(await self._calls.in_time(self._kernel.routes()))
-        if behind is not None and unused and (keyless := list(filter(self._lacks_keys, self._entries))):
+        if unused and (keyless := list(filter(self._lacks_keys, self._entries))):
             self._spare(unused, await behind(keyless))
         return await self._calls.kernel_items(self._kernel.delete_routes, self._unused(unused), retry=True)
 

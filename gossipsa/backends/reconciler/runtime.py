@@ -1,4 +1,7 @@
-"""The event loop services that the reconciler uses: trio in the daemon, a virtual clock in the simulator."""
+"""The event loop services that the reconciler uses: trio in the daemon, a virtual clock in the simulator.
+
+The steps await only the kernel, the IKE daemon and this interface, and never call trio directly.
+"""
 
 from __future__ import annotations
 
@@ -7,8 +10,6 @@ from contextlib import AbstractAsyncContextManager, AbstractContextManager
 from typing import Protocol
 
 import trio
-
-from gossipsa.backends.reconciler.client_runtime import Runtime, TrioRuntime
 
 
 class Event(Protocol):
@@ -23,8 +24,20 @@ class Nursery(Protocol):
     def start_soon(self, task: Callable[[], Awaitable[object]], /) -> None: ...
 
 
-class TaskRuntime(Runtime, Protocol):
+class Runtime(Protocol):
     """Each method behaves like its namesake in trio."""
+
+    def now_s(self) -> float:
+        """Return the monotonic time."""
+
+    async def sleep(self, seconds: float) -> None: ...
+
+    async def checkpoint(self) -> None: ...
+
+    def fail_after(self, seconds: float) -> AbstractContextManager[object]: ...
+
+    def new_lock(self) -> AbstractAsyncContextManager[object]:
+        """Return a lock that is granted in the order of the requests."""
 
     def new_event(self) -> Event: ...
 
@@ -36,7 +49,22 @@ class TaskRuntime(Runtime, Protocol):
         """Let the block finish even if the daemon is stopping."""
 
 
-class TrioTaskRuntime(TrioRuntime):
+class TrioRuntime:
+    def now_s(self) -> float:
+        return trio.current_time()
+
+    async def sleep(self, seconds: float) -> None:
+        await trio.sleep(seconds)
+
+    async def checkpoint(self) -> None:
+        await trio.lowlevel.checkpoint()
+
+    def fail_after(self, seconds: float) -> AbstractContextManager[object]:
+        return trio.fail_after(seconds)
+
+    def new_lock(self) -> AbstractAsyncContextManager[object]:
+        return trio.Lock()
+
     def new_event(self) -> Event:
         return trio.Event()
 
@@ -53,7 +81,7 @@ class TrioTaskRuntime(TrioRuntime):
 class Signal:
     """Wakes the tasks that are waiting at that moment."""
 
-    def __init__(self, runtime: TaskRuntime) -> None:
+    def __init__(self, runtime: Runtime) -> None:
         self._runtime = runtime
         self._event: Event | None = None
 

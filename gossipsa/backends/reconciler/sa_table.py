@@ -6,7 +6,7 @@ from collections.abc import Sequence
 
 from gossipsa.backends.kernel.backend import KernelSa, SaId
 from gossipsa.backends.reconciler.calls import SAS_AT_ONCE
-from gossipsa.backends.reconciler.runtime import TaskRuntime
+from gossipsa.backends.reconciler.runtime import Runtime
 
 
 class SaTable(dict[SaId, KernelSa]):
@@ -17,7 +17,7 @@ class SaTable(dict[SaId, KernelSa]):
         gone: the SAs that only the dump before had.
     """
 
-    def __init__(self, runtime: TaskRuntime) -> None:
+    def __init__(self, runtime: Runtime) -> None:
         self._runtime = runtime
         self._objects: dict[int, KernelSa] = {}
         self.changed: list[KernelSa] = []

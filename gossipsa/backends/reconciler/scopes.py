@@ -31,6 +31,14 @@ class ScopedKernel(Protocol):
         """Return those of the scopes whose interface is missing or down, with a description."""
 
 
+@runtime_checkable
+class ConfiguredIkeDaemon(Protocol):
+    """An IKE daemon that has configuration files."""
+
+    async def child_policies(self) -> ChildPolicies:
+        """Return what the files say of the children now."""
+
+
 class ScopeSources(NamedTuple):
     kernel: ScopedKernel
     read_policies: Callable[[], Awaitable[ChildPolicies]]
@@ -38,8 +46,9 @@ class ScopeSources(NamedTuple):
 
 def scope_sources(kernel: object, ike: object) -> ScopeSources | None:
     """Return None unless the kernel has scopes, and the IKE daemon has configuration files."""
-    read = getattr(ike, "child_policies", None)
-    return ScopeSources(kernel, read) if read and isinstance(kernel, ScopedKernel) else None
+    if isinstance(kernel, ScopedKernel) and isinstance(ike, ConfiguredIkeDaemon):
+        return ScopeSources(kernel, ike.child_policies)
+    return None
 
 
 class Scopes:

@@ -18,13 +18,7 @@ from msgspec.structs import replace
 
 from gossipsa.backends.batches import in_turns
 from gossipsa.backends.child_policies import ChildPolicies
-from gossipsa.backends.ike_daemon import (
-    ActivateIkeSa,
-    Answer,
-    ExpectRequest,
-    IkeDaemonEvent,
-    ImportClient,
-)
+from gossipsa.backends.ike_daemon import ActivateIkeSa, Answer, IkeDaemonEvent, ImportClient
 from gossipsa.backends.kernel.backend import KernelSa, SaId
 from gossipsa.backends.strongswan.errors import CharonRefusedError, CharonUnavailableError
 from gossipsa.backends.strongswan.exporting.client_table import ClientTable, TableLimits
@@ -66,6 +60,7 @@ from gossipsa.backends.strongswan.vici.sa_listing import (
     ListedIkeSa,
     rekey_times,
 )
+from gossipsa.core.model.effects import ExpectRequest
 from gossipsa.core.model.ike_daemon import UNINTERRUPTIBLE
 from gossipsa.core.model.ikev1 import Ikev1Peer
 from gossipsa.core.model.ineligible_reasons import IneligibleReason

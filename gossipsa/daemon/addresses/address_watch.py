@@ -76,7 +76,7 @@ class AddressWatch:
                 mesh,
                 first=configuration.gateway.local_ike_addresses,
                 listen=configuration.listen.address,
-                named=getattr(ike, "local_addresses", tuple),
+                named=ike.local_addresses,
             )
             if configuration.finds_ike_addresses
             else None

@@ -15,6 +15,7 @@ from gossipsa.backends.reconciler.client_parts import SaPair, counters_of, sa_pa
 from gossipsa.backends.reconciler.live_sas import CreatorLimits
 from gossipsa.backends.reconciler.packet_limits import needs_fence
 from gossipsa.backends.reconciler.reconciler import Reconciler
+from gossipsa.backends.reconciler.sa_table import SaTable
 from gossipsa.core.model.effects import Report
 from gossipsa.core.model.inputs import CountersRead, Input
 from gossipsa.core.model.wiring import Unwired
@@ -133,7 +134,7 @@ class CounterReader:
                     await self._awaited.wait()
             await trio.sleep(self._interval_s)
             with trio.move_on_after(POSTPONED_MAX_S):
-                while getattr(self._backends, "is_taking_over", False):  # noqa: ASYNC110
+                while self._backends.is_taking_over:  # noqa: ASYNC110
                     await trio.sleep(_POSTPONED_POLL_S)
             for reading in (*await self.read(), *self._observed):
                 await inputs.send(reading)
@@ -153,7 +154,7 @@ class CounterReader:
             return []
         self._is_failing = False
         self._counts.add(Count.COUNTER_DUMPS)
-        gone, self._sas = getattr(sas, "gone", None) if sas is self._sas else None, sas
+        gone, self._sas = sas.gone if isinstance(sas, SaTable) and sas is self._sas else None, sas
         pairs, self._followed = self._followed, {}
         await pause_if_many(new)
         suspects, self._odd = [*filter(None, map(sas.get, self._odd)), *new], {}
@@ -195,8 +196,7 @@ class CounterReader:
         """Return the SAs, and those that may have changed. Leaves out a takeover's, if they are far more."""
         if len(self._backends.awaiting_answer) <= _LOOKUP_COST * len(self._users):
             table = await self._backends.kernel_sas()
-            # The backends of earlier releases return a plain dictionary, and lack `is_taking_over`.
-            return table, getattr(table, "changed", table.values())
+            return table, table.changed
         sas = await self._backends.kernel_sas_of([*self._pairs])
         return sas, sas.values()
 

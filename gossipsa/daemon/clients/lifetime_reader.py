@@ -13,7 +13,7 @@ _INTERVAL_S = 10.0
 
 class LifetimeReader:
     def __init__(self, ike: IkeDaemon) -> None:
-        self._read = getattr(ike, "lifetimes", None)
+        self._ike = ike
         self._is_due = trio.Event()
 
     def read_now(self) -> None:
@@ -22,10 +22,10 @@ class LifetimeReader:
     async def run(self, inputs: trio.MemorySendChannel[Input]) -> None:
         """Pass each change on, until cancelled. An IKE daemon that is down lists nothing, which is none."""
         known = None
-        while self._read is not None:
+        while True:
             with trio.move_on_after(_INTERVAL_S):
                 await self._is_due.wait()
             self._is_due = trio.Event()
-            listed = await self._read()
+            listed = await self._ike.lifetimes()
             if listed != known and listed.seconds:
                 await inputs.send(known := listed)

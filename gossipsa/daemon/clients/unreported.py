@@ -6,7 +6,7 @@ from collections.abc import Callable, Set
 
 import trio
 
-from gossipsa.backends.ike_daemon import IkeDaemon
+from gossipsa.backends.strongswan.exporting.follower import CharonFollower
 from gossipsa.core.model.ike_daemon import Unreported
 from gossipsa.identifiers import ClientId
 
@@ -15,13 +15,15 @@ class UnreportedClients:
     """In a burst of connections, reports wait in the IKE daemon's socket, its adapter and the core's queue.
 
     Args:
+        follower: None without charon.
         known: a live view of the clients for which the core has given this host any order.
         waiting: returns the length of the core's queue.
     """
 
-    def __init__(self, ike: IkeDaemon, *, known: Set[ClientId], waiting: Callable[[], int]) -> None:
-        # Only charon's adapter has one.
-        self._follower = getattr(ike, "follower", None)
+    def __init__(
+        self, follower: CharonFollower | None, *, known: Set[ClientId], waiting: Callable[[], int]
+    ) -> None:
+        self._follower = follower
         self._known = known
         self._waiting = waiting
         self._since_s: float | None = None

@@ -15,6 +15,7 @@ import trio
 
 from gossipsa.backends.kernel.backend import Kernel, SaId
 from gossipsa.backends.kernel.repair import Repair, Repaired
+from gossipsa.backends.kernel.xfrm.kernel import XfrmKernel
 from gossipsa.backends.reconciler.client_parts import sa_pairs
 from gossipsa.core.model.effects import Report
 from gossipsa.core.model.wiring import Unwired
@@ -70,7 +71,7 @@ class Upkeep:
         self._lift_surplus_blocks = lift_surplus_blocks
         self._absent: Set[ClientId] = frozenset()
         # No other program can change the in-memory kernel.
-        self._kept: KeptObjects | None = getattr(kernel, "kept", None)
+        self._kept = kernel.kept if isinstance(kernel, XfrmKernel) else None
         self._served = served
         self._report = report
         self._suspect = suspect

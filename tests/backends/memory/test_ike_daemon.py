@@ -8,19 +8,13 @@ import msgspec
 import pytest
 import trio
 
-from gossipsa.backends.ike_daemon import (
-    ActivateIkeSa,
-    ClientChanged,
-    ClientDeleted,
-    IkeDaemon,
-    IkeDaemonStarted,
-    ImportClient,
-)
+from gossipsa.backends.ike_daemon import ActivateIkeSa, IkeDaemon, ImportClient
 from gossipsa.backends.kernel.backend import NewSa, SaId
 from gossipsa.backends.kernel.client_sas import client_sas
 from gossipsa.backends.memory.ike_daemon import DirectInstall
 from gossipsa.backends.memory.kernel import MemoryKernel, MemoryKernelSettings, open_memory_kernel
 from gossipsa.backends.memory.sad import MemorySad, OpenedPacket, Operation
+from gossipsa.core.model.inputs import ClientChanged, ClientDeleted, IkeDaemonStarted
 from gossipsa.errors import CallerError, IkeDaemonError
 from gossipsa.identifiers import ClientId, Endpoint, Secret
 from gossipsa.ipsec.security_association import ChildSa, ClientState, IkeSa, IkeSpis, IpsecMode

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import errno
 from collections import defaultdict
 from collections.abc import Awaitable, Callable, Sequence
 
@@ -16,9 +17,10 @@ from gossipsa.backends.reconciler.client_parts import inbound_id, outbound_id
 from gossipsa.backends.reconciler.host import Host, Safeguards
 from gossipsa.backends.reconciler.loop import Loop
 from gossipsa.backends.reconciler.reconciler import HostEffect, Reconciler
-from gossipsa.backends.reconciler.runtime import TrioTaskRuntime
+from gossipsa.backends.reconciler.runtime import TrioRuntime
 from gossipsa.core.model.effects import Report, RestoreClient, RouteClient
 from gossipsa.core.model.inputs import IkeDaemonStarted, Input
+from gossipsa.errors import KernelError
 from gossipsa.identifiers import ClientId
 from gossipsa.ipsec.security_association import ClientState
 from sim.install.data_paths import SimulatedBuffer
@@ -60,7 +62,7 @@ def make_host(kernel, ike, report, *, paths=None, announces_own=False) -> Host:
         ike,
         paths=paths,
         safeguards=safeguards,
-        runtime=TrioTaskRuntime(),
+        runtime=TrioRuntime(),
         announces_own=announces_own,
         report=report,
     )
@@ -123,6 +125,9 @@ class Paths:
             sad.set_numbers(each.path.numbers)
             sad.add_routes(each.routes or ())
         return (None,) * len(buffers)
+
+    async def delete_policies(self, buffers):
+        return (KernelError("no such policy", errno=errno.ENOENT),) * len(buffers)
 
     async def own_traffic(self):
         return ()

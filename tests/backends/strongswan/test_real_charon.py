@@ -16,17 +16,7 @@ import pytest
 import trio
 import trio.testing
 
-from gossipsa.backends.ike_daemon import (
-    ActivateIkeSa,
-    CapabilitiesChanged,
-    ClientChanged,
-    ClientDeleted,
-    ExpectRequest,
-    IkeDaemonEvent,
-    IkeDaemonStarted,
-    IkeDaemonStopped,
-    ImportClient,
-)
+from gossipsa.backends.ike_daemon import ActivateIkeSa, IkeDaemonEvent, ImportClient
 from gossipsa.backends.strongswan.adapter import Charon
 from gossipsa.backends.strongswan.errors import CharonRefusedError, CharonUnavailableError
 from gossipsa.backends.strongswan.ha.ha_codec import encode_in_each
@@ -44,7 +34,15 @@ from gossipsa.backends.strongswan.segments import borrowed_address
 from gossipsa.backends.strongswan.settings import CharonSettings
 from gossipsa.backends.strongswan.vici.sa_listing import ListedChild, ListedConnection
 from gossipsa.backends.strongswan.vici.vici_codec import ViciMessage
+from gossipsa.core.model.effects import ExpectRequest
 from gossipsa.core.model.ineligible_reasons import IneligibleReason
+from gossipsa.core.model.inputs import (
+    CapabilitiesChanged,
+    ClientChanged,
+    ClientDeleted,
+    IkeDaemonStarted,
+    IkeDaemonStopped,
+)
 from gossipsa.errors import ClientNotHeldError, IkeDaemonUnavailableError
 from gossipsa.identifiers import ClientId, Endpoint, IpNetwork
 from gossipsa.ikev2.sa_keys import child_keys_of, ike_keys_of

@@ -11,7 +11,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from gossipsa.backends.kernel.backend import SetNumbers
-from gossipsa.backends.memory.ike_daemon import client_sas
+from gossipsa.backends.kernel.client_sas import client_sas
 from gossipsa.backends.memory.sad import MemorySad, OpenedPacket
 from gossipsa.cli.demo.client import Client
 from gossipsa.cli.demo.client_states import ESP_SUITES, invent_client

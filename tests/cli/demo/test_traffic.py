@@ -8,7 +8,7 @@ from itertools import count
 
 import trio
 
-from gossipsa.backends.memory.ike_daemon import client_sas
+from gossipsa.backends.kernel.client_sas import client_sas
 from gossipsa.backends.memory.kernel import MemoryKernelSettings, open_memory_kernel
 from gossipsa.cli.demo.client import Client
 from gossipsa.cli.demo.client_states import invent_client

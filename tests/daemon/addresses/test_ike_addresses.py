@@ -12,6 +12,7 @@ import pytest
 import trio
 
 from gossipsa.backends.addresses.host import METRIC_FIRST
+from gossipsa.backends.memory.ike_daemon import DirectInstall
 from gossipsa.cli.setup.host_state import present_addresses
 from gossipsa.core.model.effects import LeaveAddress
 from gossipsa.core.model.inputs import AddressesFound, AddressesThere, AddressLeft
@@ -117,7 +118,7 @@ def test_a_renumbered_linked_address_leaves_the_holder_inside(tmp_path):
         tell, told = trio.open_memory_channel(99)
         with trio.fail_after(20):
             async with trio.open_nursery() as nursery:
-                await AddressWatch(configuration, None, tell=tell.send).start(nursery)
+                await AddressWatch(configuration, DirectInstall(None), tell=tell.send).start(nursery)
                 while not isinstance(await told.receive(), AddressesThere):
                     pass
                 while new not in await trio.to_thread.run_sync(present_addresses):  # noqa: ASYNC110
@@ -147,7 +148,7 @@ def test_an_address_from_the_network_configuration_is_held_inside(tmp_path, has_
 
         with trio.fail_after(20):
             async with trio.open_nursery() as nursery:
-                watch = AddressWatch(configuration, None, tell=tell.send, keep=keep)
+                watch = AddressWatch(configuration, DirectInstall(None), tell=tell.send, keep=keep)
                 await watch.start(nursery)
                 while not isinstance(found := await told.receive(), AddressesThere):
                     pass

@@ -25,7 +25,7 @@ async def test_clients_are_counted_at_each_stage_of_a_backlog(nursery, autojump_
         outbox=EventOutbox(),
     )
     follower.unread, queue = UnreadClients(follower), ["b", "c"]
-    unreported = UnreportedClients(SimpleNamespace(follower=follower), known={"a"}, waiting=queue.__len__)
+    unreported = UnreportedClients(follower, known={"a"}, waiting=queue.__len__)
     nursery.start_soon(follower.unread.run)
     assert unreported() == (2, 0)
     follower.unread.note_reading(64, is_complete=False)

@@ -233,7 +233,6 @@ class XfrmKernel:
         return await self._associations.expire_softly(ids)
 
     async def expire(self, ids: Sequence[SaId]) -> tuple[Answer, ...]:
-        """End SAs as their hard lifetime would, which makes the IKE daemon delete their CHILD_SA."""
         return await self._associations.expire(ids)
 
     async def block_outbound(self, blocks: Sequence[OutboundBlock]) -> tuple[Answer, ...]:

@@ -23,7 +23,6 @@ from enum import Enum, unique
 
 import msgspec
 
-from gossipsa.backends.ike_daemon import ClientChanged, ClientDeleted
 from gossipsa.backends.strongswan.exporting.comparison import UNKNOWN_KEYS, moved
 from gossipsa.backends.strongswan.ha.ha_attributes import CONDITION_PPK, Attribute, MessageType
 from gossipsa.backends.strongswan.ha.ha_codec import HaMessage
@@ -36,6 +35,7 @@ from gossipsa.backends.strongswan.ha.sa_translation import (
     rekeyed_spis_of,
     spis_of,
 )
+from gossipsa.core.model.inputs import ClientChanged, ClientDeleted
 from gossipsa.errors import CallerError, GossipsaError, PeerError
 from gossipsa.identifiers import CLIENT_ID_BYTES, ClientId, Endpoint, IpAddress
 from gossipsa.ipsec.security_association import ChildSa, ClientState, IkeSa, IkeSpis, Uncarried

@@ -10,7 +10,8 @@ from itertools import count
 import trio
 
 from gossipsa.backends.batches import AT_ONCE_MAX
-from gossipsa.backends.ike_daemon import CapabilitiesChanged, ClientChanged, ClientDeleted, IkeDaemonEvent
+from gossipsa.backends.ike_daemon import IkeDaemonEvent
+from gossipsa.core.model.inputs import CapabilitiesChanged, ClientChanged, ClientDeleted
 from gossipsa.identifiers import ClientId
 
 

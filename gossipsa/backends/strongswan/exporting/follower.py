@@ -17,14 +17,7 @@ from typing import Literal
 import trio
 
 from gossipsa.backends.batches import in_turns
-from gossipsa.backends.ike_daemon import (
-    CapabilitiesChanged,
-    ClientChanged,
-    ClientDeleted,
-    IkeDaemonEvent,
-    IkeDaemonStarted,
-    IkeDaemonStopped,
-)
+from gossipsa.backends.ike_daemon import IkeDaemonEvent
 from gossipsa.backends.strongswan.errors import CharonRefusedError, CharonUnavailableError
 from gossipsa.backends.strongswan.exporting.client_table import ClientTable, Neglected
 from gossipsa.backends.strongswan.exporting.comparison import as_listed
@@ -84,7 +77,14 @@ from gossipsa.backends.strongswan.vici.sa_listing import (
 )
 from gossipsa.backends.strongswan.vici.vici import ViciCommands, ViciConnection
 from gossipsa.backends.strongswan.vici.vici_codec import ViciMessage, text
-from gossipsa.core.model.inputs import DeleteWasBegun
+from gossipsa.core.model.inputs import (
+    CapabilitiesChanged,
+    ClientChanged,
+    ClientDeleted,
+    DeleteWasBegun,
+    IkeDaemonStarted,
+    IkeDaemonStopped,
+)
 from gossipsa.core.model.wiring import Unwired
 from gossipsa.errors import IkeDaemonError
 from gossipsa.identifiers import ClientId, Endpoint, IpAddress

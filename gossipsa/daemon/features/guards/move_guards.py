@@ -11,6 +11,7 @@ import trio
 from gossipsa.backends.guards.traffic import Match, traffic_of
 from gossipsa.backends.kernel.backend import Kernel
 from gossipsa.backends.kernel.prefix import host_prefix
+from gossipsa.backends.kernel.xfrm.kernel import XfrmKernel
 from gossipsa.core.model.effects import NoteClientNetworks, OwnedClientChanged, OwnershipCause, Report
 from gossipsa.core.model.settings import AddressSettings
 from gossipsa.daemon.features.guards.absent_clients import CLIENT_LINGER_S, AbsentClients
@@ -19,7 +20,7 @@ from gossipsa.identifiers import ClientId, IpAddress
 from gossipsa.ipsec.security_association import ClientState
 
 if TYPE_CHECKING:
-    from gossipsa.backends.kernel.xfrm.routing.absence_guards import AbsenceGuards
+    pass
 
 _REVIEW_S, _MANY = 30.0, 256
 _PAUSE_PER_CLIENT_S = 0.0005
@@ -44,7 +45,7 @@ class MoveGuards:
         report: Callable[[Report], None],
     ) -> None:
         # The in-memory kernel has no guards, because it sends nothing unencrypted.
-        self._guards: AbsenceGuards | None = getattr(kernel, "absence_guards", None)
+        self._guards = kernel.absence_guards if isinstance(kernel, XfrmKernel) else None
         self._addresses = addresses
         self._is_owned = is_owned
         self._copies = copies

@@ -6,11 +6,11 @@ from functools import partial
 
 import trio
 
-from gossipsa.backends.ike_daemon import IkeDaemonEvent, IkeDaemonStarted
+from gossipsa.backends.ike_daemon import IkeDaemonEvent
 from gossipsa.core.model.effects import (
     NoteClientNetworks,
 )
-from gossipsa.core.model.inputs import ClientChanged
+from gossipsa.core.model.inputs import ClientChanged, IkeDaemonStarted
 from gossipsa.daemon.features.guards.charon_pools import read_pools
 from gossipsa.daemon.features.guards.move_guards import MoveGuards
 from gossipsa.daemon.features.guards.network_guards import MESSAGES, NetworkGuards

@@ -13,14 +13,7 @@ from random import SystemRandom
 import trio
 from msgspec.structs import replace
 
-from gossipsa.backends.ike_daemon import (
-    CapabilitiesChanged,
-    ClientChanged,
-    ClientDeleted,
-    IkeDaemonEvent,
-    IkeDaemonStarted,
-    IkeDaemonStopped,
-)
+from gossipsa.backends.ike_daemon import IkeDaemonEvent
 from gossipsa.backends.strongswan.adapter import Charon
 from gossipsa.backends.strongswan.exporting.follower import CharonSession
 from gossipsa.backends.strongswan.files.charon_configuration import Source
@@ -28,6 +21,13 @@ from gossipsa.backends.strongswan.files.pool_listing import Pool
 from gossipsa.backends.strongswan.pools.placeholders import placeholder_obstacle
 from gossipsa.backends.strongswan.settings import POOL_FALLBACK_S, CharonSettings
 from gossipsa.core.model.effects import Report
+from gossipsa.core.model.inputs import (
+    CapabilitiesChanged,
+    ClientChanged,
+    ClientDeleted,
+    IkeDaemonStarted,
+    IkeDaemonStopped,
+)
 from gossipsa.daemon.features.leases.duplicates import Duplicates
 from gossipsa.daemon.features.leases.exchange import MESSAGES
 from gossipsa.daemon.features.leases.host import LeaseHost

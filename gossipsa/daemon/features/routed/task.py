@@ -13,7 +13,6 @@ from gossipsa.backends.kernel.xfrm.kernel import XfrmKernel
 from gossipsa.backends.netlink import changes
 from gossipsa.backends.strongswan.files.charon_configuration import read_charon_configuration
 from gossipsa.core.model.effects import AddressesProven, Report
-from gossipsa.core.model.ikev1 import Ikev1Peer
 from gossipsa.core.model.inputs import RoutesTracked
 from gossipsa.daemon.clients.counters import Traffic
 from gossipsa.daemon.features.routed.pool_routes import Pools, pools_in, route_pools
@@ -57,7 +56,7 @@ class RoutedTask(Task):
             each.state == "failed" and each.name.startswith("route ")
             for each in self._daemon.inspection.tracked()
         )
-        peers: tuple[Ikev1Peer, ...] = getattr(self._daemon.ike, "ikev1_peers", tuple)()
+        peers = self._daemon.ike.ikev1_peers()
         tracked = RoutesTracked(is_missing=lacks_route, with_ikev1=frozenset(each.local for each in peers))
         if tracked != self._tracked:
             self._tracked = tracked

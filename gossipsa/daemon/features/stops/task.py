@@ -7,6 +7,7 @@ from functools import partial
 import trio
 
 from gossipsa.backends.ike_daemon import IkeDaemonEvent
+from gossipsa.backends.strongswan.adapter import Charon
 from gossipsa.daemon.admin.request import Request
 from gossipsa.daemon.features.stops.checks import missing_hook
 from gossipsa.daemon.features.stops.drain_progress import StopProgress
@@ -44,9 +45,9 @@ class StopsTask(Task):
 
 async def _silence_departed(daemon: Daemon, duration_s: float) -> None:
     """Drop the IKE messages of charon's clients that another gateway owns, or whose address it holds."""
-    # Only charon's adapter has one.
-    if (follower := getattr(daemon.ike, "follower", None)) is None:
+    if not isinstance(daemon.ike, Charon):
         return
+    follower = daemon.ike.follower
     own, holders = daemon.inspection.name, daemon.inspection.address_holders()
     departed = [
         state.ike_sa.spis

@@ -12,7 +12,6 @@ from hypothesis import given
 from hypothesis import strategies as st
 from hypothesis.stateful import RuleBasedStateMachine, invariant, rule
 
-from gossipsa.backends.ike_daemon import ClientChanged, ClientDeleted
 from gossipsa.backends.strongswan.exporting.client_table import (
     ClientTable,
     Neglected,
@@ -22,6 +21,7 @@ from gossipsa.backends.strongswan.exporting.client_table import (
 from gossipsa.backends.strongswan.ha.ha_attributes import CONDITION_PPK, Attribute, MessageType, WireFormat
 from gossipsa.backends.strongswan.ha.ha_codec import HaMessage, HaValue, decode, encode
 from gossipsa.backends.strongswan.importing.import_plan import delete_messages, import_stages
+from gossipsa.core.model.inputs import ClientChanged, ClientDeleted
 from gossipsa.errors import CallerError
 from gossipsa.identifiers import ClientId, Endpoint, Secret
 from gossipsa.ikev2.keymat import IkeKeys, derive_child_keys, derive_ike_keys

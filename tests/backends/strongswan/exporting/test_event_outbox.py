@@ -6,15 +6,10 @@ import trio
 import trio.testing
 
 from gossipsa.backends.batches import batches
-from gossipsa.backends.ike_daemon import (
-    ClientChanged,
-    ClientDeleted,
-    IkeDaemonEvent,
-    IkeDaemonStarted,
-    IkeDaemonStopped,
-)
+from gossipsa.backends.ike_daemon import IkeDaemonEvent
 from gossipsa.backends.strongswan.exporting.event_outbox import EventOutbox
 from gossipsa.backends.strongswan.ha.sa_translation import ike_sa_added
+from gossipsa.core.model.inputs import ClientChanged, ClientDeleted, IkeDaemonStarted, IkeDaemonStopped
 from gossipsa.identifiers import ClientId
 from gossipsa.ipsec.security_association import ClientState, IkeSa
 from tests.backends.strongswan.charon_messages import ike_add, spis

@@ -9,11 +9,11 @@ from types import SimpleNamespace
 import pytest
 from trio.testing import wait_all_tasks_blocked
 
-from gossipsa.backends.ike_daemon import ClientChanged, IkeDaemonStarted
 from gossipsa.backends.strongswan.exporting.client_table import ClientTable
 from gossipsa.backends.strongswan.exporting.follower import CharonFollower, CharonSession
 from gossipsa.backends.strongswan.ha.ha_codec import encode
 from gossipsa.backends.strongswan.settings import CharonSettings
+from gossipsa.core.model.inputs import ClientChanged, IkeDaemonStarted
 from tests.backends.strongswan.capture import FORMATS
 from tests.backends.strongswan.charon_messages import child_add, ike_add, ike_update, spis
 

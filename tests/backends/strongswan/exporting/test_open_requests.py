@@ -10,9 +10,10 @@ from contextlib import asynccontextmanager
 import pytest
 import trio
 
-from gossipsa.backends.ike_daemon import ActivateIkeSa, ExpectRequest, ImportClient
+from gossipsa.backends.ike_daemon import ActivateIkeSa, ImportClient
 from gossipsa.backends.strongswan.exporting import unseen_deletions
 from gossipsa.backends.strongswan.exporting.sweep import Sweep
+from gossipsa.core.model.effects import ExpectRequest
 from gossipsa.core.model.ike_daemon import UNINTERRUPTIBLE
 from gossipsa.core.model.inputs import DeleteWasBegun, Deletion, TerminationsFound
 from gossipsa.ikev2.header import decode_header

@@ -7,9 +7,10 @@ from types import SimpleNamespace
 import pytest
 import trio
 
-from gossipsa.backends.ike_daemon import CapabilitiesChanged, ImportClient
+from gossipsa.backends.ike_daemon import ImportClient
 from gossipsa.backends.strongswan.settings import CharonSettings
 from gossipsa.backends.strongswan.vici.attempts import attempts
+from gossipsa.core.model.inputs import CapabilitiesChanged
 from gossipsa.core.model.settings import AddressSettings
 from gossipsa.daemon.features.initiation.initiator import Initiator
 from gossipsa.ikev2.sa_keys import child_keys_of

@@ -7,9 +7,9 @@ import trio
 import trio.testing
 from msgspec.structs import replace
 
-from gossipsa.backends.ike_daemon import ClientChanged
 from gossipsa.backends.strongswan.settings import CharonSettings
 from gossipsa.core.model.effects import HeardFromGateway
+from gossipsa.core.model.inputs import ClientChanged
 from gossipsa.core.model.replication_messages import RecordCopy
 from gossipsa.core.model.settings import AddressSettings
 from gossipsa.daemon.features.leases.exchange import Exchange

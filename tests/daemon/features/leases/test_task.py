@@ -6,13 +6,12 @@ import pytest
 import trio
 import trio.testing
 
-from gossipsa.backends.ike_daemon import ClientDeleted
 from gossipsa.backends.strongswan.files.pool_listing import Pool
 from gossipsa.backends.strongswan.pools.placeholders import PLACEHOLDER
 from gossipsa.backends.strongswan.settings import POOL_FALLBACK_S
 from gossipsa.core.failover.state.states import State
 from gossipsa.core.model.effects import HeardFromGateway
-from gossipsa.core.model.inputs import IkeDaemonStarted, IkeDaemonStopped
+from gossipsa.core.model.inputs import ClientDeleted, IkeDaemonStarted, IkeDaemonStopped
 from gossipsa.core.model.questions import AskGateway
 from gossipsa.daemon.features.leases.clashes import ATTACHMENT, tenant_of
 from gossipsa.daemon.features.leases.exchange import decode_share
